@@ -13,5 +13,6 @@ if ! command -v go >/dev/null; then
     scripts/conda-packages.sh .tools/go go-nocgo=1.26.3
     PATH="$PATH:$PWD/.tools/go/bin"
 fi
-go build -C $source -trimpath -ldflags='-s -w' -o "$tools/otelcol" .
+# It handles a few spans, so it is not optimised.
+go build -C $source -trimpath -gcflags=all='-N -l -dwarf=false' -ldflags='-s -w' -o "$tools/otelcol" .
 echo "$stamp" >"$tools/stamp"

@@ -10,7 +10,6 @@ trap 'rm -rf "$logs"; print_steps' EXIT
 
 step "build packages" scripts/setup.sh
 
-
 # Usage: lane NAME COMMAND...
 lane() {
     local log="$logs/lane" passed
