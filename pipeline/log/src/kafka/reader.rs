@@ -42,6 +42,8 @@ pub(super) struct KafkaReader {
     next: Offset,
     /// The last record below `next`.
     last: Option<Seen>,
+    /// It has reached the end without a record. So the offset before `next` has none: it is a marker, or a hole.
+    pub(super) after_hole: bool,
     /// `last` has yet to come again.
     comparing: bool,
     /// It did not.
@@ -130,6 +132,7 @@ impl KafkaReader {
             partition,
             next: from,
             last: None,
+            after_hole: false,
             comparing: false,
             truncated: false,
             reached_end: false,
@@ -209,6 +212,7 @@ impl KafkaReader {
         if !std::mem::replace(&mut self.reached_end, true) {
             self.look_at = self.look_at.min(Instant::now() + END_CHECK);
         }
+        self.after_hole = self.last.is_none();
         self.next = self.next.max(self.known_end);
         self.pass_markers()
     }
@@ -232,10 +236,13 @@ impl KafkaReader {
     fn advance(&mut self, mut records: Vec<Record>) -> Vec<Record> {
         let Some(newest) = records.last().map(Seen::of) else { return records };
         let again = records.partition_point(|record| record.offset < self.next);
-        if self.last.is_some()
-            && (self.comparing || again > 0)
-            && records[..again].last().map(Seen::of) != self.last
-        {
+        let differs = match self.last {
+            Some(last) => {
+                (self.comparing || again > 0) && records[..again].last().map(Seen::of) != Some(last)
+            }
+            None => self.after_hole && again > 0,
+        };
+        if differs {
             self.truncated = true;
             return Vec::new();
         }

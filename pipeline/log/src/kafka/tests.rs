@@ -186,6 +186,23 @@ async fn a_broker_that_was_away_is_found_again() {
     assert_eq!(records[0].offset, Offset(1));
 }
 
+/// The mock has no markers of transactions. To the reader, an offset beyond the end is a hole like any other.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_where_there_was_a_hole_is_a_cut() {
+    let cluster = cluster(&[("t", 1)]);
+    let log = KafkaLog::connect(config(&cluster)).unwrap();
+    let record = || NewRecord { partition: Partition(0), key: None, headers: Vec::new(), value: "v".into() };
+    log.append("t", vec![record()]).await.unwrap();
+    let mut reader = KafkaReader::open(Arc::clone(&log.shared), "t", Partition(0), Offset(2)).unwrap();
+    while !reader.after_hole {
+        let read = tokio::time::timeout(Duration::from_millis(20), reader.next(1)).await;
+        assert!(!matches!(read, Ok(Ok(_))), "{read:?}");
+    }
+    log.append("t", vec![record(), record()]).await.unwrap();
+    let read = reader.next(1).await;
+    assert!(matches!(read, Err(LogError::Truncated { .. })), "{read:?}");
+}
+
 /// librdkafka may forget all brokers and never ask for any again. Nothing is lost by that but time.
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_without_brokers_are_replaced() {
