@@ -212,16 +212,15 @@ impl Pipeline {
                 hand_over(shared, partition, &buffer, work).await;
                 Ok(FetchEnd::Drained)
             }
-            ended = &mut work => {
-                let (end, ()) = ended?;
+            ended = &mut work => ended.map(|(end, ())| {
                 debug!(%partition, gap = end == FetchEnd::Gap, "work on the partition ended");
                 if end == FetchEnd::Drained {
                     // Keep serving: other partitions may take longer, and there is no new owner before we leave the
                     // group.
                     serving.keep();
                 }
-                Ok(end)
-            }
+                end
+            }),
             () = self.upkeep.run(&buffer, start) => unreachable!("upkeep goes on until it is dropped"),
         };
         drop(memory);
