@@ -3,10 +3,10 @@
 # Where rustup puts cargo, for shells that have not heard of it yet.
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
-.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart image chart-pages pages simulate fairness bench bench-search bench-merge bench-parts
+.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart image chart-pages pages simulate fairness bench bench-search bench-long-traces bench-merge bench-parts
 
 help: ## list these commands
-	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 14
+	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
 
 setup: ## install the packages that building needs, where they are missing
 	@scripts/setup.sh
@@ -79,6 +79,11 @@ bench-search: setup ## what TraceQL queries take over blocks of three million sp
 	target/dist/vivace-bench search
 	scripts/test-tools.sh
 	target/dist/vivace-bench caches
+
+bench-long-traces: setup ## what searches cost with and without traces of twelve hours: the table in docs/time-ranges.md
+	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
+	target/dist/vivace-bench long-traces --long 0
+	target/dist/vivace-bench long-traces --long 20
 
 bench-merge: setup ## what merging blocks costs
 	cargo build --profile dist --locked --package vivace-bench --bins

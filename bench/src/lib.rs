@@ -4,6 +4,7 @@
 
 mod caches;
 mod fairness;
+mod long_traces;
 mod lookup;
 mod merging;
 mod process;
@@ -14,13 +15,14 @@ mod stored;
 
 pub use caches::{CacheReport, Cost, copy_to_s3, measure_caches};
 pub use fairness::{NOISY, Noise, QUIET, QuietReport};
+pub use long_traces::LongTraces;
 pub use lookup::{LookFor, LookupReport, Lookups, freshness};
 pub use merging::{MergeReport, blocks_to_merge, merging};
-pub use process::{CpuSeconds, Server};
+pub use process::{CpuSeconds, Server, fresh, settings};
 pub use receiver::MetricsReceiver;
 pub use search::{Needles, SearchCase, SearchReport, cases};
 pub use send::{LoadOptions, LoadReport, Payload, send};
-pub use stored::{Stored, stored};
+pub use stored::{Stored, stored, wait_stored};
 
 /// The value at a share (0 to 1) of sorted values; zero if there are none.
 #[must_use]

@@ -8,9 +8,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use clap::{Args, Parser, Subcommand};
 use vivace_bench::{
-    Cost, LoadOptions, LookFor, Lookups, MetricsReceiver, NOISY, Needles, Noise, Payload, QUIET,
-    SearchReport, Server, Stored, blocks_to_merge, cases, copy_to_s3, freshness, measure_caches, merging,
-    send, stored,
+    Cost, LoadOptions, LongTraces, LookFor, Lookups, MetricsReceiver, NOISY, Needles, Noise, Payload, QUIET,
+    SearchReport, Server, blocks_to_merge, cases, copy_to_s3, fresh, freshness, measure_caches, merging,
+    send, settings, stored, wait_stored,
 };
 use vivace_model::{Clock, SystemClock};
 
@@ -86,6 +86,8 @@ enum Command {
         #[command(flatten)]
         load: LoadArguments,
     },
+    /// Searches one of twelve hours, in which some traces take all twelve; prints a table.
+    LongTraces(LongTraces),
     /// Measures one tenant alone, and while another one sends and asks without pause; prints a table.
     Fairness {
         /// The binary to measure.
@@ -175,6 +177,7 @@ async fn main() -> Result<()> {
             }
             search(&binary, &data, rounds).await?;
         }
+        Command::LongTraces(arguments) => print!("{}", arguments.run().await?),
         Command::Fairness { binary, data, seconds, load } => fairness(&binary, &data, seconds, &load).await?,
     }
     Ok(())
@@ -192,23 +195,6 @@ async fn whole(binary: &Path, data: &Path, load: &LoadArguments) -> Result<()> {
     moderate(binary, data, load).await?;
     replay(binary, data, load, &payload).await?;
     metrics(binary, data, load, &payload).await
-}
-
-/// No blocks are written by age while recent data is measured, and no merges run; other settings are the defaults.
-fn settings(block_age_max: &str) -> Vec<(String, String)> {
-    let set = [
-        ("VIVACE_INGESTER_BLOCK_AGE_MAX", block_age_max),
-        ("VIVACE_COMPACTOR_INPUTS_MIN", "1000"),
-        ("VIVACE_COMPACTOR_INPUTS_MAX", "1000"),
-    ];
-    set.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
-}
-
-fn fresh(data: &Path) -> Result<()> {
-    if data.exists() {
-        std::fs::remove_dir_all(data).context("failed to empty the data folder")?;
-    }
-    Ok(std::fs::create_dir_all(data)?)
 }
 
 async fn full_speed(binary: &Path, data: &Path, load: &LoadArguments, payload: &Arc<Payload>) -> Result<()> {
@@ -460,18 +446,6 @@ async fn wait_counted(server: &Server, spans: usize) -> Result<()> {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     anyhow::bail!("not everything was counted within two minutes")
-}
-
-async fn wait_stored(data: &Path, spans: u64) -> Result<Stored> {
-    for _ in 0..600 {
-        let found = stored(data)?;
-        ensure!(found.rows <= spans, "{} spans are stored, but only {spans} were sent", found.rows);
-        if found.rows == spans {
-            return Ok(found);
-        }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    anyhow::bail!("not everything was stored within two minutes")
 }
 
 fn row(what: &str, value: f64) {

@@ -35,6 +35,28 @@ pub struct Server {
     ports: [u16; 4],
 }
 
+/// No blocks are written by age while recent data is measured, and no merges run; other settings are the defaults.
+#[must_use]
+pub fn settings(block_age_max: &str) -> Vec<(String, String)> {
+    let set = [
+        ("VIVACE_INGESTER_BLOCK_AGE_MAX", block_age_max),
+        ("VIVACE_COMPACTOR_INPUTS_MIN", "1000"),
+        ("VIVACE_COMPACTOR_INPUTS_MAX", "1000"),
+    ];
+    set.map(|(name, value)| (name.to_owned(), value.to_owned())).into()
+}
+
+/// Empties or makes a folder.
+///
+/// # Errors
+/// When that fails.
+pub fn fresh(data: &Path) -> Result<()> {
+    if data.exists() {
+        std::fs::remove_dir_all(data).context("failed to empty the data folder")?;
+    }
+    Ok(std::fs::create_dir_all(data)?)
+}
+
 impl Server {
     /// Starts `binary` embedded on `data`, with ports of its own and more settings, and waits until it is ready.
     ///

@@ -1,8 +1,9 @@
 //! What a data folder holds, by its ledger.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde_json::Value;
 
 /// Sums over all blocks that the ledger names.
@@ -61,4 +62,20 @@ fn add_blocks(value: &Value, sum: &mut Stored) {
         Value::Array(values) => values.iter().for_each(|value| add_blocks(value, sum)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
+}
+
+/// Waits until blocks have this many spans.
+///
+/// # Errors
+/// When they have more, or not as many within two minutes.
+pub async fn wait_stored(data: &Path, spans: u64) -> Result<Stored> {
+    for _ in 0..600 {
+        let found = stored(data)?;
+        ensure!(found.rows <= spans, "{} spans are stored, but only {spans} were sent", found.rows);
+        if found.rows == spans {
+            return Ok(found);
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    anyhow::bail!("not everything was stored within two minutes")
 }
