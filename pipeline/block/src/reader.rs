@@ -66,6 +66,19 @@ pub struct TraceRows {
     pub skipped: bool,
 }
 
+/// What the filter of a block says about some traces.
+#[derive(Clone, Debug)]
+pub struct Probed {
+    /// The row groups that may contain any of them.
+    pub row_groups: Vec<usize>,
+    /// Bytes read that were not in memory.
+    pub bytes_read: u64,
+    /// Requests to the store, and where bytes came from.
+    pub costs: ReadCosts,
+    /// Processor time for decoding.
+    pub cpu: Duration,
+}
+
 impl BlockReader {
     /// A reader with empty caches, which are limited only by their settings.
     #[must_use]
@@ -108,6 +121,23 @@ impl BlockReader {
         })
     }
 
+    /// Asks the filter of a block for traces, and reads nothing else. `ids` ascend.
+    ///
+    /// # Errors
+    /// As for [`Self::trace`].
+    pub async fn probe(&self, path: &Path, file_bytes: u64, ids: &[[u8; 16]]) -> Result<Probed, BlockError> {
+        let counters = Counters::default();
+        let Self { store, small_files, metrics, .. } = self;
+        let source = FileSource { store, path, file_bytes, small_files, metrics, counters: &counters };
+        let (filter, _) = self.cache.filter(&source).await?;
+        Ok(Probed {
+            row_groups: filter.candidates(ids),
+            bytes_read: counters.bytes.load(Ordering::Relaxed),
+            costs: counters.costs(),
+            cpu: counters.cpu(),
+        })
+    }
+
     /// Opens the block at `path` for scanning. `file_bytes` is the size of its file.
     ///
     /// # Errors
@@ -123,7 +153,7 @@ impl BlockReader {
         id: &TraceId,
     ) -> Result<Option<Vec<RecordBatch>>, BlockError> {
         let (filter, tail) = self.cache.filter(source).await?;
-        let row_groups = filter.candidates(id);
+        let row_groups = filter.candidates(&[*id.as_bytes()]);
         if row_groups.is_empty() {
             return Ok(None);
         }

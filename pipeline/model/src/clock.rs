@@ -36,6 +36,18 @@ impl UnixNanos {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
 
+    /// The time `by` earlier, saturating.
+    #[must_use]
+    pub fn before(self, by: Duration) -> Self {
+        Self(self.0.saturating_sub(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)))
+    }
+
+    /// The time `by` later, saturating.
+    #[must_use]
+    pub fn after(self, by: Duration) -> Self {
+        Self(self.0.saturating_add(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)))
+    }
+
     /// The UTC day as `yyyy-mm-dd`, as block paths name it.
     #[must_use]
     pub fn date(self) -> String {

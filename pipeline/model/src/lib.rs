@@ -18,6 +18,7 @@ mod overridable;
 mod overrides;
 mod partitioner;
 mod random;
+pub mod reach;
 pub mod scan;
 pub mod schema;
 mod secret;

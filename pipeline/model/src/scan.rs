@@ -206,8 +206,14 @@ impl TraceShare {
     }
 }
 
-/// Time range of a search: spans that start in `[start, end)`.
+/// The times `[start, end)`.
 pub type TimeRange = Range<UnixNanos>;
+
+/// Whether a span ran during the range. One that ended as the range began did not, unless it also started then.
+#[must_use]
+pub fn ran_during(range: &TimeRange, start: UnixNanos, end: UnixNanos) -> bool {
+    start < range.end && (start >= range.start || end > range.start)
+}
 
 impl fmt::Debug for Test {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

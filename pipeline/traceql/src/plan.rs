@@ -12,6 +12,8 @@ mod references;
 use std::ops::Range;
 use std::sync::Arc;
 
+use arrow::array::AsArray;
+use arrow::datatypes::Int64Type;
 use prost::Message;
 use vivace_model::scan::{Condition, Projection};
 use vivace_model::{UnixNanos, WorkBudget, schema};
@@ -31,6 +33,8 @@ pub use self::compiled_query::CompiledQuery;
 pub struct ScanPlan {
     query: CompiledQuery,
     range: Range<UnixNanos>,
+    /// The filter columns with durations, if these tell which spans are in the range.
+    with_durations: Option<Projection>,
     condition: Condition,
     may_have_patterns: bool,
     budget: WorkBudget,
@@ -100,6 +104,15 @@ pub struct Grid {
     pub intervals: u32,
 }
 
+impl PlanKind {
+    /// Whether a span is in the time range only if it started then. Series count each span once, at its start. All
+    /// other searches find what ran during the range.
+    #[must_use]
+    pub const fn goes_by_start(&self) -> bool {
+        matches!(self, Self::Series { .. })
+    }
+}
+
 impl ScanPlan {
     /// Plans a search.
     ///
@@ -133,7 +146,7 @@ impl ScanPlan {
         Self::of_query(CompiledQuery::summaries_of(trace_ids), None, budget)
     }
 
-    /// Plans a compiled query for the spans that start in the range; none: for all spans.
+    /// Plans a compiled query for the spans in the range; none: for all spans.
     #[must_use]
     pub fn of_query(mut query: CompiledQuery, range: Option<Range<UnixNanos>>, budget: &WorkBudget) -> Self {
         if range.is_some() || matches!(query.kind, PlanKind::Traces { .. }) {
@@ -151,12 +164,18 @@ impl ScanPlan {
                 query.output_columns.fixed.remove(schema::START_TIME);
             }
         }
+        let with_durations = (range.is_some() && !query.kind.goes_by_start()).then(|| {
+            let mut columns = query.filter_columns.clone();
+            columns.fixed.insert(schema::DURATION_NANOS);
+            columns
+        });
         let condition = condition::of_selectors(&query.selectors, query.needs_full_trace);
         Self {
             // Only the text of a query tells.
             may_have_patterns: !query.selectors.is_empty(),
             query,
             range: range.unwrap_or(UnixNanos(0)..UnixNanos(u64::MAX)),
+            with_durations,
             condition: condition::within(condition, budget),
             budget: budget.clone(),
         }
@@ -191,7 +210,7 @@ impl ScanPlan {
         self.may_have_patterns
     }
 
-    /// Only spans that start in this range are searched.
+    /// Only spans in this range are searched: see [`PlanKind::goes_by_start`].
     #[must_use]
     pub const fn range(&self) -> &Range<UnixNanos> {
         &self.range
@@ -206,7 +225,13 @@ impl ScanPlan {
 
     /// Columns that [`Self::select`] reads.
     #[must_use]
-    pub const fn filter_columns(&self) -> &Projection {
+    pub fn filter_columns(&self) -> &Projection {
+        self.with_durations.as_ref().unwrap_or(&self.query.filter_columns)
+    }
+
+    /// Those of [`Self::filter_columns`] that are enough if no span starts before the range.
+    #[must_use]
+    pub const fn filter_columns_within(&self) -> &Projection {
         &self.query.filter_columns
     }
 
@@ -225,7 +250,7 @@ impl ScanPlan {
     /// All columns that the search may read.
     #[must_use]
     pub fn columns(&self) -> Projection {
-        let mut columns = self.query.filter_columns.clone();
+        let mut columns = self.filter_columns().clone();
         columns.merge(&self.query.output_columns);
         columns.merge(&self.query.exemplar_columns);
         columns
@@ -237,8 +262,8 @@ impl ScanPlan {
         self.query.hints
     }
 
-    /// The spansets of a batch: one selection for each metrics pipeline, or a single one in other searches. Spans that
-    /// start outside of [`Self::range`] are left out, unless they belong to a returned spanset of a full trace.
+    /// The spansets of a batch: one selection for each metrics pipeline, or a single one in other searches. Spans
+    /// outside of [`Self::range`] are left out, unless they belong to a returned spanset of a full trace.
     ///
     /// # Errors
     /// [`EvalError`] for a batch of another form, an integer divided by zero, or when the budget is over.
@@ -262,7 +287,7 @@ impl ScanPlan {
         selectors.iter().map(|selector| selector.run(spans, keep, sets)).collect()
     }
 
-    /// Spans that start in the range; none if there is no limit.
+    /// Spans in the range; none if there is no limit.
     fn in_range(&self, spans: &Spans<'_>) -> Result<Option<Mask>, EvalError> {
         let (start, end) = (self.range.start.0, self.range.end.0);
         if (start, end) == (0, u64::MAX) {
@@ -270,7 +295,24 @@ impl ScanPlan {
         }
         let starts =
             spans.starts()?.ok_or_else(|| EvalError::Batch("column start_time is missing".into()))?;
-        let mask = Mask::of(starts.values(), |time| (start <= time as u64) & ((time as u64) < end));
+        let starts = starts.values();
+        let mut mask = Mask::of(starts, |time| (start <= time as u64) & ((time as u64) < end));
+        if self.kind().goes_by_start() {
+            return Ok(Some(mask));
+        }
+        let earlier = Mask::of(starts, |time| (time as u64) < start);
+        if earlier.any() {
+            let durations = spans.batch().column_by_name(schema::DURATION_NANOS);
+            let durations = durations.and_then(|column| column.as_primitive_opt::<Int64Type>());
+            let durations =
+                durations.ok_or_else(|| EvalError::Batch("column duration_nanos is missing".into()))?;
+            for row in earlier.rows().map(|row| row as usize) {
+                // Old blocks have negative durations for spans that end before they start.
+                if durations.value(row).max(0) as u64 > start - starts[row] as u64 {
+                    mask.set(row);
+                }
+            }
+        }
         Ok(Some(mask))
     }
 }

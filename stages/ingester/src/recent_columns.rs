@@ -15,7 +15,7 @@ use arrow::datatypes::TimestampNanosecondType;
 use bytes::Bytes;
 use tonic::Status;
 use vivace_block::schema::{START_TIME, TRACE_ID};
-use vivace_block::{ASSEMBLE_COLUMNS, BatchStreams, encode_batch, trace_runs};
+use vivace_block::{ASSEMBLE_COLUMNS, BatchStreams, encode_batch, trace_extents, trace_runs};
 use vivace_build::{Rows, Segment};
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::{Projection, TimeRange, TraceRuns, TraceShare};
@@ -49,7 +49,7 @@ struct Scan {
     tenant: TenantId,
     plan: ScanPlan,
     columns: Projection,
-    /// Return only spans that start in this time, or traces with such a span; `None`: any time.
+    /// Return only spans that start in this time; `None`: any time. For full traces, see [`begun_before`].
     range: Option<TimeRange>,
     /// Return only these traces.
     share: TraceShare,
@@ -198,8 +198,11 @@ impl Scan {
         } else if matches!(plan.kind(), PlanKind::Traces { .. } | PlanKind::Summaries { .. }) {
             // Return all spans of a trace.
             None
-        } else {
+        } else if plan.kind().goes_by_start() {
             time_range(search.start, search.end)
+        } else {
+            // A span that started earlier may still have run.
+            time_range(0, search.end)
         };
         let share = TraceShare::new(request.share, request.shares);
         Ok(Self { tenant, plan, columns, range, share })
@@ -294,7 +297,7 @@ impl Scan {
             let traces = match (relevant, &self.range) {
                 (Relevant::Rows(rows), _) => Err(rows),
                 (Relevant::Traces(traces), _) => Ok(traces),
-                (Relevant::All, Some(range)) => Ok(within(&batch, &runs, range)?),
+                (Relevant::All, Some(range)) => Ok(begun_before(&batch, &runs, range.end)?),
                 (Relevant::All, None) => Ok((0..runs.len() as u32).collect()),
             };
             let rows = traces.map_or_else(
@@ -335,13 +338,11 @@ fn first_starts(batch: &RecordBatch, runs: &TraceRuns) -> Result<Vec<u64>, Statu
     Ok((0..runs.len()).map(|trace| starts.value(runs.rows_of(trace).start).cast_unsigned()).collect())
 }
 
-/// The traces with a span that starts in the given time. All their spans are returned: the code that merges fragments
-/// applies the time filter.
-fn within(batch: &RecordBatch, runs: &TraceRuns, range: &TimeRange) -> Result<Vec<u32>, Status> {
-    let starts = starts(batch)?;
-    let starts_in = |row| range.contains(&UnixNanos(starts.value(row).cast_unsigned()));
-    let traces = (0..runs.len()).filter(|trace| runs.rows_of(*trace).any(starts_in));
-    Ok(traces.map(|trace| trace as u32).collect())
+/// The traces that may have begun before `end`: those with an earlier span, and those whose root is elsewhere.
+fn begun_before(batch: &RecordBatch, runs: &TraceRuns, end: UnixNanos) -> Result<Vec<u32>, Status> {
+    let extents = trace_extents(batch, runs).map_err(|error| Status::internal(error.to_string()))?;
+    let traces = (0..).zip(extents).filter(|(_, extent)| extent.range().start < end || !extent.has_root());
+    Ok(traces.map(|(trace, _)| trace).collect())
 }
 
 fn time_range(start: u64, end: u64) -> Option<TimeRange> {

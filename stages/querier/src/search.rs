@@ -3,9 +3,12 @@
 //! Does not own: the meaning of a query (vivace-traceql), reading a block (vivace-block), the job (`jobs`).
 //! Guarantee: each span of the job's blocks and recent data is evaluated once; the answer does not depend on timing.
 
+mod candidates;
 mod condition;
 mod evaluation;
+mod far_blocks;
 mod full_traces;
+mod indexed_unit;
 mod recent_search;
 mod row_numbers;
 mod scan_unit;
@@ -24,7 +27,9 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{ScanBlock, SearchJobMetrics};
 use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan};
 
+use self::candidates::Sources;
 use self::evaluation::{Evaluation, SearchedUnit, Task};
+pub(crate) use self::far_blocks::FarBlocks;
 pub(crate) use self::recent_search::needs_spans_once;
 pub(crate) use self::scan_unit::{Block, ScanUnit};
 use crate::job_memory::JobMemory;
@@ -37,8 +42,9 @@ pub(crate) struct Search<'a> {
     /// For the scan units that all jobs together read at the same time.
     pub(crate) turns: &'a Turns,
     pub(crate) plan: Arc<ScanPlan>,
-    /// For full traces: only spans that start in this time belong to them; none: all.
-    pub(crate) read: Option<TimeRange>,
+    /// For full traces: units without a span in this time are read only for traces that reach far; none: all are read.
+    pub(crate) near: Option<TimeRange>,
+    pub(crate) far: Option<FarBlocks>,
     pub(crate) memory: Arc<JobMemory>,
 }
 
@@ -73,7 +79,11 @@ impl Search<'_> {
         let (collector, opened) = match self.plan.kind() {
             PlanKind::Summaries { ids } => {
                 let opened = self.open_all(blocks).await?;
-                let searched = units(&opened, recent).map(|unit| SearchedUnit { unit, returned: Vec::new() });
+                let mut all: Vec<_> = units(&opened, recent).collect();
+                if let Some(far) = &self.far {
+                    all.extend(far.units(ids, None).await?);
+                }
+                let searched = all.into_iter().map(|unit| SearchedUnit { unit, returned: Vec::new() });
                 let tasks = trace_summaries::tasks(searched.collect(), ids).await?;
                 (evaluation.run(collector, stream::iter(tasks).map(Ok).boxed()).await?, opened)
             }
@@ -99,12 +109,15 @@ impl Search<'_> {
         share: TraceShare,
     ) -> Result<SearchState, JobError> {
         let SearchState { evaluation, collector, recent } = state;
-        let limits = full_traces::Limits {
-            rows_max: self.config.search_rows_max,
+        let sources = Sources {
+            units: units(blocks, recent).collect(),
+            near: self.near.as_ref(),
+            far: self.far.as_ref(),
+            share,
             concurrent: self.config.search_job_pieces_max,
         };
-        let (all, range) = (units(blocks, recent).collect(), self.read.clone());
-        let collector = full_traces::search(&evaluation, collector, all, range, share, limits).await?;
+        let collector =
+            full_traces::search(&evaluation, collector, sources, self.config.search_rows_max).await?;
         Ok(SearchState { evaluation, collector, recent: Vec::new() })
     }
 
@@ -123,6 +136,9 @@ impl Search<'_> {
         }
         for block in blocks {
             block.count(&mut metrics);
+        }
+        if let Some(far) = &self.far {
+            far.count(&mut metrics);
         }
         Ok((found, metrics))
     }

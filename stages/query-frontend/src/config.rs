@@ -83,8 +83,11 @@ settings! {
         search_jobs_max: usize = 100_000,
         /// Size of the answer of a search.
         answer_bytes_max: ByteSize = ByteSize::mib(64),
-        /// Searches for full traces also read spans that start up to this long before and after their time range.
+        /// Searches look this far around a trace for its other spans. A trace that takes more than half as long is
+        /// looked for in all blocks.
         trace_slack: Duration = Duration::from_secs(30 * 60),
+        /// The same for a trace that lacks its root. 0 suits systems whose roots are not sent.
+        trace_slack_without_root: Duration = Duration::from_secs(24 * 3600),
         /// Memory for cached search results of single blocks; 0: no cache.
         result_cache_bytes: ByteSize = ByteSize::mib(64),
     }

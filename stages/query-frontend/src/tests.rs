@@ -12,6 +12,7 @@ mod faults;
 mod fixture;
 mod large;
 mod limits;
+mod long_traces;
 mod memory;
 mod metrics_queries;
 mod requests;

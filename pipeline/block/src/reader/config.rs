@@ -12,7 +12,7 @@ settings! {
         filter_cache_bytes: ByteSize = ByteSize::mib(64),
         /// Cache size for footers and page indexes of blocks. A block takes some hundred KiB.
         index_cache_bytes: ByteSize = ByteSize::mib(64),
-        /// Cache size for the row ranges of traces in row groups. A trace takes 20 bytes.
+        /// Cache size for the rows and times of traces in row groups. A trace takes 20 to 32 bytes.
         runs_cache_bytes: ByteSize = ByteSize::mib(64),
         /// Cache size for dictionaries and bloom filters of columns, which rule row groups out of searches.
         facts_cache_bytes: ByteSize = ByteSize::mib(64),

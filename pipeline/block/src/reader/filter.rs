@@ -9,7 +9,6 @@ use parquet::file::metadata::{
     ParquetMetaData, ParquetMetaDataOptions, ParquetMetaDataReader, ParquetStatisticsPolicy, RowGroupMetaData,
 };
 use parquet::file::statistics::Statistics;
-use vivace_model::TraceId;
 use vivace_parquet::Fetched;
 
 use super::file_source::{FileSource, blocking};
@@ -108,10 +107,10 @@ impl BlockFilter {
         Ok(blooms)
     }
 
-    /// The row groups that may contain the trace.
-    pub(super) fn candidates(&self, id: &TraceId) -> Vec<usize> {
+    /// The row groups that may contain any of the traces. `ids` ascend.
+    pub(super) fn candidates(&self, ids: &[[u8; 16]]) -> Vec<usize> {
         let groups = self.row_groups.iter().enumerate();
-        groups.filter(|(_, group)| group.may_have(id)).map(|(number, _)| number).collect()
+        groups.filter(|(_, group)| group.may_have(ids)).map(|(number, _)| number).collect()
     }
 
     /// Bytes in memory.
@@ -124,11 +123,12 @@ impl BlockFilter {
 }
 
 impl RowGroupFilter {
-    fn may_have(&self, id: &TraceId) -> bool {
-        let id = id.as_bytes().as_slice();
-        let within =
-            self.bounds.as_ref().is_none_or(|(min, max)| min.as_slice() <= id && id <= max.as_slice());
-        within && self.bloom.as_ref().is_none_or(|bloom| bloom.check(id))
+    fn may_have(&self, mut ids: &[[u8; 16]]) -> bool {
+        if let Some((min, max)) = &self.bounds {
+            ids = &ids[ids.partition_point(|id| id.as_slice() < min.as_slice())..];
+            ids = &ids[..ids.partition_point(|id| id.as_slice() <= max.as_slice())];
+        }
+        ids.iter().any(|id| self.bloom.as_ref().is_none_or(|bloom| bloom.check(id.as_slice())))
     }
 }
 

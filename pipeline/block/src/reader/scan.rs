@@ -23,6 +23,7 @@ use object_store::path::Path;
 use parquet::file::statistics::Statistics;
 use vivace_compute::ANY_SIZE;
 use vivace_model::block::{BlockStats, Description};
+use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
 use vivace_model::{TraceId, UnixNanos};
 use vivace_parquet::Fetched;
@@ -36,8 +37,9 @@ use super::file_source::{Counters, FileSource, blocking};
 use super::index::BlockIndex;
 use super::small_files::SmallFiles;
 use crate::columns::{any_folded, unfolded};
-use crate::schema::{AttributeScope, START_TIME};
-use crate::{BlockError, Metrics, file_metadata};
+use crate::extents::EXTENT_COLUMNS;
+use crate::schema::{AttributeScope, DURATION_NANOS, START_TIME};
+use crate::{BlockError, Metrics, file_metadata, trace_extents};
 
 /// A block that is opened for scanning. Cheap to clone; clones share their counters.
 #[derive(Clone, Debug)]
@@ -102,7 +104,17 @@ impl BlockScan {
     /// Earliest and latest start of the row group's spans; none if unknown.
     #[must_use]
     pub fn start_bounds(&self, group: usize) -> Option<(UnixNanos, UnixNanos)> {
-        self.block.start_bounds(group)
+        let (first, last) = self.block.bounds(group, START_TIME)?;
+        // Times from 2262 on are negative here and sort wrongly.
+        let time = |nanos: i64| u64::try_from(nanos).ok().map(UnixNanos);
+        time(first).zip(time(last))
+    }
+
+    /// Duration of the row group's longest span; none if unknown.
+    #[must_use]
+    pub fn longest(&self, group: usize) -> Option<Duration> {
+        let (_, nanos) = self.block.bounds(group, DURATION_NANOS)?;
+        Some(Duration::from_nanos(nanos.max(0).cast_unsigned()))
     }
 
     /// Path of the block's file.
@@ -158,7 +170,8 @@ impl BlockScan {
     /// See [`BlockReader::trace`]. This applies to all methods that read.
     pub async fn may_contain(&self, id: &TraceId) -> Result<Vec<usize>, BlockError> {
         let (filter, _) = self.block.descriptions.filter(&self.block.source()).await?;
-        let groups = filter.candidates(id).into_iter().filter(|&group| group < self.row_groups());
+        let groups =
+            filter.candidates(&[*id.as_bytes()]).into_iter().filter(|&group| group < self.row_groups());
         Ok(groups.filter(|&group| !self.block.index.candidates(group, id).is_empty()).collect())
     }
 
@@ -195,6 +208,20 @@ impl BlockScan {
             blocking(&self.block.source(), bytes, work).await.map(Arc::new)
         };
         self.block.cache.runs(&self.block.path, group, Box::pin(load)).await
+    }
+
+    /// When the traces of the row group ran, by their numbers in [`Self::runs`].
+    ///
+    /// # Errors
+    /// See [`Self::may_contain`].
+    pub async fn extents(&self, group: usize, runs: &Arc<TraceRuns>) -> Result<Arc<[Extent]>, BlockError> {
+        let load = async {
+            let projection = Projection { fixed: EXTENT_COLUMNS.into(), ..Projection::default() };
+            let (batch, runs) = (self.columns(group, &projection, None).await?, Arc::clone(runs));
+            let work = move || Ok(trace_extents(&batch, &runs)?.into());
+            blocking(&self.block.source(), self.rows(group), work).await
+        };
+        self.block.cache.extents(&self.block.path, group, Box::pin(load)).await
     }
 
     /// Attribute keys of the row group, possibly repeated, each with the overflow list of its scope. Covers the
@@ -299,14 +326,13 @@ impl Block {
         self.index.metadata.row_group(group).column(leaf).statistics()
     }
 
-    fn start_bounds(&self, group: usize) -> Option<(UnixNanos, UnixNanos)> {
-        let leaf = self.leaves[self.column(START_TIME)?].start;
+    /// Least and greatest value of a column of 64-bit integers.
+    fn bounds(&self, group: usize, name: &str) -> Option<(i64, i64)> {
+        let leaf = self.leaves[self.column(name)?].start;
         let Some(Statistics::Int64(bounds)) = self.statistics(group, leaf) else {
             return None;
         };
-        // Times from 2262 on are negative here and sort wrongly.
-        let time = |nanos: Option<&i64>| Some(UnixNanos(u64::try_from(*nanos?).ok()?));
-        Some((time(bounds.min_opt())?, time(bounds.max_opt())?))
+        Some((*bounds.min_opt()?, *bounds.max_opt()?))
     }
 
     /// Whether a leaf column has any value in the row group.

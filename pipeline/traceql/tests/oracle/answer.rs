@@ -33,7 +33,7 @@ pub(crate) fn traces(
     let mut found = Vec::new();
     for trace in traces {
         let all = 0..trace.spans.len();
-        let in_time = |span: usize| (request.start..request.end).contains(&trace.spans[span].start);
+        let in_time = |span: usize| trace.spans[span].ran_during(request.start, request.end);
         let input: Vec<usize> = all.filter(|span| request.needs_full_trace || in_time(*span)).collect();
         let sets = pipeline(trace, &input, request.pipeline)?;
         if !sets.iter().any(|set| set.spans.iter().any(|span| in_time(*span))) {

@@ -12,7 +12,7 @@ use crate::condition;
 use crate::engine::{collect, collect_full_traces};
 use crate::queries::{is_of_record, pipeline};
 use crate::storage::{distributed, storage};
-use crate::trace::Trace;
+use crate::trace::{Span, Trace};
 use crate::traces::{TICKS, moment, traces};
 
 /// A time range, or none.
@@ -21,6 +21,13 @@ pub(crate) fn range() -> impl Strategy<Value = (u64, u64)> {
         Just((0, 0)),
         (0..TICKS, 1..TICKS).prop_map(|(start, ticks)| (moment(start), moment(start + ticks))),
     ]
+}
+
+impl Span {
+    /// Whether it started in `[start, end)`, or was running as that began.
+    pub(crate) fn ran_during(&self, start: u64, end: u64) -> bool {
+        (start..end).contains(&self.start) || (self.start..self.start + self.duration).contains(&start)
+    }
 }
 
 pub(crate) fn text(body: Body) -> String {

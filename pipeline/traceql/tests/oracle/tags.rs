@@ -37,8 +37,7 @@ fn matching<'a>(
 ) -> impl Iterator<Item = (&'a Trace, usize)> {
     let all = dataset.iter().flat_map(|trace| (0..trace.spans.len()).map(move |span| (trace, span)));
     all.filter(move |(trace, span)| {
-        let time = trace.spans[*span].start;
-        let in_range = (start, end) == (0, 0) || (start..end).contains(&time);
+        let in_range = (start, end) == (0, 0) || trace.spans[*span].ran_during(start, end);
         in_range && filter.is_none_or(|filter| finds(trace, *span, filter))
     })
 }

@@ -179,20 +179,25 @@ async fn of_the_newest_traces_all_spans_go_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn traces_as_wholes_go_out_if_any_span_is_in_the_time() {
+async fn full_traces_are_left_out_only_if_they_began_after_the_time() {
+    const SECOND: u64 = 1_000_000_000;
     let rig = Rig::start(config()).await;
-    let spans = vec![of_trace(1, 1), of_trace(1, 50), of_trace(2, 60), of_trace(3, 2)];
+    let (start_time_unix_nano, end_time_unix_nano) = (START + 60 * SECOND, START + 61 * SECOND);
+    let later = |span: Span| Span { start_time_unix_nano, end_time_unix_nano, ..span };
+    let child = |span: Span| Span { parent_span_id: vec![9; 8], ..span };
+    let spans =
+        vec![of_trace(1, 1), later(of_trace(1, 50)), later(of_trace(2, 60)), later(child(of_trace(3, 2)))];
     rig.append(vec![record_of(value(spans), None)]).await;
     crate::testing::wait_for("the record", async || {
         ask(&rig, 0, &series("{ } | rate()")).await.ok().filter(|it| it.through == 1)
     })
     .await;
     let mut request = traces("{ } >> { }", 10);
-    (request.read_start, request.read_end) = (START + 40, START + 60);
+    (request.read_start, request.read_end) = (START + 40 * SECOND, START + 60 * SECOND);
     let answered = ask(&rig, 0, &request).await.unwrap();
-    assert_eq!(answered.spans, [(1, vec![1, 50])].into());
+    assert_eq!(answered.spans, [(1, vec![1, 50]), (3, vec![2])].into());
     let one_by_one = RecentColumnsRequest { read_start: 1, read_end: 2, ..series("{ } | rate()") };
-    assert_eq!(count(&ask(&rig, 0, &one_by_one).await.unwrap()), 4);
+    assert_eq!(count(&ask(&rig, 0, &one_by_one).await.unwrap()), 1);
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use vivace_memory::Permit;
-use vivace_model::Offset;
 use vivace_model::scan::TraceShare;
+use vivace_model::{Offset, TenantId};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{ScanBlock, SearchJobMetrics};
 use vivace_traceql::PlanKind;
@@ -23,6 +23,8 @@ const SHARES: [u32; 4] = [1, 4, 16, 64];
 pub(super) struct RecentData<'a> {
     pub(super) recent: &'a Recent,
     pub(super) start: RecentStart,
+    /// Whose rows are kept.
+    pub(super) tenants: Vec<TenantId>,
     /// Memory for messages of the owner. Released after the last read, because searching blocks may take long.
     pub(super) messages: Permit,
 }
@@ -37,18 +39,31 @@ struct Progress {
 }
 
 impl RecentData<'_> {
-    /// Reads recent data once, then searches the blocks. `begun` turns its rows into a search that goes on with them.
-    pub(super) async fn search_once<S: RowSink>(
+    /// Searches recent data as it arrives, then the blocks.
+    pub(super) async fn search_arriving(
         self,
         search: &Search<'_>,
-        query: ColumnsQuery<S>,
+        query: ColumnsQuery<&Search<'_>>,
         blocks: Vec<ScanBlock>,
-        begun: impl FnOnce(S::Rows) -> SearchState,
     ) -> Result<SearchAnswer, JobError> {
         let mut progress = Progress::NONE;
-        let rows = self.read(&query, &mut progress).await?;
+        let state = self.read(&query, &mut progress).await?;
         drop(self.messages);
-        let results = search.finish(begun(rows), blocks).await?;
+        let results = search.finish(state, blocks).await?;
+        Ok(progress.answer(search, results))
+    }
+
+    /// Reads recent data, then searches it together with the blocks.
+    pub(super) async fn search_kept(
+        self,
+        search: &Search<'_>,
+        mut query: ColumnsQuery<KeepRows>,
+        blocks: Vec<ScanBlock>,
+    ) -> Result<SearchAnswer, JobError> {
+        let mut progress = Progress::NONE;
+        let kept = self.read_tenants(&mut query, &mut progress).await?;
+        drop(self.messages);
+        let results = search.finish(keep(search, search.begin(), kept), blocks).await?;
         Ok(progress.answer(search, results))
     }
 
@@ -65,7 +80,7 @@ impl RecentData<'_> {
             let (mut state, mut progress) = (search.begin(), Progress::NONE);
             for number in 0..shares {
                 query.share = TraceShare::new(number, shares);
-                let kept = match self.read(&query, &mut progress).await {
+                let kept = match self.read_tenants(&mut query, &mut progress).await {
                     Err(too_much @ (JobError::TooMuch { .. } | JobError::Memory(_))) => {
                         refused = too_much;
                         continue 'division;
@@ -83,6 +98,21 @@ impl RecentData<'_> {
             return Ok(progress.answer(search, results));
         }
         Err(refused)
+    }
+
+    /// The rows of all tenants, within one limit.
+    async fn read_tenants(
+        &self,
+        query: &mut ColumnsQuery<KeepRows>,
+        progress: &mut Progress,
+    ) -> Result<KeptRows, JobError> {
+        let mut all = query.sink.empty();
+        for tenant in &self.tenants {
+            (query.tenant, query.search.tenant) = (tenant.clone(), tenant.as_str().to_owned());
+            let kept = self.read(query, progress).await?;
+            query.sink.join(&mut all, kept)?;
+        }
+        Ok(all)
     }
 
     async fn read<S: RowSink>(
@@ -113,7 +143,7 @@ impl Progress {
 }
 
 /// Adds recent data to a search; its memory is reserved until others replace it, or the job ends.
-pub(super) fn keep(search: &Search<'_>, mut state: SearchState, kept: KeptRows) -> SearchState {
+fn keep(search: &Search<'_>, mut state: SearchState, kept: KeptRows) -> SearchState {
     search.memory.keep_recent(kept.memory);
     state.recent = kept.batches.into_iter().map(|(batch, runs)| ScanUnit::Recent(batch, runs)).collect();
     state

@@ -1,7 +1,6 @@
 //! Search jobs, of blocks and recent data.
 //! Does not own: how scan units are searched (`search`), how much recent data is read at once (`recent_data`).
 
-use std::convert::identity;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,15 +9,15 @@ use vivace_compute::Turns;
 use vivace_memory::{Governor, Part};
 use vivace_model::scan::TraceShare;
 use vivace_model::{Offset, TenantId, UnixNanos, WorkBudget};
-use vivace_proto::internal::SearchJob;
+use vivace_proto::internal::{self, JointSearch, SearchJob};
 use vivace_traceql::ScanPlan;
 
-use super::recent_data::{RecentData, keep};
+use super::recent_data::RecentData;
 use super::search_answer::SearchAnswer;
 use crate::compute::compute_over;
 use crate::job_memory::JobMemory;
 use crate::recent::{ColumnsQuery, KeepRows, Recent, RecentStart};
-use crate::search::{Search, needs_spans_once};
+use crate::search::{FarBlocks, Search, needs_spans_once};
 use crate::{Config, JobError};
 
 /// Memory for messages of an owner: one that is in flight and one that is searched, of 2 MiB each. Columns that are
@@ -54,24 +53,20 @@ impl Searcher {
         job: SearchJob,
         budget: &WorkBudget,
     ) -> Result<SearchAnswer, JobError> {
-        let request = job.search.ok_or_else(|| JobError::Invalid("job has no search".into()))?;
-        if request.kind.is_none() {
-            return Err(JobError::UnknownKind);
-        }
-        let tenant: TenantId =
-            request.tenant.parse().map_err(|error| JobError::Invalid(format!("{error}")))?;
+        let (request, tenants) = request(job.search, job.joint)?;
         let (within, bytes) = (budget.clone(), ScanPlan::planning_bytes(&request));
         let plan = move || Ok((ScanPlan::with_budget(&request, &within)?, request));
         let planned = compute_over(budget, bytes, plan).await?;
         let (plan, request) = (Arc::new(planned.0), planned.1);
         let any_time = job.read_start == 0 && job.read_end == 0;
-        let read = (!any_time).then_some(UnixNanos(job.read_start)..UnixNanos(job.read_end));
+        let near = (!any_time).then_some(UnixNanos(job.read_start)..UnixNanos(job.read_end));
         let search = Search {
             blocks: &self.blocks,
             config: &self.config,
             turns: &self.turns,
             plan,
-            read,
+            near,
+            far: job.far.map(|far| FarBlocks::new(far, &self.blocks, self.config.blocks_concurrent_max)),
             memory: JobMemory::new(&self.memory),
         };
         let Some(source) = job.recent else {
@@ -82,15 +77,18 @@ impl Searcher {
             search: request,
             read_start: job.read_start,
             read_end: job.read_end,
-            tenant,
+            tenant: tenants.first().cloned().unwrap_or_default(),
             plan: Arc::clone(&search.plan),
             share: TraceShare::ALL,
             sink: (),
         };
         let messages = self.memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
-        let recent = RecentData { recent, start: RecentStart::from(source), messages };
+        if needs_spans_once(&search.plan) && tenants.len() > 1 {
+            return Err(JobError::Invalid("a joint search does not need full traces".into()));
+        }
+        let recent = RecentData { recent, start: RecentStart::from(source), tenants, messages };
         if needs_spans_once(&search.plan) {
-            return recent.search_once(&search, query.with_sink(&search), job.blocks, identity).await;
+            return recent.search_arriving(&search, query.with_sink(&search), job.blocks).await;
         }
         let mut rows = KeepRows {
             bytes_max: self.config.search_recent_bytes_max.as_usize(),
@@ -100,7 +98,23 @@ impl Searcher {
             rows.bytes_max = rows.bytes_max.min(self.memory.most(Part::Tail) / SHARE_ONE_IN);
             return recent.search_full_traces(&search, query.with_sink(rows), job.blocks).await;
         }
-        let begun = |kept| keep(&search, search.begin(), kept);
-        recent.search_once(&search, query.with_sink(rows), job.blocks, begun).await
+        recent.search_kept(&search, query.with_sink(rows), job.blocks).await
     }
+}
+
+/// The search of a job, and its tenants: at least one.
+fn request(
+    search: Option<internal::Search>,
+    joint: Option<JointSearch>,
+) -> Result<(internal::Search, Vec<TenantId>), JobError> {
+    let (search, mut tenants) = joint.map_or((search, Vec::new()), |joint| (joint.search, joint.tenants));
+    let search = search.ok_or_else(|| JobError::Invalid("job has no search".into()))?;
+    if search.kind.is_none() {
+        return Err(JobError::UnknownKind);
+    }
+    if tenants.is_empty() {
+        tenants.push(search.tenant.clone());
+    }
+    let tenants: Result<_, _> = tenants.iter().map(|tenant| tenant.parse::<TenantId>()).collect();
+    Ok((search, tenants.map_err(|error| JobError::Invalid(error.to_string()))?))
 }

@@ -40,6 +40,18 @@ impl KeptRows {
     }
 }
 
+impl KeepRows {
+    /// Adds rows that were kept apart. The result is only for searching: no more rows can be added to it.
+    pub(crate) fn join(&self, all: &mut KeptRows, more: KeptRows) -> Result<(), JobError> {
+        all.batches.extend(more.batches);
+        all.memory.merge(more.memory);
+        if all.memory.bytes() > self.bytes_max {
+            return Err(JobError::TooMuch { bytes_max: self.bytes_max });
+        }
+        Ok(())
+    }
+}
+
 impl RowSink for KeepRows {
     type Rows = KeptRows;
 

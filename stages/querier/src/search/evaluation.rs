@@ -123,7 +123,7 @@ impl Evaluation {
             state: Mutex::default(),
             turns: turns.clone(),
             concurrent,
-            filter_covers_output: covers(plan.filter_columns(), plan.output_columns()),
+            filter_covers_output: covers(plan.filter_columns_within(), plan.output_columns()),
             memory: Arc::clone(memory),
         })
     }
@@ -145,7 +145,12 @@ impl Evaluation {
         let rows = task.sparse.then(|| task.unit.rows() / SPARSE_ONE_IN);
         let bytes = |projection| task.unit.read_bytes(projection, rows);
         let output_bytes = if self.filter_covers_output { 0 } else { bytes(self.plan.output_columns()) };
-        self.permit(bytes(self.plan.filter_columns()).saturating_add(output_bytes)).await
+        self.permit(bytes(self.filter_columns(&task.unit)).saturating_add(output_bytes)).await
+    }
+
+    fn filter_columns(&self, unit: &ScanUnit) -> &Projection {
+        let within = unit.lies_in(&(self.plan.range().start..UnixNanos(u64::MAX)));
+        if within { self.plan.filter_columns_within() } else { self.plan.filter_columns() }
     }
 
     /// Updates the metrics.
@@ -245,7 +250,9 @@ impl Evaluation {
             return Ok(true);
         }
         let range = self.plan.range();
-        Ok(!task.unit.may_match(self.plan.condition(), Some(range)).await?)
+        let starts =
+            if self.plan.kind().goes_by_start() { range.clone() } else { task.unit.starts_for(range) };
+        Ok(!task.unit.may_match(self.plan.condition(), Some(&starts)).await?)
     }
 
     /// Selects the spans that match. None if there are none.
@@ -271,7 +278,7 @@ impl Evaluation {
         let all = unit.runs().await?;
         let read = traces.as_ref().filter(|_| sparse);
         let rows = read.map(|traces| merge_ranges(traces.iter().map(|trace| all.rows_of(*trace as usize))));
-        let batch = unit.columns(self.plan.filter_columns(), rows.as_deref()).await?;
+        let batch = unit.columns(self.filter_columns(&unit), rows.as_deref()).await?;
         self.count_inspected(&all, traces.as_deref());
         // The memory of recent data is reserved already.
         if !unit.is_recent() {

@@ -4,24 +4,27 @@
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use object_store::path::Path;
-use vivace_block::{BlockError, BlockReader, BlockScan};
+use vivace_block::{BlockError, BlockReader, BlockScan, trace_extents};
+use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
-use vivace_model::{TraceId, UnixNanos};
-use vivace_proto::internal::{JobCosts, ScanBlock, SearchJobMetrics};
+use vivace_model::{TraceId, UnixNanos, WorkBudget};
+use vivace_proto::internal::{BlockRef, JobCosts, ScanBlock, SearchJobMetrics};
 use vivace_traceql::EvalError;
 
 use super::tag_names;
+use crate::compute::compute_over;
 use crate::panics::catch_panics;
 use crate::{JobError, costs};
 
 /// An open block.
 #[derive(Debug)]
 pub(crate) struct Block {
-    path: String,
+    file: BlockRef,
     scan: BlockScan,
     /// The row groups that the job covers.
     groups: Vec<usize>,
@@ -42,7 +45,7 @@ impl ScanUnit {
     /// The name in error messages.
     pub(super) fn name(&self) -> String {
         match self {
-            Self::RowGroup(block, group) => format!("row group {group} of block {}", block.path),
+            Self::RowGroup(block, group) => format!("row group {group} of block {}", block.file.path),
             Self::Recent(..) => "recent data".into(),
         }
     }
@@ -56,9 +59,7 @@ impl Block {
 
     async fn open_checked(reader: Arc<BlockReader>, requested: ScanBlock) -> Result<Arc<Self>, JobError> {
         let block = requested.block.ok_or_else(|| JobError::Invalid("a block is not named".into()))?;
-        let path = Path::parse(&block.path)
-            .map_err(|error| JobError::Invalid(format!("block path {:?}: {error}", block.path)))?;
-        let scan = reader.open(&path, block.bytes).await;
+        let scan = reader.open(&path_of(&block)?, block.bytes).await;
         let scan = scan.map_err(|error| JobError::of_block(&block.path, error))?;
         let all = scan.row_groups();
         let mut groups: Vec<usize> = requested.row_groups.into_iter().map(|group| group as usize).collect();
@@ -70,7 +71,11 @@ impl Block {
         }
         groups.sort_unstable();
         groups.dedup();
-        Ok(Arc::new(Self { path: block.path, scan, groups, inspected: AtomicBool::new(false) }))
+        Ok(Arc::new(Self { file: block, scan, groups, inspected: AtomicBool::new(false) }))
+    }
+
+    pub(super) const fn file(&self) -> &BlockRef {
+        &self.file
     }
 
     pub(super) fn units(self: &Arc<Self>) -> impl Iterator<Item = ScanUnit> + use<> {
@@ -96,7 +101,7 @@ impl Block {
     }
 
     fn failed(&self, error: BlockError) -> JobError {
-        JobError::of_block(&self.path, error)
+        JobError::of_block(&self.file.path, error)
     }
 }
 
@@ -123,6 +128,20 @@ impl ScanUnit {
         }
     }
 
+    /// When those of its spans may have started that ran during the range.
+    pub(super) fn starts_for(&self, range: &TimeRange) -> TimeRange {
+        let longest = match self {
+            Self::RowGroup(block, group) => block.scan.longest(*group),
+            Self::Recent(..) => None,
+        };
+        range.start.before(longest.unwrap_or(Duration::MAX))..range.end
+    }
+
+    /// Whether a span may have run during the range. False only if that is certain.
+    pub(super) async fn may_run_during(&self, range: &TimeRange) -> Result<bool, JobError> {
+        self.may_match(&Condition::Always, Some(&self.starts_for(range))).await
+    }
+
     /// Whether all spans are known to start in the time range.
     pub(super) fn lies_in(&self, range: &TimeRange) -> bool {
         let Self::RowGroup(block, group) = self else { return false };
@@ -146,6 +165,27 @@ impl ScanUnit {
                 block.scan.runs(*group).await.map_err(|error| block.failed(error))
             }
             Self::Recent(_, runs) => Ok(Arc::clone(runs)),
+        }
+    }
+
+    /// When its traces ran, by their numbers in `runs`.
+    pub(super) async fn extents(
+        &self,
+        runs: &Arc<TraceRuns>,
+        budget: &WorkBudget,
+    ) -> Result<Arc<[Extent]>, JobError> {
+        match self {
+            Self::RowGroup(block, group) => {
+                block.scan.extents(*group, runs).await.map_err(|error| block.failed(error))
+            }
+            Self::Recent(batch, _) => {
+                let (batch, runs) = (batch.clone(), Arc::clone(runs));
+                let extents = move || {
+                    let extents = trace_extents(&batch, &runs);
+                    Ok(extents.map_err(|error| EvalError::Batch(error.to_string()))?.into())
+                };
+                compute_over(budget, self.rows(), extents).await
+            }
         }
     }
 
@@ -189,6 +229,12 @@ impl ScanUnit {
             }
         }
     }
+}
+
+/// Where the file of a block is.
+pub(super) fn path_of(block: &BlockRef) -> Result<Path, JobError> {
+    Path::parse(&block.path)
+        .map_err(|error| JobError::Invalid(format!("block path {:?}: {error}", block.path)))
 }
 
 /// Some rows of a batch.

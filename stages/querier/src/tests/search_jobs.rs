@@ -457,18 +457,15 @@ async fn full_trace_searches_do_not_depend_on_how_traces_are_split() {
         for block in 0..3 {
             cut.push(store(&fixture, &format!("cut {block}"), &at(block), 7).await);
         }
-        for read in [(0, 0), (START + 300 * SECOND, START + 700 * SECOND)] {
+        for (start, end) in [(0, 0), (START + 300 * SECOND, START + 700 * SECOND)] {
             for query in FULL_TRACE_QUERIES {
-                let search_job = |blocks: &[ScanBlock]| SearchJob {
-                    read_start: read.0,
-                    read_end: read.1,
-                    ..job(&traces(query, 100), blocks)
-                };
+                let search_job =
+                    |blocks: &[ScanBlock]| job(&Search { start, end, ..traces(query, 100) }, blocks);
                 let expected = found(&fixture, search_job(std::slice::from_ref(&one))).await;
                 let groups = found(&fixture, search_job(std::slice::from_ref(&small))).await;
-                assert_eq!(groups, expected, "{query} in small row groups, seed {seed}, read {read:?}");
+                assert_eq!(groups, expected, "{query} in small row groups, seed {seed}, from {start}");
                 let fragments = found(&fixture, with_recent(search_job(&cut))).await;
-                assert_eq!(fragments, expected, "{query} in fragments, seed {seed}, read {read:?}");
+                assert_eq!(fragments, expected, "{query} in fragments, seed {seed}, from {start}");
             }
         }
         let search_job =

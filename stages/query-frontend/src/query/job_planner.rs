@@ -1,14 +1,19 @@
 //! Plans the jobs of a search in one partition.
 //! Pure: everything comes from one state of the ledger, so that blocks and recent data fit together.
 
+use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_ledger::{BlockMeta, PartitionState};
+use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{ScanBlock, Search, SearchJob, SummariesKind, TracesKind};
+use vivace_proto::internal::{
+    FarBlock, FarBlocks, JointSearch, ScanBlock, Search, SearchJob, SummariesKind, TracesKind,
+};
 
 use super::trace_job_planner::{block_ref, recent_source};
 use crate::Config;
@@ -57,9 +62,20 @@ impl Window {
     }
 }
 
-pub(crate) fn widened(range: &Range<UnixNanos>, by: Duration) -> Range<UnixNanos> {
-    let by = u64::try_from(by.as_nanos()).unwrap_or(u64::MAX);
-    UnixNanos(range.start.0.saturating_sub(by))..UnixNanos(range.end.0.saturating_add(by))
+fn widened(range: &Range<UnixNanos>, by: Duration) -> Range<UnixNanos> {
+    range.start.before(by)..range.end.after(by)
+}
+
+/// What the jobs of one partition are planned with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Planner<'a> {
+    pub(crate) query: &'a SearchQuery,
+    pub(crate) shard: usize,
+    /// Several only if the search needs full traces.
+    pub(crate) tenants: &'a [TenantId],
+    pub(crate) planned: &'a PlannedPartition,
+    pub(crate) config: &'a Config,
+    pub(crate) rule: &'a ReachRule,
 }
 
 /// A planned job.
@@ -70,6 +86,8 @@ pub(crate) struct PlannedJob {
     pub(crate) purpose: Purpose,
     /// Newest first.
     pub(crate) blocks: Vec<Arc<BlockMeta>>,
+    /// Blocks that are read only for traces that reach far.
+    pub(crate) far: Vec<Arc<BlockMeta>>,
     /// Whether it also reads recent data.
     pub(crate) recent: bool,
 }
@@ -79,8 +97,8 @@ pub(crate) struct PlannedJob {
 pub(crate) enum Purpose {
     /// Finds results.
     Find,
-    /// Returns summaries of these traces.
-    Summaries(Arc<[[u8; 16]]>),
+    /// Returns summaries of these traces, with their spans as far as this.
+    Summaries(Arc<[[u8; 16]]>, Reach),
 }
 
 impl PlannedJob {
@@ -98,20 +116,74 @@ impl PlannedJob {
     pub(crate) fn finds(&self) -> bool {
         self.purpose == Purpose::Find
     }
+}
 
-    /// The job as a protobuf message. `limit` is the number of traces.
-    pub(crate) fn message(
-        &self,
-        query: &SearchQuery,
-        tenant: &TenantId,
-        planned: &PlannedPartition,
-        limit: u32,
-        slack: Duration,
-    ) -> SearchJob {
-        let mut search = Search { tenant: tenant.as_str().to_owned(), ..query.search.clone() };
-        let wide = query.blocks.widened(slack).bounds();
-        match &self.purpose {
-            Purpose::Summaries(ids) => {
+impl Planner<'_> {
+    /// The jobs that find results: one if the search needs full traces, otherwise several, newest first.
+    pub(crate) fn find_jobs(&self) -> Vec<PlannedJob> {
+        let Self { query, shard, config, .. } = *self;
+        let job =
+            |blocks, recent| PlannedJob { shard, purpose: Purpose::Find, blocks, far: Vec::new(), recent };
+        if query.full_traces {
+            let blocks = self.blocks(&query.blocks.widened(config.trace_slack));
+            let far = match query.blocks {
+                Window::Of(_) => self.other_blocks(&Window::Any, &blocks),
+                Window::Any | Window::Since(_) => Vec::new(),
+            };
+            return vec![PlannedJob { far, ..job(blocks, true) }];
+        }
+        let mut jobs = vec![job(Vec::new(), true)];
+        // The newest traces are most often in the newest block. With a cache, each block is a job of its own, so that
+        // blocks older than the newest traces are still skipped.
+        let newest = matches!(query.search.kind, Some(Kind::Traces(_)));
+        let cached = config.result_cache_bytes.0 > 0;
+        let blocks_max = if newest && cached { 1 } else { config.job_blocks_max };
+        let mut group = Vec::new();
+        let mut rows = 0_u64;
+        for block in self.blocks(&query.blocks) {
+            let first = newest && jobs.len() == 1;
+            let full = first || rows.saturating_add(block.rows) > config.job_rows_max;
+            if !group.is_empty() && (full || group.len() == blocks_max) {
+                jobs.push(job(std::mem::take(&mut group), false));
+                rows = 0;
+            }
+            rows = rows.saturating_add(block.rows);
+            group.push(block);
+        }
+        if !group.is_empty() {
+            jobs.push(job(group, false));
+        }
+        jobs
+    }
+
+    /// A job for the summaries of some traces, of which these extents are known.
+    pub(crate) fn summaries_job(&self, traces: &[([u8; 16], Extent)], reach: Reach) -> PlannedJob {
+        let near = |extent: Extent| widened(&extent.range(), self.config.trace_slack);
+        let (mut blocks, mut far) = (Vec::new(), Vec::new());
+        if let Some(all) = traces.iter().map(|(_, extent)| *extent).reduce(Extent::merged) {
+            blocks = self.blocks(&Window::Of(near(all)));
+            blocks.retain(|block| traces.iter().any(|(_, extent)| block.overlaps(&near(*extent))));
+            far = match reach {
+                Reach::Near => Vec::new(),
+                Reach::Wide => self.other_blocks(&Window::Of(self.rule.wide_range(all)), &blocks),
+                Reach::Everywhere => self.other_blocks(&Window::Any, &blocks),
+            };
+        }
+        let mut ids: Vec<_> = traces.iter().map(|(id, _)| *id).collect();
+        ids.sort_unstable();
+        let purpose = Purpose::Summaries(ids.into(), reach);
+        PlannedJob { shard: self.shard, purpose, blocks, far, recent: true }
+    }
+
+    /// A job as a protobuf message. `limit` is the number of traces.
+    pub(crate) fn message(&self, job: &PlannedJob, limit: u32) -> SearchJob {
+        let Self { query, tenants, .. } = *self;
+        let name = |tenant: &TenantId| tenant.as_str().to_owned();
+        let mut search =
+            Search { tenant: tenants.first().map(name).unwrap_or_default(), ..query.search.clone() };
+        let wide = query.blocks.widened(self.config.trace_slack).bounds();
+        match &job.purpose {
+            Purpose::Summaries(ids, _) => {
                 let trace_ids = ids.iter().map(|id| id.to_vec()).collect();
                 search.kind = Some(Kind::Summaries(SummariesKind { trace_ids }));
                 search.query.clear();
@@ -123,59 +195,40 @@ impl PlannedJob {
                 }
             }
         }
+        let joint = (tenants.len() > 1).then(|| {
+            let joint =
+                JointSearch { search: Some(search.clone()), tenants: tenants.iter().map(name).collect() };
+            search.kind = None;
+            joint
+        });
         let block =
             |block: &Arc<BlockMeta>| ScanBlock { block: Some(block_ref(block)), row_groups: Vec::new() };
         let (read_start, read_end) = if query.full_traces { wide } else { (0, 0) };
         SearchJob {
             search: Some(search),
-            blocks: self.blocks.iter().map(block).collect(),
-            recent: self.recent.then(|| recent_source(planned)),
+            blocks: job.blocks.iter().map(block).collect(),
+            recent: job.recent.then(|| recent_source(self.planned)),
             read_start,
             read_end,
+            far: (query.full_traces || !job.far.is_empty()).then(|| far_blocks(&job.far, self.rule)),
+            joint,
         }
     }
-}
 
-/// The jobs of one partition: one if the search needs full traces, otherwise several, newest first.
-pub(crate) fn find_jobs(
-    query: &SearchQuery,
-    shard: usize,
-    tenant: &TenantId,
-    planned: &PlannedPartition,
-    config: &Config,
-) -> Vec<PlannedJob> {
-    let job =
-        |blocks: Vec<Arc<BlockMeta>>, recent| PlannedJob { shard, purpose: Purpose::Find, blocks, recent };
-    let blocks_of = |window: &Window| {
-        let blocks = blocks_of(window, tenant, &planned.state, config).into_iter();
-        blocks.filter(|block| planned.reads(block))
-    };
-    if query.full_traces {
-        let window = query.blocks.widened(config.trace_slack);
-        return vec![job(blocks_of(&window).collect(), true)];
+    /// The blocks of a window that can be read, newest first.
+    fn blocks(&self, window: &Window) -> Vec<Arc<BlockMeta>> {
+        let of_tenant = |tenant| blocks_of(window, tenant, &self.planned.state, self.config);
+        let mut blocks: Vec<_> = self.tenants.iter().flat_map(of_tenant).collect();
+        blocks.retain(|block| self.planned.reads(block));
+        blocks.sort_by_key(|block| Reverse(block.end_max));
+        blocks
     }
-    let mut jobs = vec![job(Vec::new(), true)];
-    // The newest traces are most often in the newest block. With a cache, each block is a job of its own, so that
-    // blocks older than the newest traces are still skipped.
-    let newest = matches!(query.search.kind, Some(Kind::Traces(_)));
-    let cached = config.result_cache_bytes.0 > 0;
-    let blocks_max = if newest && cached { 1 } else { config.job_blocks_max };
-    let mut group = Vec::new();
-    let mut rows = 0_u64;
-    for block in blocks_of(&query.blocks) {
-        let first = newest && jobs.len() == 1;
-        let full = first || rows.saturating_add(block.rows) > config.job_rows_max;
-        if !group.is_empty() && (full || group.len() == blocks_max) {
-            jobs.push(job(std::mem::take(&mut group), false));
-            rows = 0;
-        }
-        rows = rows.saturating_add(block.rows);
-        group.push(block);
+
+    /// The blocks of a window that are not among `near`.
+    fn other_blocks(&self, window: &Window, near: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMeta>> {
+        let near: HashSet<_> = near.iter().map(|block| block.id).collect();
+        self.blocks(window).into_iter().filter(|block| !near.contains(&block.id)).collect()
     }
-    if !group.is_empty() {
-        jobs.push(job(group, false));
-    }
-    jobs
 }
 
 fn blocks_of(
@@ -198,19 +251,17 @@ fn blocks_of(
     }
 }
 
-/// A job for the summaries of some traces; each trace lies within its range.
-pub(crate) fn summaries_job(
-    shard: usize,
-    traces: &[([u8; 16], Range<UnixNanos>)],
-    tenant: &TenantId,
-    planned: &PlannedPartition,
-) -> PlannedJob {
-    let start = traces.iter().map(|(_, range)| range.start).min().unwrap_or_default();
-    let end = traces.iter().map(|(_, range)| range.end).max().unwrap_or_default();
-    let near = |block: &&Arc<BlockMeta>| traces.iter().any(|(_, range)| block.overlaps(range));
-    let blocks = planned.state.blocks(tenant, Some(start..end));
-    let blocks = blocks.filter(near).filter(|block| planned.reads(block)).cloned().collect();
-    let mut ids: Vec<_> = traces.iter().map(|(id, _)| *id).collect();
-    ids.sort_unstable();
-    PlannedJob { shard, purpose: Purpose::Summaries(ids.into()), blocks, recent: true }
+fn far_blocks(blocks: &[Arc<BlockMeta>], rule: &ReachRule) -> FarBlocks {
+    let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+    let far = |block: &Arc<BlockMeta>| FarBlock {
+        block: Some(block_ref(block)),
+        start_min: block.start_min.0,
+        end_max: block.end_max.0,
+    };
+    FarBlocks {
+        blocks: blocks.iter().map(far).collect(),
+        long: nanos(rule.long),
+        slack_without_root: nanos(rule.slack_without_root),
+        arriving_since: rule.arriving_since.0,
+    }
 }

@@ -13,18 +13,19 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing::Span;
+use vivace_model::reach::ReachRule;
 use vivace_model::{ByteSize, Partition, TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
-use super::job_planner::{PlannedJob, Purpose, SearchQuery, find_jobs};
+use super::job_planner::{PlannedJob, Planner, Purpose, SearchQuery};
 use super::{Searcher, Totals};
-use crate::QueryError;
 use crate::memory_budget::MemoryPermit;
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
 use crate::view::damage::Damaged;
+use crate::{Config, QueryError};
 
 /// What the search has to handle next.
 #[derive(Debug)]
@@ -41,7 +42,8 @@ pub(crate) struct JobRunner<'a> {
     query: &'a SearchQuery,
     /// Limit of the size of all blocks.
     bytes_max: ByteSize,
-    shards: Vec<Shard>,
+    rule: ReachRule,
+    shards: Vec<Shard<'a>>,
     /// Newest first.
     waiting: VecDeque<PlannedJob>,
     running: FuturesUnordered<BoxFuture<'a, TaskResult>>,
@@ -65,9 +67,9 @@ pub(crate) struct JobRunner<'a> {
     refused: Vec<Arc<Damaged>>,
 }
 
-/// A partition of a tenant.
-struct Shard {
-    tenant: TenantId,
+/// A partition of a tenant. If the search needs full traces, of all its tenants: a trace may be in several.
+struct Shard<'a> {
+    tenants: &'a [TenantId],
     partition: Partition,
     /// None while its state is refreshed.
     planned: Option<PlannedPartition>,
@@ -123,10 +125,12 @@ impl<'a> JobRunner<'a> {
         slots: usize,
     ) -> Result<Self, QueryError> {
         let view = searcher.views.current()?;
+        let Config { trace_slack, trace_slack_without_root, .. } = searcher.config;
         let mut run = Self {
             searcher,
             query,
             bytes_max: searcher.search_bytes_max(&query.tenants),
+            rule: ReachRule::new(trace_slack, trace_slack_without_root, searcher.clock.now()),
             shards: Vec::new(),
             waiting: VecDeque::new(),
             running: FuturesUnordered::new(),
@@ -147,10 +151,10 @@ impl<'a> JobRunner<'a> {
                 Some(error) => run.refused.push(searcher.damage.exclude_partition(state.partition(), error)?),
             }
         }
-        for tenant in &query.tenants {
+        for tenants in query.tenants.chunks(if query.full_traces { usize::MAX } else { 1 }) {
             for &state in &states {
                 run.shards.push(Shard {
-                    tenant: tenant.clone(),
+                    tenants,
                     partition: state.partition(),
                     planned: None,
                     stop: CancellationToken::new(),
@@ -171,14 +175,20 @@ impl<'a> JobRunner<'a> {
         self.shards.len()
     }
 
-    /// The tenant and partition of a shard.
-    pub(crate) fn tenant_and_partition(&self, shard: usize) -> (&TenantId, Partition) {
-        (&self.shards[shard].tenant, self.shards[shard].partition)
+    pub(crate) const fn rule(&self) -> ReachRule {
+        self.rule
     }
 
-    /// The tenant and planned state of a shard; no state while it is refreshed.
-    pub(crate) fn shard(&self, shard: usize) -> (&TenantId, Option<&PlannedPartition>) {
-        (&self.shards[shard].tenant, self.shards[shard].planned.as_ref())
+    /// The tenants and the partition of a shard.
+    pub(crate) fn place(&self, shard: usize) -> (&[TenantId], Partition) {
+        (self.shards[shard].tenants, self.shards[shard].partition)
+    }
+
+    /// What plans the jobs of a shard; nothing while its state is refreshed.
+    pub(crate) fn planner(&self, shard: usize) -> Option<Planner<'_>> {
+        let Shard { tenants, planned, .. } = &self.shards[shard];
+        let (query, config, rule) = (self.query, &self.searcher.config, &self.rule);
+        Some(Planner { query, shard, tenants, planned: planned.as_ref()?, config, rule })
     }
 
     /// Runs jobs until one has an answer or a shard is reset; none if no needed job is left. `is_needed` gets the
@@ -245,14 +255,14 @@ impl<'a> JobRunner<'a> {
     }
 
     fn plan(&mut self, shard: usize, planned: PlannedPartition) -> Result<(), QueryError> {
-        let Shard { tenant, totals, .. } = &mut self.shards[shard];
-        let jobs = find_jobs(self.query, shard, tenant, &planned, &self.searcher.config);
+        self.shards[shard].planned = Some(planned);
+        let jobs = self.planner(shard).map(|planner| planner.find_jobs()).unwrap_or_default();
+        let totals = &mut self.shards[shard].totals;
         let blocks = || jobs.iter().flat_map(|job| &job.blocks);
         totals.blocks = blocks().count() as u64;
         totals.block_bytes = blocks().map(|block| block.bytes).sum();
         totals.jobs = jobs.len() as u64;
         totals.jobs_completed = 0;
-        self.shards[shard].planned = Some(planned);
         self.searcher.check(&self.sum(), self.bytes_max, self.query.masked)?;
         self.enqueue(jobs);
         Ok(())
@@ -272,13 +282,12 @@ impl<'a> JobRunner<'a> {
             let Some(job) = self.waiting.front().filter(|job| !job.finds() || is_needed(job.newest())) else {
                 return;
             };
-            let Shard { tenant, planned: Some(planned), stop, generation, limit, .. } =
-                &self.shards[job.shard]
-            else {
+            let Some(planner) = self.planner(job.shard) else {
                 self.waiting.pop_front();
                 continue; // it was added by a state that is not there any more
             };
-            let message = job.message(self.query, tenant, planned, *limit, searcher.config.trace_slack);
+            let Shard { stop, generation, limit, .. } = &self.shards[job.shard];
+            let message = planner.message(job, *limit);
             let load = match job.reads_blocks() {
                 true if searcher.cache.knows(job, &message) => JobLoad::Cached,
                 true => JobLoad::Blocks,
@@ -361,11 +370,15 @@ impl<'a> JobRunner<'a> {
     }
 
     /// Runs a job again without a damaged block. Other results stay valid: the state is the same.
-    fn retry_without_block(&mut self, job: PlannedJob, block: &UnreadableBlock) -> Result<(), QueryError> {
+    fn retry_without_block(
+        &mut self,
+        mut job: PlannedJob,
+        block: &UnreadableBlock,
+    ) -> Result<(), QueryError> {
         let Some(planned) = &mut self.shards[job.shard].planned else { return Ok(()) };
         self.searcher.damage.exclude(block, &planned.state, &mut planned.damaged)?;
-        let blocks = job.blocks.into_iter().filter(|block| planned.reads(block)).collect();
-        let job = PlannedJob { blocks, ..job };
+        job.blocks.retain(|block| planned.reads(block));
+        job.far.retain(|block| planned.reads(block));
         if job.finds() {
             self.enqueue(vec![job])
         } else {

@@ -54,13 +54,8 @@ impl ResultCache {
             let (search, shift) = within(search, block)?;
             let mut key = search.encode_to_vec();
             key.extend_from_slice(block.path().as_ref().as_bytes());
-            let message = SearchJob {
-                search: Some(search),
-                blocks: vec![requested.clone()],
-                recent: None,
-                read_start: message.read_start,
-                read_end: message.read_end,
-            };
+            let message =
+                SearchJob { search: Some(search), blocks: vec![requested.clone()], ..SearchJob::default() };
             Some(BlockJob { message, shift, key })
         });
         Some(parts.collect())

@@ -1,24 +1,25 @@
 //! Finds the newest traces, up to a limit, and stops when no newer one can follow.
 //! Owns: which traces are final. Does not own: merging the results of one trace (vivace-traceql).
 //!
-//! A trace may be in several partitions (`trace_locations`); it is one result nevertheless.
+//! A trace may be in several partitions and tenants (`trace_locations`); it is one result nevertheless.
 //!
 //! Blocks are searched newest first. Once `limit` candidates are known, summaries of their other fragments are
-//! requested for the true start times. A trace is final if no unread span can start later than it.
+//! requested for the true start times: first of those nearby, then of as many as the trace reaches. A trace is final
+//! if no unread span can start later than it.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::ops::Range;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 use vivace_memory::Part;
 use vivace_model::UnixNanos;
+use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTrace, FoundTraces, TraceSummary};
 use vivace_traceql::{TracesMerger, merge_summary};
 
-use super::job_planner::{Purpose, SearchQuery, summaries_job, widened};
+use super::job_planner::{Purpose, SearchQuery};
 use super::job_runner::{JobRunner, RunnerEvent};
 use super::trace_locations::TraceLocations;
 use super::{Reports, Searcher, Totals};
@@ -64,7 +65,7 @@ impl Searcher {
         let mut run = JobRunner::new(self, query, limit, slots)?;
         let locations =
             TraceLocations::new(&run, &query.tenants, &view, &self.views, self.config.partition_pruning);
-        let mut newest = NewestTraces::new(query, run.shards(), locations, limit, spans_max);
+        let mut newest = NewestTraces::new(query, &run, locations, limit, spans_max);
         let mut memory = self.memory.empty(Part::Groups);
         let mut steps = 0;
         loop {
@@ -74,7 +75,7 @@ impl Searcher {
                 if newest.update_if_stale() {
                     continue; // the floor may have changed
                 }
-                newest.request_summaries(&mut run, self, None);
+                newest.request_summaries(&mut run, None);
                 if newest.is_complete() {
                     let Some((shard, limit)) = newest.truncated_shard() else { break };
                     newest.clear(shard, limit);
@@ -86,7 +87,7 @@ impl Searcher {
                 () = reports.due() => {
                     let unread = run.unread();
                     newest.update_top();
-                    newest.request_summaries(&mut run, self, unread);
+                    newest.request_summaries(&mut run, unread);
                     let traces = newest.take_final(unread);
                     let (totals, damaged) = (run.totals(), run.damaged());
                     reports.send(TracesResult { traces, totals, damaged });
@@ -119,22 +120,23 @@ struct NewestTraces {
     masked: bool,
     limit: usize,
     spans_max: usize,
+    rule: ReachRule,
     locations: TraceLocations,
     shards: Vec<ShardTraces>,
     /// The newest candidates of all shards, newest first, `limit` at most.
     top: Vec<Candidate>,
     /// Results were added since `top` was updated.
     stale: bool,
-    reported: HashSet<(usize, TraceKey)>,
+    reported: HashSet<TraceKey>,
 }
 
 struct ShardTraces {
     /// The limit of traces for each job.
     limit: u32,
     merger: TracesMerger,
-    /// Merged summaries of all fragments of a trace.
-    summaries: HashMap<TraceKey, TraceSummary>,
-    requested: HashSet<TraceKey>,
+    /// Merged summaries of all fragments of a trace, as far as they were looked for. Empty if there are none.
+    summaries: HashMap<TraceKey, (Reach, TraceSummary)>,
+    requested: BTreeSet<(TraceKey, Reach)>,
     /// Results past the limit were cut here: the shard may have more traces, none newer than this.
     cut_at: Option<Order>,
 }
@@ -142,12 +144,13 @@ struct ShardTraces {
 /// A trace that may be in the answer.
 #[derive(Clone, Debug)]
 struct Candidate {
-    tenant: usize,
     /// Shards with spans that match.
     shards: Vec<usize>,
     order: Order,
-    /// Time range of the spans that were found.
-    seen: Range<UnixNanos>,
+    /// Of the spans that are known.
+    extent: Extent,
+    /// How far its spans have to be looked for, by those that are known.
+    reach: Reach,
     /// Whether summaries of all its fragments are known.
     complete: bool,
 }
@@ -158,8 +161,23 @@ impl ShardTraces {
             limit,
             merger: TracesMerger::new((limit as usize).saturating_add(SPARE_TRACES), spans_max),
             summaries: HashMap::new(),
-            requested: HashSet::new(),
+            requested: BTreeSet::new(),
             cut_at: None,
+        }
+    }
+
+    /// The summary of all fragments of a trace; none if it was not requested, or if there are none.
+    fn summary(&self, id: &TraceKey) -> Option<&TraceSummary> {
+        self.summaries.get(id).map(|(_, summary)| summary).filter(|summary| summary.start > 0)
+    }
+
+    fn add_summaries(&mut self, ids: &[TraceKey], reach: Reach, found: Vec<FoundTrace>) {
+        let mut found: HashMap<_, _> = found.into_iter().map(|trace| (key(&trace), trace.summary)).collect();
+        // Also for traces without a fragment here, so that their summaries do not count as missing.
+        for id in ids {
+            if self.summaries.get(id).is_none_or(|(known, _)| *known < reach) {
+                self.summaries.insert(*id, (reach, found.remove(id).flatten().unwrap_or_default()));
+            }
         }
     }
 }
@@ -167,7 +185,7 @@ impl ShardTraces {
 impl NewestTraces {
     fn new(
         query: &SearchQuery,
-        shards: usize,
+        run: &JobRunner<'_>,
         locations: TraceLocations,
         limit: u32,
         spans_max: u32,
@@ -176,10 +194,11 @@ impl NewestTraces {
         Self {
             full_traces: query.full_traces,
             masked: query.masked,
+            rule: run.rule(),
             locations,
             limit: limit as usize,
             spans_max,
-            shards: (0..shards).map(|_| ShardTraces::new(limit, spans_max)).collect(),
+            shards: (0..run.shards()).map(|_| ShardTraces::new(limit, spans_max)).collect(),
             top: Vec::new(),
             stale: false,
             reported: HashSet::new(),
@@ -199,6 +218,7 @@ impl NewestTraces {
     fn add(&mut self, shard: usize, purpose: &Purpose, found: Vec<Found>) -> Result<(), QueryError> {
         self.stale = true;
         let shard = &mut self.shards[shard];
+        let mut summaries = Vec::new();
         for found in found {
             let Found::Traces(found) = found else {
                 return Err(QueryError::unexpected_answer());
@@ -210,19 +230,11 @@ impl NewestTraces {
                     }
                     shard.merger.add(found);
                 }
-                Purpose::Summaries(_) => {
-                    for trace in found.traces {
-                        let known = shard.summaries.entry(key(&trace)).or_default();
-                        merge_summary(known, trace.summary.unwrap_or_default());
-                    }
-                }
+                Purpose::Summaries(..) => summaries.extend(found.traces),
             }
         }
-        if let Purpose::Summaries(ids) = purpose {
-            // Also for traces without a fragment there, so that their summaries do not count as missing.
-            for id in ids.iter() {
-                shard.summaries.entry(*id).or_default();
-            }
+        if let Purpose::Summaries(ids, reach) = purpose {
+            shard.add_summaries(ids, *reach, summaries);
         }
         Ok(())
     }
@@ -241,12 +253,11 @@ impl NewestTraces {
         self.stale = false;
         self.top.clear();
         let mut cut_at = Vec::new();
-        let mut known: HashMap<(usize, TraceKey), usize> = HashMap::new();
+        let mut known: HashMap<TraceKey, usize> = HashMap::new();
         for (number, shard) in self.shards.iter().enumerate() {
-            let tenant = self.locations.tenant(number);
             for trace in shard.merger.best() {
-                let found = candidate(tenant, number, shard, trace);
-                match known.entry((tenant, found.order.1)) {
+                let found = Candidate::new(number, trace);
+                match known.entry(found.order.1) {
                     Entry::Vacant(entry) => {
                         entry.insert(self.top.len());
                         self.top.push(found);
@@ -265,32 +276,35 @@ impl NewestTraces {
         }
         let mut top = std::mem::take(&mut self.top);
         top.iter_mut().for_each(|candidate| self.add_summaries(candidate));
-        top.sort_by_key(|candidate| Reverse((candidate.order, Reverse(candidate.tenant))));
+        top.sort_by_key(|candidate| Reverse(candidate.order));
         top.truncate(self.limit);
         self.top = top;
     }
 
-    /// Adds the start times of fragments that did not match.
+    /// Adds the times of fragments that did not match.
     fn add_summaries(&self, candidate: &mut Candidate) {
         let id = candidate.order.1;
-        for shard in self.locations.shards_of(candidate.tenant, &id) {
-            if let Some(known) = self.shards[shard].summaries.get(&id).filter(|known| known.start > 0) {
+        for shard in self.locations.shards_of(&id, &candidate.shards) {
+            if let Some(known) = self.shards[shard].summary(&id) {
                 candidate.order.0 = candidate.order.0.min(known.start);
+                candidate.extent = candidate.extent.merged(extent(known));
             }
         }
-        candidate.complete = self.missing_shards(candidate).is_empty();
+        // Most roots that a fragment lacks are nearby.
+        if self.missing_shards(candidate).is_empty() {
+            candidate.reach = self.rule.of(candidate.extent);
+            candidate.complete = candidate.reach == Reach::Near || self.missing_shards(candidate).is_empty();
+        }
     }
 
-    /// Shards whose summary of the trace is still missing.
+    /// Shards whose summary of the trace is missing, or does not reach far enough.
     fn missing_shards(&self, candidate: &Candidate) -> Vec<usize> {
-        let Candidate { tenant, shards, order: (_, id), .. } = candidate;
-        let mut all = self.locations.shards_of(*tenant, id);
-        all.extend(shards.iter().filter(|shard| !all.contains(shard)).copied().collect::<Vec<_>>());
-        all.retain(|shard| {
+        let Candidate { shards, order: (_, id), reach, .. } = candidate;
+        let missing = |shard: &usize| {
             let seen = self.full_traces && shards.contains(shard);
-            !seen && !self.shards[*shard].summaries.contains_key(id)
-        });
-        all
+            !seen && self.shards[*shard].summaries.get(id).is_none_or(|(known, _)| known < reach)
+        };
+        self.locations.shards_of(id, shards).into_iter().filter(missing).collect()
     }
 
     /// The last of `limit` candidates: older traces are not in the answer.
@@ -303,26 +317,24 @@ impl NewestTraces {
     }
 
     /// Requests missing summaries of the newest candidates that start later than `after`.
-    fn request_summaries(&mut self, run: &mut JobRunner<'_>, searcher: &Searcher, after: Option<UnixNanos>) {
-        let slack = searcher.config.trace_slack;
+    fn request_summaries(&mut self, run: &mut JobRunner<'_>, after: Option<UnixNanos>) {
         // Sorted, so that simulations repeat.
-        let mut requests: BTreeMap<usize, Vec<(TraceKey, Range<UnixNanos>)>> = BTreeMap::new();
+        let mut requests: BTreeMap<(usize, Reach), Vec<(TraceKey, Extent)>> = BTreeMap::new();
         for candidate in &self.top {
-            let Candidate { order: (start, id), complete, seen, .. } = candidate;
+            let Candidate { order: (start, id), complete, extent, reach, .. } = candidate;
             let is_final = after.is_none_or(|after| *start > after.0);
             if !is_final || *complete {
                 continue;
             }
             for shard in self.missing_shards(candidate) {
                 // A shard cannot be queried while its state is refreshed; a later call requests it.
-                if run.shard(shard).1.is_some() && self.shards[shard].requested.insert(*id) {
-                    requests.entry(shard).or_default().push((*id, widened(seen, slack)));
+                if run.planner(shard).is_some() && self.shards[shard].requested.insert((*id, *reach)) {
+                    requests.entry((shard, *reach)).or_default().push((*id, *extent));
                 }
             }
         }
-        for (shard, traces) in requests {
-            if let (tenant, Some(planned)) = run.shard(shard) {
-                let job = summaries_job(shard, &traces, tenant, planned);
+        for ((shard, reach), traces) in requests {
+            if let Some(job) = run.planner(shard).map(|planner| planner.summaries_job(&traces, reach)) {
                 run.add(job);
             }
         }
@@ -347,10 +359,8 @@ impl NewestTraces {
         };
         // Newer candidates that are not final may still move down; that does not change later ones.
         let final_traces: Vec<_> = self.top.iter().filter(is_final).cloned().collect();
-        let new: Vec<_> = final_traces
-            .into_iter()
-            .filter(|candidate| self.reported.insert((candidate.tenant, candidate.order.1)))
-            .collect();
+        let new: Vec<_> =
+            final_traces.into_iter().filter(|candidate| self.reported.insert(candidate.order.1)).collect();
         self.traces(&new)
     }
 
@@ -359,17 +369,13 @@ impl NewestTraces {
     }
 
     fn traces(&self, candidates: &[Candidate]) -> Vec<FoundTrace> {
-        let place = |candidate: &Candidate| (candidate.tenant, candidate.order.1);
         let positions: HashMap<_, _> =
-            candidates.iter().enumerate().map(|(index, candidate)| (place(candidate), index)).collect();
+            candidates.iter().enumerate().map(|(index, candidate)| (candidate.order.1, index)).collect();
         let mut traces: Vec<Vec<FoundTrace>> = vec![Vec::new(); candidates.len()];
-        for (number, shard) in self.shards.iter().enumerate() {
-            let tenant = self.locations.tenant(number);
+        for shard in &self.shards {
             for trace in shard.merger.best() {
-                let Some(index) = positions.get(&(tenant, key(trace))) else { continue };
-                let seen = trace.summary.clone().unwrap_or_default();
-                let known = shard.summaries.get(&key(trace)).filter(|known| known.start > 0);
-                let summary = Some(known.cloned().unwrap_or(seen));
+                let Some(index) = positions.get(&key(trace)) else { continue };
+                let summary = shard.summary(&key(trace)).or(trace.summary.as_ref()).cloned();
                 traces[*index].push(FoundTrace { summary, ..trace.clone() });
             }
         }
@@ -391,9 +397,9 @@ impl NewestTraces {
                 merger.finish().pop().unwrap_or_default()
             }
         };
-        let others = self.locations.shards_of(candidate.tenant, &id);
+        let others = self.locations.shards_of(&id, &candidate.shards);
         for shard in others.into_iter().filter(|shard| !candidate.shards.contains(shard)) {
-            if let Some(known) = self.shards[shard].summaries.get(&id) {
+            if let Some((_, known)) = self.shards[shard].summaries.get(&id) {
                 merge_summary(trace.summary.get_or_insert_default(), known.clone());
             }
         }
@@ -418,26 +424,22 @@ fn hide(trace: &mut FoundTrace) {
 }
 
 impl Candidate {
+    fn new(shard: usize, trace: &FoundTrace) -> Self {
+        let none = Extent::new(UnixNanos(0), UnixNanos(0), false);
+        let extent = trace.summary.as_ref().map_or(none, extent);
+        Self { shards: vec![shard], order: order(trace), extent, reach: Reach::Near, complete: false }
+    }
+
     /// Merges the same trace of another shard.
     fn merge(&mut self, other: Self) {
         self.shards.extend(other.shards);
         self.order = self.order.min(other.order);
-        self.seen = self.seen.start.min(other.seen.start)..self.seen.end.max(other.seen.end);
+        self.extent = self.extent.merged(other.extent);
     }
 }
 
-fn candidate(tenant: usize, number: usize, shard: &ShardTraces, trace: &FoundTrace) -> Candidate {
-    let id = key(trace);
-    let known = shard.summaries.get(&id);
-    let seen = trace.summary.as_ref().map_or((0, 0), |summary| (summary.start, summary.end));
-    let start = known.filter(|known| known.start > 0).map_or(seen.0, |known| known.start.min(seen.0));
-    Candidate {
-        tenant,
-        shards: vec![number],
-        order: (start, id),
-        seen: UnixNanos(seen.0)..UnixNanos(seen.1.max(seen.0).saturating_add(1)),
-        complete: false,
-    }
+fn extent(summary: &TraceSummary) -> Extent {
+    Extent::new(UnixNanos(summary.start), UnixNanos(summary.end), summary.root.is_some())
 }
 
 fn order(trace: &FoundTrace) -> Order {

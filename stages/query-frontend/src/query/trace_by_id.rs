@@ -11,6 +11,7 @@ use prost::Message;
 use tokio::sync::Semaphore;
 use vivace_block::{Combined, TraceCombiner};
 use vivace_ledger::{PartitionState, View};
+use vivace_model::scan::ran_during;
 use vivace_model::{Offset, Partition, Sharding, UnixNanos};
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{JobMetrics, TraceJob};
@@ -71,7 +72,7 @@ impl TraceFinder {
             // In OTLP this id means "none": no span has it.
             return Ok(TraceByIdResult::default());
         }
-        let range = queries.first().and_then(|query| query.range.clone());
+        let range = queries.first().and_then(TraceQuery::cropped);
         let jobs = Semaphore::new(self.config.query_jobs_max);
         let (likely, others): (Vec<_>, Vec<_>) = queries
             .iter()
@@ -225,7 +226,7 @@ fn assemble(
             )))
         })?;
         if let Some(range) = range {
-            keep_started_in(&mut fragment, range);
+            crop(&mut fragment, range);
         }
         combiner.push(fragment);
     }
@@ -235,10 +236,12 @@ fn assemble(
 }
 
 /// Blocks and recent data also have spans outside the time range.
-fn keep_started_in(fragment: &mut TracesData, range: &Range<UnixNanos>) {
+fn crop(fragment: &mut TracesData, range: &Range<UnixNanos>) {
     fragment.resource_spans.retain_mut(|resource_spans| {
         resource_spans.scope_spans.retain_mut(|scope_spans| {
-            scope_spans.spans.retain(|span| range.contains(&UnixNanos(span.start_time_unix_nano)));
+            scope_spans.spans.retain(|span| {
+                ran_during(range, UnixNanos(span.start_time_unix_nano), UnixNanos(span.end_time_unix_nano))
+            });
             !scope_spans.spans.is_empty()
         });
         !resource_spans.scope_spans.is_empty()

@@ -16,11 +16,18 @@ use crate::view::PlannedPartition;
 pub(crate) struct TraceQuery {
     pub(crate) tenant: TenantId,
     pub(crate) trace_id: TraceId,
-    /// Only spans that start in this time range.
+    /// Blocks of this time are read first.
     pub(crate) range: Option<Range<UnixNanos>>,
+    /// Only spans that ran during the range are wanted.
+    pub(crate) crop: bool,
 }
 
 impl TraceQuery {
+    /// The range that spans have to be in, if only a part of the trace is wanted.
+    pub(crate) fn cropped(&self) -> Option<Range<UnixNanos>> {
+        self.range.clone().filter(|_| self.crop)
+    }
+
     /// The partitions that the trace hashes to, one for each sharding of the tenant. Blocks with an unknown sharding
     /// may have it in any partition.
     pub(crate) fn partitions(&self, shardings: &BTreeSet<Sharding>) -> BTreeSet<Partition> {
@@ -35,12 +42,14 @@ impl TraceQuery {
         job_blocks_max: usize,
     ) -> Vec<Source> {
         let state = &planned.state;
-        let blocks: Vec<_> = state
-            .blocks(&self.tenant, self.range.clone())
+        let mut blocks: Vec<_> = state
+            .blocks(&self.tenant, self.cropped())
             .filter(|block| !pruning || block.may_contain(&self.trace_id))
             .filter(|block| planned.reads(block))
-            .map(|block| block_ref(block))
             .collect();
+        // Of a trace that is too large, the spans of the first blocks are returned.
+        blocks.sort_by_key(|block| self.range.as_ref().is_some_and(|range| !block.overlaps(range)));
+        let blocks: Vec<_> = blocks.into_iter().map(|block| block_ref(block)).collect();
         let recent = Source::Recent(recent_source(planned));
         let blocks = blocks
             .chunks(job_blocks_max)

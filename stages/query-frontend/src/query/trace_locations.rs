@@ -2,7 +2,8 @@
 //! Owns: which partitions to query for a trace. Does not own: querying them.
 //!
 //! Vivace's distributors hash the trace id, so a trace is in one partition. Exceptions: partitions were added, or the
-//! sharding of the tenant was changed, while it was sent; other producers may use any partitions.
+//! sharding of the tenant was changed, while it was sent; other producers may use any partitions. Of tenants that are
+//! read together, each may have a part of the trace.
 
 use std::collections::BTreeSet;
 
@@ -16,14 +17,14 @@ use crate::view::Views;
 #[derive(Debug, Default)]
 pub(super) struct TraceLocations {
     tenants: Vec<TenantPlacement>,
-    /// Tenant and partition of each shard.
-    shards: Vec<(usize, Partition)>,
 }
 
 #[derive(Debug)]
 struct TenantPlacement {
     id: TenantId,
     sharding: Placement,
+    /// Its shard in each partition.
+    shards: Vec<(usize, Partition)>,
 }
 
 /// Which partitions have the fragments of a trace.
@@ -49,43 +50,37 @@ impl TraceLocations {
             let shardings = views.shardings(view, tenant);
             if !pruning || shardings.contains(&Sharding::UNKNOWN) {
                 Placement::Anywhere
-            } else if shardings.len() > 1 {
+            } else if shardings.len() > 1 || tenants.len() > 1 {
                 Placement::Partitions(shardings)
             } else {
                 Placement::OnePartition
             }
         };
-        let tenants: Vec<_> =
-            tenants.iter().map(|id| TenantPlacement { id: id.clone(), sharding: sharding(id) }).collect();
-        let shard = |(tenant, partition): (&TenantId, Partition)| {
-            let number = tenants.iter().position(|known| known.id == *tenant);
-            (number.unwrap_or_default(), partition)
+        let shards = |id: &TenantId| {
+            let places = (0..run.shards()).map(|shard| (shard, run.place(shard)));
+            let own = places.filter(|(_, (tenants, _))| tenants.contains(id));
+            own.map(|(shard, (_, partition))| (shard, partition)).collect()
         };
-        let shards = (0..run.shards()).map(|number| shard(run.tenant_and_partition(number))).collect();
-        Self { tenants, shards }
+        let placement = |id| TenantPlacement { sharding: sharding(id), shards: shards(id), id: id.clone() };
+        Self { tenants: tenants.iter().map(placement).collect() }
     }
 
-    /// The tenant of a shard.
-    pub(super) fn tenant(&self, shard: usize) -> usize {
-        self.shards[shard].0
-    }
-
-    /// All shards that may have fragments of the trace; none if it is only where it was found.
-    pub(super) fn shards_of(&self, tenant: usize, trace_id: &[u8; 16]) -> Vec<usize> {
-        let TenantPlacement { id, sharding } = &self.tenants[tenant];
-        let partitions = match sharding {
-            Placement::OnePartition => return Vec::new(),
-            Placement::Anywhere => None,
-            Placement::Partitions(shardings) => {
-                let trace_id = TraceId::from_bytes(*trace_id);
-                let partition = |sharding: &Sharding| sharding.partition_of(id, &trace_id);
-                Some(shardings.iter().filter_map(partition).collect::<BTreeSet<_>>())
-            }
-        };
-        let shards = self.shards.iter().enumerate();
-        let expected = shards.filter(|(_, (of, partition))| {
-            *of == tenant && partitions.as_ref().is_none_or(|partitions| partitions.contains(partition))
-        });
-        expected.map(|(number, _)| number).collect()
+    /// All shards that may have fragments of the trace, given that it was found in these.
+    pub(super) fn shards_of(&self, trace_id: &[u8; 16], found: &[usize]) -> BTreeSet<usize> {
+        let trace_id = TraceId::from_bytes(*trace_id);
+        let mut all: BTreeSet<usize> = found.iter().copied().collect();
+        for TenantPlacement { id, sharding, shards } in &self.tenants {
+            let partitions: Option<Vec<Partition>> = match sharding {
+                Placement::OnePartition => continue,
+                Placement::Anywhere => None,
+                Placement::Partitions(shardings) => Some(
+                    shardings.iter().filter_map(|sharding| sharding.partition_of(id, &trace_id)).collect(),
+                ),
+            };
+            let expected =
+                |partition| partitions.as_ref().is_none_or(|expected| expected.contains(partition));
+            all.extend(shards.iter().filter(|(_, partition)| expected(partition)).map(|(shard, _)| *shard));
+        }
+        all
     }
 }

@@ -137,7 +137,7 @@ async fn times_hold_their_start_and_not_their_end() {
         for (range, expected) in [("start=0&end=60", 0), ("start=60&end=61", 1)] {
             let search = json(&fixture, &format!("/api/search?q=%7B%7D&{range}")).await;
             assert_eq!(search["traces"].as_array().unwrap().len(), expected, "{range} in {place:?}");
-            let answer = json(&fixture, &format!("/api/v2/traces/{TRACE_HEX}?{range}")).await;
+            let answer = json(&fixture, &format!("/api/v2/traces/{TRACE_HEX}?{range}&crop=true")).await;
             let spans = answer["trace"]["resourceSpans"].as_array().map_or(0, Vec::len);
             assert_eq!(spans, expected, "by id, {range} in {place:?}");
         }

@@ -118,7 +118,7 @@ async fn invalid_requests_are_refused_in_plain_text() {
 }
 
 #[tokio::test]
-async fn a_time_range_excludes_blocks_and_spans() {
+async fn a_time_range_excludes_blocks_and_spans_only_if_the_trace_is_cropped() {
     let fixture = filled(Options::default()).await;
     let spans = async |query: &str| {
         let answer = fixture.get(&format!("{}?{query}", v2()), &[("accept", "application/protobuf")]).await;
@@ -126,10 +126,16 @@ async fn a_time_range_excludes_blocks_and_spans() {
         (names(&trace).join(" "), answer.header("x-vivace-blocks-inspected").to_owned())
     };
     let expected = |names: &str, inspected: &str| (names.to_owned(), inspected.to_owned());
-    assert_eq!(spans("start=10&end=31").await, expected("a b c", "1"));
-    assert_eq!(spans("start=10&end=30").await, expected("a b", "1"), "the end is not in the time");
-    assert_eq!(spans("start=20&end=31").await, expected("b c", "1"));
-    assert_eq!(spans("start=40&end=50").await, expected("", "0"));
+    assert_eq!(spans("start=20&end=21").await, expected("a b c", "1"));
+    assert_eq!(spans("start=40&end=50&crop=false").await, expected("a b c", "1"));
+    assert_eq!(spans("crop=true&start=10&end=31").await, expected("a b c", "1"));
+    assert_eq!(spans("crop=true&start=10&end=30").await, expected("a b", "1"), "the end is not in the time");
+    assert_eq!(spans("crop=true&start=20&end=31").await, expected("b c", "1"));
+    assert_eq!(spans("crop=true&start=40&end=50").await, expected("", "0"));
+    for wrong in ["crop=true", "crop=maybe&start=1&end=2"] {
+        let answer = fixture.get(&format!("{}?{wrong}", v2()), &[]).await;
+        assert_eq!((answer.status.as_u16(), answer.text().contains("crop")), (400, true), "{wrong}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

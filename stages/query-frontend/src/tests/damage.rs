@@ -109,7 +109,7 @@ async fn a_trace_that_may_be_in_a_damaged_block_is_not_said_to_be_missing() {
     assert_ne!(partition_of(&other, PARTITIONS), home());
     let pruned = fixture.get(&format!("/api/traces/{}", "05".repeat(other.len())), &[]).await;
     assert_eq!(pruned.status, 404, "it hashes to another partition: {}", pruned.text());
-    let range = format!("/api/traces/{TRACE_HEX}?start=2&end=3");
+    let range = format!("/api/traces/{TRACE_HEX}?start=2&end=3&crop=true");
     let answer = fixture.get(&range, &[]).await;
     assert_eq!(answer.status, 500, "{}", answer.text());
 }

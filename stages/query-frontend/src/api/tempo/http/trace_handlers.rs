@@ -149,8 +149,15 @@ async fn find(
 ) -> Result<TraceByIdResult, QueryError> {
     let tenants = api.tenancy.tenants(headers)?;
     let trace_id: TraceId = id.parse().map_err(|error| QueryError::Invalid(format!("{error}")))?;
-    let range = Params::of(uri)?.range()?;
-    let query = |tenant| TraceQuery { tenant, trace_id, range: range.clone() };
+    let params = Params::of(uri)?;
+    let range = params.range()?;
+    let crop = match params.get("crop") {
+        None | Some("false" | "0") => false,
+        Some("true" | "1") if range.is_some() => true,
+        Some("true" | "1") => return Err(QueryError::Invalid("crop needs start and end".into())),
+        Some(other) => return Err(QueryError::Invalid(format!("crop must be true or false, not {other:?}"))),
+    };
+    let query = |tenant| TraceQuery { tenant, trace_id, range: range.clone(), crop };
     let queries = tenants.iter().cloned().map(query).collect();
     let found = api.queries.limited(&tenants, id, api.queries.finder.find(queries)).await?;
     match visible.filter() {

@@ -1,0 +1,158 @@
+//! How far from the time range of a search the spans of a trace are looked for.
+//! Owns: the rule, which lists of traces and filters on traces share. Does not own: finding the spans.
+//!
+//! Most traces are short, and lie in blocks near the range. What is found there tells the few that may not.
+
+use std::time::Duration;
+
+use crate::UnixNanos;
+use crate::scan::TimeRange;
+
+/// A trace that lacks its root is still arriving for this long after its last span ended: SDKs export every five
+/// seconds, and roots end last.
+const ARRIVING: Duration = Duration::from_secs(10);
+/// No shorter trace is long, however small the slack is.
+const LONG_MIN: Duration = Duration::from_secs(60);
+
+/// When some spans of a trace ran, in whole seconds, and whether its root is among them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Extent {
+    first_second: u32,
+    last_second: u32,
+    has_root: bool,
+}
+
+/// Where the spans of a trace are looked for. Each includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reach {
+    /// Within the slack.
+    Near,
+    /// Within the slack for traces that lack their root.
+    Wide,
+    /// In all blocks, as a lookup by id does.
+    Everywhere,
+}
+
+/// Decides the [`Reach`] of traces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReachRule {
+    /// A trace that takes more than this is long.
+    pub long: Duration,
+    /// How far around a trace that lacks its root its other spans are looked for.
+    pub slack_without_root: Duration,
+    /// A trace with a span that ended since then is still arriving: it may lack its root.
+    pub arriving_since: UnixNanos,
+}
+
+impl Extent {
+    /// Of spans from `start` until `end`.
+    #[must_use]
+    pub fn new(start: UnixNanos, end: UnixNanos, has_root: bool) -> Self {
+        let second = |time: UnixNanos| u32::try_from(time.as_secs()).unwrap_or(u32::MAX);
+        Self { first_second: second(start), last_second: second(end.max(start)), has_root }
+    }
+
+    /// Of the spans of both.
+    #[must_use]
+    pub fn merged(self, other: Self) -> Self {
+        Self {
+            first_second: self.first_second.min(other.first_second),
+            last_second: self.last_second.max(other.last_second),
+            has_root: self.has_root || other.has_root,
+        }
+    }
+
+    /// Whether the root is among the spans.
+    #[must_use]
+    pub const fn has_root(self) -> bool {
+        self.has_root
+    }
+
+    /// A range that has the starts and ends of all the spans.
+    #[must_use]
+    pub fn range(self) -> TimeRange {
+        let end = self.last_second.checked_add(1).map_or(u64::MAX, u64::from);
+        UnixNanos::from_secs(self.first_second.into())..UnixNanos::from_secs(end)
+    }
+
+    /// Whether one of the spans may have run during the range.
+    #[must_use]
+    pub fn overlaps(self, range: &TimeRange) -> bool {
+        let own = self.range();
+        own.start < range.end && range.start < own.end
+    }
+}
+
+impl ReachRule {
+    /// The rule for searches that read what lies within `slack` of a trace. A trace that is not long leaves half of
+    /// the slack for a pause before its next span.
+    #[must_use]
+    pub fn new(slack: Duration, slack_without_root: Duration, now: UnixNanos) -> Self {
+        Self { long: (slack / 2).max(LONG_MIN), slack_without_root, arriving_since: now.before(ARRIVING) }
+    }
+
+    /// The reach of a trace of which these spans are known.
+    #[must_use]
+    pub fn of(&self, known: Extent) -> Reach {
+        if u64::from(known.last_second - known.first_second) > self.long.as_secs() {
+            Reach::Everywhere
+        } else if known.has_root || u64::from(known.last_second) >= self.arriving_since.as_secs() {
+            Reach::Near
+        } else {
+            Reach::Wide
+        }
+    }
+
+    /// The time that [`Reach::Wide`] covers.
+    #[must_use]
+    pub fn wide_range(&self, known: Extent) -> TimeRange {
+        let range = known.range();
+        range.start.before(self.slack_without_root)..range.end.after(self.slack_without_root)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: u64 = 1_000_000;
+
+    fn extent(start: u64, end: u64, has_root: bool) -> Extent {
+        Extent::new(UnixNanos::from_secs(start), UnixNanos::from_secs(end), has_root)
+    }
+
+    fn rule(slack: u64) -> ReachRule {
+        ReachRule::new(Duration::from_secs(slack), Duration::from_secs(5000), UnixNanos::from_secs(NOW))
+    }
+
+    #[test]
+    fn long_traces_and_those_without_root_reach_far() {
+        for (known, reach) in [
+            (extent(100, 1000, true), Reach::Near),
+            (extent(100, 1001, true), Reach::Everywhere),
+            (extent(100, 101, true).merged(extent(2000, 2001, false)), Reach::Everywhere),
+            (extent(100, 101, false).merged(extent(99, 102, true)), Reach::Near),
+            (extent(100, 101, false), Reach::Wide),
+            (extent(NOW - 20, NOW - 11, false), Reach::Wide),
+            (extent(NOW - 20, NOW - 10, false), Reach::Near),
+            (extent(NOW - 2000, NOW, false), Reach::Everywhere),
+        ] {
+            assert_eq!(rule(1800).of(known), reach, "{known:?}");
+        }
+        assert_eq!(rule(0).of(extent(100, 160, true)), Reach::Near);
+        let wide = rule(1800).wide_range(extent(6000, 6001, false));
+        assert_eq!(wide, UnixNanos::from_secs(1000)..UnixNanos::from_secs(11_002));
+    }
+
+    #[test]
+    fn an_extent_has_all_times_of_its_spans() {
+        for (start, end) in [(0, 0), (1_999_999_999, 2_000_000_000), (5, u64::MAX - 1), (u64::MAX - 1, 7)] {
+            let extent = Extent::new(UnixNanos(start), UnixNanos(end), true);
+            for time in [start, end.max(start)] {
+                assert!(extent.overlaps(&(UnixNanos(time)..UnixNanos(time + 1))), "{extent:?} at {time}");
+            }
+        }
+        assert!(!extent(5, 6, true).overlaps(&(UnixNanos::from_secs(7)..UnixNanos::from_secs(8))));
+        assert!(!extent(5, 6, true).overlaps(&(UnixNanos::from_secs(4)..UnixNanos::from_secs(5))));
+    }
+}
