@@ -23,3 +23,5 @@ jobs:
           cache-on-failure: true
       - name: Check and test
         run: .ci/run
+        env:
+          CARGO_TARGET_DIR: target # where the step before keeps other crates
