@@ -25,7 +25,7 @@ pub struct Extent {
 /// Where the spans of a trace are looked for. Each includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reach {
-    /// Within the slack.
+    /// Within the slack, and in the range of the search.
     Near,
     /// Within the slack for traces that lack their root.
     Wide,

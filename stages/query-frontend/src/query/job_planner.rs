@@ -163,11 +163,18 @@ impl Planner<'_> {
         if let Some(all) = traces.iter().map(|(_, extent)| *extent).reduce(Extent::merged) {
             blocks = self.blocks(&Window::Of(near(all)));
             blocks.retain(|block| traces.iter().any(|(_, extent)| block.overlaps(&near(*extent))));
-            far = match reach {
-                Reach::Near => Vec::new(),
-                Reach::Wide => self.other_blocks(&Window::Of(self.rule.wide_range(all)), &blocks),
-                Reach::Everywhere => self.other_blocks(&Window::Any, &blocks),
+            // Newer blocks of the range were searched before these traces were found, so their filters are at hand.
+            let end = match self.query.blocks.widened(self.config.trace_slack) {
+                Window::Of(range) => range.end,
+                Window::Any | Window::Since(_) => UnixNanos(u64::MAX),
             };
+            let wide = self.rule.wide_range(all);
+            let window = match reach {
+                Reach::Near => Window::Of(all.range().start..end),
+                Reach::Wide => Window::Of(wide.start..wide.end.max(end)),
+                Reach::Everywhere => Window::Any,
+            };
+            far = self.other_blocks(&window, &blocks);
         }
         let mut ids: Vec<_> = traces.iter().map(|(id, _)| *id).collect();
         ids.sort_unstable();

@@ -137,9 +137,10 @@ type Row = (String, u64, u64, bool, u64, u64);
 type Matches = fn(&Trace, &Step) -> bool;
 
 /// Queries; whether they need full traces; their meaning.
-const QUERIES: [(&str, bool, Matches); 10] = [
+const QUERIES: [(&str, bool, Matches); 11] = [
     ("{ }", false, |_, _| true),
     ("{ duration > 15m }", false, |_, step| step.end - step.start > 15 * MINUTE),
+    ("{ name = `root` }", false, |_, step| step.name == "root"),
     ("{ name = `last` }", false, |_, step| step.name == "last"),
     ("{ trace:duration > 5h }", true, |trace, _| trace.duration() > 5 * HOUR),
     ("{ trace:duration < 2h }", true, |trace, _| trace.duration() < 2 * HOUR),
@@ -275,11 +276,13 @@ fn stored(steps: &[(&'static str, u64, u64)]) -> Trace {
 }
 
 #[tokio::test]
-async fn a_late_span_leads_to_its_short_root() {
-    let traces = vec![stored(&[("root", 0, 1), ("last", 20 * HOUR, 1)])];
-    let case = Case::new(traces, BEGIN + 19 * HOUR..BEGIN + 21 * HOUR, 1).await;
-    case.check_searches(20).await;
-    case.check_metrics().await;
+async fn a_range_with_a_late_span_sees_the_whole_of_a_trace_that_looked_finished() {
+    for start in [BEGIN, BEGIN + 19 * HOUR] {
+        let traces = vec![stored(&[("root", 0, 1), ("last", 20 * HOUR, 1)])];
+        let case = Case::new(traces, start..BEGIN + 21 * HOUR, 1).await;
+        case.check_searches(20).await;
+        case.check_metrics().await;
+    }
 }
 
 #[tokio::test]
