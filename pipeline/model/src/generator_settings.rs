@@ -97,9 +97,9 @@ overridable! {
         peer_attributes: Vec<String> = texts(&["peer.service", "db.name", "db.system", "db.system.name"]),
         /// Attributes by which a client span is a call of a database, best first.
         database_name_attributes: Vec<String> = texts(&["db.namespace", "db.name", "db.system", "db.system.name"]),
-        /// The attribute that says how many spans a span stands for. Empty: none.
+        /// The attribute with the sampling ratio: a span with 0.25 counts four times, as does one with 4. Empty: none.
         span_multiplier_key: String = String::new(),
-        /// Takes that number from the sampling threshold `th` of the trace state.
+        /// Takes the ratio from the sampling threshold `th` of the trace state, if a span has one.
         enable_tracestate_span_multiplier: bool = false,
         /// Which spans count.
         filter_policies: Vec<FilterPolicy> = Vec::new(),
@@ -126,9 +126,9 @@ overridable! {
         target_info_excluded_dimensions: Vec<String> = Vec::new(),
         /// Whether there is a label `instance`.
         enable_instance_label: bool = true,
-        /// The attribute that says how many spans a span stands for. Empty: none.
+        /// The attribute with the sampling ratio: a span with 0.25 counts four times, as does one with 4. Empty: none.
         span_multiplier_key: String = String::new(),
-        /// Takes that number from the sampling threshold `th` of the trace state.
+        /// Takes the ratio from the sampling threshold `th` of the trace state, if a span has one.
         enable_tracestate_span_multiplier: bool = false,
     }
     {

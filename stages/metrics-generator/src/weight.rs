@@ -28,6 +28,12 @@ impl Weight {
         }
     }
 
+    /// The weight by the number in an attribute. Below one it is the ratio of spans that a sampler keeps. No ratio is
+    /// above one, so a larger number is a count of spans.
+    fn of_attribute(number: f64) -> Self {
+        Self::new(if number < 1.0 { number.recip() } else { number })
+    }
+
     pub(crate) const fn millionths(self) -> u64 {
         self.0
     }
@@ -98,24 +104,29 @@ fn quotient(number: u128, divisor: u128) -> f64 {
 /// Where the weight of a span comes from.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WeightSource {
-    /// A numeric attribute of the span or its resource. Empty: none.
+    /// An attribute of the span or its resource with the sampling ratio. Empty: none.
     pub(crate) attribute: String,
-    /// The sampling threshold in the trace state, if the attribute is missing.
+    /// The sampling threshold in the trace state, which comes before the attribute.
     pub(crate) trace_state: bool,
 }
 
 impl WeightSource {
     /// How many spans this one stands for.
     pub(crate) fn weight(&self, span: &SpanView<'_>) -> Weight {
-        let named =
-            || match span.attribute(&self.attribute).or_else(|| span.resource.attribute(&self.attribute)) {
-                Some(AttributeValue::Double(multiplier)) => Some(Weight::new(multiplier)),
-                Some(AttributeValue::Int(multiplier)) => Some(Weight::new(multiplier as f64)),
-                Some(AttributeValue::Text(_) | AttributeValue::Bool(_)) | None => None,
-            };
-        let attribute = if self.attribute.is_empty() { None } else { named() };
-        let sampled = || if self.trace_state { of_trace_state(span.trace_state) } else { None };
-        attribute.or_else(sampled).unwrap_or(Weight::ONE)
+        let sampled = if self.trace_state { of_trace_state(span.trace_state) } else { None };
+        sampled.or_else(|| self.number(span).map(Weight::of_attribute)).unwrap_or(Weight::ONE)
+    }
+
+    /// The value of the attribute, if it is a number.
+    fn number(&self, span: &SpanView<'_>) -> Option<f64> {
+        if self.attribute.is_empty() {
+            return None;
+        }
+        match span.attribute(&self.attribute).or_else(|| span.resource.attribute(&self.attribute))? {
+            AttributeValue::Double(number) => Some(number),
+            AttributeValue::Int(number) => Some(number as f64),
+            AttributeValue::Text(_) | AttributeValue::Bool(_) => None,
+        }
     }
 }
 

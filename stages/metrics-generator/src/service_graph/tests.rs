@@ -307,11 +307,11 @@ fn a_request_fails_if_one_side_does() {
 
 #[test]
 fn the_rarer_side_tells_how_many_requests_there_were() {
-    let weighted = |span: Span, multiplier: f64| {
-        let attributes = vec![attribute("ratio", Value::DoubleValue(multiplier))];
+    let weighted = |span: Span, ratio: f64| {
+        let attributes = vec![attribute("ratio", Value::DoubleValue(ratio))];
         Span { attributes, ..span }
     };
-    for (of_client, of_server) in [(2.5, 1.0), (1.0, 2.5), (2.5, 2.5)] {
+    for (of_client, of_server) in [(0.4, 1.0), (1.0, 0.4), (0.4, 0.4)] {
         let mut world = World::requests_with(|settings| settings.span_multiplier_key = "ratio".to_owned());
         world.fold(1, "web", vec![weighted(client(1), of_client)]);
         world.fold(1, "shop", vec![weighted(server(2, 1), of_server)]);

@@ -157,16 +157,33 @@ fn resources_and_hosts_are_told() {
 
 #[test]
 fn a_span_can_stand_for_several() {
-    let mut world = World::span_metrics(|settings| {
-        settings.span_multiplier_key = "ratio".to_owned();
-        settings.enable_tracestate_span_multiplier = true;
-        settings.intrinsic_dimensions.span_kind = false;
-        settings.intrinsic_dimensions.status_code = false;
-    });
-    let by_attribute = |value| Span { attributes: vec![attribute("ratio", value)], ..span(1, "GET", 1) };
-    let by_state = Span { trace_state: "ot=th:c".to_owned(), ..span(2, "GET", 1) };
-    world.fold(vec![by_attribute(Value::DoubleValue(1.5)), by_attribute(Value::IntValue(10)), by_state]);
-    assert_eq!(world.tick(), [r#"traces_spanmetrics_calls_total{service="shop",span_name="GET"} 15.5 new"#]);
+    use Value::{DoubleValue, IntValue, StringValue};
+    for (value, trace_state, calls) in [
+        (DoubleValue(0.25), "", "4"),
+        (DoubleValue(0.3), "", "3.333333"),
+        (DoubleValue(0.001), "", "1000"),
+        (DoubleValue(1.0), "", "1"),
+        (DoubleValue(1.5), "", "1.5"),
+        (IntValue(10), "", "10"),
+        (IntValue(0), "", "1"),
+        (DoubleValue(0.0), "", "1"),
+        (DoubleValue(-0.25), "", "1"),
+        (DoubleValue(1e-12), "", "1"),
+        (DoubleValue(f64::NAN), "", "1"),
+        (DoubleValue(f64::INFINITY), "", "1"),
+        (StringValue("0.25".to_owned()), "", "1"),
+        (DoubleValue(0.25), "ot=th:8", "2"),
+        (DoubleValue(0.25), "ot=th:xyz", "4"),
+    ] {
+        let mut world = World::span_metrics(|settings| {
+            settings.span_multiplier_key = "ratio".to_owned();
+            settings.enable_tracestate_span_multiplier = true;
+        });
+        let attributes = vec![attribute("ratio", value.clone())];
+        world.fold(vec![Span { attributes, trace_state: trace_state.to_owned(), ..span(1, "GET", 1) }]);
+        let lines = world.tick();
+        assert!(lines[0].ends_with(&format!("}} {calls} new")), "{value:?} {trace_state}: {lines:?}");
+    }
 }
 
 #[test]
