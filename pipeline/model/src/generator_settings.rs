@@ -94,7 +94,8 @@ overridable! {
         /// Adds the label `virtual_node`, which tells the side that sends no spans.
         enable_virtual_node_label: bool = false,
         /// Attributes that name a peer which sends no spans, best first.
-        peer_attributes: Vec<String> = texts(&["peer.service", "db.name", "db.system", "db.system.name"]),
+        peer_attributes: Vec<String> =
+            texts(&["service.peer.name", "peer.service", "db.name", "db.system", "db.system.name"]),
         /// Attributes by which a client span is a call of a database, best first.
         database_name_attributes: Vec<String> = texts(&["db.namespace", "db.name", "db.system", "db.system.name"]),
         /// The attribute with the sampling ratio: a span with 0.25 counts four times, as does one with 4. Empty: none.

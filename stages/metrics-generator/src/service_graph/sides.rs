@@ -102,7 +102,7 @@ impl SideReader {
     /// The database that a client span calls, by the name of its server or else its own. None if it calls none.
     pub(super) fn database<'a>(&self, span: &SpanView<'a>) -> Option<Cow<'a, str>> {
         let database = first(span, &self.databases)?;
-        let server = first(span, &["peer.service", "server.address"]);
+        let server = first(span, &["service.peer.name", "peer.service", "server.address"]);
         Some(server.or_else(|| peer_address(span)).unwrap_or(database))
     }
 

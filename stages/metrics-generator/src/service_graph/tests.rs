@@ -214,6 +214,13 @@ fn a_peer_without_spans_is_named_by_its_client() {
 }
 
 #[test]
+fn the_newer_attribute_for_peers_comes_first() {
+    let mut world = World::requests_with(|_| ());
+    world.fold(1, "shop", vec![with(client(1), &[("peer.service", "old"), ("service.peer.name", "post")])]);
+    assert_eq!(world.requests(), [r#"{client="shop",server="post",connection_type="virtual_node"} 1"#]);
+}
+
+#[test]
 fn spans_wait_in_the_time_of_the_log() {
     let mut world = World::requests_with(|_| ());
     let call = |id| with(client(id), &[("peer.service", "shop")]);
@@ -236,6 +243,7 @@ fn databases_are_named_by_their_server() {
         (vec![database, address, ("network.peer.port", "5432")], "10.0.0.1:5432"),
         (vec![database, address, ("server.address", "pg-1")], "pg-1"),
         (vec![database, ("server.address", "pg-1"), ("peer.service", "pg")], "pg"),
+        (vec![database, ("peer.service", "pg"), ("service.peer.name", "postgres")], "postgres"),
     ] {
         let mut world = World::requests_with(|_| ());
         world.fold(14, "shop", vec![with(client(1), &attributes)]);
