@@ -243,13 +243,13 @@ pub struct DimensionMapping {
     pub join: String,
 }
 
-/// Which spans count. With several policies, a span must pass each.
+/// Which spans count: those that match each `include` or any `include_any` of all policies, and no `exclude`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct FilterPolicy {
     /// Only spans with all of these attributes.
     pub include: Option<PolicyMatch>,
-    /// Only spans with one of these attributes.
+    /// Spans with all of these attributes, whatever `include` says.
     pub include_any: Option<PolicyMatch>,
     /// No spans with all of these attributes.
     pub exclude: Option<PolicyMatch>,

@@ -6,15 +6,15 @@ use vivace_model::{FilterPolicy, MatchType, PolicyAttribute, PolicyMatch, Policy
 
 use crate::spans::{AttributeValue, SpanView};
 
-/// Filter policies, ready for use. A span must pass each.
+/// Filter policies, ready for use. A span matches a list of conditions if all of them hold.
 #[derive(Debug, Default)]
-pub(crate) struct FilterPolicies(Vec<Policy>);
-
-#[derive(Debug)]
-struct Policy {
-    include: Option<Vec<Condition>>,
-    include_any: Option<Vec<Condition>>,
-    exclude: Option<Vec<Condition>>,
+pub(crate) struct FilterPolicies {
+    /// A span that matches all of these is included.
+    include: Vec<Vec<Condition>>,
+    /// So is one that matches any of these.
+    include_any: Vec<Vec<Condition>>,
+    /// A span that matches any of these does not count, although it is included.
+    exclude: Vec<Vec<Condition>>,
 }
 
 /// One attribute of a policy.
@@ -48,23 +48,25 @@ impl FilterPolicies {
         let conditions = |one: &PolicyMatch| {
             one.attributes.iter().map(|own| Condition::new(one.match_type, own)).collect()
         };
-        let policy = |policy: &FilterPolicy| Policy {
-            include: policy.include.as_ref().map(conditions),
-            include_any: policy.include_any.as_ref().map(conditions),
-            exclude: policy.exclude.as_ref().map(conditions),
+        let all = |part: fn(&FilterPolicy) -> Option<&PolicyMatch>| {
+            policies.iter().filter_map(part).map(conditions).collect()
         };
-        Self(policies.iter().map(policy).collect())
+        Self {
+            include: all(|policy| policy.include.as_ref()),
+            include_any: all(|policy| policy.include_any.as_ref()),
+            exclude: all(|policy| policy.exclude.as_ref()),
+        }
     }
 
     /// Whether the span counts.
     pub(crate) fn pass(&self, span: &SpanView<'_>) -> bool {
-        let all = |conditions: &Vec<Condition>| conditions.iter().all(|condition| condition.holds(span));
-        let any = |conditions: &Vec<Condition>| conditions.iter().any(|condition| condition.holds(span));
-        self.0.iter().all(|policy| {
-            policy.include.as_ref().is_none_or(all)
-                && policy.include_any.as_ref().is_none_or(any)
-                && !policy.exclude.as_ref().is_some_and(all)
-        })
+        let matches = |conditions: &Vec<Condition>| conditions.iter().all(|condition| condition.holds(span));
+        let is_included = if self.include.is_empty() {
+            self.include_any.is_empty()
+        } else {
+            self.include.iter().all(matches)
+        };
+        (is_included || self.include_any.iter().any(matches)) && !self.exclude.iter().any(matches)
     }
 }
 

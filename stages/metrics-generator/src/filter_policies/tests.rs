@@ -27,7 +27,7 @@ fn passes(policies: &[FilterPolicy]) -> bool {
 }
 
 #[test]
-fn all_any_and_none_of_the_attributes() {
+fn a_policy_matches_by_all_of_its_attributes() {
     let [both, either, neither] = [
         [("kind", "SPAN_KIND_SERVER"), ("resource.region", "eu")],
         [("kind", "SPAN_KIND_CLIENT"), ("span.http.route", "/pay")],
@@ -39,7 +39,8 @@ fn all_any_and_none_of_the_attributes() {
         (none(), true),
         (FilterPolicy { include: both.clone(), ..none() }, true),
         (FilterPolicy { include: either.clone(), ..none() }, false),
-        (FilterPolicy { include_any: either.clone(), ..none() }, true),
+        (FilterPolicy { include_any: both.clone(), ..none() }, true),
+        (FilterPolicy { include_any: either.clone(), ..none() }, false),
         (FilterPolicy { include_any: neither.clone(), ..none() }, false),
         (FilterPolicy { exclude: both.clone(), ..none() }, false),
         (FilterPolicy { exclude: either.clone(), ..none() }, true),
@@ -48,7 +49,24 @@ fn all_any_and_none_of_the_attributes() {
         assert_eq!(passes(std::slice::from_ref(&policy)), expected, "{policy:?}");
     }
     let policies = [FilterPolicy { include: both, ..none() }, FilterPolicy { include: neither, ..none() }];
-    assert!(!passes(&policies), "each policy must let it pass");
+    assert!(!passes(&policies), "each `include` must let it pass");
+}
+
+#[test]
+fn include_any_is_an_exception_to_include_but_not_to_exclude() {
+    let [eu, us] = ["eu", "us"].map(|region| strict(&[("resource.region", region)]));
+    let include = |one: &Option<PolicyMatch>| FilterPolicy { include: one.clone(), ..Default::default() };
+    let any = |one: &Option<PolicyMatch>| FilterPolicy { include_any: one.clone(), ..Default::default() };
+    let exclude = |one: &Option<PolicyMatch>| FilterPolicy { exclude: one.clone(), ..Default::default() };
+    for (policies, expected) in [
+        ([include(&us), any(&eu)], true),
+        ([include(&eu), any(&us)], true),
+        ([include(&us), any(&us)], false),
+        ([any(&us), any(&eu)], true),
+        ([any(&eu), exclude(&eu)], false),
+    ] {
+        assert_eq!(passes(&policies), expected, "{policies:?}");
+    }
 }
 
 #[test]
