@@ -30,8 +30,8 @@ impl Labels {
         self.add_joined(name, [value]);
     }
 
-    /// Adds a label whose value is made of these parts.
-    pub(crate) fn add_joined(&mut self, name: &str, parts: impl IntoIterator<Item: AsRef<str>>) {
+    /// Adds a label whose value is made of these parts. Returns whether it has a value.
+    pub(crate) fn add_joined(&mut self, name: &str, parts: impl IntoIterator<Item: AsRef<str>>) -> bool {
         let before = self.0.len();
         let name = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
         self.0.extend_from_slice(&(name.len() as u16).to_le_bytes());
@@ -50,6 +50,7 @@ impl Labels {
         } else {
             self.0[length_at..value_at].copy_from_slice(&(length as u16).to_le_bytes());
         }
+        length > 0
     }
 
     /// Names and values in their order.

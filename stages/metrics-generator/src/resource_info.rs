@@ -72,8 +72,10 @@ impl TargetInfo {
                 continue;
             }
             let name = label_name(key);
-            if !["job", "instance", "__name__", "__metrics_gen_instance"].contains(&name.as_str()) {
-                attributes.push((name, value.to_label()));
+            match name.as_str() {
+                "__name__" | "__metrics_gen_instance" => {}
+                "job" | "instance" => attributes.push((format!("__{name}"), value.to_label())),
+                _ => attributes.push((name, value.to_label())),
             }
         }
         // Senders give them in any order. Of equal names the first stays.

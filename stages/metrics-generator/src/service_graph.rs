@@ -105,7 +105,8 @@ struct Plan {
 /// Labels that are made of an attribute.
 #[derive(Debug)]
 struct Dimension {
-    key: String,
+    /// Attributes whose keys lead to this label. The first that a span has gives the value.
+    keys: Vec<String>,
     label: DimensionLabel,
 }
 
@@ -227,8 +228,9 @@ impl Plan {
         for key in &own.dimensions {
             let dimension = Dimension::new(key, own.enable_client_server_prefix);
             // Receivers refuse labels that come twice.
-            if dimensions.iter().all(|other| other.label != dimension.label) {
-                dimensions.push(dimension);
+            match dimensions.iter_mut().find(|other| other.label == dimension.label) {
+                Some(other) => other.keys.extend(dimension.keys),
+                None => dimensions.push(dimension),
             }
         }
         // Settings in another order lead to the same series.
@@ -297,8 +299,8 @@ impl Plan {
         if self.has_virtual_node && edge.connection == Connection::VirtualNode {
             labels.add("virtual_node", if edge.client.has_span { "server" } else { "client" });
         }
-        for Dimension { key, label } in &self.dimensions {
-            let [of_client, of_server] = [edge.client, edge.server].map(|node| node.dimension(key));
+        for Dimension { keys, label } in &self.dimensions {
+            let [of_client, of_server] = [edge.client, edge.server].map(|node| node.dimension(keys));
             match label {
                 DimensionLabel::Shared(label) => {
                     labels.add(label, if of_server.is_empty() { of_client } else { of_server });
@@ -324,7 +326,7 @@ impl Dimension {
             let is_reserved = RESERVED.contains(&label.as_str());
             DimensionLabel::Shared(if is_reserved { format!("__{label}") } else { label })
         };
-        Self { key: key.to_owned(), label }
+        Self { keys: vec![key.to_owned()], label }
     }
 }
 

@@ -77,6 +77,7 @@ struct Plan {
     intrinsic: IntrinsicDimensions,
     has_job: bool,
     has_instance: bool,
+    /// By label. Of those with the same one, the first that a span has gives the value.
     dimensions: Vec<Dimension>,
     layout: HistogramLayout,
     weight: WeightSource,
@@ -169,14 +170,10 @@ impl Plan {
             keys: mapping.source_labels.clone(),
             separator: mapping.join.clone(),
         });
-        let mut dimensions: Vec<Dimension> = Vec::new();
-        for mut dimension in single.chain(mapped) {
+        let mut dimensions: Vec<Dimension> = single.chain(mapped).collect();
+        for dimension in &mut dimensions {
             if RESERVED.contains(&dimension.label.as_str()) {
                 dimension.label.insert_str(0, "__");
-            }
-            // Receivers refuse labels that come twice.
-            if dimensions.iter().all(|other| other.label != dimension.label) {
-                dimensions.push(dimension);
             }
         }
         // Settings in another order lead to the same series.
@@ -215,15 +212,18 @@ impl Plan {
         if is_on.status_message {
             labels.add("status_message", span.status_message);
         }
+        let mut added = None;
         for Dimension { label, keys, separator } in &self.dimensions {
+            // Receivers refuse labels that come twice.
+            if added == Some(label) {
+                continue;
+            }
             let values = keys.iter().filter_map(|key| span.dimension(key)).enumerate();
-            labels.add_joined(
-                label,
-                values.flat_map(|(index, value)| {
-                    let before = if index == 0 { "" } else { separator };
-                    [Cow::Borrowed(before), value.to_label()]
-                }),
-            );
+            let parts = values.flat_map(|(index, value)| {
+                let before = if index == 0 { "" } else { separator };
+                [Cow::Borrowed(before), value.to_label()]
+            });
+            added = labels.add_joined(label, parts).then_some(label);
         }
         if self.has_job {
             add_job(span.resource, labels);
@@ -239,7 +239,9 @@ pub(crate) fn add_job(resource: &ResourceView<'_>, labels: &mut Labels) {
     match (resource.service_namespace, resource.service_name) {
         ("", name) => labels.add("job", name),
         (_, "") => {}
-        (namespace, name) => labels.add_joined("job", [namespace, "/", name]),
+        (namespace, name) => {
+            labels.add_joined("job", [namespace, "/", name]);
+        }
     }
 }
 

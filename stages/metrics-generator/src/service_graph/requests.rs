@@ -81,13 +81,14 @@ impl<'a> Edge<'a> {
 }
 
 impl<'a> Node<'a> {
-    /// An attribute that becomes a label; empty if there is none.
-    pub(super) fn dimension(&self, key: &str) -> &'a str {
+    /// The first of these attributes, which becomes a label; empty if there is none.
+    pub(super) fn dimension(&self, keys: &[String]) -> &'a str {
         if !self.has_span {
             return "";
         }
-        let mut dimensions = self.span.dimensions.iter();
-        dimensions.find(|(name, _)| *name == key).map_or("", |(_, value)| value)
+        let dimensions = &self.span.dimensions;
+        let found = keys.iter().find_map(|key| dimensions.iter().find(|(name, _)| name == key));
+        found.map_or("", |(_, value)| value)
     }
 
     fn of(span: &'a Side) -> Self {

@@ -115,6 +115,36 @@ fn attributes_become_labels() {
 }
 
 #[test]
+fn of_attributes_with_one_label_the_first_that_a_span_has_counts() {
+    let mut settings = settings(&[Processor::SpanMetricsCount, Processor::ServiceGraphsRequest]);
+    let dimensions = ["http.method", "http_method", "http/method"].map(String::from);
+    settings.processor.span_metrics.dimensions = dimensions.to_vec();
+    settings.processor.service_graphs.dimensions = dimensions.to_vec();
+    for (attributes, value) in [
+        (vec![text("http_method", "PUT"), text("http/method", "POST")], "PUT"),
+        (vec![text("http/method", "POST"), text("http.method", "GET")], "GET"),
+    ] {
+        let mut world = World::new(settings.clone());
+        world.fold(vec![Span { attributes, ..span(1, "call", 1) }]);
+        let lines = world.tick();
+        assert!(lines[0].starts_with("traces_spanmetrics") && lines[1].starts_with("traces_service_graph"));
+        for line in lines {
+            let values: Vec<_> = line.split("http_method=\"").skip(1).collect();
+            assert!(values.len() == 1 && values[0].starts_with(value), "{line}");
+        }
+    }
+}
+
+#[test]
+fn target_info_keeps_attributes_that_are_named_as_its_own_labels() {
+    let mut world = World::span_metrics(|settings| settings.enable_target_info = true);
+    let resource = [("service.name", "shop"), ("job", "nightly"), ("instance", "a"), ("__name__", "x")];
+    let at = UnixNanos::from_secs(world.now);
+    read_record(&record(&resource, vec![span(1, "GET", 1)]), &mut |span| world.metrics.fold(span, at));
+    assert_eq!(world.tick()[1], r#"traces_target_info{job="shop",__instance="a",__job="nightly"} 1"#);
+}
+
+#[test]
 fn labels_in_another_order_are_the_same_series() {
     let with = |dimensions: [&str; 2]| {
         let mut settings = settings(&[Processor::SpanMetricsCount]);
