@@ -22,7 +22,7 @@ use crate::spans::{SpanView, kind};
 use crate::tick::Tick;
 use crate::weight::Weight;
 use requests::{Connection, Edge, Requests};
-use sides::{Side, SideReader};
+use sides::{Side, SideReader, linked_producers};
 
 static REQUESTS: Metric<'static> = Metric {
     name: "traces_service_graph_request_total",
@@ -153,14 +153,24 @@ impl ServiceGraph {
             count(&Edge::to(&database, &side, Connection::Database));
             return;
         }
-        if requests.len() >= plan.waiting_max {
-            // So much that the next spans need not do this again.
-            requests.make_room(appended, plan.wait, plan.waiting_max / 2, &mut count);
+        let mut add = |side: Side| {
+            if requests.len() >= plan.waiting_max {
+                // So much that the next spans need not do this again.
+                requests.make_room(appended, plan.wait, plan.waiting_max / 2, &mut count);
+            }
+            if is_client {
+                requests.add_client(side);
+            } else {
+                requests.add_server(side);
+            }
+        };
+        let producers = linked_producers(span);
+        for &producer in &producers {
+            add(side.link_to(producer));
         }
-        if is_client {
-            requests.add_client(side);
-        } else {
-            requests.add_server(side);
+        // A root with links has no other client.
+        if producers.is_empty() || side.parent_id != 0 {
+            add(side);
         }
     }
 
@@ -271,7 +281,8 @@ impl Plan {
         let (client, server) = (edge.client.span, edge.server.span);
         let metrics = family.entity(labels, client.appended.max(server.appended), limiter);
         // An edge is only seen if neither side was dropped by a sampler, so the rarer one tells how many there were.
-        let is_client_rarer = client.weight.millionths() > server.weight.millionths();
+        // Not so for a link: without its producer, it counts for the broker.
+        let is_client_rarer = client.weight.millionths() > server.weight.millionths() && !server.is_link();
         let weight = if is_client_rarer { client.weight } else { server.weight };
         let observe = |histogram: &mut Histogram, nanos: u64, span: &Side| {
             histogram.observe(&self.layout, nanos, weight, span.trace_id(), span.end);

@@ -119,6 +119,13 @@ impl<'a> SpanView<'a> {
         find(self.attributes, key)
     }
 
+    /// The spans that this one links to. Links without valid ids name none, and are left out.
+    pub(crate) fn links(&self) -> impl Iterator<Item = (TraceId, SpanId)> {
+        // The span was read, so its fields are sound.
+        let fields = Fields::new(self.message).map_while(Result::ok);
+        fields.filter(|field| field.number == 13).filter_map(|field| linked_span(field.bytes().ok()?))
+    }
+
     /// An attribute of the resource or else of the span, as labels take them.
     pub(crate) fn dimension(&self, key: &str) -> Option<AttributeValue<'a>> {
         self.resource.attribute(key).or_else(|| self.attribute(key))
@@ -318,6 +325,19 @@ where
     span.trace_id = TraceId::new(trace_id).map_err(|_| Invalid)?;
     SpanId::new(span.span_id).map_err(|_| Invalid)?;
     Ok(span)
+}
+
+fn linked_span(link: &[u8]) -> Option<(TraceId, SpanId)> {
+    let mut ids: [&[u8]; 2] = [&[], &[]];
+    for field in Fields::new(link) {
+        let field = field.ok()?;
+        match field.number {
+            1 => ids[0] = field.bytes().ok()?,
+            2 => ids[1] = field.bytes().ok()?,
+            _ => {}
+        }
+    }
+    TraceId::new(ids[0]).ok().zip(SpanId::new(ids[1]).ok())
 }
 
 fn read_status<'a>(message: &'a [u8], span: &mut SpanView<'a>) -> Result<(), Invalid> {

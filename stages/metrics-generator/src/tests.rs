@@ -3,6 +3,7 @@
 
 mod breaks;
 mod losses;
+mod messages;
 mod tenants;
 mod versions;
 

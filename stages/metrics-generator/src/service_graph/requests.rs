@@ -3,7 +3,8 @@
 //! Does not own: what is read of a span (`sides`), what is counted of a request.
 //!
 //! Spans are only collected at first, and paired at the end of the tick, since nobody sees their edges before. So it
-//! does not matter which side comes first, and a client span can have any number of servers.
+//! does not matter which side comes first, and a client span can have any number of servers. Nor does it matter in
+//! which partition of the slot a side is, so links between traces are paired in the same way.
 
 use std::time::Duration;
 
@@ -122,7 +123,7 @@ impl Requests {
         self.clients.push(span);
     }
 
-    /// Adds the span of a server.
+    /// Adds the span of a server, or a link.
     pub(super) fn add_server(&mut self, span: Side) {
         self.servers.push(span);
     }
@@ -136,7 +137,7 @@ impl Requests {
     /// Spans that were appended within `wait` of each other always meet.
     pub(super) fn settle(&mut self, now: UnixNanos, wait: Duration, visit: &mut dyn FnMut(&Edge<'_>)) {
         self.pair(visit);
-        self.expire(now, wait, visit);
+        self.expire(&|side| now.since(side.appended) < wait, visit);
     }
 
     /// As `settle`, but leaves at most that many spans: if there are more, they wait for a shorter time.
@@ -147,30 +148,47 @@ impl Requests {
         len_max: usize,
         visit: &mut dyn FnMut(&Edge<'_>),
     ) {
-        self.settle(now, wait, visit);
+        let has_links = self.servers.iter().any(Side::is_link);
+        self.pair(visit);
+        // The other side of a link is often in a partition that this tick has yet to read. So messages stay, unless
+        // they take more than half of the room.
+        let messages = self.clients.iter().chain(&self.servers).filter(|side| side.is_messaging);
+        let keeps_messages = has_links && messages.count() <= len_max / 2;
+        let stays =
+            |side: &Side, wait| (keeps_messages && side.is_messaging) || now.since(side.appended) < wait;
+        self.expire(&|side| stays(side, wait), visit);
         let before = self.len();
         while self.len() > len_max {
             wait /= 2;
-            self.expire(now, wait, visit);
+            self.expire(&|side| stays(side, wait), visit);
         }
         self.hurried += (before - self.len()) as u64;
     }
 
     /// Finds the client of each server. It has the span that is the server's parent, or, with tracers that give both
     /// sides one id, the span of the same id. If that one comes in a later tick than the server, the client that is the
-    /// server's parent counts instead.
+    /// server's parent counts instead. The client of a link is the producer that it names.
     fn pair(&mut self, visit: &mut dyn FnMut(&Edge<'_>)) {
         let Self { clients, servers, .. } = self;
         if servers.is_empty() {
             return;
         }
         let mut places = HashMap::with_capacity(clients.len());
+        let mut producers = HashMap::new();
         for (place, client) in clients.iter().enumerate().filter(|(_, client)| client.span_id != 0) {
             places.entry((client.trace, client.span_id)).or_insert(place);
+            if client.is_messaging {
+                producers.entry(client.link_key()).or_insert(place);
+            }
         }
         servers.retain(|server| {
             let of = |id| places.get(&(server.trace, id));
-            let Some(&place) = of(server.span_id).or_else(|| of(server.parent_id)) else {
+            let found = if server.is_link() {
+                producers.get(&server.parent_id)
+            } else {
+                of(server.span_id).or_else(|| of(server.parent_id))
+            };
+            let Some(&place) = found else {
                 return true;
             };
             clients[place].is_paired = true;
@@ -179,11 +197,11 @@ impl Requests {
         });
     }
 
-    /// Drops spans that have waited for that long. The other side of a request may be known by name.
-    fn expire(&mut self, now: UnixNanos, wait: Duration, visit: &mut dyn FnMut(&Edge<'_>)) {
+    /// Drops spans that do not stay. The other side of a request may be known by name.
+    fn expire(&mut self, stays: &dyn Fn(&Side) -> bool, visit: &mut dyn FnMut(&Edge<'_>)) {
         let Self { clients, servers, unpaired, .. } = self;
         clients.retain(|client| {
-            if now.since(client.appended) < wait {
+            if stays(client) {
                 return true;
             }
             if !client.is_paired {
@@ -195,14 +213,14 @@ impl Requests {
             false
         });
         servers.retain(|server| {
-            if now.since(server.appended) < wait {
+            if stays(server) {
                 return true;
             }
-            // Others have a client whose span is missing, and its service is not known.
-            if server.parent_id == 0 {
-                visit(&Edge::from(server.peer.as_deref().unwrap_or(USER), server));
-            } else {
-                *unpaired += 1;
+            match server.peer.as_deref() {
+                peer if server.parent_id == 0 => visit(&Edge::from(peer.unwrap_or(USER), server)),
+                Some(broker) if server.is_link() => visit(&Edge::from(broker, server)),
+                // The span of its client is missing, and that one's service is not known.
+                _ => *unpaired += 1,
             }
             false
         });

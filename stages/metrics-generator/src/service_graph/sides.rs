@@ -1,5 +1,5 @@
 //! What the service graph reads of a span.
-//! Owns: which attributes name a peer or a database.
+//! Owns: which attributes name a peer or a database, and which links name a message.
 //! Does not own: finding the other side of a request (`requests`), the labels of edges.
 
 use std::borrow::Cow;
@@ -8,20 +8,24 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 use serde::{Deserialize, Serialize};
 use vivace_model::{ServiceGraphSettings, TraceId, UnixNanos};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::labels::Labels;
 use crate::spans::{AttributeValue, STATUS_ERROR, SpanView, kind};
 use crate::weight::Weight;
 
-/// A span that is one side of a request.
+/// A span that is one side of a request, or a link of a consumer to the producer of a message.
+///
+/// Snapshots have these. A link has no field of its own, so earlier releases read it: to them it is a server whose
+/// client is missing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Side {
     /// The bytes of the trace id.
     pub(super) trace: [u8; 16],
-    /// 0 if it is invalid.
+    /// 0 for a link.
     pub(super) span_id: u64,
-    /// 0 for a root.
+    /// 0 for a root. For a link, the [`Self::link_key`] of the producer.
     pub(super) parent_id: u64,
     pub(super) service: Arc<str>,
     /// What the span calls the other side.
@@ -48,6 +52,40 @@ impl Side {
     pub(super) const fn nanos(&self) -> u64 {
         self.end.0.saturating_sub(self.start.0)
     }
+
+    pub(super) const fn is_link(&self) -> bool {
+        self.span_id == 0
+    }
+
+    /// By which links of any trace name this span.
+    pub(super) fn link_key(&self) -> u64 {
+        link_key(&self.trace, self.span_id)
+    }
+
+    /// The link of this consumer to one of its [`linked_producers`].
+    pub(super) fn link_to(&self, producer: u64) -> Self {
+        // With a parent, the span may count as the other side of that one already, and its links may be no messages.
+        let peer = self.peer.clone().filter(|_| self.parent_id == 0);
+        Self { span_id: 0, parent_id: producer, peer, ..self.clone() }
+    }
+}
+
+/// The [`Side::link_key`] of each span that a consumer links to, once, and without its parent.
+pub(super) fn linked_producers(span: &SpanView<'_>) -> Vec<u64> {
+    if span.kind != kind::CONSUMER {
+        return Vec::new();
+    }
+    let parent = link_key(span.trace_id.as_bytes(), number(span.parent_span_id));
+    let keys = span.links().map(|(trace, span)| link_key(trace.as_bytes(), number(span.as_bytes())));
+    let mut keys: Vec<u64> = keys.filter(|key| *key != parent).collect();
+    keys.sort_unstable();
+    keys.dedup();
+    keys
+}
+
+/// Never 0, which is the parent of a root.
+fn link_key(trace: &[u8; 16], span_id: u64) -> u64 {
+    xxh3_64_with_seed(trace, span_id).max(1)
 }
 
 /// Reads the sides of requests.
@@ -81,7 +119,9 @@ impl SideReader {
                 dimensions.add(key, &value.to_label());
             }
         }
-        let peer = first(span, &self.peers).map(|name| self.shared(&name));
+        // Messages come from a broker, not from a user.
+        let broker = || if span.kind == kind::CONSUMER { first(span, &["messaging.system"]) } else { None };
+        let peer = first(span, &self.peers).or_else(broker).map(|name| self.shared(&name));
         Side {
             trace: *span.trace_id.as_bytes(),
             span_id: number(span.span_id),
