@@ -370,7 +370,7 @@ ingress:
   hosts: []
   # Paths of the Ingress for HTTP, by component. The port is 3200, for the distributor 4318.
   paths:
-    query-frontend: [{path: /api}]
+    query-frontend: [{path: /api}, {path: /status/services}]
     distributor: [{path: /v1/traces}]
   # Certificates, as in an Ingress.
   tls: []

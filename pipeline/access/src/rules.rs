@@ -11,6 +11,8 @@ use crate::permissions::Verb;
 const STAGES: &str = "/vivace.internal.";
 /// The streams of the query API.
 const STREAMS: &str = "/tempopb.StreamingQuerier/";
+/// The one path of the query API that is there without `api/`, too.
+const SERVICES: &str = "status/services";
 /// Checks of health over gRPC.
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
@@ -87,7 +89,8 @@ impl Need {
 /// The rest of a path of the query API.
 fn below_api<'a>(api_prefix: &str, path: &'a str) -> Option<&'a str> {
     // The configured URL of a data source may end with a slash.
-    path.strip_prefix(api_prefix)?.trim_start_matches('/').strip_prefix("api/")
+    let path = path.strip_prefix(api_prefix)?.trim_start_matches('/');
+    path.strip_prefix("api/").or_else(|| (path == SERVICES).then_some(path))
 }
 
 #[cfg(test)]
@@ -114,6 +117,9 @@ mod tests {
             (Port::Http, "GET", "/apis", Need::Operator),
             (Port::Http, "GET", "/metrics", Need::Operator),
             (Port::Http, "GET", "/status/config", Need::Operator),
+            (Port::Http, "GET", "/status/services", read),
+            (Port::Http, "GET", "/status/services/more", Need::Operator),
+            (Port::Admin, "GET", "/status/services", Need::Operator),
             (Port::Grpc, "GET", "/api/search", Need::Operator),
             (Port::Http, "POST", "/tempopb.StreamingQuerier/Search", read),
             (Port::Grpc, "POST", "/tempopb.StreamingQuerier/Search", read),
@@ -137,6 +143,7 @@ mod tests {
             Need::of(Port::Http, "/tempo", &parts)
         };
         assert_eq!(need("/tempo/api/echo"), Need::Caller(Verb::Read));
+        assert_eq!(need("/tempo/status/services"), Need::Caller(Verb::Read));
         assert_eq!(need("/api/echo"), Need::Operator);
     }
 }

@@ -2,6 +2,7 @@
 {{- define "vivace.routes" -}}
 http:
 - {path: /api, component: query-frontend, port: 3200}
+- {path: /status/services, component: query-frontend, port: 3200}
 - {path: /v1/traces, component: distributor, port: 4318}
 grpc:
 - {service: opentelemetry.proto.collector.trace.v1.TraceService, component: distributor, port: 4317}

@@ -145,7 +145,9 @@ fn examples(path: &str) -> (bool, Vec<String>) {
     };
     let range = format!("&start={}&end={}", NOW.0 / 1_000_000_000 - 600, NOW.0 / 1_000_000_000);
     match path {
-        "/api/echo" | "/api/status/buildinfo" | "/api/status/services" => (false, vec![path.to_owned()]),
+        "/api/echo" | "/api/status/buildinfo" | "/api/status/services" | "/status/services" => {
+            (false, vec![path.to_owned()])
+        }
         "/api/traces/{id}" => (true, vec![path.replace("{id}", TRACE_HEX)]),
         "/api/v2/traces/{id}" => {
             let path = path.replace("{id}", TRACE_HEX);

@@ -273,8 +273,9 @@ async fn requests_before_the_first_query() {
     let build = fixture.get("/tempo/api/status/buildinfo", &[]).await.json();
     assert_eq!((&build["version"], &build["vivaceVersion"]), (&json!("2.9.0"), &json!("1.2.3")));
     assert_eq!(fixture.get("/tempo//api/echo", &[]).await.text(), "echo", "a URL that ends with a slash");
-    let services = fixture.get("/tempo/api/status/services", &[]).await;
-    assert_eq!(services.text(), "querier running\n");
+    for path in ["/tempo/api/status/services", "/tempo/status/services"] {
+        assert_eq!(fixture.get(path, &[]).await.text(), "querier running\n", "{path}");
+    }
 }
 
 #[tokio::test]

@@ -41,11 +41,13 @@ const RETRY_AFTER_SECONDS: u16 = 5;
 const CLIENT_GONE: u16 = 499;
 
 /// The routes and what answers them.
-fn routes() -> [(&'static str, MethodRouter<Arc<Tempo>>); 12] {
+fn routes() -> [(&'static str, MethodRouter<Arc<Tempo>>); 13] {
     [
         ("/api/echo", get("echo")),
         ("/api/status/buildinfo", get(build_info)),
         ("/api/status/services", get(services)),
+        // Tempo's path, by which Kiali sees that tracing is up.
+        ("/status/services", get(services)),
         ("/api/traces/{id}", get(trace_handlers::v1)),
         ("/api/v2/traces/{id}", get(trace_handlers::v2)),
         ("/api/search", get(search_handlers::traces)),
