@@ -22,3 +22,4 @@ mod search_traces;
 mod shuffle_sharding;
 mod streaming;
 mod tag_lookups;
+mod tag_searches;

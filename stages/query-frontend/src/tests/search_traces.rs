@@ -248,8 +248,11 @@ async fn tags_and_unknown_parameters_are_a_query() {
     let querier = Scripted::new(|_| Ok(nothing()));
     let fixture = querier.fixture(config()).await;
     for (query, expected) in [
-        ("tags=service.name%3Dshop%20error%3Dtrue", r#"{ status = error && .service.name = "shop" }"#),
-        ("service.name=shop&limit=7", r#"{ .service.name = "shop" }"#),
+        (
+            "tags=service.name%3Dshop%20error%3Dtrue",
+            r#"{ status = error && .service.name =~ "(?i).*shop.*" }"#,
+        ),
+        ("service.name=shop&limit=7", r#"{ .service.name =~ "(?i).*shop.*" }"#),
         ("minDuration=100ms", "{ traceDuration >= 100ms }"),
         ("service.name=shop&start=1&end=2", "{  }"),
         ("", "{  }"),

@@ -23,6 +23,9 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
     if rest.is_empty() {
         return None;
     }
+    if rest == "0" {
+        return Some(Duration::ZERO);
+    }
     while !rest.is_empty() {
         let number = rest.find(|char: char| !char.is_ascii_digit() && char != '.')?;
         let (digits, after) = rest.split_at(number);
@@ -71,6 +74,7 @@ mod tests {
     #[test]
     fn durations_are_read() {
         for (text, nanoseconds) in [
+            ("0", 0),
             ("1s", 1_000_000_000_u64),
             ("1.5s", 1_500_000_000),
             ("1h30m", 5_400_000_000_000),

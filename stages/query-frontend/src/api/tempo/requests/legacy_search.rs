@@ -10,12 +10,14 @@ use super::invalid;
 use crate::QueryError;
 use crate::api::tempo::duration::go_duration;
 
-/// The TraceQL query for spans with all these attributes, in traces that took from `least` to `most`.
+/// The TraceQL query for spans with all these attributes, in traces that took from `least` to `most`. A text matches if
+/// it contains the value. Zero is no limit, as in the messages of gRPC.
 pub(crate) fn query_of_tags(
     tags: &BTreeMap<String, String>,
     least: Option<Duration>,
     most: Option<Duration>,
 ) -> Result<String, QueryError> {
+    let most = most.filter(|most| !most.is_zero());
     if least.zip(most).is_some_and(|(least, most)| most < least) {
         return Err(invalid("maxDuration must not be less than minDuration"));
     }
@@ -26,21 +28,40 @@ pub(crate) fn query_of_tags(
 }
 
 fn condition(key: &str, value: &str) -> String {
+    let pattern = quoted(&containing(value));
     match (key, value) {
-        ("name", _) => return format!("name = {}", quoted(value)),
-        ("root.name", _) => return format!("rootName = {}", quoted(value)),
-        ("root.service.name", _) => return format!("rootServiceName = {}", quoted(value)),
+        ("name", _) => return format!("name =~ {pattern}"),
+        ("root.name", _) => return format!("rootName =~ {pattern}"),
+        ("root.service.name", _) => return format!("rootServiceName =~ {pattern}"),
         ("status.code", "ok" | "error" | "unset") => return format!("status = {value}"),
         ("error", "true") => return "status = error".to_owned(),
         _ => {}
     }
     let attribute = Target::Unscoped(Arc::from(key)).to_string();
-    let text = format!("{attribute} = {}", quoted(value));
+    let text = format!("{attribute} =~ {pattern}");
     // Such searches have only text values, whatever type the spans have.
-    let bare = value.parse::<f64>().is_ok_and(f64::is_finite)
-        && value.starts_with(|first: char| first.is_ascii_digit())
-        || matches!(value, "true" | "false");
-    if bare { format!("({text} || {attribute} = {value})") } else { text }
+    if is_literal(value) { format!("({text} || {attribute} = {value})") } else { text }
+}
+
+/// The pattern for texts that contain this one, in upper or lower case.
+fn containing(text: &str) -> String {
+    let mut pattern = String::from("(?i).*");
+    for char in text.chars() {
+        if r"\.+*?()|[]{}^$".contains(char) {
+            pattern.push('\\');
+        }
+        pattern.push(char);
+    }
+    pattern + ".*"
+}
+
+/// Whether TraceQL reads the text as a number or a truth value. Ids that look like `12e34` or have 30 digits are none.
+fn is_literal(text: &str) -> bool {
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let number = text.strip_prefix('-').unwrap_or(text);
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
+    let is_number = is_digits(whole) && is_digits(fraction) && whole.parse::<i64>().is_ok();
+    is_number || matches!(text, "true" | "false")
 }
 
 fn quoted(text: &str) -> String {
@@ -71,14 +92,19 @@ mod tests {
     fn tags_become_a_query_that_parses() {
         for (tags, least, most, expected) in [
             (&[][..], None, None, "{  }"),
-            (&[("service.name", "shop")], None, None, r#"{ .service.name = "shop" }"#),
+            (&[("service.name", "shop")], None, None, r#"{ .service.name =~ "(?i).*shop.*" }"#),
             (
                 &[("error", "true"), ("http.status_code", "500")],
                 Some(100),
                 Some(2500),
-                r#"{ status = error && (.http.status_code = "500" || .http.status_code = 500) && traceDuration >= 100ms && traceDuration <= 2.5s }"#,
+                r#"{ status = error && (.http.status_code =~ "(?i).*500.*" || .http.status_code = 500) && traceDuration >= 100ms && traceDuration <= 2.5s }"#,
             ),
-            (&[("name", "a \"b\"")], None, None, r#"{ name = "a \"b\"" }"#),
+            (&[("name", "a \"b\"")], None, None, r#"{ name =~ "(?i).*a \"b\".*" }"#),
+            (&[("root.name", "a.b(")], None, None, r#"{ rootName =~ "(?i).*a\\.b\\(.*" }"#),
+            (&[("a", "-1.5")], None, None, r#"{ (.a =~ "(?i).*-1\\.5.*" || .a = -1.5) }"#),
+            (&[("a", "12e34")], None, None, r#"{ .a =~ "(?i).*12e34.*" }"#),
+            (&[("a", "99999999999999999999")], None, None, r#"{ .a =~ "(?i).*99999999999999999999.*" }"#),
+            (&[], Some(5), Some(0), "{ traceDuration >= 5ms }"),
         ] {
             let query = query(tags, least, most).unwrap();
             assert_eq!(query, expected);
