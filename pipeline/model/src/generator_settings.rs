@@ -25,7 +25,7 @@ overridable! {
         max_active_entities: u32 = 100_000,
         /// Most values of a label; others become `__cardinality_overflow__`. 0: no limit.
         max_cardinality_per_label: u32 = 0,
-        /// How often samples are written: a multiple of 15 s.
+        /// How often samples are written: a multiple of 15 s. Zero: as if it were not set.
         #[serde(with = "humantime_serde")]
         collection_interval: Duration = Duration::from_secs(15),
         /// Count, but write nothing.
@@ -201,6 +201,7 @@ pub enum Processor {
 pub enum HistogramKind {
     /// A series for each bucket.
     #[default]
+    #[serde(alias = "")]
     Classic,
     /// One series with exponential buckets.
     Native,
@@ -214,6 +215,7 @@ pub enum HistogramKind {
 pub enum SpanNameSanitization {
     /// Names stay as they are.
     #[default]
+    #[serde(alias = "")]
     Disabled,
     /// Names stay, and the status tells how many there would be.
     DryRun,
@@ -314,6 +316,19 @@ impl GeneratorSettings {
             | Processor::HostInfo => part,
         };
         self.processors.contains(&part) || self.processors.contains(&whole)
+    }
+}
+
+impl GeneratorOverrides {
+    /// Without the values by which Tempo says that a key is not set, and which mean nothing else here.
+    #[must_use]
+    pub fn without_unset(&self) -> Self {
+        let mut set = self.clone();
+        set.collection_interval.take_if(|interval| interval.is_zero());
+        set.native_histogram_bucket_factor.take_if(|factor| *factor == 0.0);
+        set.trace_id_label_name.take_if(|name| name.is_empty());
+        set.processor.host_info.metric_name.take_if(|name| name.is_empty());
+        set
     }
 }
 

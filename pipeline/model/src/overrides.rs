@@ -105,6 +105,9 @@ pub struct CompactionOverrides {
     /// Means `retention.keep`.
     #[serde(with = "humantime_serde")]
     pub block_retention: Option<Duration>,
+    /// In Tempo this stops retention, too. So it means a `retention.keep` of zero, whatever else the tenant has. Merges
+    /// go on.
+    pub compaction_disabled: Option<bool>,
 }
 
 /// Tempo's group for the size of a trace.
@@ -130,6 +133,8 @@ impl TenantOverrides {
         Key::group("cost_attribution", CostAttributionOverrides::KEYS),
         Key::group("metrics_generator", GeneratorOverrides::KEYS),
     ];
+    /// Keys of Tempo that are read, although no limit has their name.
+    pub const OF_TEMPO: [&'static str; 1] = ["compaction.compaction_disabled"];
     /// Keys that Tempo has in other groups, each with the one that means the same. Either is read.
     pub const MOVED: [[&'static str; 2]; 2] = [
         ["compaction.block_retention", "retention.keep"],
@@ -181,6 +186,9 @@ impl TenantLimits {
         if let (None, Some(keep)) = (by.retention.keep, by.compaction.block_retention) {
             retention.keep = keep;
         }
+        if by.compaction.compaction_disabled == Some(true) {
+            retention.keep = Duration::ZERO;
+        }
         let mut ingestion = self.ingestion.overridden(&by.ingestion);
         if let (None, Some(bytes)) = (by.ingestion.trace_bytes_max, by.global.max_bytes_per_trace) {
             ingestion.trace_bytes_max = bytes;
@@ -192,7 +200,7 @@ impl TenantLimits {
             metrics_generator: if by.metrics_generator == GeneratorOverrides::default() {
                 Arc::clone(&self.metrics_generator)
             } else {
-                Arc::new(self.metrics_generator.overridden(&by.metrics_generator))
+                Arc::new(self.metrics_generator.overridden(&by.metrics_generator.without_unset()))
             },
             remote_write_headers: match &by.metrics_generator.remote_write_headers {
                 Some(headers) => Arc::new(headers.clone()),

@@ -161,9 +161,9 @@ overridable! {
     #[derive(Eq)]
     CostAttribution, CostAttributionOverrides
     {
-        /// Label of the metric by attribute, such as `{ resource.service.name: service }`. Empty: not counted by
-        /// attributes.
-        dimensions: BTreeMap<String, String> = BTreeMap::new(),
+        /// Label of the metric by attribute, such as `{ resource.service.name: service }`. Without a label, it is
+        /// named after the attribute. Empty: not counted by attributes.
+        dimensions: BTreeMap<String, Option<String>> = BTreeMap::new(),
         /// Most combinations of values; others are counted together.
         series_max as "max_cardinality": usize = 10_000,
     }

@@ -63,7 +63,8 @@ impl Dimensions {
         let mut dimensions = Self { series_max, ..Self::default() };
         for (attribute, label) in &attribution.dimensions {
             let Ok(attribute) = attribute.parse::<Dimension>();
-            dimensions.labels.push(label_name(if label.is_empty() { attribute.key() } else { label }));
+            let label = label.as_deref().filter(|label| !label.is_empty());
+            dimensions.labels.push(label_name(label.unwrap_or_else(|| attribute.key())));
             dimensions.attributes.push(attribute);
         }
         dimensions
@@ -162,7 +163,7 @@ mod tests {
     use super::*;
 
     fn attribution(dimensions: &[(&str, &str)], series_max: usize) -> CostAttribution {
-        let own = |(attribute, label): &(&str, &str)| ((*attribute).to_owned(), (*label).to_owned());
+        let own = |(attribute, label): &(&str, &str)| ((*attribute).to_owned(), Some((*label).to_owned()));
         CostAttribution { dimensions: dimensions.iter().map(own).collect(), series_max }
     }
 

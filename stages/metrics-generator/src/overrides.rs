@@ -19,6 +19,7 @@ const INTERVAL_MAX: Duration = Duration::from_secs(5 * 60);
 /// # Errors
 /// What is wrong, in words.
 pub fn check_overrides(overrides: &GeneratorOverrides) -> Result<(), String> {
+    let overrides = overrides.without_unset();
     let is_usual = |interval: Duration| (INTERVAL..=INTERVAL_MAX).contains(&interval);
     if !overrides.collection_interval.is_none_or(is_usual) {
         return Err("collection_interval must be from 15s to 5m".to_owned());

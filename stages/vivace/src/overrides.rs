@@ -63,7 +63,7 @@ impl LimitSources {
         } else {
             Watched::open_text(path.clone(), OverridesFile::parse).context("VIVACE_OVERRIDES_FILE")?
         };
-        file.current().warn_of_unused();
+        file.current().warn();
         let settings = defaults(settings);
         let limits = Watched::fixed(Limits::new(&settings, file.current().overrides.clone()));
         Ok(Self { settings, file, stored: StoredOverrides::new(store), limits })
@@ -119,8 +119,8 @@ impl LimitSources {
         let before = self.file.current();
         self.file.look();
         let now = self.file.current();
-        if now.unused != before.unused {
-            now.warn_of_unused();
+        if now.unused != before.unused || now.zero_retention() != before.zero_retention() {
+            now.warn();
         }
     }
 
@@ -149,19 +149,41 @@ impl OverridesFile {
                 from_yaml(&file.to_string())?
             }
         };
-        let tenants = overrides.tenants.iter().map(|(name, own)| (name.as_str(), own));
-        for (name, own) in tenants.chain([("defaults", &overrides.defaults), ("*", &overrides.others)]) {
+        for (name, own) in entries(&overrides) {
             check(own).map_err(|problem| format!("{name}: {problem}"))?;
         }
         Ok(Self { overrides, unused })
     }
 
-    fn warn_of_unused(&self) {
+    /// What to say about retentions of zero. Earlier releases kept those traces for ever, and an update must not delete
+    /// them.
+    fn zero_retention(&self) -> Option<String> {
+        let zero = entries(&self.overrides)
+            .filter(|(_, own)| own.compaction.block_retention == Some(Duration::ZERO));
+        let names: Vec<_> = zero.map(|(name, _)| name).collect();
+        (!names.is_empty()).then(|| {
+            format!(
+                "{}: a `compaction.block_retention` of 0 keeps traces for ever, while Tempo takes the default. Remove it, or write `retention.keep: 0s`",
+                names.join(", ")
+            )
+        })
+    }
+
+    fn warn(&self) {
+        if let Some(warning) = self.zero_retention() {
+            warn!("{warning}");
+        }
         if !self.unused.is_empty() {
             let keys = self.unused.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
             warn!(keys, "the overrides file has keys of Tempo that Vivace does not need, they are ignored");
         }
     }
+}
+
+/// All entries of a file, by their names.
+fn entries(overrides: &Overrides) -> impl Iterator<Item = (&str, &TenantOverrides)> {
+    let tenants = overrides.tenants.iter().map(|(name, own)| (name.as_str(), own));
+    tenants.chain([("defaults", &overrides.defaults), ("*", &overrides.others)])
 }
 
 /// Checks what only the stages understand.
@@ -206,7 +228,8 @@ pub(crate) fn check_file(path: &Path) -> Result<String> {
     let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
     let file = OverridesFile::parse(&text).map_err(|problem| anyhow!("{}: {problem}", path.display()))?;
     let unused: String = file.unused.iter().map(|key| format!("ignored: {key}\n")).collect();
-    Ok(format!("{unused}{} is valid, with {} tenants\n", path.display(), file.overrides.tenants.len()))
+    let zero = file.zero_retention().map(|warning| format!("warning: {warning}\n")).unwrap_or_default();
+    Ok(format!("{unused}{zero}{} is valid, with {} tenants\n", path.display(), file.overrides.tenants.len()))
 }
 
 #[cfg(test)]

@@ -118,7 +118,8 @@ async fn a_trace_that_is_too_large_loses_its_later_spans() {
 #[tokio::test]
 async fn usage_adds_up_to_what_was_acknowledged() {
     let dimensions = [("resource.service.name", "service"), ("span.http.route", "route")];
-    let dimensions = dimensions.map(|(attribute, label)| (attribute.to_owned(), label.to_owned())).into();
+    let dimensions =
+        dimensions.map(|(attribute, label)| (attribute.to_owned(), Some(label.to_owned()))).into();
     let cost_attribution = Arc::new(CostAttribution { dimensions, series_max: 5 });
     let limits = TenantLimits { cost_attribution, ..TenantLimits::default() };
     let stage = Stage::start_limited(Limits::new(&limits, Overrides::default())).await;

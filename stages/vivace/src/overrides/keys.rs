@@ -1,7 +1,7 @@
 //! Compares the keys of overrides with the known ones, so that a misspelled limit is noticed.
 //! Owns: which keys of Tempo have no meaning here. Does not own: the known keys (vivace-model), the types of values.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use vivace_model::{Key, TenantOverrides};
@@ -9,7 +9,7 @@ use vivace_runtime::nearest;
 
 /// Keys of Tempo that are accepted and ignored, by path; a star stands for any ending. What they limit does not exist
 /// here, or has a setting of the process.
-const UNUSED: [&str; 23] = [
+const UNUSED: [&str; 24] = [
     "forwarder",
     "ingestion.artificial_delay",
     "ingestion.creation_grace_period",
@@ -26,9 +26,10 @@ const UNUSED: [&str; 23] = [
     "read.metrics_spanonly_fetch",
     "read.span_pruning_*",
     "read.unsafe_query_hints",
-    "compaction.compaction_*",
+    "compaction.compaction_window",
     "metrics_generator.forwarder",
     "metrics_generator.processor.local_blocks",
+    "metrics_generator.processor.service_graphs.workers",
     "metrics_generator.ring_size",
     "extensions",
     "forwarders",
@@ -87,12 +88,14 @@ pub(super) fn unused(own: &Value) -> Result<BTreeSet<String>, String> {
     Known::new().compare("", own, &mut unused).map(|()| unused)
 }
 
-/// The known keys by path, such as `ingestion.rate_limit_bytes`, without groups.
-struct Known(BTreeSet<String>);
+/// The known keys by path, such as `ingestion.rate_limit_bytes`, without groups. With each, whether it is a list.
+struct Known(BTreeMap<String, bool>);
 
 impl Known {
     fn new() -> Self {
-        let mut known = TenantOverrides::MOVED.map(|[tempo, _]| tempo.to_owned()).into();
+        let of_tempo =
+            TenantOverrides::MOVED.map(|[tempo, _]| tempo).into_iter().chain(TenantOverrides::OF_TEMPO);
+        let mut known = of_tempo.map(|path| (path.to_owned(), false)).collect();
         add("", TenantOverrides::KEYS, &mut known);
         Self(known)
     }
@@ -100,7 +103,10 @@ impl Known {
     fn compare(&self, above: &str, group: &Value, unused: &mut BTreeSet<String>) -> Result<(), String> {
         for (name, value) in group.as_object().into_iter().flatten() {
             let path = format!("{above}{name}");
-            if self.0.contains(&path) {
+            if let Some(&is_list) = self.0.get(&path) {
+                if is_list && !(value.is_array() || value.is_null()) {
+                    return Err(format!("`{path}` must be a list: write `[a, b]`, or `[a]` for one"));
+                }
                 continue;
             }
             if is_unused(&path) {
@@ -108,7 +114,7 @@ impl Known {
                 continue;
             }
             let below = format!("{path}.");
-            if !self.0.iter().any(|known| known.starts_with(&below)) {
+            if !self.0.keys().any(|known| known.starts_with(&below)) {
                 return Err(self.unknown(&path));
             }
             self.compare(&below, value, unused)?;
@@ -121,21 +127,32 @@ impl Known {
     }
 
     fn unknown(&self, path: &str) -> String {
-        let groups = self.0.iter().flat_map(|known| known.match_indices('.').map(|(end, _)| &known[..end]));
-        let known: Vec<&str> = self.0.iter().map(String::as_str).chain(groups).collect();
+        if let Some(grouped) = self.grouped(path) {
+            return format!("`{path}` is a key of Tempo's old, flat format: its place is `{grouped}`");
+        }
+        let groups = self.0.keys().flat_map(|known| known.match_indices('.').map(|(end, _)| &known[..end]));
+        let known: Vec<&str> = self.0.keys().map(String::as_str).chain(groups).collect();
         match nearest(path, &known) {
             Some(nearest) => format!("unknown key `{path}`, did you mean `{nearest}`?"),
             None => format!("unknown key `{path}`, docs/tenants.md has all keys"),
         }
     }
+
+    /// The path of a flat key, which has underscores in the place of dots, or lacks the group.
+    fn grouped(&self, flat: &str) -> Option<&str> {
+        self.0.keys().map(String::as_str).chain(UNUSED).find(|path| {
+            path.replace('.', "_") == flat
+                || path.split_once('.').is_some_and(|(_, key)| key == flat && !key.contains('.'))
+        })
+    }
 }
 
 /// Adds the paths of keys.
-fn add(above: &str, keys: &[Key], known: &mut BTreeSet<String>) {
+fn add(above: &str, keys: &[Key], known: &mut BTreeMap<String, bool>) {
     for key in keys {
         let path = format!("{above}{}", key.name);
         if key.keys.is_empty() {
-            known.insert(path);
+            known.insert(path, key.value.starts_with("Vec") || key.value.starts_with("BTreeSet"));
         } else {
             add(&format!("{path}."), key.keys, known);
         }

@@ -37,13 +37,14 @@ overrides:
     read: { max_search_duration: 48h, span_pruning_enabled: true }
     compaction: { block_retention: 336h0m0s, compaction_window: 1h }
     forwarders: [other]
-    cost_attribution: { max_cardinality: 100, dimensions: { resource.team: team } }
+    cost_attribution: { max_cardinality: 100, dimensions: { resource.team: team, service.name: } }
     metrics_generator:
       ring_size: 2
       processors: [service-graphs, span-metrics, local-blocks]
       remote_write_headers: { X-Scope-OrgID: 17 }
       processor:
         span_metrics: { dimensions: [http.route], enable_target_info: true }
+        service_graphs: { workers: 10 }
     storage: { parquet_dedicated_columns: [] }
   empty:
     read:
@@ -54,6 +55,7 @@ overrides:
         "forwarders",
         "ingestion.max_global_traces_per_user",
         "ingestion.tenant_shard_size",
+        "metrics_generator.processor.service_graphs.workers",
         "metrics_generator.processors: local-blocks",
         "metrics_generator.ring_size",
         "read.span_pruning_enabled",
@@ -66,11 +68,60 @@ overrides:
     assert_eq!(small.ingestion.trace_bytes_max, ByteSize(5_000_000));
     assert_eq!(small.queries.search_range_max, Duration::from_secs(48 * 3600));
     assert_eq!(small.retention.keep, Duration::from_secs(14 * 24 * 3600));
-    assert_eq!(small.cost_attribution.dimensions["resource.team"], "team");
+    assert_eq!(small.cost_attribution.dimensions["resource.team"].as_deref(), Some("team"));
+    assert_eq!(small.cost_attribution.dimensions["service.name"], None);
     assert_eq!(small.remote_write_headers["X-Scope-OrgID"].reveal(), "17");
     assert!(small.metrics_generator.processor.span_metrics.enable_target_info);
     assert_eq!(other.ingestion.bytes_rate, ByteSize(30_000_000));
     assert_eq!(empty.ingestion.bytes_rate, ByteSize(0), "the star is for tenants without an entry");
+}
+
+fn limits_of(file: &str) -> Limits {
+    Limits::new(&defaults(&settings(&[])), OverridesFile::parse(file).unwrap().overrides)
+}
+
+#[test]
+fn what_tempo_writes_for_no_value_is_the_default() {
+    let limits = limits_of(
+        r#"
+defaults: { metrics_generator: { collection_interval: 1m } }
+overrides:
+  a:
+    metrics_generator:
+      collection_interval: 0s
+      trace_id_label_name: ""
+      span_name_sanitization: ""
+      generate_native_histograms: ""
+      native_histogram_bucket_factor: 0
+      processor: { host_info: { metric_name: "" } }
+"#,
+    );
+    let [own, other] = ["a", "b"].map(|name| &limits.of(&name.parse().unwrap()).metrics_generator);
+    assert_eq!(own, other);
+    assert_eq!(own.collection_interval, Duration::from_secs(60));
+}
+
+#[test]
+fn nothing_expires_while_compaction_is_disabled() {
+    let limits = limits_of(
+        "overrides:
+  held: { compaction: { compaction_disabled: true, block_retention: 1h } }
+  other: { compaction: { compaction_disabled: false, block_retention: 1h } }",
+    );
+    let keep = |name: &str| limits.of(&name.parse().unwrap()).retention.keep.as_secs();
+    assert_eq!(["held", "other"].map(keep), [0, 3600]);
+}
+
+#[test]
+fn a_block_retention_of_zero_keeps_traces_and_is_pointed_out() {
+    let file = "overrides: {a: {compaction: {block_retention: 0s}}, b: {retention: {keep: 0s}}}";
+    assert_eq!(limits_of(file).of(&"a".parse().unwrap()).retention.keep, Duration::ZERO);
+    let warning = OverridesFile::parse(file).unwrap().zero_retention().unwrap();
+    assert!(warning.starts_with("a: a `compaction.block_retention` of 0 keeps traces for ever"), "{warning}");
+    assert_eq!(
+        OverridesFile::parse("overrides: {b: {retention: {keep: 0s}}}").unwrap().zero_retention(),
+        None
+    );
 }
 
 #[test]
@@ -112,6 +163,17 @@ fn problems_name_what_was_meant() {
         ),
         ("defaults: {ingestions: {}}", "defaults: unknown key `ingestions`, did you mean `ingestion`?"),
         ("overrides: {a: {nonsense: 1}}", "unknown key `nonsense`, docs/tenants.md has all keys"),
+        ("overrides: {a: {block_retention: 1h}}", "flat format: its place is `compaction.block_retention`"),
+        ("overrides: {a: {max_bytes_per_trace: 1}}", "its place is `global.max_bytes_per_trace`"),
+        ("overrides: {a: {max_traces_per_user: 1}}", "its place is `ingestion.max_traces_per_user`"),
+        (
+            "defaults: {metrics_generator_processor_span_metrics_dimensions: []}",
+            "its place is `metrics_generator.processor.span_metrics.dimensions`",
+        ),
+        (
+            "defaults: {metrics_generator: {processors: span-metrics}}",
+            "`metrics_generator.processors` must be a list",
+        ),
         ("tenant: {a: {}}", "unknown key `tenant`, expected `overrides` or `defaults`"),
         (
             "overrides: {a: {metrics_generator: {processor: {span_metric: {}}}}}",
