@@ -9,6 +9,7 @@ k8s/charts/vivace/files/tempo-distributed.yaml. Needs PyYAML.
 
 import copy
 import json
+import re
 import sys
 from pathlib import Path
 
@@ -34,12 +35,17 @@ FLAT_GROUPS = [f"metrics_generator.processor.{name}" for name in ("service_graph
 FLAT_GROUPS += ["metrics_generator", "ingestion"]
 FLAT_KEYS = {
     "block_retention": "compaction.block_retention",
+    "compaction_disabled": "compaction.compaction_disabled",
     "max_bytes_per_trace": "global.max_bytes_per_trace",
     "max_metrics_duration": "read.max_metrics_duration",
     "max_search_duration": "read.max_search_duration",
 }
 # Flat keys that limit what does not exist here.
 FLAT_UNUSED = ("ingestion_tenant_shard_size", "metrics_generator_ring_size", "metrics_generator_forwarder")
+FLAT_UNUSED += ("metrics_generator_processor_local_blocks",)
+# Keys of `overrides` that are no tenants.
+NO_TENANTS = ["defaults", "per_tenant_override_config", "per_tenant_override_period", "user_configurable_overrides"]
+NO_TENANTS += ["enable_legacy_overrides"]
 
 
 def migrate(old):
@@ -50,7 +56,9 @@ def migrate(old):
     storage(old, new, dropped)
     remote_write(old, new, dropped)
     ingress_hosts(old)
+    tenants(old)
     overrides(old, dropped)
+    other_meanings(old, dropped)
     for path, value in leaves(old):
         key, now = entry(table["moved"], path)
         if key:
@@ -67,6 +75,11 @@ def migrate(old):
     if new.get("multitenancyEnabled"):
         # As Tempo does.
         put(new, ("config", "VIVACE_ACCESS_TENANT_HEADER_TRUSTED"), True)
+        put(new, ("config", "VIVACE_QUERY_FRONTEND_MULTI_TENANT_QUERIES_ENABLED"), True)
+    own = (new.get("per_tenant_overrides") or {}).values()
+    if any(find(keys, "metrics_generator", "processors") for keys in own):
+        # Tempo makes no metrics for the other tenants.
+        put(new, ("overrides", "defaults", "metrics_generator", "processors"), [])
     return new, dropped
 
 
@@ -127,6 +140,25 @@ def ingress_hosts(old):
         ingress["hosts"] = [host["host"] if isinstance(host, dict) else host for host in ingress["hosts"]]
 
 
+def tenants(old):
+    """Early charts had the tenants in `overrides`: as the text of a file, or as a map."""
+    found = old.pop("overrides", None) or {}
+    if isinstance(found, str):
+        found = find(yaml.safe_load(found), "overrides") or {}
+    for key, value in found.items():
+        is_tenant = isinstance(value, dict) and key not in NO_TENANTS
+        put(old, ("per_tenant_overrides" if is_tenant else "overrides", key), value)
+
+
+def other_meanings(old, dropped):
+    """Removes values that would do something else here."""
+    if take(old, "metricsGenerator", "config", "processor", "service_graphs", "max_items"):
+        why = "it counts all spans of 25 s here, not open requests; the default is 100000"
+        dropped.append(f"metricsGenerator.config.processor.service_graphs.max_items: {why}")
+    if not old.get("useExternalConfig") and take(old, "externalRuntimeConfigName"):
+        dropped.append("externalRuntimeConfigName: here it would name a ConfigMap of yours, in place of the overrides")
+
+
 def overrides(old, dropped):
     """Puts the flat keys of old overrides into their groups."""
     everyone = old.get("global_overrides") or {}
@@ -143,6 +175,9 @@ def overrides(old, dropped):
                 put(keys, now.split("."), value)
             else:
                 dropped.append(f"{scope}.{key}: there is no such limit, see docs/tenants.md")
+        if re.fullmatch(r"(0+[a-z]*)+", str(find(keys, "compaction", "block_retention"))):
+            take(keys, "compaction", "block_retention")
+            dropped.append(f"{scope}.compaction.block_retention: 0 is the default there, but for ever here")
 
 
 def grouped(key):
@@ -209,7 +244,9 @@ def take(values, *path):
 
 def put(values, path, value):
     for name in path[:-1]:
-        values = values.setdefault(name, {})
+        if values.get(name) is None:
+            values[name] = {}
+        values = values[name]
     values.setdefault(path[-1], value)
 
 
@@ -222,7 +259,10 @@ def main():
         sys.exit(f"{sys.argv[1]} cannot be read: {getattr(problem, 'strerror', None) or problem}")
     if not isinstance(old, dict):
         sys.exit(f"{sys.argv[1]} has no values: it must be the values file of tempo-distributed")
-    new, dropped = migrate(old)
+    try:
+        new, dropped = migrate(old)
+    except yaml.YAMLError as problem:
+        sys.exit(f"{sys.argv[1]}: the text in `overrides` cannot be read: {problem}")
     put(new, ("kafka", "brokers"), "")
     print("# Made from values of tempo-distributed. Set kafka.brokers.")
     print(yaml.safe_dump(new, sort_keys=False), end="")

@@ -265,6 +265,14 @@ def test_otlp_over_grpc_is_reachable_from_outside():
     assert path["backend"]["service"] == {"name": "x-vivace-distributor", "port": {"number": 4317}}
 
 
+def test_the_status_of_services_is_reachable_wherever_the_api_is():
+    objects = render(example("production"))
+    ingress = [path["path"] for path in objects["Ingress", ""]["spec"]["rules"][0]["http"]["paths"]]
+    route = [rule["matches"][0]["path"]["value"] for rule in objects["HTTPRoute", ""]["spec"]["rules"]]
+    assert "/status/services" in ingress and "/status/services" in route
+    assert "location /status/services {" in objects["ConfigMap", "gateway"]["data"]["nginx.conf"]
+
+
 def test_nothing_leads_around_the_authentication_of_the_gateway():
     objects = render(example("production"))
     backends = [

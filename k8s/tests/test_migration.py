@@ -62,6 +62,44 @@ def test_arguments_of_tempo_are_dropped():
     assert [line.split(":")[0] for line in dropped] == ["distributor.extraArgs", "global.extraArgs"]
 
 
+def test_values_that_would_do_something_else_are_dropped():
+    probe = {"httpGet": {"path": "/ready"}}
+    graph = {"max_items": 10000, "wait": "5s"}
+    new, dropped = migrate.migrate(
+        {
+            "tempo": {"livenessProbe": probe},
+            "querier": {"image": {"repository": "grafana/tempo", "tag": "2.9.0", "registry": "mirror"}},
+            "gateway": {"image": {"tag": "1.27"}, "readinessProbe": probe, "livenessProbe": probe},
+            "metricsGenerator": {"config": {"processor": {"service_graphs": graph}}},
+            "externalRuntimeConfigName": "tempo-runtime",
+            "per_tenant_overrides": {"a": {"block_retention": "0s"}, "b": {"block_retention": "10h0m0s"}},
+        }
+    )
+    assert new == {
+        "querier": {"image": {"registry": "mirror"}},
+        "gateway": {"image": {"tag": "1.27"}},
+        "overrides": {"defaults": {"metrics_generator": {"processor": {"service_graphs": {"wait": "5s"}}}}},
+        "per_tenant_overrides": {"a": {}, "b": {"compaction": {"block_retention": "10h0m0s"}}},
+    }
+    assert len(dropped) == 8, dropped
+    external = migrate.migrate({"useExternalConfig": True, "externalRuntimeConfigName": "mine"})[0]
+    assert external == {"externalRuntimeConfigName": "mine"}
+
+
+def test_defaults_of_tempo_are_written_out():
+    shop = {"shop": {"metrics_generator": {"processors": ["span-metrics"]}}}
+    new, _ = migrate.migrate({"multitenancyEnabled": True, "per_tenant_overrides": shop})
+    assert new["config"]["VIVACE_QUERY_FRONTEND_MULTI_TENANT_QUERIES_ENABLED"] is True
+    assert new["overrides"] == {"defaults": {"metrics_generator": {"processors": []}}}, "others have no metrics"
+
+
+def test_tenants_of_early_charts_keep_their_overrides():
+    shop = {"shop": {"compaction": {"block_retention": "2160h", "compaction_disabled": True}}}
+    flat = {"block_retention": "2160h", "compaction_disabled": True}
+    for overrides in (shop, yaml.safe_dump({"overrides": {"shop": flat}})):
+        assert migrate.migrate({"overrides": overrides}) == ({"per_tenant_overrides": shop}, [])
+
+
 def test_flat_overrides_get_groups(tmp_path):
     flat = {
         "max_traces_per_user": 10,
@@ -72,6 +110,7 @@ def test_flat_overrides_get_groups(tmp_path):
         "block_retention": "72h",
         "metrics_generator_processors": ["span-metrics"],
         "metrics_generator_forwarder_queue_size": 5,
+        "metrics_generator_processor_local_blocks_max_live_traces": 5,
         "metrics_generator_processor_span_metrics_dimensions": ["http.route"],
     }
     new, dropped = migrate.migrate(
@@ -94,7 +133,7 @@ def test_flat_overrides_get_groups(tmp_path):
     everyone = {**shop, "ingestion": {"rate_limit_bytes": 5000000, "burst_size_bytes": 7}}
     assert new == {"per_tenant_overrides": {"shop": shop}, "overrides": {"defaults": everyone}}
     assert "per_tenant_overrides.shop.max_traces_per_user: there is no such limit, see docs/tenants.md" in dropped
-    assert len(dropped) == 7, dropped
+    assert len(dropped) == 9, dropped
 
     # Vivace starts with them.
     file = tmp_path / "overrides.yaml"

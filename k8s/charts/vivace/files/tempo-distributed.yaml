@@ -23,7 +23,6 @@ moved:
   server.logLevel: log.level
   tempo.image.pullSecrets: image.pullSecrets
   tempo.image.registry: image.registry
-  tempo.livenessProbe: defaults.livenessProbe
   tempo.podAnnotations: defaults.podAnnotations
   tempo.podLabels: defaults.podLabels
   tempo.podSecurityContext: defaults.podSecurityContext
@@ -96,12 +95,28 @@ ignored:
   server: ports and limits are settings, see docs/settings.md
   storage.admin: there is no enterprise version
   storage.trace: blocks need no options
+  tempo.livenessProbe: pods are asked for /live; /ready fails while Kafka or the bucket is down, and they would restart
   tempo.memberlist: there is no gossip ring
   tokengenJob: there is no enterprise version
   traces.otlp: OTLP over gRPC and HTTP is always on
 
 # Old key: why migrate.py leaves it out, although the chart has a value of this name.
 different:
+  "*.livenessProbe": the chart has probes that fit its pods
+  gateway.readinessProbe: the chart has probes that fit its pods
+  memcached.readinessProbe: the chart has probes that fit its pods
+  compactor.image.repository: &image it names an image of Tempo; all stages have `image`
+  compactor.image.tag: *image
+  distributor.image.repository: *image
+  distributor.image.tag: *image
+  ingester.image.repository: *image
+  ingester.image.tag: *image
+  metricsGenerator.image.repository: *image
+  metricsGenerator.image.tag: *image
+  querier.image.repository: *image
+  querier.image.tag: *image
+  queryFrontend.image.repository: *image
+  queryFrontend.image.tag: *image
   compactor.extraArgs: arguments of Tempo mean nothing to Vivace, whose settings are in `config`
   distributor.extraArgs: arguments of Tempo mean nothing to Vivace, whose settings are in `config`
   global.extraArgs: arguments of Tempo mean nothing to Vivace, whose settings are in `config`
