@@ -19,8 +19,8 @@ use crate::compute::compute;
 
 /// If more than one in N traces of a unit may match, the following units are not filtered.
 const SELECTIVE_ONE_IN: usize = 4;
-/// If more traces lack their root, roots are not sent here, and none of them is followed: filters have false positives, so
-/// that would read the ids of all blocks.
+/// If more traces lack their root, roots are not sent here, and none of them is followed: filters have false
+/// positives, so that would read the ids of all blocks.
 const WITHOUT_ROOT_MAX: usize = 256;
 
 /// Where a search finds its traces.

@@ -130,7 +130,7 @@ async fn a_time_range_excludes_blocks_and_spans_only_if_the_trace_is_cropped() {
     assert_eq!(spans("start=40&end=50&crop=false").await, expected("a b c", "1"));
     assert_eq!(spans("crop=true&start=10&end=31").await, expected("a b c", "1"));
     assert_eq!(spans("crop=true&start=10&end=30").await, expected("a b", "1"), "the end is not in the time");
-    assert_eq!(spans("crop=true&start=20&end=31").await, expected("b c", "1"));
+    assert_eq!(spans("crop=True&start=20&end=31").await, expected("b c", "1"));
     assert_eq!(spans("crop=true&start=40&end=50").await, expected("", "0"));
     for wrong in ["crop=true", "crop=maybe&start=1&end=2"] {
         let answer = fixture.get(&format!("{}?{wrong}", v2()), &[]).await;

@@ -45,7 +45,7 @@ impl Params {
     pub(super) fn range_or_since(&self, now: UnixNanos) -> Result<Option<Range<UnixNanos>>, QueryError> {
         match (self.range()?, self.duration("since")?) {
             (Some(range), _) => Ok(Some(range)),
-            (None, Some(since)) => Ok(Some(before(now, since)..now)),
+            (None, Some(since)) => Ok(Some(now.before(since)..now)),
             (None, None) => Ok(None),
         }
     }
@@ -55,7 +55,7 @@ impl Params {
         let given = |time: &UnixNanos| time.0 > 0;
         let end = self.time("end")?.filter(given).unwrap_or(now);
         let since = self.duration("since")?.unwrap_or(DEFAULT_LOOKBACK);
-        let start = self.time("start")?.filter(given).unwrap_or_else(|| before(end, since));
+        let start = self.time("start")?.filter(given).unwrap_or_else(|| end.before(since));
         if start >= end {
             return Err(QueryError::Invalid("start must be before end".into()));
         }
@@ -68,6 +68,15 @@ impl Params {
             text.parse().map_err(|_| QueryError::Invalid(format!("{name} must be a number, not {text:?}")))
         };
         self.get(name).map(parse).transpose()
+    }
+
+    /// A truth value, in the spellings of Go; false if it is not given.
+    pub(super) fn flag(&self, name: &str) -> Result<bool, QueryError> {
+        match self.get(name).map(str::to_ascii_lowercase).as_deref() {
+            None | Some("false" | "f" | "0") => Ok(false),
+            Some("true" | "t" | "1") => Ok(true),
+            Some(other) => Err(QueryError::Invalid(format!("{name} must be true or false, not {other:?}"))),
+        }
     }
 
     /// A duration in Go's format.
@@ -107,10 +116,6 @@ impl Params {
             QueryError::Invalid(format!("{name} must be a time in seconds since the epoch, not {text:?}"))
         })
     }
-}
-
-fn before(time: UnixNanos, by: Duration) -> UnixNanos {
-    UnixNanos(time.0.saturating_sub(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)))
 }
 
 /// Seconds, also with a fraction; integers of more than ten digits are nanoseconds. Or a time as in RFC 3339.

@@ -108,15 +108,15 @@ async fn filter(params: &Params, budget: &WorkBudget) -> Result<Option<TraceFilt
     let Some(query) = params.get("q") else {
         return Ok(None);
     };
-    let keep = matches!(params.get("keep_hierarchy"), Some("true" | "1"));
     // -1: all.
     let generations = |name: &str, default| match params.get(name) {
         Some("-1") => Ok(usize::MAX),
         _ => params.number(name).map(|number| number.map_or(default, |number| number as usize)),
     };
-    let ancestors = generations("ancestor_depth", usize::MAX)?;
+    let ancestors =
+        if params.flag("keep_hierarchy")? { generations("ancestor_depth", usize::MAX)? } else { 0 };
     let descendants = generations("match_depth", 0)?;
-    let hierarchy = Hierarchy { ancestors: if keep { ancestors } else { 0 }, descendants };
+    let hierarchy = Hierarchy { ancestors, descendants };
     let (query, budget) = (query.to_owned(), budget.clone());
     compute(move || TraceFilter::new(&query, hierarchy, &budget).map(Some)).await
 }
@@ -151,12 +151,10 @@ async fn find(
     let trace_id: TraceId = id.parse().map_err(|error| QueryError::Invalid(format!("{error}")))?;
     let params = Params::of(uri)?;
     let range = params.range()?;
-    let crop = match params.get("crop") {
-        None | Some("false" | "0") => false,
-        Some("true" | "1") if range.is_some() => true,
-        Some("true" | "1") => return Err(QueryError::Invalid("crop needs start and end".into())),
-        Some(other) => return Err(QueryError::Invalid(format!("crop must be true or false, not {other:?}"))),
-    };
+    let crop = params.flag("crop")?;
+    if crop && range.is_none() {
+        return Err(QueryError::Invalid("crop needs start and end".into()));
+    }
     let query = |tenant| TraceQuery { tenant, trace_id, range: range.clone(), crop };
     let queries = tenants.iter().cloned().map(query).collect();
     let found = api.queries.limited(&tenants, id, api.queries.finder.find(queries)).await?;
