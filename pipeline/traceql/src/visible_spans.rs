@@ -241,6 +241,8 @@ mod tests {
             ("{ .x = 1 } >> { }", format!("{{ {M} && .x = 1 }} >> {{ {M} }}")),
             ("{} | by(.x) | count() > 2", format!("{{ {M} }} | by(.x) | count() > 2")),
             ("by(.x)", format!("{{ {M} }} | by(.x)")),
+            ("count() > 2", format!("{{ {M} }} | count() > 2")),
+            ("max(.x) > 2 | rate()", format!("{{ {M} }} | max(.x) > 2 | rate()")),
             ("({} | count()) > 1", format!("({{ {M} }} | count()) > 1")),
             ("{ .x = 1 } | rate() by (.y)", format!("{{ {M} && .x = 1 }} | rate() by(.y)")),
             ("{} | compare({ status = error })", format!("{{ {M} }} | compare({{ status = error }}, 10)")),

@@ -140,24 +140,23 @@ impl Parser<'_> {
         }
     }
 
-    /// Checks the stages of a pipeline that starts at `start`. A pipeline that starts with `by()` or `select()` applies
-    /// to all spans. Aggregates and `coalesce()` need a stage before them.
+    /// Checks the stages of a pipeline that starts at `start`. A pipeline that starts with an aggregate, `by()` or
+    /// `select()` applies to all spans. It gets the filter `{ }`, which masks rely on.
     fn check_start(&self, start: usize, mut stages: Vec<Stage>) -> Result<Vec<Stage>> {
-        let lacking = match stages.first() {
-            Some(Stage::ScalarFilter { left, right, .. }) if needs_spans(left) || needs_spans(right) => {
-                "an aggregate"
+        let lacks_filter = match stages.first() {
+            Some(Stage::ScalarFilter { left, right, .. }) => needs_spans(left) || needs_spans(right),
+            Some(Stage::By(_) | Stage::Select(_)) => true,
+            Some(Stage::Spansets(_)) | None => false,
+            Some(Stage::Coalesce) => {
+                let message =
+                    "a pipeline cannot begin with coalesce(): it needs spans, such as { } | before it";
+                return Err(ParseError::syntax(self.text, start, message));
             }
-            Some(Stage::Coalesce) => "coalesce()",
-            Some(Stage::By(_) | Stage::Select(_)) => {
-                stages
-                    .insert(0, Stage::Spansets(SpansetExpr::Filter(FieldExpr::Literal(Literal::Bool(true)))));
-                return Ok(stages);
-            }
-            Some(Stage::ScalarFilter { .. } | Stage::Spansets(_)) | None => return Ok(stages),
         };
-        let message =
-            format!("a pipeline cannot begin with {lacking}: it needs spans, such as {{ }} | before it");
-        Err(ParseError::syntax(self.text, start, message))
+        if lacks_filter {
+            stages.insert(0, Stage::Spansets(SpansetExpr::Filter(FieldExpr::Literal(Literal::Bool(true)))));
+        }
+        Ok(stages)
     }
 
     fn only_number(&self, number: &ScalarExpr) -> ParseError {

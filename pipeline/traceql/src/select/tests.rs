@@ -105,6 +105,12 @@ fn numbers_of_spansets() {
 }
 
 #[test]
+fn a_leading_aggregate_is_of_all_spans() {
+    assert_eq!(sets("count() > 2"), [(vec![1, 2, 3, 4, 5, 6], "count()=6".to_owned())]);
+    assert_eq!(found(r#"max(duration) > 100ns | { name = "leaf" }"#, &forest()), [12, 22]);
+}
+
+#[test]
 fn pipelines_compared() {
     let spans = forest();
     let query = r#"({ name = "leaf" } | count()) > ({ name = "mid" } | count())"#;

@@ -317,5 +317,8 @@ pub(crate) fn pipeline() -> impl Strategy<Value = Pipeline> {
         prop_oneof![inner_scalar(), number().prop_map(ScalarExpr::Literal)],
     )
         .prop_map(|(op, left, right)| vec![Stage::ScalarFilter { op, left, right }]);
-    prop_oneof![8 => simple, 8 => long, 1 => numbers].prop_map(|stages| Pipeline { stages })
+    let aggregated = (select(&ORDERED[..]), aggregate(), scalar(), vec(later(), 0..3)).prop_map(
+        |(op, left, right, later)| std::iter::once(Stage::ScalarFilter { op, left, right }).chain(later).collect(),
+    );
+    prop_oneof![8 => simple, 8 => long, 1 => numbers, 1 => aggregated].prop_map(|stages| Pipeline { stages })
 }

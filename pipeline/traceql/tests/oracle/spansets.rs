@@ -45,8 +45,9 @@ fn stages(input: Input<'_>, spans: &[usize], pipeline: &Pipeline) -> Result<Vec<
                 found
             }
             Stage::ScalarFilter { op, left, right } => {
-                // If a pipeline starts with numbers, their nested pipelines select the spans.
-                let unfiltered = if number > 0 { sets } else { scalars_input(input, spans, &[left, right])? };
+                // If a pipeline starts with numbers of nested pipelines alone, these select the spans.
+                let is_of_sets = number > 0 || has_aggregate(left) || has_aggregate(right);
+                let unfiltered = if is_of_sets { sets } else { scalars_input(input, spans, &[left, right])? };
                 let mut kept = Vec::new();
                 for mut set in unfiltered {
                     let left = scalar(input, spans, &mut set, left)?;
@@ -141,6 +142,15 @@ fn by((trace, filters): Input<'_>, set: &Spanset, expr: &FieldExpr) -> Vec<Spans
         Spanset { spans, attributes }
     });
     grouped.collect()
+}
+
+/// Whether it has an aggregate outside of nested pipelines.
+fn has_aggregate(scalar: &ScalarExpr) -> bool {
+    match scalar {
+        ScalarExpr::Aggregate(..) => true,
+        ScalarExpr::Binary { left, right, .. } => has_aggregate(left) || has_aggregate(right),
+        ScalarExpr::Literal(_) | ScalarExpr::Pipeline(..) => false,
+    }
 }
 
 /// The spans that nested pipelines select.
