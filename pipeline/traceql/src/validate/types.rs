@@ -146,6 +146,11 @@ impl Checker {
             _ if op.is_arithmetic() => {
                 both("a number", Type::is_number).map(|()| arithmetic(left_type, right_type))
             }
+            _ if op.is_ordering()
+                && (is_status_and_int(left, right_type) || is_status_and_int(right, left_type)) =>
+            {
+                Err(ParseError::invalid(format!("{} have no order: use = or !=, not {op}", Status::names())))
+            }
             _ if left_type.compares(op, right_type) => Ok(Type::Bool),
             _ => {
                 let (left, right) = (clip(&left.to_string()), clip(&right.to_string()));
@@ -206,6 +211,11 @@ fn arithmetic(left: Type, right: Type) -> Type {
 
 fn needs(op: &str, expected: &str, operand: &FieldExpr, found: Type) -> ParseError {
     ParseError::invalid(format!("{op} needs {expected}, and {} is {found}", clip(&operand.to_string())))
+}
+
+/// Whether it is the name of a status beside an integer. `status > 0` is allowed: it compares OTLP's number.
+fn is_status_and_int(expr: &FieldExpr, other: Type) -> bool {
+    matches!(expr, FieldExpr::Literal(Literal::Status(_))) && other == Type::Int
 }
 
 const fn is_nil(expr: &FieldExpr) -> bool {
