@@ -78,8 +78,8 @@ fn points(
     let labels =
         || by.iter().map(|attribute| label(&attribute.written, matching(attribute).as_ref())).collect();
     let number = |attribute: &Attribute| match matching(attribute)? {
-        QueryValue::Int(value) | QueryValue::Duration(value) => Some((value as f64, true)),
-        QueryValue::Float(value) => Some((value, false)),
+        QueryValue::Int(value) | QueryValue::Duration(value) => Some(value as f64),
+        QueryValue::Float(value) => Some(value),
         _ => None,
     };
     match function {
@@ -91,18 +91,14 @@ fn points(
         | MetricsFunction::AvgOverTime(attribute)
         | MetricsFunction::SumOverTime(attribute) => {
             let number = number(attribute).into_iter();
-            number.map(|(number, _)| Point { labels: labels(), number }).collect()
+            number.map(|number| Point { labels: labels(), number }).collect()
         }
         MetricsFunction::QuantileOverTime(attribute, _) | MetricsFunction::HistogramOverTime(attribute) => {
             use Intrinsic::{Duration, TraceDuration};
             let is_time = matches!(attribute.target, Target::Intrinsic(Duration | TraceDuration));
-            let number = number(attribute).and_then(|(number, is_integer)| match is_integer {
-                // A duration of zero is in the first bucket.
-                _ if is_time => Some(number.max(1.0)),
-                true => Some(number).filter(|number| *number >= 2.0),
-                false => Some(number).filter(|number| *number > 0.0),
-            });
-            let number = number.into_iter();
+            // A duration of zero is in the first bucket.
+            let number = number(attribute).map(|number| if is_time { number.max(1.0) } else { number });
+            let number = number.into_iter().filter(|number| *number >= 0.0);
             number
                 .map(|number| {
                     let mut labels: Vec<Label> = labels();
@@ -115,8 +111,11 @@ fn points(
     }
 }
 
-/// The least power of two that is not less.
+/// The least power of two that is not less; zero has a bucket of its own.
 fn power_above(number: f64) -> f64 {
+    if number == 0.0 {
+        return 0.0;
+    }
     let mut power = 2f64.powi(-20);
     while power < number {
         power *= 2.0;

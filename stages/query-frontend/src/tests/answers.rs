@@ -128,6 +128,20 @@ async fn a_span_that_ends_before_it_starts_or_not_at_all_takes_no_time() {
 }
 
 #[tokio::test]
+async fn histograms_and_quantiles_count_zero_and_one() {
+    let retried = |(retries, at): (i64, u64)| Span {
+        attributes: vec![attribute("retries", Value::IntValue(retries))],
+        ..span("a", at)
+    };
+    let data = traces([0, 0, 0, 1, 1, 8].into_iter().zip(10..).map(retried).collect());
+    let metrics: [(&str, (u64, u64), &[f64]); 2] = [
+        ("{ } | histogram_over_time(span.retries)", (0, 100), &[3.0, 2.0, 1.0]),
+        ("{ } | quantile_over_time(span.retries, 0.5, 1)", (0, 100), &[0.0, 8.0]),
+    ];
+    check(&data, &[], &metrics).await;
+}
+
+#[tokio::test]
 async fn times_hold_their_start_and_not_their_end() {
     let data = traces(vec![span("edge", 60)]);
     let count = "{ } | count_over_time()";

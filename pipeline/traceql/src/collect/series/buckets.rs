@@ -1,8 +1,5 @@
 //! Buckets between powers of two, for quantiles and histograms.
 
-/// Integers below this have no bucket, as in Tempo. Floats have buckets down to the smallest.
-pub(crate) const INTEGER_MIN: f64 = 2.0;
-
 /// A duration of zero counts as one nanosecond, so that buckets cover all spans.
 pub(crate) const TIME_MIN: f64 = 1.0;
 
@@ -12,11 +9,14 @@ pub(crate) const BUCKETS_MAX: usize = 64;
 /// Codes from here on are for exponents outside of `0..64`.
 const FAR: i32 = 64;
 const FAR_OFFSET: i32 = 1100;
+/// The code of the bucket that has 0 alone. No exponent is small enough to have this code.
+const ZERO: u32 = FAR.cast_unsigned();
 
 /// The code of the bucket `(2^(e-1), 2^e]` of a value. Codes of usual values are small, which keeps tables small.
+/// Zero has a bucket of its own, as buckets of fractions lie between it and 1.
 pub(crate) fn code(value: f64) -> Option<u32> {
     if !(value > 0.0 && value.is_finite()) {
-        return None;
+        return (value == 0.0).then_some(ZERO);
     }
     let bits = value.to_bits();
     let exponent = (bits >> 52) as i32 - 1023 + i32::from(bits & ((1 << 52) - 1) != 0);
@@ -26,6 +26,9 @@ pub(crate) fn code(value: f64) -> Option<u32> {
 
 /// Upper edge of a bucket.
 pub(crate) fn upper_edge(code: u32) -> f64 {
+    if code == ZERO {
+        return 0.0;
+    }
     let code = code.cast_signed();
     let exponent = if code < FAR { code } else { code - FAR - FAR_OFFSET };
     2f64.powi(exponent)
@@ -59,6 +62,8 @@ mod tests {
     #[test]
     fn bucket_is_the_next_power_of_two() {
         let cases = [
+            (0.0, 0.0),
+            (-0.0, 0.0),
             (1.0, 1.0),
             (1.5, 2.0),
             (2.0, 2.0),
@@ -72,7 +77,7 @@ mod tests {
             assert_eq!(upper_edge(code(value).unwrap()), edge, "{value}");
         }
         assert_eq!(upper_edge(code(1e300).unwrap()), 2f64.powi(997));
-        for value in [0.0, -1.0, f64::NAN, f64::INFINITY] {
+        for value in [-1.0, f64::NAN, f64::INFINITY] {
             assert_eq!(code(value), None);
         }
         assert!(code(1e18).unwrap() < 64);
@@ -89,6 +94,7 @@ mod tests {
         // One value at least: rank 1 of 4 in the first bucket.
         assert_eq!(quantile(0.0, &buckets), 4.0 * 2f64.powf(-0.75));
         assert!(quantile(0.5, &[]).is_nan());
+        assert_eq!(quantile(0.5, &[(0.0, 3), (1.0, 1)]), 0.0);
         assert_eq!(quantile(0.9, &[(16.0, 1)]), 16.0);
     }
 }

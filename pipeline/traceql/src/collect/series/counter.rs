@@ -86,13 +86,8 @@ impl Counter {
 
     pub(crate) fn add(&mut self, batches: &Batches<'_>, rows: SelectedRows<'_>) -> Result<(), EvalError> {
         let (side, starts) = batches.starts()?;
-        let integer_min = match &self.buckets {
-            None => f64::NEG_INFINITY,
-            Some(_) if self.is_time => 0.0,
-            Some(_) => buckets::INTEGER_MIN,
-        };
         let numbers = match &self.measured {
-            Some(attribute) => Some(MeasuredValues::new(batches.property(attribute)?, integer_min)),
+            Some(attribute) => Some(MeasuredValues::new(batches.property(attribute)?)),
             None => None,
         };
         let labels = self.by.iter().map(|attribute| DictionaryEncoder::new(batches.property(attribute)?));
@@ -114,8 +109,10 @@ impl Counter {
         if let Some(numbers) = &columns.numbers {
             numbers.fill(rows, &mut scratch.values);
             if buckets.is_some() {
-                let least = if *is_time { buckets::TIME_MIN } else { f64::NAN };
-                scratch.values.iter_mut().filter(|value| **value <= 0.0).for_each(|value| *value = least);
+                let zero = if *is_time { buckets::TIME_MIN } else { 0.0 };
+                for value in scratch.values.iter_mut().filter(|value| **value <= 0.0) {
+                    *value = if *value < 0.0 { f64::NAN } else { zero };
+                }
             }
         }
         let all_count = !scratch.drop_uncounted(rows);

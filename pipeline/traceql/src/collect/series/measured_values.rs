@@ -10,13 +10,11 @@ use crate::{ColumnVector, Value};
 #[derive(Debug)]
 pub(crate) struct MeasuredValues<'a> {
     property: Property<'a>,
-    /// Integers and times below this do not count.
-    integer_min: f64,
 }
 
 impl<'a> MeasuredValues<'a> {
-    pub(crate) const fn new(property: Property<'a>, integer_min: f64) -> Self {
-        Self { property, integer_min }
+    pub(crate) const fn new(property: Property<'a>) -> Self {
+        Self { property }
     }
 
     /// The first value of each row; NaN if there is none that counts.
@@ -25,18 +23,16 @@ impl<'a> MeasuredValues<'a> {
         out.resize(rows.len(), f64::NAN);
         // The first vector with a value decides, be it a number or not: so it writes last.
         for (side, vector) in self.property.vectors.iter().rev() {
-            self.fill_vector(vector, rows.of(*side), out);
+            Self::fill_vector(vector, rows.of(*side), out);
         }
     }
 
-    fn fill_vector(&self, vector: &ColumnVector<'_>, rows: &[u32], out: &mut [f64]) {
+    fn fill_vector(vector: &ColumnVector<'_>, rows: &[u32], out: &mut [f64]) {
         match vector {
             ColumnVector::Int(array) | ColumnVector::Duration(array) => {
-                fill_with(*array, rows, out, |row| self.integer(array.values()[row] as f64));
+                fill_with(*array, rows, out, |row| array.values()[row] as f64);
             }
-            ColumnVector::Small(array) => {
-                fill_with(*array, rows, out, |row| self.integer(f64::from(array.values()[row])))
-            }
+            ColumnVector::Small(array) => fill_with(*array, rows, out, |row| f64::from(array.values()[row])),
             ColumnVector::Float(array) => fill_with(*array, rows, out, |row| finite(array.values()[row])),
             ColumnVector::Text(array) => fill_with(*array, rows, out, |_| f64::NAN),
             ColumnVector::Bool(array) => fill_with(*array, rows, out, |_| f64::NAN),
@@ -46,16 +42,12 @@ impl<'a> MeasuredValues<'a> {
             ColumnVector::Id(array) => fill_with(*array, rows, out, |_| f64::NAN),
             ColumnVector::Sparse(items) => for_each_first(items, rows, |at, value| {
                 out[at] = match value {
-                    Value::Int(value) | Value::Duration(value) => self.integer(value as f64),
+                    Value::Int(value) | Value::Duration(value) => value as f64,
                     Value::Float(value) => finite(value),
                     _ => f64::NAN,
                 };
             }),
         }
-    }
-
-    fn integer(&self, value: f64) -> f64 {
-        if value < self.integer_min { f64::NAN } else { value }
     }
 }
 
@@ -89,22 +81,10 @@ mod tests {
         let text: DictionaryArray<Int32Type> = [Some("a"), None, None, None].into_iter().collect();
         let ints = Int64Array::from(vec![Some(5), Some(1), None, None]);
         let floats = Float64Array::from(vec![None, None, Some(0.5), Some(f64::INFINITY)]);
-        let values = || {
-            Property::of(vec![
-                ColumnVector::Text(&text),
-                ColumnVector::Int(&ints),
-                ColumnVector::Float(&floats),
-            ])
-        };
-        let filled = |numbers: MeasuredValues<'_>| {
-            let mut out = Vec::new();
-            numbers.fill(SelectedRows::same(&[0, 1, 2, 3]), &mut out);
-            out.into_iter().map(|value| Some(value).filter(|value| !value.is_nan())).collect::<Vec<_>>()
-        };
-        assert_eq!(
-            filled(MeasuredValues::new(values(), f64::NEG_INFINITY)),
-            [None, Some(1.0), Some(0.5), None]
-        );
-        assert_eq!(filled(MeasuredValues::new(values(), 2.0)), [None, None, Some(0.5), None]);
+        let vectors = vec![ColumnVector::Text(&text), ColumnVector::Int(&ints), ColumnVector::Float(&floats)];
+        let mut out = Vec::new();
+        MeasuredValues::new(Property::of(vectors)).fill(SelectedRows::same(&[0, 1, 2, 3]), &mut out);
+        let numbers = out.into_iter().map(|value| Some(value).filter(|value| !value.is_nan()));
+        assert_eq!(numbers.collect::<Vec<_>>(), [None, Some(1.0), Some(0.5), None]);
     }
 }

@@ -93,10 +93,10 @@ fn samples(finished: &Finished) -> Samples {
     finished.series.iter().map(|series| (labels(&series.labels), series.samples.clone())).collect()
 }
 
-/// A number of a span in its own unit, and whether it is an integer.
-fn measured(function: &MetricsFunction, row: &Row) -> Option<(f64, bool)> {
+/// A number of a span in its own unit.
+fn measured(function: &MetricsFunction, row: &Row) -> Option<f64> {
     let attribute = match function {
-        MetricsFunction::Rate | MetricsFunction::CountOverTime => return Some((1.0, true)),
+        MetricsFunction::Rate | MetricsFunction::CountOverTime => return Some(1.0),
         MetricsFunction::MinOverTime(attribute)
         | MetricsFunction::MaxOverTime(attribute)
         | MetricsFunction::AvgOverTime(attribute)
@@ -106,11 +106,11 @@ fn measured(function: &MetricsFunction, row: &Row) -> Option<(f64, bool)> {
         MetricsFunction::Compare { .. } => unreachable!("has a test of its own"),
     };
     if *attribute == duration() {
-        return Some((row.duration as f64, true));
+        return Some(row.duration as f64);
     }
     match row.size {
-        Size::Int(value) => Some((value as f64, true)),
-        Size::Float(value) => Some((value, false)),
+        Size::Int(value) => Some(value as f64),
+        Size::Float(value) => Some(value),
         Size::None | Size::Text => None,
     }
 }
@@ -119,9 +119,9 @@ fn measured_time(function: &MetricsFunction) -> bool {
     matches!(function, MetricsFunction::QuantileOverTime(of, _) | MetricsFunction::HistogramOverTime(of) if *of == duration())
 }
 
-fn bucket(value: f64, is_integer: bool) -> Option<f64> {
-    if value <= 0.0 || (is_integer && value < 2.0) {
-        return None;
+fn bucket(value: f64) -> Option<f64> {
+    if value <= 0.0 {
+        return (value == 0.0).then_some(0.0);
     }
     let mut edge = 2f64.powi(-40);
     while edge < value {
@@ -140,15 +140,14 @@ fn naive(function: &MetricsFunction, by: &[Attribute], rows: &[Row]) -> Samples 
         series.insert(Vec::new(), vec![Vec::new(); 10]);
     }
     for row in rows.iter().filter(|row| row.selected) {
-        let (Some(interval), Some((value, is_integer))) = (GRID.interval(row.start), measured(function, row))
-        else {
+        let (Some(interval), Some(value)) = (GRID.interval(row.start), measured(function, row)) else {
             continue;
         };
         let value = match measured_time(function) {
             _ if !bucketed => Some(value),
             // A duration of zero is in the first bucket.
-            true => (value >= 0.0).then(|| bucket(value.max(1.0), false)).flatten(),
-            false => bucket(value, is_integer),
+            true => (value >= 0.0).then(|| bucket(value.max(1.0))).flatten(),
+            false => bucket(value),
         };
         let Some(value) = value else { continue };
         let mut labels: Vec<(String, LabelKey)> = Vec::new();

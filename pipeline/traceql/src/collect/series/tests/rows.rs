@@ -48,7 +48,7 @@ impl Default for Row {
 pub(super) fn row() -> impl Strategy<Value = Row> {
     let size = prop_oneof![
         Just(Size::None),
-        (-5i64..5000).prop_map(Size::Int),
+        prop_oneof![-2i64..3, 3i64..5000].prop_map(Size::Int),
         (-0.5f64..8.0).prop_map(Size::Float),
         Just(Size::Text),
     ];
