@@ -370,6 +370,24 @@ async fn absent_text_is_empty_and_a_count_of_no_spans_is_zero() {
 }
 
 #[tokio::test]
+async fn the_last_day_and_week_may_be_a_little_longer() {
+    const HOUR: u64 = 3600;
+    let fixture = filled(Place::Block, &traces(vec![span("a", 10)])).await;
+    for (path, most) in [
+        ("/api/search?q=%7B%7D", 168 * HOUR),
+        ("/api/v2/search/tags?scope=span", 168 * HOUR),
+        ("/api/v2/search/tag/name/values?limit=5", 168 * HOUR),
+        ("/api/metrics/query_range?q=%7B%7D%7Crate()", 24 * HOUR),
+        ("/api/metrics/query?q=%7B%7D%7Crate()", 24 * HOUR),
+    ] {
+        for (more, status) in [(1, 200), (HOUR + 1, 200), (HOUR + 61, 400)] {
+            let answer = fixture.get(&format!("{path}&start=1&end={}", 1 + most + more), &[]).await;
+            assert_eq!(answer.status, status, "{path} with {more} s more: {}", answer.text());
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_trace_without_a_root_says_so() {
     let data = traces(vec![Span { parent_span_id: vec![9; 8], ..span("orphan", 10) }]);
     for place in [Place::Recent, Place::Block] {

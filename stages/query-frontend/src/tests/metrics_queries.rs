@@ -128,7 +128,7 @@ async fn times_and_steps_have_defaults_and_limits() {
     assert!((NOW.0..NOW.0 + 15 * S).contains(&last), "{last}");
     for (query, word) in [
         (
-            "q=%7B%7D%7Crate()&start=0.5&end=86401.5",
+            "q=%7B%7D%7Crate()&start=0.5&end=90061.5",
             "metrics query time range exceeds the maximum allowed duration of 24h0m0s",
         ),
         ("q=%7B%7D%7Crate()&start=10&end=86400&step=1", "minimum step for this time is 8.639s"),

@@ -29,6 +29,11 @@ const SPANS_DEFAULT: u32 = 3;
 const SPANS_MAX: u32 = 100;
 const EXEMPLARS_DEFAULT: u32 = 100;
 const EXEMPLARS_MAX: u32 = 10_000;
+/// Dashboards read their clock once for the start and once for the end, and round both outwards.
+const RANGE_TOLERANCE: Duration = Duration::from_secs(60);
+/// A day of the calendar is longer by this when clocks are set back.
+const CLOCK_CHANGE: Duration = Duration::from_secs(3600);
+const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// The newest traces that match.
 #[derive(Clone, Debug)]
@@ -95,7 +100,7 @@ impl SeriesRequest {
             return Err(invalid("start must be before end"));
         }
         let (length, most) = (end.since(start), config.metrics_range_max);
-        if !most.is_zero() && length > most {
+        if !is_allowed(length, most) {
             let most = go_duration(most);
             return Err(invalid(format!(
                 "metrics query time range exceeds the maximum allowed duration of {most} (VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX, or max_metrics_duration of the tenant)"
@@ -193,13 +198,19 @@ fn check_range(range: Option<&Range<UnixNanos>>, config: &Config) -> Result<(), 
         return Err(invalid("start must be before end"));
     }
     let (length, most) = (range.end.since(range.start), config.search_range_max);
-    if most.is_zero() || length <= most {
+    if is_allowed(length, most) {
         return Ok(());
     }
     let (length, most) = (go_duration(length), go_duration(most));
     Err(invalid(format!(
         "range specified by start and end ({length}) exceeds {most} (VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX, or max_search_duration of the tenant)"
     )))
+}
+
+/// Whether a time range is within a limit as people mean it: "last 7 days" is within 168 hours. A limit of 0 is none.
+fn is_allowed(length: Duration, most: Duration) -> bool {
+    let tolerance = if most >= DAY { RANGE_TOLERANCE + CLOCK_CHANGE } else { RANGE_TOLERANCE };
+    most.is_zero() || length <= most.saturating_add(tolerance)
 }
 
 fn invalid(message: impl Into<String>) -> QueryError {
