@@ -228,7 +228,7 @@ async fn invalid_requests_are_refused_in_plain_text() {
         ("q=%7B%7D&spss=101", "100"),
         ("q=%7B%7D&start=10", "together"),
         ("q=%7B%7D&start=20&end=10", "before"),
-        ("q=%7B%7D&start=1&end=604802", "range specified by start and end (168h0m1s) exceeds 168h0m0s"),
+        ("q=%7B%7D&start=1&end=612001", "range specified by start and end (170h0m0s) exceeds 168h0m0s"),
         ("q=%7B%7D&tags=a%3Db", "exclude"),
         ("tags=a%3D1%20a%3D2", "twice"),
         ("minDuration=2s&maxDuration=1s", "maxDuration"),
