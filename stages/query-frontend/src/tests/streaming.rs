@@ -204,21 +204,28 @@ async fn no_message_is_larger_than_1_mib() {
     check(api.search_tag_values(values()).await, |message| message.tag_values.len()).await;
     check(api.search_tag_values_v2(values()).await, |message| message.tag_values.len()).await;
     let query = "{} | rate() by(span.url)".to_owned();
-    let range = QueryRangeRequest {
-        query: query.clone(),
-        start: 1_000_000_000,
-        end: 9_000_000_000,
-        ..Default::default()
-    };
+    let range = QueryRangeRequest { query, start: 1_000_000_000, end: 9_000_000_000, ..Default::default() };
     check(api.metrics_query_range(Request::new(range)).await, |message| message.series.len()).await;
-    let instant = QueryInstantRequest { query, start: 1_000_000_000, end: 9_000_000_000 };
-    check(api.metrics_query_instant(Request::new(instant)).await, |message| message.series.len()).await;
     let mut request = search("{} | select(span.blob)");
     request.get_mut().spans_per_span_set = 100;
     let spans = |message: &SearchResponse| {
         message.traces.iter().map(|it| it.span_sets[0].spans.len() * 225).sum::<usize>()
     };
     check(api.search(request).await, spans).await;
+}
+
+#[tokio::test]
+async fn the_last_message_of_an_instant_query_takes_4_mib() {
+    let querier = Scripted::new(|job| Ok(too_much(job)));
+    let fixture = querier.fixture(config()).await;
+    let query = "{} | rate() by(span.url)".to_owned();
+    let instant = QueryInstantRequest { query, start: 1_000_000_000, end: 9_000_000_000 };
+    let stream = api(&fixture).metrics_query_instant(Request::new(instant)).await.unwrap().into_inner();
+    let messages: Vec<_> = stream.try_collect().await.unwrap();
+    assert!(messages.iter().all(|message| message.encoded_len() <= 4 << 20));
+    let last = messages.last().unwrap();
+    assert!(last.encoded_len() > (4 << 20) - 1000, "{}", last.encoded_len());
+    assert!(last.message.contains("not all of the 9000 series"), "{}", last.message);
 }
 
 #[tokio::test]

@@ -1,17 +1,21 @@
-//! Splits streamed answers into messages of less than 1 MiB: the default limit of clients is 4 MiB.
+//! Splits streamed answers into messages of less than 1 MiB: the default limit of clients is 4 MiB. Instant
+//! answers use all of that, because clients do not join their messages.
 //! Owns: where an answer is split, and which items are left out because they are larger than a message.
 //! Guarantee: at least one message, each with the metrics and, if the answer has them, status and text.
 
 use prost::Message;
 use vivace_proto::parts;
 use vivace_proto::tempopb::{
-    PartialStatus, QueryInstantResponse, QueryRangeResponse, SearchResponse, SearchTagValuesResponse,
-    SearchTagValuesV2Response, SearchTagsResponse, SearchTagsV2Response, SearchTagsV2Scope, TimeSeries,
+    InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse, SearchResponse,
+    SearchTagValuesResponse, SearchTagValuesV2Response, SearchTagsResponse, SearchTagsV2Response,
+    SearchTagsV2Scope, TimeSeries,
 };
 
 use super::shorten_trace::shortened;
 
 const MESSAGE_BYTES: usize = 1 << 20;
+/// The largest message that clients accept by default.
+const CLIENT_MESSAGE_BYTES: usize = 4 << 20;
 /// Bytes for the items of a message; the rest is for metrics, status and text.
 const ITEMS_BYTES: usize = MESSAGE_BYTES - (16 << 10);
 /// Tag and length of an item.
@@ -40,19 +44,27 @@ pub(crate) fn split_range(response: QueryRangeResponse) -> Vec<QueryRangeRespons
     chunks.map(|series| QueryRangeResponse { series, metrics, status, message: message.clone() }).collect()
 }
 
-/// Values of series. Clients show the last message only, so it has the first series, and all are marked as partial.
-pub(crate) fn split_instant(response: QueryInstantResponse) -> Vec<QueryInstantResponse> {
-    let QueryInstantResponse { series, metrics, mut status, mut message } = response;
-    let all = series.len();
-    let (chunks, left_out) = chunks(series, Message::encoded_len);
-    if chunks.len() > 1 || left_out > 0 {
-        let text = format!(
-            "these are not all of the {all} series, for a message of a stream takes 1 MiB; ask /api/metrics/query for them, or for fewer by topk()"
-        );
-        add_reason(&mut status, &mut message, &text);
+/// Values of series. Clients show the last message only, so it has all series if they fit. Otherwise it has the first
+/// ones, and all messages are marked as partial.
+pub(crate) fn split_instant(mut response: QueryInstantResponse) -> Vec<QueryInstantResponse> {
+    if response.encoded_len() <= CLIENT_MESSAGE_BYTES {
+        return vec![response];
     }
-    let chunks = chunks.into_iter().rev();
-    chunks.map(|series| QueryInstantResponse { series, metrics, status, message: message.clone() }).collect()
+    let mut series = std::mem::take(&mut response.series);
+    let text = format!(
+        "these are not all of the {} series, for a message of a stream takes 4 MiB; ask /api/metrics/query for them, or for fewer by topk()",
+        series.len()
+    );
+    add_reason(&mut response.status, &mut response.message, &text);
+    let room = CLIENT_MESSAGE_BYTES.saturating_sub(response.encoded_len());
+    // With its tag and length.
+    let bytes_of = |series: &InstantSeries| {
+        let bytes = series.encoded_len();
+        1 + prost::length_delimiter_len(bytes) + bytes
+    };
+    series.retain(|series| bytes_of(series) <= room);
+    let chunks = parts::chunks(series, room, bytes_of).into_iter().rev();
+    chunks.map(|series| QueryInstantResponse { series, ..response.clone() }).collect()
 }
 
 /// Names of tags.
@@ -134,7 +146,7 @@ fn add_reason(status: &mut i32, message: &mut String, why: &str) {
 mod tests {
     use vivace_proto::otlp::common::any_value::Value;
     use vivace_proto::otlp::common::{AnyValue, KeyValue};
-    use vivace_proto::tempopb::{Exemplar, InstantSeries, Sample, TagValue};
+    use vivace_proto::tempopb::{Exemplar, Sample, TagValue};
 
     use super::*;
 
@@ -184,14 +196,25 @@ mod tests {
         let series = |number: usize| InstantSeries { labels: label(format!("{number:0>500}")), value: 1.0 };
         let response =
             |count| QueryInstantResponse { series: (0..count).map(series).collect(), ..Default::default() };
-        let messages = split_instant(response(5000));
-        check(&messages, 3);
-        assert_eq!(messages.iter().map(|message| message.series.len()).sum::<usize>(), 5000);
-        assert_eq!(messages[2].series[0], series(0));
+        let each = response(1).encoded_len();
+        let fitting = CLIENT_MESSAGE_BYTES / each;
+        assert_eq!(split_instant(response(fitting)), [response(fitting)]);
+        let all = fitting + 1;
+        let messages = split_instant(response(all));
+        let [rest, last] = &messages[..] else { panic!("{} messages", messages.len()) };
+        assert!((CLIENT_MESSAGE_BYTES - each..=CLIENT_MESSAGE_BYTES).contains(&last.encoded_len()));
+        assert!(last.series.iter().chain(&rest.series).eq(&response(all).series));
         assert!(messages.iter().all(|message| message.status == PartialStatus::Partial as i32));
-        assert!(messages[2].message.contains("not all of the 5000 series"), "{}", messages[2].message);
-        let complete = response(1000);
-        assert_eq!(split_instant(complete.clone()), [complete]);
+        assert!(last.message.contains(&format!("not all of the {all} series")), "{}", last.message);
+    }
+
+    #[test]
+    fn an_instant_series_that_no_message_holds_is_left_out() {
+        let series = |bytes: usize| InstantSeries { labels: label("a".repeat(bytes)), value: 1.0 };
+        let all = vec![series(CLIENT_MESSAGE_BYTES), series(2 << 20)];
+        let messages = split_instant(QueryInstantResponse { series: all, ..Default::default() });
+        let [only] = &messages[..] else { panic!("{} messages", messages.len()) };
+        assert!(only.series == [series(2 << 20)] && only.status == PartialStatus::Partial as i32);
     }
 
     #[test]
