@@ -232,6 +232,7 @@ fn assemble(
     }
     let mut combined = combiner.finish();
     span_ids::separate(&mut combined.traces_data);
+    super::map_values::complete(&mut combined.traces_data);
     Ok((combined, too_large))
 }
 
