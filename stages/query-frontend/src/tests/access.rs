@@ -1,10 +1,13 @@
 //! Sends requests to every route and every stream of the API, and checks that nobody gets a byte that is not for them:
 //! nothing of other tenants, and nothing that a mask hides. A new route fails this test until it has an example.
 
+mod required_messages;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::body::Body;
+use axum::body::{Body, Bytes};
+use axum::http::response::Parts;
 use axum::http::{HeaderValue, Method, Request, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
@@ -13,7 +16,7 @@ use vivace_access::{Access, Config as AccessConfig, Mode, Port, Surroundings, Ve
 use vivace_log::NewRecord;
 use vivace_model::TenantId;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, InstrumentationScope, KeyValue};
+use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
@@ -86,6 +89,28 @@ fn marked(mark: &str, place: &str, number: u8) -> ResourceSpans {
     }
 }
 
+/// A span with as few messages as OTLP allows. Its resource has these attributes, or is absent.
+fn bare(attributes: Vec<KeyValue>, number: u8) -> ResourceSpans {
+    let absent = |key: &str| KeyValue { key: key.into(), ..KeyValue::default() };
+    let map = AnyValue { value: Some(Value::KvlistValue(KeyValueList { values: vec![absent("inner")] })) };
+    let list = AnyValue { value: Some(Value::ArrayValue(ArrayValue { values: vec![map] })) };
+    let own = vec![absent("absent"), KeyValue { value: Some(list), ..absent("nested") }];
+    let span = Span {
+        trace_id: TRACE.to_vec(),
+        span_id: vec![number; 8],
+        parent_span_id: vec![1; 8],
+        start_time_unix_nano: NOW.0 - 90_000_000_000,
+        events: vec![Event { attributes: own.clone(), ..Event::default() }],
+        attributes: own,
+        ..Span::default()
+    };
+    ResourceSpans {
+        resource: (!attributes.is_empty()).then(|| Resource { attributes, ..Resource::default() }),
+        scope_spans: vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }],
+        ..ResourceSpans::default()
+    }
+}
+
 /// A trace of the same id for both tenants, partly in a block and partly in the log. What is hidden in it also says
 /// `more`.
 async fn filled(more: &str) -> Fixture {
@@ -94,9 +119,12 @@ async fn filled(more: &str) -> Fixture {
     let fixture = Fixture::new(Options { config, querier, multitenancy: true, ..Options::default() }).await;
     let spans = |tenant: &str, place: &str, number: u8| TracesData {
         resource_spans: match tenant {
-            "one" => {
-                vec![marked(&format!("{HIDDEN}{more}"), place, number), marked(SHOWN, place, number + 2)]
-            }
+            "one" => vec![
+                marked(&format!("{HIDDEN}{more}"), place, number),
+                marked(SHOWN, place, number + 2),
+                bare(Vec::new(), number + 4),
+                bare(vec![text("team", format!("{SHOWN}team"))], number + 5),
+            ],
             _ => vec![marked(FOREIGN, place, number)],
         },
     };
@@ -226,6 +254,12 @@ impl Guarded {
 
     /// Status and text of an answer. An error of gRPC has no text.
     async fn ask(&self, port: Port, request: Request<Body>, caller: Option<&str>) -> (u16, String) {
+        let (head, body) = self.send(port, request, caller).await;
+        let headers = format!("{:?}", head.headers);
+        (head.status.as_u16(), headers + &String::from_utf8_lossy(&body))
+    }
+
+    async fn send(&self, port: Port, request: Request<Body>, caller: Option<&str>) -> (Parts, Bytes) {
         let (mut head, body) = request.into_parts();
         if let Some(caller) = caller {
             let value = format!("Bearer {}", self.secrets[caller]).parse().unwrap();
@@ -237,9 +271,7 @@ impl Guarded {
             Err(refusal) => refusal,
         };
         let (head, body) = response.into_parts();
-        let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
-        let headers = format!("{:?}", head.headers);
-        (head.status.as_u16(), headers + &String::from_utf8_lossy(&body))
+        (head, axum::body::to_bytes(body, usize::MAX).await.unwrap())
     }
 
     /// Checks one request for every caller.
