@@ -18,7 +18,7 @@ mod promote;
 mod row_groups;
 mod seal;
 
-pub(crate) use self::any_value::{AnyValue, key_value};
+pub(crate) use self::any_value::AnyValue;
 pub(crate) use self::dictionaries::{NULL, dictionary_column};
 pub(crate) use self::events_and_links::list;
 pub use self::folded_attributes::unfolded;

@@ -7,7 +7,8 @@
 //!                           repair
 //! ```
 //!
-//! Owns: reading protobuf without copying it, which requests and spans are valid, and how invalid ones are repaired.
+//! Owns: reading protobuf without copying it, which requests and spans are valid, how invalid ones are repaired,
+//! and the text of values.
 //! Does not own: how requests are received (the distributor), where records go, and how spans are stored.
 
 mod check;
@@ -17,6 +18,7 @@ mod rejected;
 mod repair;
 mod split;
 mod usage;
+pub mod value;
 pub mod wire;
 
 pub use check::{NESTING_MAX, SpanLimits};

@@ -1,6 +1,7 @@
 //! Adds JSON to array and map attributes, for Parquet readers that do not decode protobuf. It is stored in the member
 //! `string` of the attribute.
-//! Owns: the text, built once per value; large values get none. Does not own: reading back, which uses the protobuf.
+//! Owns: building the text once per value; large values get none. Does not own: the text (vivace-otlp), reading back,
+//! which uses the protobuf.
 
 use std::sync::Arc;
 
@@ -8,9 +9,8 @@ use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringBuilder, StructArr
 use arrow::datatypes::{Field, Int8Type};
 use arrow::error::ArrowError;
 use hashbrown::HashMap;
-use vivace_otlp::wire::{Fields, WireError};
 
-use crate::columns::{AnyValue, NULL, dictionary_column, key_value};
+use crate::columns::{AnyValue, NULL, dictionary_column};
 use crate::schema::value_type;
 
 /// A list column with JSON added to its attributes; none if nothing has to be added.
@@ -79,75 +79,7 @@ fn texts(items: &StructArray) -> Result<Option<ArrayRef>, ArrowError> {
 }
 
 fn json(value: AnyValue<'_>) -> Result<String, ArrowError> {
-    let mut out = String::new();
-    put(&mut out, value).map_err(|error| ArrowError::from_external_error(Box::new(error)))?;
-    Ok(out)
-}
-
-/// Appends a value as JSON. Like OTLP's JSON, it writes NaN and infinity as strings. Bytes are hexadecimal.
-fn put(out: &mut String, value: AnyValue<'_>) -> Result<(), WireError> {
-    match value {
-        AnyValue::Empty => out.push_str("null"),
-        AnyValue::Bool(value) => out.push_str(if value { "true" } else { "false" }),
-        AnyValue::Int(value) => out.push_str(&value.to_string()),
-        AnyValue::Double(value) if value.is_finite() => out.push_str(&format!("{value:?}")),
-        AnyValue::Double(value) if value.is_nan() => out.push_str("\"NaN\""),
-        AnyValue::Double(value) => out.push_str(if value > 0.0 { "\"Infinity\"" } else { "\"-Infinity\"" }),
-        AnyValue::String(text) => put_text(out, text),
-        AnyValue::Bytes(bytes) => {
-            let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
-            out.push('"');
-            out.extend(digits.filter_map(|digit| char::from_digit(digit.into(), 16)));
-            out.push('"');
-        }
-        AnyValue::Array(message) => {
-            out.push('[');
-            put_items(out, message, |out, item| put(out, AnyValue::parse(item)?))?;
-            out.push(']');
-        }
-        AnyValue::KvList(message) => {
-            out.push('{');
-            put_items(out, message, |out, item| {
-                let (key, value) = key_value(item)?;
-                put_text(out, key);
-                out.push(':');
-                put(out, value)
-            })?;
-            out.push('}');
-        }
-    }
-    Ok(())
-}
-
-/// The items of an `ArrayValue` or a `KeyValueList`.
-fn put_items(
-    out: &mut String,
-    message: &[u8],
-    put: fn(&mut String, &[u8]) -> Result<(), WireError>,
-) -> Result<(), WireError> {
-    let mut first = true;
-    for field in Fields::new(message) {
-        let field = field?;
-        if field.number == 1 {
-            if !std::mem::take(&mut first) {
-                out.push(',');
-            }
-            put(out, field.bytes()?)?;
-        }
-    }
-    Ok(())
-}
-
-fn put_text(out: &mut String, text: &[u8]) {
-    out.push('"');
-    for character in String::from_utf8_lossy(text).chars() {
-        match character {
-            '"' | '\\' => out.extend(['\\', character]),
-            '\0'..' ' => out.push_str(&format!("\\u{:04x}", u32::from(character))),
-            _ => out.push(character),
-        }
-    }
-    out.push('"');
+    value.json().map_err(|error| ArrowError::from_external_error(Box::new(error)))
 }
 
 #[cfg(test)]
