@@ -1,6 +1,7 @@
 //! Errors of evaluating a query.
 
 use vivace_model::{ErrorKind, WorkEnd};
+use vivace_otlp::value::ValueError;
 
 use crate::ParseError;
 
@@ -36,5 +37,11 @@ impl EvalError {
 impl From<ParseError> for EvalError {
     fn from(error: ParseError) -> Self {
         Self::Query(error.to_string())
+    }
+}
+
+impl From<ValueError> for EvalError {
+    fn from(error: ValueError) -> Self {
+        Self::Batch(error.to_string())
     }
 }

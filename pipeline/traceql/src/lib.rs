@@ -48,5 +48,5 @@ pub use parse_error::{ParseError, Position};
 pub use plan::{CompiledQuery, Grid, Hints, PlanKind, ScanPlan};
 pub use relevant::Relevant;
 pub use select::{Selected, Spanset};
-pub use spans::{ColumnVector, Spans, Value, Values};
+pub use spans::{ColumnVector, Lists, Spans, Value, Values};
 pub use visible_spans::{LimitError, VisibleSpans};

@@ -5,6 +5,7 @@
 mod attributes;
 mod columns;
 mod elements;
+mod lists;
 mod records;
 mod resolve;
 mod tree;
@@ -21,6 +22,8 @@ use crate::EvalError;
 use crate::ast::Attribute;
 use crate::select::Selector;
 
+pub use self::lists::Lists;
+pub(crate) use self::lists::whole;
 pub(crate) use self::records::{RecordKind, Records};
 pub(crate) use self::resolve::UNSET;
 pub use self::value::Value;
@@ -35,6 +38,7 @@ pub struct Spans<'a> {
     records: Option<&'a Records<'a>>,
     /// Its conditions choose the value where a row has several; none: all are values of the row.
     selector: Option<&'a Selector>,
+    lists: Lists,
 }
 
 /// The values of one property. A row has its values in at most one vector, unless it has several.
@@ -75,13 +79,19 @@ impl<'a> Spans<'a> {
     /// A batch of traces; `runs` tells which rows belong to which trace.
     #[must_use]
     pub const fn new(batch: &'a RecordBatch, runs: &'a TraceRuns) -> Self {
-        Self { batch, runs: Some(runs), meter: None, records: None, selector: None }
+        Self { runs: Some(runs), ..Self::without_traces(batch) }
     }
 
     /// A batch of single spans, without their traces.
     #[must_use]
     pub const fn without_traces(batch: &'a RecordBatch) -> Self {
-        Self { batch, runs: None, meter: None, records: None, selector: None }
+        Self { batch, runs: None, meter: None, records: None, selector: None, lists: Lists::Elements }
+    }
+
+    /// The same batch, with lists read in this way. By default they are their elements.
+    #[must_use]
+    pub const fn with_lists(self, lists: Lists) -> Self {
+        Self { lists, ..self }
     }
 
     /// The same batch; work on it fails when the meter is exhausted.
@@ -150,7 +160,7 @@ impl<'a> Spans<'a> {
     /// [`EvalError::Batch`] if a column has another type than the schema says.
     pub fn values(&self, attribute: &Attribute) -> Result<Values<'a>, EvalError> {
         if let Some(records) = self.records {
-            return records.values(attribute);
+            return records.values(attribute, self.lists);
         }
         let mut values = if attribute.parent {
             self.values_of_parents(attribute)?
@@ -171,7 +181,7 @@ impl<'a> Values<'a> {
         self.vectors.iter().find_map(|vector| vector.first(row)).or(self.default_value)
     }
 
-    /// All values of a row: several for arrays, events and links.
+    /// All values of a row: several for elements of lists, events and links.
     pub fn each(&self, row: usize, mut take: impl FnMut(Value<'a>)) {
         let mut any = false;
         for vector in &self.vectors {

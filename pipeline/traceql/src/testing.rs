@@ -17,7 +17,7 @@ use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 
 use crate::ast::{Attribute, FieldExpr, Target};
-use crate::{EvalError, ScanPlan, Selected, Spans, Value, parse_lenient_filter};
+use crate::{EvalError, Lists, ScanPlan, Selected, Spans, Value, parse_lenient_filter};
 
 pub(crate) use vivace_proto::otlp::trace::span::{Event, Link};
 
@@ -240,7 +240,8 @@ fn meets(condition: &Condition, batch: &RecordBatch, row: usize) -> bool {
         Condition::Leaf(ScanColumn::Attribute(scope, key), test) => {
             let attribute = Attribute::new(Target::Scoped(*scope, key.as_str().into()));
             let mut met = false;
-            let values = Spans::without_traces(batch).values(&attribute).unwrap();
+            let lists = if let Test::Text(text) = test { Lists::equal_to(text) } else { Lists::Elements };
+            let values = Spans::without_traces(batch).with_lists(lists).values(&attribute).unwrap();
             values.each(row, |value| met |= passes(test, value));
             met
         }
@@ -274,6 +275,7 @@ fn meets(condition: &Condition, batch: &RecordBatch, row: usize) -> bool {
 fn passes(test: &Test, value: Value<'_>) -> bool {
     match (test, value) {
         (Test::Exists, _) => true,
+        (_, Value::Nested(nested)) => passes(test, Value::Text(&nested.text())),
         (Test::Text(expected), Value::Text(text)) => expected == text,
         (Test::TextMatches(matches), Value::Text(text)) => matches(text),
         (Test::Between(least, most), Value::Int(number)) => (*least..=*most).contains(&(number as f64)),

@@ -50,6 +50,7 @@ impl LabelKey {
             Value::Float(value) => Self::float(value),
             Value::Text(value) => Self::text(value),
             Value::Id(id) => Self::Text(hex::encode(id).into()),
+            Value::Nested(nested) => Self::Text(nested.text().into()),
             Value::Duration(value) => Self::Duration(value),
             Value::Status(value) => Self::Status(value),
             Value::Kind(value) => Self::Kind(value),

@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, PrimitiveArray};
 use arrow::datatypes::{ArrowPrimitiveType, Int32Type};
 
 use crate::ast::Attribute;
-use crate::{EvalError, Selected, Spans, Value, Values};
+use crate::{EvalError, Lists, Selected, Spans, Value, Values};
 
 /// Rows of a batch, addressed by their position among these rows.
 #[derive(Clone, Copy, Debug)]
@@ -43,13 +43,25 @@ impl<'a> OutputRows<'a> {
         Ok(Column { array, rows: Some(self.rows) })
     }
 
+    /// A property of the spans as results show it.
+    pub(super) fn property(&self, attribute: &Attribute) -> Result<OutputProperty<'a>, EvalError> {
+        self.property_with(attribute, Lists::Whole)
+    }
+
     /// A property of the spans. Properties that need the trace are read from the filter batch, all others from the
     /// output batch: the other batch may lack some of their columns.
-    pub(super) fn property(&self, attribute: &Attribute) -> Result<OutputProperty<'a>, EvalError> {
+    pub(super) fn property_with(
+        &self,
+        attribute: &Attribute,
+        lists: Lists,
+    ) -> Result<OutputProperty<'a>, EvalError> {
         Ok(if attribute.needs_trace() {
-            OutputProperty { values: self.filter_batch.values(attribute)?, rows: Some(self.rows) }
+            OutputProperty {
+                values: self.filter_batch.with_lists(lists).values(attribute)?,
+                rows: Some(self.rows),
+            }
         } else {
-            OutputProperty { values: self.output_batch.values(attribute)?, rows: None }
+            OutputProperty { values: self.output_batch.with_lists(lists).values(attribute)?, rows: None }
         })
     }
 }
@@ -170,6 +182,7 @@ pub(super) fn text(value: Value<'_>) -> Cow<'_, str> {
     match value {
         Value::Text(text) => Cow::Borrowed(text),
         Value::Id(id) => Cow::Owned(hex::encode(id)),
+        Value::Nested(nested) => Cow::Owned(nested.text()),
         Value::Bool(value) => Cow::Owned(value.to_string()),
         Value::Int(value) | Value::Duration(value) => Cow::Owned(value.to_string()),
         Value::Float(value) => Cow::Owned(value.to_string()),

@@ -78,7 +78,7 @@ impl SeriesCollector {
         Self { pipelines: pipelines.collect(), selectors: Arc::default() }
     }
 
-    /// Uses only those events, links and elements of arrays that met the conditions of the selectors.
+    /// Uses only those events, links and measured elements of lists that met the conditions of the selectors.
     pub(crate) fn of(mut self, selectors: &Arc<[Selector]>) -> Self {
         self.selectors = Arc::clone(selectors);
         self

@@ -12,7 +12,7 @@ use super::labels::LabelKey;
 use super::output_rows::{OutputRows, missing, mistyped};
 use crate::ast::{Attribute, Kind, Status};
 use crate::merge::{TAG_SCOPES, TagSets};
-use crate::{ColumnVector, EvalError, Spans, Value, Values};
+use crate::{ColumnVector, EvalError, Lists, Spans, Value, Values};
 
 /// Collects names or values.
 #[derive(Debug)]
@@ -132,7 +132,8 @@ fn items(lists: &ArrayRef, name: &str) -> Result<StructArray, EvalError> {
 }
 
 fn add_values(sets: &mut TagSets, attribute: &Attribute, output: &OutputRows<'_>) -> Result<(), EvalError> {
-    let property = output.property(attribute)?;
+    // They are suggestions for a condition, which tests the elements of a list.
+    let property = output.property_with(attribute, Lists::Elements)?;
     match property.rows {
         None => add_vectors(sets, &property.values, |_| true, 0..output.len()),
         Some(rows) => {
@@ -155,9 +156,12 @@ fn add_vectors(
         match vector {
             ColumnVector::Text(array) => add_texts(sets, array, rows),
             ColumnVector::Sparse(pairs) => {
+                let mut last = None;
                 for (_, value) in pairs.iter().filter(|(row, _)| has(*row)) {
                     match value {
                         Value::Text(text) => sets.insert_text(text),
+                        // Spans of one resource share its values.
+                        Value::Nested(nested) if last.replace(nested) == Some(nested) => {}
                         other => sets.insert_value(LabelKey::of(*other)),
                     }
                 }

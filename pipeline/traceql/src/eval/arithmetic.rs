@@ -17,6 +17,12 @@ pub(crate) fn compare(op: BinaryOp, left: Value<'_>, right: Value<'_>) -> bool {
             BinaryOp::NotEqual => left != right,
             _ => false,
         },
+        (Value::Nested(left), Value::Text(_) | Value::Id(_) | Value::Nested(_)) => {
+            compare(op, Value::Text(&left.text()), right)
+        }
+        (Value::Text(_) | Value::Id(_), Value::Nested(right)) => {
+            compare(op, left, Value::Text(&right.text()))
+        }
         (Value::Status(_), Value::Kind(_)) | (Value::Kind(_), Value::Status(_)) => false,
         _ => match (numbered(left), numbered(right)) {
             (Some(left), Some(right)) => match left.order(right) {
@@ -35,7 +41,7 @@ const fn numbered(value: Value<'_>) -> Option<Number> {
         Value::Float(value) => Some(Number::Float(value)),
         Value::Status(status) => Some(Number::Int(status as i64)),
         Value::Kind(kind) => Some(Number::Int(kind as i64)),
-        Value::Bool(_) | Value::Text(_) | Value::Id(_) => None,
+        Value::Bool(_) | Value::Text(_) | Value::Id(_) | Value::Nested(_) => None,
     }
 }
 
@@ -148,7 +154,7 @@ impl Literal {
 }
 
 impl Value<'_> {
-    /// As a constant. Ids become text.
+    /// As a constant. Ids, lists, maps and bytes become text.
     #[must_use]
     pub fn literal(&self) -> Literal {
         match *self {
@@ -157,6 +163,7 @@ impl Value<'_> {
             Self::Float(value) => Literal::Float(value),
             Self::Text(text) => Literal::Text(text.into()),
             Self::Id(id) => Literal::Text(hex::encode(id).into()),
+            Self::Nested(nested) => Literal::Text(nested.text().into()),
             Self::Duration(value) => Literal::Duration(value),
             Self::Status(status) => Literal::Status(status),
             Self::Kind(kind) => Literal::Kind(kind),

@@ -2,10 +2,10 @@
 //! Owns: what a comparison means if there are several values, or several places to look for one.
 
 use super::mask::Mask;
-use super::predicate::Predicate;
+use super::predicate::{Predicate, TextTest};
 use super::vectors;
 use crate::ast::{Attribute, Intrinsic, Target};
-use crate::{EvalError, Spans, Value, Values};
+use crate::{EvalError, Lists, Spans, Value, Values};
 
 /// Units of work to compare an id as text.
 const UNITS_PER_ID: usize = 16;
@@ -36,6 +36,17 @@ pub(crate) enum LeafTest {
 }
 
 impl LeafTest {
+    /// How the test reads lists.
+    pub(crate) fn lists(&self) -> Lists {
+        match self {
+            Self::Values {
+                predicate: Predicate { texts: Some(TextTest::Equal(text) | TextTest::NotEqual(text)), .. },
+                ..
+            } => Lists::equal_to(text),
+            Self::Exists | Self::Missing | Self::Values { .. } => Lists::Elements,
+        }
+    }
+
     /// Whether the values of a row pass.
     pub(crate) fn passes(&self, values: &[Value<'_>]) -> bool {
         match self {
@@ -62,7 +73,7 @@ impl Leaf {
         if let Some(mask) = self.of_traces(spans)? {
             return Ok(mask);
         }
-        let sources = spans.sources(&self.attribute.target)?;
+        let sources = spans.with_lists(self.test.lists()).sources(&self.attribute.target)?;
         let rows = spans.rows();
         if let [only] = sources.as_slice() {
             return self.one(only, within, spans);

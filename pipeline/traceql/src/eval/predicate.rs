@@ -101,6 +101,7 @@ impl Predicate {
             Value::Float(number) => self.numbers.is_some_and(|test| test.float(number)),
             Value::Text(text) => self.texts.as_ref().is_some_and(|test| test.holds(text)),
             Value::Id(id) => self.texts.as_ref().is_some_and(|test| test.holds(&hex::encode(id))),
+            Value::Nested(nested) => self.texts.as_ref().is_some_and(|test| test.holds(&nested.text())),
             Value::Status(status) => self.statuses >> status as u8 & 1 == 1,
             Value::Kind(kind) => self.kinds >> kind as u8 & 1 == 1,
         }

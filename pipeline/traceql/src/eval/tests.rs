@@ -224,7 +224,7 @@ fn values_with_values_and_arithmetic() {
 }
 
 #[test]
-fn arrays_have_several_values() {
+fn conditions_test_the_elements_of_lists() {
     let large = "x".repeat(5_000);
     let mixed =
         ArrayValue { values: vec![attribute("", 1_i64).value.unwrap(), attribute("", "a").value.unwrap()] };
@@ -241,15 +241,49 @@ fn arrays_have_several_values() {
         TestSpan { attributes: vec![attribute("a", large.as_str())], ..span(7, 0) },
     ];
     assert_eq!(found(r#"{ .a = "x" }"#, &spans), [1, 4]);
-    assert_eq!(found(r#"{ .a != "x" }"#, &spans), [7], "all must differ");
-    assert_eq!(found(r#"{ !(.a = "x") }"#, &spans), [2, 7], "it is known of numbers that they are no text");
-    assert_eq!(found(r#"{ .a != "z" }"#, &spans), [1, 4, 7]);
+    assert_eq!(found(r#"{ .a != "x" }"#, &spans), [5, 6, 7], "all must differ");
+    assert_eq!(
+        found(r#"{ !(.a = "x") }"#, &spans),
+        [2, 3, 5, 6, 7],
+        "it is known of numbers that they are no text"
+    );
+    assert_eq!(found(r#"{ .a != "z" }"#, &spans), [1, 4, 5, 6, 7]);
     assert_eq!(found(r#"{ .a =~ "x|z" }"#, &spans), [1, 4]);
-    assert_eq!(found(r#"{ .a !~ "y" }"#, &spans), [4, 7]);
+    assert_eq!(found(r#"{ .a !~ "y" }"#, &spans), [4, 5, 6, 7]);
     assert_eq!(found("{ .a > 4 }", &spans), [2]);
     assert_eq!(found("{ .a > 4 && .a < 4 }", &spans), [2], "by different values");
-    assert_eq!(found("{ .a = nil }", &spans), [3, 5, 6], "mixed arrays, bytes and maps have no value");
+    assert_eq!(found(r#"{ .a = 1 && .a = "a" }"#, &spans), [3], "elements may have several types");
+    assert_eq!(found("{ .a = nil }", &spans), [0; 0]);
     assert_eq!(found(r#"{ .a =~ "x{5000}" }"#, &spans), [7], "large values stand apart");
+}
+
+#[test]
+fn maps_bytes_and_whole_lists_are_compared_as_their_text() {
+    let map = |text: &str| Otlp::KvlistValue(KeyValueList { values: vec![attribute("k", text)] });
+    let of = |id: u8, value| TestSpan { attributes: vec![value], ..span(id, 0) };
+    let spans = [
+        of(1, attribute("a", map("sun"))),
+        of(2, attribute("a", vec![map("sun"), map("rain")])),
+        of(3, attribute("a", Otlp::BytesValue(vec![0, 0xaf]))),
+        of(4, attribute("a", Vec::<i64>::new())),
+        of(5, attribute("a", vec![vec![1_i64], vec![2]])),
+        of(6, attribute("a", vec!["[x]", "y"])),
+        of(7, attribute("a", map(&format!("{}rain", "x".repeat(5_000))))),
+        span(8, 0),
+    ];
+    let finds = |query: &str, ids: &[u8]| assert_eq!(found(query, &spans), ids, "{query}");
+    finds("{ span.a = nil }", &[8]);
+    finds("{ span.a != nil }", &[1, 2, 3, 4, 5, 6, 7]);
+    finds(r#"{ span.a = `{"k":"sun"}` }"#, &[1, 2]);
+    finds(r#"{ span.a =~ ".*rain.*" }"#, &[2, 7]);
+    finds(r#"{ span.a = "00af" }"#, &[3]);
+    finds(r#"{ span.a = "[]" }"#, &[4]);
+    finds("{ span.a = 2 }", &[5]);
+    finds(r#"{ span.a = "[[1],[2]]" }"#, &[5]);
+    finds(r#"{ span.a = `["[x]","y"]` }"#, &[6]);
+    finds(r#"{ span.a = "[x]" }"#, &[6]);
+    finds(r#"{ span.a != `["[x]","y"]` }"#, &[1, 2, 3, 4, 5, 7]);
+    finds("{ span.a = .a }", &[1, 2, 3, 4, 5, 6, 7]);
 }
 
 #[test]

@@ -86,29 +86,40 @@ pub(super) fn any(
             named(numbers, predicate.kinds, Kind::ALL.len(), invert, |n| Kind::from_number(n) as u8)
         }
         ColumnVector::Id(ids) => id(ids, predicate, invert, within),
-        ColumnVector::Sparse(items) => {
-            let mut mask = Mask::none(rows);
-            // Spans of one resource share its values: a large text is tested once, not once for each of them.
-            let mut last: Option<(&str, bool)> = None;
-            for (row, value) in items {
-                let met = match (*value, last) {
-                    (Value::Text(text), Some((tested, met))) if std::ptr::eq(text, tested) => met,
-                    (value, _) => {
-                        spans.tick(predicate.units(value))?;
-                        let met = predicate.holds(value) != invert;
-                        if let Value::Text(text) = value {
-                            last = Some((text, met));
-                        }
-                        met
-                    }
-                };
-                if met {
-                    mask.set(*row as usize);
-                }
-            }
-            mask
-        }
+        ColumnVector::Sparse(items) => sparse(items, predicate, invert, within, spans)?,
     })
+}
+
+fn sparse(
+    items: &[(u32, Value<'_>)],
+    predicate: &Predicate,
+    invert: bool,
+    within: Option<&Mask>,
+    spans: &Spans<'_>,
+) -> Result<Mask, EvalError> {
+    let mut mask = Mask::none(spans.rows());
+    // Spans of one resource share its values: a large one is tested once, not once for each of them.
+    let mut last: Option<(Value<'_>, bool)> = None;
+    for (row, value) in items {
+        let met = match (*value, last, &predicate.texts) {
+            (Value::Text(text), Some((Value::Text(tested), met)), _) if std::ptr::eq(text, tested) => met,
+            (Value::Nested(nested), Some((Value::Nested(tested), met)), _) if nested == tested => met,
+            (Value::Nested(_), ..) if within.is_some_and(|within| !within.get(*row as usize)) => continue,
+            (Value::Nested(nested), _, Some(test)) => {
+                let text = nested.text();
+                spans.tick(text.len())?;
+                last.insert((*value, holds(test, &text, spans)? != invert)).1
+            }
+            _ => {
+                spans.tick(predicate.units(*value))?;
+                last.insert((*value, predicate.holds(*value) != invert)).1
+            }
+        };
+        if met {
+            mask.set(*row as usize);
+        }
+    }
+    Ok(mask)
 }
 
 /// The result if all values give the same answer.

@@ -8,6 +8,7 @@ use vivace_model::WorkBudget;
 use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{self, AttributeScope};
 
+use crate::Lists;
 use crate::ast::{Attribute, Intrinsic, Kind, Status, Target};
 use crate::eval::{Leaf, LeafTest, Node, Operand, Predicate, TextTest};
 use crate::select::{Scalar, Selector, SelectorStage, Spansets};
@@ -157,6 +158,10 @@ fn leaf(found: &Leaf) -> (Condition, Row) {
         LeafTest::Exists => on(&found.attribute, &Test::Exists),
         // A value that does not meet it may have any type.
         LeafTest::Values { invert: true, .. } => on(&found.attribute, &Test::Exists),
+        // A list of numbers differs from the JSON of another list, although it has no text to test.
+        LeafTest::Values { all: true, .. } if found.test.lists() != Lists::Elements => {
+            on(&found.attribute, &Test::Exists)
+        }
         LeafTest::Values { predicate, .. } => met(&found.attribute, predicate),
     };
     (condition, row)

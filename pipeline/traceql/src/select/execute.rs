@@ -5,8 +5,8 @@ use super::sets::{Sets, StageOutput, Units};
 use super::structure::Tree;
 use super::{Selector, SelectorStage, Spansets};
 use crate::ast::BinaryOp;
-use crate::eval::{Mask, compare};
-use crate::{EvalError, Spans};
+use crate::eval::{Mask, Operand, compare};
+use crate::{EvalError, Lists, Spans};
 
 /// A batch.
 #[derive(Debug)]
@@ -56,7 +56,11 @@ impl<'a> Execution<'a> {
                 }
                 (SelectorStage::By(key, operand), found) => {
                     let sets = found.unwrap_or_else(|| self.all(within)).into_sets(units);
-                    let value = operand.bind(&self.measured, Some(&sets.mask(self.rows())))?;
+                    // Arithmetic needs an element of a list.
+                    let is_attribute = matches!(operand, Operand::Attribute(_));
+                    let spans =
+                        self.measured.with_lists(if is_attribute { Lists::Whole } else { Lists::Elements });
+                    let value = operand.bind(&spans, Some(&sets.mask(self.rows())))?;
                     StageOutput::Several(sets.split(key, &value)?)
                 }
                 (SelectorStage::Coalesce, found) => {

@@ -1,5 +1,5 @@
-//! Chooses one value where a span has several, as arrays have: results return one that met the conditions of the query,
-//! and groups and aggregates use it.
+//! Chooses one value where a span has several: one that met the conditions of the query. Results return it of repeated
+//! keys and of the attributes of several events; aggregates also use it of the elements of a list.
 //! Owns: which one that is.
 
 use super::Selector;
@@ -64,7 +64,7 @@ fn tests(node: &Node, attribute: &Attribute) -> bool {
 fn fit(node: &Node, attribute: &Attribute, value: Value<'_>) -> Option<Fit> {
     match node {
         Node::Leaf(leaf) if tests(node, attribute) => {
-            Some(if leaf.test.passes(&[value]) { Fit::Fully } else { Fit::No })
+            Some(if passes(&leaf.test, value) { Fit::Fully } else { Fit::No })
         }
         Node::All(nodes) => {
             let fits = || nodes.iter().filter_map(|node| fit(node, attribute, value));
@@ -75,4 +75,12 @@ fn fit(node: &Node, attribute: &Attribute, value: Value<'_>) -> Option<Fit> {
         Node::Record(_, inner) => fit(inner, attribute, value),
         Node::Constant(_) | Node::Leaf(_) | Node::Computed(..) | Node::Pair { .. } => None,
     }
+}
+
+/// Whether a value passes a test; a whole list passes as it does in a filter.
+fn passes(test: &LeafTest, value: Value<'_>) -> bool {
+    let Value::Nested(nested) = value else { return test.passes(&[value]) };
+    let mut values = Vec::new();
+    test.lists().each(nested.value(), &mut |value| values.push(value)).expect("nested values are checked");
+    test.passes(&values)
 }

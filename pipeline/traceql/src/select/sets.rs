@@ -1,5 +1,6 @@
 //! Spansets between stages.
 
+use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -347,20 +348,21 @@ enum Group<'a> {
     Bool(bool),
     Int(i64),
     Float(u64),
-    Text(&'a str),
+    Text(Cow<'a, str>),
     Id(&'a [u8]),
     Duration(i64),
     Status(u8),
     Kind(u8),
 }
 
-const fn group(value: Option<Value<'_>>) -> Group<'_> {
+fn group(value: Option<Value<'_>>) -> Group<'_> {
     match value {
         None => Group::Nil,
         Some(Value::Bool(flag)) => Group::Bool(flag),
         Some(Value::Int(number)) => Group::Int(number),
         Some(Value::Float(number)) => Group::Float(number.to_bits()),
-        Some(Value::Text(text)) => Group::Text(text),
+        Some(Value::Text(text)) => Group::Text(Cow::Borrowed(text)),
+        Some(Value::Nested(nested)) => Group::Text(Cow::Owned(nested.text())),
         Some(Value::Id(id)) => Group::Id(id),
         Some(Value::Duration(nanos)) => Group::Duration(nanos),
         Some(Value::Status(status)) => Group::Status(status as u8),

@@ -168,15 +168,19 @@ fn groups_and_aggregates_are_of_the_events_that_met_the_filter() {
 }
 
 #[test]
-fn groups_and_aggregates_are_of_the_element_that_met_the_filter() {
+fn groups_are_of_whole_lists_and_numbers_of_the_element_that_met_the_filter() {
     let array = attribute("n", vec![1_i64, 5, 9]);
     let spans = [TestSpan { attributes: vec![array, attribute("t", vec!["x", "y"])], ..span(1, 0) }];
     let attributes = |query: &str| spansets(query, &spans).remove(0).1.join(" ");
-    assert_eq!(attributes(r#"{ span.t = "y" } | by(span.t)"#), r#"by(span.t)="y""#);
+    assert_eq!(attributes(r#"{ span.t = "y" } | by(span.t)"#), r#"by(span.t)="[\"x\",\"y\"]""#);
     assert_eq!(attributes("{ span.n > 1 && span.n < 9 } | max(span.n) > 0"), "max(span.n)=5");
     assert_eq!(attributes("{ span.n = 7 || span.n = 9 } | by(span.n + 1)"), "by(span.n + 1)=10");
-    assert_eq!(attributes("{ span.n > 8 && span.n < 2 } | by(span.n)"), "by(span.n)=1", "none meets both");
-    assert_eq!(attributes("{ } | by(span.n)"), "by(span.n)=1");
+    assert_eq!(
+        attributes("{ span.n > 8 && span.n < 2 } | max(span.n) > 0"),
+        "max(span.n)=1",
+        "none meets both"
+    );
+    assert_eq!(attributes("{ } | by(span.n)"), r#"by(span.n)="[1,5,9]""#);
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! Reads attributes from lists of [`attribute_fields`](vivace_model::schema::attribute_fields): overflow lists, and the
 //! attributes of events and links.
-//! Owns: finding the items of a key, and their values in a query. An array whose elements have one scalar type is
-//! several values. Other arrays, maps, bytes and empty values are no values.
+//! Owns: finding the items of a key, and their stored values. Does not own: what lists are in a query (`lists`).
 
 use std::ops::Range;
 
@@ -10,10 +9,10 @@ use arrow::array::{
     StringArray,
 };
 use vivace_model::schema::{LARGE, value_type};
-use vivace_otlp::wire::{Fields, WireError};
+use vivace_otlp::value::{AnyValue, ValueError};
 
-use super::Value;
 use super::columns::Elements;
+use super::{Lists, Value};
 use crate::EvalError;
 
 /// The items of one key in a list column, and their values.
@@ -58,52 +57,56 @@ impl<'a> Items<'a> {
     }
 
     /// Values of the items `found`, with the row of each.
-    pub(super) fn values(&self, found: &[u32]) -> Result<Vec<(u32, Value<'a>)>, EvalError> {
+    pub(super) fn values(&self, found: &[u32], lists: Lists) -> Result<Vec<(u32, Value<'a>)>, EvalError> {
         let mut rows = self.elements.rows();
         let mut values = Vec::with_capacity(found.len());
-        for item in found {
-            if let Some(row) = rows.of(*item as usize) {
-                self.each(*item as usize, |value| values.push((row, value)))?;
+        // Spans of one resource have the same lists and maps: they are read once, not once for each span.
+        let mut last: Option<(AnyValue<'a>, Range<usize>)> = None;
+        for item in found.iter().map(|item| *item as usize) {
+            let Some(row) = rows.of(item) else { continue };
+            let Some(nested) = self.nested(item) else {
+                values.extend(self.scalar(item)?.map(|value| (row, value)));
+                continue;
+            };
+            let start = values.len();
+            if let Some((_, read)) = last.as_ref().filter(|(last, _)| *last == nested) {
+                values.extend_from_within(read.clone());
+                values[start..].iter_mut().for_each(|(of, _)| *of = row);
+            } else {
+                lists.each(nested, &mut |value| values.push((row, value)))?;
+                last = Some((nested, start..values.len()));
             }
         }
         Ok(values)
     }
 
-    fn each(&self, item: usize, mut take: impl FnMut(Value<'a>)) -> Result<(), EvalError> {
+    /// The value if it is a list, a map or bytes.
+    fn nested(&self, item: usize) -> Option<AnyValue<'a>> {
+        let bytes = || self.bytes(item).or_else(|| self.large(item));
         match self.kinds.value(item) {
-            value_type::STRING => {
-                let text =
-                    self.strings.filter(|strings| strings.is_valid(item)).map(|strings| strings.value(item));
-                let text = match (text, self.large(item)) {
-                    (Some(text), _) => Some(text),
-                    (None, Some(large)) => Some(std::str::from_utf8(large).map_err(|_| not_utf8())?),
-                    (None, None) => None,
-                };
-                text.into_iter().for_each(|text| take(Value::Text(text)));
-            }
-            value_type::BOOL => {
-                let value =
-                    self.bools.filter(|values| values.is_valid(item)).map(|values| values.value(item));
-                value.into_iter().for_each(|value| take(Value::Bool(value)));
-            }
-            value_type::INT => {
-                let value = self.ints.filter(|values| values.is_valid(item)).map(|values| values.value(item));
-                value.into_iter().for_each(|value| take(Value::Int(value)));
-            }
-            value_type::DOUBLE => {
-                let value =
-                    self.doubles.filter(|values| values.is_valid(item)).map(|values| values.value(item));
-                value.into_iter().for_each(|value| take(Value::Float(value)));
-            }
-            value_type::ARRAY => {
-                if let Some(message) = self.bytes(item).or_else(|| self.large(item)) {
-                    let elements = array(message).map_err(|error| EvalError::Batch(error.to_string()))?;
-                    elements.into_iter().for_each(take);
-                }
-            }
-            _ => {}
+            value_type::ARRAY => bytes().map(AnyValue::Array),
+            value_type::KVLIST => bytes().map(AnyValue::KvList),
+            value_type::BYTES => bytes().map(AnyValue::Bytes),
+            _ => None,
         }
-        Ok(())
+    }
+
+    /// The value if it is text, a number or a truth value.
+    fn scalar(&self, item: usize) -> Result<Option<Value<'a>>, ValueError> {
+        Ok(match self.kinds.value(item) {
+            value_type::STRING => match self.strings.filter(|strings| strings.is_valid(item)) {
+                Some(strings) => Some(Value::Text(strings.value(item))),
+                None => self.large(item).map(std::str::from_utf8).transpose()?.map(Value::Text),
+            },
+            value_type::BOOL => {
+                self.bools.filter(|it| it.is_valid(item)).map(|it| Value::Bool(it.value(item)))
+            }
+            value_type::INT => self.ints.filter(|it| it.is_valid(item)).map(|it| Value::Int(it.value(item))),
+            value_type::DOUBLE => {
+                self.doubles.filter(|it| it.is_valid(item)).map(|it| Value::Float(it.value(item)))
+            }
+            _ => None,
+        })
     }
 
     fn bytes(&self, item: usize) -> Option<&'a [u8]> {
@@ -113,10 +116,6 @@ impl<'a> Items<'a> {
     fn large(&self, item: usize) -> Option<&'a [u8]> {
         self.large.filter(|column| column.is_valid(item)).map(|column| column.value(item))
     }
-}
-
-fn not_utf8() -> EvalError {
-    EvalError::Batch("a string is not valid UTF-8".into())
 }
 
 /// Adds the positions in the range that have the key.
@@ -129,43 +128,4 @@ fn add_with_key(keys: &StringArray, range: Range<usize>, key: &str, found: &mut 
             found.push((range.start + index) as u32);
         }
     }
-}
-
-/// Elements of an OTLP `ArrayValue` if all are of one scalar type; else none.
-fn array(message: &[u8]) -> Result<Vec<Value<'_>>, WireError> {
-    let mut values: Vec<Value<'_>> = Vec::new();
-    for field in Fields::new(message) {
-        let field = field?;
-        if field.number != 1 {
-            continue;
-        }
-        match scalar(field.bytes()?)? {
-            Some(value)
-                if values
-                    .first()
-                    .is_none_or(|first| std::mem::discriminant(first) == std::mem::discriminant(&value)) =>
-            {
-                values.push(value);
-            }
-            _ => return Ok(Vec::new()),
-        }
-    }
-    Ok(values)
-}
-
-/// An OTLP `AnyValue` if it is a scalar.
-fn scalar(message: &[u8]) -> Result<Option<Value<'_>>, WireError> {
-    let mut found = None;
-    for field in Fields::new(message) {
-        let field = field?;
-        found = match field.number {
-            1 => std::str::from_utf8(field.bytes()?).ok().map(Value::Text),
-            2 => Some(Value::Bool(field.varint()? != 0)),
-            3 => Some(Value::Int(field.varint()? as i64)),
-            4 => Some(Value::Float(f64::from_bits(field.fixed64()?))),
-            5..=7 => None,
-            _ => continue,
-        };
-    }
-    Ok(found)
 }

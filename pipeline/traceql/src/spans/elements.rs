@@ -7,7 +7,7 @@ use vivace_model::schema;
 
 use super::attributes::Items;
 use super::columns::Elements;
-use super::{ColumnVector, Spans, Value, Values};
+use super::{ColumnVector, Lists, Spans, Value, Values};
 use crate::EvalError;
 use crate::ast::Intrinsic;
 
@@ -41,12 +41,13 @@ impl<'a> Elements<'a> {
         &self,
         key: &str,
         elements: &[Range<usize>],
+        lists: Lists,
     ) -> Result<Vec<(u32, Value<'a>)>, EvalError> {
         let Some(attributes) = self.list("attributes")? else {
             return Ok(Vec::new());
         };
         match Items::new(attributes, key, elements)? {
-            Some((items, found)) => items.values(&found),
+            Some((items, found)) => items.values(&found, lists),
             None => Ok(Vec::new()),
         }
     }
@@ -95,7 +96,7 @@ impl<'a> Spans<'a> {
             return Ok(Values::none());
         };
         let mut rows = elements.rows();
-        let values = elements.attribute(key, &[elements.range()])?.into_iter();
+        let values = elements.attribute(key, &[elements.range()], self.lists)?.into_iter();
         Ok(Values::sparse(values.filter_map(|(at, value)| Some((rows.of(at as usize)?, value))).collect()))
     }
 }

@@ -8,7 +8,7 @@ use std::ops::Range;
 use vivace_model::schema;
 
 use super::columns::Elements;
-use super::{Spans, Value, Values};
+use super::{Lists, Spans, Value, Values};
 use crate::EvalError;
 use crate::ast::{Attribute, Intrinsic, Target};
 
@@ -123,11 +123,11 @@ impl<'a> Records<'a> {
     }
 
     /// A property of each record, or of what it belongs to.
-    pub(super) fn values(&self, attribute: &Attribute) -> Result<Values<'a>, EvalError> {
+    pub(super) fn values(&self, attribute: &Attribute, lists: Lists) -> Result<Values<'a>, EvalError> {
         if self.kind.has(attribute) {
-            return self.own(&attribute.target);
+            return self.own(&attribute.target, lists);
         }
-        let outer = self.outer.values(attribute)?;
+        let outer = self.outer.with_lists(lists).values(attribute)?;
         let mut values = Vec::new();
         for (record, row) in (0..).zip(&self.rows) {
             outer.each(*row as usize, |value| values.push((record, value)));
@@ -136,13 +136,13 @@ impl<'a> Records<'a> {
     }
 
     /// A property of the records themselves.
-    pub(super) fn own(&self, target: &Target) -> Result<Values<'a>, EvalError> {
+    pub(super) fn own(&self, target: &Target, lists: Lists) -> Result<Values<'a>, EvalError> {
         let Some(elements) = &self.elements else {
             return Ok(Values::none());
         };
         match target {
             Target::Event(key) | Target::Link(key) => {
-                let values = elements.attribute(key, &ranges(&self.numbers))?;
+                let values = elements.attribute(key, &ranges(&self.numbers), lists)?;
                 Ok(Values::sparse(placed(&values, &self.numbers)))
             }
             Target::Intrinsic(intrinsic) => {

@@ -39,7 +39,7 @@ impl<'a> Spans<'a> {
     /// The places that may have the property. Each row takes its value from the first place that has one.
     pub(crate) fn sources(&self, target: &Target) -> Result<Vec<Values<'a>>, EvalError> {
         if let Some(records) = self.records {
-            let own = records.own(target)?;
+            let own = records.own(target, self.lists)?;
             return Ok(if own.vectors.is_empty() { Vec::new() } else { vec![own] });
         }
         let found = match target {
@@ -72,7 +72,7 @@ impl<'a> Spans<'a> {
         if let Some(overflow) = self.list(scope.overflow())?
             && let Some((items, found)) = Items::new(overflow, key, &[overflow.all_rows()])?
         {
-            vectors.extend(Values::sparse(items.values(&found)?).vectors);
+            vectors.extend(Values::sparse(items.values(&found, self.lists)?).vectors);
         }
         Ok(Values { vectors, default_value: None })
     }

@@ -1,6 +1,7 @@
 //! Reads vectors row by row.
 
 use arrow::array::{Array, AsArray};
+use vivace_otlp::value::Nested;
 
 use super::ColumnVector;
 use crate::ast::{Kind, Status};
@@ -24,6 +25,8 @@ pub enum Value<'a> {
     Status(Status),
     /// Kind of a span.
     Kind(Kind),
+    /// A list, a map or bytes. It is shown and compared as its text.
+    Nested(Nested<'a>),
 }
 
 impl<'a> ColumnVector<'a> {

@@ -7,7 +7,7 @@ use vivace_proto::internal::{
 use vivace_traceql::ast::{Attribute, Pipeline, Target};
 
 use crate::lookup::service;
-use crate::matching_values::{Filters, filters, matching};
+use crate::matching_values::{Filters, filters, shown};
 use crate::spansets::{SeveralSpansets, pipeline};
 use crate::trace::{QueryValue, Span, Trace};
 
@@ -87,7 +87,7 @@ fn labels(trace: &Trace, span: usize, attributes: &[Attribute], filters: &Filter
             }
             _ => &attribute.written,
         };
-        let Some(value) = matching(trace, span, attribute, filters) else { continue };
+        let Some(value) = shown(trace, span, attribute, filters) else { continue };
         let label = label(name, Some(&value));
         if !labels.contains(&label) {
             labels.push(label);
@@ -132,7 +132,7 @@ pub(crate) fn label(name: &str, value: Option<&QueryValue>) -> Label {
 
 pub(crate) fn wire(value: &QueryValue) -> Wire {
     match value {
-        QueryValue::Text(text) => Wire::Text(text.clone()),
+        QueryValue::Text(text) | QueryValue::List(text, _) => Wire::Text(text.clone()),
         QueryValue::Int(value) => Wire::Int(*value),
         QueryValue::Float(value) => Wire::Float(*value),
         QueryValue::Bool(value) => Wire::Bool(*value),

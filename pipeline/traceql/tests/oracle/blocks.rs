@@ -4,7 +4,7 @@ use prost::Message;
 use vivace_block::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_model::TenantId;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue};
+use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span as OtlpSpan, Status, TracesData};
@@ -89,6 +89,8 @@ fn any_value(sent: &SentValue) -> AnyValue {
         SentValue::Float(value) => Some(Value::DoubleValue(*value)),
         SentValue::Bool(value) => Some(Value::BoolValue(*value)),
         SentValue::Empty => None,
+        SentValue::Bytes(bytes) => Some(Value::BytesValue(bytes.clone())),
+        SentValue::Map(entries) => Some(Value::KvlistValue(KeyValueList { values: key_values(entries) })),
         SentValue::Array(elements) => {
             Some(Value::ArrayValue(ArrayValue { values: elements.iter().map(any_value).collect() }))
         }

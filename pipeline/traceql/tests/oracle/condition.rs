@@ -3,10 +3,10 @@
 use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{self, AttributeScope};
 use vivace_traceql::ScanPlan;
-use vivace_traceql::ast::{Intrinsic, Target};
+use vivace_traceql::ast::{BinaryOp, Intrinsic, Target};
 
 use crate::engine::SearchedBatch;
-use crate::lookup::values;
+use crate::lookup::{values, whole_values};
 use crate::queries::attribute;
 use crate::trace::{QueryValue, Trace};
 
@@ -45,6 +45,11 @@ fn meets(condition: &Condition, trace: &Trace, span: usize) -> bool {
 fn holds(test: &Test, value: &QueryValue) -> bool {
     match (test, value) {
         (Test::Exists, _) => true,
+        (Test::Text(expected), QueryValue::List(..)) => {
+            let expected = QueryValue::Text(expected.clone());
+            value.tested(BinaryOp::Equal, &expected).contains(&expected)
+        }
+        (_, QueryValue::List(..)) => value.elements().iter().any(|element| holds(test, element)),
         (Test::Text(expected), QueryValue::Text(text)) => expected == text,
         (Test::TextMatches(matches), QueryValue::Text(text)) => matches(text),
         (Test::Bool(expected), QueryValue::Bool(value)) => expected == value,
@@ -54,7 +59,7 @@ fn holds(test: &Test, value: &QueryValue) -> bool {
                 QueryValue::Float(value) => *value,
                 QueryValue::Status(status) => f64::from(*status as u8),
                 QueryValue::Kind(kind) => f64::from(*kind as u8),
-                QueryValue::Text(_) | QueryValue::Bool(_) => return false,
+                QueryValue::Text(_) | QueryValue::Bool(_) | QueryValue::List(..) => return false,
             };
             *low <= number && number <= *high
         }
@@ -66,7 +71,7 @@ fn column_values(column: &ScanColumn, trace: &Trace, span: usize) -> Vec<QueryVa
     let intrinsic = match column {
         ScanColumn::Attribute(scope, key) => {
             let target = Target::Scoped(*scope, key.as_str().into());
-            return values(trace, span, &attribute(false, target));
+            return whole_values(trace, span, &attribute(false, target));
         }
         ScanColumn::Fixed(name) => match *name {
             schema::NAME => Intrinsic::Name,

@@ -45,7 +45,15 @@ fn comparison(trace: &Trace, span: usize, op: BinaryOp, left: &FieldExpr, right:
         let missing = values(trace, span, other).is_empty();
         return Some(missing == (op == BinaryOp::Equal));
     }
-    let (lefts, rights) = (values(trace, span, left), values(trace, span, right));
+    let side = |side: &FieldExpr, other: &FieldExpr| match (side, other) {
+        (FieldExpr::Attribute(attribute), FieldExpr::Literal(literal)) => {
+            let constant = QueryValue::of_literal(literal).expect("it is not nil");
+            let whole = lookup::whole_values(trace, span, attribute);
+            whole.iter().flat_map(|value| value.tested(op, &constant)).collect()
+        }
+        _ => values(trace, span, side),
+    };
+    let (lefts, rights) = (side(left, right), side(right, left));
     if lefts.is_empty() || rights.is_empty() {
         return None;
     }
@@ -127,7 +135,7 @@ fn number(value: &QueryValue) -> Option<f64> {
         QueryValue::Float(value) => Some(*value),
         QueryValue::Status(status) => Some(f64::from(*status as u8)),
         QueryValue::Kind(kind) => Some(f64::from(*kind as u8)),
-        QueryValue::Text(_) | QueryValue::Bool(_) => None,
+        QueryValue::Text(_) | QueryValue::Bool(_) | QueryValue::List(..) => None,
     }
 }
 

@@ -3,10 +3,15 @@
 use vivace_model::schema::AttributeScope;
 use vivace_traceql::ast::{Attribute, Intrinsic, Target};
 
-use crate::trace::{Attributes, QueryValue, Span, Trace};
+use crate::trace::{Attributes, QueryValue, SentValue, Span, Trace};
 
-/// All values of a property.
+/// All values of a property, with lists as their elements.
 pub(crate) fn values(trace: &Trace, span: usize, attribute: &Attribute) -> Vec<QueryValue> {
+    whole_values(trace, span, attribute).iter().flat_map(QueryValue::elements).collect()
+}
+
+/// All values of a property, with each list as one.
+pub(crate) fn whole_values(trace: &Trace, span: usize, attribute: &Attribute) -> Vec<QueryValue> {
     if !attribute.parent {
         return target(trace, span, &attribute.target);
     }
@@ -41,7 +46,7 @@ fn target(trace: &Trace, number: usize, target: &Target) -> Vec<QueryValue> {
 }
 
 fn of(attributes: &Attributes, key: &str) -> Vec<QueryValue> {
-    attributes.get(key).map_or_else(Vec::new, |sent| sent.query_values())
+    attributes.get(key).and_then(SentValue::whole).into_iter().collect()
 }
 
 pub(crate) fn service(span: &Span) -> Option<QueryValue> {

@@ -3,7 +3,7 @@
 use vivace_traceql::ast::{Attribute, BinaryOp, FieldExpr, Pipeline, ScalarExpr, SpansetExpr, Stage};
 
 use crate::filter::{compare, compute, first, is_arithmetic};
-use crate::lookup::values;
+use crate::lookup::{values, whole_values};
 use crate::records::{Condition, constant};
 use crate::trace::{QueryValue, Trace};
 
@@ -19,15 +19,30 @@ enum Fit {
     Fully,
 }
 
-/// The value that meets the most filters; if none meets any, one that meets a part of one.
+/// The value that is returned or grouped by: of a list, all of it.
+pub(crate) fn shown(
+    trace: &Trace,
+    span: usize,
+    attribute: &Attribute,
+    filters: &Filters<'_>,
+) -> Option<QueryValue> {
+    best(whole_values(trace, span, attribute), attribute, filters).map(|value| value.shown())
+}
+
+/// The value that is computed with: of a list, one element.
 pub(crate) fn matching(
     trace: &Trace,
     span: usize,
     attribute: &Attribute,
     filters: &Filters<'_>,
 ) -> Option<QueryValue> {
+    best(values(trace, span, attribute), attribute, filters)
+}
+
+/// The value that meets the most filters; if none meets any, one that meets a part of one.
+fn best(values: Vec<QueryValue>, attribute: &Attribute, filters: &Filters<'_>) -> Option<QueryValue> {
     let mut best: Option<((usize, Option<Fit>), QueryValue)> = None;
-    for value in values(trace, span, attribute) {
+    for value in values {
         let fits: Vec<Fit> =
             filters.iter().filter_map(|filter| fit((filter, false), attribute, &value)).collect();
         let rank = (fits.iter().filter(|fit| **fit == Fit::Fully).count(), fits.into_iter().max());
@@ -65,7 +80,8 @@ fn fit((expr, negated): Condition<'_>, attribute: &Attribute, value: &QueryValue
     let test = |op: BinaryOp, constant: &QueryValue| {
         // `!=` must hold for all values, so no single value meets it.
         let single = matches!(op, BinaryOp::NotEqual | BinaryOp::NotMatches) == negated;
-        single.then(|| if compare(op, value, constant) == negated { Fit::No } else { Fit::Fully })
+        let is_met = value.tested(op, constant).iter().any(|value| compare(op, value, constant) != negated);
+        single.then_some(if is_met { Fit::Fully } else { Fit::No })
     };
     match expr {
         FieldExpr::Not(inner) => fit((inner, !negated), attribute, value),
@@ -79,7 +95,7 @@ fn fit((expr, negated): Condition<'_>, attribute: &Attribute, value: &QueryValue
             }
         }
         FieldExpr::Attribute(other) if same(other) => {
-            Some(if *value == QueryValue::Bool(!negated) { Fit::Fully } else { Fit::No })
+            Some(if value.elements().contains(&QueryValue::Bool(!negated)) { Fit::Fully } else { Fit::No })
         }
         FieldExpr::Binary { op, left, right } => match (&**left, &**right) {
             (FieldExpr::Attribute(other), FieldExpr::Literal(literal)) if same(other) => {

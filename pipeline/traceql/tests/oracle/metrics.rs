@@ -14,8 +14,8 @@ use vivace_traceql::{EvalError, Grid, PlanKind, ScanPlan};
 
 use crate::answer::label;
 use crate::engine::collect;
-use crate::lookup::values;
-use crate::matching_values::{Filters, filters, matching};
+use crate::lookup::whole_values;
+use crate::matching_values::{Filters, filters, matching, shown};
 use crate::queries::{attribute, filter, keyed, numbers, of_spans, pipeline, texts};
 use crate::records::finds;
 use crate::search_traces::{plan, range, text};
@@ -74,10 +74,9 @@ fn points(
     (function, by): (&MetricsFunction, &[Attribute]),
     filters: &Filters<'_>,
 ) -> Vec<Point> {
-    let matching = |attribute: &Attribute| matching(trace, span, attribute, filters);
-    let labels =
-        || by.iter().map(|attribute| label(&attribute.written, matching(attribute).as_ref())).collect();
-    let number = |attribute: &Attribute| match matching(attribute)? {
+    let shown = |attribute: &Attribute| shown(trace, span, attribute, filters);
+    let labels = || by.iter().map(|attribute| label(&attribute.written, shown(attribute).as_ref())).collect();
+    let number = |attribute: &Attribute| match matching(trace, span, attribute, filters)? {
         QueryValue::Int(value) | QueryValue::Duration(value) => Some(value as f64),
         QueryValue::Float(value) => Some(value),
         _ => None,
@@ -153,7 +152,7 @@ fn compared(trace: &Trace, number: usize, selection: &FieldExpr) -> Vec<Point> {
     let mut points = Vec::new();
     for target in targets {
         let attribute = attribute(false, target);
-        let Some(value) = values(trace, number, &attribute).into_iter().next() else { continue };
+        let Some(value) = whole_values(trace, number, &attribute).into_iter().next() else { continue };
         for (kind, value) in [(kind.to_owned(), Some(&value)), (format!("{kind}_total"), None)] {
             let kind = label("__meta_type", Some(&QueryValue::Text(kind)));
             points.push(Point { labels: vec![kind, label(&attribute.written, value)], number: 0.0 });

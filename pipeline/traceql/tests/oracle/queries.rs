@@ -12,7 +12,8 @@ use vivace_traceql::ast::{
 };
 
 use crate::lookup::hex;
-use crate::traces::{DURATIONS, FLOATS, INTS, KEYS, NAMES, TEXTS, span_id, trace_id};
+use crate::trace::QueryValue;
+use crate::traces::{DURATIONS, FLOATS, INTS, KEYS, NAMES, TEXTS, common_nested, span_id, trace_id};
 
 const ORDERED: [BinaryOp; 6] = [
     BinaryOp::Equal,
@@ -23,7 +24,7 @@ const ORDERED: [BinaryOp; 6] = [
     BinaryOp::GreaterOrEqual,
 ];
 const EQUAL: [BinaryOp; 2] = [BinaryOp::Equal, BinaryOp::NotEqual];
-const PATTERNS: [&str; 6] = ["x", "x|y", "x.*", ".*", ".+", "[a-z]+"];
+const PATTERNS: [&str; 7] = [".*k.*", "x", "x|y", "x.*", ".*", ".+", "[a-z]+"];
 
 pub(crate) fn attribute(parent: bool, target: Target) -> Attribute {
     let written = if !parent {
@@ -120,6 +121,14 @@ fn text() -> impl Strategy<Value = Literal> {
         .prop_map(|text| Literal::Text(text.into()))
 }
 
+/// The text of a list, a map or bytes.
+fn nested_text() -> impl Strategy<Value = Literal> {
+    select(common_nested()).prop_map(|sent| match sent.whole().map(|value| value.shown()) {
+        Some(QueryValue::Text(text)) => Literal::Text(text.into()),
+        other => panic!("{other:?} is no text"),
+    })
+}
+
 fn number() -> impl Strategy<Value = Literal> {
     prop_oneof![
         select(&INTS[..]).prop_map(Literal::Int),
@@ -132,6 +141,7 @@ fn any_literal() -> impl Strategy<Value = Literal> {
     prop_oneof![
         3 => text(),
         4 => number(),
+        1 => nested_text(),
         1 => select(&Status::ALL[..]).prop_map(Literal::Status),
         1 => select(&Kind::ALL[..]).prop_map(Literal::Kind),
     ]
@@ -202,6 +212,7 @@ fn leaf() -> impl Strategy<Value = FieldExpr> {
         8 => compared(keyed(), &ORDERED, any_literal()),
         4 => compared(numbers(), &ORDERED, number()),
         2 => compared(keyed(), &EQUAL, flag),
+        3 => compared(keyed(), &EQUAL, nested_text()),
         2 => compared(intrinsic(&STATUS), &ORDERED, status),
         2 => compared(intrinsic(&KIND), &EQUAL, select(&Kind::ALL[..]).prop_map(Literal::Kind)),
         2 => matched(prop_oneof![texts(), keyed()]),
@@ -212,6 +223,7 @@ fn leaf() -> impl Strategy<Value = FieldExpr> {
         1 => flag_alone(),
         1 => Just(FieldExpr::Literal(Literal::Bool(true))),
     ]
+    .boxed()
 }
 
 /// `.a` for `.a = true`, for attributes with a single value.
@@ -265,6 +277,8 @@ fn aggregate() -> impl Strategy<Value = ScalarExpr> {
         3 => (select(functions), field)
             .prop_map(|(function, field)| ScalarExpr::Aggregate(function, Some(field))),
     ]
+    // Without boxes, the trees of whole pipelines overflow the stack of a build that is not optimised.
+    .boxed()
 }
 
 fn scalar() -> impl Strategy<Value = ScalarExpr> {
@@ -277,6 +291,7 @@ fn scalar() -> impl Strategy<Value = ScalarExpr> {
         }),
         1 => inner_scalar(),
     ]
+    .boxed()
 }
 
 /// `({ … } | count())`.
@@ -318,7 +333,9 @@ pub(crate) fn pipeline() -> impl Strategy<Value = Pipeline> {
     )
         .prop_map(|(op, left, right)| vec![Stage::ScalarFilter { op, left, right }]);
     let aggregated = (select(&ORDERED[..]), aggregate(), scalar(), vec(later(), 0..3)).prop_map(
-        |(op, left, right, later)| std::iter::once(Stage::ScalarFilter { op, left, right }).chain(later).collect(),
+        |(op, left, right, later)| {
+            std::iter::once(Stage::ScalarFilter { op, left, right }).chain(later).collect()
+        },
     );
     prop_oneof![8 => simple, 8 => long, 1 => numbers, 1 => aggregated].prop_map(|stages| Pipeline { stages })
 }

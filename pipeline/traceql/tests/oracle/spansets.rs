@@ -5,7 +5,7 @@ use vivace_traceql::ast::{
 };
 
 use crate::filter::{compare, compute};
-use crate::matching_values::{Filters, filters, measured};
+use crate::matching_values::{Filters, filters, measured, shown};
 use crate::records::finds;
 use crate::trace::{QueryValue, Trace};
 
@@ -130,7 +130,10 @@ fn is_related(trace: &Trace, relation: Relation, left: usize, right: usize) -> b
 fn by((trace, filters): Input<'_>, set: &Spanset, expr: &FieldExpr) -> Vec<Spanset> {
     let mut groups: Vec<(Option<QueryValue>, Vec<usize>)> = Vec::new();
     for span in &set.spans {
-        let value = measured(trace, *span, expr, filters);
+        let value = match expr {
+            FieldExpr::Attribute(attribute) => shown(trace, *span, attribute, filters),
+            computed => measured(trace, *span, computed, filters),
+        };
         match groups.iter_mut().find(|(other, _)| *other == value) {
             Some((_, spans)) => spans.push(*span),
             None => groups.push((value, vec![*span])),
@@ -218,7 +221,7 @@ fn aggregate(
         return Some((count.clone(), count));
     };
     let values = spans.iter().filter_map(|span| measured(trace, *span, field, filters));
-    let numbers: Vec<QueryValue> = values
+    let mut numbers: Vec<QueryValue> = values
         .filter(|value| matches!(value, QueryValue::Int(_) | QueryValue::Float(_) | QueryValue::Duration(_)))
         .collect();
     let float = |value: &QueryValue| match value {
@@ -229,7 +232,9 @@ fn aggregate(
     let sum: f64 = numbers.iter().map(float).sum();
     let duration = numbers.iter().any(|value| matches!(value, QueryValue::Duration(_)));
     let fraction = numbers.iter().any(|value| matches!(value, QueryValue::Float(_)));
-    let by_size = |a: &&QueryValue, b: &&QueryValue| float(a).total_cmp(&float(b));
+    // Of an integer and an equal float, the integer is the minimum and the maximum.
+    numbers.sort_by_key(|value| matches!(value, QueryValue::Float(_)));
+    let by_size = |a: &&QueryValue, b: &&QueryValue| (float(a) + 0.0).total_cmp(&(float(b) + 0.0));
     let typed = |value: QueryValue| match value {
         QueryValue::Int(value) if duration => QueryValue::Duration(value),
         other => other,

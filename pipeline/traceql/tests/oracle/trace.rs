@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use vivace_traceql::ast::{Kind, Literal, Status};
+use vivace_traceql::ast::{BinaryOp, Kind, Literal, Status};
 
 /// All spans of one trace, sorted by start and span id.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,6 +43,8 @@ pub(crate) enum SentValue {
     Float(f64),
     Bool(bool),
     Array(Vec<Self>),
+    Map(BTreeMap<String, Self>),
+    Bytes(Vec<u8>),
     Empty,
 }
 
@@ -60,7 +62,7 @@ pub(crate) struct Link {
     pub(crate) attributes: Attributes,
 }
 
-/// A value in a query; ids are text.
+/// A value in a query; ids, maps and bytes are text.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum QueryValue {
     Text(String),
@@ -70,32 +72,77 @@ pub(crate) enum QueryValue {
     Duration(i64),
     Status(Status),
     Kind(Kind),
+    /// A whole list: its JSON, and its elements.
+    List(String, Vec<Self>),
 }
 
 impl SentValue {
-    /// An array whose elements have one type is several values; other arrays are no values.
-    pub(crate) fn query_values(&self) -> Vec<QueryValue> {
-        match self {
-            Self::Text(text) => vec![QueryValue::Text(text.clone())],
-            Self::Int(value) => vec![QueryValue::Int(*value)],
-            Self::Float(value) => vec![QueryValue::Float(*value)],
-            Self::Bool(value) => vec![QueryValue::Bool(*value)],
-            Self::Empty => Vec::new(),
+    /// As one value; none if it is empty.
+    pub(crate) fn whole(&self) -> Option<QueryValue> {
+        Some(match self {
+            Self::Text(text) => QueryValue::Text(text.clone()),
+            Self::Int(value) => QueryValue::Int(*value),
+            Self::Float(value) => QueryValue::Float(*value),
+            Self::Bool(value) => QueryValue::Bool(*value),
+            Self::Bytes(bytes) => QueryValue::Text(hex::encode(bytes)),
+            Self::Map(_) => QueryValue::Text(self.json()),
             Self::Array(elements) => {
-                let kind = |sent: &Self| std::mem::discriminant(sent);
-                let scalars = elements.iter().all(|sent| !matches!(sent, Self::Empty | Self::Array(_)));
-                let alike = elements.windows(2).all(|pair| kind(&pair[0]) == kind(&pair[1]));
-                if scalars && alike {
-                    elements.iter().flat_map(Self::query_values).collect()
-                } else {
-                    Vec::new()
-                }
+                QueryValue::List(self.json(), elements.iter().filter_map(Self::whole).collect())
             }
+            Self::Empty => return None,
+        })
+    }
+
+    /// For the texts of the generator, Rust's quoting is that of JSON.
+    pub(crate) fn json(&self) -> String {
+        match self {
+            Self::Text(text) => format!("{text:?}"),
+            Self::Int(value) => value.to_string(),
+            Self::Float(value) => format!("{value:?}"),
+            Self::Bool(value) => value.to_string(),
+            Self::Bytes(bytes) => format!("{:?}", hex::encode(bytes)),
+            Self::Array(elements) => {
+                format!("[{}]", elements.iter().map(Self::json).collect::<Vec<_>>().join(","))
+            }
+            Self::Map(entries) => {
+                let entries = entries.iter().map(|(key, value)| format!("{key:?}:{}", value.json()));
+                format!("{{{}}}", entries.collect::<Vec<_>>().join(","))
+            }
+            Self::Empty => "null".to_owned(),
         }
     }
 }
 
 impl QueryValue {
+    /// What conditions and numbers use: the elements of a list and of its inner lists; of an empty one its JSON.
+    pub(crate) fn elements(&self) -> Vec<Self> {
+        match self {
+            Self::List(_, elements) if !elements.is_empty() => {
+                elements.iter().flat_map(Self::elements).collect()
+            }
+            other => vec![other.shown()],
+        }
+    }
+
+    /// What is returned and grouped by: a list is its JSON.
+    pub(crate) fn shown(&self) -> Self {
+        match self {
+            Self::List(json, _) => Self::Text(json.clone()),
+            other => other.clone(),
+        }
+    }
+
+    /// What is compared with a constant. A text in square brackets may equal the whole list, or a text in it.
+    pub(crate) fn tested(&self, op: BinaryOp, constant: &Self) -> Vec<Self> {
+        let is_list = matches!(constant, Self::Text(text) if text.starts_with('[') && text.ends_with(']'));
+        let mut values = self.elements();
+        if is_list && matches!(op, BinaryOp::Equal | BinaryOp::NotEqual) && matches!(self, Self::List(..)) {
+            values.retain(|value| matches!(value, Self::Text(_)));
+            values.push(self.shown());
+        }
+        values
+    }
+
     pub(crate) fn of_literal(literal: &Literal) -> Option<Self> {
         Some(match literal {
             Literal::Nil => return None,

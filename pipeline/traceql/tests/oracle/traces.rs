@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use vivace_traceql::ast::{Kind, Status};
 
-use crate::trace::{Attributes, Event, Link, SentValue, Span, Trace};
+use crate::trace::{Attributes, Event, Link, QueryValue, SentValue, Span, Trace};
 
 pub(crate) const START: u64 = 1_700_000_000_000_000_000;
 const TICK: u64 = 100_000_000;
@@ -52,13 +52,43 @@ fn sent_value() -> impl Strategy<Value = SentValue> {
         8 => scalar(),
         1 => ints.prop_map(SentValue::Array),
         1 => texts.prop_map(SentValue::Array),
-        1 => vec(scalar(), 1..3).prop_filter("of several flags", |sent| !of_flags(sent)).prop_map(SentValue::Array),
+        1 => select(common_nested()),
+        2 => nested().prop_filter("of both flags", |sent| !has_both_flags(sent)),
+    ]
+    .boxed()
+}
+
+/// Lists, maps and bytes whose text queries have.
+pub(crate) fn common_nested() -> Vec<SentValue> {
+    let text = |text: &str| SentValue::Text(text.to_owned());
+    let map = SentValue::Map([("k".to_owned(), text("x\""))].into());
+    vec![
+        SentValue::Array(Vec::new()),
+        SentValue::Array(vec![text("x"), text("y")]),
+        SentValue::Array(vec![SentValue::Int(1), SentValue::Int(2)]),
+        SentValue::Array(vec![text("[1,2]"), SentValue::Int(1)]),
+        SentValue::Array(vec![map.clone()]),
+        map,
+        SentValue::Map(Attributes::new()),
+        SentValue::Bytes(vec![0, 0xaf]),
     ]
 }
 
-/// Whether there are several flags: both `.a` and `!.a` may hold then, which the interpreter cannot express.
-fn of_flags(sent: &[SentValue]) -> bool {
-    sent.len() > 1 && sent.iter().all(|sent| matches!(sent, SentValue::Bool(_)))
+/// Values of all types within each other.
+fn nested() -> impl Strategy<Value = SentValue> {
+    let leaf = prop_oneof![6 => scalar(), 1 => vec(0..2_u8, 0..2).prop_map(SentValue::Bytes)];
+    leaf.prop_recursive(2, 6, 2, |inner| {
+        prop_oneof![
+            3 => vec(inner.clone(), 0..3).prop_map(SentValue::Array),
+            1 => btree_map(select(&KEYS[..]).prop_map(str::to_owned), inner, 0..3).prop_map(SentValue::Map),
+        ]
+    })
+}
+
+/// Whether it has true and false: both `.a` and `!.a` hold then, which the interpreter cannot express.
+fn has_both_flags(sent: &SentValue) -> bool {
+    let elements = sent.whole().map(|value| value.elements()).unwrap_or_default();
+    [true, false].into_iter().all(|flag| elements.contains(&QueryValue::Bool(flag)))
 }
 
 fn attributes() -> impl Strategy<Value = Attributes> {

@@ -8,7 +8,7 @@ use arrow::datatypes::{
 };
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
 use vivace_traceql::ast::{Attribute, Target};
-use vivace_traceql::{ColumnVector, EvalError, Spans, Value};
+use vivace_traceql::{ColumnVector, EvalError, Lists, Spans, Value};
 
 /// The columns that the condition reads; none if it cannot exclude any row.
 pub(super) fn columns(condition: &Condition) -> Option<Projection> {
@@ -74,7 +74,10 @@ fn leaf(column: &ScanColumn, test: &Test, spans: &Spans<'_>, rows: &mut [bool]) 
         ScanColumn::Attribute(scope, key) => {
             let target = Target::Scoped(*scope, key.as_str().into());
             let written = scope.column(key).into();
-            for vector in spans.values(&Attribute { parent: false, target, written })?.vectors {
+            let lists = if let Test::Text(text) = test { Lists::equal_to(text) } else { Lists::Elements };
+            for vector in
+                spans.with_lists(lists).values(&Attribute { parent: false, target, written })?.vectors
+            {
                 attribute(&vector, test, rows);
             }
         }
@@ -174,11 +177,11 @@ fn met_by(test: &Test, value: Value<'_>) -> bool {
         Value::Float(number) => Some(number),
         Value::Status(status) => Some(f64::from(status as u8)),
         Value::Kind(kind) => Some(f64::from(kind as u8)),
-        Value::Bool(_) | Value::Text(_) | Value::Id(_) => None,
+        Value::Bool(_) | Value::Text(_) | Value::Id(_) | Value::Nested(_) => None,
     };
     match (test, value) {
-        // An id may be compared with its text.
-        (Test::Exists, _) | (Test::Text(_) | Test::TextMatches(_), Value::Id(_)) => true,
+        // Ids, lists and maps may be compared with their text, which is left to the filter.
+        (Test::Exists, _) | (Test::Text(_) | Test::TextMatches(_), Value::Id(_) | Value::Nested(_)) => true,
         (Test::Text(expected), Value::Text(text)) => expected == text,
         (Test::TextMatches(matches), Value::Text(text)) => matches(text),
         (Test::Bool(expected), Value::Bool(value)) => *expected == value,

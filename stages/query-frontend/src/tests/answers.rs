@@ -1,5 +1,7 @@
 //! Tests of the API: the same queries over recent data and over blocks must have the same answers.
 
+mod nested_values;
+
 use std::time::Duration;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -222,7 +224,7 @@ async fn conditions_and_returned_attributes_are_of_one_event() {
         (r#"{ event.type = "Refused" } | select(event.message)"#, "message", "cross:down"),
         (r#"{ event.type = "Refused" }"#, "type", "cross:Refused"),
         (r#"{ event.type != "Timeout" }"#, "type", "cross:Refused"),
-        (r#"{ span.tags = "b" }"#, "tags", "cross:b"),
+        (r#"{ span.tags = "b" }"#, "tags", r#"cross:["a","b"]"#),
     ];
     let by_message = r#"{ event.type = "Refused" } | count_over_time() by(event.message)"#;
     check(&data, &searches, &[(by_message, (0, 100), &[1.0])]).await;
@@ -250,39 +252,6 @@ async fn spans_of_two_blocks_that_look_the_same_are_both_listed() {
             assert_eq!(found(&fixture, "{ }", "").await, "GET GET", "{place:?}");
             assert_eq!(values(&fixture, "{ } | count_over_time()", (0, 100)).await, [2.0], "{place:?}");
         }
-    }
-}
-
-#[tokio::test]
-async fn the_element_of_an_array_that_matched_is_used() {
-    let array = |values: Vec<Value>| {
-        let values = values.into_iter().map(|value| AnyValue { value: Some(value) });
-        Value::ArrayValue(ArrayValue { values: values.collect() })
-    };
-    let texts = array(["x", "y"].map(|text| Value::StringValue(text.into())).to_vec());
-    let numbers = array([1, 5, 9].map(Value::IntValue).to_vec());
-    let attributes = vec![attribute("arr", texts), attribute("n", numbers)];
-    let data = traces(vec![Span { attributes, ..span("a", 10) }]);
-    let searches = [
-        (r#"{ span.arr = "y" }"#, "arr", "a:y"),
-        ("{ span.n > 1 && span.n < 9 }", "n", "a:5"),
-        ("{ span.n > 1 } | { span.n < 9 }", "n", "a:5"),
-        ("{ span.n > 8 && span.n < 2 }", "n", "a:1"),
-        ("{ span.n = 7 || span.n = 9 }", "n", "a:9"),
-        ("{ } | select(span.n)", "n", "a:1"),
-    ];
-    let time = (0, 100);
-    let metrics: [(&str, (u64, u64), &[f64]); 3] = [
-        ("{ span.n = 9 } | max_over_time(span.n)", time, &[9.0]),
-        ("{ span.n > 1 && span.n < 9 } | sum_over_time(span.n)", time, &[5.0]),
-        ("{ } | max_over_time(span.n)", time, &[1.0]),
-    ];
-    check(&data, &searches, &metrics).await;
-    let by_text = encoded(r#"{ span.arr = "y" } | count_over_time() by (span.arr)"#);
-    for place in [Place::Recent, Place::Block] {
-        let path = format!("/api/metrics/query?start=0&end=100&q={by_text}");
-        let answer = json(&filled(place, &data).await, &path).await;
-        assert_eq!(answer["series"][0]["labels"][0]["value"]["stringValue"], "y", "{place:?}");
     }
 }
 

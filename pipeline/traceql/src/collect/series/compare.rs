@@ -14,7 +14,7 @@ use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::{Exemplar, FoundSeries};
 
 use self::counts::AttributeCounts;
-use super::dictionary::{DictionaryEncoder, NIL};
+use super::dictionary::{DictionaryEncoder, NIL, NestedCodes};
 use super::exemplars::Exemplars;
 use super::selected_rows::{Batches, Property, SelectedRows, Side, expr_needs_trace};
 use super::{CHUNK_ROWS, label, overflow_list};
@@ -22,7 +22,7 @@ use crate::ast::{Attribute, FieldExpr, Intrinsic, Target};
 use crate::collect::labels::LabelKey;
 use crate::eval::Filter;
 use crate::grid::Intervals;
-use crate::{ColumnVector, EvalError, Grid};
+use crate::{ColumnVector, EvalError, Grid, Lists};
 
 /// Label that says what a series counts.
 pub(crate) const META_TYPE: &str = "__meta_type";
@@ -99,6 +99,7 @@ struct OverflowKey<'a> {
     column: Option<(Side, &'a ArrayRef)>,
     /// Position of the last row that had it.
     last: Option<usize>,
+    nested: NestedCodes<'a>,
 }
 
 impl OverflowKey<'_> {
@@ -133,11 +134,12 @@ impl CompareCollector {
         let compared = self.compared(batches, rows)?;
         for (name, intrinsic) in INTRINSICS {
             let target = Target::Intrinsic(intrinsic);
-            let property = batches.property(&Attribute { parent: false, target, written: name.into() })?;
+            let property =
+                batches.property(&Attribute { parent: false, target, written: name.into() }, Lists::Whole)?;
             self.count_property(name, property, &compared)?;
         }
         let service = Attribute::new(Target::Scoped(SERVICE.0, SERVICE.1.into()));
-        self.count_property(&service.written, batches.property(&service)?, &compared)?;
+        self.count_property(&service.written, batches.property(&service, Lists::Whole)?, &compared)?;
         let promoted = promoted(batches);
         for (side, (scope, key), column) in promoted.iter().copied().filter(|(_, own, _)| *own != SERVICE) {
             batches.filter.check()?;
@@ -262,13 +264,13 @@ impl CompareCollector {
                 let column = promoted.iter().find(|(_, attribute, _)| *attribute == (scope, key));
                 let column = column.map(|(side, _, column)| (*side, *column));
                 let number = ((scope, key) != SERVICE).then(|| self.number(&written(scope, key)));
-                OverflowKey { number: number.flatten(), column, last: None }
+                OverflowKey { number: number.flatten(), column, last: None, nested: NestedCodes::default() }
             });
             if let Some(number) = key.number
                 && key.is_first(compared.rows(), at)
             {
                 let attribute = &mut self.attributes[number];
-                let code = attribute.codes.code(value);
+                let code = key.nested.code(&mut attribute.codes, value);
                 attribute.count(code, compared.parts[at], compared.intervals[at], 1);
             }
         })

@@ -15,7 +15,7 @@ use crate::ast::{Attribute, MetricsFunction};
 use crate::collect::labels::LabelKey;
 use crate::grid::Intervals;
 use crate::spans::RecordKind;
-use crate::{EvalError, Grid};
+use crate::{EvalError, Grid, Lists};
 
 /// Maximum number of cells of a pipeline: 128 MiB, or twice that with values.
 const CELLS_MAX: usize = 1 << 24;
@@ -87,10 +87,13 @@ impl Counter {
     pub(crate) fn add(&mut self, batches: &Batches<'_>, rows: SelectedRows<'_>) -> Result<(), EvalError> {
         let (side, starts) = batches.starts()?;
         let numbers = match &self.measured {
-            Some(attribute) => Some(MeasuredValues::new(batches.property(attribute)?)),
+            Some(attribute) => Some(MeasuredValues::new(batches.property(attribute, Lists::Elements)?)),
             None => None,
         };
-        let labels = self.by.iter().map(|attribute| DictionaryEncoder::new(batches.property(attribute)?));
+        let labels = self
+            .by
+            .iter()
+            .map(|attribute| DictionaryEncoder::new(batches.property(attribute, Lists::Whole)?));
         let labels = labels.collect::<Result<_, _>>()?;
         let mut columns = BatchColumns { batches, side, starts, numbers, labels };
         for start in (0..rows.len()).step_by(CHUNK_ROWS) {

@@ -8,6 +8,7 @@ use ahash::RandomState;
 use arrow::array::{Array, AsArray, DictionaryArray, Int32Array, StringArray};
 use arrow::datatypes::Int32Type;
 use hashbrown::HashMap;
+use vivace_otlp::value::Nested;
 
 use super::selected_rows::{Property, SelectedRows, Side};
 use crate::ast::{Kind, Status};
@@ -104,6 +105,20 @@ impl ValueDictionary {
     }
 }
 
+/// Codes of the lists and maps of one batch, so that each is written as text once, not once per row.
+#[derive(Debug, Default)]
+pub(crate) struct NestedCodes<'a>(HashMap<Nested<'a>, u32, RandomState>);
+
+impl<'a> NestedCodes<'a> {
+    /// As [`ValueDictionary::code`].
+    pub(crate) fn code(&mut self, codes: &mut ValueDictionary, value: Value<'a>) -> u32 {
+        match value {
+            Value::Nested(nested) => *self.0.entry(nested).or_insert_with(|| codes.code(value)),
+            _ => codes.code(value),
+        }
+    }
+}
+
 /// Encodes a property of one batch.
 #[derive(Debug)]
 pub(crate) struct DictionaryEncoder<'a> {
@@ -169,7 +184,8 @@ fn fill_vector(
             codes.key_code(LabelKey::Kind(Kind::from_number(number)))
         }),
         ColumnVector::Sparse(items) => {
-            for_each_first(items, rows, |at, value| out[at] = codes.code(value));
+            let mut nested = NestedCodes::default();
+            for_each_first(items, rows, |at, value| out[at] = nested.code(codes, value));
         }
         _ => fill_with(codes, rows, out, |row| vector.first(row)),
     }

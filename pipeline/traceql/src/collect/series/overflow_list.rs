@@ -3,15 +3,16 @@
 use arrow::array::{Array, AsArray, ListArray, StructArray};
 use arrow::datatypes::{Float64Type, Int8Type, Int64Type};
 use vivace_model::schema::value_type;
-use vivace_otlp::wire::{Fields, WireError};
+use vivace_otlp::value::AnyValue;
 
+use crate::spans::whole;
 use crate::{EvalError, Value};
 
 fn mistyped() -> EvalError {
     EvalError::Batch("attributes are of another form than the schema says".into())
 }
 
-/// Calls `take` for each attribute of the rows, with the position of the row in `rows`, the key and the first value.
+/// Calls `take` for each attribute of the rows, with the position of the row in `rows`, the key and the whole value.
 /// `rows` is ascending.
 pub(crate) fn each<'a>(
     list: &'a ListArray,
@@ -41,14 +42,14 @@ fn field<'a>(fields: &'a StructArray, name: &str) -> Option<&'a dyn Array> {
     fields.column_by_name(name).map(|column| &**column)
 }
 
-/// The value of an item; none for large values, and for types that queries do not know.
+/// The value of an item; none for large and for empty values.
 fn value<'a>(fields: &'a StructArray, kind: i8, item: usize) -> Result<Option<Value<'a>>, EvalError> {
     let name = match kind {
         value_type::STRING => "string",
         value_type::BOOL => "bool",
         value_type::INT => "int",
         value_type::DOUBLE => "double",
-        value_type::ARRAY => "bytes",
+        value_type::ARRAY | value_type::KVLIST | value_type::BYTES => "bytes",
         _ => return Ok(None),
     };
     let Some(column) = field(fields, name).filter(|column| column.is_valid(item)) else {
@@ -63,45 +64,14 @@ fn value<'a>(fields: &'a StructArray, kind: i8, item: usize) -> Result<Option<Va
         value_type::DOUBLE => {
             column.as_primitive_opt::<Float64Type>().map(|numbers| Some(Value::Float(numbers.value(item))))
         }
-        _ => match column.as_binary_opt::<i32>() {
-            Some(messages) => Some(
-                first_of_array(messages.value(item)).map_err(|error| EvalError::Batch(error.to_string()))?,
-            ),
-            None => None,
-        },
+        _ => {
+            let bytes = column.as_binary_opt::<i32>().ok_or_else(mistyped)?.value(item);
+            Some(whole(match kind {
+                value_type::ARRAY => AnyValue::Array(bytes),
+                value_type::KVLIST => AnyValue::KvList(bytes),
+                _ => AnyValue::Bytes(bytes),
+            })?)
+        }
     };
     value.ok_or_else(mistyped)
-}
-
-/// First element of an OTLP `ArrayValue`, if all are scalars of one type.
-fn first_of_array(message: &[u8]) -> Result<Option<Value<'_>>, WireError> {
-    let mut first: Option<Value<'_>> = None;
-    for element in Fields::new(message) {
-        let element = element?;
-        if element.number != 1 {
-            continue;
-        }
-        let Some(value) = scalar(element.bytes()?)? else { return Ok(None) };
-        let kept = *first.get_or_insert(value);
-        if std::mem::discriminant(&kept) != std::mem::discriminant(&value) {
-            return Ok(None);
-        }
-    }
-    Ok(first)
-}
-
-/// An OTLP `AnyValue`, if it is a scalar.
-fn scalar(message: &[u8]) -> Result<Option<Value<'_>>, WireError> {
-    let mut found = None;
-    for field in Fields::new(message) {
-        let field = field?;
-        found = match field.number {
-            1 => std::str::from_utf8(field.bytes()?).ok().map(Value::Text),
-            2 => Some(Value::Bool(field.varint()? != 0)),
-            3 => Some(Value::Int(field.varint()?.cast_signed())),
-            4 => Some(Value::Float(f64::from_bits(field.fixed64()?))),
-            _ => None,
-        };
-    }
-    Ok(found)
 }

@@ -9,7 +9,7 @@ use vivace_model::schema;
 use crate::ast::{Attribute, FieldExpr, Intrinsic, Target};
 use crate::select::Selector;
 use crate::spans::RecordKind;
-use crate::{ColumnVector, EvalError, Selected, Spans, Value};
+use crate::{ColumnVector, EvalError, Lists, Selected, Spans, Value};
 
 /// One of the two batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +81,7 @@ impl<'a> Batches<'a> {
     }
 
     /// Reads a property from the batch that has it.
-    pub(crate) fn property(&self, attribute: &Attribute) -> Result<Property<'a>, EvalError> {
+    pub(crate) fn property(&self, attribute: &Attribute, lists: Lists) -> Result<Property<'a>, EvalError> {
         let sides =
             if attribute.needs_trace() { [Side::Filter, Side::Output] } else { [Side::Output, Side::Filter] };
         let (mut vectors, mut default_value): (Vec<(Side, ColumnVector<'a>)>, _) = (Vec::new(), None);
@@ -92,7 +92,7 @@ impl<'a> Batches<'a> {
                 break;
             }
             let spans = if side == Side::Filter { &self.filter } else { &self.output };
-            let values = spans.values(attribute)?;
+            let values = spans.with_lists(lists).values(attribute)?;
             vectors.extend(values.vectors.into_iter().map(|vector| (side, vector)));
             default_value = default_value.or(values.default_value);
             // Lists of events and links have all attributes.
