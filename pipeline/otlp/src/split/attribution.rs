@@ -10,7 +10,8 @@ use std::collections::HashMap;
 use super::plan::SplitPlan;
 use super::scan::ByteRange;
 use crate::usage::{Dimension, Usage};
-use crate::wire::{Fields, Value};
+use crate::value::AnyValue;
+use crate::wire::Fields;
 
 /// `ResourceSpans.resource`, and `Resource.attributes`.
 const RESOURCE: u32 = 1;
@@ -128,7 +129,7 @@ impl SplitPlan {
     }
 }
 
-/// The value of an attribute that field `list` of a message has, as text. None for lists, maps and binary values.
+/// The value of an attribute that field `list` of a message has, as text. None if it is empty or invalid.
 fn attribute<'a>(message: &'a [u8], list: u32, key: &str) -> Option<Cow<'a, str>> {
     let attributes = Fields::new(message).flatten().filter(|field| field.number == list);
     let value = attributes.filter_map(|field| field.bytes().ok()).find_map(|attribute| {
@@ -138,15 +139,8 @@ fn attribute<'a>(message: &'a [u8], list: u32, key: &str) -> Option<Cow<'a, str>
         };
         (bytes_of(1).unwrap_or_default() == key.as_bytes()).then(|| bytes_of(2).unwrap_or_default())
     })?;
-    let field = Fields::new(value).flatten().last()?;
-    match (field.number, field.value) {
-        (1, Value::Bytes(text)) => {
-            let text = std::str::from_utf8(text).ok()?;
-            Some(Cow::Borrowed(&text[..text.floor_char_boundary(VALUE_BYTES_MAX)]))
-        }
-        (2, Value::Varint(bit)) => Some(Cow::Borrowed(if bit == 0 { "false" } else { "true" })),
-        (3, Value::Varint(number)) => Some(Cow::Owned(number.cast_signed().to_string())),
-        (4, Value::Fixed64(bits)) => Some(Cow::Owned(f64::from_bits(bits).to_string())),
-        _ => None,
-    }
+    Some(match AnyValue::parse(value).ok()?.text().ok()?? {
+        Cow::Borrowed(text) => Cow::Borrowed(&text[..text.floor_char_boundary(VALUE_BYTES_MAX)]),
+        Cow::Owned(text) => Cow::Owned(text[..text.floor_char_boundary(VALUE_BYTES_MAX)].to_owned()),
+    })
 }

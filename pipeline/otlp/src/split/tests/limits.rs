@@ -112,7 +112,11 @@ fn unnamed(attributes: &[KeyValue]) -> Option<String> {
         Value::BoolValue(value) => Some(value.to_string()),
         Value::IntValue(value) => Some(value.to_string()),
         Value::DoubleValue(value) => Some(value.to_string()),
-        _ => None,
+        _ => {
+            let message = attribute.value.as_ref()?.encode_to_vec();
+            let text = crate::value::AnyValue::parse(&message).unwrap().text().unwrap()?;
+            Some(text[..text.floor_char_boundary(256)].to_owned())
+        }
     }
 }
 
