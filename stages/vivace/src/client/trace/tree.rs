@@ -1,9 +1,11 @@
 //! A trace as a tree with times and errors.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 
-use vivace_proto::otlp::common::any_value::Value as AnyValue;
-use vivace_proto::otlp::common::{AnyValue as Any, KeyValue};
+use prost::Message;
+use vivace_otlp::value::{AnyValue, ValueError};
+use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_proto::otlp::trace::{ResourceSpans, Span};
@@ -164,17 +166,20 @@ impl Tree {
     }
 }
 
+/// The value of an attribute of any type, as searches show it.
 fn text_of(attributes: &[KeyValue], key: &str) -> Option<String> {
     let found = attributes.iter().find(|attribute| attribute.key == key)?;
-    match &found.value {
-        Some(Any { value: Some(AnyValue::StringValue(text)) }) => Some(text.clone()),
-        _ => None,
-    }
+    let message = found.value.as_ref()?.encode_to_vec();
+    let text = AnyValue::parse(&message).map_err(ValueError::from).and_then(AnyValue::text);
+    text.map_or_else(|error| Some(format!("({error})")), |text| text.map(Cow::into_owned))
 }
 
 #[cfg(test)]
 mod tests {
+    use vivace_proto::otlp::common::any_value::Value;
+    use vivace_proto::otlp::common::{AnyValue as Any, KeyValueList};
     use vivace_proto::otlp::trace::Status;
+    use vivace_proto::otlp::trace::span::Event;
 
     use super::*;
 
@@ -217,6 +222,24 @@ mod tests {
         let nodes = vec![node(1, 0, 1, "\x1b[2Jgone")];
         let drawn = Tree::new(nodes, Terminal { colors: false, columns: Some(40) }).draw("7");
         assert_eq!(drawn.lines().nth(1), Some("         +0 ns           1 ms  \\u{1b}[2…"));
+    }
+
+    #[test]
+    fn a_map_is_shown_as_json_that_cannot_act_on_the_terminal() {
+        let attribute = |key: &str, value| KeyValue {
+            key: key.into(),
+            value: Some(Any { value: Some(value) }),
+            ..KeyValue::default()
+        };
+        let values = vec![attribute("why", Value::StringValue("\x1b[2J\u{9b}".into()))];
+        let attributes = vec![
+            attribute("exception.type", Value::IntValue(7)),
+            attribute("exception.message", Value::KvlistValue(KeyValueList { values })),
+        ];
+        let mut failed = node(1, 0, 1, "a");
+        failed.span.events = vec![Event { name: "exception".into(), attributes, ..Event::default() }];
+        let drawn = Tree::new(vec![failed], Terminal::default()).draw("7");
+        assert_eq!(drawn.lines().nth(2).map(str::trim), Some(r#"7: {"why":"\u001b[2J\u{9b}"}"#));
     }
 
     #[test]
