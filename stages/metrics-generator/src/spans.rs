@@ -5,7 +5,8 @@
 use std::borrow::Cow;
 
 use vivace_model::{SpanId, TraceId};
-use vivace_otlp::wire::{Field, Fields, Value, WireError};
+use vivace_otlp::value::{AnyValue, Nested};
+use vivace_otlp::wire::{Field, Fields, WireError};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// A resource.
@@ -65,6 +66,8 @@ pub(crate) enum AttributeValue<'a> {
     Bool(bool),
     Int(i64),
     Double(f64),
+    /// A list, a map or bytes.
+    Nested(Nested<'a>),
 }
 
 /// What could not be read of a record.
@@ -114,7 +117,7 @@ impl<'a> SpanView<'a> {
         }
     }
 
-    /// An attribute of the span, not of its resource. Lists, maps and bytes count as absent.
+    /// An attribute of the span, not of its resource.
     pub(crate) fn attribute(&self, key: &str) -> Option<AttributeValue<'a>> {
         find(self.attributes, key)
     }
@@ -133,12 +136,12 @@ impl<'a> SpanView<'a> {
 }
 
 impl<'a> ResourceView<'a> {
-    /// An attribute. Lists, maps and bytes count as absent.
+    /// An attribute.
     pub(crate) fn attribute(&self, key: &str) -> Option<AttributeValue<'a>> {
         find(&self.attributes, key)
     }
 
-    /// All attributes in their order, without lists, maps and bytes.
+    /// All attributes in their order.
     pub(crate) fn attributes(&self) -> impl Iterator<Item = (&'a str, AttributeValue<'a>)> {
         self.attributes.iter().filter_map(|attribute| Some((text(attribute.key).ok()?, attribute.value()?)))
     }
@@ -167,7 +170,7 @@ impl<'a> AttributeValue<'a> {
     pub(crate) const fn as_text(self) -> Option<&'a str> {
         match self {
             Self::Text(text) => Some(text),
-            Self::Bool(_) | Self::Int(_) | Self::Double(_) => None,
+            Self::Bool(_) | Self::Int(_) | Self::Double(_) | Self::Nested(_) => None,
         }
     }
 
@@ -178,6 +181,7 @@ impl<'a> AttributeValue<'a> {
             Self::Bool(value) => Cow::Borrowed(if value { "true" } else { "false" }),
             Self::Int(value) => Cow::Owned(value.to_string()),
             Self::Double(value) => Cow::Owned(value.to_string()),
+            Self::Nested(nested) => Cow::Owned(nested.text()),
         }
     }
 }
@@ -197,14 +201,12 @@ impl<'a> Attribute<'a> {
     }
 
     fn value(&self) -> Option<AttributeValue<'a>> {
-        // Of several values, the last counts.
-        let field = Fields::new(self.value).last()?.ok()?;
-        match (field.number, field.value) {
-            (1, Value::Bytes(bytes)) => text(bytes).ok().map(AttributeValue::Text),
-            (2, Value::Varint(value)) => Some(AttributeValue::Bool(value != 0)),
-            (3, Value::Varint(value)) => Some(AttributeValue::Int(value.cast_signed())),
-            (4, Value::Fixed64(bits)) => Some(AttributeValue::Double(f64::from_bits(bits))),
-            _ => None,
+        match AnyValue::parse(self.value).ok()? {
+            AnyValue::String(bytes) => text(bytes).ok().map(AttributeValue::Text),
+            AnyValue::Bool(value) => Some(AttributeValue::Bool(value)),
+            AnyValue::Int(value) => Some(AttributeValue::Int(value)),
+            AnyValue::Double(value) => Some(AttributeValue::Double(value)),
+            other => Nested::new(other).ok()?.map(AttributeValue::Nested),
         }
     }
 }

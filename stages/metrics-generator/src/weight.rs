@@ -125,7 +125,7 @@ impl WeightSource {
         match span.attribute(&self.attribute).or_else(|| span.resource.attribute(&self.attribute))? {
             AttributeValue::Double(number) => Some(number),
             AttributeValue::Int(number) => Some(number as f64),
-            AttributeValue::Text(_) | AttributeValue::Bool(_) => None,
+            AttributeValue::Text(_) | AttributeValue::Bool(_) | AttributeValue::Nested(_) => None,
         }
     }
 }

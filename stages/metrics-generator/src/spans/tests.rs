@@ -20,7 +20,10 @@ fn a_span_has_what_was_sent() {
         attribute("retries", Any::IntValue(-2)),
         attribute("ratio", Any::DoubleValue(0.5)),
         attribute("cached", Any::BoolValue(true)),
-        attribute("list", Any::ArrayValue(ArrayValue::default())),
+        attribute(
+            "list",
+            Any::ArrayValue(ArrayValue { values: Vec::from_iter(text_attribute("", "a").value) }),
+        ),
         text_attribute("region", "span"),
     ];
     let status = Some(Status { code: STATUS_ERROR, message: "no".to_owned() });
@@ -45,7 +48,7 @@ fn a_span_has_what_was_sent() {
         assert_eq!(span.attribute("retries"), Some(AttributeValue::Int(-2)));
         assert_eq!(span.attribute("ratio"), Some(AttributeValue::Double(0.5)));
         assert_eq!(span.attribute("cached"), Some(AttributeValue::Bool(true)));
-        assert_eq!(span.attribute("list"), None);
+        assert_eq!(span.dimension("list").unwrap().to_label(), r#"["a"]"#);
         assert_eq!(span.attribute("service.name"), None, "of the resource");
         assert_eq!(span.dimension("region"), Some(AttributeValue::Text("resource")));
         assert_eq!(span.dimension("http.route"), Some(AttributeValue::Text("/pay")));
