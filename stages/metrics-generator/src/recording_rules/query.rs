@@ -67,9 +67,11 @@ impl RuleQuery {
                     .to_owned(),
             );
         }
-        // Spans with equal numbers are counted together, so that their sum is exact.
+        // Spans with equal numbers are counted together, so that their sum is exact. The maximum of such a group is
+        // its number; its label would not do, as that of a list is the whole list.
+        let counter = measured.clone().map_or(MetricsFunction::CountOverTime, MetricsFunction::MaxOverTime);
         let by = by.into_iter().chain(measured).collect();
-        let counted = MetricsExpr::Pipeline { spans, function: MetricsFunction::CountOverTime, by };
+        let counted = MetricsExpr::Pipeline { spans, function: counter, by };
         let counted = Query { body: Body::Metrics(counted), hints: Vec::new() };
         // One interval for all times.
         let output = SeriesKind { step: u64::MAX, intervals: 1, ..SeriesKind::default() };
@@ -120,11 +122,7 @@ impl RuleQuery {
         if self.function == Function::Count {
             return Some(1.0);
         }
-        let number = match value(found.labels.last()?)? {
-            label_value::Value::Int(number) | label_value::Value::Duration(number) => *number as f64,
-            label_value::Value::Float(number) => *number,
-            _ => return None,
-        };
+        let number = *found.values.first()?;
         (number.is_finite() && number >= 0.0).then_some(number)
     }
 

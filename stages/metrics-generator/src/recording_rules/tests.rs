@@ -4,6 +4,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use vivace_model::HistogramKind;
 use vivace_proto::otlp::common::any_value::Value;
+use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, Status};
 
@@ -112,6 +113,16 @@ fn a_histogram_has_the_buckets_of_span_metrics() {
     world.prepare();
     world.fold("shop", vec![span("GET", 50)]);
     assert_eq!(world.tick(), [r#"slow{name="GET"} histogram of 1 new"#]);
+}
+
+#[test]
+fn a_list_is_a_label_as_a_whole_and_a_number_by_its_element() {
+    let mut world =
+        World::with(&[("sizes", "{ span.sizes > 1 } | sum_over_time(span.sizes) by(span.sizes)")]);
+    let values = [1, 5].map(|size| AnyValue { value: Some(Value::IntValue(size)) }).into();
+    let attributes = vec![attribute("sizes", Value::ArrayValue(ArrayValue { values }))];
+    world.fold("shop", vec![Span { attributes, ..span("a", 1) }; 2]);
+    assert_eq!(world.tick(), [r#"sizes{sizes="[1,5]"} 10 new"#]);
 }
 
 #[test]
