@@ -88,6 +88,8 @@ async fn keywords_and_ids_need_no_look() {
     }
     let answer = fixture.get("/api/v2/search/tag/kind/values", &[]).await;
     assert!(answer.text().contains(&keyword("server")), "{}", answer.text());
+    let answer = fixture.get("/api/search/tag/error/values", &[]).await;
+    assert_eq!(answer.json()["tagValues"], serde_json::json!(["true"]));
     let answer = fixture.get("/api/search/tag/status.code/values", &[]).await;
     assert_eq!(answer.text(), r#"{"tagValues":["error","ok","unset"],"metrics":{}}"#);
     for tag in ["duration", "traceDuration"] {

@@ -19,6 +19,8 @@ const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3600);
 /// Scopes with names of attributes.
 const SCOPES: [&str; 5] = ["resource", "span", "event", "link", "instrumentation"];
 const INTRINSIC_SCOPE: &str = "intrinsic";
+/// No attribute in the first version of the API: `tags=error=true` finds spans with that status.
+const ERROR_TAG: &str = "error";
 
 /// Names of attributes.
 #[derive(Clone, Debug, Default)]
@@ -97,6 +99,7 @@ impl TagValuesRequest {
         let scoped = tag.starts_with('.') || tag.starts_with("resource.") || tag.starts_with("span.");
         match tag {
             "status.code" => "status".to_owned(),
+            ERROR_TAG => tag.to_owned(),
             _ if scoped || Intrinsic::from_name(tag).is_some() => tag.to_owned(),
             _ => format!(".{tag}"),
         }
@@ -109,6 +112,9 @@ impl TagValuesRequest {
         config: &Config,
     ) -> Result<TagLookup, QueryError> {
         check_range(self.range.as_ref(), config)?;
+        if self.tag == ERROR_TAG {
+            return Ok(TagLookup::Known(vec![LabelValue { value: Some(label_value::Value::Bool(true)) }]));
+        }
         let attribute = Attribute::parse(&self.tag).map_err(|error| invalid(error.to_string()))?;
         self.visible.check(&attribute)?;
         if let Target::Intrinsic(intrinsic) = attribute.target
