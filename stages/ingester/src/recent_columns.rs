@@ -217,7 +217,8 @@ impl Scan {
         let sources: VecDeque<_> = frozen.chain([Source::Scanned(rows)]).collect();
         let newest = match *self.plan.kind() {
             PlanKind::Traces { limit, .. } if !self.plan.needs_full_trace() => {
-                Some(self.newest(&sources, limit)?)
+                // One more tells the querier that there are more: some of the newest may have started long ago.
+                Some(self.newest(&sources, limit.saturating_add(1))?)
             }
             _ => None,
         };

@@ -155,7 +155,7 @@ async fn each_trace_is_in_one_share() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_the_newest_traces_all_spans_go_out() {
+async fn of_the_newest_traces_and_one_more_all_spans_go_out() {
     let rig = Rig::start(config()).await;
     // Traces 1 to 5, five spans each, over sealed segments and the open one; the third of each is another one.
     for number in 0..25_u64 {
@@ -164,7 +164,7 @@ async fn of_the_newest_traces_all_spans_go_out() {
         let span = Span { name: name.into(), ..of_trace(trace, number) };
         rig.append(vec![record_of(value(vec![span]), None)]).await;
     }
-    let wanted = traces("{ name = `wanted` }", 2);
+    let wanted = traces("{ name = `wanted` }", 1);
     let answered = crate::testing::wait_for("all records", async || {
         let answered = ask(&rig, 0, &wanted).await.ok()?;
         (answered.through == 25).then_some(answered)
