@@ -204,6 +204,14 @@ impl ScanPlan {
         self.query.needs_full_trace
     }
 
+    /// Whether a trace with a selected span in the range is returned with all that were selected. Operators and
+    /// aggregates select spans together; a filter finds those in the range, whatever values of the trace it uses.
+    #[must_use]
+    pub fn returns_whole_spansets(&self) -> bool {
+        matches!(self.kind(), PlanKind::Traces { .. })
+            && self.selectors().iter().any(full_trace::selects_sets)
+    }
+
     /// Whether the query may match regular expressions, some of which take long for a single text.
     #[must_use]
     pub const fn may_have_patterns(&self) -> bool {
@@ -263,7 +271,7 @@ impl ScanPlan {
     }
 
     /// The spansets of a batch: one selection for each metrics pipeline, or a single one in other searches. Spans
-    /// outside of [`Self::range`] are left out, unless they belong to a returned spanset of a full trace.
+    /// outside of [`Self::range`] are left out, unless it [`Self::returns_whole_spansets`].
     ///
     /// # Errors
     /// [`EvalError`] for a batch of another form, an integer divided by zero, or when the budget is over.
@@ -279,7 +287,7 @@ impl ScanPlan {
         let in_range = self.in_range(spans)?;
         let keep = match &in_range {
             None => RangeFilter::All,
-            Some(mask) if *needs_full_trace && traces => RangeFilter::Traces(mask),
+            Some(mask) if self.returns_whole_spansets() => RangeFilter::Traces(mask),
             Some(mask) => RangeFilter::Rows(mask),
         };
         // Single spans are counted without their spansets.

@@ -6,18 +6,28 @@ use crate::eval::{Leaf, LeafTest, Node, Operand};
 use crate::select::{Selector, SelectorStage, Spansets};
 
 pub(super) fn selector_needs(selector: &Selector) -> bool {
+    any_stage(selector, node_needs)
+}
+
+/// Whether it selects spans together, as operators and aggregates do, and not each by a filter.
+pub(super) fn selects_sets(selector: &Selector) -> bool {
+    any_stage(selector, |_| false)
+}
+
+/// Whether a stage works on sets of spans, or has a filter that passes the test.
+fn any_stage(selector: &Selector, test: fn(&Node) -> bool) -> bool {
     selector.stages().iter().any(|step| match step {
-        SelectorStage::Spansets(found) => spansets(found),
+        SelectorStage::Spansets(found) => spansets(found, test),
         SelectorStage::Scalars { .. } | SelectorStage::By(..) | SelectorStage::Coalesce => true,
     })
 }
 
-fn spansets(found: &Spansets) -> bool {
+fn spansets(found: &Spansets, test: fn(&Node) -> bool) -> bool {
     match found {
-        Spansets::Filter(filter) => node_needs(filter),
-        Spansets::Or(left, right) => spansets(left) || spansets(right),
+        Spansets::Filter(filter) => test(filter),
+        Spansets::Or(left, right) => spansets(left, test) || spansets(right, test),
         Spansets::And(..) | Spansets::Structural { .. } => true,
-        Spansets::Pipeline(inner) => selector_needs(inner),
+        Spansets::Pipeline(inner) => any_stage(inner, test),
     }
 }
 

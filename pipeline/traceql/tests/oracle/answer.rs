@@ -18,7 +18,7 @@ pub(crate) struct TracesRequest<'a> {
     /// Returned with each span.
     pub(crate) attributes: &'a [Attribute],
     /// Whether the search needs full traces.
-    pub(crate) needs_full_trace: bool,
+    pub(crate) whole_spansets: bool,
     pub(crate) start: u64,
     pub(crate) end: u64,
     pub(crate) limit: usize,
@@ -34,7 +34,7 @@ pub(crate) fn traces(
     for trace in traces {
         let all = 0..trace.spans.len();
         let in_time = |span: usize| trace.spans[span].ran_during(request.start, request.end);
-        let input: Vec<usize> = all.filter(|span| request.needs_full_trace || in_time(*span)).collect();
+        let input: Vec<usize> = all.filter(|span| request.whole_spansets || in_time(*span)).collect();
         let sets = pipeline(trace, &input, request.pipeline)?;
         if !sets.iter().any(|set| set.spans.iter().any(|span| in_time(*span))) {
             continue;

@@ -64,7 +64,7 @@ fn interpreted(
     let request = TracesRequest {
         pipeline,
         attributes,
-        needs_full_trace: plan.needs_full_trace(),
+        whole_spansets: plan.returns_whole_spansets(),
         start: plan.range().start.0,
         end: plan.range().end.0,
         limit: usize::MAX,

@@ -136,15 +136,15 @@ type Row = (String, u64, u64, bool, u64, u64);
 /// Which spans of a trace a query returns, before the range counts.
 type Matches = fn(&Trace, &Step) -> bool;
 
-/// Queries; whether they need full traces; their meaning.
+/// Queries; whether they return whole spansets; their meaning.
 const QUERIES: [(&str, bool, Matches); 11] = [
     ("{ }", false, |_, _| true),
     ("{ duration > 15m }", false, |_, step| step.end - step.start > 15 * MINUTE),
     ("{ name = `root` }", false, |_, step| step.name == "root"),
     ("{ name = `last` }", false, |_, step| step.name == "last"),
-    ("{ trace:duration > 5h }", true, |trace, _| trace.duration() > 5 * HOUR),
-    ("{ trace:duration < 2h }", true, |trace, _| trace.duration() < 2 * HOUR),
-    ("{ trace:rootName = `root` }", true, |trace, _| trace.has("root")),
+    ("{ trace:duration > 5h }", false, |trace, _| trace.duration() > 5 * HOUR),
+    ("{ trace:duration < 2h }", false, |trace, _| trace.duration() < 2 * HOUR),
+    ("{ trace:rootName = `root` }", false, |trace, _| trace.has("root")),
     ("{ name = `root` } > { name = `last` }", true, |trace, step| trace.has("root") && step.name == "last"),
     ("{ name = `last` } << { }", true, |trace, step| trace.has("last") && step.name == "root"),
     ("{ name = `step` } && { name = `last` }", true, |trace, step| trace.has("step") && step.name != "root"),
@@ -186,12 +186,12 @@ impl Case {
     }
 
     async fn check_searches(&self, limit: usize) {
-        for (query, full_traces, matches) in QUERIES {
+        for (query, whole_spansets, matches) in QUERIES {
             let mut expected: Vec<Row> = Vec::new();
             for (number, trace) in self.traces.iter().enumerate() {
                 let matching: Vec<_> = trace.0.iter().filter(|step| matches(trace, step)).collect();
                 let ran = matching.iter().filter(|step| step.ran_during(&self.range)).count();
-                let (spans, matched) = (trace.0.len(), if full_traces { matching.len() } else { ran });
+                let (spans, matched) = (trace.0.len(), if whole_spansets { matching.len() } else { ran });
                 if ran > 0 {
                     let (id, root) = (hex::encode(id(number)), trace.has("root"));
                     expected.push((id, trace.start(), trace.duration(), root, spans as u64, matched as u64));
