@@ -178,6 +178,7 @@ impl CompiledQuery {
         )?;
         if attribute.needs_trace() {
             projection::add(&attribute, &mut compiled.filter_columns);
+            compiled.needs_full_trace = true;
         }
         Ok(compiled)
     }

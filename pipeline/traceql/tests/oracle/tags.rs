@@ -127,8 +127,7 @@ proptest! {
         };
         let plan = ScanPlan::new(&search).unwrap();
         let attribute = Attribute::parse(tag).unwrap();
-        let of_trace = matches!(tag, "rootName" | "rootServiceName" | "span:childCount");
-        let found = found_tags(&plan, &if plan.needs_full_trace() || of_trace { storage.one_block(&dataset) } else { distributed.blocks(&dataset) });
+        let found = found_tags(&plan, &if plan.needs_full_trace() { storage.one_block(&dataset) } else { distributed.blocks(&dataset) });
         let mut expected: Vec<QueryValue> = Vec::new();
         // Text that was not sent is not listed.
         let unset = QueryValue::Text(String::new());

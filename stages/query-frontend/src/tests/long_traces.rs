@@ -216,6 +216,10 @@ impl Case {
     }
 
     async fn check_lookups(&self) {
+        let ran = |trace: &&Trace| trace.0.iter().any(|step| step.ran_during(&self.range));
+        let has_root = self.traces.iter().filter(ran).any(|trace| trace.has("root"));
+        let answer = self.get("/api/v2/search/tag/rootName/values", "", "application/json").await;
+        assert_eq!(answer.json()["tagValues"][0]["value"] == "root", has_root, "{}", answer.text());
         for (number, trace) in self.traces.iter().enumerate() {
             let path = format!("/api/traces/{}", hex::encode(id(number)));
             let ran = trace.0.iter().filter(|step| step.ran_during(&self.range)).count();
