@@ -8,9 +8,8 @@ use std::time::Duration;
 use crate::UnixNanos;
 use crate::scan::TimeRange;
 
-/// A trace that lacks its root is still arriving for this long after its last span ended: SDKs export every five
-/// seconds, and roots end last.
-const ARRIVING: Duration = Duration::from_secs(10);
+/// A trace is still arriving for this long after it began: SDKs export every five seconds, and roots end last.
+const ARRIVING: Duration = Duration::from_secs(20);
 /// No shorter trace is long, however small the slack is.
 const LONG_MIN: Duration = Duration::from_secs(60);
 
@@ -40,7 +39,7 @@ pub struct ReachRule {
     pub long: Duration,
     /// How far around a trace that lacks its root its other spans are looked for.
     pub slack_without_root: Duration,
-    /// A trace with a span that ended since then is still arriving: it may lack its root.
+    /// A trace that began since then is still arriving: it may lack its root.
     pub arriving_since: UnixNanos,
 }
 
@@ -96,7 +95,7 @@ impl ReachRule {
     pub fn of(&self, known: Extent) -> Reach {
         if u64::from(known.last_second - known.first_second) > self.long.as_secs() {
             Reach::Everywhere
-        } else if known.has_root || u64::from(known.last_second) >= self.arriving_since.as_secs() {
+        } else if known.has_root || u64::from(known.first_second) >= self.arriving_since.as_secs() {
             Reach::Near
         } else {
             Reach::Wide
@@ -133,7 +132,7 @@ mod tests {
             (extent(100, 101, true).merged(extent(2000, 2001, false)), Reach::Everywhere),
             (extent(100, 101, false).merged(extent(99, 102, true)), Reach::Near),
             (extent(100, 101, false), Reach::Wide),
-            (extent(NOW - 20, NOW - 11, false), Reach::Wide),
+            (extent(NOW - 21, NOW, false), Reach::Wide),
             (extent(NOW - 20, NOW - 10, false), Reach::Near),
             (extent(NOW - 2000, NOW, false), Reach::Everywhere),
         ] {

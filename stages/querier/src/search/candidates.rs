@@ -19,9 +19,10 @@ use crate::compute::compute;
 
 /// If more than one in N traces of a unit may match, the following units are not filtered.
 const SELECTIVE_ONE_IN: usize = 4;
-/// If more traces lack their root, roots are not sent here, and none of them is followed: filters have false
-/// positives, so that would read the ids of all blocks.
+/// Filters have false positives, so looking for many traces reads the ids of all blocks. At most this many that lack
+/// their root are looked for, unless the blocks around them have at most [`WIDE_ROWS_MAX`] spans.
 const WITHOUT_ROOT_MAX: usize = 256;
+const WIDE_ROWS_MAX: u64 = 2_000_000;
 
 /// Where a search finds its traces.
 pub(super) struct Sources<'a> {
@@ -47,6 +48,7 @@ pub(super) struct Candidates {
 #[derive(Default)]
 struct Reaching {
     long: Vec<u128>,
+    /// Candidates come first.
     without_root: Vec<(u128, Extent)>,
 }
 
@@ -207,12 +209,15 @@ struct Follow<'a> {
 impl Follow<'_> {
     /// The long traces, ascending. One that lacks its root is long if it has a span beyond the slack.
     async fn long(&self, reaching: Reaching) -> Result<Vec<u128>, JobError> {
-        let Reaching { mut long, without_root } = reaching;
+        let Reaching { mut long, mut without_root } = reaching;
         let all = without_root.iter().map(|(_, extent)| *extent).reduce(Extent::merged);
-        if let Some(all) = all.filter(|_| without_root.len() <= WITHOUT_ROOT_MAX) {
+        if let Some(wide) = all.map(|all| self.far.rule.wide_range(all)) {
+            if self.far.within(Some(wide.clone())).map(|block| block.rows).sum::<u64>() > WIDE_ROWS_MAX {
+                without_root.truncate(WITHOUT_ROOT_MAX);
+            }
             let mut ids: Vec<u128> = without_root.iter().map(|(id, _)| *id).collect();
             sort(&mut ids);
-            for indexed in self.units(&ids, Some(self.far.rule.wide_range(all))).await? {
+            for indexed in self.units(&ids, Some(wide)).await? {
                 long.extend(indexed.members(&ids).map(|member| ids[member.place]));
             }
         }

@@ -58,14 +58,18 @@ impl FarBlocks {
         ids: &TraceIds,
         range: Option<TimeRange>,
     ) -> Result<Vec<ScanUnit>, JobError> {
-        let in_range = |block: &&FarBlock| {
-            range.as_ref().is_none_or(|range| block.start_min < range.end.0 && block.end_max >= range.start.0)
-        };
-        let blocks: Vec<BlockRef> =
-            self.blocks.iter().filter(in_range).map(|far| far.block.clone().unwrap_or_default()).collect();
+        let blocks: Vec<BlockRef> = self.within(range).collect();
         let opened = stream::iter(blocks).map(|block| self.open(block, ids));
         let opened: Vec<Option<Arc<Block>>> = opened.buffered(self.concurrent).boxed().try_collect().await?;
         Ok(opened.iter().flatten().flat_map(Block::units).collect())
+    }
+
+    /// The blocks with spans in the range; none: all.
+    pub(super) fn within(&self, range: Option<TimeRange>) -> impl Iterator<Item = BlockRef> {
+        let in_range = move |block: &&FarBlock| {
+            range.as_ref().is_none_or(|range| block.start_min < range.end.0 && block.end_max >= range.start.0)
+        };
+        self.blocks.iter().filter(in_range).map(|far| far.block.clone().unwrap_or_default())
     }
 
     /// Those of the units that may contain any of the traces. The units of a block are neighbours.

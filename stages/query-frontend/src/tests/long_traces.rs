@@ -87,7 +87,7 @@ fn trace() -> impl Strategy<Value = Trace> {
 }
 
 fn id(number: usize) -> [u8; 16] {
-    [0x10 + number as u8; 16]
+    (1 << 127 | number as u128).to_be_bytes()
 }
 
 /// Each block has the spans that ended within two hours.
@@ -286,6 +286,18 @@ async fn a_range_with_a_late_span_sees_the_whole_of_a_trace_that_looked_finished
         let case = Case::new(traces, start..BEGIN + 21 * HOUR, 1).await;
         case.check_searches(20).await;
         case.check_metrics().await;
+    }
+}
+
+#[tokio::test]
+async fn a_task_that_still_runs_finds_its_root_among_many_traces_without_one() {
+    let now = NOW.as_secs() - BEGIN;
+    let mut traces = vec![stored(&[("step", now - 2 * MINUTE, 1)]); 1200];
+    traces.push(stored(&[("root", now - 6 * HOUR, 1), ("step", now - MINUTE, 1), ("last", now - 1, 1)]));
+    let case = Case::new(traces, BEGIN + now - 15 * MINUTE..BEGIN + now, 1).await;
+    for query in ["{ name = `last` }", "{ trace:duration > 5h && name != `step` }"] {
+        let whole = (hex::encode(id(1200)), BEGIN + now - 6 * HOUR, 6 * HOUR, true, 3, 1);
+        assert_eq!(case.list(query, 20).await, [whole], "{query}");
     }
 }
 
