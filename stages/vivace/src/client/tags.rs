@@ -1,5 +1,7 @@
 //! `vivace tags`.
 
+use std::collections::HashSet;
+
 use anyhow::{Result, ensure};
 use serde_json::Value;
 use vivace_model::{Clock, SystemClock};
@@ -50,8 +52,11 @@ fn names(answer: &Value, terminal: Terminal) -> String {
 
 fn values(answer: &Value, terminal: Terminal) -> String {
     let mut out = String::new();
-    for value in list(answer, "tagValues") {
-        Line::new(value["value"].as_str().unwrap_or_default()).end(terminal, &mut out);
+    // Values of different types may have one text.
+    let mut shown = HashSet::new();
+    let texts = list(answer, "tagValues").iter().map(|value| value["value"].as_str().unwrap_or_default());
+    for text in texts.filter(|text| shown.insert(*text)) {
+        Line::new(text).end(terminal, &mut out);
     }
     out
 }
@@ -85,6 +90,8 @@ mod tests {
         assert_eq!(names(&answer, terminal), "resource.service.name\nduration\n");
         let answer = json!({"tagValues": [{"type": "string", "value": "two\nlines"}]});
         assert_eq!(values(&answer, terminal), "two\\nlines\n");
+        let answer = json!({"tagValues": [{"type": "int", "value": "1"}, {"type": "float", "value": "1"}]});
+        assert_eq!(values(&answer, terminal), "1\n");
         assert_eq!(values(&json!({}), terminal), "");
     }
 }

@@ -153,10 +153,12 @@ impl Tree {
             if depth == 0 && !node.span.parent_span_id.is_empty() { " (its parent is missing)" } else { "" };
         let (mark, style) = if node.error().is_some() { (" ✗", Style::Red) } else { ("", Style::Plain) };
         let took = duration(node.nanos());
+        // Spans that a mask hides have none.
+        let name = if node.span.name.is_empty() { "(no name)" } else { &node.span.name };
         Line::default()
             .add(Style::Dim, &format!("{:>TIME_COLUMNS$}", format!("+{after}")))
             .add(Style::Plain, &format!(" {took:>TIME_COLUMNS$}  {indent}"))
-            .add(style, &format!("{}{mark}", node.span.name))
+            .add(style, &format!("{name}{mark}"))
             .add(Style::Dim, &format!("  {}{kind}{orphan}", node.service))
             .end(self.terminal, out);
         for what in node.failures() {
