@@ -17,7 +17,7 @@ pub(crate) struct TracesRequest<'a> {
     pub(crate) pipeline: &'a Pipeline,
     /// Returned with each span.
     pub(crate) attributes: &'a [Attribute],
-    /// Whether the search needs full traces.
+    /// Whether spans outside the range are selected, too.
     pub(crate) whole_spansets: bool,
     pub(crate) start: u64,
     pub(crate) end: u64,
