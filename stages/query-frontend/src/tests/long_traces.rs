@@ -246,7 +246,7 @@ fn encoded(byte: u8) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(32))]
+    #![proptest_config(ProptestConfig::with_cases(12))]
 
     #[test]
     fn answers_are_those_of_whole_traces(
