@@ -4,7 +4,7 @@
 //! loads limit CPU as well, and measure it together with requests to the object store: `idle` and `steady`.
 //!
 //! `VIVACE_LIMITS=long` runs all loads; a list of parts of their names, such as `fat,backlog`, some of them. By default
-//! a short form runs. A failed load does not stop the others. Results are kept in `target/limits.jsonl`;
+//! a short form runs. A failed load does not stop the others. Results are kept in `target/tmp/limits.jsonl`;
 //! `VIVACE_LIMITS_PAGES` names the folder of the pages `limits.md`, `sizing.md` and `store-requests.md`, for the
 //! tables.
 
@@ -27,7 +27,7 @@ use crate::limits::table::Results;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary, Kafka, S3, Prometheus, root and control groups"]
 async fn no_stage_takes_more_than_its_limits() {
-    let results = Results::open().expect("a folder for results");
+    let results = Results::open();
     let wanted = std::env::var("VIVACE_LIMITS").unwrap_or_default();
     let long = LONG.iter().chain(SIZING);
     let rows: Vec<&Row> = match wanted.as_str() {

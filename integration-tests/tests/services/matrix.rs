@@ -4,7 +4,7 @@
 //! checked by the counts in a real Prometheus.
 //!
 //! `VIVACE_MATRIX` selects cells: by default the most important ones; `all`; `missing` for those without a successful
-//! result; or parts of names such as `ingester/zombie,broker`. Results are kept in `target/fault-matrix.jsonl`;
+//! result; or parts of names such as `ingester/zombie,broker`. Results are kept in `target/tmp/fault-matrix.jsonl`;
 //! `VIVACE_MATRIX_PAGE` names the page for the table.
 
 mod cell;
@@ -30,7 +30,7 @@ const AUDIT_EVERY: usize = 8;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary, Kafka, S3 and Prometheus"]
 async fn every_acknowledged_span_is_found_once_whatever_fails() {
-    let results = Results::open().expect("a folder for results");
+    let results = Results::open();
     let wanted = std::env::var("VIVACE_MATRIX").unwrap_or_default();
     let chosen = |cell: &Cell| match wanted.as_str() {
         "" => cell.telling(),

@@ -6,7 +6,6 @@ use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::path::PathBuf;
 
-use anyhow::Context;
 use serde_json::Value;
 use vivace_integration_tests::{publish_part, publish_table};
 use vivace_model::{Clock, SystemClock};
@@ -22,10 +21,8 @@ pub(crate) struct Results {
 }
 
 impl Results {
-    pub(crate) fn open() -> anyhow::Result<Self> {
-        let own = std::env::current_exe().context("this program has no path")?;
-        let folder = own.ancestors().find(|folder| folder.ends_with("target")).context("not in target/")?;
-        Ok(Self { path: folder.join("limits.jsonl") })
+    pub(crate) fn open() -> Self {
+        Self { path: PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("limits.jsonl") }
     }
 
     /// Adds one.
