@@ -9,21 +9,27 @@ use vivace_model::scan::TraceRuns;
 use crate::BlockError;
 use crate::schema::{DURATION_NANOS, NESTED_SET_PARENT, PARENT_SPAN_ID, START_TIME};
 
-/// The cheapest columns of a file that tell the extents.
-pub(crate) const EXTENT_COLUMNS: [&str; 3] = [START_TIME, DURATION_NANOS, NESTED_SET_PARENT];
-
 /// The extent of each trace, by its number.
 ///
 /// # Errors
 /// [`BlockError::Value`] if the batch lacks starts, durations, or both parent ids and nested set parents.
 pub fn trace_extents(batch: &RecordBatch, runs: &TraceRuns) -> Result<Vec<Extent>, BlockError> {
-    let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
     let durations = numbers::<Int64Type>(batch, DURATION_NANOS)?;
+    // Old blocks have negative durations for spans that end before they start.
+    extents_by(batch, runs, |row| durations[row].max(0).cast_unsigned())
+}
+
+/// As [`trace_extents`], if no row takes longer than `nanos` says.
+pub(crate) fn extents_by(
+    batch: &RecordBatch,
+    runs: &TraceRuns,
+    nanos: impl Fn(usize) -> u64,
+) -> Result<Vec<Extent>, BlockError> {
+    let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
     let parent_ids = batch.column_by_name(PARENT_SPAN_ID);
     let parents = if parent_ids.is_some() { &[] } else { numbers::<Int32Type>(batch, NESTED_SET_PARENT)? };
     let is_root = |row: usize| parent_ids.map_or_else(|| parents[row] < 0, |ids| ids.is_null(row));
-    // Old blocks have negative durations for spans that end before they start.
-    let end = |row: usize| starts[row].cast_unsigned().saturating_add(durations[row].max(0).cast_unsigned());
+    let end = |row: usize| starts[row].cast_unsigned().saturating_add(nanos(row));
     let extent = |trace| {
         let mut rows = runs.rows_of(trace);
         // Rows of a trace are sorted by start.

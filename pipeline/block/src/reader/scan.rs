@@ -37,9 +37,12 @@ use super::file_source::{Counters, FileSource, blocking};
 use super::index::BlockIndex;
 use super::small_files::SmallFiles;
 use crate::columns::{any_folded, unfolded};
-use crate::extents::EXTENT_COLUMNS;
-use crate::schema::{AttributeScope, DURATION_NANOS, START_TIME};
+use crate::extents::extents_by;
+use crate::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
 use crate::{BlockError, Metrics, file_metadata, trace_extents};
+
+/// If no span of a row group takes longer, extents go by its longest span, and durations are not read.
+const BRIEF: Duration = Duration::from_secs(30);
 
 /// A block that is opened for scanning. Cheap to clone; clones share their counters.
 #[derive(Clone, Debug)]
@@ -210,15 +213,24 @@ impl BlockScan {
         self.block.cache.runs(&self.block.path, group, Box::pin(load)).await
     }
 
-    /// When the traces of the row group ran, by their numbers in [`Self::runs`].
+    /// When the traces of the row group ran, by their numbers in [`Self::runs`]. Ends may be 30 seconds late.
     ///
     /// # Errors
     /// See [`Self::may_contain`].
     pub async fn extents(&self, group: usize, runs: &Arc<TraceRuns>) -> Result<Arc<[Extent]>, BlockError> {
         let load = async {
-            let projection = Projection { fixed: EXTENT_COLUMNS.into(), ..Projection::default() };
+            let longest = self.longest(group).filter(|longest| *longest <= BRIEF);
+            let mut projection = Projection::default();
+            projection.fixed.extend([START_TIME, NESTED_SET_PARENT]);
+            projection.fixed.extend(longest.is_none().then_some(DURATION_NANOS));
             let (batch, runs) = (self.columns(group, &projection, None).await?, Arc::clone(runs));
-            let work = move || Ok(trace_extents(&batch, &runs)?.into());
+            let work = move || {
+                let extents = match longest {
+                    Some(longest) => extents_by(&batch, &runs, |_| longest.as_nanos() as u64),
+                    None => trace_extents(&batch, &runs),
+                };
+                Ok(extents?.into())
+            };
             blocking(&self.block.source(), self.rows(group), work).await
         };
         self.block.cache.extents(&self.block.path, group, Box::pin(load)).await

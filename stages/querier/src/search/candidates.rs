@@ -56,13 +56,14 @@ struct Reaching {
 pub(super) async fn find(evaluation: &Arc<Evaluation>, sources: Sources<'_>) -> Result<Candidates, JobError> {
     let Sources { units: all, near, far, share, concurrent } = sources;
     let (budget, range) = (evaluation.plan().budget(), evaluation.plan().range().clone());
-    let (mut units, mut outside) = (Vec::new(), Vec::new());
+    let (mut within, mut beside, mut outside) = (Vec::new(), Vec::new(), Vec::new());
     for unit in all {
-        let is_near = match near {
-            Some(near) => unit.may_run_during(near).await?,
-            None => true,
+        let place = match near {
+            _ if unit.may_run_during(&range).await? => &mut within,
+            Some(near) if !unit.may_run_during(near).await? => &mut outside,
+            _ => &mut beside,
         };
-        if is_near { units.push(unit) } else { outside.push(unit) }
+        place.push(unit);
     }
     let far = far.filter(|far| !far.is_empty() || !outside.is_empty());
     let any_time = range == (UnixNanos(0)..UnixNanos(u64::MAX));
@@ -71,13 +72,20 @@ pub(super) async fn find(evaluation: &Arc<Evaluation>, sources: Sources<'_>) -> 
         Some(_) => TimesNeeded::Extents,
         None => TimesNeeded::InRange(range.clone()),
     };
-    let units = index(units, needed, budget, concurrent).await?;
-    let mut ids = matching(evaluation, &units).await?;
+    let units = index(within, needed, budget, concurrent).await?;
+    let mut candidates = Candidates { ids: matching(evaluation, &units).await?, units };
+    if !beside.is_empty() {
+        let (beside, range) = (index(beside, TimesNeeded::Nothing, budget, concurrent).await?, range.clone());
+        let add = move || Ok((candidates.add_crossing(beside, &range), candidates));
+        let crossed;
+        (crossed, candidates) = compute(budget, add).await?;
+        let needed = if far.is_some() { TimesNeeded::Extents } else { TimesNeeded::Nothing };
+        candidates.units.extend(index(crossed, needed, budget, concurrent).await?);
+    }
     let rule = far.map(|far| far.rule);
     let narrow = move || {
-        ids.retain(|id| share.has(&id.to_be_bytes()));
-        sort(&mut ids);
-        let mut candidates = Candidates { ids, units };
+        candidates.ids.retain(|id| share.has(&id.to_be_bytes()));
+        sort(&mut candidates.ids);
         let reaching = if any_time { Reaching::default() } else { candidates.narrow(&range, rule, share) };
         Ok((candidates, reaching))
     };
@@ -108,7 +116,7 @@ async fn matching(evaluation: &Arc<Evaluation>, units: &[IndexedUnit]) -> Result
             continue;
         }
         let Some(columns) = columns.as_ref().filter(|_| selective) else {
-            ids.extend((0..indexed.runs.len()).map(|trace| indexed.id(trace)));
+            ids.extend(indexed.ids());
             continue;
         };
         let permit = evaluation.permit(indexed.unit.read_bytes(columns, None)).await?;
@@ -137,6 +145,23 @@ fn sort(ids: &mut Vec<u128>) {
 }
 
 impl Candidates {
+    /// Adds the traces that ran during the range and go on in the units beside it, and returns these units. They are
+    /// few, so nothing but ids is read to choose them.
+    fn add_crossing(&mut self, beside: Vec<IndexedUnit>, range: &TimeRange) -> Vec<ScanUnit> {
+        let mut others: Vec<u128> = beside.iter().flat_map(IndexedUnit::ids).collect();
+        sort(&mut others);
+        let mut crossing = Vec::new();
+        for indexed in &self.units {
+            let ran = indexed.members(&others).filter(|member| indexed.ran(member.trace, range));
+            crossing.extend(ran.map(|member| others[member.place]));
+        }
+        sort(&mut crossing);
+        let crossed = beside.into_iter().filter(|indexed| indexed.members(&crossing).next().is_some());
+        let crossed = crossed.map(|indexed| indexed.unit).collect();
+        self.ids.extend(crossing);
+        crossed
+    }
+
     /// Keeps the traces that ran during the range. With a rule, returns those that reach far, also if they are no
     /// candidates: the row that meets the condition may be in a far block.
     fn narrow(&mut self, range: &TimeRange, rule: Option<ReachRule>, share: TraceShare) -> Reaching {
@@ -182,15 +207,12 @@ impl Candidates {
     fn times(&self, ids: &[u128], range: &TimeRange) -> Vec<(bool, Option<Extent>)> {
         let mut times: Vec<(bool, Option<Extent>)> = vec![(false, None); ids.len()];
         for indexed in &self.units {
-            match &indexed.times {
-                Times::Outside => {}
-                Times::InRange => indexed.members(ids).for_each(|member| times[member.place].0 = true),
-                Times::Known(extents) => {
-                    for member in indexed.members(ids) {
-                        let (extent, (ran, known)) = (extents[member.trace], &mut times[member.place]);
-                        *ran |= extent.overlaps(range);
-                        *known = Some(known.map_or(extent, |known| known.merged(extent)));
-                    }
+            for member in indexed.members(ids) {
+                let (ran, known) = &mut times[member.place];
+                *ran |= indexed.ran(member.trace, range);
+                if let Times::Known(extents) = &indexed.times {
+                    let extent = extents[member.trace];
+                    *known = Some(known.map_or(extent, |known| known.merged(extent)));
                 }
             }
         }

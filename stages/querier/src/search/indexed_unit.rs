@@ -22,8 +22,8 @@ pub(super) struct IndexedUnit {
 pub(super) enum Times {
     /// All during the time range of the search.
     InRange,
-    /// None during that range, or it does not matter.
-    Outside,
+    /// It does not matter.
+    Unknown,
     /// The extent of each.
     Known(Arc<[Extent]>),
 }
@@ -61,9 +61,8 @@ impl IndexedUnit {
     async fn new(unit: ScanUnit, needed: TimesNeeded, budget: WorkBudget) -> Result<Self, JobError> {
         let runs = unit.runs().await?;
         let times = match needed {
-            TimesNeeded::Nothing => Times::Outside,
+            TimesNeeded::Nothing => Times::Unknown,
             TimesNeeded::InRange(range) if unit.lies_in(&range) => Times::InRange,
-            TimesNeeded::InRange(range) if !unit.may_run_during(&range).await? => Times::Outside,
             TimesNeeded::InRange(_) | TimesNeeded::Extents => {
                 Times::Known(unit.extents(&runs, &budget).await?)
             }
@@ -74,6 +73,20 @@ impl IndexedUnit {
     /// The id of a trace, as a number.
     pub(super) fn id(&self, trace: usize) -> u128 {
         u128::from_be_bytes(self.runs.ids()[trace])
+    }
+
+    /// The ids of all its traces, ascending.
+    pub(super) fn ids(&self) -> impl Iterator<Item = u128> {
+        self.runs.ids().iter().map(|id| u128::from_be_bytes(*id))
+    }
+
+    /// Whether a trace may have run during the time range of the search, by its spans in this unit.
+    pub(super) fn ran(&self, trace: usize, range: &TimeRange) -> bool {
+        match &self.times {
+            Times::InRange => true,
+            Times::Unknown => false,
+            Times::Known(extents) => extents[trace].overlaps(range),
+        }
     }
 
     /// Those of the traces that the unit has. `ids` ascend.
