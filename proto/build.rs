@@ -3,7 +3,7 @@
 use std::error::Error;
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed=vivace/internal.proto");
+    println!("cargo::rerun-if-changed=vivace");
     let descriptors = protox::compile(["vivace/internal.proto"], ["."])?;
     tonic_prost_build::configure()
         // Parts of traces are passed on without copying.

@@ -194,7 +194,10 @@ fn examples(path: &str) -> (bool, Vec<String>) {
             (true, [values(&[".note", "name", "statusMessage"]), values(&scoped)].concat())
         }
         "/api/metrics/query_range" | "/api/metrics/query" => (true, of(&SERIES, &range)),
-        _ => panic!("{path}: give it an example here, so that this test checks who sees what"),
+        _ => [super::outlines::examples, super::summaries::examples, super::status::examples]
+            .into_iter()
+            .find_map(|examples| examples(path))
+            .unwrap_or_else(|| panic!("{path}: give it an example, so that this test checks who sees what")),
     }
 }
 

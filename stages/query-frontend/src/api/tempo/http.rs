@@ -1,7 +1,7 @@
 //! Tempo's HTTP API.
 //! Owns: the routes, and what they have in common: tenants, limits, metrics, compression, errors, and which web
 //! pages may use them.
-//! Does not own: single routes (`trace_handlers`, `search_handlers`).
+//! Does not own: single routes (`*_handlers`).
 
 use std::sync::Arc;
 
@@ -25,9 +25,12 @@ mod accept;
 mod costs;
 mod encoded_body;
 mod logfmt;
+mod outline_handlers;
 mod params;
 mod search_handlers;
+mod status_handlers;
 mod streamed_body;
+mod summary_handlers;
 mod tenants;
 mod trace_handlers;
 
@@ -40,8 +43,16 @@ const RETRY_AFTER_SECONDS: u16 = 5;
 /// Status in the metrics if the client disconnects before it has its answer.
 const CLIENT_GONE: u16 = 499;
 
-/// The routes and what answers them.
-fn routes() -> [(&'static str, MethodRouter<Arc<Tempo>>); 13] {
+/// A path and what answers it.
+type Route = (&'static str, MethodRouter<Arc<Tempo>>);
+
+/// Tempo's routes, and our own.
+fn routes() -> Vec<Route> {
+    let own = [outline_handlers::routes(), summary_handlers::routes(), status_handlers::routes()];
+    tempo_routes().into_iter().chain(own.into_iter().flatten()).collect()
+}
+
+fn tempo_routes() -> [Route; 13] {
     [
         ("/api/echo", get("echo")),
         ("/api/status/buildinfo", get(build_info)),
@@ -78,7 +89,7 @@ pub fn web_pages(config: &Config) -> Option<WebPages> {
 
 /// All routes, below the configured prefix. They accept GET only (405).
 pub(crate) fn router(api: Arc<Tempo>) -> Router {
-    let counted = |(route, handler): (&'static str, MethodRouter<Arc<Tempo>>)| {
+    let counted = |(route, handler): Route| {
         let counter = RouteCounter { metrics: api.metrics.clone(), route };
         (route, handler.layer(middleware::from_fn_with_state(counter, count)))
     };

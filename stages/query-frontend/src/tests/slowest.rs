@@ -1,0 +1,1 @@
+//! Searches for the slowest traces.
