@@ -211,6 +211,10 @@ impl PortGuard {
         if !access.config.is_on() {
             return Ok(());
         }
+        // A query-frontend adds up the metrics of all stages for operators.
+        if request.uri.path() == "/metrics" && need == Need::Operator && access.is_stage(request) {
+            return Ok(());
+        }
         let Some(verb) = need.verb() else {
             request.extensions.insert(Anonymous);
             return Ok(());
@@ -373,6 +377,16 @@ mod tests {
         assert_eq!(admitted(&mtls, with("bank.example")).await.unwrap_err().0, 401);
         let (tokens, _) = access(&[Mode::Tokens]).await;
         assert_eq!(admitted(&tokens, with("shop.example")).await.unwrap_err().0, 401);
+    }
+
+    #[tokio::test]
+    async fn stages_read_metrics_and_no_other_page() {
+        let (access, _) = access(&[Mode::Tokens]).await;
+        let with = |path: &str| request(path, &[("authorization", &format!("Bearer {INTERNAL}"))]);
+        assert!(admitted(&access, with("/metrics")).await.is_ok());
+        for path in ["/status/config", "/api/search", "/ready?detail"] {
+            assert_eq!(admitted(&access, with(path)).await.unwrap_err().0, 401, "{path}");
+        }
     }
 
     #[tokio::test]
