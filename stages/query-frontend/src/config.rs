@@ -21,6 +21,13 @@ settings! {
         tempo_version: String = "2.9.0".to_owned(),
         /// Whether `X-Scope-OrgID` may name several tenants, as `a|b`, whose data are read together.
         multi_tenant_queries_enabled: bool = false,
+        /// Whether `/api/status/overview` answers, which tells about all tenants. Empty: it does, unless there are
+        /// several tenants and no access control.
+        status_enabled: Option<bool> = None,
+        /// Other processes whose metrics `/api/status/overview` adds to those of this one: their HTTP ports as
+        /// host:port; a name stands for all its addresses. A prober, which has neither TLS nor access control, as
+        /// `http://host:port`.
+        status_sources: Vec<String> = Vec::new(),
         /// How often the ledger is read even if no hint arrives. While hints cannot be read, it is read every ten
         /// seconds.
         view_refresh: Duration = Duration::from_secs(120),
@@ -116,6 +123,12 @@ impl Config {
         let port =
             |address: &String| address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
         check(self.queriers.iter().all(port), "QUERIERS", "must be a list of host:port")?;
+        let source = |source: &String| port(source) && !source.trim_start_matches("http://").contains('/');
+        check(
+            self.status_sources.iter().all(source),
+            "STATUS_SOURCES",
+            "must be a list of host:port or http://host:port",
+        )?;
         let prefix = &self.http_api_prefix;
         check(
             prefix.is_empty()
@@ -172,6 +185,10 @@ mod tests {
         let queriers = vec!["a:1".into(), "b".into()];
         let message = wrong(Config { queriers, ..Config::default() });
         assert_eq!(message, "VIVACE_QUERY_FRONTEND_QUERIERS must be a list of host:port");
+        for source in ["ingester", "https://ingester:3200", "ingester:3200/metrics"] {
+            let message = wrong(Config { status_sources: vec![source.into()], ..Config::default() });
+            assert!(message.contains("STATUS_SOURCES"), "{source}: {message}");
+        }
         for prefix in ["tempo", "/tempo/", "/{x}"] {
             let message = wrong(Config { http_api_prefix: prefix.into(), ..Config::default() });
             assert!(message.contains("HTTP_API_PREFIX"), "{prefix}: {message}");

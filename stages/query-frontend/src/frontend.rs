@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use vivace_ledger::ViewKeeper;
+use vivace_ledger::{PartitionState, ViewKeeper};
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::{Clock, Limits};
@@ -133,6 +133,15 @@ impl QueryFrontend {
     #[must_use]
     pub fn streaming_server(&self) -> StreamingQuerierServer<StreamingApi> {
         self.0.tempo.streaming_server()
+    }
+
+    /// The states of the partitions that queries work with. Those whose ledger cannot be used are left out, and all
+    /// until it was read once.
+    #[must_use]
+    pub fn partitions(&self) -> Vec<PartitionState> {
+        let views = &self.0.queries.finder.views;
+        let Ok(view) = views.current() else { return Vec::new() };
+        view.partitions().iter().filter(|state| views.refused(state.partition()).is_none()).cloned().collect()
     }
 
     #[cfg(test)]

@@ -23,6 +23,7 @@ mod settings;
 mod shell;
 mod stages;
 mod start;
+mod status;
 mod store_check;
 mod tls;
 mod topics;

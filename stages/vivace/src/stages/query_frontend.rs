@@ -12,6 +12,7 @@ use vivace_runtime::serve_on_runtime;
 use super::{GROUPS, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, names, scale_all};
 use crate::overrides;
 use crate::settings::Settings;
+use crate::status::{self, Observed};
 use crate::version::BUILD;
 
 pub(super) static QUERY_FRONTEND: StageSpec = StageSpec {
@@ -76,7 +77,18 @@ fn start(wiring: &mut Wiring) {
     };
     let frontend = QueryFrontend::new(query_frontend, dependencies);
     let overrides = overrides::router(&wiring.settings, Arc::clone(&wiring.limit_sources));
-    let api = serve_on_runtime(wiring.queries.clone(), frontend.router());
+    let observed = Observed {
+        frontend: frontend.clone(),
+        stages: stages.iter().map(|stage| stage.name).collect(),
+        partitions: wiring.partitions.clone(),
+        log: Arc::clone(&wiring.log),
+        registry: Arc::clone(&wiring.registry),
+        readiness: wiring.readiness.clone(),
+        client: wiring.client.clone(),
+        clock: Arc::clone(&wiring.clock),
+    };
+    let status = status::router(&wiring.settings, observed);
+    let api = serve_on_runtime(wiring.queries.clone(), frontend.router().merge(status));
     wiring.offers.api = Some(api.merge(overrides));
     wiring.offers.grpc.add_service(frontend.streaming_server());
     let ready = wiring.readiness.check(QUERY_FRONTEND.name);

@@ -6,4 +6,5 @@ mod access;
 mod releases;
 mod running;
 mod start;
+mod status;
 mod unread_log;

@@ -1,0 +1,122 @@
+//! `/api/status/overview`: the state of the whole installation, for operators.
+//! Owns: the route, whether it answers, and how often its facts are gathered.
+//! Does not own: who may call it (vivace-access), the JSON (`overview`).
+//! Guarantee: it answers within seconds whatever is down, and says what it could not find out.
+
+mod counts;
+mod log_state;
+mod overview;
+mod samples;
+mod sources;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use prometheus_client::encoding::text;
+use tokio::sync::{Mutex, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
+use vivace_log::{SharedLog, TopicsConfig};
+use vivace_model::Clock;
+use vivace_query_frontend::QueryFrontend;
+use vivace_runtime::{GrpcClient, Readiness, SharedRegistry};
+
+use self::overview::{Facts, Overview};
+use self::samples::Samples;
+use self::sources::Sources;
+use crate::settings::Settings;
+
+/// How long the log and other processes may take to answer, all together.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// How long an answer is given again, so that many callers cost as much as one.
+const KEEP: Duration = Duration::from_secs(3);
+const SWITCHED_OFF: &str = "the overview tells about all tenants, and is switched off: set \
+                            VIVACE_QUERY_FRONTEND_STATUS_ENABLED=true if only operators can reach it\n";
+
+/// What the overview looks at.
+pub(crate) struct Observed {
+    pub(crate) frontend: QueryFrontend,
+    /// The names of the stages of this process.
+    pub(crate) stages: Vec<&'static str>,
+    /// The number of partitions of the spans topic.
+    pub(crate) partitions: watch::Receiver<u32>,
+    pub(crate) log: SharedLog,
+    pub(crate) registry: SharedRegistry,
+    pub(crate) readiness: Readiness,
+    /// Connects to stages in other processes.
+    pub(crate) client: GrpcClient,
+    pub(crate) clock: Arc<dyn Clock>,
+}
+
+struct Status {
+    observed: Observed,
+    topics: TopicsConfig,
+    sources: Sources,
+    /// The last answer, and when it was made. Locked while the next one is made.
+    last: Mutex<Option<(Instant, Bytes)>>,
+}
+
+/// The route, below the prefix of the query API.
+pub(crate) fn router(settings: &Settings, observed: Observed) -> Router {
+    let Settings { query_frontend: config, process, access, topics, .. } = settings;
+    let path = format!("{}/api/status/overview", config.http_api_prefix);
+    // A proxy that checks callers lets each of them use the whole API.
+    if !config.status_enabled.unwrap_or(access.is_on() || !process.multitenancy_enabled) {
+        return Router::new().route(&path, get((StatusCode::FORBIDDEN, SWITCHED_OFF)));
+    }
+    let sources = Sources {
+        names: config.status_sources.clone(),
+        client: observed.client.clone(),
+        own: process.http_listen,
+    };
+    let status = Status { observed, topics: topics.clone(), sources, last: Mutex::default() };
+    Router::new().route(&path, get(show)).with_state(Arc::new(status))
+}
+
+async fn show(State(status): State<Arc<Status>>) -> Response {
+    let headers = [(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-store")];
+    match status.answer().await {
+        Ok(json) => (headers, json).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error:#}\n")).into_response(),
+    }
+}
+
+impl Status {
+    async fn answer(&self) -> Result<Bytes> {
+        let mut last = self.last.lock().await;
+        if let Some((_, json)) = last.as_ref().filter(|(made, _)| made.elapsed() < KEEP) {
+            return Ok(json.clone());
+        }
+        let (mut facts, registry) = (self.gather().await, Arc::clone(&self.observed.registry));
+        // Goes through all metrics and all blocks.
+        let json = spawn_blocking(move || -> Result<Bytes> {
+            let mut page = String::new();
+            text::encode(&mut page, &registry.lock()).context("failed to encode the metrics")?;
+            facts.samples.merge(Samples::of(&page));
+            Ok(serde_json::to_vec(&Overview::new(facts))?.into())
+        });
+        let json = json.await.context("failed to make the overview")??;
+        *last = Some((Instant::now(), json.clone()));
+        Ok(json)
+    }
+
+    /// All facts but the metrics of this process.
+    async fn gather(&self) -> Facts {
+        let Observed { frontend, stages, partitions, log, readiness, clock, .. } = &self.observed;
+        // The ledger first: the log then ends no earlier than it.
+        let (states, count) = (frontend.partitions(), *partitions.borrow());
+        let (now, deadline) = (clock.now(), Instant::now() + TIMEOUT);
+        let (log, (samples, missing)) = tokio::join!(
+            log_state::read(log.as_ref(), &self.topics, count, now, deadline),
+            self.sources.read(deadline),
+        );
+        Facts { now, stages: stages.clone(), readiness: readiness.report(), states, log, samples, missing }
+    }
+}

@@ -1,0 +1,290 @@
+//! The answer of `/api/status/overview`, as a pure function of the facts. docs/api/status.md describes it.
+//! Guarantee: what is unknown is null, never zero, and `missing` says why.
+
+use std::collections::{BTreeMap, HashMap};
+
+use serde::Serialize;
+use vivace_ledger::{BlockMeta, PartitionState};
+use vivace_model::UnixNanos;
+use vivace_runtime::ReadinessReport;
+
+use super::counts::{self, Backlog, Cache, Quantiles, Refusal, Repair};
+use super::log_state::LogState;
+use super::samples::{self as metrics, Samples};
+use super::sources::SETTING;
+use crate::version::BUILD;
+
+/// The largest block of each size class but the last.
+const CLASS_BYTES_MAX: [u64; 5] = [1 << 20, 4 << 20, 16 << 20, 64 << 20, 256 << 20];
+
+/// What was found out.
+#[derive(Debug)]
+pub(super) struct Facts {
+    pub(super) now: UnixNanos,
+    pub(super) stages: Vec<&'static str>,
+    pub(super) readiness: ReadinessReport,
+    /// Of the partitions whose ledger is known.
+    pub(super) states: Vec<PartitionState>,
+    pub(super) log: LogState,
+    pub(super) samples: Samples,
+    /// Sentences about processes that are not in the samples.
+    pub(super) missing: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Overview {
+    version: &'static str,
+    at_unix_ms: u64,
+    stages: Vec<&'static str>,
+    problems: Vec<Problem>,
+    partitions: Vec<PartitionRow>,
+    queryable_seconds: Option<Quantiles>,
+    blocks: Option<Vec<SizeClass>>,
+    backlog: Option<Backlog>,
+    refusals: Vec<Refusal>,
+    repairs: Option<Vec<Repair>>,
+    caches: Vec<Cache>,
+    tenants: Option<Vec<TenantRow>>,
+    missing: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct Problem {
+    name: String,
+    message: String,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PartitionRow {
+    partition: u32,
+    owner: Option<String>,
+    log_end: Option<u64>,
+    stored_end: Option<u64>,
+    lag: Option<u64>,
+    blocks: Option<usize>,
+    bytes: Option<u64>,
+    newest_block_unix_ms: Option<u64>,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct Stored {
+    blocks: u64,
+    bytes: u64,
+    spans: u64,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct SizeClass {
+    bytes_max: Option<u64>,
+    #[serde(flatten)]
+    stored: Stored,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct TenantRow {
+    tenant: String,
+    #[serde(flatten)]
+    stored: Stored,
+    oldest_unix_ms: Option<u64>,
+    received_spans: Option<u64>,
+    received_bytes: Option<u64>,
+}
+
+impl Overview {
+    pub(super) fn new(facts: Facts) -> Self {
+        let Facts { now, stages, readiness, states, log, samples, missing } = facts;
+        let blocks = || states.iter().flat_map(PartitionState::live).map(|block| &**block);
+        let mut overview = Self {
+            version: BUILD.version,
+            at_unix_ms: now.as_millis(),
+            stages,
+            problems: problems(readiness),
+            partitions: partitions(&states, &log, &samples),
+            queryable_seconds: counts::queryable(&samples),
+            blocks: (!states.is_empty()).then(|| size_classes(blocks())),
+            backlog: counts::backlog(&samples),
+            refusals: counts::refusals(&samples),
+            repairs: counts::repairs(&samples),
+            caches: counts::caches(&samples),
+            tenants: (!states.is_empty()).then(|| tenants(blocks(), &samples)),
+            missing: [log.missing, missing].concat(),
+        };
+        overview.explain_unknown(&samples);
+        overview
+    }
+
+    fn explain_unknown(&mut self, samples: &Samples) {
+        if self.partitions.iter().any(|row| row.stored_end.is_none()) {
+            let sentence = "Blocks of partitions whose ledger is not read are left out: see the problems.";
+            self.missing.push(sentence.to_owned());
+        }
+        let lacks_lag = self.partitions.iter().any(|row| row.owner.is_some() && row.lag.is_none());
+        for (is_unknown, what, stage) in [
+            (self.repairs.is_none(), "Received, refused and repaired spans are", "distributor"),
+            (lacks_lag, "The lag of partitions is", "ingester"),
+            (!samples.has(metrics::QUERIER), "The caches of blocks are", "querier"),
+            (self.backlog.is_none(), "The backlog is", "compactor"),
+        ] {
+            if is_unknown && self.stages.contains(&stage) {
+                self.missing.push(format!("{what} unknown until the {stage} has started: look again soon."));
+            } else if is_unknown {
+                self.missing
+                    .push(format!("{what} unknown: check that {stage}s run, and that {SETTING} names them."));
+            }
+        }
+        if self.queryable_seconds.is_none() {
+            self.missing.push(format!(
+                "No prober has measured the time until spans are queryable: run `vivace probe`, and add its port to \
+                 {SETTING}, such as http://127.0.0.1:3201."
+            ));
+        }
+    }
+}
+
+impl Stored {
+    fn add(&mut self, block: &BlockMeta) {
+        self.blocks += 1;
+        self.bytes += block.bytes;
+        self.spans += block.rows;
+    }
+}
+
+fn problems(report: ReadinessReport) -> Vec<Problem> {
+    let problem = |name: &str, message: String| Problem { name: name.to_owned(), message };
+    let mut problems: Vec<_> =
+        report.detail.iter().map(|detail| problem("process", (*detail).to_owned())).collect();
+    for check in report.checks {
+        problems.extend(check.detail.map(|detail| problem(&check.name, detail.into_owned())));
+        for part in check.partitions {
+            let message = |detail| format!("partition {} ({}): {detail}", part.partition, part.state);
+            problems.extend(part.detail.as_ref().map(|detail| problem(&check.name, message(detail))));
+        }
+    }
+    problems
+}
+
+fn partitions(states: &[PartitionState], log: &LogState, samples: &Samples) -> Vec<PartitionRow> {
+    let states: HashMap<_, _> = states.iter().map(|state| (state.partition().0, state)).collect();
+    let rows = (0..).zip(&log.watermarks).map(|(partition, there)| {
+        let state = states.get(&partition);
+        let owner = log.owners.as_ref().and_then(|owners| owners.get(&partition).cloned());
+        let unstored =
+            there.zip(state).map(|(there, state)| there.end.0.saturating_sub(state.end().max(there.start).0));
+        let measured = samples.get(metrics::LAG, &partition.to_string());
+        let lag = match (measured, unstored) {
+            // The next owner begins where the blocks end.
+            (_, Some(unstored)) if unstored == 0 || log.owners.is_some() && owner.is_none() => Some(unstored),
+            // An ingester measures only twice a minute.
+            (Some(measured), Some(unstored)) => Some(measured.min(unstored)),
+            _ => measured,
+        };
+        PartitionRow {
+            partition,
+            owner,
+            log_end: there.map(|there| there.end.0),
+            stored_end: state.map(|state| state.end().0),
+            lag,
+            blocks: state.map(|state| state.live().len()),
+            bytes: state.map(|state| state.live().iter().map(|block| block.bytes).sum()),
+            newest_block_unix_ms: state
+                .and_then(|state| state.live().iter().map(|block| block.created.as_millis()).max()),
+        }
+    });
+    rows.collect()
+}
+
+fn size_classes<'a>(blocks: impl Iterator<Item = &'a BlockMeta>) -> Vec<SizeClass> {
+    let bounds = CLASS_BYTES_MAX.into_iter().map(Some).chain([None]);
+    let mut classes: Vec<_> =
+        bounds.map(|bytes_max| SizeClass { bytes_max, stored: Stored::default() }).collect();
+    for block in blocks {
+        classes[CLASS_BYTES_MAX.partition_point(|bytes_max| *bytes_max < block.bytes)].stored.add(block);
+    }
+    classes
+}
+
+/// The tenants that have blocks or have sent spans, by name.
+fn tenants<'a>(blocks: impl Iterator<Item = &'a BlockMeta>, samples: &'a Samples) -> Vec<TenantRow> {
+    let senders = samples.series(metrics::RECEIVED_SPANS).filter(|(tenant, _)| !tenant.is_empty());
+    let mut tenants: BTreeMap<&str, (Stored, Option<UnixNanos>)> =
+        senders.map(|(tenant, _)| (tenant, Default::default())).collect();
+    for block in blocks {
+        let (stored, oldest) = tenants.entry(block.tenant.as_str()).or_default();
+        stored.add(block);
+        *oldest = Some(oldest.map_or(block.start_min, |oldest| oldest.min(block.start_min)));
+    }
+    // Metrics name a limited number of tenants, and the others share the empty name.
+    let all_are_named =
+        samples.has(metrics::DISTRIBUTOR) && samples.get(metrics::RECEIVED_SPANS, "").is_none();
+    let received = |metric, tenant| samples.get(metric, tenant).or(all_are_named.then_some(0));
+    let rows = tenants.into_iter().map(|(tenant, (stored, oldest))| TenantRow {
+        tenant: tenant.to_owned(),
+        stored,
+        oldest_unix_ms: oldest.map(UnixNanos::as_millis),
+        received_spans: received(metrics::RECEIVED_SPANS, tenant),
+        received_bytes: received(metrics::RECEIVED_BYTES, tenant),
+    });
+    rows.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use vivace_model::{Offset, OffsetRange, Partition};
+    use vivace_runtime::Readiness;
+
+    use super::*;
+
+    /// Of a query-frontend alone, with two partitions of ten records; the first has an owner.
+    fn overview(states: Vec<PartitionState>, readiness: &Readiness, page: &str) -> Value {
+        let log = LogState {
+            watermarks: vec![Some(OffsetRange { start: Offset(0), end: Offset(10) }); 2],
+            owners: Some(HashMap::from([(0, "a:1".to_owned())])),
+            missing: Vec::new(),
+        };
+        let (stages, readiness, samples) = (vec!["query-frontend"], readiness.report(), Samples::of(page));
+        json!(Overview::new(Facts {
+            now: UnixNanos(0),
+            stages,
+            readiness,
+            states,
+            log,
+            samples,
+            missing: Vec::new()
+        }))
+    }
+
+    #[test]
+    fn what_is_unknown_is_null_and_explained() {
+        let readiness = Readiness::default();
+        readiness.dependency("store").not_ready("no answer");
+        readiness.dependency("ingester").partition(1, "refused", Some("damaged".into()));
+        let found = overview(Vec::new(), &readiness, "");
+        let problems = json!([
+            {"name": "store", "message": "no answer"},
+            {"name": "ingester", "message": "partition 1 (refused): damaged"},
+        ]);
+        assert_eq!(found["problems"], problems);
+        for unknown in ["queryableSeconds", "blocks", "backlog", "repairs", "tenants"] {
+            assert_eq!(found.get(unknown), Some(&Value::Null), "{unknown}");
+        }
+        let partition = json!({"partition": 0, "owner": "a:1", "logEnd": 10, "storedEnd": null, "lag": null,
+            "blocks": null, "bytes": null, "newestBlockUnixMs": null});
+        assert_eq!(found["partitions"][0], partition);
+        for word in ["ledger", "distributors", "ingesters", "queriers", "compactors", "prober"] {
+            assert!(found["missing"].to_string().contains(word), "{word}: {}", found["missing"]);
+        }
+    }
+
+    #[test]
+    fn without_an_owner_all_that_is_not_stored_lags() {
+        let states = (0..2).map(|number| PartitionState::empty("spans", Partition(number))).collect();
+        let found =
+            overview(states, &Readiness::default(), "vivace_ingester_lag_records{partition=\"0\"} 3\n");
+        assert_eq!([&found["partitions"][0]["lag"], &found["partitions"][1]["lag"]], [3, 10]);
+    }
+}
