@@ -2,8 +2,9 @@
 #
 #   docker compose up        builds the image first, which takes a while
 #
-# Then open Grafana at http://localhost:3000/explore, and send your own spans to the collector on localhost:4317 (gRPC)
-# or localhost:4318 (HTTP). `make demo` runs Vivace alone. Nothing here has a safe password: it is not for production.
+# Then open Vivace at http://localhost:3200/ or Grafana at http://localhost:3000/explore, and send your own spans to the
+# collector on localhost:4317 (gRPC) or localhost:4318 (HTTP). `make demo` runs Vivace alone. Nothing here has a safe
+# password: it is not for production.
 name: vivace
 
 services:
@@ -21,6 +22,7 @@ services:
       AWS_SECRET_ACCESS_KEY: vivace-secret
       VIVACE_CACHE_MEMCACHED_SERVERS: memcached:11211
       VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL: http://prometheus:9090/api/v1/write
+      VIVACE_QUERY_FRONTEND_STATUS_SOURCES: http://prober:3201
     ports: ["127.0.0.1:3200:3200"]
     read_only: true
     depends_on:

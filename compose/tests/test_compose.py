@@ -80,6 +80,15 @@ def test_the_alerts_see_every_stage_and_the_prober(services: Services) -> None:
     assert eventually(lambda: ask(services, "vivace_probe_found_by_search_total > 0"))
 
 
+def test_the_status_has_owners_and_what_the_prober_measures(services):
+    def complete():
+        found = json.loads(fetch(f"http://{services.address('vivace', 3200)}/api/status/overview"))
+        assert found["missing"] == []
+        return found["queryableSeconds"] and all(row["owner"] for row in found["partitions"])
+
+    assert eventually(complete)
+
+
 def test_data_sources_name_each_other():
     known = {source["uid"] for source in DATA_SOURCES}
     assert set(re.findall(r"datasourceUid': '(\w+)'", str(DATA_SOURCES))) == known

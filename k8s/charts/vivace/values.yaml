@@ -337,8 +337,7 @@ memcached:
     requests: {cpu: 300m, memory: 400Mi}
     limits: {cpu: 500m, memory: 700Mi}
 
-# One address for senders and queries, with basic authentication if wanted. Ingress and routes lead to it, if it is
-# enabled.
+# One address for senders, queries and the page, with basic authentication if wanted. Ingress and routes lead to it.
 gateway:
   enabled: false
   image:
@@ -372,6 +371,8 @@ ingress:
   paths:
     query-frontend: [{path: /api}, {path: /status/services}]
     distributor: [{path: /v1/traces}]
+  # Add the paths of the web page beside the path that ends with `/api`. Disable it if others use `/` of the host.
+  page: true
   # Certificates, as in an Ingress.
   tls: []
   grpc:
@@ -402,8 +403,7 @@ networkPolicy:
   clients: []
   # Who may read metrics. Empty: everyone.
   monitoring: []
-  # Egress rules for Kafka, bucket and Prometheus. If there are any, other egress is denied but for DNS and the
-  # release itself.
+  # Egress rules for Kafka, bucket and Prometheus. With any, other egress is denied but for DNS and the release itself.
   egress: []
 
 # -- Accounts --

@@ -177,6 +177,25 @@ spec:
     port: 3200
     targetPort: http-metrics
 ---
+apiVersion: v1
+kind: Service
+metadata:
+  name: vivace-query-frontend-discovery
+  labels:
+    app.kubernetes.io/component: query-frontend
+    app.kubernetes.io/instance: vivace
+    app.kubernetes.io/name: vivace
+spec:
+  clusterIP: None
+  selector:
+    app.kubernetes.io/name: vivace
+    app.kubernetes.io/instance: vivace
+    app.kubernetes.io/component: query-frontend
+  ports:
+  - name: grpc
+    port: 9095
+    targetPort: grpc
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -898,6 +917,8 @@ spec:
           value: /etc/vivace/overrides/overrides.yaml
         - name: VIVACE_QUERY_FRONTEND_QUERIERS
           value: vivace-querier:9095
+        - name: VIVACE_QUERY_FRONTEND_STATUS_SOURCES
+          value: vivace-compactor:3200,vivace-distributor-discovery:3200,vivace-ingester:3200,http://vivace-prober:3201,vivace-querier:3200,vivace-query-frontend-discovery:3200
         - name: VIVACE_SHUTDOWN_GRACE
           value: 45s
         envFrom:

@@ -1,4 +1,5 @@
 # What most installations set. Apply it by `kubectl apply -k k8s/kustomize/example`.
+# The web page is then on http://localhost:3200/ by `kubectl -n tracing port-forward service/vivace-query-frontend 3200`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: tracing

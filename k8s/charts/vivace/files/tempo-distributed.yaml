@@ -70,7 +70,7 @@ ignored:
   "*.persistence": there are no volumes
   "*.persistentVolumeClaimRetentionPolicy": there are no volumes
   "*.statefulStrategy": there are no volumes
-  "*.serviceDiscovery": the distributor always has a headless Service, the others need none
+  "*.serviceDiscovery": every stage always has a headless Service
   cache: "`memcached.enabled` is enough"
   configStorageType: settings are environment variables of the pods
   enterpriseFederationFrontend: there is no enterprise version

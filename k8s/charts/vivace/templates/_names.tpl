@@ -23,6 +23,11 @@
 {{- printf "%s.%s.svc.%s" (include "vivace.nameOf" .) $root.Release.Namespace $domain }}
 {{- end }}
 
+{{- /* The name of the headless Service of a component that has another one, too. Takes the component. */}}
+{{- define "vivace.discovery" -}}
+{{- printf "%s-discovery" .fullname | trunc 63 }}
+{{- end }}
+
 {{- /* Labels that never change, as selectors cannot. Usage: include "vivace.selector" (list $ "ingester") */}}
 {{- define "vivace.selector" -}}
 app.kubernetes.io/name: {{ include "vivace.name" (index . 0) }}

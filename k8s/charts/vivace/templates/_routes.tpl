@@ -4,9 +4,21 @@ http:
 - {path: /api, component: query-frontend, port: 3200}
 - {path: /status/services, component: query-frontend, port: 3200}
 - {path: /v1/traces, component: distributor, port: 4318}
+{{- range include "vivace.pagePaths" . | fromYamlArray }}
+- {{ merge (dict "component" "query-frontend" "port" 3200) . | toJson }}
+{{- end }}
 grpc:
 - {service: opentelemetry.proto.collector.trace.v1.TraceService, component: distributor, port: 4317}
 - {service: tempopb.StreamingQuerier, component: query-frontend, port: 9095}
+{{- end }}
+
+{{- /* The web page. As prefixes, `/` and `/status` would also lead to `/metrics` and other pages for operators. */}}
+{{- define "vivace.pagePaths" -}}
+{{- range list "/" "/search" "/compare" "/services" "/status" "/login" }}
+- {path: {{ . }}, exact: true}
+{{- end }}
+- {path: /trace}
+- {path: /assets}
 {{- end }}
 
 {{- /*

@@ -93,6 +93,13 @@ VIVACE_QUERY_FRONTEND_QUERIERS: {{ include "vivace.hostOf" (list $root "querier"
 VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT: {{ toJson .queries.timeout }}
 VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX: {{ toJson .queries.searchRangeMax }}
 VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX: {{ toJson .queries.metricsRangeMax }}
+VIVACE_QUERY_FRONTEND_STATUS_SOURCES: {{ include "vivace.statusSources" $root | fromYamlArray | toJson }}
+{{- /* An Ingress cannot leave out one path below /api, so the query-frontend refuses it. */}}
+{{- $outside := or .ingress.enabled .route.enabled .gateway.enabled (ne $component.service.type "ClusterIP") }}
+{{- $modes := mergeOverwrite (dict) (.config | default dict) $component.config | dig "VIVACE_ACCESS_MODES" "" | default "none" }}
+{{- if and $outside (eq (include "vivace.text" $modes) "none") }}
+VIVACE_QUERY_FRONTEND_STATUS_ENABLED: false
+{{- end }}
 {{- else if eq $component.name "compactor" }}
 VIVACE_COMPACTOR_RETENTION: {{ toJson .retention }}
 {{- else if eq $component.name "metrics-generator" }}
@@ -112,6 +119,21 @@ VIVACE_METRICS_GENERATOR_REMOTE_WRITE_PASSWORD: {secretKeyRef: {name: {{ .existi
 {{- /* The address to listen on. */}}
 {{- define "vivace.anyAddress" -}}
 {{- if eq (join "," .service.ipFamilies | trunc 4) "IPv6" }}[::]{{ else }}0.0.0.0{{ end }}
+{{- end }}
+
+{{- /* The names of all pods whose metrics the status page adds up, as a YAML list. */}}
+{{- define "vivace.statusSources" -}}
+{{- range (include "vivace.deployed" . | fromYaml).names }}
+{{- $component := include "vivace.component" (list $ .) | fromYaml }}
+{{- $host := include "vivace.hostOf" (list $ .) }}
+{{- if eq . "prober" }}
+- http://{{ $host }}:3201
+{{- else if and $component.stage $component.headless }}
+- {{ $host }}:3200
+{{- else if $component.stage }}
+- {{ include "vivace.discovery" $component }}{{ trimPrefix $component.fullname $host }}:3200
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "vivace.memcachedServers" -}}

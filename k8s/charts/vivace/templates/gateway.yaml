@@ -27,6 +27,8 @@ http {
   proxy_read_timeout 10m;
   grpc_read_timeout 10m;
   grpc_send_timeout 10m;
+  # Searches stream their results.
+  proxy_buffering off;
   proxy_http_version 1.1;
   proxy_set_header Connection "";
   {{- if .Values.basicAuth.existingSecret }}
@@ -41,7 +43,7 @@ http {
       return 200;
     }
     {{- range $routes.http }}
-    location {{ .path }} {
+    location {{ if .exact }}= {{ end }}{{ .path }} {
       proxy_pass http://{{ include "vivace.hostOf" (list $ .component) }}:{{ .port }};
     }
     {{- end }}

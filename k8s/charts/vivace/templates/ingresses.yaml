@@ -6,6 +6,13 @@
 {{- $port := .port | default (ternary 4318 3200 (eq $component "distributor")) | int }}
 {{- $backend := include "vivace.backend" (list $ "http" $component $port) | fromYaml }}
 {{- $http = append $http (dict "path" .path "pathType" .pathType "backend" $backend) }}
+{{- if and (eq $component "query-frontend") (hasSuffix "/api" (trimSuffix "/" .path)) (dig "page" true $.Values.ingress) }}
+{{- $prefix := trimSuffix "/" .path | trimSuffix "/api" }}
+{{- range include "vivace.pagePaths" $ | fromYamlArray }}
+{{- $type := ternary "Exact" "Prefix" (default false .exact) }}
+{{- $http = append $http (dict "path" (print $prefix .path) "pathType" $type "backend" $backend) }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- include "vivace.ingress" (list $ (include "vivace.fullname" $) .hosts .annotations $http) }}

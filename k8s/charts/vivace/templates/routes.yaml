@@ -20,7 +20,7 @@ spec:
     {{- range $rules }}
     - matches:
         {{- if .path }}
-        - path: {type: PathPrefix, value: {{ .path }}}
+        - path: {type: {{ ternary "Exact" "PathPrefix" (default false .exact) }}, value: {{ .path }}}
         {{- else }}
         - method: {service: {{ .service }}}
         {{- end }}

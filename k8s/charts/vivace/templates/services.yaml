@@ -19,19 +19,21 @@ spec:
     {{- include "vivace.selector" (list $ .name) | nindent 4 }}
   ports:
     {{- include "vivace.servicePorts" (list . (keys .ports)) | nindent 4 }}
-{{- if eq .name "distributor" }}
+{{- if has .name (list "distributor" "query-frontend") }}
 ---
-# For senders that balance by themselves, such as the exporter `loadbalancing` of the OpenTelemetry Collector.
+# The addresses of all pods: for the status page, and for senders that balance by themselves, such as the exporter
+# `loadbalancing` of the OpenTelemetry Collector.
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "vivace.metadata" (list $ (printf "%s-discovery" .fullname) .name .service.labels) | nindent 2 }}
+  {{- include "vivace.metadata" (list $ (include "vivace.discovery" .) .name .service.labels) | nindent 2 }}
 spec:
   clusterIP: None
   selector:
     {{- include "vivace.selector" (list $ .name) | nindent 4 }}
   ports:
-    {{- include "vivace.servicePorts" (list . .clients) | nindent 4 }}
+    {{- /* With the port of metrics, a ServiceMonitor would read each pod twice. */}}
+    {{- include "vivace.servicePorts" (list . (without .clients "http-metrics")) | nindent 4 }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,0 +1,95 @@
+"""Every way in leads to the web page, and none to pages for operators."""
+
+import re
+
+import pytest
+
+from chart import CHART, example, helm, minimal, pods, render, variables
+
+PAGE = ["/", "/search", "/trace/5b8e", "/compare", "/services", "/status", "/login", "/assets/a.js", "/api/search"]
+OPERATORS = ["/metrics", "/ready", "/status/config", "/status/version", "/usage_metrics"]
+ENABLED = "VIVACE_QUERY_FRONTEND_STATUS_ENABLED"
+INGRESS = {"enabled": True, "hosts": ["traces.example.com"]}
+
+
+def ingress(objects):
+    """The rules: path, whether it is exact, and Service."""
+    paths = objects["Ingress", ""]["spec"]["rules"][0]["http"]["paths"]
+    return [(path["path"], path["pathType"] == "Exact", path["backend"]["service"]["name"]) for path in paths]
+
+
+def route(objects):
+    rules = [(rule["matches"][0]["path"], rule["backendRefs"][0]) for rule in objects["HTTPRoute", ""]["spec"]["rules"]]
+    assert len(rules) <= 16, "the Gateway API allows no more"
+    return [(path["value"], path["type"] == "Exact", backend["name"]) for path, backend in rules]
+
+
+def gateway(objects):
+    text = objects["ConfigMap", "gateway"]["data"]["nginx.conf"]
+    assert "proxy_buffering off;" in text
+    found = re.findall(r"location (= )?(\S+) \{\s+proxy_pass http://([\w-]+)", text)
+    return [(path, bool(exact), service) for exact, path, service in found]
+
+
+def reached(rules, path):
+    """The Services of all rules that match."""
+    return [service for start, exact, service in rules if path == start or not exact and path.startswith(start)]
+
+
+def frontend(objects):
+    return variables(pods(objects)["Deployment", "query-frontend"])
+
+
+@pytest.mark.parametrize("way", [ingress, route, gateway])
+def test_one_rule_leads_to_each_view_and_none_to_operators(way):
+    values = example("production")
+    if way is not gateway:
+        values["gateway"], values["basicAuth"] = {"enabled": False}, {}
+    rules = way(render(values))
+    assert {path: reached(rules, path) for path in PAGE} == dict.fromkeys(PAGE, ["x-vivace-query-frontend"])
+    assert reached(rules, "/v1/traces") == ["x-vivace-distributor"]
+    assert [path for path in OPERATORS if reached(rules, path)] == []
+
+
+def test_the_page_moves_with_the_api_or_is_left_out():
+    moved = ingress(render(minimal(ingress={**INGRESS, "paths": {"query-frontend": [{"path": "/tempo/api"}]}})))
+    assert all(reached(moved, f"/tempo{path}") and not reached(moved, path) for path in PAGE)
+    without = ingress(render(minimal(ingress={**INGRESS, "page": False})))
+    assert [path for path in PAGE if reached(without, path)] == ["/api/search"]
+
+
+@pytest.mark.parametrize(
+    ("values", "enabled"),
+    [
+        ({}, None),
+        ({"ingress": INGRESS}, "false"),
+        ({"queryFrontend": {"service": {"type": "LoadBalancer"}}, "config": {"VIVACE_ACCESS_MODES": "none"}}, "false"),
+        ({"ingress": INGRESS, "config": {"VIVACE_ACCESS_MODES": ["tokens"]}}, None),
+        ({"gateway": {"enabled": True}, "queryFrontend": {"config": {ENABLED: True}}}, "true"),
+    ],
+)
+def test_the_status_is_not_open_to_the_outside(values, enabled):
+    assert frontend(render(minimal(**values))).get(ENABLED) == enabled
+
+
+def test_the_status_reads_all_pods_of_all_stages_and_the_prober():
+    objects = render({**example("production"), "fullnameOverride": "n" * 40})
+    services = {thing["metadata"]["name"]: thing["spec"] for (kind, _), thing in objects.items() if kind == "Service"}
+    listed = variables(pods(objects)["Deployment", f"{'n' * 40}-query-frontend"])["VIVACE_QUERY_FRONTEND_STATUS_SOURCES"]
+    read = []
+    for source in listed.split(","):
+        name = re.fullmatch(r"(?:http://)?([\w-]{1,63})\.tracing\.svc\.cluster\.local:320[01]", source)[1]
+        assert services[name]["clusterIP"] == "None"
+        read.append(services[name]["selector"]["app.kubernetes.io/component"])
+    assert read == ["compactor", "distributor", "ingester", "metrics-generator", "prober", "querier", "query-frontend"]
+    scraped = [str(spec["selector"]) for spec in services.values() if "http-metrics" in str(spec["ports"])]
+    assert len(scraped) == len(set(scraped)), "a ServiceMonitor would read a pod twice"
+
+
+def test_notes_say_how_to_open_the_page():
+    def notes(**values):
+        return helm("install", "x", CHART, "--dry-run=client", values=minimal(**values)).stdout.split("NOTES:")[1]
+
+    inside, outside = notes(), notes(ingress=INGRESS)
+    assert "service/x-vivace-query-frontend 3200\nGrafana" in inside and ENABLED not in inside
+    assert " http://traces.example.com/\nGrafana" in outside and ENABLED in outside
