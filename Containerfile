@@ -6,7 +6,11 @@
 # Where the files come from: `compiled` or, as scripts/image.sh has it, `packed`.
 ARG FILES=compiled
 
+FROM docker.io/library/node:22-bookworm-slim AS node
+
 FROM docker.io/library/rust:1.95.0-bookworm AS compiled
+# For building the web page; Debian's own Node is too old.
+COPY --from=node /usr/local /usr/local
 WORKDIR /source
 COPY . .
 RUN scripts/setup.sh && cargo build --profile dist --locked --package vivace && scripts/image-files.sh target/dist/vivace /image

@@ -18,6 +18,9 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4 # for the web page
+        with:
+          node-version: 22
       - uses: Swatinem/rust-cache@v2
         with:
           cache-on-failure: true

@@ -30,6 +30,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # `make upgrades` builds an earlier commit
+      - uses: actions/setup-node@v4 # for the web page
+        with:
+          node-version: 22
       - uses: Swatinem/rust-cache@v2
       - run: make ${{ matrix.target }}
       - uses: actions/upload-artifact@v4

@@ -41,6 +41,7 @@ def test_nothing_else_can_be_executed():
 def test_the_list_of_software():
     listed = {part["name"] for part in json.loads((FILES / "usr/share/sbom/vivace.cdx.json").read_text())["components"]}
     assert {"libc6", "libssl3", "tokio", "parquet", "rdkafka-sys"} <= {re.sub("t64$", "", name) for name in listed}
+    assert "solid-js" in listed
 
 
 def test_a_span_goes_in_and_comes_out(tmp_path):
@@ -49,6 +50,7 @@ def test_a_span_goes_in_and_comes_out(tmp_path):
         services.start_image(options=["--volume=/data"])
         api, otlp = (f"http://{services.address('vivace', port)}" for port in (3200, 4317))
         assert eventually(lambda: fetch(f"{api}/ready")).strip() == "ready"
+        assert "assets/" in fetch(f"{api}/"), "the binary was built without Node, and has no page"
         # It fails if it does not find each span that it sent.
         probe = ("probe", "--for=2s", f"--endpoint={api}", f"--otlp={otlp}", "--listen=127.0.0.1:0")
         subprocess.run([*RUN, IMAGE, *probe], check=True, timeout=120)
