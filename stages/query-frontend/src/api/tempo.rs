@@ -2,6 +2,7 @@
 //! Owns: its requests and responses, and what both protocols have in common.
 //! Does not own: running queries (`query`).
 
+mod apart;
 mod duration;
 mod grpc;
 mod http;

@@ -14,16 +14,27 @@ const REPORT_EVERY: Duration = Duration::from_millis(500);
 pub(crate) struct Reports<T> {
     to: Option<mpsc::Sender<T>>,
     next: Instant,
+    whole: bool,
 }
 
 impl<T> Reports<T> {
     /// For clients that do not stream.
     pub(crate) fn none() -> Self {
-        Self { to: None, next: Instant::now() }
+        Self { to: None, next: Instant::now(), whole: false }
     }
 
     pub(crate) fn to(to: mpsc::Sender<T>) -> Self {
-        Self { to: Some(to), next: Instant::now() + REPORT_EVERY }
+        Self { to: Some(to), next: Instant::now() + REPORT_EVERY, whole: false }
+    }
+
+    /// For clients that replace each report by the next one.
+    pub(crate) fn whole(to: mpsc::Sender<T>) -> Self {
+        Self { whole: true, ..Self::to(to) }
+    }
+
+    /// Whether each report has all results so far, also those that may still change.
+    pub(crate) const fn are_whole(&self) -> bool {
+        self.whole
     }
 
     /// Waits until the next report is due and there is room for it: while the client does not read, none is.

@@ -44,7 +44,7 @@ type Order = (u64, TraceKey);
 /// The newest traces.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TracesResult {
-    /// Newest first. In a report, those that became final since the last one.
+    /// In order. In a report that is not whole, those that became final since the last one.
     pub(crate) traces: Vec<FoundTrace>,
     pub(crate) totals: Totals,
     pub(crate) damaged: Vec<Arc<Damaged>>,
@@ -88,7 +88,7 @@ impl Searcher {
                     let unread = run.unread();
                     newest.update_top();
                     newest.request_summaries(&mut run, unread);
-                    let traces = newest.take_final(unread);
+                    let traces = if reports.are_whole() { newest.finish() } else { newest.take_final(unread) };
                     let (totals, damaged) = (run.totals(), run.damaged());
                     reports.send(TracesResult { traces, totals, damaged });
                     continue;

@@ -9,14 +9,11 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::StatusCode;
 use futures::{StreamExt, stream};
 use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
-use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status};
-use tracing::{Instrument, error};
 use vivace_memory::Part;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::PartStream;
@@ -26,10 +23,10 @@ use vivace_proto::tempopb::{
     SearchResponse, SearchTagValuesRequest, SearchTagValuesResponse, SearchTagValuesV2Response,
     SearchTagsRequest, SearchTagsResponse, SearchTagsV2Response,
 };
-use vivace_runtime::caught;
 
 use crate::QueryError;
 use crate::api::tempo::Tempo;
+use crate::api::tempo::apart::run_apart;
 use crate::api::tempo::http::{Counted, RouteCounter, check_size};
 use crate::api::tempo::requests::{
     LIMIT_DEFAULT, SeriesRequest, TagNamesRequest, TagValuesRequest, TracesRequest, query_of_tags,
@@ -110,8 +107,7 @@ impl StreamingApi {
         let cut_answer = cut.clone();
         let answer = flow.run(async move { cut_answer(work.await?).await });
         let counted = Counted::new(RouteCounter { metrics: self.0.metrics.clone(), route });
-        let answer = run_apart(counted, answer);
-        let answer = stream::once(async move { answer.await.unwrap_or(Err(QueryError::Stopped)) });
+        let answer = stream::once(run_apart(counted.route(), answer, |status| counted.end(status)));
         // The reports end with the query.
         let stream = ReceiverStream::new(reports).then(cut).chain(answer).flat_map(|cut| match cut {
             Ok((messages, memory)) => {
@@ -126,25 +122,6 @@ impl StreamingApi {
         });
         Response::new(stream.boxed())
     }
-}
-
-/// Runs a query beside its stream, and counts it. A server asks a stream for more only while its client reads: without
-/// this, the time limit of the query would not go on, and it would keep its turn and its memory.
-#[allow(clippy::disallowed_methods, reason = "the query ends with the stream that waits for it")]
-fn run_apart<T: Send + 'static>(
-    counted: Counted,
-    query: impl Future<Output = Result<T, QueryError>> + Send + 'static,
-) -> AbortOnDropHandle<Result<T, QueryError>> {
-    let run = async move {
-        let answer = caught(query).await.unwrap_or_else(|panicked| {
-            error!(route = counted.route(), error = %panicked, "a query panicked");
-            Err(QueryError::Panicked(panicked))
-        });
-        counted.end(answer.as_ref().map_or_else(QueryError::status, |_| StatusCode::OK));
-        answer
-    };
-    // Own traces show the query within its request.
-    AbortOnDropHandle::new(tokio::spawn(run.in_current_span()))
 }
 
 #[tonic::async_trait]

@@ -1,8 +1,16 @@
-//! Which format a client accepts: JSON or protobuf.
+//! Which format a client accepts: JSON, protobuf, or lines of JSON.
 
 use axum::http::{HeaderMap, header};
 
 use super::joined;
+
+/// The content type of lines of JSON.
+pub(super) const JSON_LINES: &str = "application/x-ndjson";
+
+/// Whether the client names lines of JSON.
+pub(super) fn accepts_lines(headers: &HeaderMap) -> bool {
+    joined(headers, &header::ACCEPT).contains(JSON_LINES)
+}
 
 /// The format of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use axum::response::Response;
 use prost::Message;
 use vivace_traceql::ast::Attribute;
 
-use super::accept::Format;
+use super::accept::{Format, accepts_lines};
 use super::costs;
 use super::encoded_body::encode_response;
 use super::logfmt;
@@ -26,6 +26,8 @@ use crate::api::tempo::responses::{
 use crate::api::tempo::visible::Visible;
 use crate::query::{Reports, TagsResult, Totals};
 use crate::view::damage::{self, DAMAGED_BLOCKS, Damaged};
+
+mod search_lines;
 
 /// Marks truncated lists of tags, because the body has no field for that.
 const TRUNCATED: HeaderName = HeaderName::from_static("x-vivace-truncated");
@@ -60,6 +62,9 @@ pub(super) async fn traces(
         range: params.range_or_since(api.now())?,
         visible,
     };
+    if accepts_lines(&headers) {
+        return search_lines::respond(api, tenants, request).await;
+    }
     let found = api.search(tenants, &request, Reports::none()).await?;
     let description = description(&found.totals, &found.damaged);
     let response = encode_response(Format::of(&headers), 0, move || search_response(found), &api).await?;

@@ -1,5 +1,5 @@
-//! JSON of search answers. Clients of Tempo reject unknown fields, so none is added. The main lists are written even if
-//! they are empty.
+//! JSON of search answers. Clients of Tempo reject unknown fields, so none is added, except in the lines of a streamed
+//! answer. The main lists are written even if they are empty.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -13,6 +13,7 @@ use vivace_proto::tempopb::{
 
 use super::trace_json::{key_value, partial};
 use super::{Object, double, string};
+use crate::api::tempo::responses::SearchLine;
 
 /// A message with a JSON form.
 pub(crate) trait WriteJson {
@@ -22,9 +23,25 @@ pub(crate) trait WriteJson {
 impl WriteJson for SearchResponse {
     fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
         Object::write(out, |object| {
-            object.full_list("traces", &self.traces, trace)?;
+            object.full_list("traces", &self.traces, |out, found| trace(out, found, None))?;
             search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
         })
+    }
+}
+
+impl WriteJson for SearchLine {
+    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
+        let mut durations = self.durations.iter().copied();
+        Object::write(out, |object| {
+            object
+                .full_list("traces", &self.answer.traces, |out, found| trace(out, found, durations.next()))?;
+            search_metrics(object.field("metrics")?, &self.answer.metrics.unwrap_or_default())?;
+            if self.done {
+                object.field("done")?.write_all(b"true")?;
+            }
+            object.string("message", &self.message)
+        })?;
+        out.write_all(b"\n")
     }
 }
 
@@ -84,13 +101,16 @@ impl WriteJson for QueryInstantResponse {
     }
 }
 
-fn trace<W: Write>(out: &mut W, trace: &TraceSearchMetadata) -> io::Result<()> {
+fn trace<W: Write>(out: &mut W, trace: &TraceSearchMetadata, nanos: Option<u64>) -> io::Result<()> {
     Object::write(out, |object| {
         object.string("traceID", &trace.trace_id)?;
         object.string("rootServiceName", &trace.root_service_name)?;
         object.string("rootTraceName", &trace.root_trace_name)?;
         object.u64("startTimeUnixNano", trace.start_time_unix_nano)?;
         object.u32("durationMs", trace.duration_ms)?;
+        if let Some(nanos) = nanos {
+            write!(object.field("durationNanos")?, "\"{nanos}\"")?;
+        }
         if let Some(set) = &trace.span_set {
             span_set(object.field("spanSet")?, set)?;
         }

@@ -1,10 +1,12 @@
 //! Converts found traces to the messages of Tempo's API.
 
+use prost::Message;
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, TraceSummary};
 use vivace_proto::tempopb::{SearchResponse, ServiceStats, Span, SpanSet, TraceSearchMetadata};
 
 use super::{key_value, search_metrics};
 use crate::query::TracesResult;
+use crate::view::damage;
 
 /// Root service name of a trace whose root span was not found.
 const NO_ROOT: &str = "<root span not yet received>";
@@ -15,6 +17,31 @@ pub(crate) fn search_response(found: TracesResult) -> SearchResponse {
         traces: found.traces.into_iter().map(trace).collect(),
         metrics: Some(search_metrics(&found.totals)),
     }
+}
+
+/// A line of a streamed answer. It is sent only as JSON; as a message it has a size before that.
+#[derive(Message)]
+pub(crate) struct SearchLine {
+    #[prost(message, required, tag = 1)]
+    pub(crate) answer: SearchResponse,
+    /// Nanoseconds, for each trace.
+    #[prost(uint64, repeated, tag = 2)]
+    pub(crate) durations: Vec<u64>,
+    /// It is the last line.
+    #[prost(bool, tag = 3)]
+    pub(crate) done: bool,
+    /// What is missing in the answer.
+    #[prost(string, tag = 4)]
+    pub(crate) message: String,
+}
+
+/// The answer of a search so far, or the final one.
+pub(crate) fn search_line(found: TracesResult, done: bool) -> SearchLine {
+    let duration =
+        |trace: &FoundTrace| trace.summary.as_ref().map_or(0, |it| it.end.saturating_sub(it.start));
+    let durations = found.traces.iter().map(duration).collect();
+    let message = damage::message(&found.damaged).unwrap_or_default();
+    SearchLine { answer: search_response(found), durations, done, message }
 }
 
 fn trace(found: FoundTrace) -> TraceSearchMetadata {

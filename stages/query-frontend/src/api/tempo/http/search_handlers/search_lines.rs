@@ -1,0 +1,67 @@
+//! Answers a search with lines of JSON while it runs: each is the whole answer so far.
+//! Guarantee: the last line has `done` or `error`. The search never waits for its client, and ends when that has gone.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{HeaderName, header};
+use axum::response::{IntoResponse, Response};
+use futures::{StreamExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use vivace_model::TenantId;
+
+use crate::QueryError;
+use crate::api::tempo::Tempo;
+use crate::api::tempo::apart::run_apart;
+use crate::api::tempo::http::accept::{Format, JSON_LINES};
+use crate::api::tempo::http::encoded_body::encode_response;
+use crate::api::tempo::requests::TracesRequest;
+use crate::api::tempo::responses::search_line;
+use crate::query::{Reports, TracesResult, flow_of};
+
+/// Reports that wait for a slow client.
+const REPORTS_WAITING: usize = 1;
+/// Tells nginx to pass each line on at once.
+const PROXY_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+
+/// The response begins with the first line, so that errors until then have their own status.
+pub(super) async fn respond(
+    api: Arc<Tempo>,
+    tenants: Vec<TenantId>,
+    request: TracesRequest,
+) -> Result<Response, QueryError> {
+    let (to, reports) = mpsc::channel(REPORTS_WAITING);
+    let (flow, searching) = (flow_of(&tenants), Arc::clone(&api));
+    let search = async move { searching.search(tenants, &request, Reports::whole(to)).await };
+    // The route counts the request.
+    let answer = run_apart("/api/search", flow.clone().run(search), drop);
+    // The reports end with the search.
+    let reports = ReceiverStream::new(reports).map(|found| Ok((found, false)));
+    let results = reports.chain(stream::once(answer).map_ok(|found| (found, true)));
+    let encode = move |(found, done)| flow.clone().run(line(Arc::clone(&api), found, done));
+    let mut lines = results.and_then(encode).boxed();
+    let first = lines.try_next().await?.ok_or(QueryError::Stopped)?;
+    let rest = stream::unfold(Some(lines), |lines| async move {
+        let mut lines = lines?;
+        Some(match lines.next().await? {
+            Ok(line) => (line, Some(lines)),
+            Err(error) => (error_line(&error), None),
+        })
+    });
+    let body = Body::from_stream(stream::once(ready(first)).chain(rest).flat_map(Body::into_data_stream));
+    Ok(([(header::CONTENT_TYPE, JSON_LINES), (PROXY_BUFFERING, "no")], body).into_response())
+}
+
+/// Each line has the limits of an answer, in size and in memory.
+async fn line(api: Arc<Tempo>, found: TracesResult, done: bool) -> Result<Body, QueryError> {
+    let response = encode_response(Format::Json, 0, move || search_line(found, done), &api).await?;
+    Ok(response.into_body())
+}
+
+fn error_line(error: &QueryError) -> Body {
+    let (status, message) = error.refusal();
+    let line = serde_json::json!({ "error": { "status": status.as_u16(), "message": message } });
+    format!("{line}\n").into()
+}
