@@ -6,6 +6,7 @@ pub(crate) mod labels;
 mod output_rows;
 mod phases;
 pub(crate) mod series;
+mod span_times;
 mod summaries_collector;
 mod tags_collector;
 mod traces_collector;
@@ -15,6 +16,7 @@ use vivace_proto::internal::search_job_part::Found;
 
 pub use self::phases::{Collected, NeedsExemplars, NeedsOutput};
 use self::series::SeriesCollector;
+pub use self::span_times::SpanTimes;
 use self::summaries_collector::SummariesCollector;
 use self::tags_collector::TagsCollector;
 use self::traces_collector::TracesCollector;
@@ -72,12 +74,21 @@ impl Collector {
         }
     }
 
-    /// The start of the last trace, once as many traces as requested were found. Spans that end before it cannot add a
-    /// trace.
+    /// The start of the last of the newest traces, once as many as requested were found. Spans that end before it
+    /// cannot add a trace.
     #[must_use]
     pub fn horizon(&self) -> Option<UnixNanos> {
         match &*self.kind {
             CollectorKind::Traces(traces) => traces.horizon(),
+            CollectorKind::Series(_) | CollectorKind::Tags(_) | CollectorKind::Summaries(_) => None,
+        }
+    }
+
+    /// Rank and id of the last trace, once as many as requested were found. Only greater ones can be added.
+    #[must_use]
+    pub fn last_rank(&self) -> Option<(u64, u128)> {
+        match &*self.kind {
+            CollectorKind::Traces(traces) => traces.last_rank(),
             CollectorKind::Series(_) | CollectorKind::Tags(_) | CollectorKind::Summaries(_) => None,
         }
     }
@@ -97,8 +108,8 @@ impl Collector {
 impl CollectorKind {
     fn new(plan: &ScanPlan) -> Self {
         match plan.kind() {
-            PlanKind::Traces { limit, spans_max, attributes } => {
-                Self::Traces(TracesCollector::new(*limit, *spans_max, attributes, plan.selectors()))
+            PlanKind::Traces { order, limit, spans_max, attributes } => {
+                Self::Traces(TracesCollector::new(*order, *limit, *spans_max, attributes, plan.selectors()))
             }
             PlanKind::Series { pipelines, grid, exemplars_max, series_max } => {
                 let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max);

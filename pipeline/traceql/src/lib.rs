@@ -36,12 +36,12 @@ mod testing;
 mod validate;
 mod visible_spans;
 
-pub use collect::{Collected, Collector, NeedsExemplars, NeedsOutput};
+pub use collect::{Collected, Collector, NeedsExemplars, NeedsOutput, SpanTimes};
 pub use error::EvalError;
 pub use finish::{FinishOptions, Finished, Series, SeriesMerger, finish, instant};
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;
-pub use merge::{TagsMerger, TracesMerger, merge_summary};
+pub use merge::{TagsMerger, TraceOrder, TracesMerger, merge_summary};
 pub use names::INTRINSIC_TAG_NAMES;
 pub use parse::{TEXT_BYTES_MAX, compile_bytes, parse, parse_lenient_filter};
 pub use parse_error::{ParseError, Position};

@@ -3,36 +3,37 @@
 //! Guarantee: the result does not depend on the order of jobs.
 //! Does not own: series (`finish`).
 
-mod newest_traces;
 mod summary;
 mod tags;
+mod top_traces;
+mod trace_order;
 
-pub(crate) use newest_traces::NewestTraces;
 pub use summary::merge_summary;
 pub use tags::TagsMerger;
 pub(crate) use tags::{TAG_SCOPES, TagSets};
+pub(crate) use top_traces::TopTraces;
+pub use trace_order::TraceOrder;
 
-use vivace_model::UnixNanos;
 use vivace_proto::internal::{FoundTrace, FoundTraces};
 
 /// Spare traces beyond the limit; at least this many. A later fragment may show that a trace started earlier than its
 /// first fragment did. Then a spare trace may take its place.
 const SPARE_TRACES_MIN: usize = 256;
 
-/// The newest traces of several jobs.
+/// The newest or slowest traces of several jobs.
 #[derive(Debug)]
 pub struct TracesMerger {
     limit: usize,
-    traces: NewestTraces,
+    traces: TopTraces,
     more: bool,
 }
 
 impl TracesMerger {
     /// An empty merger for at most `limit` traces with `spans_max` spans in each spanset.
     #[must_use]
-    pub fn new(limit: usize, spans_max: usize) -> Self {
+    pub fn new(order: TraceOrder, limit: usize, spans_max: usize) -> Self {
         let kept = limit.saturating_add(limit.max(SPARE_TRACES_MIN));
-        Self { limit, traces: NewestTraces::new(kept, spans_max), more: false }
+        Self { limit, traces: TopTraces::new(order, kept, spans_max), more: false }
     }
 
     /// Adds the results of a job.
@@ -49,15 +50,15 @@ impl TracesMerger {
         self.traces.bytes()
     }
 
-    /// The start of the last trace, once there are as many as requested. Spans that end before it cannot add a trace.
+    /// The rank of the last trace, once there are as many as requested. No trace of a lower rank is added.
     #[must_use]
-    pub fn horizon(&self) -> Option<UnixNanos> {
-        self.traces.start_of(self.limit).map(UnixNanos)
+    pub fn horizon(&self) -> Option<u64> {
+        self.traces.key_of(self.limit).map(|(rank, _)| rank)
     }
 
-    /// The newest traces so far, newest first.
+    /// The traces so far, in order.
     pub fn best(&self) -> impl Iterator<Item = &FoundTrace> {
-        self.traces.newest_first().take(self.limit)
+        self.traces.sorted().take(self.limit)
     }
 
     /// Whether there were more traces than the limit.
@@ -66,10 +67,10 @@ impl TracesMerger {
         self.more || self.traces.len() > self.limit
     }
 
-    /// The newest traces, newest first: by (start, trace id) descending.
+    /// The traces, in order.
     #[must_use]
     pub fn finish(self) -> Vec<FoundTrace> {
-        self.traces.into_newest_first(self.limit)
+        self.traces.into_sorted(self.limit)
     }
 }
 

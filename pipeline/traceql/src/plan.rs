@@ -23,7 +23,7 @@ use crate::ast::{Attribute, MetricsFunction};
 use crate::eval::Mask;
 use crate::parse::{compile_bytes, may_have_patterns};
 use crate::select::{RangeFilter, Selector};
-use crate::{EvalError, Selected, Spans, Spanset};
+use crate::{EvalError, Selected, Spans, Spanset, TraceOrder};
 
 pub use self::compiled_query::CompiledQuery;
 
@@ -52,8 +52,10 @@ pub struct Hints {
 /// The kind of result.
 #[derive(Clone, Debug)]
 pub enum PlanKind {
-    /// The newest traces.
+    /// The newest or the slowest traces.
     Traces {
+        /// Which of the two.
+        order: TraceOrder,
         /// Traces at most.
         limit: usize,
         /// Spans of a spanset at most.

@@ -12,6 +12,7 @@ mod indexed_unit;
 mod recent_search;
 mod row_numbers;
 mod scan_unit;
+mod slowest_traces;
 mod tag_names;
 mod trace_summaries;
 
@@ -25,7 +26,7 @@ use vivace_compute::Turns;
 use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{ScanBlock, SearchJobMetrics};
-use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan};
+use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
 
 use self::candidates::Sources;
 use self::evaluation::{Evaluation, SearchedUnit, Task};
@@ -116,8 +117,13 @@ impl Search<'_> {
             share,
             concurrent: self.config.search_job_pieces_max,
         };
-        let collector =
-            full_traces::search(&evaluation, collector, sources, self.config.search_rows_max).await?;
+        let rows_max = self.config.search_rows_max;
+        let collector = match *self.plan.kind() {
+            PlanKind::Traces { order: TraceOrder::Slowest, limit, .. } => {
+                Box::pin(slowest_traces::search(&evaluation, collector, sources, limit, rows_max)).await?
+            }
+            _ => Box::pin(full_traces::search(&evaluation, collector, sources, rows_max)).await?,
+        };
         Ok(SearchState { evaluation, collector, recent: Vec::new() })
     }
 

@@ -1,33 +1,34 @@
-//! Collects the newest matching traces, with their first matching spans.
-//! Memory: the requested number of traces and spans, and the rows of one batch whose traces are among the newest.
+//! Collects the newest or slowest matching traces, with their first matching spans.
+//! Memory: the requested number of traces and spans, and the rows of one batch whose traces are among them.
 
 use std::cmp::Reverse;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::AsArray;
 use arrow::datatypes::{Int32Type, TimestampNanosecondType};
 use vivace_model::UnixNanos;
 use vivace_model::schema::{NESTED_SET_LEFT, START_TIME};
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, FoundTraces, Label};
 
 use super::labels::LabelKey;
-use super::output_rows::{OutputProperty, OutputRows, PrimitiveColumn, missing, mistyped};
+use super::output_rows::{OutputProperty, OutputRows, PrimitiveColumn};
+use super::span_times::{SpanTimes, numbers};
 use super::summaries_collector::SummaryColumns;
 use crate::ast::{Attribute, Literal};
-use crate::merge::NewestTraces;
+use crate::merge::TopTraces;
 use crate::select::Selector;
 use crate::spans::RecordKind;
-use crate::{EvalError, Selected, Spans};
+use crate::{EvalError, Selected, Spans, TraceOrder};
 
-/// Collects the newest traces.
+/// Collects the first traces of an order.
 #[derive(Debug)]
 pub(super) struct TracesCollector {
+    order: TraceOrder,
     limit: usize,
     spans_max: usize,
     attributes: Vec<OutputAttribute>,
     selectors: Arc<[Selector]>,
-    newest: NewestTraces,
+    top: TopTraces,
     more: bool,
     /// Traces of the current batch whose rows were requested.
     pending: Vec<CandidateTrace>,
@@ -40,10 +41,10 @@ struct OutputAttribute {
     attribute: Attribute,
 }
 
-/// A trace of the current batch that is among the newest so far.
+/// A trace of the current batch that is among the first so far.
 #[derive(Debug)]
 struct CandidateTrace {
-    start: u64,
+    rank: u64,
     id: [u8; 16],
     /// Its rows in the batch.
     rows: Range<usize>,
@@ -53,6 +54,7 @@ struct CandidateTrace {
 
 impl TracesCollector {
     pub(super) fn new(
+        order: TraceOrder,
         limit: usize,
         spans_max: usize,
         attributes: &[Attribute],
@@ -63,17 +65,18 @@ impl TracesCollector {
             attribute: attribute.clone(),
         });
         Self {
+            order,
             limit,
             spans_max,
             attributes: attributes.collect(),
             selectors: Arc::clone(selectors),
-            newest: NewestTraces::new(limit, spans_max),
+            top: TopTraces::new(order, limit, spans_max),
             more: false,
             pending: Vec::new(),
         }
     }
 
-    /// All rows of the traces that may be among the newest: a summary covers all spans.
+    /// All rows of the traces that may be among the first: a summary covers all spans.
     pub(super) fn rows_needing_output(
         &mut self,
         selected: &[Selected],
@@ -84,10 +87,10 @@ impl TracesCollector {
             return Ok(Vec::new());
         };
         let (mut known, mut fresh) = (Vec::new(), Vec::new());
-        for pending in candidates(selected, filter_batch)? {
-            if self.newest.contains(&pending.id) { known.push(pending) } else { fresh.push(pending) }
+        for pending in candidates(self.order, selected, filter_batch)? {
+            if self.top.contains(&pending.id) { known.push(pending) } else { fresh.push(pending) }
         }
-        fresh.sort_unstable_by_key(|pending| Reverse((pending.start, pending.id)));
+        fresh.sort_unstable_by_key(|pending| Reverse((pending.rank, pending.id)));
         let kept = self.places(&fresh);
         self.more |= kept < fresh.len();
         fresh.truncate(kept);
@@ -97,12 +100,12 @@ impl TracesCollector {
         Ok(self.pending.iter().flat_map(|pending| pending.rows.clone()).map(|row| row as u32).collect())
     }
 
-    /// How many of these traces, newest first, are among the newest if added to those collected so far.
+    /// How many of these traces, which are in order, are among the first if added to those collected so far.
     fn places(&self, fresh: &[CandidateTrace]) -> usize {
-        let mut here = self.newest.keys().peekable();
+        let mut here = self.top.keys().peekable();
         let (mut before, mut kept) = (0, 0);
         for pending in fresh {
-            while here.next_if(|key| *key > (pending.start, pending.id.as_slice())).is_some() {
+            while here.next_if(|key| *key > (pending.rank, pending.id.as_slice())).is_some() {
                 before += 1;
             }
             if before + kept >= self.limit {
@@ -149,29 +152,40 @@ impl TracesCollector {
                     .collect(),
             };
             at += pending.rows.len();
-            self.more |= self.newest.insert(found);
+            self.more |= self.top.insert(found);
         }
         Ok(())
     }
 
-    /// The start of the last trace, once there are as many as requested.
+    /// The start of the last of the newest traces, once there are as many as requested.
     pub(super) fn horizon(&self) -> Option<UnixNanos> {
-        self.newest.start_of(self.limit).map(UnixNanos)
+        let (start, _) = self.last_rank().filter(|_| self.order == TraceOrder::Newest)?;
+        Some(UnixNanos(start))
+    }
+
+    /// Rank and id of the last trace, once there are as many as requested.
+    pub(super) fn last_rank(&self) -> Option<(u64, u128)> {
+        let (rank, id) = self.top.key_of(self.limit)?;
+        Some((rank, u128::from_be_bytes(id.try_into().ok()?)))
     }
 
     pub(super) const fn bytes(&self) -> usize {
-        self.newest.bytes()
+        self.top.bytes()
     }
 
     pub(super) fn finish(self) -> FoundTraces {
-        FoundTraces { traces: self.newest.into_newest_first(self.limit), more: self.more }
+        FoundTraces { traces: self.top.into_sorted(self.limit), more: self.more }
     }
 }
 
 /// The traces of a selection.
-fn candidates(selected: &Selected, filter_batch: &Spans<'_>) -> Result<Vec<CandidateTrace>, EvalError> {
-    let starts = filter_batch.batch().column_by_name(START_TIME).ok_or_else(|| missing(START_TIME))?;
-    let starts = starts.as_primitive_opt::<TimestampNanosecondType>().ok_or_else(|| mistyped(START_TIME))?;
+fn candidates(
+    order: TraceOrder,
+    selected: &Selected,
+    filter_batch: &Spans<'_>,
+) -> Result<Vec<CandidateTrace>, EvalError> {
+    let starts = numbers::<TimestampNanosecondType>(filter_batch.batch(), START_TIME)?;
+    let times = (order == TraceOrder::Slowest).then(|| SpanTimes::new(filter_batch.batch())).transpose()?;
     let runs = filter_batch.runs();
     let mut begin = 0;
     let of_trace = selected.spansets.chunk_by(|a, b| a.trace == b.trace);
@@ -181,8 +195,9 @@ fn candidates(selected: &Selected, filter_batch: &Spans<'_>) -> Result<Vec<Candi
         let spansets = begin..begin + spansets.len();
         begin = spansets.end;
         // Rows are sorted by start within a trace.
-        let start = starts.value(rows.start).cast_unsigned();
-        CandidateTrace { start, id: runs.ids()[trace], rows, spansets }
+        let first = starts[rows.start].cast_unsigned();
+        let (start, end) = times.map_or((first, first), |times| times.of(rows.clone()));
+        CandidateTrace { rank: order.rank(start, end), id: runs.ids()[trace], rows, spansets }
     });
     Ok(pending.collect())
 }

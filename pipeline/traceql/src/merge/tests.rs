@@ -44,7 +44,7 @@ fn merged(
     spans_max: usize,
     fragments: impl IntoIterator<Item = FoundTrace>,
 ) -> Vec<FoundTrace> {
-    let mut merger = TracesMerger::new(limit, spans_max);
+    let mut merger = TracesMerger::new(TraceOrder::Newest, limit, spans_max);
     for fragment in fragments {
         merger.add(FoundTraces { traces: vec![fragment], more: false });
     }
@@ -66,11 +66,11 @@ fn fragments_of_a_trace_become_one() {
 
 #[test]
 fn the_newest_stay_and_the_horizon_is_the_last_of_them() {
-    let mut merger = TracesMerger::new(2, 3);
+    let mut merger = TracesMerger::new(TraceOrder::Newest, 2, 3);
     merger.add(FoundTraces { traces: vec![fragment(1, &[(1, 10)])], more: false });
     assert_eq!(merger.horizon(), None);
     merger.add(FoundTraces { traces: vec![fragment(2, &[(1, 30)]), fragment(3, &[(1, 20)])], more: false });
-    assert_eq!(merger.horizon(), Some(UnixNanos(20)));
+    assert_eq!(merger.horizon(), Some(20));
     assert!(merger.more());
     assert_eq!(merger.best().map(|trace| trace.trace_id[0]).collect::<Vec<_>>(), [2, 3]);
     // A fragment shows that trace 2 started long ago, so trace 1 is among the newest again.
@@ -179,7 +179,7 @@ fn long_tags_end_the_query() {
 
 #[test]
 fn memory_of_traces_is_that_of_those_that_are_kept() {
-    let mut merger = TracesMerger::new(1, 10);
+    let mut merger = TracesMerger::new(TraceOrder::Newest, 1, 10);
     let empty = merger.bytes();
     assert_eq!(empty, 0);
     for start in 1..=2000 {

@@ -14,7 +14,7 @@ use super::{Grid, Hints, PlanKind, full_trace, output, projection};
 use crate::ast::{Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Target};
 use crate::eval;
 use crate::select::Selector;
-use crate::{EvalError, parse, parse_lenient_filter};
+use crate::{EvalError, TraceOrder, parse, parse_lenient_filter};
 
 /// A query that is compiled for one kind of output.
 #[derive(Debug)]
@@ -36,7 +36,8 @@ impl CompiledQuery {
     /// [`EvalError::Query`] if the query does not fit the kind of output, or has a pattern that is none.
     pub fn compile(query: &Query, output: &Kind) -> Result<Self, EvalError> {
         match output {
-            Kind::Traces(kind) => Self::traces(kind, query),
+            Kind::Traces(kind) => Self::traces(TraceOrder::Newest, kind, query),
+            Kind::SlowestTraces(kind) => Self::traces(TraceOrder::Slowest, kind, query),
             Kind::Series(kind) => Self::series(kind, query),
             Kind::TagNames(kind) => Self::tag_names(kind, query),
             Kind::TagValues(kind) => Self::tag_values(kind, query),
@@ -49,7 +50,9 @@ impl CompiledQuery {
         let text = &search.query;
         match &search.kind {
             None => Err(EvalError::Query("the search does not say what it is for".into())),
-            Some(output @ (Kind::Traces(_) | Kind::Series(_))) => Self::compile(&parse(text)?, output),
+            Some(output @ (Kind::Traces(_) | Kind::SlowestTraces(_) | Kind::Series(_))) => {
+                Self::compile(&parse(text)?, output)
+            }
             Some(output @ (Kind::TagNames(_) | Kind::TagValues(_))) => {
                 // The user may still be typing the filter.
                 Self::compile(&Query::of_filter(parse_lenient_filter(text)), output)
@@ -64,7 +67,7 @@ impl CompiledQuery {
         self.needs_full_trace
     }
 
-    fn traces(kind: &TracesKind, query: &Query) -> Result<Self, EvalError> {
+    fn traces(order: TraceOrder, kind: &TracesKind, query: &Query) -> Result<Self, EvalError> {
         let pipeline = spans_of(query)?;
         let references = References::of(pipeline);
         let attributes = output::attributes(&references);
@@ -79,12 +82,20 @@ impl CompiledQuery {
                 projection::add(attribute, &mut filter_columns);
             }
         }
+        // The duration of a trace depends on all its spans.
+        let by_duration = order == TraceOrder::Slowest;
+        filter_columns.fixed.extend(by_duration.then_some(schema::DURATION_NANOS));
         // An output attribute may need the full trace though the filter does not: `{ true || childCount > 1 }`.
-        let needs_full_trace = full_trace::selector_needs(&selector)
+        let needs_full_trace = by_duration
+            || full_trace::selector_needs(&selector)
             || attributes.iter().any(full_trace::output_needs)
             || references.selected.iter().any(Attribute::needs_trace);
-        let kind =
-            PlanKind::Traces { limit: kind.limit as usize, spans_max: kind.spans_max as usize, attributes };
+        let kind = PlanKind::Traces {
+            order,
+            limit: kind.limit as usize,
+            spans_max: kind.spans_max as usize,
+            attributes,
+        };
         Ok(Self {
             kind,
             selectors: [selector].into(),

@@ -145,6 +145,12 @@ fn sort(ids: &mut Vec<u128>) {
 }
 
 impl Candidates {
+    /// Some of the traces, ascending, with the units that have their spans.
+    pub(super) fn only(&self, ids: Vec<u128>) -> Self {
+        let units = self.units.iter().filter(|indexed| indexed.members(&ids).next().is_some());
+        Self { units: units.cloned().collect(), ids }
+    }
+
     /// Adds the traces that ran during the range and go on in the units beside it, and returns these units. They are
     /// few, so nothing but ids is read to choose them.
     fn add_crossing(&mut self, beside: Vec<IndexedUnit>, range: &TimeRange) -> Vec<ScanUnit> {

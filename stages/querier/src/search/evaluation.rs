@@ -153,6 +153,11 @@ impl Evaluation {
         if within { self.plan.filter_columns_within() } else { self.plan.filter_columns() }
     }
 
+    /// Reserves memory for what is kept of each trace, until the job ends.
+    pub(super) fn reserve(&self, bytes: usize) -> Result<(), JobError> {
+        self.memory.grouped(bytes)
+    }
+
     /// Updates the metrics.
     pub(super) fn count(&self, change: impl FnOnce(&mut SearchJobMetrics)) {
         change(&mut self.state.lock().metrics);

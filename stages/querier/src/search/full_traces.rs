@@ -49,6 +49,20 @@ pub(super) async fn search(
     let (all, concurrent) =
         (sources.units.iter().filter(|unit| !unit.is_recent()).count(), sources.concurrent);
     let candidates = Box::pin(candidates::find(evaluation, sources)).await?;
+    let (collector, used) = evaluate(evaluation, collector, candidates, concurrent, rows_max).await?;
+    // Row groups of far blocks may be among the used ones.
+    evaluation.count(|metrics| metrics.row_groups_skipped += (all as u64).saturating_sub(used));
+    Ok(collector)
+}
+
+/// Evaluates the query on the candidates. Also returns the number of row groups that have any.
+pub(super) async fn evaluate(
+    evaluation: &Arc<Evaluation>,
+    collector: Collector,
+    candidates: Candidates,
+    concurrent: usize,
+    rows_max: usize,
+) -> Result<(Collector, u64), JobError> {
     let budget = evaluation.plan().budget();
     let (mut plan, tasks, used) = compute(budget, move || {
         let plan = AssemblyPlan::new(candidates);
@@ -57,8 +71,6 @@ pub(super) async fn search(
     })
     .await?;
     evaluation.count(|metrics| {
-        // Row groups of far blocks may be among the used ones.
-        metrics.row_groups_skipped += (all as u64).saturating_sub(used);
         metrics.row_groups_inspected +=
             used - tasks.iter().filter(|task| !task.unit.is_recent()).count() as u64;
     });
@@ -83,7 +95,7 @@ pub(super) async fn search(
         let (batch, runs) = assemble_fragments(budget, reads, &columns, concurrent, &permit).await?;
         collector = evaluation.run_assembled(collector, batch, runs, permit).await?;
     }
-    Ok(collector)
+    Ok((collector, used))
 }
 
 impl AssemblyPlan {

@@ -12,6 +12,7 @@ use super::scan_unit::ScanUnit;
 use crate::JobError;
 
 /// A unit and its traces.
+#[derive(Clone)]
 pub(super) struct IndexedUnit {
     pub(super) unit: ScanUnit,
     pub(super) runs: Arc<TraceRuns>,
@@ -19,6 +20,7 @@ pub(super) struct IndexedUnit {
 }
 
 /// What is known of when the traces of a unit ran.
+#[derive(Clone)]
 pub(super) enum Times {
     /// All during the time range of the search.
     InRange,

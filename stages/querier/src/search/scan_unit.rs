@@ -155,6 +155,13 @@ impl ScanUnit {
         block.scan.start_bounds(*group).is_some_and(|(_, last)| last < time)
     }
 
+    /// No span starts before the first of these times or ends after the second; Unix nanoseconds. None if unknown.
+    pub(super) fn time_bounds(&self) -> Option<(u64, u64)> {
+        let Self::RowGroup(block, group) = self else { return None };
+        let (first, last) = block.scan.start_bounds(*group)?;
+        Some((first.0, last.after(block.scan.longest(*group)?).0))
+    }
+
     pub(super) const fn is_recent(&self) -> bool {
         matches!(self, Self::Recent(..))
     }

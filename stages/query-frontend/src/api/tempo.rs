@@ -62,21 +62,21 @@ impl Tempo {
         self.queries.searcher.clock.now()
     }
 
-    /// The newest traces that match.
+    /// The newest or the slowest traces that match.
     pub(crate) async fn search(
         &self,
         tenants: Vec<TenantId>,
         request: &TracesRequest,
         reports: Reports<TracesResult>,
     ) -> Result<TracesResult, QueryError> {
-        let text = request.query.as_str();
+        let (text, order) = (request.query.as_str(), request.order);
         let (request, config) = (request.clone(), self.queries.searcher.settings_for(&tenants));
         let asking = tenants.clone();
         let query = async {
             let bytes = request.visible.compile_bytes(&request.query);
             let (query, limit, spans_max) =
                 compute_over(bytes, move || request.to_query(tenants, &config)).await?;
-            self.queries.searcher.traces(&query, limit, spans_max, reports).await
+            self.queries.searcher.traces(&query, order, limit, spans_max, reports).await
         };
         self.queries.limited(&asking, text, query).await
     }

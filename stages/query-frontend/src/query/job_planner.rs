@@ -197,7 +197,7 @@ impl Planner<'_> {
                 (search.start, search.end) = wide;
             }
             Purpose::Find => {
-                if let Some(Kind::Traces(kind)) = &mut search.kind {
+                if let Some(Kind::Traces(kind) | Kind::SlowestTraces(kind)) = &mut search.kind {
                     *kind = TracesKind { limit, ..*kind };
                 }
             }

@@ -1,4 +1,4 @@
-//! Finds the newest traces, up to a limit, and stops when no newer one can follow.
+//! Finds the newest or the slowest traces, up to a limit, and stops when no other can be among them.
 //! Owns: which traces are final. Does not own: merging the results of one trace (vivace-traceql).
 //!
 //! A trace may be in several partitions and tenants (`trace_locations`); it is one result nevertheless.
@@ -6,6 +6,9 @@
 //! Blocks are searched newest first. Once `limit` candidates are known, summaries of their other fragments are
 //! requested for the true start times: first of those nearby, then of as many as the trace reaches. A trace is final
 //! if no unread span can start later than it.
+//!
+//! The slowest traces may be anywhere. They need full traces, so each partition has one job. That job includes recent
+//! data: its spans may start at any time, so it is always needed, and no trace is final before it has answered.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
@@ -17,7 +20,7 @@ use vivace_model::UnixNanos;
 use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTrace, FoundTraces, TraceSummary};
-use vivace_traceql::{TracesMerger, merge_summary};
+use vivace_traceql::{TraceOrder, TracesMerger, merge_summary};
 
 use super::job_planner::{Purpose, SearchQuery};
 use super::job_runner::{JobRunner, RunnerEvent};
@@ -38,10 +41,10 @@ const RESTARTS_LIMIT_MIN: usize = 1024;
 const TRACES_PER_UPDATE: usize = 1024;
 
 type TraceKey = [u8; 16];
-/// Sort key of traces: by start, then by id.
+/// Sort key of traces: by rank, then by id.
 type Order = (u64, TraceKey);
 
-/// The newest traces.
+/// The traces that were found.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TracesResult {
     /// In order. In a report that is not whole, those that became final since the last one.
@@ -51,10 +54,11 @@ pub(crate) struct TracesResult {
 }
 
 impl Searcher {
-    /// The newest `limit` traces, with `spans_max` spans of each spanset.
+    /// The first `limit` traces of the order, with `spans_max` spans of each spanset.
     pub(crate) async fn traces(
         &self,
         query: &SearchQuery,
+        ranking: TraceOrder,
         limit: u32,
         spans_max: u32,
         mut reports: Reports<TracesResult>,
@@ -65,20 +69,20 @@ impl Searcher {
         let mut run = JobRunner::new(self, query, limit, slots)?;
         let locations =
             TraceLocations::new(&run, &query.tenants, &view, &self.views, self.config.partition_pruning);
-        let mut newest = NewestTraces::new(query, &run, locations, limit, spans_max);
+        let mut best = TopTraces::new(query, &run, locations, ranking, limit, spans_max);
         let mut memory = self.memory.empty(Part::Groups);
         let mut steps = 0;
         loop {
-            let floor = newest.floor();
+            let floor = best.floor();
             let is_needed = move |time: UnixNanos| floor.is_none_or(|(start, _)| time.0 >= start);
             if !run.unread().is_some_and(is_needed) {
-                if newest.update_if_stale() {
+                if best.update_if_stale() {
                     continue; // the floor may have changed
                 }
-                newest.request_summaries(&mut run, None);
-                if newest.is_complete() {
-                    let Some((shard, limit)) = newest.truncated_shard() else { break };
-                    newest.clear(shard, limit);
+                best.request_summaries(&mut run, None);
+                if best.is_complete() {
+                    let Some((shard, limit)) = best.truncated_shard() else { break };
+                    best.clear(shard, limit);
                     run.restart(shard, limit)?;
                 }
             }
@@ -86,9 +90,9 @@ impl Searcher {
                 biased;
                 () = reports.due() => {
                     let unread = run.unread();
-                    newest.update_top();
-                    newest.request_summaries(&mut run, unread);
-                    let traces = if reports.are_whole() { newest.finish() } else { newest.take_final(unread) };
+                    best.update_top();
+                    best.request_summaries(&mut run, unread);
+                    let traces = if reports.are_whole() { best.so_far() } else { best.take_final(unread) };
                     let (totals, damaged) = (run.totals(), run.damaged());
                     reports.send(TracesResult { traces, totals, damaged });
                     continue;
@@ -98,24 +102,25 @@ impl Searcher {
             steps += 1;
             match step {
                 Some(RunnerEvent::JobDone { shard, purpose, found, permit: _permit }) => {
-                    newest.add(shard, &purpose, found)?;
-                    let bytes = newest.bytes();
+                    best.add(shard, &purpose, found)?;
+                    let bytes = best.bytes();
                     self.groups().check_traces(bytes).map_err(QueryError::of_evaluation)?;
                     memory.resize(bytes)?;
                 }
-                Some(RunnerEvent::ShardReset { shard }) => newest.clear(shard, newest.shards[shard].limit),
-                None => newest.update_top(),
+                Some(RunnerEvent::ShardReset { shard }) => best.clear(shard, best.shards[shard].limit),
+                None => best.update_top(),
             }
-            if steps % (1 + newest.limit / TRACES_PER_UPDATE) == 0 {
-                newest.update_top();
+            if steps % (1 + best.limit / TRACES_PER_UPDATE) == 0 {
+                best.update_top();
             }
         }
-        Ok(TracesResult { traces: newest.finish(), totals: run.totals(), damaged: run.damaged() })
+        Ok(TracesResult { traces: best.so_far(), totals: run.totals(), damaged: run.damaged() })
     }
 }
 
-/// The newest traces of all shards.
-struct NewestTraces {
+/// The first traces of all shards.
+struct TopTraces {
+    ranking: TraceOrder,
     full_traces: bool,
     masked: bool,
     limit: usize,
@@ -123,7 +128,7 @@ struct NewestTraces {
     rule: ReachRule,
     locations: TraceLocations,
     shards: Vec<ShardTraces>,
-    /// The newest candidates of all shards, newest first, `limit` at most.
+    /// The first candidates of all shards, in order, `limit` at most.
     top: Vec<Candidate>,
     /// Results were added since `top` was updated.
     stale: bool,
@@ -137,7 +142,7 @@ struct ShardTraces {
     /// Merged summaries of all fragments of a trace, as far as they were looked for. Empty if there are none.
     summaries: HashMap<TraceKey, (Reach, TraceSummary)>,
     requested: BTreeSet<(TraceKey, Reach)>,
-    /// Results past the limit were cut here: the shard may have more traces, none newer than this.
+    /// Results past the limit were cut here: the shard may have more traces, none before this.
     cut_at: Option<Order>,
 }
 
@@ -147,6 +152,8 @@ struct Candidate {
     /// Shards with spans that match.
     shards: Vec<usize>,
     order: Order,
+    /// The first start and the last end of the spans that are known.
+    times: (u64, u64),
     /// Of the spans that are known.
     extent: Extent,
     /// How far its spans have to be looked for, by those that are known.
@@ -156,10 +163,10 @@ struct Candidate {
 }
 
 impl ShardTraces {
-    fn new(limit: u32, spans_max: usize) -> Self {
+    fn new(ranking: TraceOrder, limit: u32, spans_max: usize) -> Self {
         Self {
             limit,
-            merger: TracesMerger::new((limit as usize).saturating_add(SPARE_TRACES), spans_max),
+            merger: TracesMerger::new(ranking, (limit as usize).saturating_add(SPARE_TRACES), spans_max),
             summaries: HashMap::new(),
             requested: BTreeSet::new(),
             cut_at: None,
@@ -182,23 +189,25 @@ impl ShardTraces {
     }
 }
 
-impl NewestTraces {
+impl TopTraces {
     fn new(
         query: &SearchQuery,
         run: &JobRunner<'_>,
         locations: TraceLocations,
+        ranking: TraceOrder,
         limit: u32,
         spans_max: u32,
     ) -> Self {
         let spans_max = spans_max as usize;
         Self {
+            ranking,
             full_traces: query.full_traces,
             masked: query.masked,
             rule: run.rule(),
             locations,
             limit: limit as usize,
             spans_max,
-            shards: (0..run.shards()).map(|_| ShardTraces::new(limit, spans_max)).collect(),
+            shards: (0..run.shards()).map(|_| ShardTraces::new(ranking, limit, spans_max)).collect(),
             top: Vec::new(),
             stale: false,
             reported: HashSet::new(),
@@ -211,7 +220,7 @@ impl NewestTraces {
     }
 
     fn clear(&mut self, shard: usize, limit: u32) {
-        self.shards[shard] = ShardTraces::new(limit, self.spans_max);
+        self.shards[shard] = ShardTraces::new(self.ranking, limit, self.spans_max);
         self.update_top();
     }
 
@@ -226,7 +235,8 @@ impl NewestTraces {
             match purpose {
                 Purpose::Find => {
                     if found.more {
-                        shard.cut_at = shard.cut_at.max(found.traces.last().map(order));
+                        shard.cut_at =
+                            shard.cut_at.max(found.traces.last().map(|last| order(self.ranking, last)));
                     }
                     shard.merger.add(found);
                 }
@@ -248,7 +258,7 @@ impl NewestTraces {
         stale
     }
 
-    /// Recomputes the newest candidates.
+    /// Recomputes the first candidates.
     fn update_top(&mut self) {
         self.stale = false;
         self.top.clear();
@@ -256,18 +266,18 @@ impl NewestTraces {
         let mut known: HashMap<TraceKey, usize> = HashMap::new();
         for (number, shard) in self.shards.iter().enumerate() {
             for trace in shard.merger.best() {
-                let found = Candidate::new(number, trace);
+                let found = Candidate::new(self.ranking, number, trace);
                 match known.entry(found.order.1) {
                     Entry::Vacant(entry) => {
                         entry.insert(self.top.len());
                         self.top.push(found);
                     }
-                    Entry::Occupied(entry) => self.top[*entry.get()].merge(found),
+                    Entry::Occupied(entry) => self.top[*entry.get()].merge(self.ranking, found),
                 }
             }
             if shard.merger.horizon().is_some() {
-                // The merger dropped traces past its limit, none newer than the last that it has.
-                let last = shard.merger.best().last().map(order);
+                // The merger dropped traces past its limit, none before the last that it has.
+                let last = shard.merger.best().last().map(|last| order(self.ranking, last));
                 cut_at.push((number, last));
             }
         }
@@ -286,8 +296,7 @@ impl NewestTraces {
         let id = candidate.order.1;
         for shard in self.locations.shards_of(&id, &candidate.shards) {
             if let Some(known) = self.shards[shard].summary(&id) {
-                candidate.order.0 = candidate.order.0.min(known.start);
-                candidate.extent = candidate.extent.merged(extent(known));
+                candidate.widen(self.ranking, (known.start, known.end), extent(known));
             }
         }
         // Most roots that a fragment lacks are nearby.
@@ -307,7 +316,7 @@ impl NewestTraces {
         self.locations.shards_of(id, shards).into_iter().filter(missing).collect()
     }
 
-    /// The last of `limit` candidates: older traces are not in the answer.
+    /// The last of `limit` candidates: traces after it are not in the answer.
     fn floor(&self) -> Option<Order> {
         (self.top.len() == self.limit).then(|| self.top.last().map(|last| last.order))?
     }
@@ -316,7 +325,7 @@ impl NewestTraces {
         self.top.iter().all(|candidate| candidate.complete)
     }
 
-    /// Requests missing summaries of the newest candidates that start later than `after`.
+    /// Requests missing summaries of the first candidates whose rank is above `after`.
     fn request_summaries(&mut self, run: &mut JobRunner<'_>, after: Option<UnixNanos>) {
         // Sorted, so that simulations repeat.
         let mut requests: BTreeMap<(usize, Reach), Vec<(TraceKey, Extent)>> = BTreeMap::new();
@@ -364,7 +373,7 @@ impl NewestTraces {
         self.traces(&new)
     }
 
-    fn finish(&self) -> Vec<FoundTrace> {
+    fn so_far(&self) -> Vec<FoundTrace> {
         self.traces(&self.top)
     }
 
@@ -392,7 +401,7 @@ impl NewestTraces {
         let mut trace = match fragments.len() {
             1 => fragments.pop().unwrap_or_default(),
             _ => {
-                let mut merger = TracesMerger::new(1, self.spans_max);
+                let mut merger = TracesMerger::new(self.ranking, 1, self.spans_max);
                 merger.add(FoundTraces { traces: fragments, more: false });
                 merger.finish().pop().unwrap_or_default()
             }
@@ -424,17 +433,31 @@ fn hide(trace: &mut FoundTrace) {
 }
 
 impl Candidate {
-    fn new(shard: usize, trace: &FoundTrace) -> Self {
+    fn new(ranking: TraceOrder, shard: usize, trace: &FoundTrace) -> Self {
         let none = Extent::new(UnixNanos(0), UnixNanos(0), false);
         let extent = trace.summary.as_ref().map_or(none, extent);
-        Self { shards: vec![shard], order: order(trace), extent, reach: Reach::Near, complete: false }
+        let times = trace.summary.as_ref().map_or((0, 0), |summary| (summary.start, summary.end));
+        Self {
+            shards: vec![shard],
+            order: order(ranking, trace),
+            times,
+            extent,
+            reach: Reach::Near,
+            complete: false,
+        }
     }
 
     /// Merges the same trace of another shard.
-    fn merge(&mut self, other: Self) {
+    fn merge(&mut self, ranking: TraceOrder, other: Self) {
         self.shards.extend(other.shards);
-        self.order = self.order.min(other.order);
-        self.extent = self.extent.merged(other.extent);
+        self.widen(ranking, other.times, other.extent);
+    }
+
+    /// Adds the times of another fragment.
+    fn widen(&mut self, ranking: TraceOrder, (start, end): (u64, u64), extent: Extent) {
+        self.times = (self.times.0.min(start), self.times.1.max(end));
+        self.order.0 = ranking.rank(self.times.0, self.times.1);
+        self.extent = self.extent.merged(extent);
     }
 }
 
@@ -442,8 +465,8 @@ fn extent(summary: &TraceSummary) -> Extent {
     Extent::new(UnixNanos(summary.start), UnixNanos(summary.end), summary.root.is_some())
 }
 
-fn order(trace: &FoundTrace) -> Order {
-    (trace.summary.as_ref().map_or(0, |summary| summary.start), key(trace))
+fn order(ranking: TraceOrder, trace: &FoundTrace) -> Order {
+    (ranking.rank_of(trace), key(trace))
 }
 
 fn key(trace: &FoundTrace) -> TraceKey {

@@ -15,26 +15,28 @@ use super::fixture::{Fixture, NOW, Options, PARTITIONS, SPANS, names, traces};
 use crate::Config;
 
 const MINUTE: u64 = 60;
-const HOUR: u64 = 3600;
+pub(super) const HOUR: u64 = 3600;
 /// All spans lie in the two days from then on, and have ended long ago.
-const BEGIN: u64 = NOW.as_secs() - 72 * HOUR;
+pub(super) const BEGIN: u64 = NOW.as_secs() - 72 * HOUR;
 const TENANTS: [&str; 2] = ["a", "b"];
 
 /// A span; times in seconds.
 #[derive(Clone, Debug)]
-struct Step {
+pub(super) struct Step {
     name: &'static str,
     start: u64,
     end: u64,
     /// Not in a block yet.
-    recent: bool,
+    pub(super) recent: bool,
     /// In the second tenant, if two are read.
-    second: bool,
+    pub(super) second: bool,
+    /// Spans that end at the same time are in different blocks if this differs.
+    pub(super) block: u8,
 }
 
 /// The root, if there is one, is the parent of all other spans.
 #[derive(Clone, Debug)]
-struct Trace(Vec<Step>);
+pub(super) struct Trace(pub(super) Vec<Step>);
 
 impl Step {
     fn ran_during(&self, range: &Range<u64>) -> bool {
@@ -62,13 +64,13 @@ fn placed(steps: Vec<(&'static str, u64, u64)>) -> impl Strategy<Value = Trace> 
     (0..24 * 60_u64, places).prop_map(move |(minute, places)| {
         let step = |(&(name, start, duration), (recent, second)): (&(&'static str, u64, u64), _)| {
             let start = BEGIN + minute * MINUTE + start;
-            Step { name, start, end: start + duration, recent, second }
+            Step { name, start, end: start + duration, recent, second, block: 0 }
         };
         Trace(steps.iter().zip(places).map(step).collect())
     })
 }
 
-fn trace() -> impl Strategy<Value = Trace> {
+pub(super) fn trace() -> impl Strategy<Value = Trace> {
     let steps = |from: u64| {
         prop::collection::btree_set(from..20 * 60, 1..6).prop_map(|minutes| {
             let mut steps: Vec<_> =
@@ -86,7 +88,7 @@ fn trace() -> impl Strategy<Value = Trace> {
     prop_oneof![short, job, chat, steps(0)].prop_flat_map(placed)
 }
 
-fn id(number: usize) -> [u8; 16] {
+pub(super) fn id(number: usize) -> [u8; 16] {
     (1 << 127 | number as u128).to_be_bytes()
 }
 
@@ -107,7 +109,10 @@ async fn store(fixture: &Fixture, all: &[Trace], tenants: usize) {
             };
             let (partition, tenant) =
                 (partition_of(&id(number), PARTITIONS), usize::from(step.second) % tenants);
-            places.entry((step.recent, step.end / (2 * HOUR), partition, tenant)).or_default().push(span);
+            places
+                .entry((step.recent, (step.end / (2 * HOUR), step.block), partition, tenant))
+                .or_default()
+                .push(span);
         }
     }
     for ((recent, _, partition, tenant), spans) in places {
@@ -123,8 +128,8 @@ async fn store(fixture: &Fixture, all: &[Trace], tenants: usize) {
 }
 
 /// Stored traces, and a range to ask for.
-struct Case {
-    fixture: Fixture,
+pub(super) struct Case {
+    pub(super) fixture: Fixture,
     traces: Vec<Trace>,
     range: Range<u64>,
     tenants: String,
@@ -147,19 +152,21 @@ const QUERIES: [(&str, bool, Matches); 11] = [
     ("{ trace:rootName = `root` }", false, |trace, _| trace.has("root")),
     ("{ name = `root` } > { name = `last` }", true, |trace, step| trace.has("root") && step.name == "last"),
     ("{ name = `last` } << { }", true, |trace, step| trace.has("last") && step.name == "root"),
-    ("{ name = `step` } && { name = `last` }", true, |trace, step| trace.has("step") && step.name != "root"),
+    ("{ name = `step` } && { name = `last` }", true, |trace, step| {
+        trace.has("step") && trace.has("last") && step.name != "root"
+    }),
     ("{ } | count() > 4", true, |trace, _| trace.0.len() > 4),
 ];
 
 impl Case {
-    async fn new(traces: Vec<Trace>, range: Range<u64>, tenants: usize) -> Self {
+    pub(super) async fn new(traces: Vec<Trace>, range: Range<u64>, tenants: usize) -> Self {
         let config = Config { multi_tenant_queries_enabled: true, ..Config::default() };
         let fixture = Fixture::new(Options { config, multitenancy: true, ..Options::default() }).await;
         store(&fixture, &traces, tenants).await;
         Self { fixture, traces, range, tenants: TENANTS[..tenants].join("|") }
     }
 
-    async fn get(&self, path: &str, parameters: &str, accept: &str) -> super::fixture::Answer {
+    pub(super) async fn get(&self, path: &str, parameters: &str, accept: &str) -> super::fixture::Answer {
         let parameters: String =
             parameters.bytes().map(|byte| if byte == b'\n' { "&".into() } else { encoded(byte) }).collect();
         let path = format!("{path}?start={}&end={}&{}", self.range.start, self.range.end, parameters);
@@ -168,8 +175,9 @@ impl Case {
         answer
     }
 
-    async fn list(&self, query: &str, limit: usize) -> Vec<Row> {
-        let answer = self.get("/api/search", &format!("limit={limit}\nq={query}"), "application/json").await;
+    async fn list(&self, query: &str, order: &str, limit: usize) -> Vec<Row> {
+        let parameters = format!("order={order}\nlimit={limit}\nq={query}");
+        let answer = self.get("/api/search", &parameters, "application/json").await;
         let number = |value: &Value| value.as_u64().unwrap_or(0);
         let row = |trace: &Value| {
             let start: u64 = trace["startTimeUnixNano"].as_str().unwrap().parse().unwrap();
@@ -185,7 +193,7 @@ impl Case {
         answer.json()["traces"].as_array().unwrap().iter().map(row).collect()
     }
 
-    async fn check_searches(&self, limit: usize) {
+    pub(super) async fn check_searches(&self, order: &str, limit: usize) {
         for (query, whole_spansets, matches) in QUERIES {
             let mut expected: Vec<Row> = Vec::new();
             for (number, trace) in self.traces.iter().enumerate() {
@@ -197,9 +205,10 @@ impl Case {
                     expected.push((id, trace.start(), trace.duration(), root, spans as u64, matched as u64));
                 }
             }
-            expected.sort_by(|a, b| (b.1, &b.0).cmp(&(a.1, &a.0)));
+            let rank = |row: &Row| if order == "slowest" { row.2 } else { row.1 };
+            expected.sort_by(|a, b| (rank(b), &b.0).cmp(&(rank(a), &a.0)));
             expected.truncate(limit);
-            assert_eq!(self.list(query, limit).await, expected, "{query}");
+            assert_eq!(self.list(query, order, limit).await, expected, "{query}");
         }
     }
 
@@ -261,20 +270,21 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
         runtime.block_on(async {
             let case = Case::new(traces, start..start + length * MINUTE, tenants).await;
-            case.check_searches(limit).await;
+            case.check_searches("newest", limit).await;
             case.check_metrics().await;
             case.check_lookups().await;
         });
     }
 }
 
-fn stored(steps: &[(&'static str, u64, u64)]) -> Trace {
+pub(super) fn stored(steps: &[(&'static str, u64, u64)]) -> Trace {
     let step = |&(name, start, duration): &(&'static str, u64, u64)| Step {
         name,
         start: BEGIN + start,
         end: BEGIN + start + duration,
         recent: false,
         second: false,
+        block: 0,
     };
     Trace(steps.iter().map(step).collect())
 }
@@ -284,7 +294,8 @@ async fn a_range_with_a_late_span_sees_the_whole_of_a_trace_that_looked_finished
     for start in [BEGIN, BEGIN + 19 * HOUR] {
         let traces = vec![stored(&[("root", 0, 1), ("last", 20 * HOUR, 1)])];
         let case = Case::new(traces, start..BEGIN + 21 * HOUR, 1).await;
-        case.check_searches(20).await;
+        case.check_searches("newest", 20).await;
+        case.check_searches("slowest", 20).await;
         case.check_metrics().await;
     }
 }
@@ -297,7 +308,7 @@ async fn a_task_that_still_runs_finds_its_root_among_many_traces_without_one() {
     let case = Case::new(traces, BEGIN + now - 15 * MINUTE..BEGIN + now, 1).await;
     for query in ["{ name = `last` }", "{ trace:duration > 5h && name != `step` }"] {
         let whole = (hex::encode(id(1200)), BEGIN + now - 6 * HOUR, 6 * HOUR, true, 3, 1);
-        assert_eq!(case.list(query, 20).await, [whole], "{query}");
+        assert_eq!(case.list(query, "newest", 20).await, [whole], "{query}");
     }
 }
 
@@ -311,7 +322,8 @@ async fn short_traces_read_no_far_block() {
             object_store::ObjectStoreExt::delete(&case.fixture.store, &block.path()).await.unwrap();
         }
     }
-    case.check_searches(20).await;
+    case.check_searches("newest", 20).await;
+    case.check_searches("slowest", 20).await;
     case.check_metrics().await;
     assert_eq!(case.fixture.metrics.damaged_blocks.get(), 0);
 }

@@ -1,9 +1,12 @@
 use std::time::Duration;
 
+use axum::body::{Body, BodyDataStream};
 use futures::{StreamExt, TryStreamExt};
 use prost::Message;
+use serde_json::Value;
 use tokio::time::Instant;
 use tonic::{Code, Request, Response, Status};
+use tower::ServiceExt;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
@@ -260,4 +263,74 @@ async fn tags_and_series_are_told_too() {
     let instant = QueryInstantRequest { query: "{} | rate()".into(), start: S, end: 2 * S };
     let instant = api.metrics_query_instant(Request::new(instant)).await.unwrap().into_inner();
     assert!(instant.try_collect::<Vec<_>>().await.unwrap()[0].metrics.is_some());
+}
+
+const LINES: (&str, &str) = ("accept", "application/x-ndjson");
+
+fn lines(text: &str) -> Vec<Value> {
+    assert!(text.ends_with('\n'), "{text}");
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// The body of a search as it arrives.
+async fn arriving(fixture: &Fixture, encoding: &str) -> BodyDataStream {
+    let request =
+        http::Request::get("/api/search").header(LINES.0, LINES.1).header("accept-encoding", encoding);
+    let response = fixture.router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+    response.into_body().into_data_stream()
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_line_is_the_whole_answer_so_far() {
+    let querier = Scripted::slow(Duration::from_millis(400), |job: &SearchJob| {
+        let number =
+            job.recent.as_ref().filter(|_| !is_summaries(job)).map(|recent| recent.partition as u8 + 1);
+        Ok(number.map_or_else(nothing, |number| traces_of(vec![found(number, 100 + u64::from(number))])))
+    });
+    let fixture = querier.fixture(config()).await;
+    for path in ["/api/search", "/api/search?order=slowest"] {
+        let answer = fixture.get(path, &[LINES]).await;
+        assert_eq!(answer.header("content-type"), LINES.1);
+        let mut lines = lines(&answer.text());
+        let mut last = lines.pop().unwrap();
+        let all = last["traces"].as_array().unwrap();
+        assert!(lines.len() >= 3 && all.len() == 4, "{}", answer.text());
+        for line in &lines {
+            let jobs = line["metrics"]["completedJobs"].as_u64().unwrap() as usize;
+            assert_eq!(line["traces"].as_array().unwrap()[..], all[4 - jobs..], "{path}");
+            assert_eq!((&line["metrics"]["totalJobs"], &line["done"]), (&4.into(), &Value::Null));
+        }
+        assert_eq!(last.as_object_mut().unwrap().remove("done"), Some(true.into()));
+        for trace in last["traces"].as_array_mut().unwrap() {
+            assert_eq!(trace.as_object_mut().unwrap().remove("durationNanos"), Some("5000000".into()));
+        }
+        assert_eq!(last["traces"], fixture.get(path, &[]).await.json()["traces"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn errors_have_their_status_until_the_first_line_and_are_the_last_line_after_it() {
+    let querier = Scripted::slow(Duration::from_secs(3600), |_| Ok(nothing()));
+    let fixture = querier.fixture(Config { query_timeout: Duration::from_secs(2), ..config() }).await;
+    assert_eq!(fixture.get("/api/search?q=%7B", &[LINES]).await.status, 400);
+    let answer = fixture.get("/api/search", &[LINES]).await;
+    assert_eq!(answer.status, 200);
+    let error =
+        serde_json::json!({ "error": { "status": 504, "message": "query was not answered within 2s" } });
+    assert_eq!(lines(&answer.text()).last(), Some(&error));
+}
+
+#[tokio::test(start_paused = true)]
+async fn lines_pass_compression_and_the_search_ends_when_their_client_goes() {
+    let querier = Scripted::slow(Duration::from_secs(3600), |_| Ok(nothing()));
+    let fixture = querier.fixture(config()).await;
+    // Deflate ends what it flushes with an empty block.
+    for (encoding, end) in [("identity", &b"}\n"[..]), ("gzip", &[0, 0, 0xff, 0xff])] {
+        let mut body = arriving(&fixture, encoding).await;
+        assert!(body.next().await.unwrap().unwrap().ends_with(end), "{encoding}");
+        assert_eq!(fixture.metrics.queries_running.get(), 1);
+        drop(body);
+        tokio::time::sleep(Duration::from_millis(1)).await;
+        assert_eq!(fixture.metrics.queries_running.get(), 0);
+    }
 }

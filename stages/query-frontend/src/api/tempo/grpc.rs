@@ -30,6 +30,7 @@ use crate::api::tempo::apart::run_apart;
 use crate::api::tempo::http::{Counted, RouteCounter, check_size};
 use crate::api::tempo::requests::{
     LIMIT_DEFAULT, SeriesRequest, TagNamesRequest, TagValuesRequest, TracesRequest, query_of_tags,
+    trace_order,
 };
 use crate::api::tempo::responses::{
     instant_response, names_v1, names_v2, range_response, search_response, split_instant, split_names_v1,
@@ -249,6 +250,7 @@ fn traces_request(request: SearchRequest, visible: Visible) -> Result<TracesRequ
         end,
         query,
         spans_per_span_set,
+        order,
     } = request;
     let duration = |millis: u32| (millis > 0).then(|| Duration::from_millis(u64::from(millis)));
     let query = if query.is_empty() {
@@ -259,7 +261,8 @@ fn traces_request(request: SearchRequest, visible: Visible) -> Result<TracesRequ
         return Err(QueryError::Invalid("Query and Tags exclude each other".into()));
     };
     let limit = if limit == 0 { LIMIT_DEFAULT } else { limit };
-    Ok(TracesRequest { query, limit, spans_max: spans_per_span_set, range: seconds(start, end)?, visible })
+    let (order, range) = (trace_order(&order)?, seconds(start, end)?);
+    Ok(TracesRequest { query, order, limit, spans_max: spans_per_span_set, range, visible })
 }
 
 fn names_request(request: SearchTagsRequest, visible: Visible) -> Result<TagNamesRequest, QueryError> {

@@ -8,7 +8,7 @@ use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, SeriesKind, TracesKind};
 use vivace_traceql::ast::{Body, Literal, Query};
-use vivace_traceql::{CompiledQuery, Grid, TEXT_BYTES_MAX, check_points, default_step, parse};
+use vivace_traceql::{CompiledQuery, Grid, TEXT_BYTES_MAX, TraceOrder, check_points, default_step, parse};
 
 use crate::api::tempo::duration::go_duration;
 use crate::api::tempo::visible::Visible;
@@ -35,10 +35,11 @@ const RANGE_TOLERANCE: Duration = Duration::from_secs(60);
 const CLOCK_CHANGE: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
-/// The newest traces that match.
+/// The newest or the slowest traces that match.
 #[derive(Clone, Debug)]
 pub(crate) struct TracesRequest {
     pub(crate) query: String,
+    pub(crate) order: TraceOrder,
     pub(crate) limit: u32,
     /// 0: the default.
     pub(crate) spans_max: u32,
@@ -68,9 +69,22 @@ impl TracesRequest {
         if !matches!(parsed.body, Body::Spans(_)) {
             return Err(invalid("a metrics query is no search; ask /api/metrics/query_range"));
         }
-        let kind = Kind::Traces(TracesKind { limit: self.limit, spans_max });
+        let kind = TracesKind { limit: self.limit, spans_max };
+        let kind = match self.order {
+            TraceOrder::Newest => Kind::Traces(kind),
+            TraceOrder::Slowest => Kind::SlowestTraces(kind),
+        };
         let query = new_query(tenants, (&parsed, text), self.range.clone(), kind, &self.visible)?;
         Ok((query, self.limit, spans_max))
+    }
+}
+
+/// The order of this name; empty: the default.
+pub(crate) fn trace_order(name: &str) -> Result<TraceOrder, QueryError> {
+    match name {
+        "" | "newest" => Ok(TraceOrder::Newest),
+        "slowest" => Ok(TraceOrder::Slowest),
+        _ => Err(invalid("order must be newest or slowest")),
     }
 }
 

@@ -19,6 +19,7 @@ use crate::api::tempo::Tempo;
 use crate::api::tempo::json::WriteJson;
 use crate::api::tempo::requests::{
     LIMIT_DEFAULT, SeriesRequest, TagNamesRequest, TagValuesRequest, TracesRequest, query_of_tags,
+    trace_order,
 };
 use crate::api::tempo::responses::{
     instant_response, names_v1, names_v2, range_response, search_response, values_v1, values_v2,
@@ -32,11 +33,12 @@ mod search_lines;
 /// Marks truncated lists of tags, because the body has no field for that.
 const TRUNCATED: HeaderName = HeaderName::from_static("x-vivace-truncated");
 /// Known parameters of a search. Old clients send attributes as further parameters.
-const SEARCH_PARAMETERS: [&str; 11] = [
+const SEARCH_PARAMETERS: [&str; 12] = [
     "q",
     "tags",
     "minDuration",
     "maxDuration",
+    "order",
     "limit",
     "start",
     "end",
@@ -57,6 +59,7 @@ pub(super) async fn traces(
     let params = Params::of(&uri)?;
     let request = TracesRequest {
         query: search_query(&params)?,
+        order: trace_order(params.get("order").unwrap_or_default())?,
         limit: params.number("limit")?.unwrap_or(LIMIT_DEFAULT),
         spans_max: params.number("spss")?.unwrap_or(0),
         range: params.range_or_since(api.now())?,

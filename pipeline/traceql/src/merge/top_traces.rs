@@ -1,4 +1,4 @@
-//! Keeps the newest traces up to a limit, and merges fragments of the same trace.
+//! Keeps the first traces of an order up to a limit, and merges fragments of the same trace.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -7,11 +7,12 @@ use hashbrown::HashMap;
 use prost::Message;
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace};
 
-use super::merge_summary;
+use super::{TraceOrder, merge_summary};
 
-/// At most `capacity` traces, ordered by (start, trace id), with at most `spans_max` spans in each spanset.
+/// At most `capacity` traces, ordered by (rank, trace id), with at most `spans_max` spans in each spanset.
 #[derive(Debug)]
-pub(crate) struct NewestTraces {
+pub(crate) struct TopTraces {
+    ranking: TraceOrder,
     capacity: usize,
     spans_max: usize,
     traces: HashMap<Vec<u8>, FoundTrace, ahash::RandomState>,
@@ -23,9 +24,9 @@ pub(crate) struct NewestTraces {
 /// Bytes for the entries of a trace in the map and in the order.
 const TRACE_OVERHEAD: usize = 256;
 
-impl NewestTraces {
-    pub(crate) fn new(capacity: usize, spans_max: usize) -> Self {
-        Self { capacity, spans_max, traces: HashMap::default(), order: BTreeSet::new(), bytes: 0 }
+impl TopTraces {
+    pub(crate) fn new(ranking: TraceOrder, capacity: usize, spans_max: usize) -> Self {
+        Self { ranking, capacity, spans_max, traces: HashMap::default(), order: BTreeSet::new(), bytes: 0 }
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -41,37 +42,37 @@ impl NewestTraces {
         self.traces.contains_key(trace_id)
     }
 
-    /// (start, trace id), newest first.
+    /// (rank, trace id), from the top.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (u64, &[u8])> {
-        self.order.iter().rev().map(|(start, id)| (*start, id.as_slice()))
+        self.order.iter().rev().map(|(rank, id)| (*rank, id.as_slice()))
     }
 
-    /// Start of the n-th newest, counted from 1.
-    pub(crate) fn start_of(&self, nth: usize) -> Option<u64> {
-        self.order.iter().rev().nth(nth.checked_sub(1)?).map(|(start, _)| *start)
+    /// Rank and id of the n-th from the top, counted from 1.
+    pub(crate) fn key_of(&self, nth: usize) -> Option<(u64, &[u8])> {
+        self.keys().nth(nth.checked_sub(1)?)
     }
 
-    pub(crate) fn newest_first(&self) -> impl Iterator<Item = &FoundTrace> {
+    pub(crate) fn sorted(&self) -> impl Iterator<Item = &FoundTrace> {
         self.order.iter().rev().map(|(_, id)| &self.traces[id])
     }
 
-    pub(crate) fn into_newest_first(mut self, limit: usize) -> Vec<FoundTrace> {
-        let newest = self.order.iter().rev().take(limit);
-        newest.filter_map(|(_, id)| self.traces.remove(id)).collect()
+    pub(crate) fn into_sorted(mut self, limit: usize) -> Vec<FoundTrace> {
+        let top = self.order.iter().rev().take(limit);
+        top.filter_map(|(_, id)| self.traces.remove(id)).collect()
     }
 
     /// Adds a trace, or merges a fragment of a known one. Returns whether a trace was dropped.
     pub(crate) fn insert(&mut self, trace: FoundTrace) -> bool {
         if let Some(known) = self.traces.get_mut(&trace.trace_id) {
-            self.order.remove(&(start_of(known), trace.trace_id.clone()));
+            self.order.remove(&(self.ranking.rank_of(known), trace.trace_id.clone()));
             self.bytes -= bytes_of(known);
             merge_trace(known, trace, self.spans_max);
             self.bytes += bytes_of(known);
-            self.order.insert((start_of(known), known.trace_id.clone()));
+            self.order.insert((self.ranking.rank_of(known), known.trace_id.clone()));
             return false;
         }
         self.bytes += bytes_of(&trace);
-        self.order.insert((start_of(&trace), trace.trace_id.clone()));
+        self.order.insert((self.ranking.rank_of(&trace), trace.trace_id.clone()));
         self.traces.insert(trace.trace_id.clone(), trace);
         if self.order.len() <= self.capacity {
             return false;
@@ -88,10 +89,6 @@ impl NewestTraces {
 /// A decoded message takes about twice its encoded size.
 fn bytes_of(trace: &FoundTrace) -> usize {
     TRACE_OVERHEAD + 2 * trace.encoded_len()
-}
-
-fn start_of(trace: &FoundTrace) -> u64 {
-    trace.summary.as_ref().map_or(0, |summary| summary.start)
 }
 
 fn merge_trace(known: &mut FoundTrace, fragment: FoundTrace, spans_max: usize) {

@@ -1,0 +1,52 @@
+//! When the spans of a batch ran.
+
+use std::ops::Range;
+
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::{ArrowPrimitiveType, Int64Type, TimestampNanosecondType};
+use vivace_model::schema::{DURATION_NANOS, START_TIME};
+
+use super::output_rows::{missing, mistyped};
+use crate::EvalError;
+
+/// The starts and durations of a batch.
+#[derive(Clone, Copy, Debug)]
+pub struct SpanTimes<'a> {
+    starts: &'a [i64],
+    durations: &'a [i64],
+}
+
+impl<'a> SpanTimes<'a> {
+    /// The columns that the batch must have.
+    pub const COLUMNS: [&'static str; 2] = [START_TIME, DURATION_NANOS];
+
+    /// Finds the columns.
+    ///
+    /// # Errors
+    /// [`EvalError::Batch`] for a batch without them.
+    pub fn new(batch: &'a RecordBatch) -> Result<Self, EvalError> {
+        Ok(Self {
+            starts: numbers::<TimestampNanosecondType>(batch, START_TIME)?,
+            durations: numbers::<Int64Type>(batch, DURATION_NANOS)?,
+        })
+    }
+
+    /// The first start and the last end of these rows, as a summary has them.
+    #[must_use]
+    pub fn of(&self, rows: Range<usize>) -> (u64, u64) {
+        rows.fold((u64::MAX, 0), |(first, last), row| {
+            let start = self.starts[row].cast_unsigned();
+            // Old blocks have negative durations for spans that end before they start.
+            let end = start.saturating_add(self.durations[row].max(0).cast_unsigned());
+            (first.min(start), last.max(end))
+        })
+    }
+}
+
+pub(super) fn numbers<'a, T: ArrowPrimitiveType>(
+    batch: &'a RecordBatch,
+    name: &'static str,
+) -> Result<&'a [T::Native], EvalError> {
+    let column = batch.column_by_name(name).ok_or_else(|| missing(name))?;
+    Ok(column.as_primitive_opt::<T>().ok_or_else(|| mistyped(name))?.values())
+}

@@ -1,0 +1,170 @@
+//! Searches for the slowest traces, over all scan units of a partition.
+//! Owns: the order in which candidates are evaluated, and when the rest cannot be among the slowest.
+//! Does not own: which traces may match (`candidates`), evaluating them (`full_traces`).
+//! Guarantee: a candidate is skipped only if the collector is full of traces that rank before it.
+//!
+//! Each step costs more than the one before, and is taken for fewer traces:
+//! 1. The statistics of its row groups tell how long a trace may be at most.
+//! 2. Two columns tell how long it is.
+//! 3. The query is evaluated, for the longest first, in rounds that grow.
+
+use std::sync::Arc;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use vivace_model::scan::Projection;
+use vivace_traceql::{Collector, SpanTimes};
+
+use super::candidates::{self, Candidates, Sources};
+use super::evaluation::Evaluation;
+use super::full_traces;
+use super::indexed_unit::IndexedUnit;
+use crate::JobError;
+use crate::compute::compute;
+
+/// Traces of the first round beyond the limit: some candidates do not match.
+const SPARE_TRACES: usize = 16;
+/// Growth of the rounds. Each may read every row group again, so there are few.
+const ROUND_GROWTH: usize = 8;
+/// A trace stands out if it may be this many times as long as the usual row group. One that the end of a block cuts
+/// does not.
+const OUTSTANDING_FACTOR: u64 = 3;
+
+/// The duration of a trace, or a bound of it, and its id. Greater ones come first in the answer.
+type Rank = (u64, u128);
+/// A first start and a last end, in Unix nanoseconds.
+type Times = (u64, u64);
+
+const NO_TIMES: Times = (u64::MAX, 0);
+
+/// Searches the traces of a share for the `limit` slowest. `rows_max` rows are assembled at once.
+pub(super) async fn search(
+    evaluation: &Arc<Evaluation>,
+    mut collector: Collector,
+    sources: Sources<'_>,
+    limit: usize,
+    rows_max: usize,
+) -> Result<Collector, JobError> {
+    let (budget, concurrent) = (evaluation.plan().budget(), sources.concurrent);
+    let mut unread = sources.units.iter().filter(|unit| !unit.is_recent()).count();
+    let all = Arc::new(Box::pin(candidates::find(evaluation, sources)).await?);
+    evaluation.reserve(all.ids.len() * size_of::<Rank>())?;
+    let bounded = Arc::clone(&all);
+    for bounds in compute(budget, move || Ok(bounds_by_statistics(&bounded))).await? {
+        let (all, last) = (Arc::clone(&all), collector.last_rank());
+        let left = compute(budget, move || Ok(all.only(ids_before(bounds, last)))).await?;
+        unread = unread.saturating_sub(left.units.iter().filter(|it| !it.unit.is_recent()).count());
+        let left = Arc::new(left);
+        let mut ranks = Box::pin(durations(evaluation, &left, concurrent)).await?;
+        let mut count = limit.saturating_add(SPARE_TRACES);
+        while !ranks.is_empty() {
+            let (left, last) = (Arc::clone(&left), collector.last_rank());
+            let next = move || Ok((left.only(take_round(&mut ranks, last, count)), ranks));
+            let round;
+            (round, ranks) = compute(budget, next).await?;
+            if !round.ids.is_empty() {
+                let evaluate = full_traces::evaluate(evaluation, collector, round, concurrent, rows_max);
+                collector = Box::pin(evaluate).await?.0;
+            }
+            count = count.saturating_mul(ROUND_GROWTH);
+        }
+    }
+    evaluation.count(|metrics| metrics.row_groups_skipped += unread as u64);
+    Ok(collector)
+}
+
+/// How long the candidates may be at most, in the order of their ids: of those that stand out, and of the others. The
+/// first may fill the answer, so that nothing is read for the others.
+fn bounds_by_statistics(candidates: &Candidates) -> [Vec<Rank>; 2] {
+    let mut times = vec![NO_TIMES; candidates.ids.len()];
+    let mut lengths = Vec::new();
+    for indexed in &candidates.units {
+        let bounds = indexed.unit.time_bounds();
+        lengths.extend(bounds.map(length));
+        for member in indexed.members(&candidates.ids) {
+            widen(&mut times[member.place], bounds.unwrap_or((0, u64::MAX)));
+        }
+    }
+    lengths.sort_unstable();
+    let usual = lengths.get(lengths.len() / 2).map_or(0, |usual| usual.saturating_mul(OUTSTANDING_FACTOR));
+    let bounds = times.into_iter().map(length).zip(candidates.ids.iter().copied());
+    bounds.partition::<Vec<_>, _>(|(bound, _)| *bound > usual).into()
+}
+
+/// The traces that may come before the last one of the answer so far.
+fn ids_before(bounds: Vec<Rank>, last: Option<Rank>) -> Vec<u128> {
+    bounds.into_iter().filter(|bound| Some(*bound) > last).map(|(_, id)| id).collect()
+}
+
+/// Removes the `count` slowest traces that come before `last`, and all that do not. Returns the ids of the former,
+/// ascending.
+fn take_round(ranks: &mut Vec<Rank>, last: Option<Rank>, count: usize) -> Vec<u128> {
+    ranks.retain(|rank| Some(*rank) > last);
+    let rest = ranks.len().saturating_sub(count);
+    if rest > 0 {
+        ranks.select_nth_unstable(rest - 1);
+    }
+    let mut ids: Vec<_> = ranks.drain(rest..).map(|(_, id)| id).collect();
+    ids.sort_unstable();
+    ids
+}
+
+/// How long the candidates are.
+async fn durations(
+    evaluation: &Arc<Evaluation>,
+    candidates: &Arc<Candidates>,
+    concurrent: usize,
+) -> Result<Vec<Rank>, JobError> {
+    let (evaluating, all) = (Arc::clone(evaluation), Arc::clone(candidates));
+    let read = move |indexed| fragment_times(Arc::clone(&evaluating), Arc::clone(&all), indexed);
+    let mut units = stream::iter(candidates.units.clone()).map(read).buffer_unordered(concurrent).boxed();
+    let mut times = vec![NO_TIMES; candidates.ids.len()];
+    while let Some(fragments) = units.try_next().await? {
+        fragments.into_iter().for_each(|(place, fragment)| widen(&mut times[place], fragment));
+    }
+    let all = Arc::clone(candidates);
+    let ranks = move || Ok(times.into_iter().map(length).zip(all.ids.iter().copied()).collect());
+    compute(evaluation.plan().budget(), ranks).await
+}
+
+/// The times of the candidates in one unit, each with its place among them.
+async fn fragment_times(
+    evaluation: Arc<Evaluation>,
+    candidates: Arc<Candidates>,
+    indexed: IndexedUnit,
+) -> Result<Vec<(usize, Times)>, JobError> {
+    let columns = Projection { fixed: SpanTimes::COLUMNS.into(), ..Projection::default() };
+    let permit = evaluation.permit(indexed.unit.read_bytes(&columns, None)).await?;
+    let batch = indexed.unit.columns(&columns, None).await?;
+    // The memory of recent data is reserved already.
+    if !indexed.unit.is_recent() {
+        permit.has_read(&batch);
+    }
+    let work = move || {
+        let _permit = permit;
+        let times = SpanTimes::new(&batch)?;
+        let members = indexed.members(&candidates.ids);
+        Ok(members.map(|member| (member.place, times.of(indexed.runs.rows_of(member.trace)))).collect())
+    };
+    compute(evaluation.plan().budget(), work).await
+}
+
+fn widen(times: &mut Times, (start, end): Times) {
+    *times = (times.0.min(start), times.1.max(end));
+}
+
+const fn length((start, end): Times) -> u64 {
+    end.saturating_sub(start)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_take_the_slowest_first_and_end_at_the_last_of_the_answer() {
+        let mut ranks = vec![(5, 1), (9, 7), (5, 3), (1, 4), (8, 2), (5, 6)];
+        assert_eq!(take_round(&mut ranks, None, 3), [2, 6, 7]);
+        assert_eq!(take_round(&mut ranks, Some((5, 2)), 3), [3], "ids decide between equal durations");
+        assert_eq!(ranks, []);
+    }
+}
