@@ -181,7 +181,9 @@ fn examples(path: &str) -> (bool, Vec<String>) {
             let path = path.replace("{id}", TRACE_HEX);
             (true, vec![path.clone(), format!("{path}?{}", query("{ duration > 0s }"))])
         }
-        "/api/search" => (true, of(&SEARCHES, "&spss=100")),
+        "/api/search" => {
+            (true, [of(&SEARCHES, "&spss=100"), of(&SEARCHES, "&spss=100&order=slowest")].concat())
+        }
         "/api/search/tags" | "/api/v2/search/tags" => {
             let filtered = format!("{path}?{}", query("{ status = error && }"));
             (true, vec![path.to_owned(), filtered])
@@ -296,7 +298,7 @@ async fn nobody_sees_what_is_not_for_them() {
     for path in paths() {
         let (has_spans, examples) = examples(path);
         for example in examples {
-            for accept in ["application/json", "application/protobuf"] {
+            for accept in ["application/json", "application/protobuf", "application/x-ndjson"] {
                 let request = || {
                     let request = Request::get(&example).header(header::ACCEPT, accept);
                     request.body(Body::empty()).unwrap()
