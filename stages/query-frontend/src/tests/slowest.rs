@@ -5,7 +5,7 @@ use object_store::ObjectStoreExt;
 use proptest::prelude::*;
 use serde_json::Value;
 use tonic::{Code, Request, Status};
-use vivace_model::Partition;
+use vivace_model::{Partition, TenantId};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::otlp::trace::Span;
 use vivace_proto::tempopb::SearchRequest;
@@ -146,4 +146,26 @@ async fn queriers_that_know_only_the_newest_give_no_answer() {
     let fixture = querier.fixture(Config::default()).await;
     assert_eq!(fixture.get("/api/search", &[]).await.status, 200);
     assert_eq!(fixture.get("/api/search?order=slowest", &[]).await.status, 500);
+}
+
+#[tokio::test]
+async fn a_trace_in_several_partitions_is_listed_by_its_whole_duration() {
+    let fixture = Fixture::new(Options::default()).await;
+    let step = |number, name, start: u64, seconds: u64| {
+        let brief = span(name, BEGIN + start);
+        let end_time_unix_nano = brief.start_time_unix_nano + seconds * 1_000_000_000;
+        Span { trace_id: id(number).to_vec(), end_time_unix_nano, ..brief }
+    };
+    let parts = [vec![step(0, "root", 0, 1), step(1, "root", 0, 5)], vec![step(0, "last", 8, 1)]];
+    for (partition, spans) in (0..).zip(parts) {
+        // Of a producer that does not say how it shards.
+        fixture.ingest_as(Partition(partition), 0, &TenantId::default(), 1, &traces(spans)).await;
+    }
+    fixture.refresh().await;
+    for query in ["%7B%7D", "%7Bname%3D%22root%22%7D"] {
+        let answer = fixture.get(&format!("/api/search?order=slowest&q={query}"), &[]).await.json();
+        let durations: Vec<_> =
+            answer["traces"].as_array().unwrap().iter().map(|it| &it["durationMs"]).collect();
+        assert_eq!(durations, [9000, 5000], "{query}");
+    }
 }
