@@ -50,7 +50,9 @@ pub(super) async fn respond(
             Err(error) => (error_line(&error), None),
         })
     });
-    let body = Body::from_stream(stream::once(ready(first)).chain(rest).flat_map(Body::into_data_stream));
+    let chunks = stream::once(ready(first)).chain(rest).flat_map(Body::into_data_stream);
+    // Compression asks a body again after its end, for trailers.
+    let body = Body::from_stream(chunks.fuse());
     Ok(([(header::CONTENT_TYPE, JSON_LINES), (PROXY_BUFFERING, "no")], body).into_response())
 }
 
