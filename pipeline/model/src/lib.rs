@@ -1,5 +1,5 @@
 //! The vocabulary of Vivace: ids, offsets, tenants and their limits, the clock, work budgets, partitioning, columns of
-//! spans.
+//! spans, the tree of a trace.
 //! Owns: types that all crates share, and the rules that make their values valid.
 //! Does not own: any I/O, anything async, any message format.
 
@@ -24,6 +24,7 @@ pub mod schema;
 mod secret;
 mod settings;
 mod sharding;
+pub mod span_tree;
 mod tenant;
 mod tenant_limits;
 mod too_new;

@@ -1,0 +1,210 @@
+//! The spans of one trace as a tree: their order, self time and the critical path.
+//! Owns: the rules of these, also for traces that miss spans, repeat ids or have cycles.
+//! Does not own: where spans come from, dropping duplicates, the nested sets of blocks, which relate spans alike.
+//! Guarantee: nothing recurses, and nothing takes longer than sorting the spans.
+
+mod critical_path;
+#[cfg(test)]
+mod tests;
+
+pub use critical_path::Section;
+
+/// OTLP's numbers of the kinds that may share an id, as in Zipkin and B3.
+const SERVER: u8 = 2;
+const CLIENT: u8 = 3;
+/// In place of a position: there is no such span.
+const NONE: u32 = u32::MAX;
+
+/// Spans in pre-order: depth first, siblings and roots by start, then by id. A position in this order is a row.
+///
+/// - A server span with the id of a client span is its child, and the parent of the spans that name the id.
+/// - Of other spans with the same id, the first is that parent.
+/// - A span is a root if it names no parent, a missing one or itself, or if it is the first span of a cycle.
+#[derive(Clone, Debug)]
+pub struct SpanTree<T> {
+    spans: Vec<TreeSpan<T>>,
+    parents: Vec<u32>,
+    /// The row after the last descendant of each row.
+    ends: Vec<u32>,
+}
+
+/// What places a span in its trace, and what the caller keeps with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TreeSpan<T> {
+    /// The bytes of its id, big-endian.
+    pub id: u64,
+    /// The id of its parent; 0: none.
+    pub parent_id: u64,
+    /// Nanoseconds since the epoch.
+    pub start: u64,
+    /// In a tree it is not before the start.
+    pub end: u64,
+    /// OTLP's number of the kind.
+    pub kind: u8,
+    /// The tree does not look at it.
+    pub data: T,
+}
+
+impl<T> TreeSpan<T> {
+    /// Nanoseconds from start to end; 0 if the end is before the start.
+    #[must_use]
+    pub const fn duration(&self) -> u64 {
+        self.end.saturating_sub(self.start)
+    }
+}
+
+impl<T> SpanTree<T> {
+    /// Orders the spans in place. Those with the same start and id keep their order.
+    ///
+    /// # Panics
+    /// If there are 2^32 spans or more.
+    #[must_use]
+    pub fn new(mut spans: Vec<TreeSpan<T>>) -> Self {
+        assert!(spans.len() < NONE as usize, "rows have 32 bits");
+        spans.iter_mut().for_each(|span| span.end = span.end.max(span.start));
+        if !spans.is_sorted_by_key(|span| (span.start, span.id)) {
+            spans.sort_by_key(|span| (span.start, span.id));
+        }
+        let mut above = parents_of(&spans);
+        cut_cycles(&mut above);
+        let mut rows = pre_order(&above);
+        let mut parents = vec![NONE; spans.len()];
+        for (position, parent) in above.into_iter().enumerate().filter(|(_, parent)| *parent != NONE) {
+            parents[rows[position] as usize] = rows[parent as usize];
+        }
+        for position in 0..spans.len() {
+            while rows[position] as usize != position {
+                let row = rows[position] as usize;
+                spans.swap(position, row);
+                rows.swap(position, row);
+            }
+        }
+        let mut ends: Vec<u32> = (1..=spans.len() as u32).collect();
+        for (row, &parent) in parents.iter().enumerate().rev().filter(|(_, parent)| **parent != NONE) {
+            ends[parent as usize] = ends[parent as usize].max(ends[row]);
+        }
+        Self { spans, parents, ends }
+    }
+
+    /// The span of each row.
+    #[must_use]
+    pub fn spans(&self) -> &[TreeSpan<T>] {
+        &self.spans
+    }
+
+    /// The row of a row's parent; none for a root.
+    #[must_use]
+    pub fn parent(&self, row: usize) -> Option<usize> {
+        (self.parents[row] != NONE).then_some(self.parents[row] as usize)
+    }
+
+    /// Whether the span is a root although it names a parent.
+    #[must_use]
+    pub fn is_orphan(&self, row: usize) -> bool {
+        self.parents[row] == NONE && self.spans[row].parent_id != 0
+    }
+
+    /// The rows without a parent, by start.
+    pub fn roots(&self) -> impl Iterator<Item = usize> {
+        self.siblings(0, self.spans.len())
+    }
+
+    /// The rows of a row's children, by start.
+    pub fn children(&self, row: usize) -> impl Iterator<Item = usize> {
+        self.siblings(row + 1, self.ends[row] as usize)
+    }
+
+    fn siblings(&self, first: usize, end: usize) -> impl Iterator<Item = usize> {
+        let within = move |row: usize| (row < end).then_some(row);
+        std::iter::successors(within(first), move |row| within(self.ends[*row] as usize))
+    }
+
+    /// The earliest start and the latest end; zeros without spans.
+    #[must_use]
+    pub fn time_range(&self) -> std::ops::Range<u64> {
+        let start = self.spans.iter().map(|span| span.start).min();
+        start.unwrap_or(0)..self.spans.iter().map(|span| span.end).max().unwrap_or(0)
+    }
+
+    /// Nanoseconds of a span during which none of its children ran. Goes through the children.
+    #[must_use]
+    pub fn self_time(&self, row: usize) -> u64 {
+        let span = &self.spans[row];
+        let (mut own, mut covered_until) = (0, span.start);
+        for child in self.children(row).map(|child| &self.spans[child]) {
+            own += child.start.min(span.end).saturating_sub(covered_until);
+            covered_until = covered_until.max(child.end);
+        }
+        own + span.end.saturating_sub(covered_until)
+    }
+}
+
+/// The position of each span's parent.
+fn parents_of<T>(spans: &[TreeSpan<T>]) -> Vec<u32> {
+    let mut by_id: Vec<(u64, u32)> = spans.iter().map(|span| span.id).zip(0..).collect();
+    by_id.sort_unstable();
+    let mut parents = vec![NONE; spans.len()];
+    for same in by_id.chunk_by_mut(|a, b| a.0 == b.0).filter(|same| same.len() > 1) {
+        let of_kind = |kind: u8| {
+            let positions = same.iter().map(|(_, position)| *position);
+            positions.filter(move |position| spans[*position as usize].kind == kind)
+        };
+        let (Some(client), Some(server)) = (of_kind(CLIENT).next(), of_kind(SERVER).next()) else {
+            continue;
+        };
+        of_kind(SERVER).for_each(|server| parents[server as usize] = client);
+        same[0].1 = server;
+    }
+    by_id.dedup_by_key(|(id, _)| *id);
+    // Neighbours often have the same parent.
+    let mut last = (0, NONE);
+    for (span, parent) in spans.iter().zip(&mut parents) {
+        if *parent != NONE || span.parent_id == 0 || span.parent_id == span.id {
+            continue;
+        }
+        if last.0 != span.parent_id {
+            let found = by_id.binary_search_by_key(&span.parent_id, |(id, _)| *id);
+            last = (span.parent_id, found.map_or(NONE, |place| by_id[place].1));
+        }
+        *parent = last.1;
+    }
+    parents
+}
+
+/// Makes the first span of each cycle a root.
+fn cut_cycles(parents: &mut [u32]) {
+    // Where the walk began that reached a span first.
+    let mut reached = vec![NONE; parents.len()];
+    for begin in 0..parents.len() as u32 {
+        let mut at = begin;
+        while at != NONE && reached[at as usize] == NONE {
+            reached[at as usize] = begin;
+            at = parents[at as usize];
+        }
+        if at != NONE && reached[at as usize] == begin {
+            let next = |member: &u32| Some(parents[*member as usize]).filter(|next| *next != at);
+            let first = std::iter::successors(Some(at), next).fold(at, u32::min);
+            parents[first as usize] = NONE;
+        }
+    }
+}
+
+/// The row of each position.
+fn pre_order(parents: &[u32]) -> Vec<u32> {
+    let (mut first_child, mut next_sibling) = (vec![NONE; parents.len()], vec![NONE; parents.len()]);
+    let mut at = NONE;
+    for (position, &parent) in parents.iter().enumerate().rev() {
+        let first = if parent == NONE { &mut at } else { &mut first_child[parent as usize] };
+        next_sibling[position] = std::mem::replace(first, position as u32);
+    }
+    let mut rows = vec![NONE; parents.len()];
+    for row in 0..parents.len() as u32 {
+        rows[at as usize] = row;
+        let mut next = first_child[at as usize];
+        while next == NONE && at != NONE {
+            (next, at) = (next_sibling[at as usize], parents[at as usize]);
+        }
+        at = next;
+    }
+    rows
+}
