@@ -9,6 +9,7 @@ mod attributes;
 mod batch;
 mod dictionaries;
 mod events_and_links;
+mod excerpt_batch;
 mod folded_attributes;
 mod interner;
 mod items;
@@ -29,17 +30,15 @@ pub(crate) use self::row_groups::ROW_GROUP_BYTES_MAX;
 pub(crate) use self::seal::{HIGH_CARDINALITY_MIN, HIGH_CARDINALITY_SHARE};
 pub use self::seal::{HighCardinalityColumn, SealedBlock};
 
-use std::ops::Range;
-
 use arrow::array::RecordBatch;
 use vivace_model::{TenantId, TraceId, UnixNanos};
 
 use self::attributes::AttributeColumns;
-use self::batch::{NO_ROOT, Selection, TraceTree};
+use self::batch::{NO_ROOT, TraceTree};
 use self::events_and_links::{Events, Links};
 use self::origins::{OriginKind, Origins};
-use crate::BlockConfig;
 use crate::nested_set::{Node, Numbering};
+use crate::{BlockConfig, Excerpt};
 
 /// Spans of one tenant in one partition, in order of arrival. Records are appended until the block is sealed.
 #[derive(Debug)]
@@ -182,25 +181,7 @@ impl OpenBlock {
     /// The spans of a trace as a batch of the block's schema, ordered by start; none if there are no spans.
     #[must_use]
     pub fn trace(&self, trace_id: &TraceId) -> Option<RecordBatch> {
-        self.trace_rows(0..self.rows(), trace_id)
-    }
-
-    /// As [`Self::trace`], restricted to a range of rows in order of arrival.
-    ///
-    /// # Panics
-    /// If the range exceeds the block.
-    #[must_use]
-    pub fn trace_rows(&self, rows: Range<usize>, trace_id: &TraceId) -> Option<RecordBatch> {
-        let ids = self.spans.trace_id[rows.clone()].iter().zip(rows.start as u32..);
-        let mut rows: Vec<u32> =
-            ids.filter(|(id, _)| *id == trace_id.as_bytes()).map(|(_, row)| row).collect();
-        if rows.is_empty() {
-            return None;
-        }
-        rows.sort_by_key(|&row| self.sort_key(row));
-        let tree = self.tree(&rows);
-        let promotion = self.promote(&rows, 1);
-        Some(self.batch(&Selection::new(&rows, self.rows()), &tree, &promotion, None))
+        self.excerpt(0..self.rows(), trace_id, Excerpt::Full)
     }
 
     fn sort_key(&self, row: u32) -> ([u8; 16], u64, [u8; 8], u32) {

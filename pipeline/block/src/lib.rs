@@ -11,6 +11,7 @@ mod config;
 mod duplicates;
 mod equality;
 mod error;
+mod excerpt;
 mod extents;
 mod file_metadata;
 mod file_schema;
@@ -33,6 +34,7 @@ pub use combine::{Combined, TraceCombiner};
 pub use config::BlockConfig;
 pub use duplicates::DuplicateFilter;
 pub use error::BlockError;
+pub use excerpt::{EventKey, Excerpt, ExcerptEncoder, OutlineFlags, service_of};
 pub use extents::trace_extents;
 #[doc(hidden)]
 pub use file_metadata::as_newer_version;

@@ -3,12 +3,12 @@
 //! Does not own: names and types of columns (`schema`), which rows belong together, dropping duplicates (`combine`).
 //! Guarantee: no value is lost or changed; spans keep the order of their rows within a group.
 
-mod list_columns;
+pub(crate) mod list_columns;
 mod origins;
 mod spans;
 #[cfg(test)]
 mod tests;
-mod value_column;
+pub(crate) mod value_column;
 
 use arrow::array::RecordBatch;
 use vivace_proto::otlp::trace::{Span, TracesData};

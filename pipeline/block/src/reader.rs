@@ -34,11 +34,15 @@ pub use self::scan::BlockScan;
 use self::scan::ScanCache;
 pub(crate) use self::scan::{LoadedGroup, LoadedRows};
 use self::small_files::SmallFiles;
-use self::trace_rows::FetchedRowGroup;
-use crate::{BlockError, Metrics};
+use self::trace_rows::{FetchedRowGroup, Lookup};
+use crate::excerpt::lacks_services;
+use crate::{BlockError, Excerpt, Metrics};
 
 /// Row groups of a block that are read concurrently. A trace is in one, or in two neighbours.
 const ROW_GROUPS_AT_ONCE: usize = 2;
+
+/// Among more candidate rows, one span is found before any other columns are read, however small they are.
+const SPAN_AMONG_ROWS_MAX: usize = 32_768;
 
 /// Reads blocks of one store. Share it, because it caches what it has read.
 #[derive(Debug)]
@@ -106,10 +110,24 @@ impl BlockReader {
     /// [`BlockError::Missing`], [`BlockError::Corrupt`], [`BlockError::TooNew`], or [`BlockError::Read`] when the store
     /// fails.
     pub async fn trace(&self, path: &Path, file_bytes: u64, id: &TraceId) -> Result<TraceRows, BlockError> {
+        self.excerpt(path, file_bytes, id, Excerpt::Full).await
+    }
+
+    /// As [`Self::trace`], with only the rows and columns that an excerpt needs.
+    ///
+    /// # Errors
+    /// As for [`Self::trace`].
+    pub async fn excerpt(
+        &self,
+        path: &Path,
+        file_bytes: u64,
+        id: &TraceId,
+        excerpt: Excerpt,
+    ) -> Result<TraceRows, BlockError> {
         let counters = Counters::default();
         let Self { store, small_files, metrics, .. } = self;
         let source = FileSource { store, path, file_bytes, small_files, metrics, counters: &counters };
-        let batches = self.find(&source, id).await?;
+        let batches = self.find(&source, Lookup::new(*id, excerpt)).await?;
         let counter = if batches.is_some() { &self.metrics.searched } else { &self.metrics.skipped };
         counter.inc();
         Ok(TraceRows {
@@ -150,8 +168,9 @@ impl BlockReader {
     async fn find(
         &self,
         source: &FileSource<'_>,
-        id: &TraceId,
+        lookup: Lookup,
     ) -> Result<Option<Vec<RecordBatch>>, BlockError> {
+        let id = &lookup.id;
         let (filter, tail) = self.cache.filter(source).await?;
         let row_groups = filter.candidates(&[*id.as_bytes()]);
         if row_groups.is_empty() {
@@ -168,7 +187,8 @@ impl BlockReader {
         if candidates.is_empty() {
             return Ok(None);
         }
-        let reads = candidates.into_iter().map(|(number, rows)| self.read(source, &index, number, rows, id));
+        let reads =
+            candidates.into_iter().map(|(number, rows)| self.read(source, &index, number, rows, lookup));
         let batches: Vec<Vec<_>> = stream::iter(reads).buffered(ROW_GROUPS_AT_ONCE).try_collect().await?;
         Ok(Some(batches.into_iter().flatten().collect()))
     }
@@ -179,30 +199,48 @@ impl BlockReader {
         index: &Arc<BlockIndex>,
         number: usize,
         candidates: Vec<Range<usize>>,
-        id: &TraceId,
+        lookup: Lookup,
     ) -> Result<Vec<RecordBatch>, BlockError> {
-        let id = *id;
-        let all = ranges(index, number, |_| true, &candidates);
-        if bytes(&all) <= self.config.lookup_read_bytes_max.as_u64() {
+        let batches = self.read_leaves(source, index, number, candidates.clone(), lookup).await?;
+        if lookup.excerpt == Excerpt::Outline && batches.iter().any(lacks_services) {
+            drop(batches);
+            let lookup = Lookup { resource_overflow: true, ..lookup };
+            return self.read_leaves(source, index, number, candidates, lookup).await;
+        }
+        Ok(batches)
+    }
+
+    async fn read_leaves(
+        &self,
+        source: &FileSource<'_>,
+        index: &Arc<BlockIndex>,
+        number: usize,
+        candidates: Vec<Range<usize>>,
+        lookup: Lookup,
+    ) -> Result<Vec<RecordBatch>, BlockError> {
+        let all = ranges(index, number, |leaf| lookup.reads(index, leaf), &candidates);
+        let one_of_many = matches!(lookup.excerpt, Excerpt::Span(_))
+            && candidates.iter().map(Range::len).sum::<usize>() > SPAN_AMONG_ROWS_MAX;
+        if !one_of_many && bytes(&all) <= self.config.lookup_read_bytes_max.as_u64() {
             let fetched = Arc::new(source.ranges(all).await?);
             let bytes = fetched.bytes();
-            let group = FetchedRowGroup { index: Arc::clone(index), number, fetched };
-            return blocking(source, bytes, move || group.rows(&group.find(&candidates, &id)?, &id)).await;
+            let group = FetchedRowGroup { index: Arc::clone(index), number, fetched, lookup };
+            return blocking(source, bytes, move || group.rows(&group.find(&candidates)?)).await;
         }
-        let leaf = index.trace_id_leaf;
-        let ids = ranges(index, number, |other| other == leaf, &candidates);
+        let ids = ranges(index, number, |leaf| lookup.finds_by(index, leaf), &candidates);
         let fetched = Arc::new(source.ranges(ids).await?);
         let bytes = fetched.bytes();
-        let group = FetchedRowGroup { index: Arc::clone(index), number, fetched };
+        let group = FetchedRowGroup { index: Arc::clone(index), number, fetched, lookup };
         let (mut group, rows) = blocking(source, bytes, move || {
-            let rows = group.find(&candidates, &id)?;
+            let rows = group.find(&candidates)?;
             Ok((group, rows))
         })
         .await?;
-        let mut fetched = source.ranges(ranges(index, number, |other| other != leaf, &rows)).await?;
+        let rest = |leaf| lookup.reads(index, leaf) && !lookup.finds_by(index, leaf);
+        let mut fetched = source.ranges(ranges(index, number, rest, &rows)).await?;
         fetched.merge(Fetched::clone(&group.fetched));
         group.fetched = Arc::new(fetched);
-        blocking(source, group.fetched.bytes(), move || group.rows(&rows, &id)).await
+        blocking(source, group.fetched.bytes(), move || group.rows(&rows)).await
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use futures::stream::{self, Stream, StreamExt, TryStreamExt};
 use tonic::{Request, Response, Status};
 use tracing::error;
-use vivace_block::{RecordBatch, to_traces_data};
+use vivace_block::{BlockError, Excerpt, ExcerptEncoder, RecordBatch};
 use vivace_build::{Rows, Segment};
 use vivace_compute::Flow;
 use vivace_model::{CancelOnDrop, Offset, Partition, TenantId, TraceId, WorkBudget};
@@ -25,9 +25,6 @@ use crate::recent_columns::Columns;
 use crate::recent_parts::{Parts, intact};
 use crate::shared::Shared;
 
-/// Rows converted to OTLP at once: bounds memory for traces of any size.
-const SLICE_ROWS: usize = 2048;
-
 /// Recent data of an ingester, for readers in this process and remote ones.
 #[derive(Clone, Debug)]
 pub struct RecentData {
@@ -41,6 +38,7 @@ struct TraceQuery {
     partition: Partition,
     from: Offset,
     incarnation: Option<u32>,
+    excerpt: Excerpt,
 }
 
 /// Rows that are not sent yet.
@@ -49,6 +47,8 @@ struct Answer {
     /// Cancels the work if the answer is dropped.
     _waits: CancelOnDrop,
     rows: VecDeque<RecordBatch>,
+    /// None while it encodes, and after it has failed.
+    encoder: Option<ExcerptEncoder>,
     through: Offset,
     /// The first part is sent even without spans: it carries `through_offset`.
     first: bool,
@@ -80,7 +80,7 @@ impl RecentData {
     }
 
     async fn answer(&self, query: TraceQuery) -> Result<Answer, Status> {
-        let TraceQuery { tenant, trace_id, partition, from, incarnation } = query;
+        let TraceQuery { tenant, trace_id, partition, from, incarnation, excerpt } = query;
         let buffer = self.shared.buffers.get(partition);
         let buffer =
             buffer.ok_or_else(|| Status::not_found(format!("partition {partition} is not held here")))?;
@@ -89,9 +89,16 @@ impl RecentData {
             .map_err(|refused| Status::failed_precondition(refused.to_string()))?;
         let budget = WorkBudget::new(self.shared.config.answer_cpu_max);
         let waits = budget.cancel_on_drop();
-        let work = move || find(&segments, &tenant, &trace_id);
+        let work = move || find(&segments, &tenant, &trace_id, excerpt);
         let (rows, through) = answer(&budget, work).await?;
-        Ok(Answer { budget, _waits: waits, rows, through, first: true })
+        Ok(Answer {
+            budget,
+            _waits: waits,
+            rows,
+            encoder: Some(ExcerptEncoder::new(excerpt)),
+            through,
+            first: true,
+        })
     }
 }
 
@@ -105,16 +112,20 @@ impl Parts for Answer {
             return std::mem::take(&mut self.first).then(|| Ok(vec![empty]));
         };
         self.first = false;
-        let parts = answer(&self.budget, move || {
+        let mut encoder = self.encoder.take()?;
+        let encoded = answer(&self.budget, move || {
             let mut spans = batch.num_rows() as u64;
-            let traces = to_traces_data(&[batch]).map_err(|error| Status::internal(error.to_string()))?;
-            let parts = parts::split(traces, parts::PART_BYTES_MAX);
-            // The first part of a slice counts all its spans.
+            let mut parts = encoder.encode(batch, parts::PART_BYTES_MAX).map_err(internal)?;
+            // The first part of a slice counts all its spans, also if the excerpt has nothing of them.
+            parts.resize(parts.len().max(1), Default::default());
             let mut count = || std::mem::take(&mut spans);
             let part = |traces_data| RecentTracePart { traces_data, through_offset, spans: count() };
-            Ok(parts.map(part).collect())
+            Ok((parts.into_iter().map(part).collect(), encoder))
         });
-        Some(parts.await)
+        Some(encoded.await.map(|(parts, encoder)| {
+            self.encoder = Some(encoder);
+            parts
+        }))
     }
 }
 
@@ -177,6 +188,7 @@ fn check(request: RecentTraceRequest) -> Result<TraceQuery, Status> {
         partition: Partition(request.partition),
         from: Offset(request.from_offset),
         incarnation: request.incarnation,
+        excerpt: Excerpt::of_message(request.excerpt),
     })
 }
 
@@ -185,6 +197,7 @@ fn find(
     segments: &[Arc<Segment>],
     tenant: &TenantId,
     trace_id: &TraceId,
+    excerpt: Excerpt,
 ) -> Result<(VecDeque<RecordBatch>, Offset), Status> {
     let mut rows = VecDeque::new();
     let mut through = Offset::ZERO;
@@ -194,16 +207,21 @@ fn find(
         intact(&content)?;
         through = content.through();
         let batches = match content.tenants.get(tenant) {
-            Some(Rows::Open(block)) => block.trace(trace_id).into_iter().collect(),
+            Some(Rows::Open(block)) => {
+                block.excerpt(0..block.rows(), trace_id, excerpt).into_iter().collect()
+            }
             Some(Rows::Sealed(block)) => block.trace(trace_id),
             None => Vec::new(),
         };
         for batch in batches {
-            let slices = (0..batch.num_rows()).step_by(SLICE_ROWS);
-            rows.extend(slices.map(|start| batch.slice(start, SLICE_ROWS.min(batch.num_rows() - start))));
+            rows.extend(excerpt.slices(&batch).map_err(internal)?);
         }
     }
     Ok((rows, through))
+}
+
+fn internal(error: BlockError) -> Status {
+    Status::internal(error.to_string())
 }
 
 /// Turns a panic into an error of this request only.

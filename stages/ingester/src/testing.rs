@@ -266,6 +266,7 @@ impl Rig {
             partition: P.0,
             from_offset: from,
             incarnation: None,
+            excerpt: None,
         };
         let parts: Vec<_> =
             self.recent.trace(Request::new(request)).await?.into_inner().try_collect().await?;

@@ -96,6 +96,7 @@ impl Rig {
             partition: PARTITION.0,
             from_offset: 0,
             incarnation: None,
+            excerpt: None,
         };
         loop {
             if let Ok(parts) = self.recent.trace(Request::new(ask())).await {

@@ -81,6 +81,11 @@ impl<'a> Selection<'a> {
         Self { rows, positions }
     }
 
+    /// A selection that is not used to [`Self::scatter`].
+    pub(crate) const fn unmapped(rows: &'a [u32]) -> Self {
+        Self { rows, positions: None }
+    }
+
     /// Calls `put(position, index)` for each selected entry of a sparse column. A row may have several entries.
     pub(crate) fn scatter(&self, sparse_rows: &[u32], mut put: impl FnMut(usize, usize)) {
         match &self.positions {
@@ -194,20 +199,20 @@ impl OpenBlock {
             Arc::new(Int32Array::from(tree.left.clone())),
             Arc::new(Int32Array::from(tree.right.clone())),
             Arc::new(Int32Array::from(tree.parent.clone())),
-            self.root_services(tree),
+            self.services(&tree.root),
             names.column(root_names.collect()),
         ]
     }
 
-    /// `service.name` of each row's root span.
-    pub(crate) fn root_services(&self, tree: &TraceTree) -> ArrayRef {
+    /// `service.name` of these rows; null for [`NO_ROOT`].
+    pub(crate) fn services(&self, rows: &[u32]) -> ArrayRef {
         let mut names = DistinctStrings::default();
         let mut known: HashMap<u32, i32> = HashMap::new();
-        let numbers = tree.root.iter().map(|&root| {
-            if root == NO_ROOT {
+        let numbers = rows.iter().map(|&row| {
+            if row == NO_ROOT {
                 return NULL;
             }
-            let resource = self.spans.resource[root as usize];
+            let resource = self.spans.resource[row as usize];
             *known.entry(resource).or_insert_with(|| {
                 let origin = &self.resources.list[resource as usize];
                 let service = first_attributes(origin).find(|(key, _)| *key == "service.name");

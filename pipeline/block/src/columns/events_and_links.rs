@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    ArrayRef, BinaryBuilder, ListArray, StringBuilder, StructArray, TimestampNanosecondArray, UInt32Array,
+    ArrayRef, BinaryBuilder, BooleanArray, ListArray, StringBuilder, StructArray, TimestampNanosecondArray,
+    UInt32Array,
 };
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use vivace_otlp::wire::Fields;
@@ -43,6 +44,11 @@ impl Elements {
             let attributes = attributes.map(|item| self.attributes.column_bytes(item)).sum::<usize>();
             add(row, own(element) + attributes);
         }
+    }
+
+    fn presence(&self, selected: &[u32]) -> ArrayRef {
+        let ranges = ranges_of(&self.rows, selected);
+        Arc::new(ranges.iter().map(|range| (!range.is_empty()).then_some(true)).collect::<BooleanArray>())
     }
 
     /// The attribute lists of these elements.
@@ -119,6 +125,11 @@ pub(crate) struct Events {
 }
 
 impl Events {
+    /// A column that is null for the selected rows that have none.
+    pub(crate) fn presence(&self, selected: &[u32]) -> ArrayRef {
+        self.elements.presence(selected)
+    }
+
     pub(crate) fn push(&mut self, row: u32, message: &[u8]) -> Result<(), DecodeError> {
         let (mut time, mut name, mut dropped) = (0, &message[..0], 0);
         for field in Fields::new(message) {
@@ -195,6 +206,11 @@ pub(crate) struct Links {
 }
 
 impl Links {
+    /// A column that is null for the selected rows that have none.
+    pub(crate) fn presence(&self, selected: &[u32]) -> ArrayRef {
+        self.elements.presence(selected)
+    }
+
     pub(crate) fn push(&mut self, row: u32, message: &[u8]) -> Result<(), DecodeError> {
         let none = &message[..0];
         let (mut trace_id, mut span_id, mut trace_state) = (none, none, none);

@@ -72,7 +72,7 @@ impl<'a> ListColumn<'a> {
 
 /// The attributes of each row, or of each item of another list.
 #[derive(Debug)]
-pub(super) struct AttributeLists<'a> {
+pub(crate) struct AttributeLists<'a> {
     lists: ListColumn<'a>,
     keys: &'a StringArray,
     types: &'a Int8Array,
@@ -86,7 +86,7 @@ pub(super) struct AttributeLists<'a> {
 
 impl<'a> AttributeLists<'a> {
     /// The overflow column `name`; none if the batch lacks it or it has no value.
-    pub(super) fn of(batch: &'a RecordBatch, name: &str) -> Result<Option<Self>, BlockError> {
+    pub(crate) fn of(batch: &'a RecordBatch, name: &str) -> Result<Option<Self>, BlockError> {
         let array = batch.column_by_name(name).filter(|array| array.null_count() < array.len());
         array.map(|array| Self::new(name.to_owned(), array)).transpose()
     }
@@ -107,7 +107,7 @@ impl<'a> AttributeLists<'a> {
     }
 
     /// The attributes of a row, in their order.
-    pub(super) fn read(&self, row: usize, out: &mut Vec<KeyValue>) -> Result<(), BlockError> {
+    pub(crate) fn read(&self, row: usize, out: &mut Vec<KeyValue>) -> Result<(), BlockError> {
         let items = self.lists.range(row);
         out.reserve(items.len());
         for item in items {
@@ -130,7 +130,7 @@ impl<'a> AttributeLists<'a> {
 
     /// Bytes that are equal only if the attributes of two rows are equal; empty for a row without attributes. Large
     /// values are compared by address, so equal ones may differ.
-    pub(super) fn identity(&self, row: usize, out: &mut Vec<u8>) {
+    pub(crate) fn identity(&self, row: usize, out: &mut Vec<u8>) {
         for item in self.lists.range(row) {
             put(out, self.keys.value(item).as_bytes());
             out.push(self.types.value(item) as u8);

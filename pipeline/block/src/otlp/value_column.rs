@@ -13,7 +13,7 @@ use crate::schema::AttributeScope;
 
 /// A column of any type that promoted attributes have.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum ValueColumn<'a> {
+pub(crate) enum ValueColumn<'a> {
     Dictionary { keys: &'a Int32Array, values: &'a StringArray },
     Text(&'a StringArray),
     Int(&'a Int64Array),
@@ -22,7 +22,7 @@ pub(super) enum ValueColumn<'a> {
 }
 
 impl<'a> ValueColumn<'a> {
-    pub(super) fn new(name: &str, array: &'a ArrayRef) -> Result<Self, BlockError> {
+    pub(crate) fn new(name: &str, array: &'a ArrayRef) -> Result<Self, BlockError> {
         if let Some(dictionary) = array.as_dictionary_opt::<Int32Type>()
             && let Some(values) = dictionary.values().as_string_opt::<i32>()
         {
@@ -58,7 +58,7 @@ impl<'a> ValueColumn<'a> {
         self.array().null_count() == self.array().len()
     }
 
-    pub(super) fn text(&self, row: usize) -> Option<&'a str> {
+    pub(crate) fn text(&self, row: usize) -> Option<&'a str> {
         match *self {
             Self::Dictionary { keys, values } => {
                 keys.is_valid(row).then(|| values.value(keys.value(row) as usize))
@@ -103,7 +103,7 @@ pub(super) fn promoted(
 }
 
 /// A fixed column of strings; none if the batch lacks it or it has no value.
-pub(super) fn text<'a>(batch: &'a RecordBatch, name: &str) -> Result<Option<ValueColumn<'a>>, BlockError> {
+pub(crate) fn text<'a>(batch: &'a RecordBatch, name: &str) -> Result<Option<ValueColumn<'a>>, BlockError> {
     let Some(array) = batch.column_by_name(name) else {
         return Ok(None);
     };
@@ -118,7 +118,7 @@ pub(super) fn text<'a>(batch: &'a RecordBatch, name: &str) -> Result<Option<Valu
 }
 
 /// A fixed column of numbers; none if the batch lacks it.
-pub(super) fn numbers<'a, T: ArrowPrimitiveType>(
+pub(crate) fn numbers<'a, T: ArrowPrimitiveType>(
     batch: &'a RecordBatch,
     name: &str,
 ) -> Result<Option<&'a PrimitiveArray<T>>, BlockError> {
@@ -130,7 +130,7 @@ pub(super) fn numbers<'a, T: ArrowPrimitiveType>(
 }
 
 /// A column of ids with `bytes` bytes each.
-pub(super) fn ids<'a>(
+pub(crate) fn ids<'a>(
     batch: &'a RecordBatch,
     name: &str,
     bytes: i32,

@@ -5,15 +5,18 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use tonic::Status;
+use vivace_block::{BlockError, Excerpt, ExcerptEncoder, RecordBatch};
 use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
 use vivace_model::Offset;
 use vivace_proto::internal::{JobMetrics, PartStream, TraceJobPart};
+use vivace_proto::parts::PART_BYTES_MAX;
 
 /// Encoded spans of a trace, within a byte limit.
 #[derive(Debug)]
 pub(crate) struct TraceAnswer {
     parts: Vec<Bytes>,
     bytes_left: usize,
+    encoder: ExcerptEncoder,
     /// For recent data: complete for all records below this offset.
     pub(crate) through: Offset,
     pub(crate) metrics: JobMetrics,
@@ -24,15 +27,33 @@ pub(crate) struct TraceAnswer {
 }
 
 impl TraceAnswer {
-    pub(crate) fn new(bytes_max: usize, memory: &Arc<Governor>) -> Self {
+    pub(crate) fn new(excerpt: Excerpt, bytes_max: usize, memory: &Arc<Governor>) -> Self {
         Self {
             parts: Vec::new(),
             bytes_left: bytes_max,
+            encoder: ExcerptEncoder::new(excerpt),
             through: Offset::ZERO,
             metrics: JobMetrics::default(),
             memory: memory.empty(Part::Answers),
             short: None,
         }
+    }
+
+    pub(crate) const fn excerpt(&self) -> Excerpt {
+        self.encoder.excerpt()
+    }
+
+    /// Encodes rows of the trace, and adds them as [`Self::push`] does. CPU-bound.
+    pub(crate) fn push_rows(&mut self, batch: &RecordBatch) -> Result<bool, BlockError> {
+        for slice in self.excerpt().slices(batch)? {
+            self.metrics.spans += slice.num_rows() as u64;
+            // Parts are no larger than the answer, so that it is truncated close to its limit.
+            let parts = self.encoder.encode(slice, PART_BYTES_MAX.min(self.bytes_left))?;
+            if !parts.into_iter().all(|part| self.push(part)) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Adds a part and returns true if it fits. Otherwise the answer is truncated here. If memory is short, `short` is
@@ -85,7 +106,7 @@ mod tests {
     #[tokio::test]
     async fn only_the_last_part_has_metrics() {
         for count in [0_usize, 1, 3] {
-            let mut answer = TraceAnswer::new(100, &Governor::unlimited());
+            let mut answer = TraceAnswer::new(Excerpt::Full, 100, &Governor::unlimited());
             answer.through = Offset(7);
             for _ in 0..count {
                 assert!(answer.push(Bytes::from_static(b"part")));
@@ -100,7 +121,7 @@ mod tests {
 
     #[test]
     fn an_answer_beyond_the_limit_is_truncated_and_marked() {
-        let mut answer = TraceAnswer::new(5, &Governor::unlimited());
+        let mut answer = TraceAnswer::new(Excerpt::Full, 5, &Governor::unlimited());
         assert!(answer.push(Bytes::from_static(b"abc")));
         assert!(!answer.push(Bytes::from_static(b"def")));
         assert!(!answer.push(Bytes::from_static(b"g")), "nothing after a gap");
@@ -111,7 +132,7 @@ mod tests {
     #[test]
     fn without_memory_there_is_no_answer_and_its_memory_is_released() {
         let memory = Governor::new(vivace_memory::Shares::exact(5, &[(Part::Answers, 5, 0)]));
-        let mut answer = TraceAnswer::new(100, &memory);
+        let mut answer = TraceAnswer::new(Excerpt::Full, 100, &memory);
         assert!(answer.push(Bytes::from_static(b"abc")));
         assert!(!answer.push(Bytes::from_static(b"def")));
         assert!(answer.short.is_some() && !answer.metrics.truncated);

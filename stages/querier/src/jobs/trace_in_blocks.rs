@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use vivace_block::{BlockReader, Footprint, TraceRows, to_traces_data};
+use vivace_block::{BlockReader, Footprint, TraceRows};
 use vivace_memory::Governor;
 use vivace_model::{TraceId, WorkBudget};
 use vivace_proto::internal::{BlockRef, JobCosts};
-use vivace_proto::parts::{self, PART_BYTES_MAX};
 
 use super::trace_answer::TraceAnswer;
 use crate::compute::compute_over;
@@ -32,12 +31,13 @@ pub(super) async fn find(
     memory: &Arc<Governor>,
     mut answer: TraceAnswer,
 ) -> Result<TraceAnswer, JobError> {
+    let excerpt = answer.excerpt();
     let read = |block: BlockRef| async move {
         let mut reserved = reserve_read(memory, TRACE_BYTES).await?;
         let path = Path::parse(&block.path)
             .map_err(|error| JobError::Invalid(format!("block path {:?}: {error}", block.path)))?;
         let rows = async {
-            let rows = reader.trace(&path, block.bytes, trace_id).await;
+            let rows = reader.excerpt(&path, block.bytes, trace_id, excerpt).await;
             rows.map_err(|error| JobError::of_block(&block.path, error))
         };
         let rows = catch_panics(|| block.path.clone(), Box::pin(rows)).await?;
@@ -69,11 +69,9 @@ async fn encode(
     if count == 0 {
         return Ok(answer);
     }
-    answer.metrics.spans += count as u64;
     let work = move || {
-        let traces = to_traces_data(&rows.batches).map_err(|error| JobError::of_block(&path, error))?;
-        for part in parts::split(traces, PART_BYTES_MAX) {
-            if !answer.push(part) {
+        for batch in rows.batches {
+            if !answer.push_rows(&batch).map_err(|error| JobError::of_block(&path, error))? {
                 break;
             }
         }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use vivace_block::BlockReader;
+use vivace_block::{BlockReader, Excerpt};
 use vivace_memory::Governor;
 use vivace_model::{TenantId, TraceId, WorkBudget};
 use vivace_proto::internal::TraceJob;
@@ -46,18 +46,18 @@ impl TraceFinder {
             Ok(0) | Err(_) => own_max,
             Ok(requested) => requested.min(own_max),
         };
-        let memory = &self.memory;
+        let (memory, excerpt) = (&self.memory, Excerpt::of_message(job.excerpt));
         let mut answer = match source {
             Source::Blocks(source) => {
                 let concurrent = self.config.blocks_concurrent_max;
-                let empty = TraceAnswer::new(bytes_max, memory);
+                let empty = TraceAnswer::new(excerpt, bytes_max, memory);
                 let reader = &self.blocks;
                 trace_in_blocks::find(reader, budget, source.blocks, &trace_id, concurrent, memory, empty)
                     .await?
             }
             Source::Recent(source) => {
                 let (memory, budget) = (Arc::clone(memory), budget.clone());
-                let query = TraceQuery { tenant, trace_id, bytes_max, memory, budget };
+                let query = TraceQuery { tenant, trace_id, excerpt, bytes_max, memory, budget };
                 let RecentAnswer { mut answer, through, .. } =
                     recent.find(&query, RecentStart::from(source)).await?;
                 answer.through = through;

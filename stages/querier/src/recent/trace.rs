@@ -1,14 +1,13 @@
 //! The query for the spans of one trace in recent data.
-//! Owns: encoding the spans. Does not own: where recent data is read from (`recent`).
+//! Does not own: where recent data is read from (`recent`), encoding the spans (`jobs`).
 
 use std::sync::Arc;
 
 use tonic::{Request, Status};
-use vivace_block::to_traces_data;
+use vivace_block::Excerpt;
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, TraceId, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentService, RecentTracePart, RecentTraceRequest};
-use vivace_proto::parts::{self, PART_BYTES_MAX};
 
 use super::log_tail::SegmentRange;
 use super::{RecentQuery, RecentStart};
@@ -16,15 +15,13 @@ use crate::JobError;
 use crate::compute::compute;
 use crate::jobs::TraceAnswer;
 
-/// Rows encoded as OTLP at once: limits what is in memory twice.
-const SLICE_ROWS: usize = 2048;
-
 /// One trace of one tenant.
 #[derive(Clone, Debug)]
 pub(crate) struct TraceQuery {
     pub(crate) memory: Arc<Governor>,
     pub(crate) tenant: TenantId,
     pub(crate) trace_id: TraceId,
+    pub(crate) excerpt: Excerpt,
     /// Limit of the answer.
     pub(crate) bytes_max: usize,
     /// Processor time of the job.
@@ -36,7 +33,7 @@ impl RecentQuery for TraceQuery {
     type Answer = TraceAnswer;
 
     fn empty(&self) -> TraceAnswer {
-        TraceAnswer::new(self.bytes_max, &self.memory)
+        TraceAnswer::new(self.excerpt, self.bytes_max, &self.memory)
     }
 
     async fn send(
@@ -50,6 +47,7 @@ impl RecentQuery for TraceQuery {
             partition: from.partition.0,
             from_offset: from.offset.0,
             incarnation: from.incarnation,
+            excerpt: self.excerpt.to_message(),
         };
         Ok(owner.trace(Request::new(request)).await?.into_inner())
     }
@@ -74,26 +72,14 @@ impl RecentQuery for TraceQuery {
         records: SegmentRange,
     ) -> Result<(TraceAnswer, bool), JobError> {
         let (tenant, trace_id) = (self.tenant.clone(), self.trace_id);
-        // Parts are no larger than the answer, so that it is truncated close to its limit.
-        let part_bytes = PART_BYTES_MAX.min(self.bytes_max);
         let work = move || {
             let SegmentRange { segment, range } = records;
             answer.metrics.bytes_read += segment.bytes_of(&tenant, &range);
-            let Some(batch) = segment.trace(&tenant, &range, &trace_id) else {
+            let Some(batch) = segment.trace(&tenant, &range, &trace_id, answer.excerpt()) else {
                 return Ok((answer, true));
             };
-            for start in (0..batch.num_rows()).step_by(SLICE_ROWS) {
-                let slice = batch.slice(start, SLICE_ROWS.min(batch.num_rows() - start));
-                answer.metrics.spans += slice.num_rows() as u64;
-                let traces = to_traces_data(&[slice]);
-                let traces = traces.map_err(|error| JobError::Recent(error.to_string()))?;
-                for part in parts::split(traces, part_bytes) {
-                    if !answer.push(part) {
-                        return Ok((answer, false));
-                    }
-                }
-            }
-            Ok((answer, true))
+            let more = answer.push_rows(&batch).map_err(|error| JobError::Recent(error.to_string()))?;
+            Ok((answer, more))
         };
         compute(&self.budget, work).await
     }

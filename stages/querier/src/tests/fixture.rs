@@ -228,6 +228,7 @@ impl Fixture {
             trace_id: TRACE.to_vec(),
             bytes_max: 0,
             source: Some(source),
+            excerpt: None,
         };
         Ok(self.querier.trace(Request::new(job)).await?.into_inner())
     }

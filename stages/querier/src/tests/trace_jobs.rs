@@ -109,7 +109,7 @@ async fn a_block_of_a_newer_version_is_refused_even_for_other_traces() {
 async fn malformed_jobs_are_refused() {
     let fixture = Fixture::new(Config::default(), &[]).await;
     let source = Some(Source::Blocks(BlocksSource::default()));
-    let right = TraceJob { tenant: "a".into(), trace_id: vec![1; 16], bytes_max: 0, source };
+    let right = TraceJob { tenant: "a".into(), trace_id: vec![1; 16], bytes_max: 0, source, excerpt: None };
     fixture.querier.trace(Request::new(right.clone())).await.map(drop).unwrap();
     let unknown = TraceJob { source: None, ..right.clone() };
     let status = fixture.querier.trace(Request::new(unknown)).await.map(drop).unwrap_err();

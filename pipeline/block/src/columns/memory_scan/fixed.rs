@@ -53,7 +53,7 @@ impl ScanInput<'_> {
             schema::NESTED_SET_LEFT => Arc::new(Int32Array::from(tree.left.clone())),
             schema::NESTED_SET_RIGHT => Arc::new(Int32Array::from(tree.right.clone())),
             schema::NESTED_SET_PARENT => Arc::new(Int32Array::from(tree.parent.clone())),
-            schema::ROOT_SERVICE_NAME => block.root_services(tree),
+            schema::ROOT_SERVICE_NAME => block.services(&tree.root),
             schema::ROOT_SPAN_NAME => {
                 let name =
                     |&root: &u32| if root == NO_ROOT { NULL } else { spans.name[root as usize] as i32 };

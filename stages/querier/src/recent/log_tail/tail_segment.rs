@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use arrow::array::RecordBatch;
 use parking_lot::RwLock;
-use vivace_block::{BlockConfig, DuplicateFilter, OpenBlock};
+use vivace_block::{BlockConfig, DuplicateFilter, Excerpt, OpenBlock};
 use vivace_log::Record;
 use vivace_model::scan::Projection;
 use vivace_model::{Offset, OffsetRange, TenantId, TraceId};
@@ -125,16 +125,17 @@ impl TailSegment {
         rows.block.scan_rows(rows.of(range), columns, None)
     }
 
-    /// A trace's spans in the records of a range. CPU-bound.
+    /// An excerpt of a trace in the records of a range. CPU-bound.
     pub(crate) fn trace(
         &self,
         tenant: &TenantId,
         range: &OffsetRange,
         trace_id: &TraceId,
+        excerpt: Excerpt,
     ) -> Option<RecordBatch> {
         let content = self.content.read();
         let rows = content.tenants.get(tenant)?;
-        rows.block.trace_rows(rows.of(range), trace_id)
+        rows.block.excerpt(rows.of(range), trace_id, excerpt)
     }
 }
 
@@ -181,7 +182,8 @@ mod tests {
 
     fn names(segment: &TailSegment, tenant: &str, range: Range<u64>) -> BTreeSet<String> {
         let range = OffsetRange::new(Offset(range.start), Offset(range.end));
-        let batch = segment.trace(&tenant.parse().unwrap(), &range, &TraceId::from_bytes([7; 16]));
+        let batch =
+            segment.trace(&tenant.parse().unwrap(), &range, &TraceId::from_bytes([7; 16]), Excerpt::Full);
         let traces = to_traces_data(&batch.into_iter().collect::<Vec<_>>()).unwrap();
         let scopes = traces.resource_spans.into_iter().flat_map(|resource| resource.scope_spans);
         scopes.flat_map(|scope| scope.spans).map(|span| span.name).collect()
