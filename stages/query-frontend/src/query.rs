@@ -30,10 +30,13 @@ mod search_tags;
 mod search_traces;
 mod span_ids;
 mod trace_by_id;
+mod trace_events;
+mod trace_excerpts;
 mod trace_filter;
 mod trace_job_planner;
 mod trace_locations;
 mod trace_mask;
+mod trace_outline;
 
 pub(crate) use job_planner::{SearchQuery, Window};
 pub(crate) use progress_reports::Reports;
@@ -43,8 +46,10 @@ pub(crate) use search_series::{SeriesQuery, SeriesResult};
 pub(crate) use search_tags::TagsResult;
 pub(crate) use search_traces::TracesResult;
 pub(crate) use trace_by_id::{TraceByIdResult, TraceFinder};
+pub(crate) use trace_events::TraceEvents;
 pub(crate) use trace_filter::{Hierarchy, TraceFilter};
 pub(crate) use trace_job_planner::TraceQuery;
+pub(crate) use trace_outline::Outline;
 
 use job_planner::PlannedJob;
 use result_cache::BlockJob;

@@ -124,8 +124,11 @@ async fn filled(more: &str) -> Fixture {
                 marked(SHOWN, place, number + 2),
                 bare(Vec::new(), number + 4),
                 bare(vec![text("team", format!("{SHOWN}team"))], number + 5),
+                // One id for spans of all marks, for the route of single spans.
+                marked(&format!("{HIDDEN}{more}"), place, number + 7),
+                marked(SHOWN, place, number + 7),
             ],
-            _ => vec![marked(FOREIGN, place, number)],
+            _ => vec![marked(FOREIGN, place, number), marked(FOREIGN, place, number + 7)],
         },
     };
     let mut records = Vec::new();

@@ -52,7 +52,8 @@ fn checked(path: &str, body: &[u8]) -> bool {
             // This version has none.
             true
         }
-        "/api/v2/traces/{id}" => {
+        "/api/traces/{id}/outline" | "/api/traces/{id}/events" => true, // they have no protobuf
+        "/api/v2/traces/{id}" | "/api/traces/{id}/spans/{spanId}" => {
             let answer = TraceByIdResponse::decode(body).unwrap();
             check_trace(&answer.trace.expect("a trace"));
             answer.metrics.is_some()
@@ -118,5 +119,5 @@ async fn hidden_spans_have_a_service_so_that_clients_draw_them() {
     let groups = Trace::decode(&*body).unwrap().resource_spans;
     let drawn = groups.iter().filter(|group| !group.resource.as_ref().unwrap().attributes.is_empty());
     let spans = drawn.flat_map(|group| &group.scope_spans).map(|scope| scope.spans.len());
-    assert_eq!(spans.sum::<usize>(), 12);
+    assert_eq!(spans.sum::<usize>(), 20);
 }
