@@ -6,28 +6,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::future::try_join_all;
 use prost::Message;
 use tokio::sync::Semaphore;
-use vivace_block::{Combined, TraceCombiner};
+use vivace_block::{Combined, Excerpt, TraceCombiner};
 use vivace_ledger::{PartitionState, View};
 use vivace_model::scan::ran_during;
 use vivace_model::{Offset, Partition, Sharding, UnixNanos};
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{JobMetrics, TraceJob};
-use vivace_proto::otlp::trace::TracesData;
+use vivace_proto::otlp::trace::{Span, TracesData};
 
 use super::trace_job_planner::TraceQuery;
 use super::{Totals, span_ids};
 use crate::compute::compute_over;
 use crate::memory_budget::MemoryPermit;
 use crate::queriers::{Dispatcher, JobFailure, TraceJobAnswer};
-use crate::view::damage::{Damage, Damaged};
+use crate::view::damage::{self, Damage, Damaged};
 use crate::view::{PlannedPartition, Views};
 use crate::{Config, QueryError};
 
 /// Decoded spans take this many times the memory of their encoded bytes.
-const DECODED_FACTOR: usize = 3;
+pub(super) const DECODED_FACTOR: usize = 3;
 
 /// The result of a lookup by trace id.
 #[derive(Debug, Default)]
@@ -35,6 +36,8 @@ pub(crate) struct TraceByIdResult {
     /// Its spans; none if there is no such trace.
     pub(crate) trace: TracesData,
     pub(crate) spans: usize,
+    /// Whether any spans were read, also if the excerpt has nothing of them.
+    pub(crate) exists: bool,
     /// Why spans are missing, if some are.
     pub(crate) truncated: Option<String>,
     /// Blocks that could not be read: spans in them are missing.
@@ -48,6 +51,12 @@ pub(crate) struct TraceByIdResult {
 }
 
 impl TraceByIdResult {
+    /// Why the answer is partial, if it is.
+    pub(crate) fn message(&self) -> Option<String> {
+        let reasons: Vec<_> = self.truncated.iter().cloned().chain(damage::message(&self.damaged)).collect();
+        (!reasons.is_empty()).then(|| reasons.join("; "))
+    }
+
     fn count(&mut self, metrics: &JobMetrics) {
         let JobMetrics { blocks_inspected: blocks, blocks_skipped, bytes_read, costs, .. } = *metrics;
         self.totals.add(&Totals { blocks, bytes_inspected: bytes_read, costs, ..Totals::default() });
@@ -67,12 +76,32 @@ pub(crate) struct TraceFinder {
 impl TraceFinder {
     /// Runs the queries, one for each tenant, and assembles the results.
     pub(crate) async fn find(&self, queries: Vec<TraceQuery>) -> Result<TraceByIdResult, QueryError> {
+        let range = queries.first().and_then(TraceQuery::cropped);
+        let excerpt = queries.first().map_or(Excerpt::Full, |query| query.excerpt);
+        let (mut found, parts) = self.gather(queries).await?;
+        let spans_max = self.config.trace_spans_max;
+        let bytes: usize = parts.iter().map(Bytes::len).sum();
+        self.dispatcher.budget.reserve_memory(&mut found.permit, bytes.saturating_mul(DECODED_FACTOR))?;
+        let work = move || assemble(parts, range.as_ref(), excerpt, spans_max);
+        let combined = compute_over(bytes, work).await?;
+        if combined.truncated {
+            found.truncated.get_or_insert_with(|| too_many_spans(spans_max));
+        }
+        found.spans = combined.spans;
+        found.trace = combined.traces_data;
+        Ok(found)
+    }
+
+    /// Runs the queries, one for each tenant. Returns a result without spans, and the encoded fragments.
+    pub(super) async fn gather(
+        &self,
+        queries: Vec<TraceQuery>,
+    ) -> Result<(TraceByIdResult, Vec<Bytes>), QueryError> {
         let view = self.views.current()?;
         if queries.iter().all(|query| *query.trace_id.as_bytes() == [0; 16]) {
             // In OTLP this id means "none": no span has it.
-            return Ok(TraceByIdResult::default());
+            return Ok(Default::default());
         }
-        let range = queries.first().and_then(TraceQuery::cropped);
         let jobs = Semaphore::new(self.config.query_jobs_max);
         let (likely, others): (Vec<_>, Vec<_>) = queries
             .iter()
@@ -92,7 +121,7 @@ impl TraceFinder {
         if answers.iter().flat_map(|answer| &answer.answers).all(|answer| answer.metrics.spans == 0) {
             answers.extend(run(others).await?);
         }
-        self.combine(answers, range).await
+        Ok(self.within_limit(answers))
     }
 
     /// The partitions that the trace hashes to.
@@ -146,17 +175,14 @@ impl TraceFinder {
                 trace_id: query.trace_id.as_bytes().to_vec(),
                 bytes_max: trace_bytes_max.0,
                 source: Some(source),
+                excerpt: query.excerpt.to_message(),
             };
             self.dispatcher.run(&job).await
         };
         try_join_all(sources.into_iter().map(run)).await
     }
 
-    async fn combine(
-        &self,
-        answers: Vec<PartitionAnswer>,
-        range: Option<Range<UnixNanos>>,
-    ) -> Result<TraceByIdResult, QueryError> {
+    fn within_limit(&self, answers: Vec<PartitionAnswer>) -> (TraceByIdResult, Vec<Bytes>) {
         let mut found = TraceByIdResult::default();
         let mut parts = Vec::new();
         let mut cut = false;
@@ -170,28 +196,29 @@ impl TraceFinder {
             }
             for answer in answers {
                 cut |= answer.metrics.truncated;
+                found.exists |= answer.metrics.spans > 0 || !answer.parts.is_empty();
                 found.count(&answer.metrics);
                 found.permit.merge(answer.permit);
                 parts.extend(answer.parts);
             }
         }
-        let (spans_max, bytes_max) = (self.config.trace_spans_max, self.config.trace_bytes_max.as_usize());
-        let bytes: usize = parts.iter().map(bytes::Bytes::len).sum();
-        self.dispatcher.budget.reserve_memory(&mut found.permit, bytes.saturating_mul(DECODED_FACTOR))?;
-        let work = move || assemble(parts, range.as_ref(), spans_max, bytes_max);
-        let (combined, too_large) = compute_over(bytes, work).await?;
-        if cut || too_large {
-            let limit = self.config.trace_bytes_max;
+        let limit = self.config.trace_bytes_max;
+        let mut bytes = 0;
+        let beyond = parts.iter().position(|part| {
+            bytes += part.len();
+            bytes > limit.as_usize()
+        });
+        if cut || beyond.is_some() {
+            parts.truncate(beyond.unwrap_or(parts.len()));
             found.truncated =
                 Some(format!("trace is larger than the limit of {limit}; some of its spans are missing"));
-        } else if combined.truncated {
-            found.truncated =
-                Some(format!("trace has more spans than the limit of {spans_max}; some of them are missing"));
         }
-        found.spans = combined.spans;
-        found.trace = combined.traces_data;
-        Ok(found)
+        (found, parts)
     }
+}
+
+pub(super) fn too_many_spans(spans_max: usize) -> String {
+    format!("trace has more spans than the limit of {spans_max}; some of them are missing")
 }
 
 /// The answers of one partition, from one state of its ledger.
@@ -204,45 +231,51 @@ struct PartitionAnswer {
     damaged: Vec<Arc<Damaged>>,
 }
 
-/// Decodes and assembles the fragments, with the spans in the time range; true if `bytes_max` was exceeded.
+/// Decodes a part of a querier's answer.
+pub(super) fn decoded<M: Message + Default>(part: Bytes) -> Result<M, QueryError> {
+    M::decode(part).map_err(|error| unreadable(&error))
+}
+
+pub(super) fn unreadable(reason: &dyn std::fmt::Display) -> QueryError {
+    QueryError::Job(tonic::Status::data_loss(format!(
+        "querier sent a fragment that cannot be read: {reason}"
+    )))
+}
+
+/// Decodes and assembles the fragments, with the spans in the time range and in the excerpt.
 fn assemble(
-    parts: Vec<bytes::Bytes>,
+    parts: Vec<Bytes>,
     range: Option<&Range<UnixNanos>>,
+    excerpt: Excerpt,
     spans_max: usize,
-    bytes_max: usize,
-) -> Result<(Combined, bool), QueryError> {
+) -> Result<Combined, QueryError> {
     let mut combiner = TraceCombiner::new(spans_max);
-    let mut bytes_left = bytes_max;
-    let mut too_large = false;
     for part in parts {
-        let Some(left) = bytes_left.checked_sub(part.len()) else {
-            too_large = true;
-            break;
-        };
-        bytes_left = left;
-        let mut fragment = TracesData::decode(part).map_err(|error| {
-            QueryError::Job(tonic::Status::data_loss(format!(
-                "querier sent a fragment that cannot be read: {error}"
-            )))
-        })?;
+        let mut fragment = decoded(part)?;
+        // Blocks and recent data also have spans outside the time range.
         if let Some(range) = range {
-            crop(&mut fragment, range);
+            retain(&mut fragment, |span| {
+                ran_during(range, UnixNanos(span.start_time_unix_nano), UnixNanos(span.end_time_unix_nano))
+            });
+        }
+        if let Excerpt::Span(id) = excerpt {
+            retain(&mut fragment, |span| span.span_id == id.as_bytes());
         }
         combiner.push(fragment);
     }
     let mut combined = combiner.finish();
-    span_ids::separate(&mut combined.traces_data);
+    // Spans that were asked for by their id keep it.
+    if excerpt == Excerpt::Full {
+        span_ids::separate(&mut combined.traces_data);
+    }
     super::map_values::complete(&mut combined.traces_data);
-    Ok((combined, too_large))
+    Ok(combined)
 }
 
-/// Blocks and recent data also have spans outside the time range.
-fn crop(fragment: &mut TracesData, range: &Range<UnixNanos>) {
+fn retain(fragment: &mut TracesData, keep: impl Fn(&Span) -> bool) {
     fragment.resource_spans.retain_mut(|resource_spans| {
         resource_spans.scope_spans.retain_mut(|scope_spans| {
-            scope_spans.spans.retain(|span| {
-                ran_during(range, UnixNanos(span.start_time_unix_nano), UnixNanos(span.end_time_unix_nano))
-            });
+            scope_spans.spans.retain(&keep);
             !scope_spans.spans.is_empty()
         });
         !resource_spans.scope_spans.is_empty()

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use vivace_block::Excerpt;
 use vivace_ledger::BlockMeta;
 use vivace_model::{Partition, Sharding, TenantId, TraceId, UnixNanos};
 use vivace_proto::internal::trace_job::Source;
@@ -20,6 +21,8 @@ pub(crate) struct TraceQuery {
     pub(crate) range: Option<Range<UnixNanos>>,
     /// Only spans that ran during the range are wanted.
     pub(crate) crop: bool,
+    /// What queriers are asked for. Older ones send more.
+    pub(crate) excerpt: Excerpt,
 }
 
 impl TraceQuery {

@@ -42,10 +42,14 @@ fn mask(
     visible: &VisibleSpans,
     budget: &WorkBudget,
 ) -> Result<TracesData, QueryError> {
-    let filter = TraceFilter::of_query(&visible.to_query(), Hierarchy::default(), budget)?;
-    let (mut seen, hidden) = filter.split(trace, id)?;
+    let (mut seen, hidden) = filter_of(visible, budget)?.split(trace, id)?;
     seen.resource_spans.extend(hidden.resource_spans.into_iter().map(stripped));
     Ok(seen)
+}
+
+/// The filter that visible spans match.
+pub(super) fn filter_of(visible: &VisibleSpans, budget: &WorkBudget) -> Result<TraceFilter, QueryError> {
+    TraceFilter::of_query(&visible.to_query(), Hierarchy::default(), budget)
 }
 
 fn stripped(spans: ResourceSpans) -> ResourceSpans {

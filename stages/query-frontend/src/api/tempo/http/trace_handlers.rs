@@ -1,6 +1,8 @@
-//! `/api/traces/{id}` and `/api/v2/traces/{id}`.
+//! `/api/traces/{id}` and `/api/v2/traces/{id}`, and what all routes for one trace share.
 
 use std::io;
+use std::ops::Range;
+use std::str::FromStr;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -8,7 +10,8 @@ use axum::extract::{Path, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use prost::Message;
-use vivace_model::{TraceId, WorkBudget};
+use vivace_block::Excerpt;
+use vivace_model::{IdError, TenantId, TraceId, UnixNanos, WorkBudget};
 use vivace_proto::tempopb::{PartialStatus, Trace, TraceByIdMetrics, TraceByIdResponse};
 
 use super::accept::Format;
@@ -41,7 +44,7 @@ pub(super) async fn v1(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, QueryError> {
-    let found = find(&api, (&id, &visible), &uri, &headers).await?;
+    let found = Lookup::of(&api, &id, &uri, &headers)?.find(&api, &visible, Excerpt::Full).await?;
     if let Some(message) = found.truncated {
         return Err(QueryError::TooLarge(message));
     }
@@ -79,21 +82,30 @@ pub(super) async fn v2(
     let budget = WorkBudget::new(api.config.query_timeout);
     let _waits = budget.cancel_on_drop();
     let filter = filter(&Params::of(&uri)?, &budget).await?;
-    let mut found = find(&api, (&id, &visible), &uri, &headers).await?;
-    let description_headers = description_headers(&api, &found);
+    let lookup = Lookup::of(&api, &id, &uri, &headers)?;
+    let mut found = lookup.find(&api, &visible, Excerpt::Full).await?;
     if let Some(filter) = filter {
-        let id: TraceId = id.parse().map_err(|error| QueryError::Invalid(format!("{error}")))?;
-        found = filtered(found, filter, id, budget).await?;
+        found = filtered(found, filter, lookup.trace_id, budget).await?;
     }
-    let reasons: Vec<_> = found.truncated.into_iter().chain(damage::message(&found.damaged)).collect();
-    let status = if reasons.is_empty() { PartialStatus::Complete } else { PartialStatus::Partial };
+    v2_response(&api, found, &headers).await
+}
+
+/// The spans in the form of the second version.
+pub(super) async fn v2_response(
+    api: &Tempo,
+    found: TraceByIdResult,
+    headers: &HeaderMap,
+) -> Result<Response, QueryError> {
+    let description_headers = description_headers(api, &found);
+    let message = found.message();
+    let status = if message.is_none() { PartialStatus::Complete } else { PartialStatus::Partial };
     let answer = TraceByIdResponse {
         trace: Some(Trace { resource_spans: found.trace.resource_spans }),
         metrics: Some(TraceByIdMetrics { inspected_bytes: found.totals.bytes_inspected }),
         status: status.into(),
-        message: reasons.join("; "),
+        message: message.unwrap_or_default(),
     };
-    let mut response = match Format::of(&headers) {
+    let mut response = match Format::of(headers) {
         Format::Protobuf => protobuf(answer, found.spans, found.permit).await?,
         Format::Json => {
             written(found.spans, found.permit, move |out| json::trace_by_id_response(out, &answer))?
@@ -141,31 +153,62 @@ async fn filtered(
     Ok(found)
 }
 
-async fn find(
-    api: &Tempo,
-    (id, visible): (&str, &Visible),
-    uri: &Uri,
-    headers: &HeaderMap,
-) -> Result<TraceByIdResult, QueryError> {
-    let tenants = api.tenancy.tenants(headers)?;
-    let trace_id: TraceId = id.parse().map_err(|error| QueryError::Invalid(format!("{error}")))?;
-    let params = Params::of(uri)?;
-    let range = params.range()?;
-    let crop = params.flag("crop")?;
-    if crop && range.is_none() {
-        return Err(QueryError::Invalid("crop needs start and end".into()));
+/// The trace that a request names.
+pub(super) struct Lookup {
+    tenants: Vec<TenantId>,
+    pub(super) trace_id: TraceId,
+    range: Option<Range<UnixNanos>>,
+    pub(super) crop: bool,
+}
+
+impl Lookup {
+    pub(super) fn of(api: &Tempo, id: &str, uri: &Uri, headers: &HeaderMap) -> Result<Self, QueryError> {
+        let (tenants, trace_id) = (api.tenancy.tenants(headers)?, parse_id(id)?);
+        let params = Params::of(uri)?;
+        let (range, crop) = (params.range()?, params.flag("crop")?);
+        if crop && range.is_none() {
+            return Err(QueryError::Invalid("crop needs start and end".into()));
+        }
+        Ok(Self { tenants, trace_id, range, crop })
     }
-    let query = |tenant| TraceQuery { tenant, trace_id, range: range.clone(), crop };
-    let queries = tenants.iter().cloned().map(query).collect();
-    let found = api.queries.limited(&tenants, id, api.queries.finder.find(queries)).await?;
-    match visible.filter() {
-        Some(visible) => found.masked(trace_id, visible.clone(), api.config.query_timeout).await,
-        None => Ok(found),
+
+    /// One for each tenant.
+    pub(super) fn queries(&self, excerpt: Excerpt) -> Vec<TraceQuery> {
+        let Self { trace_id, crop, .. } = *self;
+        let query = |tenant| TraceQuery { tenant, trace_id, range: self.range.clone(), crop, excerpt };
+        self.tenants.iter().cloned().map(query).collect()
+    }
+
+    /// Runs a query for the trace within the limits of its tenants.
+    pub(super) async fn limited<T>(
+        &self,
+        api: &Tempo,
+        query: impl Future<Output = Result<T, QueryError>>,
+    ) -> Result<T, QueryError> {
+        api.queries.limited(&self.tenants, &self.trace_id.to_string(), query).await
+    }
+
+    /// The spans, as the caller may see them.
+    pub(super) async fn find(
+        &self,
+        api: &Tempo,
+        visible: &Visible,
+        excerpt: Excerpt,
+    ) -> Result<TraceByIdResult, QueryError> {
+        let found = self.limited(api, Box::pin(api.queries.finder.find(self.queries(excerpt)))).await?;
+        match visible.filter() {
+            Some(visible) => found.masked(self.trace_id, visible.clone(), api.config.query_timeout).await,
+            None => Ok(found),
+        }
     }
 }
 
+pub(super) fn parse_id<I: FromStr<Err = IdError>>(text: &str) -> Result<I, QueryError> {
+    text.parse().map_err(|error: IdError| QueryError::Invalid(error.to_string()))
+}
+
 /// Response headers with the metrics and the completeness of an answer.
-fn description_headers(api: &Tempo, found: &TraceByIdResult) -> HeaderMap {
+pub(super) fn description_headers(api: &Tempo, found: &TraceByIdResult) -> HeaderMap {
     let mut headers = HeaderMap::new();
     let topic = api.queries.finder.views.topic();
     let through = found.through.iter().map(|(partition, offset)| format!("{topic}/{partition}@{offset}"));
@@ -201,8 +244,8 @@ async fn protobuf(
     Ok(response(Format::Protobuf, bytes.into()))
 }
 
-/// Encodes a small answer at once, a large one while it is sent.
-fn written(
+/// Encodes a small answer at once, a large one while it is sent. Its type is JSON, unless the caller sets another.
+pub(super) fn written(
     spans: usize,
     permit: MemoryPermit,
     write: impl FnOnce(&mut Out<'_>) -> io::Result<()> + Send + 'static,
@@ -222,8 +265,8 @@ fn written(
     Ok(response(Format::Json, body))
 }
 
-/// Where the JSON is written.
-enum Out<'a> {
+/// Where an answer is written.
+pub(super) enum Out<'a> {
     Memory(&'a mut Vec<u8>),
     Chunks(&'a mut ChunkWriter),
 }

@@ -134,7 +134,7 @@ fn status<W: Write>(out: &mut W, value: &Status) -> io::Result<()> {
     })
 }
 
-pub(super) fn key_value<W: Write>(out: &mut W, value: &KeyValue) -> io::Result<()> {
+pub(crate) fn key_value<W: Write>(out: &mut W, value: &KeyValue) -> io::Result<()> {
     Object::write(out, |object| {
         object.string("key", &value.key)?;
         match &value.value {
