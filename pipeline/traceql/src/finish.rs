@@ -9,6 +9,7 @@ mod math;
 mod merged_pipeline;
 mod stages;
 mod steps;
+mod tallies;
 
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,8 @@ use crate::ast::{Literal, MetricsExpr, MetricsFunction};
 use crate::collect::labels::LabelKey;
 use crate::limits::SeriesMemory;
 use crate::{EvalError, Grid, GroupLimit};
+
+pub use self::tallies::{Tally, ValueCounts};
 
 /// Maximum number of series of `compare()`: it has a few dozen for each attribute, and needs all of them.
 const COMPARE_SERIES_MAX: usize = 20_000;

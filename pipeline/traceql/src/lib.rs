@@ -36,9 +36,11 @@ mod testing;
 mod validate;
 mod visible_spans;
 
+pub use collect::series::buckets::quantile;
+pub use collect::series::compare::FACET_VALUES_MAX;
 pub use collect::{Collected, Collector, NeedsExemplars, NeedsOutput, SpanTimes};
 pub use error::EvalError;
-pub use finish::{FinishOptions, Finished, Series, SeriesMerger, finish, instant};
+pub use finish::{FinishOptions, Finished, Series, SeriesMerger, Tally, ValueCounts, finish, instant};
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;
 pub use merge::{TagsMerger, TraceOrder, TracesMerger, merge_summary};

@@ -84,6 +84,16 @@ impl SeriesCollector {
         self
     }
 
+    /// Whether comparisons count only what facets need: see [`Hints::facets`](crate::Hints::facets).
+    pub(crate) fn for_facets(mut self, facets: bool) -> Self {
+        for pipeline in &mut self.pipelines {
+            if let PipelineCollector::Compared(compare) = pipeline {
+                compare.facets = facets;
+            }
+        }
+        self
+    }
+
     /// All selected rows, ascending.
     #[allow(clippy::unused_self, clippy::unnecessary_wraps, reason = "as all collectors have it")]
     pub(crate) fn rows_needing_output(

@@ -90,7 +90,7 @@ fn exemplars(merged: &MergedPipeline) -> Vec<Vec<(u32, Exemplar)>> {
 }
 
 /// Labels without that of the bucket, and the bucket's upper edge.
-fn split_bucket(labels: &Labels) -> (Labels, f64) {
+pub(super) fn split_bucket(labels: &Labels) -> (Labels, f64) {
     let (buckets, others): (Labels, Labels) = labels
         .iter()
         .cloned()

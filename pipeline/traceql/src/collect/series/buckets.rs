@@ -36,7 +36,8 @@ pub(crate) fn upper_edge(code: u32) -> f64 {
 
 /// The quantile of counts by upper edge, ascending. Values within a bucket are assumed to be distributed evenly on a
 /// logarithmic scale. At least one value lies at or below the result.
-pub(crate) fn quantile(q: f64, buckets: &[(f64, u64)]) -> f64 {
+#[must_use]
+pub fn quantile(q: f64, buckets: &[(f64, u64)]) -> f64 {
     let total: u64 = buckets.iter().map(|(_, count)| count).sum();
     if total == 0 {
         return f64::NAN;

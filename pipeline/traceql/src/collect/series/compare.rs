@@ -58,6 +58,8 @@ const EXEMPLARS_OF: &str = "name";
 
 /// Maximum number of attributes of a job.
 const ATTRIBUTES_MAX: usize = 500;
+/// With the hint `facets`, a job returns no values of an attribute that has more, except of names and services.
+pub const FACET_VALUES_MAX: usize = 256;
 
 /// Counts values of all attributes.
 #[derive(Debug)]
@@ -73,6 +75,8 @@ pub(crate) struct CompareCollector {
     /// Exemplars of the selection.
     exemplars: Exemplars,
     truncated: bool,
+    /// Leaves out the values of the trace, and those of attributes with many.
+    pub(super) facets: bool,
 }
 
 /// The rows of a batch that have an interval. All lists have the same length.
@@ -127,16 +131,18 @@ impl CompareCollector {
             attributes: Vec::new(),
             exemplars: Exemplars::new(grid.intervals, exemplars_max),
             truncated: false,
+            facets: false,
         }
     }
 
     pub(crate) fn add(&mut self, batches: &Batches<'_>, rows: SelectedRows<'_>) -> Result<(), EvalError> {
         let compared = self.compared(batches, rows)?;
         for (name, intrinsic) in INTRINSICS {
-            let target = Target::Intrinsic(intrinsic);
-            let property =
-                batches.property(&Attribute { parent: false, target, written: name.into() }, Lists::Whole)?;
-            self.count_property(name, property, &compared)?;
+            let attribute =
+                Attribute { parent: false, target: Target::Intrinsic(intrinsic), written: name.into() };
+            if !(self.facets && attribute.needs_trace()) {
+                self.count_property(name, batches.property(&attribute, Lists::Whole)?, &compared)?;
+            }
         }
         let service = Attribute::new(Target::Scoped(SERVICE.0, SERVICE.1.into()));
         self.count_property(&service.written, batches.property(&service, Lists::Whole)?, &compared)?;
@@ -220,7 +226,9 @@ impl CompareCollector {
             return None;
         }
         let name: Arc<str> = name.into();
-        self.attributes.push(AttributeCounts::new(Arc::clone(&name), self.intervals_count));
+        let counts = AttributeCounts::new(Arc::clone(&name), self.intervals_count);
+        let few = self.facets && &*name != Intrinsic::Name.name() && name != written(SERVICE.0, SERVICE.1);
+        self.attributes.push(if few { counts.all_or_none(FACET_VALUES_MAX) } else { counts });
         self.numbers.insert(name, self.attributes.len() - 1);
         Some(self.attributes.len() - 1)
     }

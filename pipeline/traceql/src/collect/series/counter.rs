@@ -90,10 +90,7 @@ impl Counter {
             Some(attribute) => Some(MeasuredValues::new(batches.property(attribute, Lists::Elements)?)),
             None => None,
         };
-        let labels = self
-            .by
-            .iter()
-            .map(|attribute| DictionaryEncoder::new(batches.property(attribute, Lists::Whole)?));
+        let labels = self.by.iter().map(|attribute| DictionaryEncoder::of_label(batches, attribute));
         let labels = labels.collect::<Result<_, _>>()?;
         let mut columns = BatchColumns { batches, side, starts, numbers, labels };
         for start in (0..rows.len()).step_by(CHUNK_ROWS) {

@@ -10,10 +10,10 @@ use arrow::datatypes::Int32Type;
 use hashbrown::HashMap;
 use vivace_otlp::value::Nested;
 
-use super::selected_rows::{Property, SelectedRows, Side};
-use crate::ast::{Kind, Status};
+use super::selected_rows::{Batches, Property, SelectedRows, Side};
+use crate::ast::{Attribute, Kind, Status};
 use crate::collect::labels::LabelKey;
-use crate::{ColumnVector, EvalError, Value};
+use crate::{ColumnVector, EvalError, Lists, Value};
 
 /// Code of a missing value.
 pub(crate) const NIL: u32 = 0;
@@ -124,9 +124,26 @@ impl<'a> NestedCodes<'a> {
 pub(crate) struct DictionaryEncoder<'a> {
     vectors: Vec<(Side, ColumnVector<'a>, Vec<u32>)>,
     default_value: Option<Value<'a>>,
+    /// If set, each row of the filter batch has the value of this other row.
+    parents: Option<Vec<Option<u32>>>,
 }
 
 impl<'a> DictionaryEncoder<'a> {
+    /// Encodes a label of `by()`. That of a parent is read from the parent's row, so its dictionary is of use.
+    pub(crate) fn of_label(batches: &Batches<'a>, attribute: &Attribute) -> Result<Self, EvalError> {
+        if attribute.parent {
+            let own = Attribute { parent: false, ..attribute.clone() };
+            let own = batches.filter.with_lists(Lists::Whole).values(&own)?;
+            // Sparse vectors are read in the order of their rows.
+            if !own.vectors.iter().any(ColumnVector::is_sparse) {
+                let vectors = own.vectors.into_iter().map(|vector| (Side::Filter, vector)).collect();
+                let encoder = Self::new(Property { vectors, default_value: own.default_value })?;
+                return Ok(Self { parents: Some(batches.filter.parent_rows()?), ..encoder });
+            }
+        }
+        Self::new(batches.property(attribute, Lists::Whole)?)
+    }
+
     pub(crate) fn new(property: Property<'a>) -> Result<Self, EvalError> {
         let table = |vector: &ColumnVector<'_>| match vector {
             ColumnVector::Text(array) => Ok(vec![UNKNOWN; texts_of(array)?.len()]),
@@ -140,11 +157,22 @@ impl<'a> DictionaryEncoder<'a> {
         Ok(Self {
             vectors: vectors.collect::<Result<_, EvalError>>()?,
             default_value: property.default_value,
+            parents: None,
         })
     }
 
     /// The codes of the first value of each row.
     pub(crate) fn fill(&mut self, codes: &mut ValueDictionary, rows: SelectedRows<'_>, out: &mut Vec<u32>) {
+        let Some(parents) = &self.parents else { return self.fill_own(codes, rows, out) };
+        let parents: Vec<_> = rows.filter_rows.iter().map(|row| parents[*row as usize]).collect();
+        let (present, mut found) = (parents.iter().flatten().copied().collect::<Vec<_>>(), Vec::new());
+        self.fill_own(codes, SelectedRows { filter_rows: &present, output_rows: &present }, &mut found);
+        let mut found = found.into_iter();
+        out.clear();
+        out.extend(parents.iter().map(|parent| parent.and_then(|_| found.next()).unwrap_or(NIL)));
+    }
+
+    fn fill_own(&mut self, codes: &mut ValueDictionary, rows: SelectedRows<'_>, out: &mut Vec<u32>) {
         out.clear();
         out.resize(rows.len(), NIL);
         // The first vector with a value decides: so it writes last.

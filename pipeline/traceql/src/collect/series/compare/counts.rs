@@ -33,6 +33,8 @@ pub(super) struct AttributeCounts {
     /// By part: all values that were dropped.
     others: IntervalTable,
     intervals: u32,
+    /// If one value is dropped, all are.
+    all_or_none: bool,
 }
 
 impl AttributeCounts {
@@ -43,7 +45,13 @@ impl AttributeCounts {
             values: IntervalTable::new(Fold::Count, intervals, CELLS_MAX),
             others: IntervalTable::new(Fold::Count, intervals, usize::MAX),
             intervals,
+            all_or_none: false,
         }
+    }
+
+    /// Keeps up to `values_max` values, and none if there are more.
+    pub(super) fn all_or_none(self, values_max: usize) -> Self {
+        Self { codes: ValueDictionary::new(values_max, VALUE_BYTES_MAX), all_or_none: true, ..self }
     }
 
     /// Counts spans that have a value.
@@ -61,22 +69,27 @@ impl AttributeCounts {
 
     /// Drops all but the most frequent values.
     pub(super) fn prune(&mut self) {
-        if self.codes.len() <= VALUES_KEPT_MAX {
-            return;
+        if self.all_or_none && self.others.slots() > 0 && self.codes.len() > 1 {
+            self.keep(0, Self::new(Arc::clone(&self.name), self.intervals).all_or_none(0));
+        } else if self.codes.len() > VALUES_KEPT_MAX {
+            // Prune to half, so that this does not happen after every batch.
+            self.keep(VALUES_KEPT_MAX / 2, Self::new(Arc::clone(&self.name), self.intervals));
         }
+    }
+
+    /// Moves all counts to `kept`, with the `most` most frequent values. There must be more.
+    fn keep(&mut self, most: usize, mut kept: Self) {
         let total = |code: u32| (0..PARTS).map(|part| self.values.total(code * PARTS + part)).sum::<u64>();
         let mut ranked: Vec<(Reverse<u64>, &LabelKey, u32)> = (NIL + 1..self.codes.len() as u32)
             .map(|code| (Reverse(total(code)), self.codes.key(code), code))
             .collect();
         // Among equally frequent values the first one wins, so that the order of batches does not matter.
-        ranked.select_nth_unstable(VALUES_KEPT_MAX / 2);
-        let mut kept = Self::new(Arc::clone(&self.name), self.intervals);
+        ranked.select_nth_unstable(most);
         for part in 0..PARTS {
             self.others.each(part, |interval, count, _| kept.count(DROPPED, part, interval, count));
         }
         for (rank, (_, key, old)) in ranked.into_iter().enumerate() {
-            // Prune to half, so that this does not happen after every batch.
-            let code = if rank < VALUES_KEPT_MAX / 2 { kept.codes.key_code(key.clone()) } else { DROPPED };
+            let code = if rank < most { kept.codes.key_code(key.clone()) } else { DROPPED };
             for part in 0..PARTS {
                 self.values
                     .each(old * PARTS + part, |interval, count, _| kept.count(code, part, interval, count));
