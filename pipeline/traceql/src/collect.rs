@@ -113,7 +113,7 @@ impl CollectorKind {
             }
             PlanKind::Series { pipelines, grid, exemplars_max, series_max } => {
                 let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max);
-                Self::Series(series.of(plan.selectors()))
+                Self::Series(series.of(plan.selectors()).for_facets(plan.hints().facets))
             }
             PlanKind::TagNames { scope, names_max } => {
                 Self::Tags(TagsCollector::names(scope.as_deref(), *names_max))

@@ -47,6 +47,9 @@ pub struct Hints {
     pub exemplars: Option<usize>,
     /// `most_recent`.
     pub most_recent: Option<bool>,
+    /// `facets = true`: `compare()` leaves out the values of the trace, so it needs no full traces, and the values of
+    /// attributes that have many.
+    pub facets: bool,
 }
 
 /// The kind of result.

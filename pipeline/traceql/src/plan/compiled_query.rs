@@ -124,7 +124,7 @@ impl CompiledQuery {
             needs_full_trace |= full_trace::selector_needs(&selector)
                 | columns_of(*pipeline, &mut filter_columns, &mut output_columns)?;
             // A comparison returns the root name of each span, which a fragment may lack.
-            let compares = matches!(pipeline.1, MetricsFunction::Compare { .. });
+            let compares = matches!(pipeline.1, MetricsFunction::Compare { .. }) && !hints(query).facets;
             needs_full_trace |= compares && !full_trace::only_roots(&selector);
             if compares && needs_full_trace {
                 let children = Attribute::new(Target::Intrinsic(Intrinsic::ChildCount));
@@ -284,6 +284,7 @@ fn hints(query: &Query) -> Hints {
             ("exemplars", Literal::Int(count)) => hints.exemplars = usize::try_from(*count).ok(),
             ("exemplars", Literal::Bool(false)) => hints.exemplars = Some(0),
             ("most_recent", Literal::Bool(value)) => hints.most_recent = Some(*value),
+            ("facets", Literal::Bool(value)) => hints.facets = *value,
             _ => {}
         }
     }

@@ -222,7 +222,7 @@ fn plans_tell_how_much_work_they_may_be() {
 fn hints() {
     assert_eq!(
         plan("{ } with(most_recent=true)").hints(),
-        Hints { most_recent: Some(true), exemplars: None }
+        Hints { most_recent: Some(true), exemplars: None, facets: false }
     );
     let of = |query: &str| ScanPlan::new(&series(query)).unwrap().hints().exemplars;
     assert_eq!(of("{ } | rate() with(exemplars=false)"), Some(0));
