@@ -28,22 +28,27 @@ pub(crate) struct SeriesQuery {
     pub(crate) series_max: usize,
 }
 
-/// The series of a query.
+/// The series of a query, or what else was made of its counts.
 #[derive(Clone, Debug)]
-pub(crate) struct SeriesResult {
+pub(crate) struct SeriesResult<T = Finished> {
     pub(crate) grid: Grid,
     /// Empty in progress reports: clients never remove a series, and it may not be among the final ones.
-    pub(crate) finished: Finished,
+    pub(crate) finished: T,
     pub(crate) totals: Totals,
     pub(crate) damaged: Vec<Arc<Damaged>>,
     /// Memory of the series.
     memory: Option<Arc<Permit>>,
 }
 
-impl SeriesResult {
+impl<T> SeriesResult<T> {
     /// Memory of the series.
     pub(crate) fn bytes(&self) -> usize {
         self.memory.as_ref().map_or(0, |memory| memory.bytes())
+    }
+
+    /// The result, and its memory.
+    pub(crate) fn into_parts(self) -> (T, Option<Arc<Permit>>) {
+        (self.finished, self.memory)
     }
 }
 
@@ -59,8 +64,27 @@ impl Searcher {
     pub(crate) async fn series(
         &self,
         query: &SeriesQuery,
-        mut reports: Reports<SeriesResult>,
+        reports: Reports<SeriesResult>,
     ) -> Result<SeriesResult, QueryError> {
+        let masked = query.search.masked;
+        let finish = move |merger: &SeriesMerger| {
+            let mut finished = merger.finish().map_err(QueryError::of_evaluation)?;
+            if masked {
+                // `compare()` returns the name of each trace's root.
+                finished.series.retain(|series| !reveals_other_spans(series));
+            }
+            Ok(finished)
+        };
+        self.merged_series(query, reports, finish).await
+    }
+
+    /// Runs the jobs of a metrics query. `finish` makes the result of their merged counts, off the async threads.
+    pub(crate) async fn merged_series<T: Send + 'static>(
+        &self,
+        query: &SeriesQuery,
+        mut reports: Reports<SeriesResult>,
+        finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
+    ) -> Result<SeriesResult<T>, QueryError> {
         let SeriesQuery { search, query, grid, exemplars_max, series_max } = query;
         let Body::Metrics(body) = &query.body else {
             return Err(QueryError::Invalid("the query is no metrics query".into()));
@@ -98,17 +122,7 @@ impl Searcher {
         }
         let (totals, damaged) = (run.totals(), run.damaged());
         memory.grow(merger.finished_bytes())?;
-        let masked = search.masked;
-        let finish = move || {
-            let mut finished = merger.finish().map_err(QueryError::of_evaluation)?;
-            drop(merger);
-            if masked {
-                // `compare()` returns the name of each trace's root.
-                finished.series.retain(|series| !reveals_other_spans(series));
-            }
-            Ok((finished, memory))
-        };
-        let (finished, memory) = compute(finish).await?;
+        let (finished, memory) = compute(move || Ok((finish(&merger)?, memory))).await?;
         Ok(SeriesResult { grid: *grid, finished, totals, damaged, memory: Some(Arc::new(memory)) })
     }
 }

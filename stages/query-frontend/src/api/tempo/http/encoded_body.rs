@@ -16,6 +16,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http_body::{Frame, SizeHint};
 use prost::Message;
+use serde::Serialize;
 use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
 use vivace_model::ByteSize;
 
@@ -63,6 +64,20 @@ where
     };
     let body = compute(encode).await?;
     Ok((StatusCode::OK, [(header::CONTENT_TYPE, format.content_type())], body).into_response())
+}
+
+/// Encodes an answer of our own routes as JSON, unless it is too large.
+pub(super) async fn encode_json(
+    answer: impl Serialize + Send + 'static,
+    api: &Tempo,
+) -> Result<Response, QueryError> {
+    let mut encoded = Encoded::new(&api.memory, api.config.answer_bytes_max);
+    let encode = move || {
+        let written = serde_json::to_writer(&mut encoded, &answer);
+        written.map_err(|_| encoded.failure()).map(|()| encoded.into_body())
+    };
+    let body = compute(encode).await?;
+    Ok((StatusCode::OK, [(header::CONTENT_TYPE, Format::Json.content_type())], body).into_response())
 }
 
 /// Refuses an answer that is too large.

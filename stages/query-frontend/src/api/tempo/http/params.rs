@@ -30,6 +30,20 @@ impl Params {
         (!value.is_empty()).then_some(value)
     }
 
+    /// All parameters of that name, also empty ones.
+    pub(super) fn all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        self.0.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
+    /// A number from 1 to `most`.
+    pub(super) fn count(&self, name: &str, default: u32, most: u32) -> Result<u32, QueryError> {
+        let count = self.number(name)?.unwrap_or(default);
+        if !(1..=most).contains(&count) {
+            return Err(QueryError::Invalid(format!("{name} must be from 1 to {most}, not {count}")));
+        }
+        Ok(count)
+    }
+
     /// `start` and `end`: both or none. Some clients send zeros for none.
     pub(super) fn range(&self) -> Result<Option<Range<UnixNanos>>, QueryError> {
         let invalid = |text: &str| Err(QueryError::Invalid(text.into()));

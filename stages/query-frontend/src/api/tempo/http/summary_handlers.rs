@@ -1,7 +1,22 @@
 //! Summaries of many spans: facets, peers, services and their map.
+//! Each is a metrics query of several pipelines, whose counts become something other than series.
+
+mod facets;
+mod peers;
+mod scanner;
+mod service_map;
+mod services;
+mod timings;
+
+use axum::routing::get;
 
 use super::Route;
 
 pub(super) fn routes() -> Vec<Route> {
-    Vec::new()
+    vec![
+        ("/api/search/facets", get(facets::facets)),
+        ("/api/metrics/peers", get(peers::peers)),
+        ("/api/metrics/services", get(services::services)),
+        ("/api/metrics/service-map", get(service_map::service_map)),
+    ]
 }

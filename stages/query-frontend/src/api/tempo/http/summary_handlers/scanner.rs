@@ -1,0 +1,189 @@
+//! Runs the metrics queries of one summary.
+//! Owns: what all summaries share: tenants, time range, mask, limits, and what an answer says of its costs and gaps.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use axum::response::Response;
+use parking_lot::Mutex;
+use serde::Serialize;
+use vivace_memory::Permit;
+use vivace_model::{TenantId, UnixNanos};
+use vivace_proto::internal::JobCosts;
+use vivace_proto::internal::search::Kind;
+use vivace_traceql::ast::Body;
+use vivace_traceql::{Grid, SeriesMerger, parse};
+
+use crate::QueryError;
+use crate::api::tempo::Tempo;
+use crate::api::tempo::http::costs;
+use crate::api::tempo::http::encoded_body::encode_json;
+use crate::api::tempo::http::params::Params;
+use crate::api::tempo::requests::SeriesRequest;
+use crate::api::tempo::visible::Visible;
+use crate::compute::compute_over;
+use crate::query::Reports;
+use crate::view::damage::{self, DAMAGED_BLOCKS, Damaged};
+
+/// One interval for all times. The range of the search still chooses the spans, and the cached result of a block serves
+/// every range that contains it.
+const ALL_TIMES: Grid = Grid::instant(0, i64::MAX as u64);
+
+/// The request for a summary.
+pub(super) struct Scanner {
+    pub(super) params: Params,
+    pub(super) visible: Visible,
+    api: Arc<Tempo>,
+    tenants: Vec<TenantId>,
+    range: Range<UnixNanos>,
+    notes: Mutex<Notes>,
+}
+
+/// What the scans so far have to add to the answer.
+#[derive(Default)]
+struct Notes {
+    costs: Option<JobCosts>,
+    damaged: Vec<Arc<Damaged>>,
+    truncated: bool,
+    /// Of their results.
+    memory: Vec<Arc<Permit>>,
+}
+
+#[derive(Serialize)]
+struct Answer<T> {
+    #[serde(flatten)]
+    summary: T,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    message: String,
+}
+
+impl FromRequestParts<Arc<Tempo>> for Scanner {
+    type Rejection = QueryError;
+
+    async fn from_request_parts(parts: &mut Parts, api: &Arc<Tempo>) -> Result<Self, QueryError> {
+        let tenants = api.tenancy.tenants(&parts.headers)?;
+        let params = Params::of(&parts.uri)?;
+        let range = params.range_or_last_hour(api.now())?;
+        let visible = Visible::of(&parts.extensions);
+        Ok(Self { params, visible, api: Arc::clone(api), tenants, range, notes: Mutex::default() })
+    }
+}
+
+impl Scanner {
+    /// Length of the time range.
+    pub(super) fn seconds(&self) -> f64 {
+        self.range.end.since(self.range.start).as_secs_f64()
+    }
+
+    /// The time range in equal parts, to the nanosecond.
+    pub(super) const fn slices(&self, intervals: u32) -> Grid {
+        let Range { start, end } = self.range;
+        Grid { start: start.0, step: (end.0 - start.0).div_ceil(intervals as u64), intervals }
+    }
+
+    /// The spans of a search query that the caller may see, as a pipeline that more stages can follow.
+    pub(super) async fn spans(&self, query: &str) -> Result<VisibleSelection, QueryError> {
+        let (text, visible) = (query.to_owned(), self.visible.clone());
+        let limit = move || {
+            let query = parse(&text).map_err(|error| QueryError::Invalid(error.to_string()))?;
+            match visible.limit(query, &text)?.0.body {
+                Body::Spans(pipeline) => Ok(VisibleSelection(pipeline.to_string())),
+                Body::Metrics(_) => {
+                    Err(QueryError::Invalid("q must be a search, not a metrics query".into()))
+                }
+            }
+        };
+        compute_over(self.visible.compile_bytes(query), limit).await
+    }
+
+    /// Runs a scan in one pass over the data. `finish` reads its counts, off the async threads.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        scan: Scan,
+        finish: impl FnOnce(&SeriesMerger) -> T + Send + 'static,
+    ) -> Result<T, QueryError> {
+        let searcher = &self.api.queries.searcher;
+        let request = SeriesRequest {
+            query: format!("{}{}", scan.pipelines.join(" + "), scan.hints),
+            range: self.range.clone(),
+            step: 0,
+            exemplars: 0,
+            series_max: 0,
+            instant: true,
+            // Each pipeline begins with a visible selection.
+            visible: Visible::default(),
+        };
+        let (tenants, config) = (self.tenants.clone(), searcher.settings_for(&self.tenants));
+        let bytes = vivace_traceql::compile_bytes(&request.query);
+        let mut query = compute_over(bytes, move || request.to_query(tenants, &config)).await?;
+        query.search.masked = self.visible.filter().is_some();
+        query.grid = scan.grid.unwrap_or(ALL_TIMES);
+        if let Some(Kind::Series(kind)) = &mut query.search.search.kind {
+            Grid { start: kind.grid_start, step: kind.step, intervals: kind.intervals } = query.grid;
+        }
+        let finish = |merger: &SeriesMerger| Ok((finish(merger), merger.is_truncated()));
+        let found = searcher.merged_series(&query, Reports::none(), finish).await?;
+        let mut notes = self.notes.lock();
+        JobCosts::add(&mut notes.costs, found.totals.costs);
+        // A later scan meets the same files.
+        if found.damaged.len() > notes.damaged.len() {
+            notes.damaged.clone_from(&found.damaged);
+        }
+        let ((result, truncated), memory) = found.into_parts();
+        notes.truncated |= truncated;
+        notes.memory.extend(memory);
+        Ok(result)
+    }
+
+    /// Makes the answer say that there were too many values to count all.
+    pub(super) fn note_truncated(&self) {
+        self.notes.lock().truncated = true;
+    }
+
+    /// Makes a summary as one query of the tenants, and its response. `text` is what own traces show of it.
+    pub(super) async fn answer<T: Serialize + Send + 'static>(
+        &self,
+        text: &str,
+        summary: impl Future<Output = Result<T, QueryError>>,
+    ) -> Result<Response, QueryError> {
+        let summary = self.api.queries.limited(&self.tenants, text, Box::pin(summary)).await?;
+        let Notes { costs, damaged, truncated, memory: _memory } = std::mem::take(&mut *self.notes.lock());
+        let limit = truncated.then(|| "there are too many values to count all; some are missing".to_owned());
+        let message = limit.into_iter().chain(damage::message(&damaged)).collect::<Vec<_>>().join("; ");
+        let mut response = encode_json(Answer { summary, message }, &self.api).await?;
+        let headers = response.headers_mut();
+        headers.extend(costs::header(costs).map(|costs| (costs::SERVER_TIMING, costs)));
+        headers.extend(damage::header(&damaged).map(|damaged| (DAMAGED_BLOCKS, damaged)));
+        Ok(response)
+    }
+}
+
+/// A pipeline that selects only spans that the caller may see.
+pub(super) struct VisibleSelection(String);
+
+impl VisibleSelection {
+    /// Those of its spans that meet a condition, which must reveal nothing of hidden spans.
+    pub(super) fn and(&self, condition: &str) -> Self {
+        Self(format!("{} | {{ {condition} }}", self.0))
+    }
+}
+
+/// Metrics pipelines that are evaluated together.
+#[derive(Default)]
+pub(super) struct Scan {
+    pipelines: Vec<String>,
+    /// None: one interval.
+    pub(super) grid: Option<Grid>,
+    /// Follows the pipelines.
+    pub(super) hints: &'static str,
+}
+
+impl Scan {
+    /// Adds a pipeline, and returns the number of its tallies.
+    pub(super) fn add(&mut self, spans: &VisibleSelection, function: &str) -> usize {
+        self.pipelines.push(format!("({} | {function})", spans.0));
+        self.pipelines.len() - 1
+    }
+}

@@ -1,0 +1,140 @@
+//! `/api/metrics/service-map`: who calls whom.
+//! Owns: nodes, and the edges between services. Does not own: what is called but sends no spans (`targets`).
+
+mod targets;
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use axum::response::Response;
+use serde::Serialize;
+use vivace_traceql::SeriesMerger;
+use vivace_traceql::ast::Literal;
+
+use self::targets::TargetTimer;
+use super::scanner::{Scan, Scanner};
+use super::services::{Name, SERVICE, Service, ServiceTimer, UniqueNames};
+use super::timings::{Numbers, Timer, Timings};
+use crate::QueryError;
+
+const CALLER: &str = "parent.resource.service.name";
+/// Nodes that are no services; a crawler calls countless hosts.
+const TARGETS_MAX: usize = 200;
+
+#[derive(Serialize)]
+struct ServiceMap {
+    seconds: f64,
+    nodes: Vec<Node>,
+    edges: Vec<Edge>,
+}
+
+#[derive(Serialize)]
+struct Node {
+    name: String,
+    #[serde(rename = "type")]
+    kind: &'static str,
+    #[serde(flatten)]
+    numbers: Numbers,
+    query: String,
+}
+
+#[derive(Serialize)]
+struct Edge {
+    from: String,
+    to: String,
+    #[serde(flatten)]
+    numbers: Numbers,
+    query: String,
+}
+
+/// The pipelines of a map.
+struct MapTimer {
+    services: ServiceTimer,
+    /// Spans by the service of their parent, and their own.
+    children: Timer,
+    targets: TargetTimer,
+    masked: bool,
+    seconds: f64,
+}
+
+pub(super) async fn service_map(scanner: Scanner) -> Result<Response, QueryError> {
+    let summary = async {
+        let (mut scan, masked) = (Scan::default(), scanner.visible.filter().is_some());
+        // With a mask, the parent must be visible, too.
+        let children = scanner.spans(if masked { "{ } > { }" } else { "{ }" }).await?;
+        let timer = MapTimer {
+            services: ServiceTimer::new(&scanner, &mut scan).await?,
+            children: Timer::new(&mut scan, &children, &[CALLER, SERVICE]),
+            targets: TargetTimer::new(&scanner, &mut scan).await?,
+            masked,
+            seconds: scanner.seconds(),
+        };
+        let (map, truncated) = scanner.run(scan, move |merger| timer.map(merger)).await?;
+        if truncated {
+            scanner.note_truncated();
+        }
+        Ok(map)
+    };
+    scanner.answer("service map", summary).await
+}
+
+impl Node {
+    fn of(service: &Service) -> Self {
+        let (numbers, query) = (service.requests.numbers(), service.query());
+        Self { name: service.name.clone(), kind: "service", numbers, query }
+    }
+}
+
+impl MapTimer {
+    /// The map, and whether targets were left out.
+    fn map(&self, merger: &SeriesMerger) -> (ServiceMap, bool) {
+        let (mut nodes, mut edges) = (Vec::new(), Vec::new());
+        let (mut names, mut services) = (UniqueNames::default(), BTreeMap::new());
+        for service in self.services.services(merger, &mut names) {
+            nodes.push(Node::of(&service));
+            services.insert(service.value, service.name);
+        }
+        let between = |labels: &[Literal]| match labels {
+            [from, to] if from != to && *from != Literal::Nil => Some((Name::of(from), Name::of(to))),
+            _ => None,
+        };
+        let calls = self.children.groups(merger, between);
+        // The spans of a caller may have started before the range.
+        for service in calls.keys().flat_map(|(from, to)| [from, to]) {
+            services.entry(service.clone()).or_insert_with(|| {
+                let idle = Service::new(service.clone(), Timings::default(), &mut names);
+                nodes.push(Node::of(&idle));
+                idle.name
+            });
+        }
+        for ((from, to), timings) in &calls {
+            let (numbers, query) = (timings.numbers(), self.query(from, to));
+            edges.push(Edge { from: services[from].clone(), to: services[to].clone(), numbers, query });
+        }
+        let targets = self.targets.targets(merger);
+        let truncated = targets.len() > TARGETS_MAX;
+        for target in targets.into_iter().take(TARGETS_MAX) {
+            let name = names.give(&target.name, target.kind);
+            for (caller, timings) in &target.callers {
+                // A caller is missing only if series were dropped, which the answer says.
+                let Some(from) = services.get(caller).cloned() else { continue };
+                let query = format!("{{ {SERVICE} = {} && {} }}", caller.literal, target.condition);
+                edges.push(Edge { from, to: name.clone(), numbers: timings.numbers(), query });
+            }
+            let query = format!("{{ {} }}", target.condition);
+            nodes.push(Node { name, kind: target.kind, numbers: target.calls.numbers(), query });
+        }
+        edges.sort_by_key(|edge| Reverse(edge.numbers.requests));
+        (ServiceMap { seconds: self.seconds, nodes, edges }, truncated)
+    }
+
+    /// Finds the spans of an edge. A caller with a mask may not use `parent.`.
+    fn query(&self, from: &Name, to: &Name) -> String {
+        let (from, to) = (&from.literal, &to.literal);
+        if self.masked {
+            format!("{{ {SERVICE} = {from} }} > {{ {SERVICE} = {to} }}")
+        } else {
+            format!("{{ {SERVICE} = {to} && {CALLER} = {from} }}")
+        }
+    }
+}

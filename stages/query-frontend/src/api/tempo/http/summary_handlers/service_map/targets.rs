@@ -1,0 +1,132 @@
+//! Finds what services call but what sends no spans: databases, queues, the servers of others.
+//! Owns: the attributes that name a target, and the conditions that find its calls.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use vivace_traceql::SeriesMerger;
+use vivace_traceql::ast::Literal;
+
+use crate::QueryError;
+use crate::api::tempo::http::summary_handlers::scanner::{Scan, Scanner};
+use crate::api::tempo::http::summary_handlers::services::{Name, SERVICE};
+use crate::api::tempo::http::summary_handlers::timings::{Timer, Timings};
+
+const CALL: &str = "kind = client || kind = producer";
+const DATABASE: &str = "database";
+/// The first of these attributes that a call has names its target, and says what kind that is.
+const NAMING: [(&str, &str); 6] = [
+    ("span.db.system.name", DATABASE),
+    ("span.db.system", DATABASE),
+    ("span.messaging.system", "queue"),
+    ("span.service.peer.name", "external"),
+    ("span.peer.service", "external"),
+    ("span.server.address", "external"),
+];
+
+/// Something that is called and sends no spans.
+pub(super) struct Target {
+    pub(super) name: String,
+    pub(super) kind: &'static str,
+    /// What its calls meet, and no other span of the range.
+    pub(super) condition: String,
+    pub(super) calls: Timings,
+    /// The same calls by their service.
+    pub(super) callers: Vec<(Name, Timings)>,
+}
+
+/// The pipelines that time calls.
+pub(super) struct TargetTimer {
+    /// By the naming attributes, then the service.
+    calls: Timer,
+    /// Counts the calls that have children, by the naming attributes.
+    answered: usize,
+}
+
+/// Name and kind of a target.
+type Key = (String, &'static str);
+/// An index in [`NAMING`], and a value of that attribute as in queries.
+type Naming = (usize, String);
+
+impl TargetTimer {
+    pub(super) async fn new(scanner: &Scanner, scan: &mut Scan) -> Result<Self, QueryError> {
+        let calls = scanner.spans(&format!("{{ {CALL} }}")).await?;
+        let naming = NAMING.map(|(attribute, _)| attribute);
+        let count = format!("count_over_time() by({})", naming.join(", "));
+        Ok(Self {
+            calls: Timer::new(scan, &calls, &[&naming[..], &[SERVICE]].concat()),
+            answered: scan.add(&calls.and("span:childCount > 0"), &count),
+        })
+    }
+
+    /// All databases, and what else leaves most of its calls without a child. Those with most calls come first.
+    pub(super) fn targets(&self, merger: &SeriesMerger) -> Vec<Target> {
+        let mut answered: BTreeMap<Key, u64> = BTreeMap::new();
+        for tally in merger.tallies(self.answered) {
+            if let Some(key) = key_of(&tally.labels) {
+                *answered.entry(key).or_default() += tally.spans();
+            }
+        }
+        let mut callers: BTreeMap<Key, Vec<_>> = BTreeMap::new();
+        let by_caller = self.calls.groups(merger, |labels| key_of(labels).zip(labels.last().map(Name::of)));
+        for ((key, caller), timings) in by_caller {
+            callers.entry(key).or_default().push((caller, timings));
+        }
+        let mut conditions = Conditions::default();
+        let mut all = self.calls.groups(merger, |labels| conditions.add(labels));
+        all.retain(|key, calls| {
+            key.1 == DATABASE || answered.get(key).is_none_or(|some| some * 2 < calls.spans())
+        });
+        let target = |(key, calls): (Key, Timings)| {
+            let (condition, callers) = (conditions.of(&key), callers.remove(&key).unwrap_or_default());
+            Target { name: key.0, kind: key.1, condition, calls, callers }
+        };
+        let mut targets: Vec<_> = all.into_iter().map(target).collect();
+        targets.sort_by_cached_key(|target| Reverse(target.calls.spans()));
+        targets
+    }
+}
+
+/// The naming attributes that a call has, with their indexes.
+fn present(labels: &[Literal]) -> impl Iterator<Item = (usize, &Literal)> {
+    labels.iter().take(NAMING.len()).enumerate().filter(|(_, value)| **value != Literal::Nil)
+}
+
+fn key_of(labels: &[Literal]) -> Option<Key> {
+    present(labels).next().map(|(index, value)| (value.plain().into_owned(), NAMING[index].1))
+}
+
+/// Makes the shortest conditions that tell the calls of targets apart.
+#[derive(Default)]
+struct Conditions {
+    namings: BTreeMap<Key, BTreeSet<Naming>>,
+    /// The attributes that come first in some calls with this value.
+    preceding: BTreeMap<Naming, BTreeSet<usize>>,
+}
+
+impl Conditions {
+    /// Takes note of calls, and returns their target.
+    fn add(&mut self, labels: &[Literal]) -> Option<Key> {
+        let key = key_of(labels)?;
+        let mut namings = present(labels).map(|(index, value)| (index, value.to_string()));
+        let first = namings.next()?;
+        for later in namings {
+            self.preceding.entry(later).or_default().insert(first.0);
+        }
+        self.namings.entry(key.clone()).or_default().insert(first);
+        Some(key)
+    }
+
+    fn of(&self, key: &Key) -> String {
+        let alternative = |naming: &Naming| {
+            let preceding = self.preceding.get(naming).into_iter().flatten();
+            let absent: String = preceding.map(|index| format!(" && {} = nil", NAMING[*index].0)).collect();
+            format!("{} = {}{absent}", NAMING[naming.0].0, naming.1)
+        };
+        let alternatives: Vec<_> = self.namings.get(key).into_iter().flatten().map(alternative).collect();
+        match alternatives.as_slice() {
+            [only] => format!("{only} && ({CALL})"),
+            several => format!("(({})) && ({CALL})", several.join(") || (")),
+        }
+    }
+}
