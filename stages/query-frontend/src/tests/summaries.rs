@@ -1,5 +1,39 @@
 //! Tests of facets, peers, services and their map: each number is compared with what the query of its answer counts.
 
+mod facets;
+mod services;
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::Request;
+use object_store::{ObjectStoreExt, PutPayload};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value as Json;
+use tower::ServiceExt;
+use vivace_access::Mask;
+use vivace_proto::otlp::common::any_value::Value;
+use vivace_proto::otlp::common::{AnyValue, KeyValue};
+use vivace_proto::otlp::resource::Resource;
+use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_sample::Shop;
+use vivace_traceql::VisibleSpans;
+
+use super::fixture::{Fixture, NOW, Options, TRACE, home};
+use crate::Config;
+
+const S: u64 = 1_000_000_000;
+/// When the spans of these tests begin.
+const BEGIN: u64 = NOW.0 - 600 * S;
+const ROUTES: [&str; 4] = [
+    "/api/search/facets?",
+    "/api/metrics/peers?service=a&name=work&duration=1s",
+    "/api/metrics/services?",
+    "/api/metrics/service-map?",
+];
+
 /// Requests to a route of these tests for the test of access, and whether answers have the texts of spans.
 pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
     let (has_spans, parameters): (bool, &[&str]) = match path {
@@ -12,4 +46,178 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
         _ => return None,
     };
     Some((has_spans, parameters.iter().map(|parameters| format!("{path}?{parameters}")).collect()))
+}
+
+/// Somebody who asks about a time range.
+struct Caller {
+    fixture: Fixture,
+    range: Range<u64>,
+    mask: Option<&'static str>,
+}
+
+impl Caller {
+    /// With these blocks, and these spans in the log.
+    async fn new(config: Config, blocks: &[TracesData], recent: TracesData) -> Self {
+        let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
+        let fixture = Fixture::new(Options { config, querier, ..Options::default() }).await;
+        for block in blocks {
+            fixture.append(home(), &[TracesData::default()]).await;
+            fixture.ingest(home(), 1, block).await;
+        }
+        fixture.append(home(), &[recent]).await;
+        fixture.refresh().await;
+        Self { fixture, range: BEGIN..NOW.0, mask: None }
+    }
+
+    async fn of_block(resource_spans: Vec<ResourceSpans>) -> Self {
+        Self::new(Config::default(), &[TracesData { resource_spans }], TracesData::default()).await
+    }
+
+    /// Traces of the shop, each with parts in two blocks and in the log. The range leaves some out at both ends.
+    async fn of_shop() -> Self {
+        let trace_interval = Duration::from_secs(1);
+        let mut shop =
+            Shop::new(vivace_sample::Options { start: BEGIN, trace_interval, ..Default::default() });
+        let mut parts: [TracesData; 3] = Default::default();
+        for (number, spans) in (0..60).flat_map(|_| shop.next_trace().resource_spans).enumerate() {
+            parts[number % 3].resource_spans.push(spans);
+        }
+        let [first, second, recent] = parts;
+        let caller = Self::new(Config::default(), &[first, second], recent).await;
+        Self { range: BEGIN + 3 * S + 7..BEGIN + 50 * S, ..caller }
+    }
+
+    async fn send(&self, path: &str) -> (u16, String) {
+        let Range { start, end } = self.range;
+        let mut request =
+            Request::get(format!("{path}&start={start}&end={end}")).body(Body::empty()).unwrap();
+        if let Some(mask) = self.mask {
+            request.extensions_mut().insert(Mask(Arc::new(VisibleSpans::parse(mask).unwrap())));
+        }
+        let (head, body) = self.fixture.router.clone().oneshot(request).await.unwrap().into_parts();
+        assert_eq!(head.headers.contains_key("server-timing"), head.status == 200, "{path}");
+        let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+        (head.status.as_u16(), String::from_utf8(body.into()).unwrap())
+    }
+
+    async fn get(&self, path: &str) -> Json {
+        let (status, body) = self.send(path).await;
+        assert_eq!(status, 200, "{path}: {body}");
+        serde_json::from_str(&body).unwrap()
+    }
+
+    /// The only value of a metrics query.
+    async fn measure(&self, query: &str) -> f64 {
+        let answer = self.get(&format!("/api/metrics/query?q={}", encoded(query))).await;
+        answer["series"][0]["value"].as_f64().unwrap_or_default()
+    }
+
+    /// The spans that a search query finds.
+    async fn count(&self, query: &str) -> u64 {
+        self.measure(&format!("{query} | count_over_time()")).await as u64
+    }
+}
+
+fn encoded(text: &str) -> String {
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+}
+
+fn list<'a>(of: &'a Json, name: &str) -> &'a [Json] {
+    of[name].as_array().unwrap()
+}
+
+fn texts<'a>(of: &'a [Json], name: &str) -> Vec<&'a str> {
+    of.iter().map(|item| item[name].as_str().unwrap()).collect()
+}
+
+fn attribute(key: &str, value: Value) -> KeyValue {
+    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
+}
+
+fn text(key: &str, value: &str) -> KeyValue {
+    attribute(key, Value::StringValue(value.into()))
+}
+
+/// A span that takes as many milliseconds as its id says. The parent 0 is none.
+fn span(id: u64, parent: u64, kind: i32, attributes: Vec<KeyValue>) -> Span {
+    Span {
+        trace_id: TRACE.to_vec(),
+        span_id: id.to_be_bytes().to_vec(),
+        parent_span_id: if parent == 0 { Vec::new() } else { parent.to_be_bytes().to_vec() },
+        name: "work".into(),
+        kind,
+        start_time_unix_nano: BEGIN + id,
+        end_time_unix_nano: BEGIN + id + id * 1_000_000,
+        attributes,
+        ..Span::default()
+    }
+}
+
+fn of_resource(attributes: Vec<KeyValue>, spans: Vec<Span>) -> ResourceSpans {
+    let resource = Some(Resource { attributes, ..Resource::default() });
+    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
+    ResourceSpans { resource, scope_spans, ..ResourceSpans::default() }
+}
+
+fn of_service(name: &str, spans: Vec<Span>) -> ResourceSpans {
+    of_resource(vec![text("service.name", name)], spans)
+}
+
+#[tokio::test]
+async fn answers_say_that_a_block_is_damaged() {
+    let caller = Caller::of_block(vec![of_service("a", vec![span(1, 0, 2, vec![])])]).await;
+    for route in ROUTES {
+        assert_eq!(caller.get(route).await.get("message"), None, "{route}");
+    }
+    let more = TracesData { resource_spans: vec![of_service("b", vec![span(2, 1, 2, vec![])])] };
+    let bad = caller.fixture.ingest(home(), 1, &more).await;
+    caller.fixture.store.put(&bad.path(), PutPayload::from(vec![0xa5; bad.bytes as usize])).await.unwrap();
+    caller.fixture.refresh().await;
+    for route in ROUTES {
+        let answer = caller.get(route).await;
+        assert!(answer["message"].as_str().unwrap().contains(bad.path().as_ref()), "{answer}");
+        assert!(answer.to_string().contains(r#"\"a\""#), "{answer}");
+        assert_eq!(
+            caller.fixture.get(route, &[]).await.header("x-vivace-damaged-blocks"),
+            bad.path().as_ref()
+        );
+    }
+}
+
+#[tokio::test]
+async fn wrong_requests_are_told_why() {
+    let mut caller = Caller::new(Config::default(), &[], TracesData::default()).await;
+    for (path, why) in [
+        ("/api/search/facets?q=%7B", "unexpected end"),
+        ("/api/search/facets?q=%7B%7D%7Crate()", "must be a search"),
+        ("/api/search/facets?limit=0", "limit must be from 1 to 50"),
+        ("/api/search/facets?values=x", "values must be a number"),
+        ("/api/search/facets?attribute=colour", "unknown tag"),
+        ("/api/metrics/peers?name=a&duration=1", "service is missing"),
+        ("/api/metrics/peers?service=a&name=a", "duration is missing"),
+        ("/api/metrics/peers?service=a&name=a&duration=-1", "duration must be"),
+        ("/api/metrics/peers?service=a&name=a&duration=1&kind=x", "kind must be one of"),
+        ("/api/metrics/services?points=501", "points must be from 1 to 500"),
+    ] {
+        let (status, answer) = caller.send(path).await;
+        assert!(status == 400 && answer.contains(why), "{path}: {status} {answer}");
+    }
+    for route in ROUTES {
+        caller.range.start = NOW.0 - 24 * 3600 * S;
+        caller.get(route).await;
+        caller.range.start = NOW.0 - 48 * 3600 * S;
+        let (status, answer) = caller.send(route).await;
+        assert!(status == 400 && answer.contains("METRICS_RANGE_MAX"), "{route}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn cached_blocks_serve_a_range_that_slides() {
+    let mut caller = Caller::of_block(vec![of_service("a", vec![span(1, 0, 2, vec![])])]).await;
+    for route in &ROUTES[..2] {
+        let (first, hits) = (caller.get(route).await, caller.fixture.metrics.cache_hits.get());
+        caller.range = caller.range.start - 7..caller.range.end - 7;
+        assert_eq!(caller.get(route).await, first);
+        assert_eq!(caller.fixture.metrics.cache_hits.get(), hits + 1, "{route}");
+    }
 }

@@ -1,0 +1,151 @@
+//! Peers, services and their map.
+
+use serde_json::{Value as Json, json};
+use vivace_proto::otlp::trace::{Span, Status};
+
+use super::{BEGIN, Caller, encoded, list, of_resource, of_service, span, text, texts};
+
+const INTERNAL: i32 = 1;
+const SERVER: i32 = 2;
+const CLIENT: i32 = 3;
+const PRODUCER: i32 = 4;
+const ODD: &str = "a \"b\"\\\n";
+
+async fn check_counts(caller: &Caller, items: &[Json]) {
+    for (item, query) in items.iter().zip(texts(items, "query")) {
+        assert_eq!(item["requests"], caller.count(query).await, "{item}");
+        assert_eq!(item["errors"], caller.count(&format!("{query} | {{ status = error }}")).await, "{item}");
+    }
+}
+
+async fn check_quantiles(caller: &Caller, item: &Json) {
+    let query = item["query"].as_str().unwrap();
+    let of =
+        async |function: &str| (caller.measure(&format!("{query} | {function}")).await * 1e9).round() as u64;
+    let (shortest, longest) = (of("min_over_time(duration)").await, of("max_over_time(duration)").await);
+    for (name, q) in [("p50", 0.5), ("p95", 0.95)] {
+        let estimate = of(&format!("quantile_over_time(duration, {q})")).await;
+        assert_eq!(item[name], estimate.clamp(shortest, longest), "{name} of {item}");
+    }
+}
+
+/// The map, after checking its counts.
+async fn checked_map(caller: &Caller) -> Json {
+    let map = caller.get("/api/metrics/service-map?").await;
+    check_counts(caller, list(&map, "nodes")).await;
+    check_counts(caller, list(&map, "edges")).await;
+    map
+}
+
+fn columns(items: &[Json], names: &[&str]) -> Json {
+    items.iter().map(|item| names.iter().map(|name| item[name].clone()).collect::<Json>()).collect()
+}
+
+#[tokio::test]
+async fn services_have_the_numbers_of_their_queries() {
+    let mut caller = Caller::of_shop().await;
+    let answer = caller.get("/api/metrics/services?points=3").await;
+    let services = list(&answer, "services");
+    assert_eq!((services.len(), answer["seconds"].as_f64()), (8, Some(46.999_999_993)));
+    assert!(services.is_sorted_by(|a, b| a["requests"].as_u64() >= b["requests"].as_u64()));
+    check_counts(&caller, services).await;
+    check_quantiles(&caller, &services[0]).await;
+    let (range, query) = (caller.range.clone(), services[0]["query"].as_str().unwrap());
+    let step = (range.end - range.start).div_ceil(3);
+    for (slice, start) in range.clone().step_by(step as usize).enumerate() {
+        caller.range = start..range.end.min(start + step);
+        assert_eq!(services[0]["series"][slice], caller.count(query).await);
+    }
+}
+
+#[tokio::test]
+async fn the_map_of_the_shop_has_the_numbers_of_its_queries() {
+    let caller = Caller::of_shop().await;
+    let map = checked_map(&caller).await;
+    let (nodes, edges) = (list(&map, "nodes"), list(&map, "edges"));
+    let to_services = edges.iter().filter(|edge| nodes[..8].iter().any(|node| node["name"] == edge["to"]));
+    let between: u64 = to_services.map(|edge| edge["requests"].as_u64().unwrap()).sum();
+    assert_eq!(between, caller.count("{ parent.resource.service.name != resource.service.name }").await);
+    let databases: Vec<_> = nodes.iter().filter(|node| node["type"] == "database").cloned().collect();
+    assert_eq!(columns(&databases, &["name"]), json!([["redis"], ["postgresql"]]));
+    check_quantiles(&caller, &edges[0]).await;
+    check_quantiles(&caller, &databases[0]).await;
+}
+
+/// A service with an odd name calls one without a name, a service `redis`, and things that send no spans.
+async fn odd_system() -> Caller {
+    let call = |id, kind, attributes: &[(&str, &str)]| {
+        span(id, 1, kind, attributes.iter().map(|(key, value)| text(key, value)).collect())
+    };
+    let failed = Some(Status { code: 2, ..Status::default() });
+    let first = vec![
+        span(1, 0, INTERNAL, vec![]),
+        call(2, CLIENT, &[("server.address", "nameless")]),
+        call(3, CLIENT, &[("db.system.name", "redis"), ("server.address", ODD)]),
+        Span { status: failed.clone(), ..call(4, CLIENT, &[("db.system", "redis")]) },
+        call(5, CLIENT, &[("server.address", ODD)]),
+        call(6, PRODUCER, &[("messaging.system", "kafka")]),
+        call(7, CLIENT, &[]),
+    ];
+    Caller::of_block(vec![
+        of_service(ODD, first),
+        of_resource(vec![], vec![Span { status: failed, ..span(20, 2, SERVER, vec![]) }]),
+        // The second is no root: its parent is missing.
+        of_service("redis", vec![span(30, 20, INTERNAL, vec![]), span(31, 99, INTERNAL, vec![])]),
+    ])
+    .await
+}
+
+#[tokio::test]
+async fn odd_names_are_unique_and_their_queries_work() {
+    let mut caller = odd_system().await;
+    let map = checked_map(&caller).await;
+    let external = format!("{ODD} (external)");
+    let nodes = json!([
+        ["", "service", 1, 1],
+        [ODD, "service", 1, 0],
+        ["redis", "service", 0, 0],
+        ["redis (database)", "database", 2, 1],
+        [external, "external", 1, 0],
+        ["kafka", "queue", 1, 0],
+    ]);
+    assert_eq!(columns(list(&map, "nodes"), &["name", "type", "requests", "errors"]), nodes);
+    let edges = json!([[ODD, "redis (database)"], ["", "redis"], [ODD, ""], [ODD, external], [ODD, "kafka"]]);
+    assert_eq!(columns(list(&map, "edges"), &["from", "to"]), edges);
+    let services = caller.get("/api/metrics/services?points=2").await;
+    let expected = json!([["", 20_000_000, [1, 0]], [ODD, 1_000_000, [1, 0]], ["redis", 0, [0, 0]]]);
+    assert_eq!(columns(list(&services, "services"), &["name", "p95", "series"]), expected);
+    // The caller of the only span of this range has none in it.
+    caller.range = BEGIN + 30..BEGIN + 31;
+    let map = checked_map(&caller).await;
+    assert_eq!(texts(list(&map, "nodes"), "name"), ["redis", ""]);
+}
+
+#[tokio::test]
+async fn a_mask_leaves_the_edges_between_visible_spans() {
+    let mask = Some("{ resource.service.name = \"\" || resource.service.name = \"redis\" }");
+    let map = checked_map(&Caller { mask, ..odd_system().await }).await;
+    assert_eq!(texts(list(&map, "nodes"), "name"), ["", "redis"]);
+    assert_eq!(columns(list(&map, "edges"), &["from", "to"]), json!([["", "redis"]]));
+}
+
+#[tokio::test]
+async fn peers_that_are_faster_are_counted_exactly() {
+    let caller = odd_system().await;
+    let path = format!("/api/metrics/peers?service={}&name=work", encoded(ODD));
+    for (more, peers, faster) in [
+        ("duration=4ms", 7, 3),
+        ("duration=4000001", 7, 4),
+        ("duration=0", 7, 0),
+        ("duration=99999999999999999999", 7, 7),
+        ("duration=4.5ms&kind=client", 5, 3),
+        ("duration=1s&kind=consumer", 0, 0),
+    ] {
+        let answer = caller.get(&format!("{path}&{more}")).await;
+        assert_eq!((&answer["peers"], &answer["faster"]), (&json!(peers), &json!(faster)), "{more}");
+        assert_eq!(caller.count(answer["query"].as_str().unwrap()).await, peers);
+        check_quantiles(&caller, &answer).await;
+    }
+    let alone = caller.get("/api/metrics/peers?service=&name=work&duration=20ms").await;
+    assert_eq!(columns(&[alone], &["peers", "p50", "p95"]), json!([[1, 20_000_000, 20_000_000]]));
+}
