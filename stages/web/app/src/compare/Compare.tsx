@@ -1,0 +1,159 @@
+// The view "what is different about these?". Owns: its requests, the choice of the selection, and its states.
+
+import { createMemo, type JSX, Match, Show, Switch } from "solid-js";
+import { href, hrefWith, param, type Range, range } from "../address";
+import { ApiError, during, request } from "../api/http";
+import { instant } from "../api/summaries";
+import { count, counted } from "../format";
+import { createLoad } from "../load";
+import { isMetrics, withCondition, withStage } from "../query/conditions";
+import { setProblem } from "../query/problem";
+import { Choices, useTitle } from "../ui/parts";
+import { Empty, Loaded, Partial } from "../ui/states";
+import { type Compared, Differences } from "./Differences";
+import { rank } from "./ranking";
+import { FAILED, type Selection, SLOWEST, selectionOf, selectionsOf, slowerThan } from "./selection";
+import "./compare.css";
+
+/** Values of each attribute that the server returns: those with the largest share on either side. */
+const VALUES = 20;
+
+interface Question {
+  query: string;
+  selection: Selection;
+  range: Range;
+}
+
+async function slowest(population: string, range: Range, signal: AbortSignal): Promise<string> {
+  const { series } = await instant(range, { q: withStage(population, "quantile_over_time(duration, 0.95)") }, signal);
+  return slowerThan(series[0]?.value ?? 0);
+}
+
+async function compare({ query, selection, range }: Question, signal: AbortSignal): Promise<Compared> {
+  const condition = selection.condition ?? (await slowest(selection.population, range, signal));
+  const q = withStage(selection.population, `compare({ ${condition} }, ${VALUES})`);
+  const { series, message } = await instant(range, { q }, signal);
+  return { ...selection, ...rank(series, condition), query, condition, message };
+}
+
+/** The places in a message about the composed query are not those in the box, so the server gets the query alone. */
+async function blame({ query, range }: Question, error: unknown, signal: AbortSignal): Promise<never> {
+  const isRefusal = (error: unknown): error is ApiError => error instanceof ApiError && error.status === 400;
+  if (query && isRefusal(error)) {
+    await request("search", { ...during(range), q: query, limit: 1 }, signal).catch((own: unknown) => {
+      if (!isRefusal(own)) return;
+      setProblem({ query, message: own.message });
+      throw own;
+    });
+  }
+  throw error;
+}
+
+export default function Compare(): JSX.Element {
+  useTitle(() => "Compare");
+  const query = createMemo(() => param("q") ?? "");
+  const selection = createMemo(() => selectionOf(query(), param("by")));
+  const load = createLoad(
+    () => (isMetrics(query()) ? undefined : { query: query(), selection: selection(), range: range() }),
+    (question, signal) => compare(question, signal).catch((error: unknown) => blame(question, error, signal)),
+  );
+  return (
+    <section class="compare">
+      <div class="heading">
+        <h1>What is different about these spans?</h1>
+        <Choices
+          label="Selection"
+          choices={selectionsOf(query()).map(({ by, label }) => ({
+            label,
+            href: hrefWith({ by }),
+            on: by === selection().by,
+          }))}
+        />
+      </div>
+      <Show when={!isMetrics(query())} fallback={<NoSpans />}>
+        <Loaded load={load} doing="Counting the values of all attributes">
+          {(compared) => (
+            <div classList={{ stale: load.loading() }}>
+              <Partial message={compared().message} />
+              <Result compared={compared()} />
+            </div>
+          )}
+        </Loaded>
+      </Show>
+    </section>
+  );
+}
+
+function NoSpans(): JSX.Element {
+  return (
+    <Empty title="This query gives series, not spans">
+      Remove its function to compare its spans, or{" "}
+      <a class="link" href={href("search", { q: param("q") })}>
+        see its chart
+      </a>
+      .
+    </Empty>
+  );
+}
+
+function Result(props: { compared: Compared }): JSX.Element {
+  const isFailed = (): boolean => props.compared.by === FAILED;
+  const all = (): string => counted(props.compared.selected + props.compared.others, "span");
+  const other = (): JSX.Element => (
+    <a class="link" href={hrefWith({ by: props.compared.by === SLOWEST ? FAILED : SLOWEST })}>
+      compare the {props.compared.by === SLOWEST ? "failed" : "slowest"} spans
+    </a>
+  );
+  return (
+    <Switch>
+      <Match when={props.compared.selected + props.compared.others === 0}>
+        <Empty title="No spans to compare">
+          Choose a longer time{props.compared.query && ", or remove a condition"}.
+        </Empty>
+      </Match>
+      <Match when={props.compared.selected === 0}>
+        <Empty title={isFailed() ? `No failure in ${all()}` : `No match for ${props.compared.condition} in ${all()}`}>
+          Choose a longer time, or {other()}.
+        </Empty>
+      </Match>
+      <Match when={props.compared.others === 0}>
+        <Empty title="No other spans to compare with">
+          The selection has all of {all()}. Remove a condition, or {other()}.
+        </Empty>
+      </Match>
+      <Match when={true}>
+        <Summary compared={props.compared} />
+        <Show
+          when={props.compared.differences.length > 0}
+          fallback={
+            <Empty title="No attribute tells them apart">
+              Their values differ no more than by chance. A longer time has more spans to go by.
+            </Empty>
+          }
+        >
+          <Differences compared={props.compared} />
+        </Show>
+      </Match>
+    </Switch>
+  );
+}
+
+/** What is compared with what. */
+function Summary(props: { compared: Compared }): JSX.Element {
+  return (
+    <p class="summary">
+      <a class="link" href={href("search", { q: withCondition(props.compared.population, props.compared.condition) })}>
+        {counted(props.compared.selected, props.compared.by === FAILED ? "failed span" : "span")}
+      </a>
+      <Show when={props.compared.by !== FAILED}>
+        {" with "}
+        <code>{props.compared.condition}</code>
+      </Show>
+      {` against ${count(props.compared.others)} ${props.compared.others === 1 ? "other" : "others"}`}
+      <Show when={/[^{}\s]/.test(props.compared.population)}>
+        {", all within "}
+        <code>{props.compared.population}</code>
+      </Show>
+    </p>
+  );
+}

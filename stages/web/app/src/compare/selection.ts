@@ -1,0 +1,56 @@
+// Which spans are compared with which. Owns: the choices that a query offers, their names in the address, the default.
+
+import { conditionsOf, queryOf } from "../query/conditions";
+import { tokensOf } from "../query/tokens";
+
+export interface Selection {
+  /** Its name in the address. */
+  by: string;
+  label: string;
+  /** The query for the spans of both sides. */
+  population: string;
+  /** What the selected spans meet. That of the slowest is known only after a query. */
+  condition: string | undefined;
+}
+
+export const FAILED = "failed";
+export const SLOWEST = "slowest";
+
+const spelled = (condition: string): string[] => tokensOf(condition).map(({ text }) => text.replace(/^span:/, ""));
+const isFailed = (condition: string): boolean => spelled(condition).join(" ") === "status = error";
+
+/** "Failed", "Slowest 5 %", and each condition of the query. */
+export function selectionsOf(query: string): Selection[] {
+  const conditions = [...new Set(conditionsOf(query))];
+  const without = (leaves: (condition: string) => boolean): string =>
+    conditions.some(leaves) ? queryOf(conditions.filter((condition) => !leaves(condition))) : query;
+  const own = (by: string): Selection => ({ by, label: by, population: without((it) => it === by), condition: by });
+  return [
+    { by: FAILED, label: "Failed", population: without(isFailed), condition: "status = error" },
+    { by: SLOWEST, label: "Slowest 5 %", population: query, condition: undefined },
+    ...conditions.filter((condition) => !isFailed(condition)).map(own),
+  ];
+}
+
+/** The one that the address names; else the last condition on status or duration; else the failed spans. */
+export function selectionOf(query: string, by: string | undefined): Selection {
+  const all = selectionsOf(query);
+  const telling = conditionsOf(query)?.findLast((condition) =>
+    spelled(condition).some((word) => /^(status|duration|traceDuration|trace:duration)$/.test(word)),
+  );
+  return all.find((it) => it.by === by) ?? all.find((it) => it.by === telling) ?? (all[0] as Selection);
+}
+
+/** The condition for spans that take longer. It has three significant digits, so it is the one that people read. */
+export function slowerThan(seconds: number): string {
+  const [size, unit] = seconds >= 1 ? [1, "s"] : seconds >= 1e-3 ? [1e-3, "ms"] : [1e-6, "us"];
+  return `duration > ${Number(Number((seconds / size).toPrecision(3)).toFixed(3))}${unit}`;
+}
+
+/** Whether a condition tests the attribute that `compare()` calls so. */
+export function tests(condition: string, attribute: string): boolean {
+  const names = [attribute.replace(/^span:/, ""), attribute.replace(/^(span|resource)(?=\.)/, "")];
+  return spelled(condition).some((word) =>
+    names.includes(word.replace(/^trace:rootService$/, "rootServiceName").replace(/^trace:/, "")),
+  );
+}

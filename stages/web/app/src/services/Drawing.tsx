@@ -1,0 +1,205 @@
+// The map as SVG. Owns: the look of nodes and edges, and which of them stand out. Does not own: their places.
+
+import { createMemo, createSignal, For, type JSX, onMount, Show } from "solid-js";
+import { href } from "../address";
+import type { Requests, ServiceMap } from "../api/summaries";
+import { serviceColor } from "../colors";
+import { count, percent, rate } from "../format";
+import { createLoad } from "../load";
+import { Loaded } from "../ui/states";
+import { described, drawnPart, type Edge, errorShare, isFailing, NODE_HEIGHT, type Node, timeOf } from "./calls";
+import type { Layout, Point, Shape } from "./layout";
+
+interface Drawn {
+  map: ServiceMap;
+  nodeWidth: number;
+  layout: Layout;
+}
+
+const [WIDTH_MIN, WIDTH_MAX] = [160, 240];
+const PADDING = 8;
+/** A service's dot and the space after it. */
+const DOT = 16;
+
+const ruler = document.createElement("canvas").getContext("2d") as CanvasRenderingContext2D;
+ruler.font = "600 13px system-ui, sans-serif";
+
+const indentOf = (node: Node): number => PADDING + (node.type === "service" ? DOT : 0);
+const nameOf = (name: string): string => name || "no service";
+
+/** Cuts out the middle, as names often differ only at one end. */
+function fitted(name: string, width: number): string {
+  const letters = [...name];
+  let text = name;
+  for (let half = Math.min(letters.length >> 1, 32); half > 0 && ruler.measureText(text).width > width; half--) {
+    text = `${letters.slice(0, half).join("")}…${letters.slice(-half).join("")}`;
+  }
+  return text;
+}
+
+async function draw(map: ServiceMap, signal: AbortSignal): Promise<Drawn> {
+  const widths = map.nodes.map((node) => indentOf(node) + ruler.measureText(node.name).width + PADDING);
+  const nodeWidth = Math.ceil(Math.min(Math.max(WIDTH_MIN, ...widths), WIDTH_MAX) / 4) * 4;
+  const number = (name: string): number => map.nodes.findIndex((node) => node.name === name);
+  const edges = map.edges.map((edge) => ({
+    from: number(edge.from),
+    to: number(edge.to),
+    lines: isFailing(edge) ? 2 : 1,
+  }));
+  const worker = new Worker(new URL("./worker.ts", import.meta.url), { type: "module" });
+  const layout = await new Promise<Layout>((resolve, reject) => {
+    worker.onmessage = ({ data }) => resolve(data);
+    worker.onerror = ({ message }) => reject(new Error(`The map cannot be drawn${message ? `: ${message}` : ""}`));
+    signal.addEventListener("abort", () => reject(signal.reason));
+    worker.postMessage({ nodes: map.nodes.length, nodeWidth, edges } satisfies Shape);
+  }).finally(() => worker.terminate());
+  return { map, nodeWidth, layout };
+}
+
+export function Drawing(props: { map: ServiceMap }): JSX.Element {
+  const load = createLoad(() => drawnPart(props.map), draw);
+  const isPart = ({ map }: Drawn): boolean =>
+    map.nodes.length < props.map.nodes.length || map.edges.length < props.map.edges.length;
+  return (
+    <figure class="drawing">
+      <Loaded load={load} doing="Drawing the map">
+        {(drawn) => (
+          <>
+            <Show when={!load.loading() && isPart(drawn())}>
+              <p class="notice" data-state="partial" role="status">
+                <b>Too large to draw.</b> The map has {count(drawn().map.nodes.length)} of{" "}
+                {count(props.map.nodes.length)} nodes and {count(drawn().map.edges.length)} of{" "}
+                {count(props.map.edges.length)} edges: those that fail, then the busiest. The table has all calls.
+              </p>
+            </Show>
+            <Picture drawn={drawn()} />
+          </>
+        )}
+      </Loaded>
+    </figure>
+  );
+}
+
+function Picture(props: { drawn: Drawn }): JSX.Element {
+  const [hovered, setHovered] = createSignal<Node | Edge>();
+  const [focused, setFocused] = createSignal<Node | Edge>();
+  /** What is pointed at, its edges, and their nodes. */
+  const near = createMemo(() => {
+    const [it, { nodes, edges }] = [hovered() ?? focused(), props.drawn.map];
+    if (!it || ![...nodes, ...edges].includes(it)) return undefined;
+    const own = "name" in it ? edges.filter((edge) => edge.from === it.name || edge.to === it.name) : [it];
+    const ends = new Set(own.flatMap((edge) => [edge.from, edge.to]));
+    return new Set([it, ...own, ...nodes.filter((node) => ends.has(node.name))]);
+  });
+  const Link = (link: { to: Node | Edge; class: string; name: string; children: JSX.Element }): JSX.Element => (
+    <g class={link.class} classList={{ near: near()?.has(link.to), failing: isFailing(link.to) }}>
+      <a
+        href={href("search", { q: link.to.query })}
+        // The table leads the keyboard to the edges.
+        tabindex={"name" in link.to ? 0 : -1}
+        onPointerEnter={() => setHovered(link.to)}
+        onPointerLeave={() => setHovered(undefined)}
+        onFocus={() => setFocused(link.to)}
+        onBlur={() => setFocused(undefined)}
+      >
+        <title>{`${link.name}: ${described(link.to, props.drawn.map.seconds)}`}</title>
+        {link.children}
+      </a>
+    </g>
+  );
+  let frame!: HTMLDivElement;
+  onMount(() => {
+    // The upper left corner of a large map may be blank.
+    const first = props.drawn.layout.nodes.reduce((a, b) => (b.x < a.x || (b.x === a.x && b.y < a.y) ? b : a));
+    frame.scrollTop = first.y - frame.clientHeight / 2;
+  });
+  return (
+    <div class="frame" ref={frame}>
+      <svg
+        width={props.drawn.layout.width}
+        height={props.drawn.layout.height}
+        classList={{ pointed: !!near() }}
+        aria-label="Map of services"
+      >
+        <For each={props.drawn.map.edges}>
+          {(edge, at) => (
+            <Link to={edge} class="edge" name={`${nameOf(edge.from)} calls ${nameOf(edge.to)}`}>
+              <Show when={props.drawn.layout.edges[at()]}>
+                {(place) => <Arrow edge={edge} place={place()} seconds={props.drawn.map.seconds} />}
+              </Show>
+            </Link>
+          )}
+        </For>
+        <For each={props.drawn.map.nodes}>
+          {(node, at) => (
+            <Link to={node} class="node" name={`${nameOf(node.name)}, ${node.type}`}>
+              <Show when={props.drawn.layout.nodes[at()]}>
+                {(place) => <Box node={node} place={place()} drawn={props.drawn} />}
+              </Show>
+            </Link>
+          )}
+        </For>
+      </svg>
+    </div>
+  );
+}
+
+function Arrow(props: { edge: Edge; place: Layout["edges"][number]; seconds: number }): JSX.Element {
+  return (
+    <g>
+      <path class="reach" d={props.place.line} />
+      <path class="line" d={props.place.line} />
+      <path class="head" d={props.place.head} />
+      <g transform={`translate(${props.place.label.x} ${props.place.label.y - 0.5})`}>
+        <text y="-5" text-anchor="middle">
+          {rate(props.edge.requests / props.seconds)} · {timeOf(props.edge.p95)}
+        </text>
+        <Show when={isFailing(props.edge)}>
+          <Errors calls={props.edge} x={-28} y={16} />
+        </Show>
+      </g>
+    </g>
+  );
+}
+
+function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
+  const right = (): number => props.drawn.nodeWidth - PADDING;
+  return (
+    <g transform={`translate(${props.place.x} ${props.place.y})`} data-type={props.node.type}>
+      <rect class="box" x="0.5" y="0.5" width={props.drawn.nodeWidth - 1} height={NODE_HEIGHT - 1} rx="4" />
+      <Show
+        when={props.node.type === "service"}
+        fallback={
+          <text x={right()} y="58" text-anchor="end">
+            {props.node.type}
+          </text>
+        }
+      >
+        <rect x={PADDING} y="10" width="8" height="8" rx="2" style={{ fill: serviceColor(props.node.name) }} />
+      </Show>
+      <text class="name" x={indentOf(props.node)} y="18">
+        {fitted(nameOf(props.node.name), right() - indentOf(props.node))}
+      </text>
+      <text x={PADDING} y="38">
+        {rate(props.node.requests / props.drawn.map.seconds)} · {timeOf(props.node.p95)}
+      </text>
+      <Errors calls={props.node} x={PADDING} y={58} />
+    </g>
+  );
+}
+
+function Errors(props: { calls: Requests; x: number; y: number }): JSX.Element {
+  return (
+    <g transform={`translate(${props.x} ${props.y})`}>
+      <Show
+        when={isFailing(props.calls)}
+        fallback={<text>{props.calls.errors ? percent(errorShare(props.calls)) : "no errors"}</text>}
+      >
+        <path class="cross" d="M1 -8l6 6m0 -6l-6 6" />
+        <text class="errors" x="14">
+          {percent(errorShare(props.calls))}
+        </text>
+      </Show>
+    </g>
+  );
+}

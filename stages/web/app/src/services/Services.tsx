@@ -1,0 +1,121 @@
+// The view "who calls whom?". Owns: its request, its states, and the table of calls, which says in text what is drawn.
+
+import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
+import { href, range } from "../address";
+import { type ServiceMap, serviceMap } from "../api/summaries";
+import { count, percent, rate } from "../format";
+import { createLoad } from "../load";
+import { Failed, Service, useTitle } from "../ui/parts";
+import { Empty, Loaded, Partial } from "../ui/states";
+import { errorShare, isFailing, timeOf } from "./calls";
+import { Drawing } from "./Drawing";
+import "./services.css";
+
+/** Rows that are shown at first. */
+const FIRST = 300;
+
+export default function Services(): JSX.Element {
+  useTitle(() => "Services");
+  const load = createLoad(range, (range, signal) => serviceMap(range, {}, signal));
+  return (
+    <section class="who-calls">
+      <div class="heading">
+        <h1>Who calls whom?</h1>
+        <Show when={load.value()?.nodes.length}>
+          <p class="soft wide">Rate · p95, and errors below. Errors of 1 % or more are marked.</p>
+        </Show>
+      </div>
+      <Loaded load={load} doing="Following the calls between services">
+        {(map) => (
+          <div class="parts" classList={{ stale: load.loading() }}>
+            <Partial message={map().message} />
+            <Show when={map().nodes.length > 0} fallback={<NoServices />}>
+              <Drawing map={map()} />
+              <Show when={map().edges.length > 0} fallback={<NoCalls />}>
+                <Calls map={map()} />
+              </Show>
+            </Show>
+          </div>
+        )}
+      </Loaded>
+    </section>
+  );
+}
+
+function NoServices(): JSX.Element {
+  return (
+    <Empty title="No service sent spans in this time">
+      Choose a longer time, or{" "}
+      <a class="link" href={href("")}>
+        send a first trace
+      </a>
+      .
+    </Empty>
+  );
+}
+
+function NoCalls(): JSX.Element {
+  return (
+    <Empty title="No calls between services in this time">
+      A call shows when a span has its parent in another service. Check that callers pass on the header{" "}
+      <code>traceparent</code>.
+    </Empty>
+  );
+}
+
+function Calls(props: { map: ServiceMap }): JSX.Element {
+  const [all, setAll] = createSignal(false);
+  const types = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node.type])));
+  return (
+    <div class="calls">
+      <table aria-label="Calls, the most frequent first">
+        <thead>
+          <tr>
+            <th>Caller</th>
+            <th>Called</th>
+            <th class="number wide">Calls</th>
+            <th class="number wide">Rate</th>
+            <th class="number">Errors</th>
+            <th class="number wide">p50</th>
+            <th class="number">p95</th>
+          </tr>
+        </thead>
+        <tbody>
+          <For each={props.map.edges.slice(0, all() ? undefined : FIRST)}>
+            {(edge) => (
+              <tr>
+                <td class="cut">
+                  <a data-row href={href("search", { q: edge.query })} title={`${edge.from} calls ${edge.to}`}>
+                    <Service name={edge.from} />
+                    <span class="unseen"> calls {edge.to}</span>
+                  </a>
+                </td>
+                <td class="cut">
+                  <Show when={types().get(edge.to) !== "service"} fallback={<Service name={edge.to} />}>
+                    <i class="dot hollow" />
+                    {edge.to} <span class="soft wide">{types().get(edge.to)}</span>
+                  </Show>
+                </td>
+                <td class="number wide">{count(edge.requests)}</td>
+                <td class="number wide">{rate(edge.requests / props.map.seconds)}</td>
+                <td class="number" classList={{ error: isFailing(edge), soft: !isFailing(edge) }}>
+                  <Show when={isFailing(edge)}>
+                    <Failed />
+                  </Show>
+                  {percent(errorShare(edge))}
+                </td>
+                <td class="number wide">{timeOf(edge.p50)}</td>
+                <td class="number">{timeOf(edge.p95)}</td>
+              </tr>
+            )}
+          </For>
+        </tbody>
+      </table>
+      <Show when={!all() && props.map.edges.length > FIRST}>
+        <button type="button" class="link" onClick={() => setAll(true)}>
+          Show all {count(props.map.edges.length)} rows
+        </button>
+      </Show>
+    </div>
+  );
+}

@@ -1,0 +1,44 @@
+// Layouts of awkward maps, and the part of a large one that is drawn.
+
+import { expect, test } from "vitest";
+import { drawnPart, EDGES_MAX, NODE_HEIGHT, NODES_MAX } from "./calls";
+import { layout, type Point } from "./layout";
+
+test("in cycles and calls to itself, each arrow ends at the called node, and nodes stay apart", () => {
+  const pairs = [
+    [0, 1],
+    [1, 0],
+    [1, 2],
+    [2, 0],
+    [2, 2],
+    [0, 3],
+  ] as const;
+  const edges = pairs.map(([from, to]) => ({ from, to, lines: 1 + (to % 2) }));
+  const laid = layout({ nodes: 5, nodeWidth: 160, edges });
+  const touched = ({ x, y }: Point): number[] =>
+    laid.nodes.flatMap((node, at) =>
+      x >= node.x && x <= node.x + 160 && y >= node.y && y <= node.y + NODE_HEIGHT ? at : [],
+    );
+  const start = (path: string): Point => {
+    const [x = 0, y = 0] = path.match(/[\d.]+/g)?.map(Number) ?? [];
+    return { x, y };
+  };
+  expect(laid.edges.map(({ line, head }) => [...touched(start(line)), ...touched(start(head))])).toEqual(pairs);
+  expect(laid.edges.flatMap(({ label }) => touched(label))).toEqual([]);
+  expect(laid.nodes.flatMap(touched)).toEqual([0, 1, 2, 3, 4]);
+});
+
+test("a large map keeps its failing calls, then the busiest", () => {
+  const numbers = { errors: 0, p50: 1, p95: 1, query: "" };
+  const nodes = Array.from({ length: 500 }, (_, at) => ({ ...numbers, name: `s${at}`, type: "service", requests: at }));
+  const edges = nodes
+    .slice(1)
+    .map(({ name, requests }) => ({ ...numbers, from: "s0", to: name, requests, errors: +(requests === 1) }));
+  const part = drawnPart({ seconds: 60, nodes, edges });
+  expect(part.nodes).toHaveLength(NODES_MAX);
+  expect(["s1", "s2", "s499"].map((name) => part.edges.some(({ to }) => to === name))).toEqual([true, false, true]);
+  const dense = nodes
+    .slice(0, 30)
+    .flatMap((a, _, all) => all.map((b) => ({ ...numbers, from: a.name, to: b.name, requests: 1 })));
+  expect(drawnPart({ seconds: 60, nodes, edges: dense }).edges).toHaveLength(EDGES_MAX);
+});

@@ -1,0 +1,129 @@
+// Where the nodes and edges of a map are. Callers stand at the left, in columns; between two columns of nodes is one
+// of labels. An edge runs level through columns and bends only between them, so it crosses no node and no label.
+
+import { layout as arrange, Graph } from "@dagrejs/dagre";
+import { NODE_HEIGHT } from "./calls";
+
+/** Nodes are numbered from 0. */
+export interface Shape {
+  nodes: number;
+  nodeWidth: number;
+  /** `lines` of its label. */
+  edges: { from: number; to: number; lines: number }[];
+}
+
+export interface Point {
+  x: number;
+  y: number;
+}
+
+export interface Layout {
+  width: number;
+  height: number;
+  /** Upper left corners. */
+  nodes: Point[];
+  /** Paths of SVG, and the middle of the line below the label. */
+  edges: { line: string; head: string; label: Point }[];
+}
+
+const LABEL_WIDTH = 120;
+const LINE = 20;
+/** Between a column of nodes and one of labels. */
+const GAP = 40;
+const HEAD = 6;
+/** Room above a node for a call to itself. */
+const LOOP = 48;
+
+/** A level stretch of an edge. */
+interface Run extends Point {
+  width: number;
+}
+
+export function layout(shape: Shape): Layout {
+  const looping = new Set(shape.edges.filter(({ from, to }) => from === to).map(({ from }) => from));
+  const graph = new Graph();
+  graph.setGraph({ rankdir: "LR", nodesep: 16, edgesep: 8, ranksep: 2 * GAP, marginx: 2, marginy: 4 });
+  for (let node = 0; node < shape.nodes; node++) {
+    graph.setNode(`${node}`, { width: shape.nodeWidth, height: NODE_HEIGHT + (looping.has(node) ? LOOP : 0) });
+  }
+  for (const { from, to, lines } of shape.edges) {
+    if (from !== to) graph.setEdge(`${from}`, `${to}`, { width: LABEL_WIDTH, height: lines * LINE, labelpos: "c" });
+  }
+  arrange(graph);
+
+  const nodes = Array.from({ length: shape.nodes }, (_, node): Point => {
+    const { x, y, width, height } = graph.node(`${node}`);
+    return { x: Math.round(x - width / 2), y: Math.round(y + height / 2 - NODE_HEIGHT) };
+  });
+  const routes = shape.edges.map(({ from, to, lines }) => {
+    if (from === to) return undefined;
+    const { points, x } = graph.edge(`${from}`, `${to}`) as { points: Point[]; x: number };
+    // The first and the last point lie on the nodes. The line runs below the first line of the label.
+    const runs = points.slice(1, -1).map((point, at): Run => {
+      const y = Math.round(point.y + (point.x === x ? LINE - (lines * LINE) / 2 : 0)) + 0.5;
+      return { x: point.x, y, width: at % 2 ? shape.nodeWidth : LABEL_WIDTH };
+    });
+    return { from, to, runs, label: runs.find((run) => run.x === x) as Point };
+  });
+  const ports = portsOf(
+    routes.filter((route) => route !== undefined),
+    nodes,
+    shape.nodeWidth,
+  );
+  const edges = shape.edges.map(({ from }, at) => {
+    const route = routes[at];
+    if (!route) return loop(nodes[from] as Point, shape.nodeWidth);
+    const [start, end] = [ports.get(route.runs)?.[0], ports.get(route.runs)?.[1]] as [Point, Point];
+    return { ...paths(start, route.runs, end), label: { x: route.label.x, y: route.label.y } };
+  });
+  const { width, height } = graph.graph();
+  return { width: Math.ceil(width), height: Math.ceil(height), nodes, edges };
+}
+
+/** Where each route starts and ends: spread over the side of a node, in the order in which the lines arrive. */
+function portsOf(
+  routes: { from: number; to: number; runs: Run[] }[],
+  nodes: Point[],
+  width: number,
+): Map<Run[], Point[]> {
+  const sides = new Map<string, { port: Point; toward: number }[]>();
+  const port = (node: number, toward: Point): Point => {
+    const { x, y } = nodes[node] as Point;
+    const port = { x: toward.x > x ? x + width : x, y };
+    const side = sides.get(`${node} ${port.x}`) ?? [];
+    sides.set(`${node} ${port.x}`, side);
+    side.push({ port, toward: toward.y });
+    return port;
+  };
+  const ports = new Map(
+    routes.map(({ from, to, runs }) => [runs, [port(from, runs[0] as Run), port(to, runs.at(-1) as Run)]]),
+  );
+  for (const side of sides.values()) {
+    const step = Math.min(12, (NODE_HEIGHT - 12) / side.length);
+    for (const [at, { port }] of side.sort((a, b) => a.toward - b.toward).entries()) {
+      port.y += Math.round(NODE_HEIGHT / 2 + (at - (side.length - 1) / 2) * step) + 0.5;
+    }
+  }
+  return ports;
+}
+
+function paths(start: Point, runs: Run[], end: Point): { line: string; head: string } {
+  const way = Math.sign(end.x - start.x);
+  let [line, at] = [`M${start.x} ${start.y}`, start];
+  for (const { x, y, width } of [...runs, { x: end.x - way * HEAD, y: end.y, width: 0 }]) {
+    const [enter, leave] = [x - (way * width) / 2, x + (way * width) / 2];
+    const middle = (at.x + enter) / 2;
+    line += `C${middle} ${at.y} ${middle} ${y} ${enter} ${y}H${leave}`;
+    at = { x: leave, y };
+  }
+  return { line, head: `M${end.x} ${end.y}l${-way * HEAD} -3v6z` };
+}
+
+function loop(node: Point, width: number): Layout["edges"][number] {
+  const [left, right, y] = [node.x + 8.5, node.x + width - 8.5, node.y - LOOP / 2 + 0.5];
+  return {
+    line: `M${right} ${node.y}V${y + 8}q0 -8 -8 -8H${left + 8}q-8 0 -8 8V${node.y - HEAD}`,
+    head: `M${left} ${node.y}l-3 ${-HEAD}h6z`,
+    label: { x: node.x + width / 2, y },
+  };
+}

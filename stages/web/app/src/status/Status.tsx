@@ -1,0 +1,200 @@
+// The view for operators: whether all is well, and the numbers behind that. Owns: its refresh, and its columns.
+
+import { Index, type JSX, Show } from "solid-js";
+import { href } from "../address";
+import { ApiError } from "../api/http";
+import { bytes, count, counted, duration, percent } from "../format";
+import { createLoad, poll } from "../load";
+import { Failed, Time, useTitle } from "../ui/parts";
+import { Empty, Loaded, Partial } from "../ui/states";
+import { type Overview, overview, type Partition, type Tenant, verdict } from "./overview";
+import { type Column, Table } from "./Table";
+import "./status.css";
+
+const REFRESH_MILLIS = 5000;
+
+const known = (value: number | null, shown: (value: number) => JSX.Element): JSX.Element =>
+  value === null ? null : shown(value);
+const moment = (millis: number): JSX.Element => <Time millis={millis} />;
+const seconds = (value: number): string => duration(value * 1e9);
+
+const PARTITIONS: Column<Partition>[] = [
+  { name: "Partition", text: true, cell: (row) => row.partition },
+  {
+    name: "Owner",
+    text: true,
+    cell: (row) =>
+      row.owner ?? (
+        <span class="error">
+          <Failed />
+          none known
+        </span>
+      ),
+  },
+  { name: "Lag", hint: "Records that no ingester has read", cell: (row) => known(row.lag, count) },
+  { name: "Log end", hint: "The offset where the log ends", cell: (row) => known(row.logEnd, count) },
+  { name: "Stored end", hint: "The offset where the blocks end", cell: (row) => known(row.storedEnd, count) },
+  { name: "Blocks", cell: (row) => known(row.blocks, count) },
+  { name: "Size", cell: (row) => known(row.bytes, bytes) },
+  { name: "Newest block", cell: (row) => known(row.newestBlockUnixMs, moment) },
+];
+
+const TENANTS: Column<Tenant>[] = [
+  { name: "Tenant", text: true, cell: (row) => row.tenant },
+  { name: "Spans received", cell: (row) => known(row.receivedSpans, count) },
+  { name: "Bytes received", cell: (row) => known(row.receivedBytes, bytes) },
+  { name: "Spans in blocks", cell: (row) => count(row.spans) },
+  { name: "Blocks", cell: (row) => count(row.blocks) },
+  { name: "Size", cell: (row) => bytes(row.bytes) },
+  { name: "Oldest span", cell: (row) => known(row.oldestUnixMs, moment) },
+];
+
+export default function Status(): JSX.Element {
+  useTitle(() => "Status");
+  const load = createLoad(
+    () => true,
+    (_, signal) => overview(signal),
+  );
+  const refusal = (): string | undefined => {
+    const error = load.error();
+    return error instanceof ApiError && error.status === 403 ? error.message : undefined;
+  };
+  poll(REFRESH_MILLIS, () => refusal() || load.reload());
+  return (
+    <div class="status">
+      <Show when={!load.value()}>
+        <h1>Status</h1>
+      </Show>
+      <Show
+        when={refusal()}
+        fallback={
+          <Loaded load={load} doing="Asking all stages">
+            {(overview) => <Report overview={overview()} />}
+          </Loaded>
+        }
+      >
+        <Empty title="This view is for operators">
+          <p>The server says: {refusal()}</p>
+          <a class="link" href={href("login")}>
+            Sign in as an operator
+          </a>
+        </Empty>
+      </Show>
+    </div>
+  );
+}
+
+function Report(props: { overview: Overview }): JSX.Element {
+  return (
+    <>
+      <div class="heading">
+        <h1 classList={{ error: verdict(props.overview).bad }} aria-live="polite">
+          {verdict(props.overview).text}
+        </h1>
+        <p class="soft">
+          Vivace {props.overview.version}, at <Time millis={props.overview.atUnixMs} />
+        </p>
+      </div>
+      <Index each={props.overview.problems}>
+        {(problem) => (
+          <p class="problem">
+            <Failed />
+            <b>{problem().name}</b> {problem().message}
+          </p>
+        )}
+      </Index>
+      <Partial message={props.overview.missing.join(" ")} />
+      <Facts overview={props.overview} />
+      <Table title="Partitions" rows={props.overview.partitions} columns={PARTITIONS} none="None is known yet." />
+      <Counts overview={props.overview} />
+      <Table title="Tenants" rows={props.overview.tenants} columns={TENANTS} none="None has sent spans yet." />
+      <p class="soft">Refusals, repairs, hits and what was received count from the start of each process.</p>
+    </>
+  );
+}
+
+function Facts(props: { overview: Overview }): JSX.Element {
+  const unknown = (): JSX.Element => <span class="soft">not known</span>;
+  return (
+    <dl>
+      <dt>Time until queryable</dt>
+      <dd>
+        <Show when={props.overview.queryableSeconds} fallback={unknown()}>
+          {(time) => (
+            <>
+              {seconds(time().p50)} at p50, {seconds(time().p99)} at p99
+            </>
+          )}
+        </Show>
+      </dd>
+      <dt>Waiting for compaction</dt>
+      <dd>
+        <Show when={props.overview.backlog} fallback={unknown()}>
+          {(backlog) => (
+            <>
+              {backlog().blocks
+                ? `${counted(backlog().blocks, "block")}, the oldest for ${seconds(backlog().seconds)}`
+                : "no blocks"}
+            </>
+          )}
+        </Show>
+      </dd>
+      <dt>Stages of this process</dt>
+      <dd>{props.overview.stages.join(", ")}</dd>
+    </dl>
+  );
+}
+
+function Counts(props: { overview: Overview }): JSX.Element {
+  const size = (most: number): string => bytes(most).replace(/\.0+ /, " ");
+  const largest = (): number => props.overview.blocks?.at(-2)?.bytesMax ?? 0;
+  return (
+    <div class="pairs">
+      <Table
+        title="Refusals"
+        rows={props.overview.refusals}
+        none="None was counted."
+        columns={[
+          { name: "What", text: true, cell: (row) => row.what },
+          { name: "Reason", text: true, cell: (row) => row.reason },
+          { name: "Count", cell: (row) => count(row.count) },
+        ]}
+      />
+      <Table
+        title="Repairs"
+        rows={props.overview.repairs}
+        none="No value was repaired or cut."
+        columns={[
+          { name: "Reason", text: true, cell: (row) => row.reason },
+          { name: "Count", cell: (row) => count(row.count) },
+        ]}
+      />
+      <Table
+        title="Blocks by size"
+        rows={props.overview.blocks}
+        none="None was written yet."
+        columns={[
+          {
+            name: "Each",
+            text: true,
+            cell: (row) => (row.bytesMax ? `up to ${size(row.bytesMax)}` : `over ${size(largest())}`),
+          },
+          { name: "Blocks", cell: (row) => count(row.blocks) },
+          { name: "Spans", cell: (row) => count(row.spans) },
+          { name: "Size", cell: (row) => bytes(row.bytes) },
+        ]}
+      />
+      <Table
+        title="Caches"
+        rows={props.overview.caches}
+        none="None was used yet."
+        columns={[
+          { name: "Cache", text: true, cell: (row) => row.name },
+          { name: "Lookups", cell: (row) => count(row.hits + row.misses) },
+          { name: "Hits", cell: (row) => (row.hits + row.misses ? percent(row.hits / (row.hits + row.misses)) : null) },
+          { name: "Size", cell: (row) => known(row.bytes, bytes) },
+        ]}
+      />
+    </div>
+  );
+}

@@ -1,0 +1,67 @@
+// A titled table of the status. Its cells stay in place when the numbers are refreshed, and so does selected text.
+
+import { Index, type JSX, Show } from "solid-js";
+
+export interface Column<T> {
+  name: string;
+  /** `null` if it is not known. */
+  cell: (row: T) => JSX.Element;
+  /** Left-aligned. */
+  text?: boolean;
+  /** What the name means. */
+  hint?: string;
+}
+
+interface Props<T> {
+  title: string;
+  /** `null` if they are not known. */
+  rows: T[] | null;
+  columns: Column<T>[];
+  /** Stands in place of no rows. */
+  none: string;
+}
+
+export function Table<T>(props: Props<T>): JSX.Element {
+  return (
+    <section>
+      <h2>{props.title}</h2>
+      <Show when={props.rows?.length} fallback={<p class="none soft">{props.rows ? props.none : "Not known."}</p>}>
+        {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
+        <div class="scrolls" tabindex="0">
+          <table aria-label={props.title}>
+            <thead>
+              <tr>
+                <Index each={props.columns}>
+                  {(column) => (
+                    <th classList={{ number: !column().text }} title={column().hint}>
+                      {column().name}
+                    </th>
+                  )}
+                </Index>
+              </tr>
+            </thead>
+            <tbody>
+              <Index each={props.rows}>
+                {(row) => (
+                  <tr>
+                    <Index each={props.columns}>
+                      {(column) => (
+                        <td classList={{ number: !column().text }}>
+                          {column().cell(row()) ?? (
+                            <span class="soft" title="not known">
+                              –
+                            </span>
+                          )}
+                        </td>
+                      )}
+                    </Index>
+                  </tr>
+                )}
+              </Index>
+            </tbody>
+          </table>
+        </div>
+      </Show>
+    </section>
+  );
+}

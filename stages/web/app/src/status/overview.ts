@@ -1,0 +1,57 @@
+// The state of an installation: docs/api/status.md. `null` means not known. Owns: the sentence that sums it up.
+
+import { getJson } from "../api/http";
+import { counted } from "../format";
+
+interface Stored {
+  blocks: number;
+  bytes: number;
+  spans: number;
+}
+
+export interface Partition {
+  partition: number;
+  owner: string | null;
+  logEnd: number | null;
+  storedEnd: number | null;
+  lag: number | null;
+  blocks: number | null;
+  bytes: number | null;
+  newestBlockUnixMs: number | null;
+}
+
+export interface Tenant extends Stored {
+  tenant: string;
+  oldestUnixMs: number | null;
+  receivedSpans: number | null;
+  receivedBytes: number | null;
+}
+
+export interface Overview {
+  version: string;
+  atUnixMs: number;
+  stages: string[];
+  problems: { name: string; message: string }[];
+  partitions: Partition[];
+  queryableSeconds: { p50: number; p99: number } | null;
+  blocks: (Stored & { bytesMax: number | null })[] | null;
+  backlog: { blocks: number; seconds: number } | null;
+  refusals: { what: string; reason: string; count: number }[];
+  repairs: { reason: string; count: number }[] | null;
+  caches: { name: string; hits: number; misses: number; bytes: number | null }[];
+  tenants: Tenant[] | null;
+  missing: string[];
+}
+
+export function overview(signal: AbortSignal): Promise<Overview> {
+  return getJson("status/overview", {}, signal);
+}
+
+/** Whether all is well. It says so only if nothing is missing. */
+export function verdict({ problems, partitions, missing }: Overview): { text: string; bad: boolean } {
+  const unowned = partitions.filter(({ owner }) => owner === null).length;
+  if (problems.length > 0)
+    return { text: `${counted(problems.length, "problem needs", "problems need")} attention`, bad: true };
+  if (unowned > 0) return { text: `${counted(unowned, "partition has", "partitions have")} no known owner`, bad: true };
+  return { text: missing.length > 0 ? "No problem is known, but some facts are missing" : "All is well", bad: false };
+}
