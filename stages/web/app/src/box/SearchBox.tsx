@@ -1,19 +1,166 @@
-// The search box of the header, and the line below it.
+// The search box of the header, and the line below it that tells what was understood or is wrong.
+// The box is a plain input until the editor is loaded, and stays one if that fails.
 
-import type { JSX } from "solid-js";
-import { go, href, param } from "../address";
+import { createEffect, createSignal, For, type JSX, Match, onCleanup, onMount, Show, Switch } from "solid-js";
+import { hrefWith, param } from "../address";
+import { onKeys } from "../keys";
+import { ALL_INTRINSICS } from "../query/known";
+import { tokensOf } from "../query/tokens";
+import "./box.css";
+import type { Editor } from "./editor";
+import { draft, finding, followAddress, guessed, query, search, setDraft, waiting, words } from "./state";
+
+const LABEL = "Search";
+const PLACEHOLDER = "checkout slow, an error, a trace id or TraceQL";
+
+const [editor, setEditor] = createSignal<Editor>();
+let input: HTMLInputElement | undefined;
+
+/** Puts the focus into the box, and selects these characters. */
+function focus(from: number, to = from): void {
+  const loaded = editor();
+  if (loaded) loaded.focus(from, to);
+  else {
+    input?.focus();
+    input?.setSelectionRange(from, to);
+  }
+}
+
+function leave(): void {
+  editor()?.blur();
+  input?.blur();
+}
+
+function submit(): void {
+  leave();
+  void search(draft());
+}
+
+async function loadEditor(host: HTMLElement): Promise<void> {
+  const { createEditor } = await import("./editor");
+  if (!host.isConnected) return;
+  const selected = document.activeElement === input ? [input.selectionStart, input.selectionEnd] : undefined;
+  const options = { text: draft(), label: LABEL, placeholder: PLACEHOLDER };
+  const loaded = setEditor(createEditor(host, { ...options, onChange: setDraft, onEnter: submit, onEscape: leave }));
+  if (selected) loaded.focus(selected[0] ?? 0, selected[1] ?? 0);
+}
 
 export function SearchBox(): JSX.Element {
+  let host!: HTMLDivElement;
+  followAddress();
+  onKeys({ "/": () => focus(0, draft().length) });
+  onMount(() => requestAnimationFrame(() => setTimeout(() => loadEditor(host))));
+  onCleanup(() => {
+    editor()?.destroy();
+    setEditor(undefined);
+  });
+  createEffect(() => {
+    const found = draft() === query() ? finding() : undefined;
+    editor()?.show(draft(), found?.place && { ...found.place, refused: found.refused });
+  });
+  const onKeyDown = (event: KeyboardEvent): void => {
+    if (event.isComposing) return;
+    if (event.key === "Enter") submit();
+    else if (event.key === "Escape") leave();
+  };
   return (
-    <input
-      class="field"
-      aria-label="Search"
-      value={param("q") ?? ""}
-      onKeyDown={(event) => event.key === "Enter" && go(href("search", { q: event.currentTarget.value }))}
-    />
+    <search class="box" aria-busy={waiting()}>
+      <div class="box-frame">
+        <Show when={!editor()}>
+          <input
+            ref={input}
+            aria-label={LABEL}
+            placeholder={PLACEHOLDER}
+            value={draft()}
+            onInput={(event) => setDraft(event.currentTarget.value)}
+            onKeyDown={onKeyDown}
+            autocomplete="off"
+            autocapitalize="off"
+            spellcheck={false}
+            enterkeyhint="search"
+          />
+        </Show>
+        <div ref={host} class="box-editor" />
+        <Show when={waiting()}>
+          <span class="soft box-waiting">Reading names…</span>
+        </Show>
+      </div>
+    </search>
   );
 }
 
+/** TraceQL in the colours of the editor. */
+function Colored(props: { query: string }): JSX.Element {
+  const parts = (): { gap: string; text: string; look: string }[] =>
+    tokensOf(props.query).map(({ kind, text, from }, at, all) => ({
+      gap: props.query.slice(all[at - 1]?.to ?? 0, from),
+      text,
+      look: kind === "attribute" || ALL_INTRINSICS.includes(text) ? "box-name" : kind === "symbol" ? "soft" : "",
+    }));
+  return (
+    <For each={parts()}>
+      {(part) => (
+        <>
+          {part.gap}
+          <span class={part.look}>{part.text}</span>
+        </>
+      )}
+    </For>
+  );
+}
+
+function edit(): void {
+  setDraft(query());
+  // The editor gets the text when the click has been handled.
+  queueMicrotask(() => focus(query().replace(/\s*\}$/, "").length));
+}
+
 export function Understood(): JSX.Element {
-  return undefined;
+  return (
+    <>
+      <Show when={words() && query()}>
+        <section class="understood" aria-label="What was understood">
+          <span class="soft wide">Understood as</span>
+          <span class="understood-query" title={query()}>
+            <Colored query={query()} />
+          </span>
+          <Show when={param("order") === "slowest"}>
+            <span class="soft wide">slowest first</span>
+          </Show>
+          <button type="button" class="link" onClick={edit}>
+            Edit
+          </button>
+        </section>
+      </Show>
+      <Switch>
+        <Match when={finding()}>
+          {(found) => (
+            <section class="understood" aria-label="What is wrong">
+              <p role={found().refused ? "alert" : "status"}>
+                <span classList={{ error: found().refused }}>{found().text}.</span>
+                <Show when={found().correction}>
+                  {(fixed) => (
+                    <>
+                      {" Did you mean "}
+                      <a class="link" href={hrefWith({ q: fixed().query, words: undefined })}>
+                        {fixed().label}
+                      </a>
+                      ?
+                    </>
+                  )}
+                </Show>
+              </p>
+            </section>
+          )}
+        </Match>
+        <Match when={words() && guessed()?.words === words()}>
+          <section class="understood" aria-label="What is wrong">
+            <p role="status">
+              The names of services could not be read, so the words are searched as text. {guessed()?.reason}
+            </p>
+          </section>
+        </Match>
+      </Switch>
+    </>
+  );
 }

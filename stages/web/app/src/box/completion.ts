@@ -1,0 +1,123 @@
+// What the editor offers at the cursor: names, values by frequency, functions, and for words the services.
+
+import {
+  type Completion,
+  type CompletionContext,
+  type CompletionResult,
+  startCompletion,
+} from "@codemirror/autocomplete";
+import { brief } from "../format";
+import { quote, withCondition } from "../query/conditions";
+import { type Gap, gapAt } from "../query/cursor";
+import { constantsOf, FUNCTIONS, INTRINSICS, isDuration, keyOf, nameFor, SERVICE } from "../query/known";
+import { escaped, isWords } from "../query/words";
+import { attributes, frequent, knownToQueries, valuesOf } from "./names";
+
+/** As many as fit without scrolling. */
+const OPTIONS_MAX = 10;
+const WORDS = { slow: "slowest first", error: "failed spans" };
+const COMPARISONS = {
+  "=": "is",
+  "!=": "is not",
+  "=~": "matches a regular expression",
+  "!~": "does not match",
+  ">": "more than",
+  "<": "less than",
+};
+const LOGIC = { "&&": "and", "||": "or", "}": "end of the filter" };
+const DURATIONS = ["10ms", "100ms", "500ms", "1s", "5s"];
+
+/** Inserts a text, and offers what may follow it. The cursor stops `back` characters before its end. */
+function leading(insert: string, back = 0): Completion["apply"] {
+  return (view, _, from, to) => {
+    view.dispatch({ changes: { from, to, insert }, selection: { anchor: from + insert.length - back } });
+    startCompletion(view);
+  };
+}
+
+function described(choices: Record<string, string>): Completion[] {
+  return Object.entries(choices).map(([label, detail]) => ({ label, detail, apply: leading(`${label} `) }));
+}
+
+/** Those that contain what was typed: first those that begin with it, and otherwise in their order. */
+function result(options: Completion[], typed: string, from: number, to: number): CompletionResult {
+  const lower = typed.toLowerCase();
+  const at = ({ label }: Completion): number => label.toLowerCase().indexOf(lower);
+  const begins = ({ label }: Completion): boolean =>
+    [label, keyOf(label), label.slice(1)].some((text) => text.toLowerCase().startsWith(lower));
+  const fitting = options.filter((option) => at(option) >= 0).sort((a, b) => Number(begins(b)) - Number(begins(a)));
+  const isDone = fitting.length === 1 && fitting[0]?.label === typed;
+  const getMatch = (option: Completion): number[] => (typed ? [at(option), at(option) + typed.length] : []);
+  return { from, to, options: isDone ? [] : fitting.slice(0, OPTIONS_MAX), filter: false, getMatch };
+}
+
+async function values(attribute: string, among: string, typed: string): Promise<Completion[]> {
+  if (isDuration(attribute)) return DURATIONS.map((label) => ({ label }));
+  let facet = await frequent(attribute, among);
+  if (facet?.more && typed && facet.values[0]?.literal.startsWith('"')) {
+    facet = await frequent(attribute, withCondition(among, `${attribute} =~ ${quote(`(?i).*${escaped(typed)}.*`)}`));
+  }
+  const counted = (facet?.values ?? []).map(({ literal, count }) => ({ label: literal, detail: brief(count) }));
+  const others = (constantsOf(attribute) ?? []).filter((name) => !counted.some(({ label }) => label === name));
+  return [...counted, ...others.map((label) => ({ label, detail: "0" }))];
+}
+
+async function optionsFor(gap: Gap, isLast: boolean): Promise<Completion[]> {
+  switch (gap.wants) {
+    case "comparison":
+      return isLast ? described(COMPARISONS) : [];
+    case "logic":
+      return isLast ? described(LOGIC) : [];
+    case "function":
+      return FUNCTIONS.filter((name) => name !== "with").map((name) => ({
+        label: `${name}()`,
+        apply: leading(`${name}()`, /^(count|coalesce|rate|count_over_time)$/.test(name) ? 0 : 1),
+      }));
+    case "name": {
+      const inData = (await attributes()).toSorted((a, b) => keyOf(a).length - keyOf(b).length);
+      const names = new Set([SERVICE, ...INTRINSICS.slice(0, 8), ...inData, ...INTRINSICS]);
+      return [...names].map((label) => ({ label, apply: gap.inFilter && isLast ? leading(`${label} `) : label }));
+    }
+    case "value": {
+      const options = await values(gap.attribute ?? "", gap.among ?? "{ }", gap.typed);
+      return isLast ? options.map((option) => ({ ...option, apply: leading(`${option.label} `) })) : options;
+    }
+  }
+}
+
+async function forWords(before: string, explicit: boolean): Promise<CompletionResult | null> {
+  const [, key, value = ""] = /([\w.:]+)\s*!?=\s*"?([^\s"]*)$/.exec(before) ?? [];
+  const attribute = key && nameFor(key, await knownToQueries());
+  if (attribute) {
+    const from = before.length - value.length;
+    return result(await values(attribute, "{ }", value), value, from - Number(before[from - 1] === '"'), before.length);
+  }
+  const typed = /\S*$/.exec(before)?.[0] ?? "";
+  if (!typed && !explicit) return null;
+  const services = (await valuesOf(SERVICE)).map((label) => ({
+    label,
+    detail: "service",
+    apply: `${/\s/.test(label) ? quote(label) : label} `,
+  }));
+  const keys = typed.length < 3 ? [] : (await attributes()).map(keyOf).filter((key) => key.startsWith(typed));
+  const names = keys.map((label) => ({ label, detail: "attribute", apply: leading(`${label}=`) }));
+  const words = Object.entries(WORDS).map(([label, detail]) => ({ label, detail, apply: `${label} ` }));
+  const options = [...services, ...words].filter(
+    ({ label }) => typed.length > 2 || label.startsWith(typed.toLowerCase()),
+  );
+  const isDone = options.some(({ label }) => label === typed);
+  return result(isDone ? options : [...options, ...names], typed, before.length - typed.length, before.length);
+}
+
+async function offer({ state, pos, explicit }: CompletionContext): Promise<CompletionResult | null> {
+  const text = state.doc.toString();
+  if (text.trim() === "" || isWords(text)) return forWords(text.slice(0, pos), explicit);
+  const gap = gapAt(text, pos);
+  if (!gap) return null;
+  return result(await optionsFor(gap, text.slice(gap.to).trim() === ""), gap.typed, gap.from, gap.to);
+}
+
+/** Half a query is often one that the server refuses. There is then nothing to offer, and a search tells why. */
+export function complete(context: CompletionContext): Promise<CompletionResult | null> {
+  return offer(context).catch(() => null);
+}

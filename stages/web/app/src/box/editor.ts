@@ -1,0 +1,164 @@
+// The editor that replaces the plain input once it is loaded: colours, completion, and the mark under an error.
+// It lives in a shadow root, where CodeMirror needs no inline style, which the Content-Security-Policy forbids.
+
+import {
+  acceptCompletion,
+  autocompletion,
+  closeCompletion,
+  currentCompletions,
+  moveCompletionSelection,
+  selectedCompletion,
+  startCompletion,
+} from "@codemirror/autocomplete";
+import { history, historyKeymap, insertNewline, standardKeymap } from "@codemirror/commands";
+import { HighlightStyle, LRLanguage, syntaxHighlighting } from "@codemirror/language";
+import { Compartment, EditorState, type Extension } from "@codemirror/state";
+import { Decoration, EditorView, type KeyBinding, keymap, placeholder } from "@codemirror/view";
+import { styleTags, tags } from "@lezer/highlight";
+import type { Place } from "../query/corrections";
+import { parser } from "../query/traceql.grammar";
+import { isWords } from "../query/words";
+import { complete } from "./completion";
+import { theme } from "./editorTheme";
+
+export interface Options {
+  text: string;
+  label: string;
+  placeholder: string;
+  onChange: (text: string) => void;
+  onEnter: () => void;
+  onEscape: () => void;
+}
+
+export interface Mark extends Place {
+  refused: boolean;
+}
+
+export interface Editor {
+  show: (text: string, mark: Mark | undefined) => void;
+  focus: (from: number, to: number) => void;
+  blur: () => void;
+  destroy: () => void;
+}
+
+const TAGS = styleTags({
+  "Attribute Intrinsic": tags.propertyName,
+  "String Number Constant Function Hint": tags.content,
+  Comment: tags.comment,
+});
+const TRACEQL: Extension = [
+  LRLanguage.define({ parser: parser.configure({ props: [TAGS] }) }),
+  syntaxHighlighting(
+    HighlightStyle.define([
+      { tag: tags.propertyName, color: "var(--accent)" },
+      { tag: tags.content, color: "var(--ink)" },
+      { tag: tags.comment, fontStyle: "italic" },
+    ]),
+  ),
+  EditorView.contentAttributes.of({ class: "traceql" }),
+];
+
+const language = new Compartment();
+const marks = new Compartment();
+
+function languageOf(text: string): Extension {
+  return text === "" || isWords(text) ? [] : TRACEQL;
+}
+
+function marked(mark: Mark | undefined): Extension {
+  if (!mark || mark.from >= mark.to) return [];
+  const decoration = Decoration.mark({ class: mark.refused ? "wrong" : "doubted" });
+  return [
+    EditorView.outerDecorations.of(Decoration.set(decoration.range(mark.from, mark.to))),
+    EditorView.contentAttributes.of({ "aria-invalid": String(mark.refused) }),
+  ];
+}
+
+function keys(options: Options): KeyBinding[] {
+  const done = (action: () => void): boolean => {
+    action();
+    return true;
+  };
+  // Tab takes the first offer only to finish a word; otherwise it moves the focus, as everywhere.
+  const tab = (view: EditorView): boolean => {
+    const { head } = view.state.selection.main;
+    const inWord = /[\w."]/.test(view.state.sliceDoc(Math.max(head - 1, 0), head));
+    if (inWord && !selectedCompletion(view.state)) moveCompletionSelection(true)(view);
+    return acceptCompletion(view);
+  };
+  return [
+    { key: "Enter", run: (view) => acceptCompletion(view) || done(options.onEnter), shift: insertNewline },
+    {
+      key: "Escape",
+      run: (view) => (currentCompletions(view.state).length ? closeCompletion(view) : done(options.onEscape)),
+    },
+    { key: "Tab", run: tab },
+    {
+      key: "ArrowDown",
+      run: (view) => moveCompletionSelection(true)(view) || (isAtEnd(view) && startCompletion(view)),
+    },
+    { key: "ArrowUp", run: moveCompletionSelection(false) },
+    { key: "Ctrl-Space", run: startCompletion },
+  ];
+}
+
+function isAtEnd({ state }: EditorView): boolean {
+  return state.selection.main.head === state.doc.length;
+}
+
+export function createEditor(host: HTMLElement, options: Options): Editor {
+  const root = host.attachShadow({ mode: "open" });
+  const view = new EditorView({
+    root,
+    parent: root,
+    doc: options.text,
+    extensions: [
+      theme,
+      history(),
+      placeholder(options.placeholder),
+      language.of(languageOf(options.text)),
+      marks.of([]),
+      autocompletion({
+        override: [complete],
+        selectOnOpen: false,
+        defaultKeymap: false,
+        icons: false,
+        interactionDelay: 0,
+      }),
+      keymap.of([...keys(options), ...historyKeymap, ...standardKeymap]),
+      EditorState.lineSeparator.of("\n"),
+      EditorState.transactionExtender.of((change) =>
+        change.docChanged
+          ? {
+              effects: [
+                language.reconfigure(languageOf(change.newDoc.toString())),
+                ...(change.isUserEvent("show") ? [] : [marks.reconfigure([])]),
+              ],
+            }
+          : null,
+      ),
+      EditorView.contentAttributes.of({ "aria-label": options.label, enterkeyhint: "search", tabindex: "0" }),
+      EditorView.updateListener.of((update) => {
+        const isOwn = update.transactions.some((change) => change.isUserEvent("show"));
+        if (update.docChanged && !isOwn) queueMicrotask(() => options.onChange(view.state.doc.toString()));
+      }),
+    ],
+  });
+  return {
+    show(text, mark) {
+      const changes = text === view.state.doc.toString() ? [] : { from: 0, to: view.state.doc.length, insert: text };
+      view.dispatch({ changes, effects: marks.reconfigure(marked(mark)), userEvent: "show" });
+    },
+    focus(anchor, head) {
+      view.focus();
+      view.dispatch({ selection: { anchor, head } });
+    },
+    blur() {
+      closeCompletion(view);
+      view.contentDOM.blur();
+      // Keys would go on editing while the selection is in the editor.
+      getSelection()?.removeAllRanges();
+    },
+    destroy: () => view.destroy(),
+  };
+}

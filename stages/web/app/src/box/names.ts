@@ -1,0 +1,74 @@
+// Asks the API for the names and values in the time range, and keeps them for a short time.
+
+import { last, param, type Range, range } from "../address";
+import { during, getJson, isSignedIn } from "../api/http";
+import { type Facet, facets } from "../api/summaries";
+import { attributeName, type Scope } from "../query/conditions";
+import { type Known, SERVICE } from "../query/known";
+
+const KEPT_MILLIS = 20_000;
+const NAMES_MAX = 5000;
+const VALUES_MAX = 100;
+/** The first of two names that fit is taken. */
+const SCOPES: Scope[] = ["span", "resource", "event", "link", "instrumentation"];
+
+const kept = new Map<string, Promise<unknown>>();
+
+function keep<T>(question: unknown[], ask: () => Promise<T>): Promise<T> {
+  const key = JSON.stringify([param("tenant"), isSignedIn(), last() ?? range(), question]);
+  if (!kept.has(key)) {
+    const answer = ask();
+    const forget = (): boolean => kept.delete(key);
+    kept.set(key, answer);
+    answer.then(() => setTimeout(forget, KEPT_MILLIS), forget);
+  }
+  return kept.get(key) as Promise<T>;
+}
+
+/** A range that ends now has moved on since the view was loaded, and a search will move it. */
+function present(): Range {
+  const length = last();
+  return length ? { from: Date.now() - length, to: Date.now() } : range();
+}
+
+function tags<T>(path: string): Promise<T> {
+  return keep([path], () => getJson<T>(`v2/search/${path}`, { ...during(present()), limit: NAMES_MAX }));
+}
+
+export async function attributes(): Promise<string[]> {
+  const { scopes = [] } = await tags<{ scopes?: { name: string; tags?: string[] }[] }>("tags");
+  return SCOPES.flatMap((scope) =>
+    (scopes.find(({ name }) => name === scope)?.tags ?? []).map((key) => attributeName(scope, key)),
+  );
+}
+
+export async function valuesOf(attribute: string): Promise<string[]> {
+  const { tagValues = [] } = await tags<{ tagValues?: { value?: string }[] }>(`tag/${attribute}/values`);
+  return tagValues.flatMap(({ value }) => value || []);
+}
+
+/** All that words may name. */
+export async function known(): Promise<Known> {
+  const [names, spanNames, exceptionTypes] = await Promise.all([
+    knownToQueries(),
+    valuesOf("name"),
+    valuesOf("event.exception.type"),
+  ]);
+  return { ...names, spanNames, exceptionTypes };
+}
+
+/** As much as corrections need. */
+export async function knownToQueries(): Promise<Known> {
+  const [names, services] = await Promise.all([attributes(), valuesOf(SERVICE)]);
+  return { attributes: names, services, spanNames: [], exceptionTypes: [] };
+}
+
+/** Whether a name that is not among these may be in the data all the same. */
+export function mayLackNames(names: Known): boolean {
+  return Math.max(names.attributes.length, names.services.length) >= NAMES_MAX;
+}
+
+/** The most frequent values of an attribute among the spans of a query. */
+export async function frequent(attribute: string, q: string): Promise<Facet | undefined> {
+  return (await keep([attribute, q], () => facets(present(), { attribute, q, values: VALUES_MAX }))).facets[0];
+}
