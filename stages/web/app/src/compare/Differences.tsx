@@ -56,7 +56,7 @@ export function Differences(props: { compared: Compared }): JSX.Element {
         <For each={shown()}>{(difference) => <Attribute difference={difference} compared={props.compared} />}</For>
       </table>
       <Show when={more() > 0}>
-        <button type="button" class="link more" aria-expanded={all()} onClick={() => setAll(!all())}>
+        <button type="button" class="link rest" aria-expanded={all()} onClick={() => setAll(!all())}>
           {all() ? "Show fewer" : `Show ${counted(more(), "more attribute")}`}
         </button>
       </Show>

@@ -48,9 +48,10 @@ test("shares count, not numbers of spans, and what the selection has counts more
     ...counts("span.frequent", [["a", 90, 900]]),
     ...counts("span.lacking", [["a", 0, 700]]),
     ...counts("span.slight", [["a", 30, 100]]),
+    ...counts("kind", [["server", 90, 300]]),
     ...counts("span.cause", [["a", 60, 10]]),
   ];
-  expect(order(series)).toEqual(["span.cause", "span.lacking", "span.slight"]);
+  expect(order(series)).toEqual(["span.cause", "span.lacking", "kind", "span.slight"]);
   expect(rank(series, "true")).toMatchObject({ selected: 100, others: 1000 });
 });
 

@@ -45,6 +45,8 @@ const GAP_MIN = 0.02;
 const SCORE_MIN = 3;
 /** Their values are words in TraceQL, not texts. */
 const WORDS = ["kind", "status"];
+/** They tell a span's place in its trace. Parents fail and wait with their children, so these count half. */
+const PLACES = ["kind", "span:childCount"];
 /** Of attributes that differ alike, people know these best. */
 const FAMILIAR = [/^resource\.service\.name$/, /^(name|statusMessage)$/, /^resource\.service\.version$/, /name$/i];
 
@@ -54,7 +56,8 @@ export function rank(series: Instant["series"], condition: string): Comparison {
   // Every span has a name.
   const all = { selected: counts.get("name")?.selected ?? 0, others: counts.get("name")?.others ?? 0 };
   if (all.selected === 0 || all.others === 0) return { ...all, differences: [] };
-  const weight = (difference: Difference): number => weightOf(difference.values[0] as Value, all);
+  const weight = ({ attribute, values }: Difference): number =>
+    weightOf(values[0] as Value, all) / (PLACES.includes(attribute) ? 2 : 1);
   const ranked = [...counts]
     .filter(([name]) => !tests(condition, name))
     .map(([name, counts]) => differenceOf(name, counts, all))

@@ -1,6 +1,6 @@
 // The map as SVG. Owns: the look of nodes and edges, and which of them stand out. Does not own: their places.
 
-import { createMemo, createSignal, For, type JSX, onMount, Show } from "solid-js";
+import { createEffect, createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import type { Requests, ServiceMap } from "../api/summaries";
 import { serviceColor } from "../colors";
@@ -18,6 +18,8 @@ interface Drawn {
 
 const [WIDTH_MIN, WIDTH_MAX] = [160, 240];
 const PADDING = 8;
+/** From this share of errors the line of an edge is red, too, so that the eye can follow the worst. */
+const RED_LINE = 0.05;
 /** A service's dot and the space after it. */
 const DOT = 16;
 
@@ -44,7 +46,6 @@ async function draw(map: ServiceMap, signal: AbortSignal): Promise<Drawn> {
   const edges = map.edges.map((edge) => ({
     from: number(edge.from),
     to: number(edge.to),
-    lines: isFailing(edge) ? 2 : 1,
   }));
   const worker = new Worker(new URL("./worker.ts", import.meta.url), { type: "module" });
   const layout = await new Promise<Layout>((resolve, reject) => {
@@ -67,9 +68,10 @@ export function Drawing(props: { map: ServiceMap }): JSX.Element {
           <>
             <Show when={!load.loading() && isPart(drawn())}>
               <p class="notice" data-state="partial" role="status">
-                <b>Too large to draw.</b> The map has {count(drawn().map.nodes.length)} of{" "}
+                <b>Too large to draw in full.</b> The map has {count(drawn().map.nodes.length)} of{" "}
                 {count(props.map.nodes.length)} nodes and {count(drawn().map.edges.length)} of{" "}
                 {count(props.map.edges.length)} edges: those that fail, then the busiest. The table has all calls.
+                Choose a service above to see all of its own.
               </p>
             </Show>
             <Picture drawn={drawn()} />
@@ -92,7 +94,7 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
     return new Set([it, ...own, ...nodes.filter((node) => ends.has(node.name))]);
   });
   const Link = (link: { to: Node | Edge; class: string; name: string; children: JSX.Element }): JSX.Element => (
-    <g class={link.class} classList={{ near: near()?.has(link.to), failing: isFailing(link.to) }}>
+    <g class={link.class} classList={{ near: near()?.has(link.to), broken: errorShare(link.to) >= RED_LINE }}>
       <a
         href={href("search", { q: link.to.query })}
         // The table leads the keyboard to the edges.
@@ -108,10 +110,10 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
     </g>
   );
   let frame!: HTMLDivElement;
-  onMount(() => {
+  createEffect(() => {
     // The upper left corner of a large map may be blank.
     const first = props.drawn.layout.nodes.reduce((a, b) => (b.x < a.x || (b.x === a.x && b.y < a.y) ? b : a));
-    frame.scrollTop = first.y - frame.clientHeight / 2;
+    if (first.y + NODE_HEIGHT > frame.clientHeight) frame.scrollTop = first.y - frame.clientHeight / 2;
   });
   return (
     <div class="frame" ref={frame}>
@@ -154,8 +156,8 @@ function Arrow(props: { edge: Edge; place: Layout["edges"][number]; seconds: num
         <text y="-5" text-anchor="middle">
           {rate(props.edge.requests / props.seconds)} · {timeOf(props.edge.p95)}
         </text>
-        <Show when={isFailing(props.edge)}>
-          <Errors calls={props.edge} x={-28} y={16} />
+        <Show when={props.edge.errors > 0}>
+          <Errors calls={props.edge} x={isFailing(props.edge) ? -24 : -16} y={15} />
         </Show>
       </g>
     </g>
@@ -166,7 +168,7 @@ function Box(props: { node: Node; place: Point; drawn: Drawn }): JSX.Element {
   const right = (): number => props.drawn.nodeWidth - PADDING;
   return (
     <g transform={`translate(${props.place.x} ${props.place.y})`} data-type={props.node.type}>
-      <rect class="box" x="0.5" y="0.5" width={props.drawn.nodeWidth - 1} height={NODE_HEIGHT - 1} rx="4" />
+      <rect class="outline" x="0.5" y="0.5" width={props.drawn.nodeWidth - 1} height={NODE_HEIGHT - 1} rx="4" />
       <Show
         when={props.node.type === "service"}
         fallback={

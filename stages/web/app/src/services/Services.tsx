@@ -1,13 +1,13 @@
 // The view "who calls whom?". Owns: its request, its states, and the table of calls, which says in text what is drawn.
 
 import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
-import { href, range } from "../address";
+import { go, href, hrefWith, param, range } from "../address";
 import { type ServiceMap, serviceMap } from "../api/summaries";
 import { count, percent, rate } from "../format";
 import { createLoad } from "../load";
 import { Failed, Service, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
-import { errorShare, isFailing, timeOf } from "./calls";
+import { around, errorShare, isFailing, timeOf } from "./calls";
 import { Drawing } from "./Drawing";
 import "./services.css";
 
@@ -17,12 +17,32 @@ const FIRST = 300;
 export default function Services(): JSX.Element {
   useTitle(() => "Services");
   const load = createLoad(range, (range, signal) => serviceMap(range, {}, signal));
+  const names = createMemo(() =>
+    (load.value()?.nodes ?? []).map(({ name }) => name).sort((a, b) => a.localeCompare(b)),
+  );
+  const chosen = createMemo(() => names().find((name) => name === param("around")));
   return (
     <section class="who-calls">
       <div class="heading">
         <h1>Who calls whom?</h1>
         <Show when={load.value()?.nodes.length}>
           <p class="soft wide">Rate · p95, and errors below. Errors of 1 % or more are marked.</p>
+          <select
+            class="field"
+            aria-label="Part of the map"
+            onChange={({ target }) => go(hrefWith({ around: target.value }))}
+          >
+            <option value="" selected={chosen() === undefined}>
+              All services
+            </option>
+            <For each={names().filter(Boolean)}>
+              {(name) => (
+                <option value={name} selected={name === chosen()}>
+                  {name}
+                </option>
+              )}
+            </For>
+          </select>
         </Show>
       </div>
       <Loaded load={load} doing="Following the calls between services">
@@ -30,9 +50,9 @@ export default function Services(): JSX.Element {
           <div class="parts" classList={{ stale: load.loading() }}>
             <Partial message={map().message} />
             <Show when={map().nodes.length > 0} fallback={<NoServices />}>
-              <Drawing map={map()} />
-              <Show when={map().edges.length > 0} fallback={<NoCalls />}>
-                <Calls map={map()} />
+              <Drawing map={around(map(), chosen())} />
+              <Show when={around(map(), chosen()).edges.length > 0} fallback={<NoCalls />}>
+                <Calls map={around(map(), chosen())} />
               </Show>
             </Show>
           </div>
@@ -56,7 +76,7 @@ function NoServices(): JSX.Element {
 
 function NoCalls(): JSX.Element {
   return (
-    <Empty title="No calls between services in this time">
+    <Empty title="No calls in this time">
       A call shows when a span has its parent in another service. Check that callers pass on the header{" "}
       <code>traceparent</code>.
     </Empty>

@@ -1,4 +1,4 @@
-// What the map and the table of calls share. Owns: when errors stand out, and which part of a large map is drawn.
+// What the map and the table of calls share. Owns: when errors stand out, and which part of a map is shown.
 
 import type { Requests, ServiceMap } from "../api/summaries";
 import { duration, percent, rate } from "../format";
@@ -19,6 +19,14 @@ export const timeOf = (nanos: number | null): string => (nanos === null ? "–" 
 /** The numbers in words. */
 export function described(calls: Requests, seconds: number): string {
   return `${rate(calls.requests / seconds)}, ${percent(errorShare(calls))} errors, p95 ${timeOf(calls.p95)}`;
+}
+
+/** A node with its callers and what it calls; without a name, all. */
+export function around(map: ServiceMap, name: string | undefined): ServiceMap {
+  if (name === undefined) return map;
+  const edges = map.edges.filter(({ from, to }) => from === name || to === name);
+  const names = new Set([name, ...edges.flatMap(({ from, to }) => [from, to])]);
+  return { ...map, nodes: map.nodes.filter((node) => names.has(node.name)), edges };
 }
 
 /** The part that is drawn: failing calls first, then the busiest. It is ordered by name, so that it keeps its layout. */

@@ -13,7 +13,7 @@ test("in cycles and calls to itself, each arrow ends at the called node, and nod
     [2, 2],
     [0, 3],
   ] as const;
-  const edges = pairs.map(([from, to]) => ({ from, to, lines: 1 + (to % 2) }));
+  const edges = pairs.map(([from, to]) => ({ from, to }));
   const laid = layout({ nodes: 5, nodeWidth: 160, edges });
   const touched = ({ x, y }: Point): number[] =>
     laid.nodes.flatMap((node, at) =>

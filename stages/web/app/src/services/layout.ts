@@ -8,8 +8,7 @@ import { NODE_HEIGHT } from "./calls";
 export interface Shape {
   nodes: number;
   nodeWidth: number;
-  /** `lines` of its label. */
-  edges: { from: number; to: number; lines: number }[];
+  edges: { from: number; to: number }[];
 }
 
 export interface Point {
@@ -22,12 +21,13 @@ export interface Layout {
   height: number;
   /** Upper left corners. */
   nodes: Point[];
-  /** Paths of SVG, and the middle of the line below the label. */
+  /** Paths of SVG, and the middle of the label. */
   edges: { line: string; head: string; label: Point }[];
 }
 
 const LABEL_WIDTH = 120;
-const LINE = 20;
+/** A line of text above the edge, and one below. */
+const LABEL_HEIGHT = 32;
 /** Between a column of nodes and one of labels. */
 const GAP = 40;
 const HEAD = 6;
@@ -42,12 +42,12 @@ interface Run extends Point {
 export function layout(shape: Shape): Layout {
   const looping = new Set(shape.edges.filter(({ from, to }) => from === to).map(({ from }) => from));
   const graph = new Graph();
-  graph.setGraph({ rankdir: "LR", nodesep: 16, edgesep: 8, ranksep: 2 * GAP, marginx: 2, marginy: 4 });
+  graph.setGraph({ rankdir: "LR", nodesep: 16, edgesep: 8, ranksep: 2 * GAP, marginx: 2, marginy: 8 });
   for (let node = 0; node < shape.nodes; node++) {
     graph.setNode(`${node}`, { width: shape.nodeWidth, height: NODE_HEIGHT + (looping.has(node) ? LOOP : 0) });
   }
-  for (const { from, to, lines } of shape.edges) {
-    if (from !== to) graph.setEdge(`${from}`, `${to}`, { width: LABEL_WIDTH, height: lines * LINE, labelpos: "c" });
+  for (const { from, to } of shape.edges) {
+    if (from !== to) graph.setEdge(`${from}`, `${to}`, { width: LABEL_WIDTH, height: LABEL_HEIGHT, labelpos: "c" });
   }
   arrange(graph);
 
@@ -55,12 +55,12 @@ export function layout(shape: Shape): Layout {
     const { x, y, width, height } = graph.node(`${node}`);
     return { x: Math.round(x - width / 2), y: Math.round(y + height / 2 - NODE_HEIGHT) };
   });
-  const routes = shape.edges.map(({ from, to, lines }) => {
+  const routes = shape.edges.map(({ from, to }) => {
     if (from === to) return undefined;
     const { points, x } = graph.edge(`${from}`, `${to}`) as { points: Point[]; x: number };
-    // The first and the last point lie on the nodes. The line runs below the first line of the label.
+    // The first and the last point lie on the nodes.
     const runs = points.slice(1, -1).map((point, at): Run => {
-      const y = Math.round(point.y + (point.x === x ? LINE - (lines * LINE) / 2 : 0)) + 0.5;
+      const y = Math.round(point.y) + 0.5;
       return { x: point.x, y, width: at % 2 ? shape.nodeWidth : LABEL_WIDTH };
     });
     return { from, to, runs, label: runs.find((run) => run.x === x) as Point };

@@ -26,7 +26,6 @@ export function Table<T>(props: Props<T>): JSX.Element {
     <section>
       <h2>{props.title}</h2>
       <Show when={props.rows?.length} fallback={<p class="none soft">{props.rows ? props.none : "Not known."}</p>}>
-        {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll it */}
         <div class="scrolls" tabindex="0">
           <table aria-label={props.title}>
             <thead>
