@@ -19,6 +19,7 @@ const LAYERS: [&[&str]; 10] = [
         "vivace-metrics-generator",
         "vivace-operate",
         "vivace-probe",
+        "vivace-web",
     ],
     &["vivace", "vivace-integration-tests"],
     &["vivace-bench"],

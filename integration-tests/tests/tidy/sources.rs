@@ -5,7 +5,7 @@ use std::path::Path;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// Folders of what was built or stored; hidden ones are left out, too.
-const LEFT_OUT: [&str; 2] = ["target", "vivace-data"];
+const LEFT_OUT: [&str; 3] = ["target", "vivace-data", "node_modules"];
 
 /// A file of the repository.
 #[derive(Debug)]

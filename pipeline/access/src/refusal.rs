@@ -2,7 +2,7 @@
 //! Guarantee: none of them repeats what the caller sent.
 
 use axum::http::request::Parts;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -14,6 +14,11 @@ use vivace_runtime::{RefusalLog, is_grpc};
 use crate::permissions::{Reason, Refusal, Verb};
 use crate::rules::{Need, Port};
 use crate::{Config, Mode};
+
+/// Sent by scripts that ask for credentials themselves. `WWW-Authenticate: Basic` would open the browser's dialog, so
+/// they get the schemes in [`SCHEMES`].
+const REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
+const SCHEMES: HeaderName = HeaderName::from_static("x-vivace-schemes");
 
 static REFUSED: RefusalLog = RefusalLog::new("requests without access refused");
 
@@ -102,7 +107,11 @@ impl Refusals {
         let mut response = (status, format!("{text}\n")).into_response();
         if status == StatusCode::UNAUTHORIZED {
             for scheme in &self.schemes {
-                response.headers_mut().append(header::WWW_AUTHENTICATE, HeaderValue::from_static(scheme));
+                let (name, value) = match scheme.split(' ').next() {
+                    Some(scheme) if request.headers.contains_key(REQUESTED_WITH) => (SCHEMES, scheme),
+                    _ => (header::WWW_AUTHENTICATE, *scheme),
+                };
+                response.headers_mut().append(name, HeaderValue::from_static(value));
             }
         }
         response

@@ -13,6 +13,12 @@ const STAGES: &str = "/vivace.internal.";
 const STREAMS: &str = "/tempopb.StreamingQuerier/";
 /// The one path of the query API that is there without `api/`, too.
 const SERVICES: &str = "status/services";
+/// The one path of the query API that tells about all tenants.
+const OVERVIEW: &str = "status/overview";
+/// The views of the web page, and the folders of its other files. They have no data, and one of them asks for
+/// credentials.
+const VIEWS: [&str; 7] = ["", "/", "/search", "/compare", "/services", "/status", "/login"];
+const FOLDERS: [&str; 2] = ["/trace/", "/assets/"];
 /// Checks of health over gRPC.
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
@@ -70,6 +76,8 @@ impl Need {
         match (port, api) {
             (Port::Otlp, _) => Self::Caller(Verb::Write),
             (Port::Http | Port::Grpc, _) if path.starts_with(STREAMS) => Self::Caller(Verb::Read),
+            (Port::Http, None) if reads && is_web_page(api_prefix, path) => Self::Nothing,
+            (_, Some(OVERVIEW)) => Self::Operator,
             (_, Some(path)) if reads && !path.starts_with("overrides") => Self::Caller(Verb::Read),
             (_, Some(_)) => Self::Caller(Verb::Admin),
             (Port::Http | Port::Grpc | Port::Admin, None) => Self::Operator,
@@ -84,6 +92,11 @@ impl Need {
             Self::Operator => Some(Verb::Admin),
         }
     }
+}
+
+fn is_web_page(api_prefix: &str, path: &str) -> bool {
+    let is_file = |path: &str| VIEWS.contains(&path) || FOLDERS.iter().any(|folder| path.starts_with(folder));
+    path == "/" || path.strip_prefix(api_prefix).is_some_and(is_file)
 }
 
 /// The rest of a path of the query API.
@@ -114,6 +127,12 @@ mod tests {
             (Port::Http, "GET", "//api/search", read),
             (Port::Http, "POST", "/api/overrides", admin),
             (Port::Http, "GET", "/api/overrides", admin),
+            (Port::Http, "GET", "/api/status/overview", Need::Operator),
+            (Port::Http, "GET", "//api/status/overview", Need::Operator),
+            (Port::Http, "GET", "/status", Need::Nothing),
+            (Port::Http, "GET", "/trace/1", Need::Nothing),
+            (Port::Http, "POST", "/trace/1", Need::Operator),
+            (Port::Admin, "GET", "/status", Need::Operator),
             (Port::Http, "GET", "/apis", Need::Operator),
             (Port::Http, "GET", "/metrics", Need::Operator),
             (Port::Http, "GET", "/status/config", Need::Operator),
@@ -145,5 +164,7 @@ mod tests {
         assert_eq!(need("/tempo/api/echo"), Need::Caller(Verb::Read));
         assert_eq!(need("/tempo/status/services"), Need::Caller(Verb::Read));
         assert_eq!(need("/api/echo"), Need::Operator);
+        assert_eq!(["/", "/tempo", "/tempo/search"].map(need), [Need::Nothing; 3]);
+        assert_eq!(need("/search"), Need::Operator);
     }
 }

@@ -22,7 +22,6 @@ mod scripted;
 mod search_traces;
 mod shuffle_sharding;
 mod slowest;
-mod status;
 mod streaming;
 mod summaries;
 mod tag_lookups;

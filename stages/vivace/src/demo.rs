@@ -42,7 +42,7 @@ struct Traffic {
 /// trace was sent.
 pub(crate) async fn run(
     target: SocketAddr,
-    api_port: u16,
+    server: String,
     clock: Arc<dyn Clock>,
     say: LogWriter,
     shutdown: CancellationToken,
@@ -70,7 +70,7 @@ pub(crate) async fn run(
             }
             if let Some(id) = failed.filter(|_| !printed) {
                 let program = std::env::args_os().next().unwrap_or_else(|| "vivace".into());
-                say.print(&guide(&program.to_string_lossy(), api_port, id));
+                say.print(&guide(&program.to_string_lossy(), &server, id));
                 printed = true;
             }
         }
@@ -109,15 +109,18 @@ fn failed(trace: &TracesData) -> Option<TraceId> {
     TraceId::new(&root.trace_id).ok()
 }
 
-/// Commands to try, for a server on this port.
-fn guide(program: &str, port: u16, failed: TraceId) -> String {
-    let server = format!("http://localhost:{port}");
+/// What to open, and commands to try, for the server at this address.
+fn guide(program: &str, server: &str, failed: TraceId) -> String {
     let endpoint = if server == ENDPOINT_DEFAULT { String::new() } else { format!(" --endpoint {server}") };
     format!(
         "
-A small shop sends its traces here. To look at them, paste into another terminal:
+A small shop sends its traces here. To look at them, open
 
-  {program} trace {server}/api/v2/traces/{failed}   # one that failed
+  {server}/
+
+or paste into another terminal:
+
+  {program} trace {server}/trace/{failed}   # one that failed
   {program} query '{{ status = error }} | select(resource.service.name)'{endpoint}
   {program} query '{{ }} | rate() by (resource.service.name)' --since 5m{endpoint}
 "
@@ -152,12 +155,11 @@ mod tests {
     #[test]
     fn the_guide_names_the_ports_in_use() {
         let id = TraceId::from_bytes([7; 16]);
-        let usual = guide("target/release/vivace", 3200, id);
-        assert!(
-            usual
-                .contains(&format!("  target/release/vivace trace http://localhost:3200/api/v2/traces/{id}"))
-        );
+        let usual = guide("target/release/vivace", ENDPOINT_DEFAULT, id);
+        assert_eq!(usual.lines().find(|line| line.contains("http")), Some("  http://localhost:3200/"));
+        assert!(usual.contains(&format!("  target/release/vivace trace http://localhost:3200/trace/{id}")));
         assert!(!usual.contains("--endpoint"));
-        assert_eq!(guide("vivace", 3300, id).matches("--endpoint http://localhost:3300").count(), 2);
+        let other = guide("vivace", "http://localhost:3300", id);
+        assert_eq!(other.matches("--endpoint http://localhost:3300").count(), 2);
     }
 }

@@ -1,6 +1,6 @@
 //! Wires one process: its stages, what they share, and the order of start and stop.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -243,11 +243,12 @@ async fn start_stages(
         let check = |shutdown| check_store(store, shutdown);
         wiring.supervisor.spawn_ordered(Phase::Intake as u8, "store-check", check);
     }
-    log_endpoints(&wiring, http);
+    let page = page_address(&wiring, http);
+    log_endpoints(&wiring, http, &page);
     let Wiring { settings, mut supervisor, clock, ports, queries, offers, .. } = wiring;
     if let (Some(say), Some(otlp)) = (demo, offers.otlp) {
         supervisor.spawn_ordered(Phase::Intake as u8, "demo", move |shutdown| {
-            demo::run(otlp.grpc, http.port(), clock, say, shutdown)
+            demo::run(otlp.grpc, page, clock, say, shutdown)
         });
     }
     if let Some(listener) = grpc {
@@ -263,21 +264,28 @@ async fn start_stages(
     Ok(supervisor)
 }
 
+/// The address of the web page and of the query API, for somebody at this machine; without a slash at its end.
+fn page_address(wiring: &Wiring, http: SocketAddr) -> String {
+    let scheme = if wiring.ports.options.tls.is_on() { "https" } else { "http" };
+    let is_local = http.ip().is_unspecified() || http.ip() == Ipv4Addr::LOCALHOST;
+    let host = if is_local { format!("localhost:{}", http.port()) } else { http.to_string() };
+    format!("{scheme}://{host}{}", wiring.settings.query_frontend.http_api_prefix)
+}
+
 /// Logs where the process can be reached.
-fn log_endpoints(wiring: &Wiring, http: SocketAddr) {
+fn log_endpoints(wiring: &Wiring, http: SocketAddr, page: &str) {
+    if wiring.offers.api.is_some() {
+        info!("look at traces: {page}/");
+    }
     let Some(otlp) = wiring.offers.otlp else {
         let address = wiring.stages.iter().any(|stage| stage.serves_grpc).then_some(&wiring.address);
         info!(http = %http, address, stages = names(wiring.stages).trim(), "started");
         return;
     };
     let (grpc_port, http_port) = (otlp.grpc.port(), otlp.http.port());
-    let scheme = if wiring.ports.options.tls.is_on() { "https" } else { "http" };
     info!("send spans by OTLP: gRPC to port {grpc_port}, HTTP to port {http_port} at /v1/traces");
     if wiring.offers.api.is_some() {
-        let port = http.port();
-        info!(
-            "look at a trace: {scheme}://localhost:{port}/api/v2/traces/<id>; Grafana: a Tempo data source at {scheme}://localhost:{port}"
-        );
+        info!("in Grafana: add a Tempo data source with the URL {page}");
     }
     if http.ip().is_loopback() {
         info!("only this machine can connect: VIVACE_LISTEN_IP=0.0.0.0 lets others in");

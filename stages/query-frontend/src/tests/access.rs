@@ -199,7 +199,7 @@ fn examples(path: &str) -> (bool, Vec<String>) {
             (true, [values(&[".note", "name", "statusMessage"]), values(&scoped)].concat())
         }
         "/api/metrics/query_range" | "/api/metrics/query" => (true, of(&SERIES, &range)),
-        _ => [super::outlines::examples, super::summaries::examples, super::status::examples]
+        _ => [super::outlines::examples, super::summaries::examples]
             .into_iter()
             .find_map(|examples| examples(path))
             .unwrap_or_else(|| panic!("{path}: give it an example, so that this test checks who sees what")),

@@ -20,6 +20,9 @@ use self::requests::{Request, requests};
 const LIMIT: Duration = Duration::from_secs(120);
 /// What anybody may ask: it tells no more than that the process is there.
 const OPEN: [&str; 3] = ["/live", "/ready", "/grpc.health.v1.Health/Check"];
+/// Nor do the views and files of the web page.
+const PAGE: [&str; 8] =
+    ["/", "/search", "/compare", "/services", "/status", "/login", "/trace/7", "/assets/licenses.txt"];
 /// What both tenants call the same, also their trace.
 const SHARED: &str = "shared";
 const SHARED_TRACE: u128 = 7;
@@ -113,7 +116,8 @@ async fn answers(
     for (port, request) in requests {
         let name = format!("{port} {request:?}");
         let anonymous = process.ask(port, request, None).await;
-        let is_open = OPEN.contains(&request.path.as_str()) && request.parameters.is_empty();
+        let is_open =
+            [&OPEN[..], &PAGE].concat().contains(&request.path.as_str()) && request.parameters.is_empty();
         assert_eq!(anonymous.is_refused(), !is_open, "{name} without a credential: {anonymous:?}");
         let mine = process.ask(port, request, Some(&world.mine)).await;
         assert_ne!(mine.status, 400, "{name}: give its route a right example ({mine:?})");

@@ -28,7 +28,6 @@ mod logfmt;
 mod outline_handlers;
 mod params;
 mod search_handlers;
-mod status_handlers;
 mod streamed_body;
 mod summary_handlers;
 mod tenants;
@@ -48,7 +47,7 @@ type Route = (&'static str, MethodRouter<Arc<Tempo>>);
 
 /// Tempo's routes, and our own.
 fn routes() -> Vec<Route> {
-    let own = [outline_handlers::routes(), summary_handlers::routes(), status_handlers::routes()];
+    let own = [outline_handlers::routes(), summary_handlers::routes()];
     tempo_routes().into_iter().chain(own.into_iter().flatten()).collect()
 }
 

@@ -40,11 +40,18 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
         ..Request::default()
     };
     let filters = tenants.map(|words| format!("{{ span.note = \"{}\" }}", words.word));
+    let end = now / 1_000_000_000;
+    let range = [("start", (end - 600).to_string()), ("end", end.to_string())];
     // The API has each path with two slashes, too.
     match route.strip_prefix('/').filter(|rest| rest.starts_with('/')).unwrap_or(route) {
         "/ready" => vec![with(vec![]), with(vec![("detail", String::new())])],
         "/api/overrides" => vec![with(vec![]), with(vec![("scope", "merged".into())])],
-        "/api/traces/{id}" | "/api/v2/traces/{id}" => {
+        "/trace/{id}" | "/assets/{name}" => {
+            let path = route.replace("{id}", "7").replace("{name}", "licenses.txt");
+            vec![Request { path, ..Request::default() }]
+        }
+        by_id if by_id.contains("/traces/{id}") => {
+            let route = route.replace("{spanId}", &format!("{:016x}", now % 1000 + 1));
             let traces = tenants.map(|words| words.trace).into_iter().chain([SHARED_TRACE]);
             let path = |trace: u128| route.replace("{id}", &format!("{trace:032x}"));
             traces.map(|trace| Request { path: path(trace), ..Request::default() }).collect()
@@ -68,9 +75,16 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
         "/api/metrics/query_range" | "/api/metrics/query" => {
             let own = tenants.map(|words| format!("{{ }} | rate() by (span.{})", words.word));
             let more = ["{ } | count_over_time() by (name)", "{ } | compare({ name != \"a\" }, 100)"];
-            let (start, end) = (now / 1_000_000_000 - 600, now / 1_000_000_000);
-            let range = |query| vec![("q", query), ("start", start.to_string()), ("end", end.to_string())];
-            own.into_iter().chain(more.map(str::to_owned)).map(|query| with(range(query))).collect()
+            let queries = own.into_iter().chain(more.map(str::to_owned));
+            queries.map(|query| with([&range[..], &[("q", query)]].concat())).collect()
+        }
+        "/api/search/facets" | "/api/metrics/services" | "/api/metrics/service-map" => {
+            vec![with(range.to_vec())]
+        }
+        "/api/metrics/peers" => {
+            let of =
+                |word: &str| [("service", word.into()), ("name", word.into()), ("duration", "1s".into())];
+            tenants.map(|words| with([&range[..], &of(&words.word)].concat())).into()
         }
         "/v1/traces" => vec![Request { body: Some(("application/json", b"{}".to_vec())), ..with(vec![]) }],
         "/opentelemetry.proto.collector.trace.v1.TraceService/Export" => vec![call(route, &[])],

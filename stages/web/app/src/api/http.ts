@@ -1,0 +1,78 @@
+// Requests to the API: their address, who sends them, and their errors.
+
+import { createSignal } from "solid-js";
+import { BASE, param, type Range } from "../address";
+
+export type Params = Record<string, string | number | string[] | undefined>;
+
+/** An answer other than 200; status 0 if there was none. */
+export class ApiError extends Error {
+  constructor(
+    readonly status: number,
+    message: string,
+  ) {
+    super(message);
+  }
+}
+
+/** What the server asks for before it answers. */
+export interface Challenge {
+  /** `Bearer`, `Basic`; none if only the tenant is missing. */
+  schemes: string[];
+  message: string;
+}
+
+const KEY = "vivace.authorization";
+const [authorization, setAuthorization] = createSignal(sessionStorage.getItem(KEY) ?? undefined);
+export const [challenge, setChallenge] = createSignal<Challenge>();
+export const isSignedIn = (): boolean => authorization() !== undefined;
+
+/** Keeps credentials until the tab is closed; without a value, forgets them. */
+export function signIn(value: string | undefined): void {
+  if (value) sessionStorage.setItem(KEY, value);
+  else sessionStorage.removeItem(KEY);
+  setAuthorization(value);
+}
+
+/** `start` and `end` of the API, in nanoseconds. */
+export function during(range: Range): Params {
+  return { start: `${Math.floor(range.from)}000000`, end: `${Math.ceil(range.to)}000000` };
+}
+
+export function apiUrl(path: string, params: Params = {}): string {
+  const url = new URL(`api/${path}`, BASE);
+  for (const [name, value] of Object.entries(params)) {
+    for (const item of [value ?? []].flat()) url.searchParams.append(name, String(item));
+  }
+  return url.href;
+}
+
+export function apiHeaders(): Record<string, string> {
+  const [secret, tenant] = [authorization(), param("tenant")];
+  return {
+    // Keeps the browser from asking for a password itself.
+    "X-Requested-With": "vivace",
+    ...(secret ? { Authorization: secret } : {}),
+    ...(tenant ? { "X-Scope-OrgID": encodeURI(tenant).replaceAll("%7C", "|") } : {}),
+  };
+}
+
+/** A successful response. Throws an `ApiError`. */
+export async function request(path: string, params: Params, signal?: AbortSignal, accept?: string): Promise<Response> {
+  const headers = { ...apiHeaders(), Accept: accept ?? "application/json" };
+  const response = await fetch(apiUrl(path, params), { headers, signal }).catch((error: unknown) => {
+    throw signal?.aborted ? error : new ApiError(0, "The server does not answer");
+  });
+  if (response.ok) return response;
+  // A proxy answers with a page of its own.
+  const isPage = response.headers.get("Content-Type")?.includes("html");
+  const message = (isPage ? "" : (await response.text()).trim()) || `The server answers with ${response.status}`;
+  if (response.status === 401) {
+    setChallenge({ schemes: response.headers.get("X-Vivace-Schemes")?.split(", ") ?? [], message });
+  }
+  throw new ApiError(response.status, message);
+}
+
+export async function getJson<T>(path: string, params: Params, signal?: AbortSignal): Promise<T> {
+  return (await request(path, params, signal)).json();
+}

@@ -1,0 +1,70 @@
+// Searches for traces, whose results stream in: docs/api/search.md.
+
+import type { Range } from "../address";
+import type { Report } from "../load";
+import { ApiError, during, request } from "./http";
+import type { KeyValue } from "./values";
+
+export interface FoundSpan {
+  spanID: string;
+  name?: string;
+  durationNanos?: string;
+  attributes?: KeyValue[];
+}
+
+export interface FoundTrace {
+  traceID: string;
+  rootServiceName?: string;
+  rootTraceName?: string;
+  startTimeUnixNano: string;
+  durationNanos: string;
+  spanSets: { spans: FoundSpan[]; matched?: number }[];
+  serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
+}
+
+export interface Found {
+  traces: FoundTrace[];
+  metrics?: { completedJobs?: number; totalJobs?: number };
+  done?: boolean;
+  /** Why it is partial. */
+  message?: string;
+  error?: { status: number; message: string };
+}
+
+export interface Search {
+  q: string;
+  range: Range;
+  order: "newest" | "slowest";
+  limit: number;
+}
+
+async function* lines(response: Response): AsyncGenerator<string> {
+  const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = "";
+  for (let read = await reader?.read(); read && !read.done; read = await reader?.read()) {
+    const parts = (rest + read.value).split("\n");
+    rest = parts.pop() ?? "";
+    yield* parts.filter(Boolean);
+  }
+}
+
+export async function search({ range, ...asked }: Search, signal: AbortSignal, report?: Report<Found>): Promise<Found> {
+  const response = await request("search", { ...asked, ...during(range), spss: 1 }, signal, "application/x-ndjson");
+  let answer: Found | undefined;
+  for await (const line of lines(response)) {
+    const found: Found = JSON.parse(line);
+    if (found.error) throw new ApiError(found.error.status, found.error.message);
+    if (found.done) answer = found;
+    else if (found.traces.length)
+      report?.(found, (found.metrics?.completedJobs ?? 0) / (found.metrics?.totalJobs || 1));
+  }
+  if (!answer) throw new ApiError(0, "The answer broke off");
+  return answer;
+}
+
+export const startOf = (trace: FoundTrace): number => Number(trace.startTimeUnixNano) / 1e6;
+export const durationOf = (trace: FoundTrace): number => Number(trace.durationNanos ?? 0);
+
+export function countOf(trace: FoundTrace, what: "spanCount" | "errorCount"): number {
+  return Object.values(trace.serviceStats ?? {}).reduce((sum, service) => sum + (service[what] ?? 0), 0);
+}

@@ -1,0 +1,69 @@
+// Summaries of many spans: docs/api/summaries.md. Durations are nanoseconds.
+
+import type { Range } from "../address";
+import { during, getJson, type Params } from "./http";
+import type { KeyValue } from "./values";
+
+/** An answer that may be partial; `message` says why. */
+interface Answer {
+  message?: string;
+}
+
+export interface Facet {
+  attribute: string;
+  spans: number;
+  values: { value: string; literal: string; count: number }[];
+  more?: boolean;
+}
+
+export interface Facets extends Answer {
+  spans: number;
+  facets: Facet[];
+}
+
+export interface Requests {
+  requests: number;
+  errors: number;
+  p50: number | null;
+  p95: number | null;
+  /** Finds them. */
+  query: string;
+}
+
+export interface Services extends Answer {
+  seconds: number;
+  services: (Requests & { name: string; series: number[] })[];
+}
+
+export interface ServiceMap extends Answer {
+  seconds: number;
+  nodes: (Requests & { name: string; type: string })[];
+  edges: (Requests & { from: string; to: string })[];
+}
+
+export interface Peers extends Answer {
+  peers: number;
+  faster: number;
+  p50: number | null;
+  p95: number | null;
+  query: string;
+}
+
+export interface OverTime extends Answer {
+  series: { labels: KeyValue[]; samples: { timestampMs: string; value: number | string }[] }[];
+}
+
+export interface Instant extends Answer {
+  series: { labels: KeyValue[]; value: number }[];
+}
+
+function ask<T>(path: string): (range: Range, params: Params, signal?: AbortSignal) => Promise<T> {
+  return (range, params, signal) => getJson<T>(path, { ...during(range), ...params }, signal);
+}
+
+export const facets = ask<Facets>("search/facets");
+export const services = ask<Services>("metrics/services");
+export const serviceMap = ask<ServiceMap>("metrics/service-map");
+export const peers = ask<Peers>("metrics/peers");
+export const overTime = ask<OverTime>("metrics/query_range");
+export const instant = ask<Instant>("metrics/query");

@@ -1,0 +1,43 @@
+// Values of attributes, as the API's JSON has them.
+
+export interface AnyValue {
+  stringValue?: string;
+  intValue?: string;
+  doubleValue?: number | string;
+  boolValue?: boolean;
+  bytesValue?: string;
+  arrayValue?: { values?: AnyValue[] };
+  kvlistValue?: { values?: KeyValue[] };
+}
+
+export interface KeyValue {
+  key: string;
+  value?: AnyValue;
+}
+
+export function hexOfBase64(text: string): string {
+  return Array.from(atob(text), (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join("");
+}
+
+function json(value: AnyValue | undefined): string {
+  if (value?.stringValue !== undefined || value?.bytesValue !== undefined) return JSON.stringify(textOf(value));
+  return textOf(value) || "null";
+}
+
+/** The text that TraceQL has for a value: lists and maps are JSON, bytes hexadecimal. */
+export function textOf(value: AnyValue | undefined): string {
+  if (value?.arrayValue) return `[${(value.arrayValue.values ?? []).map(json).join(",")}]`;
+  if (value?.kvlistValue) {
+    const entries = (value.kvlistValue.values ?? []).map(
+      (entry) => `${JSON.stringify(entry.key)}:${json(entry.value)}`,
+    );
+    return `{${entries.join(",")}}`;
+  }
+  if (value?.bytesValue !== undefined) return hexOfBase64(value.bytesValue);
+  return String(value?.stringValue ?? value?.intValue ?? value?.doubleValue ?? value?.boolValue ?? "");
+}
+
+export function attribute(attributes: KeyValue[] | undefined, key: string): string | undefined {
+  const found = attributes?.find((attribute) => attribute.key === key);
+  return found && textOf(found.value);
+}

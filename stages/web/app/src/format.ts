@@ -1,0 +1,84 @@
+// Numbers and times as people read them: three significant digits and one unit, in their own time zone.
+
+const DURATION_UNITS: [number, string][] = [
+  [3600e9, "h"],
+  [60e9, "min"],
+  [1e9, "s"],
+  [1e6, "ms"],
+  [1e3, "µs"],
+];
+
+/** Three significant digits, without an exponent. */
+export function digits(value: number): string {
+  const size = Math.abs(Number(value.toPrecision(3)));
+  if (size === 0 || size >= 100) return count(Math.round(value));
+  return size >= 0.001 ? value.toPrecision(3) : value.toExponential(1);
+}
+
+export function count(value: number): string {
+  return value.toLocaleString("en-US");
+}
+
+/** `1 span`, `1,204 spans`. */
+export function counted(value: number, one: string, several = `${one}s`): string {
+  return `${count(value)} ${value === 1 ? one : several}`;
+}
+
+/** A count that fits a narrow column: `950`, `12.3 k`. */
+export function brief(value: number): string {
+  if (value < 10_000) return count(value);
+  if (value < 999_500) return `${digits(value / 1e3)} k`;
+  return value < 999.5e6 ? `${digits(value / 1e6)} M` : `${digits(value / 1e9)} G`;
+}
+
+/** Of nanoseconds: `412 ms`, `1.29 s`. */
+export function duration(nanos: number): string {
+  const unit = DURATION_UNITS.find(([size]) => Math.abs(nanos) >= size * 0.9995);
+  return unit ? `${digits(nanos / unit[0])} ${unit[1]}` : `${Math.round(nanos)} ns`;
+}
+
+export function bytes(value: number): string {
+  const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), 4);
+  return power === 0 ? `${value} B` : `${digits(value / 1024 ** power)} ${"KMGT"[power - 1]}iB`;
+}
+
+/** Of a share from 0 to 1. What is more than nothing never reads as 0 %. */
+export function percent(share: number): string {
+  if (share > 0 && share < 0.0005) return "< 0.1 %";
+  return `${(share * 100).toFixed(share === 0 || share >= 0.9995 ? 0 : 1)} %`;
+}
+
+export function rate(perSecond: number): string {
+  return perSecond > 0 && perSecond < 0.01 ? `${digits(perSecond * 3600)} /h` : `${digits(perSecond)} /s`;
+}
+
+const CLOCK = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
+const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
+
+/** Of Unix milliseconds: `14:05:09`, with the day unless it is today. */
+export function time(millis: number): string {
+  const today = new Date(millis).toDateString() === new Date().toDateString();
+  return today ? CLOCK.format(millis) : `${DAY.format(millis)}, ${CLOCK.format(millis)}`;
+}
+
+export function utc(millis: number): string {
+  return new Date(millis).toISOString().replace("T", " ").replace("Z", " UTC");
+}
+
+/** A span's name without the package: `shop.cart.v1.CartService/GetCart` is `CartService/GetCart`. */
+export function shortName(name: string): string {
+  return name.replace(/^\/?(?:[a-z][\w-]*\.)+(?=[A-Z]\w*\/\w+$)/, "");
+}
+
+/** A range of Unix milliseconds: `Dec 24, 14:05:09 to 14:20:09`. */
+export function period(range: { from: number; to: number }): string {
+  const sameDay = new Date(range.from).toDateString() === new Date(range.to).toDateString();
+  return `${time(range.from)} to ${sameDay ? CLOCK.format(range.to) : time(range.to)}`;
+}
+
+/** Milliseconds, as they follow "last": `15 minutes`, `hour`. */
+export function lasting(millis: number): string {
+  const minutes = millis / 60_000;
+  if (minutes > 1440 && minutes % 1440 === 0) return `${minutes / 1440} days`;
+  return (minutes % 60 === 0 ? counted(minutes / 60, "hour") : counted(minutes, "minute")).replace(/^1 /, "");
+}

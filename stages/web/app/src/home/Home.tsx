@@ -1,0 +1,194 @@
+// What is going on: the services, and the slowest and the failed requests.
+
+import { Index, type JSX, Show } from "solid-js";
+import { href, last, range, refresh } from "../address";
+import { durationOf, type Search, search, startOf } from "../api/search";
+import { type Services, services } from "../api/summaries";
+import { duration, percent, rate } from "../format";
+import { createLoad, poll } from "../load";
+import { withCondition } from "../query/conditions";
+import { createNewest, Earlier } from "../ui/Earlier";
+import { Service, Time, useTitle } from "../ui/parts";
+import { Request, serviceOf } from "../ui/Request";
+import { Empty, Loaded, Partial } from "../ui/states";
+import { Welcome } from "./Welcome";
+import "./home.css";
+
+const ROWS = 10;
+const FAILED = "{ status = error }";
+
+function Sparkline(props: { values: number[] }): JSX.Element {
+  const points = (): string => {
+    const [most, steps] = [Math.max(...props.values, 1), Math.max(props.values.length - 1, 1)];
+    return props.values.map((value, at) => `${(at * 96) / steps},${15 - (value / most) * 14}`).join(" ");
+  };
+  return (
+    <svg
+      class="sparkline"
+      viewBox="0 0 96 16"
+      role="img"
+      aria-label={`from ${props.values[0]} to ${props.values.at(-1)} requests`}
+    >
+      <polyline points={points()} />
+    </svg>
+  );
+}
+
+function ServiceTable(props: { answer: Services }): JSX.Element {
+  return (
+    <table aria-label="Services">
+      <thead>
+        <tr>
+          <th class="name">Service</th>
+          <th class="number">Requests</th>
+          <th class="wide">
+            <span class="unseen">Over time</span>
+          </th>
+          <th class="number">Errors</th>
+          <th class="number wide">p50</th>
+          <th class="number">p95</th>
+        </tr>
+      </thead>
+      <tbody>
+        <Index each={props.answer.services}>
+          {(service) => {
+            const query = (): string => service().query;
+            const quantile = (nanos: number | null): string =>
+              service().requests && nanos !== null ? duration(nanos) : "";
+            return (
+              <tr>
+                <td class="cut">
+                  <a data-row href={href("search", { q: query() })}>
+                    <Service name={service().name} />
+                  </a>
+                </td>
+                <td class="number">{rate(service().requests / props.answer.seconds)}</td>
+                <td class="wide">
+                  <Sparkline values={service().series} />
+                </td>
+                <td class="number">
+                  <Show when={service().errors} fallback={<span class="soft">0 %</span>}>
+                    <a
+                      class="error"
+                      href={href("search", { q: withCondition(query(), "status = error") })}
+                      title="Show the failed ones"
+                    >
+                      {percent(service().errors / service().requests)}
+                    </a>
+                  </Show>
+                </td>
+                <td class="number wide">{quantile(service().p50)}</td>
+                <td class="number">
+                  <Show when={quantile(service().p95)}>
+                    <a href={href("search", { q: query(), order: "slowest" })} title="Show the slowest">
+                      {quantile(service().p95)}
+                    </a>
+                  </Show>
+                </td>
+              </tr>
+            );
+          }}
+        </Index>
+      </tbody>
+    </table>
+  );
+}
+
+function Requests(props: { title: string; q: string; order: Search["order"]; none: string }): JSX.Element {
+  const found = createLoad(
+    () => ({ q: props.q, order: props.order, range: range(), limit: ROWS }),
+    (asked, signal) => search(asked, signal),
+  );
+  const more = () => (props.order === "slowest" ? { order: props.order } : { q: props.q });
+  return (
+    <section>
+      <div class="heading">
+        <h2>{props.title}</h2>
+        <a class="link" href={href("search", more())} aria-label={`More: ${props.title}`}>
+          More
+        </a>
+      </div>
+      <Loaded load={found} doing="Searching">
+        {(found) => (
+          <Show when={found().traces.length} fallback={<p class="soft">{props.none}</p>}>
+            <table aria-label={props.title}>
+              <thead>
+                <tr>
+                  <th class="name">Request</th>
+                  <th class="wide service">Service</th>
+                  <th class="number">Start</th>
+                  <th class="number">Duration</th>
+                </tr>
+              </thead>
+              <tbody>
+                <Index each={found().traces}>
+                  {(trace) => (
+                    <tr>
+                      <td class="cut">
+                        <Request trace={trace()} />
+                      </td>
+                      <td class="cut wide">
+                        <Service name={serviceOf(trace())} />
+                      </td>
+                      <td class="number soft">
+                        <Time millis={startOf(trace())} />
+                      </td>
+                      <td class="number">{duration(durationOf(trace()))}</td>
+                    </tr>
+                  )}
+                </Index>
+              </tbody>
+            </table>
+          </Show>
+        )}
+      </Loaded>
+    </section>
+  );
+}
+
+export default function Home(): JSX.Element {
+  useTitle(() => undefined);
+  const summary = createLoad(range, (range, signal) => services(range, {}, signal));
+  const isEmpty = (): boolean => summary.value()?.services.length === 0;
+  const newest = createNewest(() => (isEmpty() ? "{ }" : undefined));
+  // Rows do not move under the pointer or the focus.
+  const isRead = (): boolean => document.querySelector(".home tbody:is(:hover, :focus-within)") !== null;
+  poll(1000, () => last() && isEmpty() && refresh());
+  poll(10_000, () => last() && !isRead() && refresh());
+  const nothing = (): JSX.Element => (
+    <Show when={newest.value()?.start || !last()} fallback={<Welcome />}>
+      <Empty title="No spans in this time">
+        <Earlier start={newest.value()?.start} />
+      </Empty>
+    </Show>
+  );
+  return (
+    <>
+      <h1 class="unseen">What is going on</h1>
+      <Loaded load={summary} doing="Counting requests">
+        {(answer) => (
+          <>
+            <Partial message={answer().message} />
+            <Show when={!isEmpty()} fallback={nothing()}>
+              <div class="home">
+                <section>
+                  <div class="heading">
+                    <h2>Services</h2>
+                    <a class="link" href={href("services")}>
+                      Map
+                    </a>
+                  </div>
+                  <ServiceTable answer={answer()} />
+                </section>
+                <div>
+                  <Requests title="Slowest requests" q="{ }" order="slowest" none="None in this time." />
+                  <Requests title="Failed requests" q={FAILED} order="newest" none="Nothing failed in this time." />
+                </div>
+              </div>
+            </Show>
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}

@@ -1,0 +1,83 @@
+// The start while there are no spans: how to send the first.
+
+import { type JSX, Show } from "solid-js";
+import { param } from "../address";
+import { getJson, isSignedIn } from "../api/http";
+import { createLoad } from "../load";
+import { Copy } from "../ui/parts";
+
+/** The ports of the distributor; none if it is another process. */
+interface Receivers {
+  grpcPort: number | null;
+  httpPort: number | null;
+}
+
+function Lines(props: { title: string; text: string }): JSX.Element {
+  return (
+    <section>
+      <div class="heading">
+        <h3>{props.title}</h3>
+        <Copy text={() => props.text} />
+      </div>
+      <pre>{props.text}</pre>
+    </section>
+  );
+}
+
+export function Welcome(): JSX.Element {
+  const receivers = createLoad(
+    () => true,
+    (_, signal) => getJson<Receivers>("status/receivers", {}, signal),
+  );
+  const port = (): number | null | undefined => receivers.value()?.httpPort;
+  // Where stages run apart, a gateway has both behind one address.
+  const endpoint = (): string => (port() ? `${location.protocol}//${location.hostname}:${port()}` : location.origin);
+  const headers = (): [string, string][] => {
+    const tenant = param("tenant")?.match(/^[\w.-]+/)?.[0];
+    const all = [tenant && ["X-Scope-OrgID", tenant], isSignedIn() && ["Authorization", "Bearer TOKEN"]];
+    return all.filter(Boolean) as [string, string][];
+  };
+  const command = (): string =>
+    [
+      "id=$(od -An -N16 -tx1 /dev/urandom | tr -d ' \\n'); now=$(date +%s)",
+      `span='{"traceId":"'$id'","spanId":"0000000000000001","name":"hello","startTimeUnixNano":"'$((now-1))'000000000","endTimeUnixNano":"'$now'000000000"}'`,
+      `curl ${endpoint()}/v1/traces -H 'Content-Type: application/json'${headers()
+        .map(([name, value]) => ` -H '${name}: ${value}'`)
+        .join(
+          "",
+        )} -d '{"resourceSpans":[{"resource":{"attributes":[{"key":"service.name","value":{"stringValue":"terminal"}}]},"scopeSpans":[{"spans":['"$span"']}]}]}'`,
+    ].join("\n");
+  const variables = (): string =>
+    [
+      "export OTEL_SERVICE_NAME=my-service",
+      `export OTEL_EXPORTER_OTLP_ENDPOINT=${endpoint()}`,
+      "export OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf",
+      ...(headers().length
+        ? [`export OTEL_EXPORTER_OTLP_HEADERS=${headers().map(([name, value]) => `${name}=${encodeURI(value)}`)}`]
+        : []),
+    ].join("\n");
+  return (
+    <div class="welcome" data-state="empty">
+      <div>
+        <h2>Vivace runs, and waits for the first span</h2>
+        <p class="soft">This page shows it as soon as it arrives.</p>
+      </div>
+      <Show when={!receivers.loading()}>
+        <Lines title="From a program with an OpenTelemetry SDK" text={variables()} />
+        <Lines title="Or one span from a terminal, to try it" text={command()} />
+        <p class="soft">
+          <Show
+            when={receivers.value()?.grpcPort}
+            fallback="The distributor runs apart. Without a gateway in front of both, use its address and port 4318."
+          >
+            {(port) => (
+              <>
+                OTLP over gRPC goes to port {port()}. For traces to look at, start Vivace as <code>vivace demo</code>.
+              </>
+            )}
+          </Show>
+        </p>
+      </Show>
+    </div>
+  );
+}

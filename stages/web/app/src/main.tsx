@@ -1,0 +1,65 @@
+// Starts the page, and chooses the view for the address.
+
+import { type Component, createEffect, createMemo, ErrorBoundary, type JSX, lazy, on, Show } from "solid-js";
+import { Dynamic, render } from "solid-js/web";
+import "./style.css";
+import "./shell/shell.css";
+import { followLinks, href, param, path } from "./address";
+import { challenge } from "./api/http";
+import { Understood } from "./box/SearchBox";
+import Home from "./home/Home";
+import { moveAmongRows, onKeys } from "./keys";
+import { Header } from "./shell/Header";
+import { Login } from "./shell/Login";
+import { Empty, Failure } from "./ui/states";
+
+const VIEWS: Record<string, Component> = {
+  "": Home,
+  search: lazy(() => import("./search/Search")),
+  trace: lazy(() => import("./trace/Trace")),
+  compare: lazy(() => import("./compare/Compare")),
+  services: lazy(() => import("./services/Services")),
+  status: lazy(() => import("./status/Status")),
+  login: Login,
+};
+
+function Unknown(): JSX.Element {
+  return (
+    <Empty title="There is no such view">
+      <a class="link" href={href("")}>
+        Go to the start
+      </a>
+    </Empty>
+  );
+}
+
+function Page(): JSX.Element {
+  let main: HTMLElement | undefined;
+  const name = createMemo(() => path().split("/")[0] ?? "");
+  // A view begins again for another trace or tenant.
+  const place = createMemo(() => `${param("tenant")}/${path()}`);
+  createEffect(on(place, () => main?.scrollTo(0, 0)));
+  onKeys({ j: () => moveAmongRows(1), k: () => moveAmongRows(-1), Escape: () => path() !== "" && history.back() });
+  return (
+    <>
+      <Header view={name()}>
+        <Show when={["search", "compare"].includes(name())}>
+          <Understood />
+        </Show>
+      </Header>
+      <main ref={main} tabindex="0">
+        <Show when={!challenge() && place()} keyed fallback={<Login />}>
+          {(_) => (
+            // Also catches a view that cannot be fetched, because the server has a newer version of the page.
+            <ErrorBoundary fallback={(error: Error) => <Failure error={error} retry={() => location.reload()} />}>
+              <Dynamic component={VIEWS[name()] ?? Unknown} />
+            </ErrorBoundary>
+          )}
+        </Show>
+      </main>
+    </>
+  );
+}
+
+addEventListener("click", followLinks);
+render(Page, document.body);

@@ -1,0 +1,76 @@
+// The values that divide the matching spans. A click adds one to the query, or takes it out again.
+
+import { Index, type JSX, Show } from "solid-js";
+import { hrefWith } from "../address";
+import type { Facets as Answer, Facet } from "../api/summaries";
+import { brief, counted, shortName } from "../format";
+import type { Load } from "../load";
+import { hasCondition, withCondition, withoutCondition } from "../query/conditions";
+import { Dot } from "../ui/parts";
+import { Loaded } from "../ui/states";
+
+const SERVICE = "resource.service.name";
+const TITLES: Record<string, string> = { [SERVICE]: "Service", name: "Name", status: "Status", kind: "Kind" };
+
+function Value(props: {
+  attribute: string;
+  value: Facet["values"][number];
+  spans: number;
+  query: string;
+}): JSX.Element {
+  const condition = (operator: string): string => `${props.attribute} ${operator} ${props.value.literal}`;
+  const isOn = (): boolean => hasCondition(props.query, condition("="));
+  const to = (q: string): string => hrefWith({ q, words: undefined });
+  return (
+    <li classList={{ on: isOn() }}>
+      <i class="share" style={{ width: `${(props.value.count / props.spans) * 100}%` }} />
+      <a
+        href={to((isOn() ? withoutCondition : withCondition)(props.query, condition("=")))}
+        title={`${props.value.value}: ${counted(props.value.count, "span")}`}
+        aria-current={isOn() ? "true" : undefined}
+      >
+        <Show when={props.attribute === SERVICE}>
+          <Dot service={props.value.value} />
+        </Show>
+        <span class="cut" classList={{ error: condition("=") === "status = error" }}>
+          {shortName(props.value.value) || "empty"}
+        </span>
+        <span class="soft">{brief(props.value.count)}</span>
+      </a>
+      <a
+        class="link other"
+        href={to(isOn() ? withoutCondition(props.query, condition("=")) : withCondition(props.query, condition("!=")))}
+        aria-label={`${isOn() ? "Remove" : "Exclude"} ${props.value.value}`}
+      >
+        {isOn() ? "Remove" : "Exclude"}
+      </a>
+    </li>
+  );
+}
+
+export function Facets(props: { load: Load<Answer>; query: string }): JSX.Element {
+  return (
+    <aside class="facets" classList={{ stale: props.load.loading() }} aria-label="Facets">
+      <Loaded load={props.load} doing="Counting values">
+        {(answer) => (
+          <Index each={answer().facets}>
+            {(facet) => (
+              <section>
+                <h2 class="cut" title={facet().attribute}>
+                  {TITLES[facet().attribute] ?? facet().attribute.replace(/^(span|resource)\./, "")}
+                </h2>
+                <ul>
+                  <Index each={facet().values}>
+                    {(value) => (
+                      <Value attribute={facet().attribute} value={value()} spans={answer().spans} query={props.query} />
+                    )}
+                  </Index>
+                </ul>
+              </section>
+            )}
+          </Index>
+        )}
+      </Loaded>
+    </aside>
+  );
+}

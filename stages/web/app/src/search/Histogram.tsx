@@ -1,0 +1,90 @@
+// The matching spans over time, the failed ones in red. A drag narrows the time range.
+
+import { createSignal, type JSX, Show } from "solid-js";
+import uPlot from "uplot";
+import { href, param, type Range, range, setRange } from "../address";
+import { overTime } from "../api/summaries";
+import { attribute } from "../api/values";
+import { brief, count, counted, period } from "../format";
+import { createLoad } from "../load";
+import { withStage } from "../query/conditions";
+import { paint } from "../theme";
+import { Loaded } from "../ui/states";
+import { Plot, stepFor } from "./Plot";
+
+interface Bars {
+  range: Range;
+  step: number;
+  middles: number[];
+  all: number[];
+  failed: number[];
+}
+
+async function bars(asked: { query: string; range: Range }, signal: AbortSignal): Promise<Bars> {
+  const step = stepFor(asked.range, 120);
+  const q = withStage(asked.query, "count_over_time() by (status)");
+  const { series } = await overTime(asked.range, { q, step: `${step / 1000}s`, exemplars: 1 }, signal);
+  const first = Math.floor(asked.range.from / step);
+  const middles = Array.from(
+    { length: Math.ceil(asked.range.to / step) - first },
+    (_, at) => (first + at + 0.5) * step,
+  );
+  const [all, failed] = [middles.map(() => 0), middles.map(() => 0)];
+  for (const { labels, samples } of series) {
+    for (const counts of attribute(labels, "status") === "error" ? [all, failed] : [all]) {
+      for (const sample of samples) {
+        // A sample has the time at which its interval ends.
+        const at = Number(sample.timestampMs) / step - 1 - first;
+        if (at in counts) counts[at] = (counts[at] ?? 0) + Number(sample.value);
+      }
+    }
+  }
+  return { range: asked.range, step, middles, all, failed };
+}
+
+/** `spans` is the exact number in the range: the first and the last bar reach beyond it. */
+export function Histogram(props: { query: string; spans: number | undefined }): JSX.Element {
+  const load = createLoad(() => ({ query: props.query, range: range() }), bars);
+  const [pointed, setPointed] = createSignal<string>();
+  const describe = ({ middles, step, all, failed }: Bars, at: number): string => {
+    const from = (middles[at] ?? 0) - step / 2;
+    return `${period({ from, to: from + step })}: ${counted(all[at] ?? 0, "span")}, ${count(failed[at] ?? 0)} failed`;
+  };
+  const bar = (color: string): uPlot.Series => ({
+    fill: paint(color),
+    width: 0,
+    points: { show: false },
+    paths: uPlot.paths.bars?.({ size: [0.85, 48] }),
+  });
+  return (
+    <figure class="histogram">
+      <figcaption class="heading">
+        <span>
+          <h2>{props.spans === undefined ? "Matching spans" : counted(props.spans, "matching span")}</h2>
+          <span class="soft wide">{pointed() ?? "Drag to look at a part of the time"}</span>
+        </span>
+        <Show when={param("q")}>
+          <a class="link" href={href("compare", { q: param("q"), words: param("words") })}>
+            What is different?
+          </a>
+        </Show>
+      </figcaption>
+      <Loaded load={load} doing="Counting spans">
+        {(bars) => (
+          <Plot
+            label={`Spans over time. Most were at ${describe(bars(), bars().all.indexOf(Math.max(...bars().all)))}.`}
+            height={104}
+            range={bars().range}
+            // Errors stand on the axis, where few of them can be seen.
+            data={[bars().middles, bars().all, bars().failed]}
+            series={[bar("bar"), bar("error")]}
+            y={{ range: (_plot, _least, most) => [0, Math.max(most, 2)] }}
+            format={(value) => (Number.isInteger(value) ? brief(value) : "")}
+            onDrag={({ from, to }) => setRange({ from, to })}
+            onCursor={({ cursor }) => setPointed(cursor.idx == null ? undefined : describe(bars(), cursor.idx))}
+          />
+        )}
+      </Loaded>
+    </figure>
+  );
+}

@@ -1,0 +1,94 @@
+// Traces as points of duration over time. A click opens one; a drag adds its time and its durations to the search.
+
+import { createMemo, createSignal, type JSX } from "solid-js";
+import type uPlot from "uplot";
+import { go, hrefWith } from "../address";
+import { countOf, durationOf, type FoundTrace, startOf } from "../api/search";
+import { counted, duration, shortName, time } from "../format";
+import { withCondition } from "../query/conditions";
+import { paint } from "../theme";
+import { traceHref } from "../ui/Request";
+import { type Area, Plot } from "./Plot";
+import { isFiltered } from "./Results";
+
+/** How near the pointer must be, in pixels. */
+const REACH = 12;
+
+/** Dots, or crosses for errors. */
+function marks(color: string, crosses: boolean): uPlot.Series {
+  const paths: uPlot.Series.PathBuilder = (plot, series) => {
+    const [path, radius] = [new Path2D(), 3 * devicePixelRatio];
+    plot.data[series]?.forEach((value, at) => {
+      if (value == null) return;
+      const [x, y] = [plot.valToPos(plot.data[0][at] ?? 0, "x", true), plot.valToPos(value, "y", true)];
+      const shape = crosses
+        ? `M${x - radius} ${y - radius}l${2 * radius} ${2 * radius}m0 ${-2 * radius}l${-2 * radius} ${2 * radius}`
+        : `M${x - radius} ${y}a${radius} ${radius} 0 1 0 0 -0.01z`;
+      path.addPath(new Path2D(shape));
+    });
+    return crosses ? { stroke: path } : { fill: path };
+  };
+  return {
+    paths,
+    stroke: paint(color),
+    fill: paint(color),
+    width: 1.75,
+    alpha: crosses ? 1 : 0.6,
+    points: { show: false },
+  };
+}
+
+function literal(nanos: number): string {
+  return duration(nanos).replace(" ", "").replace("µ", "u").replace("min", "m").replaceAll(",", "");
+}
+
+export function Scatter(props: { traces: FoundTrace[]; query: string }): JSX.Element {
+  const traces = createMemo(() => props.traces.toSorted((a, b) => startOf(a) - startOf(b)));
+  const height = (trace: FoundTrace): number => Math.max(durationOf(trace), 1);
+  const durations = (failed: boolean): (number | null)[] =>
+    traces().map((trace) => (countOf(trace, "errorCount") > 0 === failed ? height(trace) : null));
+  const extent = createMemo(() => {
+    const [from, to] = [Math.min(...traces().map(startOf)), Math.max(...traces().map(startOf))];
+    const margin = Math.max((to - from) / 50, 1000);
+    return { from: from - margin, to: to + margin };
+  });
+  const [pointed, setPointed] = createSignal<FoundTrace>();
+  const nearest = (plot: uPlot): FoundTrace | undefined => {
+    const { left = -1, top = -1 } = plot.cursor;
+    const distances = traces().map((trace) =>
+      Math.hypot(plot.valToPos(startOf(trace), "x") - left, plot.valToPos(height(trace), "y") - top),
+    );
+    const least = Math.min(...distances);
+    return least < REACH ? traces()[distances.indexOf(least)] : undefined;
+  };
+  const narrow = ({ from, to, low, high }: Area): void => {
+    const q = [`trace:duration >= ${literal(low)}`, `trace:duration <= ${literal(high)}`].reduce(
+      withCondition,
+      props.query,
+    );
+    go(hrefWith({ q, words: undefined, from, to }));
+  };
+  const open = (trace: FoundTrace | undefined): void => trace && go(traceHref(trace, isFiltered(props.query)));
+  const caption = (trace: FoundTrace | undefined): string =>
+    trace
+      ? `${shortName(trace.rootTraceName ?? "")}, ${duration(durationOf(trace))}, at ${time(startOf(trace))}`
+      : "Click a point to open its trace, or drag around some. Crosses have failed.";
+  return (
+    <figure class="scatter" classList={{ pointing: pointed() !== undefined }}>
+      <Plot
+        label={`Duration over time of ${counted(traces().length, "trace")}. The table has the same.`}
+        height={400}
+        range={extent()}
+        data={[traces().map(startOf), durations(false), durations(true)]}
+        series={[marks("accent", false), marks("error", true)]}
+        y={{ distr: 3, range: (_plot, least, most) => [least / 1.25, most * 1.25] }}
+        format={(nanos) => duration(nanos).replace(/\.0+ /, " ")}
+        box
+        onDrag={narrow}
+        onCursor={(plot) => setPointed(nearest(plot))}
+        onClick={(plot) => open(nearest(plot))}
+      />
+      <figcaption class="soft cut">{caption(pointed())}</figcaption>
+    </figure>
+  );
+}

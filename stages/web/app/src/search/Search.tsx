@@ -1,0 +1,173 @@
+// Which requests: their number over time, facets, and the traces as a table or as points.
+
+import { createEffect, createSignal, type JSX, on, onCleanup, Show } from "solid-js";
+import { href, hrefWith, param, range } from "../address";
+import { ApiError } from "../api/http";
+import { type Search as Asked, type Found, search } from "../api/search";
+import { facets } from "../api/summaries";
+import { count, counted } from "../format";
+import { createLoad, type Load } from "../load";
+import { isMetrics } from "../query/conditions";
+import { problem, setProblem } from "../query/problem";
+import { createNewest, Earlier } from "../ui/Earlier";
+import { Choices, useTitle } from "../ui/parts";
+import { Empty, Loaded, Partial } from "../ui/states";
+import { Facets } from "./Facets";
+import { Histogram } from "./Histogram";
+import { Results } from "./Results";
+import { Scatter } from "./Scatter";
+import { createSeries, Series } from "./Series";
+import "./search.css";
+
+/** Traces of the table at first, and after each "more". */
+const LIMITS = [50, 250, 1000];
+const POINTS = 500;
+
+const query = (): string => param("q")?.trim() || "{ }";
+const order = (): Asked["order"] => (param("order") === "slowest" ? "slowest" : "newest");
+const isScatter = (): boolean => param("view") === "scatter";
+
+/** Hands what the server says against the query to the search box. */
+function reportProblems(load: Load<unknown>): void {
+  createEffect(
+    on(load.error, (error) => {
+      const isWrong =
+        error instanceof ApiError && error.status === 400 && /^(parse error|invalid query)/.test(error.message);
+      setProblem(isWrong ? { query: query(), message: error.message } : undefined);
+    }),
+  );
+  onCleanup(() => setProblem(undefined));
+}
+
+function Invalid(): JSX.Element {
+  return (
+    <div class="state soft" data-state="error">
+      <p>
+        Correct the query above, or use plain words, such as <code>checkout slow</code>. Some queries that work:
+      </p>
+      <ul class="examples mono">
+        {[
+          "{ status = error }",
+          "{ duration > 500ms }",
+          '{ name =~ "GET .*" && kind = server }',
+          "{ } | rate() by (resource.service.name)",
+        ].map((q) => (
+          <li>
+            <a class="link" href={href("search", { q })}>
+              {q}
+            </a>
+          </li>
+        ))}
+      </ul>
+    </div>
+  );
+}
+
+function Nothing(): JSX.Element {
+  const newest = createNewest(query);
+  return (
+    <Empty title="No trace matches in this time">
+      <Earlier start={newest.value()?.start} />
+      <Show when={newest.value() && !newest.value()?.start}>
+        <p>
+          None does in the last 7 days. Leave out a condition, or{" "}
+          <a class="link" href={href("search")}>
+            begin with all traces
+          </a>
+          .
+        </p>
+      </Show>
+    </Empty>
+  );
+}
+
+function Traces(): JSX.Element {
+  const [step, setStep] = createSignal(0);
+  createEffect(on(query, () => setStep(0)));
+  const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
+  const found = createLoad<Asked, Found>(
+    () => ({ q: query(), order: order(), range: range(), limit: limit() }),
+    search,
+  );
+  const summary = createLoad(
+    () => ({ q: query(), range: range() }),
+    ({ q, range }, signal) => facets(range, { q }, signal),
+  );
+  reportProblems(found);
+  const title = (traces: number): string =>
+    traces < limit() ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
+  return (
+    <Show when={!problem()} fallback={<Invalid />}>
+      <Loaded load={found} doing="Searching">
+        {(answer) => (
+          <Show
+            when={answer().traces.length}
+            fallback={
+              <>
+                <Partial message={answer().message} />
+                <Nothing />
+              </>
+            }
+          >
+            <div class="search">
+              <section>
+                <Partial message={answer().message} />
+                <Histogram query={query()} spans={summary.value()?.spans} />
+                <div class="heading">
+                  <h2 aria-live="polite">{title(answer().traces.length)}</h2>
+                  <Choices
+                    label="Order"
+                    choices={[
+                      { label: "Newest", href: hrefWith({ order: undefined }), on: order() === "newest" },
+                      { label: "Slowest", href: hrefWith({ order: "slowest" }), on: order() === "slowest" },
+                    ]}
+                  />
+                  <Choices
+                    label="Form"
+                    choices={[
+                      { label: "Table", href: hrefWith({ view: undefined }), on: !isScatter() },
+                      { label: "Scatter", href: hrefWith({ view: "scatter" }), on: isScatter() },
+                    ]}
+                  />
+                </div>
+                <div classList={{ stale: found.loading() }}>
+                  <Show when={!isScatter()} fallback={<Scatter traces={answer().traces} query={query()} />}>
+                    <Results traces={answer().traces} query={query()} />
+                    <Show when={answer().traces.length >= limit() && step() < LIMITS.length - 1}>
+                      <button type="button" class="link next" onClick={() => setStep(step() + 1)}>
+                        Show more
+                      </button>
+                    </Show>
+                  </Show>
+                </div>
+              </section>
+              <Facets load={summary} query={query()} />
+            </div>
+          </Show>
+        )}
+      </Loaded>
+    </Show>
+  );
+}
+
+function Metrics(): JSX.Element {
+  const series = createSeries(query);
+  reportProblems(series);
+  return (
+    <Show when={!problem()} fallback={<Invalid />}>
+      <Series load={series} />
+    </Show>
+  );
+}
+
+export default function Search(): JSX.Element {
+  useTitle(() => param("words") ?? param("q") ?? "Search");
+  return (
+    <>
+      <h1 class="unseen">Search</h1>
+      <Show when={isMetrics(query())} fallback={<Traces />}>
+        <Metrics />
+      </Show>
+    </>
+  );
+}

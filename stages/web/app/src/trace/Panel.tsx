@@ -1,0 +1,171 @@
+// All about the selected span: what the outline has at once, the rest when it has been fetched.
+
+import { createMemo, For, type JSX, Show } from "solid-js";
+import { href, MINUTE } from "../address";
+import { peers } from "../api/summaries";
+import { hexOfBase64 } from "../api/values";
+import { count, duration } from "../format";
+import { createLoad } from "../load";
+import { Copy, Service } from "../ui/parts";
+import { Loaded } from "../ui/states";
+import { Attributes, LongText, searchHref } from "./Attributes";
+import { itemsOf, type Trace } from "./layout";
+import { FAILED, HIDDEN, has, idOf, KINDS, labelOf, millisOf, nameOf, ORPHAN, serviceOf } from "./outline";
+import { isClosedGroup, slowestOf } from "./rows";
+import { type Details, fetchSpan, grouped, offsetOf } from "./spans";
+import type { TraceView } from "./view";
+
+/** Fewer peers say nothing. */
+const PEERS_MIN = 5;
+
+/** A key that is held down asks only for the span at which it ends. */
+function settled(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, 50));
+}
+
+function Peers(props: { trace: Trace; span: number }): JSX.Element {
+  const millis = (): number => millisOf(props.trace, props.trace.start[props.span]!);
+  const load = createLoad(
+    () => props.span,
+    async (span, signal) => {
+      const { trace } = props;
+      const to = Math.min(Math.max(Date.now(), millis() + 1000), millis() + 30 * MINUTE);
+      const kind = KINDS[trace.kind[span]!] || undefined;
+      const asked = {
+        service: serviceOf(trace, span),
+        name: nameOf(trace, span),
+        kind,
+        duration: `${trace.duration[span]}ns`,
+      };
+      await settled();
+      const isRecent = to > Date.now() - MINUTE;
+      return { ...(await peers({ from: to - 60 * MINUTE, to }, asked, signal)), isRecent };
+    },
+  );
+  const answer = () => (load.loading() ? undefined : load.value());
+  return (
+    <p class="soft peers">
+      <Show when={load.error()}>{(error) => `Not compared with its peers: ${error().message}`}</Show>
+      <Show when={answer()}>
+        {(found) => (
+          <Show when={found().peers >= PEERS_MIN} fallback="Too few spans of this name to compare.">
+            Slower than <b>{Math.floor((found().faster / found().peers) * 100)} %</b> of the{" "}
+            <a class="link" href={searchHref(found().query, millis(), "slowest")}>
+              {count(found().peers)} like it
+            </a>{" "}
+            in {found().isRecent ? "the last" : "that"} hour; usual is {duration(found().p50 ?? 0)}.
+          </Show>
+        )}
+      </Show>
+    </p>
+  );
+}
+
+function Content(props: { trace: Trace; details: Details }): JSX.Element {
+  const { trace, details } = props;
+  const millis = millisOf(trace, trace.start[details.row]!);
+  const isFailed = has(trace, details.row, FAILED);
+  const linkHref = (link: NonNullable<Details["links"]>[number]): string =>
+    href(`trace/${hexOfBase64(link.traceId ?? "")}`, { span: hexOfBase64(link.spanId ?? "") });
+  return (
+    <>
+      <Show when={isFailed || details.status?.message}>
+        <div class="message" classList={{ error: isFailed }}>
+          <LongText name="stacktrace" text={details.status?.message || "Failed, without a message"} />
+        </div>
+      </Show>
+      <For each={grouped(details.attributes)}>
+        {(group) => (
+          <>
+            <h3>{group.title}</h3>
+            <Attributes attributes={group.attributes} scope="span" millis={millis} />
+          </>
+        )}
+      </For>
+      <For each={details.events}>
+        {(event) => (
+          <>
+            <h3>
+              Event {event.name}{" "}
+              <span class="soft">after {duration(offsetOf(trace, event) - trace.start[details.row]!)}</span>
+            </h3>
+            <Attributes attributes={event.attributes} scope="event" millis={millis} />
+          </>
+        )}
+      </For>
+      <For each={details.links}>
+        {(link) => (
+          <>
+            <h3>
+              Link to{" "}
+              <a class="link mono" href={linkHref(link)}>
+                {hexOfBase64(link.traceId ?? "")}
+              </a>
+            </h3>
+            <Attributes attributes={link.attributes} scope="link" millis={millis} />
+          </>
+        )}
+      </For>
+      <h3>Resource</h3>
+      <Attributes attributes={details.resource} scope="resource" millis={millis} />
+      <Show when={details.scope?.name}>
+        <h3>
+          Library{" "}
+          <span class="soft">
+            {details.scope?.name} {details.scope?.version}
+          </span>
+        </h3>
+      </Show>
+      <Attributes attributes={details.scope?.attributes} scope="instrumentation" millis={millis} />
+      <h3>
+        Span id <span class="soft mono">{idOf(trace, details.row)}</span> <Copy text={() => idOf(trace, details.row)} />
+      </h3>
+    </>
+  );
+}
+
+export function Panel(props: { view: TraceView; ref: (element: HTMLElement) => void }): JSX.Element {
+  const { trace, selected, folding } = props.view;
+  const group = createMemo(() => (isClosedGroup(trace, folding(), selected()) ? trace.group[selected()] : undefined));
+  const span = createMemo(() => (group() === undefined ? selected() : slowestOf(trace, group()!)));
+  const isHidden = (): boolean => has(trace, span(), HIDDEN);
+  const load = createLoad(
+    () => (isHidden() ? undefined : span()),
+    (span, signal) => settled().then(() => fetchSpan(trace, span, signal)),
+  );
+  // Never the attributes of one span below the name of another.
+  const current = { ...load, value: () => (load.value()?.row === span() ? load.value() : undefined) };
+  return (
+    <aside class="panel" aria-label="Selected span" tabindex="0" ref={props.ref}>
+      <h2>{labelOf(trace, span())}</h2>
+      <Show when={group() !== undefined}>
+        <p>
+          {count(itemsOf(trace.members, group()!).length)} times, {duration(trace.groupTime[group()!]!)} in all. The
+          slowest:
+        </p>
+      </Show>
+      <p class="soft">
+        <Service name={serviceOf(trace, span())} /> {KINDS[trace.kind[span()]!]} ·{" "}
+        <b>{duration(trace.duration[span()]!)}</b>
+        {trace.end[span()] === span() + 1 ? "" : `, ${duration(trace.selfTime[span()]!)} its own`} · starts at{" "}
+        {duration(trace.start[span()]!)}
+      </p>
+      <Show
+        when={!isHidden()}
+        fallback={<p class="notice">This span is hidden from you. Only its service and its times are shown.</p>}
+      >
+        <Peers trace={trace} span={span()} />
+        <Show when={has(trace, span(), ORPHAN)}>
+          <p class="notice">Its parent has not arrived, or was not sent.</p>
+        </Show>
+        <Loaded load={current} doing="Fetching its attributes">
+          {(details) => (
+            <Show when={details()} keyed>
+              {(details) => <Content trace={trace} details={details} />}
+            </Show>
+          )}
+        </Loaded>
+      </Show>
+    </aside>
+  );
+}

@@ -1,0 +1,245 @@
+// Where did the time go, and what broke: the views of one trace, its keys, and what of them is in the address.
+
+import { createEffect, createSignal, For, type JSX, lazy, Match, on, onCleanup, onMount, Show, Switch } from "solid-js";
+import { amend, href, hrefWith, param, path } from "../address";
+import { ApiError, request } from "../api/http";
+import { counted, duration, shortName } from "../format";
+import { onKeys } from "../keys";
+import { createLoad, poll } from "../load";
+import { Choices, Copy, Service, Time, useTitle } from "../ui/parts";
+import { Empty, Loaded, Partial } from "../ui/states";
+import { fetchTrace } from "./fetchTrace";
+import type { Trace as Data } from "./layout";
+import { Minimap } from "./Minimap";
+import { idOf, labelOf, millisOf, ORPHAN, spanOf } from "./outline";
+import { Panel } from "./Panel";
+import { nextError, openingSpan } from "./rows";
+import { sharesOf } from "./sums";
+import { createView, type TraceView } from "./view";
+import { Waterfall } from "./Waterfall";
+import "./trace.css";
+
+const [Flame, Events, Beside] = [
+  lazy(() => import("./Flame")),
+  lazy(() => import("./Events")),
+  lazy(() => import("./Beside")),
+];
+
+const FORMS = { Waterfall: undefined, "Flame graph": "flame", Events: "events", "Side by side": "beside" };
+/** Services that the heading names. */
+const SERVICES_MAX = 12;
+
+/** The selected span, the zoom and "only the critical path" follow the address, and the address follows them. */
+function keepInAddress(view: TraceView): void {
+  const { trace, selected, folding } = view;
+  const [from = 0, to = 0] = (param("zoom") ?? "").split("-").map(Number);
+  if (to > from) view.setZoom({ from, to });
+  view.setOnlyCritical(param("only") === "critical");
+  const follow = (id: string | undefined): void => {
+    const span = id === idOf(trace, selected()) ? undefined : spanOf(trace, id);
+    if (span !== undefined) view.select(span);
+  };
+  createEffect(on(() => param("span"), follow, { defer: true }));
+  const changes = () => ({
+    span: idOf(trace, selected()),
+    match: undefined,
+    zoom: view.isZoomed() ? `${Math.floor(view.zoom().from)}-${Math.ceil(view.zoom().to)}` : undefined,
+    only: folding().onlyCritical ? "critical" : undefined,
+  });
+  createEffect(
+    on(changes, (changes) => {
+      // Browsers limit how often an address may change.
+      const timer = setTimeout(() => amend(changes), 120);
+      onCleanup(() => clearTimeout(timer));
+    }),
+  );
+}
+
+function Download(props: { id: string }): JSX.Element {
+  const [problem, setProblem] = createSignal<string>();
+  const save = async (): Promise<void> => {
+    const address = URL.createObjectURL(await (await request(`v2/traces/${props.id}`, {})).blob());
+    Object.assign(document.createElement("a"), { href: address, download: `${props.id}.json` }).click();
+    URL.revokeObjectURL(address);
+  };
+  return (
+    <>
+      <button type="button" class="link" onClick={() => save().catch((error: Error) => setProblem(error.message))}>
+        Save JSON
+      </button>
+      <Show when={problem()}>
+        <span class="error" role="alert">
+          {problem()}
+        </span>
+      </Show>
+    </>
+  );
+}
+
+function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
+  const { trace, folding } = props.view;
+  const shares = sharesOf(trace);
+  return (
+    <div class="summary">
+      <div class="heading">
+        <h1 class="cut" title={labelOf(trace, 0)}>
+          {shortName(labelOf(trace, 0))}
+        </h1>
+        <Choices
+          label="Form"
+          choices={Object.entries(FORMS).map(([label, view]) => ({
+            label,
+            href: hrefWith({ view }),
+            on: param("view") === view,
+          }))}
+        />
+        <span class="choices wide">
+          <Copy label="Copy link" text={() => location.href} />
+          <Copy label="Copy id" text={() => trace.traceId} />
+          <Download id={trace.traceId} />
+        </span>
+      </div>
+      <div class="facts">
+        <span>
+          <b>{duration(trace.durationNanos)}</b>{" "}
+          <span class="soft">
+            · {counted(trace.spans, "span")} · <Time millis={millisOf(trace, 0)} />
+          </span>
+        </span>
+        <Show when={trace.errors}>
+          <button type="button" class="link error" title="Go to the next (e)" onClick={() => props.toError()}>
+            {counted(trace.errors, "error")}
+          </button>
+        </Show>
+        <button
+          type="button"
+          class="critical"
+          title="Underlined is what the request waited for. Show only that (c)"
+          aria-pressed={folding().onlyCritical}
+          onClick={() => props.view.setOnlyCritical(!folding().onlyCritical)}
+        >
+          {folding().onlyCritical ? "Only the critical path" : "Critical path"}
+        </button>
+        <For each={shares.slice(0, SERVICES_MAX)}>
+          {({ service, share }) => (
+            <button
+              type="button"
+              class="share"
+              title="Its share of the critical path. Click to fold the spans within this service"
+              aria-pressed={folding().services.has(service)}
+              onClick={() => props.view.toggleService(service)}
+            >
+              <Service name={trace.services[service]!} /> <span class="soft">{Math.round(share * 100)} %</span>
+            </button>
+          )}
+        </For>
+        <Show when={props.view.isZoomed()}>
+          <button type="button" class="link" onClick={() => props.view.setZoom()}>
+            Zoom out
+          </button>
+        </Show>
+      </div>
+    </div>
+  );
+}
+
+function Shown(props: { trace: Data }): JSX.Element {
+  let panel: HTMLElement | undefined;
+  const { trace } = props;
+  const view = createView(trace, spanOf(trace, param("span")) ?? openingSpan(trace, spanOf(trace, param("match"))));
+  const grid = (): HTMLElement | null => document.querySelector(".waterfall");
+  const isWaterfall = (): boolean => !Object.values(FORMS).includes(param("view") ?? "");
+  const toError = (): void => view.select(nextError(trace, view.selected()) ?? view.selected());
+  const inWaterfall = (act: () => void) => (): unknown => isWaterfall() && act();
+  const orphans = trace.flags.reduce((sum, flags) => sum + (flags & ORPHAN ? 1 : 0), 0);
+  useTitle(() => shortName(labelOf(trace, 0)));
+  keepInAddress(view);
+  onMount(() => grid()?.focus({ focusVisible: false } as FocusOptions));
+  createEffect(on(view.selected, () => panel?.scrollTo(0, 0)));
+  onKeys({
+    j: inWaterfall(() => view.move(1)),
+    k: inWaterfall(() => view.move(-1)),
+    ArrowLeft: inWaterfall(() => view.fold(view.selected())),
+    ArrowRight: inWaterfall(() => view.unfold(view.selected())),
+    e: toError,
+    c: () => view.setOnlyCritical(!view.folding().onlyCritical),
+    f: () => amend({ view: param("view") === "flame" ? undefined : "flame" }),
+    "+": () => view.zoomBy(2),
+    "-": () => view.zoomBy(1 / 2),
+    Escape: () => isWaterfall() && panel?.contains(document.activeElement) === true && grid()?.focus(),
+  });
+  return (
+    <div class="trace">
+      <Heading view={view} toError={toError} />
+      <Partial
+        message={
+          trace.message ??
+          (orphans
+            ? `The parent of ${counted(orphans, "span")} is missing: it may still run, or was not sent.`
+            : undefined)
+        }
+      />
+      <Show when={param("view") !== "beside"} fallback={<Beside trace={trace} />}>
+        <div class="halves">
+          <Switch>
+            <Match when={param("view") === "flame"}>
+              <Flame view={view} />
+            </Match>
+            <Match when={param("view") === "events"}>
+              <Events view={view} />
+            </Match>
+            <Match when={isWaterfall()}>
+              <div class="spans">
+                <Minimap view={view} />
+                <Waterfall view={view} label="Spans" onOpen={() => panel?.focus()} />
+              </div>
+            </Match>
+          </Switch>
+          <Panel
+            view={view}
+            ref={(element) => {
+              panel = element;
+            }}
+          />
+        </div>
+      </Show>
+    </div>
+  );
+}
+
+export default function Trace(): JSX.Element {
+  const id = decodeURIComponent(path().slice("trace/".length));
+  const load = createLoad(() => id, fetchTrace);
+  const missing = (): Error | undefined => {
+    const error = load.error();
+    return error instanceof ApiError && error.status === 404 ? error : undefined;
+  };
+  poll(3000, () => missing() && load.reload());
+  return (
+    <>
+      <Show when={!load.value()}>
+        <h1 class="unseen">Trace</h1>
+      </Show>
+      <Show
+        when={missing()}
+        fallback={
+          <Loaded load={load} doing="Fetching the trace">
+            {(trace) => <Shown trace={trace()} />}
+          </Loaded>
+        }
+      >
+        {(error) => (
+          <Empty title={error().message.replace(/^there/, "There")}>
+            <p>
+              Senders wait some seconds before they send; this page shows the trace when it arrives. It may also have
+              been sampled out, have expired, or belong to another tenant.
+            </p>
+            <a class="link" href={href("search")}>
+              Search for traces
+            </a>
+          </Empty>
+        )}
+      </Show>
+    </>
+  );
+}

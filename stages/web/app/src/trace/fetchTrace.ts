@@ -1,0 +1,28 @@
+// Gets a trace that is ready to be shown.
+
+import { ApiError, request } from "../api/http";
+import { traceIdIn } from "../query/traceId";
+import type { Layout, Trace } from "./layout";
+import { readOutline } from "./outline";
+
+/** `id` may be in any spelling. */
+export async function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
+  const traceId = /^[\da-f]{1,32}$/i.test(id) ? id : traceIdIn(id)?.traceId;
+  if (!traceId) throw new ApiError(404, `${id} is not the id of a trace, which has 32 hexadecimal digits`);
+  // It starts while the server works.
+  const worker = new Worker(new URL("./worker.ts", import.meta.url), { type: "module" });
+  const answer = new Promise<{ buffer: ArrayBuffer; layout: Layout } | undefined>((resolve) => {
+    worker.onmessage = ({ data }) => resolve(data);
+    worker.onerror = () => resolve(undefined);
+  });
+  try {
+    const response = await request(`traces/${traceId}/outline`, {}, signal, "application/vnd.vivace.outline");
+    const buffer = await response.arrayBuffer();
+    worker.postMessage(buffer, [buffer]);
+    const laidOut = await answer;
+    if (!laidOut) throw new Error("The trace could not be laid out. Load the page again");
+    return { ...readOutline(laidOut.buffer), ...laidOut.layout };
+  } finally {
+    worker.terminate();
+  }
+}

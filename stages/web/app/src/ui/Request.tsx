@@ -1,0 +1,31 @@
+// A trace in a list, by its root span.
+
+import { type JSX, Show } from "solid-js";
+import { href } from "../address";
+import { countOf, type FoundTrace } from "../api/search";
+import { shortName } from "../format";
+import { Failed } from "./parts";
+
+/** With `atMatch`, the trace opens at what the search matched. */
+export function traceHref(trace: FoundTrace, atMatch: boolean): string {
+  const match = atMatch ? trace.spanSets[0]?.spans[0]?.spanID : undefined;
+  return href(`trace/${trace.traceID.padStart(32, "0")}`, { match });
+}
+
+/** The link of a row. */
+export function Request(props: { trace: FoundTrace; atMatch?: boolean }): JSX.Element {
+  const name = (): string | undefined => props.trace.rootTraceName;
+  return (
+    <a data-row href={traceHref(props.trace, props.atMatch ?? false)} title={name()}>
+      <Show when={countOf(props.trace, "errorCount") > 0}>
+        <Failed />
+      </Show>
+      {name() ? shortName(name() ?? "") : <span class="soft">without a root span</span>}
+    </a>
+  );
+}
+
+/** The service of the root; without a root, any. */
+export function serviceOf(trace: FoundTrace): string {
+  return (trace.rootTraceName ? trace.rootServiceName : Object.keys(trace.serviceStats ?? {})[0]) ?? "";
+}

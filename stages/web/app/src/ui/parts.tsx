@@ -1,0 +1,99 @@
+// Small parts that all views share.
+
+import { createEffect, createSignal, For, type JSX, onCleanup } from "solid-js";
+import { serviceColor } from "../colors";
+import { time, utc } from "../format";
+
+export function Dot(props: { service: string }): JSX.Element {
+  return <i class="dot" style={{ background: serviceColor(props.service) }} />;
+}
+
+export function Service(props: { name: string }): JSX.Element {
+  return (
+    <>
+      <Dot service={props.name} />
+      {props.name || "no service"}
+    </>
+  );
+}
+
+/** In the person's zone, and in UTC on hover. */
+export function Time(props: { millis: number }): JSX.Element {
+  return <time title={utc(props.millis)}>{time(props.millis)}</time>;
+}
+
+/** The mark of an error: a shape as well as a colour. */
+export function Failed(): JSX.Element {
+  return (
+    <svg class="failed" viewBox="0 0 8 8" role="img" aria-label="failed">
+      <path d="M1 1l6 6M7 1l-6 6" />
+    </svg>
+  );
+}
+
+export interface Choice {
+  label: string;
+  href: string;
+  on: boolean;
+}
+
+/** A few links, of which one is the current. */
+export function Choices(props: { label: string; choices: Choice[] }): JSX.Element {
+  return (
+    <nav class="choices" aria-label={props.label}>
+      <For each={props.choices.map((choice) => choice.label)}>
+        {(label, at) => (
+          <a href={props.choices[at()]?.href} aria-current={props.choices[at()]?.on ? "true" : undefined}>
+            {label}
+          </a>
+        )}
+      </For>
+    </nav>
+  );
+}
+
+async function copy(text: string): Promise<void> {
+  if (navigator.clipboard) return navigator.clipboard.writeText(text);
+  // Pages that are served over plain HTTP have only this way.
+  const put = (event: ClipboardEvent): void => {
+    event.clipboardData?.setData("text/plain", text);
+    event.preventDefault();
+  };
+  document.addEventListener("copy", put, { once: true });
+  if (!document.execCommand("copy")) throw new Error("not copied");
+}
+
+export function Copy(props: { text: () => string; label?: string }): JSX.Element {
+  const [said, setSaid] = createSignal<string>();
+  const click = async (): Promise<void> => {
+    setSaid(
+      await copy(props.text()).then(
+        () => "Copied",
+        () => "Not allowed",
+      ),
+    );
+    setTimeout(() => setSaid(undefined), 1500);
+  };
+  return (
+    <button type="button" class="link" onClick={click} aria-live="polite">
+      {said() ?? props.label ?? "Copy"}
+    </button>
+  );
+}
+
+/** Names the tab. */
+export function useTitle(title: () => string | undefined): void {
+  createEffect(() => {
+    document.title = title() ? `${title()} · Vivace` : "Vivace";
+  });
+}
+
+/** The size of an element. Pass the second result as its `ref`. */
+export function createSize(): [() => { width: number; height: number }, (element: Element) => void] {
+  const [size, setSize] = createSignal({ width: 0, height: 0 });
+  const observer = new ResizeObserver(([entry]) => {
+    if (entry) setSize({ width: Math.floor(entry.contentRect.width), height: Math.floor(entry.contentRect.height) });
+  });
+  onCleanup(() => observer.disconnect());
+  return [size, (element) => observer.observe(element)];
+}

@@ -1,0 +1,86 @@
+// The states that every view has besides its content: empty, loading, partial, error.
+
+import { type JSX, Match, Show, Switch } from "solid-js";
+import { href, MINUTE, setRange } from "../address";
+import { ApiError } from "../api/http";
+import type { Load } from "../load";
+
+/** Why there is nothing, and what to do. */
+export function Empty(props: { title: string; children?: JSX.Element }): JSX.Element {
+  return (
+    <div class="state" data-state="empty">
+      <h2>{props.title}</h2>
+      <div class="soft">{props.children}</div>
+    </div>
+  );
+}
+
+/** What is missing in an answer. */
+export function Partial(props: { message: string | undefined }): JSX.Element {
+  return (
+    <Show when={props.message}>
+      <p class="notice" data-state="partial" role="status">
+        <b>Incomplete.</b> {props.message}
+      </p>
+    </Show>
+  );
+}
+
+/** What went wrong, and what to do next. */
+export function Failure(props: { error: Error; retry: () => void }): JSX.Element {
+  const status = (): number => (props.error instanceof ApiError ? props.error.status : 500);
+  const tooMuch = (): boolean => [422, 504].includes(status()) || /time range|range of/.test(props.error.message);
+  return (
+    <div class="state" data-state="error" role="alert">
+      <h2 class="error">{props.error.message.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase())}</h2>
+      <div class="soft">
+        <Switch fallback={<Retry retry={props.retry} advice={status() === 0 ? "Check that Vivace runs." : ""} />}>
+          <Match when={tooMuch()}>
+            Ask for less:{" "}
+            <button type="button" class="link" onClick={() => setRange(15 * MINUTE)}>
+              the last 15 minutes
+            </button>
+            , or fewer spans.
+          </Match>
+          <Match when={status() === 400}>Correct it above, and press Enter.</Match>
+          <Match when={status() === 403}>
+            <a class="link" href={href("login")}>
+              Sign in with other credentials
+            </a>
+          </Match>
+        </Switch>
+      </div>
+    </div>
+  );
+}
+
+function Retry(props: { advice: string; retry: () => void }): JSX.Element {
+  return (
+    <>
+      {props.advice}{" "}
+      <button type="button" class="link" onClick={() => props.retry()}>
+        Try again
+      </button>
+    </>
+  );
+}
+
+/** The content once it is there; until then what is being done. `doing` is a sentence such as "Counting requests". */
+export function Loaded<T>(props: {
+  load: Load<T>;
+  doing: string;
+  children: (value: () => T) => JSX.Element;
+}): JSX.Element {
+  return (
+    <Switch
+      fallback={
+        <p class="state soft waiting" data-state="loading" role="status">
+          {props.doing}…
+        </p>
+      }
+    >
+      <Match when={props.load.error()}>{(error) => <Failure error={error()} retry={props.load.reload} />}</Match>
+      <Match when={props.load.value()}>{(value) => props.children(value)}</Match>
+    </Switch>
+  );
+}

@@ -1,0 +1,115 @@
+// What every test in the browser has: servers, and a page that fails the test if it throws, breaks its
+// Content-Security-Policy, or asks another origin.
+// With DIST=dist, the page's files come from that folder, so that a change needs `npm run build` and no cargo.
+
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import AxeBuilder from "@axe-core/playwright";
+import { test as base, expect, type Page, type Route } from "@playwright/test";
+import { Server, until } from "./server";
+
+export { expect };
+
+export interface Demo {
+  server: Server;
+  /** A time whose spans have all arrived, as parameters of the page, and of the API. */
+  times: string;
+  range: { start: number; end: number };
+}
+
+async function fromFolder(folder: string, route: Route): Promise<void> {
+  const { pathname } = new URL(route.request().url());
+  if (pathname.includes("/assets/"))
+    return route.fulfill({ path: join(folder, pathname.replace(/.*\/assets\//, "assets/")) });
+  const index = readFileSync(join(folder, "index.html"), "utf8");
+  const body = index.replace('<base href="/"', `<base href="${pathname.includes("/trace/") ? "../" : "./"}"`);
+  return route.fulfill({ response: await route.fetch(), body });
+}
+
+export const test = base.extend<{ start: typeof Server.start }, { demo: Demo; plain: Server }>({
+  /** `vivace demo`, shared by all tests: send nothing to it. */
+  demo: [
+    // biome-ignore lint/correctness/noEmptyPattern: Playwright reads what a fixture needs from this pattern
+    async ({}, use) => {
+      const server = await Server.start(["demo"]);
+      const end = Math.floor(Date.now() / 1000) - 10;
+      await until(
+        async () => (await server.api<{ traces: [] }>("search", { start: end + 5, end: end + 99 })).traces.length > 0,
+      );
+      await use({ server, times: `from=${(end - 100) * 1000}&to=${end * 1000}`, range: { start: end - 100, end } });
+      await server.stop();
+    },
+    { scope: "worker", timeout: 90_000 },
+  ],
+  /** A server that is shared by all tests that send spans of their own. */
+  plain: [
+    // biome-ignore lint/correctness/noEmptyPattern: as above
+    async ({}, use) => {
+      const server = await Server.start();
+      await use(server);
+      await server.stop();
+    },
+    { scope: "worker", timeout: 90_000 },
+  ],
+  /** Starts a server for this test alone. */
+  // biome-ignore lint/correctness/noEmptyPattern: as above
+  start: async ({}, use) => {
+    const servers: Server[] = [];
+    await use(async (...options) => {
+      servers.push(await Server.start(...options));
+      return servers.at(-1) as Server;
+    });
+    for (const server of servers) await server.stop();
+  },
+  page: async ({ page }, use) => {
+    const problems: string[] = [];
+    page.on("pageerror", (error) => problems.push(String(error.stack)));
+    page.on("console", (line) => /Content.Security.Policy/.test(line.text()) && problems.push(line.text()));
+    page.on("request", (request) => /^(blob:)?http:\/\/localhost:/.test(request.url()) || problems.push(request.url()));
+    const folder = process.env.DIST;
+    if (folder)
+      await page.context().route(
+        (url) => !url.pathname.includes("/api/"),
+        (route) => fromFolder(folder, route),
+      );
+    await use(page);
+    expect(problems).toEqual([]);
+  },
+});
+
+/** Waits until nothing is being loaded. */
+export async function settled(page: Page): Promise<void> {
+  await expect(page.locator("main > *").first()).toBeAttached();
+  await expect(page.locator('.progress, [data-state="loading"]')).toHaveCount(0);
+}
+
+/** Axe finds nothing, and nothing is wider than the window. */
+export async function expectAccessible(page: Page): Promise<void> {
+  await settled(page);
+  const { violations } = await new AxeBuilder({ page }).setLegacyMode().analyze();
+  expect(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`)).toEqual([]);
+  const excess = (element: Element): number => element.scrollWidth - element.clientWidth;
+  expect([await page.locator("body").evaluate(excess), await page.locator("main").evaluate(excess)]).toEqual([0, 0]);
+}
+
+/** Keeps the answers of an API route back, until the returned function is called. */
+export async function holdBack(page: Page, path: string): Promise<() => void> {
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  await page.route(
+    (url) => url.pathname.endsWith(`/api/${path}`),
+    (route) => released.then(() => route.continue()),
+  );
+  return release;
+}
+
+/** Answers an API route once in the server's place. */
+export async function answerOnce(page: Page, path: string, status: number, body: string): Promise<void> {
+  await page.route(
+    (url) => url.pathname.endsWith(`/api/${path}`),
+    (route) => route.fulfill({ status, body }),
+    { times: 1 },
+  );
+}
