@@ -1,13 +1,14 @@
 // The view "what is different about these?". Owns: its requests, the choice of the selection, and its states.
 
-import { createMemo, type JSX, Match, Show, Switch } from "solid-js";
+import { createEffect, createMemo, type JSX, Match, on, onCleanup, Show, Switch } from "solid-js";
 import { href, hrefWith, param, type Range, range } from "../address";
 import { ApiError, during, request } from "../api/http";
 import { instant } from "../api/summaries";
 import { count, counted } from "../format";
 import { createLoad } from "../load";
 import { isMetrics, withCondition, withStage } from "../query/conditions";
-import { setProblem } from "../query/problem";
+import { problem, setProblem } from "../query/problem";
+import { isWords } from "../query/words";
 import { Choices, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { type Compared, Differences } from "./Differences";
@@ -38,7 +39,8 @@ async function compare({ query, selection, range }: Question, signal: AbortSigna
 
 /** The places in a message about the composed query are not those in the box, so the server gets the query alone. */
 async function blame({ query, range }: Question, error: unknown, signal: AbortSignal): Promise<never> {
-  const isRefusal = (error: unknown): error is ApiError => error instanceof ApiError && error.status === 400;
+  const isRefusal = (error: unknown): error is ApiError =>
+    error instanceof ApiError && error.status === 400 && /^(parse error|invalid query)/.test(error.message);
   if (query && isRefusal(error)) {
     await request("search", { ...during(range), q: query, limit: 1 }, signal).catch((own: unknown) => {
       if (!isRefusal(own)) return;
@@ -51,12 +53,16 @@ async function blame({ query, range }: Question, error: unknown, signal: AbortSi
 
 export default function Compare(): JSX.Element {
   useTitle(() => "Compare");
-  const query = createMemo(() => param("q") ?? "");
+  const query = createMemo(() => param("q")?.trim() ?? "");
+  // The search box is about to turn them into a query.
+  const hasWords = (): boolean => (query() ? isWords(query()) : param("words") !== undefined);
   const selection = createMemo(() => selectionOf(query(), param("by")));
   const load = createLoad(
-    () => (isMetrics(query()) ? undefined : { query: query(), selection: selection(), range: range() }),
+    () => (hasWords() || isMetrics(query()) ? undefined : { query: query(), selection: selection(), range: range() }),
     (question, signal) => compare(question, signal).catch((error: unknown) => blame(question, error, signal)),
   );
+  createEffect(on(query, () => setProblem(undefined)));
+  onCleanup(() => setProblem(undefined));
   return (
     <section class="compare">
       <div class="heading">
@@ -70,16 +76,26 @@ export default function Compare(): JSX.Element {
           }))}
         />
       </div>
-      <Show when={!isMetrics(query())} fallback={<NoSpans />}>
-        <Loaded load={load} doing="Counting the values of all attributes">
-          {(compared) => (
-            <div classList={{ stale: load.loading() }}>
-              <Partial message={compared().message} />
-              <Result compared={compared()} />
-            </div>
-          )}
-        </Loaded>
-      </Show>
+      <Switch>
+        <Match when={problem()}>
+          <p class="state soft" data-state="error">
+            Correct the query above, or use plain words, such as <code>checkout slow</code>.
+          </p>
+        </Match>
+        <Match when={isMetrics(query())}>
+          <NoSpans />
+        </Match>
+        <Match when={true}>
+          <Loaded load={load} doing="Counting the values of all attributes">
+            {(compared) => (
+              <div classList={{ stale: load.loading() }}>
+                <Partial message={compared().message} />
+                <Result compared={compared()} />
+              </div>
+            )}
+          </Loaded>
+        </Match>
+      </Switch>
     </section>
   );
 }

@@ -112,7 +112,7 @@ function Cells(props: { value: Value; difference: Difference; compared: Compared
   const unequal = (): string =>
     `${name()} != ${props.value.literal}${props.difference.everywhere ? "" : ` || ${name()} = nil`}`;
   const narrowed = (condition: string): string =>
-    hrefWith({ q: withCondition(props.compared.query, condition), by: props.compared.by });
+    hrefWith({ q: withCondition(props.compared.query, condition), words: undefined, by: props.compared.by });
   // Only the others may have the value.
   const within = (): string =>
     props.value.selected
