@@ -66,7 +66,8 @@ pub(crate) enum ClientCommand {
     /// Of `compare()`, it lists the attributes that differ most. Charts end a few seconds ago, as later spans may still
     /// arrive, and leave out series without any value.
     ///
-    /// Lines are cut at the width of the terminal, but not in pipes and files.
+    /// Lines are cut at the width of the terminal, but not in pipes and files. The address of the same query on the
+    /// web page goes to standard error.
     Query {
         /// The query, such as `{ status = error } | select(resource.service.name)` or `{ } | rate() by (name)`.
         traceql: String,
@@ -75,6 +76,9 @@ pub(crate) enum ClientCommand {
         /// Most traces, series or differences to show.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
         limit: u32,
+        /// List the slowest traces of the period, not the newest.
+        #[arg(long)]
+        slowest: bool,
         /// Most spans to show per trace.
         #[arg(long, default_value_t = 3)]
         spans: u32,
@@ -86,10 +90,14 @@ pub(crate) enum ClientCommand {
     },
     /// Shows a trace as a tree with times and errors.
     ///
-    /// Lines are cut at the width of the terminal, but not in pipes and files.
+    /// Self time is the time of a span during which none of its children ran. A line marks the critical path: the
+    /// spans that the trace waited for.
+    ///
+    /// Lines are cut at the width of the terminal, but not in pipes and files. The address of the trace's web page goes
+    /// to standard error.
     Trace {
-        /// Trace id in hex, the URL of a trace such as `http://localhost:3200/api/v2/traces/…`, or the first digits of
-        /// an id of the last hour.
+        /// Trace id in hex, the URL of a trace such as `http://localhost:3200/trace/…`, or the first digits of an id
+        /// of the last hour.
         id: String,
         #[command(flatten)]
         options: Options,
@@ -111,17 +119,21 @@ pub(crate) enum ClientCommand {
 /// Runs a command and prints its output.
 pub(crate) async fn run(command: ClientCommand) -> Result<()> {
     let terminal = Terminal::of_stdout();
-    let shown = match command {
-        ClientCommand::Query { traceql, period, limit, spans, step, options } => {
-            let query = query::QueryOptions { traceql, period, limit, spans, step };
+    let (shown, page) = match command {
+        ClientCommand::Query { traceql, period, limit, slowest, spans, step, options } => {
+            let query = query::QueryOptions { traceql, period, limit, slowest, spans, step };
             query::run(&Api::new(QUERY_API, &options)?, &query, terminal).await?
         }
         ClientCommand::Trace { id, options } => trace::run(&id, options, terminal).await?,
         ClientCommand::Tags { name, query, period, options } => {
-            tags::run(&Api::new(QUERY_API, &options)?, name.as_deref(), &query, &period, terminal).await?
+            let api = Api::new(QUERY_API, &options)?;
+            (tags::run(&api, name.as_deref(), &query, &period, terminal).await?, None)
         }
     };
-    crate::print(&shown)
+    crate::print(&shown)?;
+    // Not among the results, which scripts read.
+    page.inspect(|page| crate::print_error(page.as_str()));
+    Ok(())
 }
 
 /// Prints the status of a metrics-generator, which its port for operators tells.

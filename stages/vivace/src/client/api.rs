@@ -70,6 +70,24 @@ impl Api {
         self.address.as_str().trim_end_matches('/')
     }
 
+    fn url(&self, path: &[&str], parameters: &Parameters) -> Url {
+        let mut url = self.address.clone();
+        if let Ok(mut segments) = url.path_segments_mut() {
+            segments.pop_if_empty().extend(path);
+        }
+        if !parameters.is_empty() {
+            url.query_pairs_mut().extend_pairs(parameters);
+        }
+        url
+    }
+
+    /// The address of a view of the web page, without credentials, as it is passed on; none for output as JSON.
+    pub(super) fn page(&self, path: &[&str], parameters: &Parameters) -> Option<Url> {
+        let mut url = self.url(path, parameters);
+        url.set_password(None).and_then(|()| url.set_username("")).ok()?;
+        (!self.json).then_some(url)
+    }
+
     /// A JSON answer.
     pub(super) async fn json(&self, path: &[&str], parameters: &Parameters) -> Result<Value> {
         let body = self.get(path, parameters, "application/json").await?;
@@ -78,14 +96,7 @@ impl Api {
 
     /// An answer of any type. The path is given by its segments, so that any of them may hold a slash.
     pub(super) async fn get(&self, path: &[&str], parameters: &Parameters, accept: &str) -> Result<Vec<u8>> {
-        let mut url = self.address.clone();
-        if let Ok(mut segments) = url.path_segments_mut() {
-            segments.pop_if_empty().extend(path);
-        }
-        if !parameters.is_empty() {
-            url.query_pairs_mut().extend_pairs(parameters);
-        }
-        let mut request = self.client.get(url.clone()).header(header::ACCEPT, accept);
+        let mut request = self.client.get(self.url(path, parameters)).header(header::ACCEPT, accept);
         if let Some(tenant) = &self.tenant {
             request = request.header(TenantId::HEADER, tenant);
         }
@@ -184,6 +195,17 @@ mod tests {
         for wrong in ["http://", "ftp://host", "a b"] {
             assert!(parsed(wrong).unwrap_err().contains("VIVACE_ENDPOINT"), "{wrong}");
         }
+    }
+
+    #[test]
+    fn the_page_is_below_the_endpoint_and_has_no_credentials() {
+        let page = |json| {
+            let endpoint = Some("https://me:secret@traces.example/tempo/".into());
+            let api = Api::new(QUERY_API, &Options { endpoint, json, ..Options::default() }).unwrap();
+            api.page(&["search"], &vec![("q", "{ a && b }".into())]).map(String::from)
+        };
+        assert_eq!(page(false).unwrap(), "https://traces.example/tempo/search?q=%7B+a+%26%26+b+%7D");
+        assert_eq!(page(true), None);
     }
 
     #[tokio::test]

@@ -27,6 +27,16 @@ pub(super) fn duration(nanos: u64) -> String {
     }
 }
 
+/// A duration with three significant digits; from a minute on in seconds, from an hour on in minutes.
+pub(super) fn rounded_duration(nanos: u64) -> String {
+    let step = match nanos {
+        ..MINUTE => 10_u64.pow(nanos.checked_ilog10().unwrap_or(0).saturating_sub(2)),
+        _ if nanos < 60 * MINUTE => SECOND,
+        _ => MINUTE,
+    };
+    duration(nanos.saturating_add(step / 2) / step * step)
+}
+
 /// A time in UTC, to the second.
 pub(super) fn time(at: UnixNanos) -> String {
     let seconds = i64::try_from(at.as_secs()).unwrap_or(i64::MAX);
@@ -138,6 +148,12 @@ fn rounded(value: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rounded_durations_are_short() {
+        let nanos = [0, 999, 1_234_567, 999_999_999, 61_600_000_000, 3_725 * SECOND];
+        assert_eq!(nanos.map(rounded_duration), ["0 ns", "999 ns", "1.23 ms", "1 s", "1m 2s", "1h 2m"]);
+    }
 
     #[test]
     fn durations_are_as_they_were_measured() {

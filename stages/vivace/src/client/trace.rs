@@ -5,6 +5,7 @@ mod tree;
 
 use anyhow::{Context, Result, bail};
 use prost::Message;
+use reqwest::Url;
 use vivace_model::{Clock, SystemClock};
 use vivace_proto::tempopb::TraceByIdResponse;
 
@@ -19,13 +20,13 @@ const DIGITS: usize = 32;
 /// Most traces to name if a prefix is ambiguous.
 const NAMED_MAX: usize = 5;
 
-/// Fetches a trace and draws it.
-pub(super) async fn run(input: &str, options: Options, terminal: Terminal) -> Result<String> {
+/// Fetches a trace and draws it; also returns the address of its web page.
+pub(super) async fn run(input: &str, options: Options, terminal: Terminal) -> Result<(String, Option<Url>)> {
     let (endpoint, id) = parse(input)?;
     let api = Api::new(QUERY_API, &Options { endpoint: endpoint.or(options.endpoint), ..options })?;
     let id = if id.len() < DIGITS { complete_id(&api, id).await? } else { id };
     if api.json {
-        return Ok(format!("{:#}\n", api.json(&["api", "v2", "traces", &id], &Vec::new()).await?));
+        return Ok((format!("{:#}\n", api.json(&["api", "v2", "traces", &id], &Vec::new()).await?), None));
     }
     let answer = fetch(&api, &id).await?;
     let nodes = nodes(&answer);
@@ -36,23 +37,22 @@ pub(super) async fn run(input: &str, options: Options, terminal: Terminal) -> Re
     if !answer.message.is_empty() {
         Line::new("partial: ").add(Style::Plain, &answer.message).end(terminal, &mut shown);
     }
-    Ok(shown)
+    Ok((shown, api.page(&["trace", &format!("{id:0>DIGITS$}")], &Vec::new())))
 }
 
 /// The server, if a URL was given, and the id or its prefix in lower case.
 fn parse(input: &str) -> Result<(Option<String>, String)> {
     let input = input.trim();
-    let (endpoint, id) = match input.split_once("/api/") {
-        Some((endpoint, path)) => {
-            let path = path.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
-            (Some(endpoint.to_owned()), path.rsplit('/').next().unwrap_or_default())
-        }
-        None => (None, input),
-    };
+    let path = input.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
+    let of_address = path.rsplit_once('/').and_then(|(before, id)| {
+        let endpoint = before.strip_suffix("/trace").or_else(|| Some(before.rsplit_once("/api/")?.0))?;
+        Some((Some(endpoint.to_owned()), id))
+    });
+    let (endpoint, id) = of_address.unwrap_or((None, input));
     if id.is_empty() || id.len() > DIGITS || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         bail!(
             "{input:?} is no trace: give its id of {DIGITS} hex digits, the start of it, or its address such as \
-             http://localhost:3200/api/v2/traces/ID"
+             http://localhost:3200/trace/ID"
         );
     }
     Ok((endpoint, id.to_ascii_lowercase()))
@@ -111,6 +111,10 @@ mod tests {
         assert_eq!(parsed(&address), (Some("http://localhost:3200".into()), ID.into()));
         let address = format!("https://a.example/tempo/api/traces/{ID}/?start=1");
         assert_eq!(parsed(&address), (Some("https://a.example/tempo".into()), ID.into()));
+        for server in ["http://localhost:3200", "https://a.example/api/proxy/trace"] {
+            let address = format!("{server}/trace/{ID}?span=00f067aa0ba902b7&from=/api/x#top");
+            assert_eq!(parsed(&address), (Some(server.into()), ID.into()));
+        }
         for wrong in ["", "xyz", "http://localhost:3200/", &format!("{ID}0"), "http://localhost/api/search"] {
             assert!(parse(wrong).unwrap_err().to_string().contains("32 hex digits"), "{wrong}");
         }

@@ -1,16 +1,18 @@
-//! A trace as a tree with times and errors.
+//! A trace as a tree with times, errors and the critical path.
 
 use std::borrow::Cow;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
+use std::ops::Range;
 
 use prost::Message;
+use vivace_model::span_tree::{SpanTree, TreeSpan};
 use vivace_otlp::value::{AnyValue, ValueError};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_proto::otlp::trace::{ResourceSpans, Span};
 
-use super::super::measure::duration;
+use super::super::measure::{duration, rounded_duration};
 use super::super::terminal::{Line, Style, Terminal};
 
 /// Levels below this one are not indented further: a cycle or a very deep trace must not fill the screen.
@@ -19,6 +21,10 @@ const INDENT_MAX: usize = 40;
 const LEVEL_COLUMNS: usize = 6;
 /// Columns of times: as many as nanoseconds below a minute take.
 const TIME_COLUMNS: usize = 14;
+/// Columns of self time, which is rounded.
+const SELF_COLUMNS: usize = 8;
+/// Beside the spans on the critical path.
+const CRITICAL: &str = "│";
 
 /// A span and the service that sent it.
 pub(super) struct Node {
@@ -36,13 +42,17 @@ impl Node {
         spans.map(|span| Self { service: service.clone(), span: span.clone() }).collect()
     }
 
-    const fn nanos(&self) -> u64 {
-        self.span.end_time_unix_nano.saturating_sub(self.span.start_time_unix_nano)
-    }
-
-    /// The end of the span, but not before its start.
-    const fn end(&self) -> u64 {
-        self.span.start_time_unix_nano.saturating_add(self.nanos())
+    fn placed(self) -> TreeSpan<Self> {
+        let number = |id: &[u8]| id.try_into().map_or(0, u64::from_be_bytes);
+        let Span { span_id, parent_span_id, start_time_unix_nano, end_time_unix_nano, kind, .. } = &self.span;
+        TreeSpan {
+            id: number(span_id),
+            parent_id: number(parent_span_id),
+            start: *start_time_unix_nano,
+            end: *end_time_unix_nano,
+            kind: u8::try_from(*kind).unwrap_or(0),
+            data: self,
+        }
     }
 
     fn error(&self) -> Option<&str> {
@@ -66,79 +76,60 @@ impl Node {
 }
 
 pub(super) struct Tree {
-    /// By start.
-    nodes: Vec<Node>,
-    /// Children of each node, and at last the roots: spans without a parent, or whose parent is not here.
-    children: Vec<Vec<usize>>,
-    start: u64,
+    tree: SpanTree<Node>,
+    /// For each row: whether the trace waited for the span, or for one below it.
+    critical: Vec<bool>,
+    time: Range<u64>,
     terminal: Terminal,
 }
 
 impl Tree {
-    pub(super) fn new(mut nodes: Vec<Node>, terminal: Terminal) -> Self {
-        nodes.sort_by(|a, b| {
-            let key = |node: &Node| (node.span.start_time_unix_nano, node.span.span_id.clone());
-            key(a).cmp(&key(b))
-        });
-        let mut by_id: HashMap<&[u8], usize> = HashMap::new();
-        for (number, node) in nodes.iter().enumerate() {
-            by_id.entry(&node.span.span_id).or_insert(number);
+    pub(super) fn new(nodes: Vec<Node>, terminal: Terminal) -> Self {
+        let tree = SpanTree::new(nodes.into_iter().map(Node::placed).collect());
+        let mut critical = vec![false; tree.spans().len()];
+        tree.critical_path().iter().for_each(|section| critical[section.row as usize] = true);
+        for row in (0..critical.len()).rev() {
+            if let Some(parent) = tree.parent(row) {
+                critical[parent] |= critical[row];
+            }
         }
-        let mut children = vec![Vec::new(); nodes.len() + 1];
-        for (number, node) in nodes.iter().enumerate() {
-            let parent = by_id.get(node.span.parent_span_id.as_slice()).copied();
-            children[parent.filter(|parent| *parent != number).unwrap_or(nodes.len())].push(number);
-        }
-        let start = nodes.first().map_or(0, |node| node.span.start_time_unix_nano);
-        Self { nodes, children, start, terminal }
+        Self { time: tree.time_range(), tree, critical, terminal }
     }
 
     pub(super) fn draw(&self, id: &str) -> String {
-        let end = self.nodes.iter().map(Node::end).max().unwrap_or(self.start);
-        let services: HashSet<_> = self.nodes.iter().map(|node| &node.service).collect();
-        let errors = self.nodes.iter().filter(|node| node.error().is_some()).count();
-        let began = jiff::Timestamp::from_nanosecond(self.start.into()).map(|time| time.to_string());
+        let nodes = || self.tree.spans().iter().map(|span| &span.data);
+        let services: HashSet<_> = nodes().map(|node| &node.service).collect();
+        let began = jiff::Timestamp::from_nanosecond(self.time.start.into()).map(|time| time.to_string());
         let mut out = String::new();
         let summary = format!(
-            "trace {id}: {} spans, {} services, {errors} errors, {} from {}",
-            self.nodes.len(),
-            services.len(),
-            duration(end.saturating_sub(self.start)),
+            "trace {id}: {}, {}, {}, {} from {}",
+            counted(nodes().len(), "span"),
+            counted(services.len(), "service"),
+            counted(nodes().filter(|node| node.error().is_some()).count(), "error"),
+            duration(self.time.end - self.time.start),
             began.unwrap_or_else(|_| "?".into()),
         );
         Line::new(&summary).end(self.terminal, &mut out);
-        let mut drawn = vec![false; self.nodes.len()];
-        self.draw_below(self.nodes.len(), &mut drawn, &mut out);
-        // Spans that no root leads to belong to a cycle.
-        for number in 0..self.nodes.len() {
-            if !drawn[number] {
-                self.draw_from(number, &mut drawn, &mut out);
-            }
+        // In pipes, all lines after the first are of spans.
+        if self.terminal.columns.is_some() {
+            let heading = format!(
+                "{:>TIME_COLUMNS$} {:>TIME_COLUMNS$} {:>SELF_COLUMNS$} {CRITICAL} on the critical path",
+                "start", "duration", "self"
+            );
+            Line::default().add(Style::Dim, &heading).end(self.terminal, &mut out);
+        }
+        let mut depths: Vec<usize> = Vec::with_capacity(nodes().len());
+        for row in 0..nodes().len() {
+            depths.push(self.tree.parent(row).map_or(0, |parent| depths[parent] + 1));
+            self.line(row, depths[row], &mut out);
         }
         out
     }
 
-    fn draw_below(&self, parent: usize, drawn: &mut [bool], out: &mut String) {
-        for &root in &self.children[parent] {
-            self.draw_from(root, drawn, out);
-        }
-    }
-
-    /// Without recursion: a trace may be deeper than the stack.
-    fn draw_from(&self, root: usize, drawn: &mut [bool], out: &mut String) {
-        let mut waiting = vec![(root, 0_usize)];
-        while let Some((number, depth)) = waiting.pop() {
-            if std::mem::replace(&mut drawn[number], true) {
-                continue;
-            }
-            self.line(number, depth, out);
-            waiting.extend(self.children[number].iter().rev().map(|&child| (child, depth + 1)));
-        }
-    }
-
-    fn line(&self, number: usize, depth: usize, out: &mut String) {
-        let node = &self.nodes[number];
-        let after = duration(node.span.start_time_unix_nano.saturating_sub(self.start));
+    fn line(&self, row: usize, depth: usize, out: &mut String) {
+        let placed = &self.tree.spans()[row];
+        let node = &placed.data;
+        let after = duration(placed.start - self.time.start);
         let levels =
             self.terminal.columns.map_or(INDENT_MAX, |columns| INDENT_MAX.min(columns / LEVEL_COLUMNS));
         let indent = "  ".repeat(depth.min(levels));
@@ -149,23 +140,32 @@ impl Tree {
             SpanKind::Producer => " producer",
             SpanKind::Consumer => " consumer",
         };
-        let orphan =
-            if depth == 0 && !node.span.parent_span_id.is_empty() { " (its parent is missing)" } else { "" };
+        let orphan = if self.tree.is_orphan(row) { " (its parent is missing)" } else { "" };
         let (mark, style) = if node.error().is_some() { (" ✗", Style::Red) } else { ("", Style::Plain) };
-        let took = duration(node.nanos());
+        let (took, own) = (duration(placed.duration()), rounded_duration(self.tree.self_time(row)));
+        let critical = if self.critical[row] { CRITICAL } else { " " };
         // Spans that a mask hides have none.
         let name = if node.span.name.is_empty() { "(no name)" } else { &node.span.name };
         Line::default()
             .add(Style::Dim, &format!("{:>TIME_COLUMNS$}", format!("+{after}")))
-            .add(Style::Plain, &format!(" {took:>TIME_COLUMNS$}  {indent}"))
+            .add(Style::Plain, &format!(" {took:>TIME_COLUMNS$}"))
+            .add(Style::Dim, &format!(" {own:>SELF_COLUMNS$} {critical} {indent}"))
             .add(style, &format!("{name}{mark}"))
             .add(Style::Dim, &format!("  {}{kind}{orphan}", node.service))
             .end(self.terminal, out);
         for what in node.failures() {
-            let before = format!("{:columns$}  {indent}  ", "", columns = 2 * TIME_COLUMNS + 1);
-            Line::new(&before).add(Style::Red, &what).end(self.terminal, out);
+            let before = format!(
+                "{:columns$} {critical} {indent}  ",
+                "",
+                columns = 2 * TIME_COLUMNS + SELF_COLUMNS + 2
+            );
+            Line::default().add(Style::Dim, &before).add(Style::Red, &what).end(self.terminal, out);
         }
     }
+}
+
+fn counted(count: usize, thing: &str) -> String {
+    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
 }
 
 /// The value of an attribute of any type, as searches show it.
@@ -202,19 +202,23 @@ mod tests {
     fn children_stand_below_their_parents_with_errors_told() {
         let mut failed = node(3, 2, 2_500_000, "c");
         failed.span.status = Some(Status { code: StatusCode::Error as i32, message: "out of stock".into() });
-        let nodes =
-            vec![failed, node(2, 1, 2_000_000, "b"), node(1, 0, 1_000_000, "a"), node(5, 9, 3_000_000, "e")];
+        failed.span.end_time_unix_nano = 2_900_000;
+        let mut root = node(1, 0, 1_000_000, "a");
+        root.span.end_time_unix_nano = 3_500_000;
+        let beside = node(4, 1, 1_500_000, "d");
+        let nodes = vec![failed, node(2, 1, 2_000_000, "b"), root, beside, node(5, 9, 3_000_000, "e")];
         let drawn = Tree::new(nodes, Terminal::default()).draw("7");
         let lines: Vec<_> = drawn.lines().map(str::trim_end).collect();
         assert_eq!(
             lines,
             [
-                "trace 7: 4 spans, 1 services, 1 errors, 3 ms from 1970-01-01T00:00:00.001Z",
-                "         +0 ns           1 ms  a  shop",
-                "         +1 ms           1 ms    b  shop",
-                "       +1.5 ms           1 ms      c ✗  shop",
-                "                                     out of stock",
-                "         +2 ms           1 ms  e  shop (its parent is missing)",
+                "trace 7: 5 spans, 1 service, 1 error, 3 ms from 1970-01-01T00:00:00.001Z",
+                "         +0 ns         2.5 ms     1 ms │ a  shop",
+                "       +500 µs           1 ms     1 ms     d  shop",
+                "         +1 ms           1 ms   600 µs │   b  shop",
+                "       +1.5 ms         400 µs   400 µs │     c ✗  shop",
+                "                                       │       out of stock",
+                "         +2 ms           1 ms     1 ms   e  shop (its parent is missing)",
             ]
         );
     }
@@ -222,8 +226,9 @@ mod tests {
     #[test]
     fn names_cannot_act_on_the_terminal() {
         let nodes = vec![node(1, 0, 1, "\x1b[2Jgone")];
-        let drawn = Tree::new(nodes, Terminal { colors: false, columns: Some(40) }).draw("7");
-        assert_eq!(drawn.lines().nth(1), Some("         +0 ns           1 ms  \\u{1b}[2…"));
+        let drawn = Tree::new(nodes, Terminal { colors: false, columns: Some(50) }).draw("7");
+        assert_eq!(drawn.lines().next(), Some("trace 7: 1 span, 1 service, 0 errors, 1 ms from 1…"));
+        assert_eq!(drawn.lines().nth(2), Some("         +0 ns           1 ms     1 ms │ \\u{1b}[2…"));
     }
 
     #[test]
@@ -241,7 +246,7 @@ mod tests {
         let mut failed = node(1, 0, 1, "a");
         failed.span.events = vec![Event { name: "exception".into(), attributes, ..Event::default() }];
         let drawn = Tree::new(vec![failed], Terminal::default()).draw("7");
-        assert_eq!(drawn.lines().nth(2).map(str::trim), Some(r#"7: {"why":"\u001b[2J\u{9b}"}"#));
+        assert_eq!(drawn.lines().nth(2).map(str::trim), Some(r#"│   7: {"why":"\u001b[2J\u{9b}"}"#));
     }
 
     #[test]
@@ -251,7 +256,7 @@ mod tests {
         let deep = (1..=250).map(|id| node(id, id - 1, u64::from(id), "s")).collect();
         assert_eq!(
             Tree::new(deep, Terminal { colors: true, columns: Some(80) }).draw("1").lines().count(),
-            251
+            252
         );
     }
 }
