@@ -18,6 +18,7 @@ mod series_ids;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::Array;
@@ -115,6 +116,8 @@ impl SeriesCollector {
         if selected.len() != self.pipelines.len() || rows.len() != output_batch.rows() {
             return Err(EvalError::Batch("selections or rows do not belong to this batch".into()));
         }
+        // Neighbouring pipelines often select the same rows.
+        let (mut previous, mut in_filter, mut in_output) = (&[][..], Cow::default(), Vec::new());
         for (number, (pipeline, selected)) in self.pipelines.iter_mut().zip(selected).enumerate() {
             let selector = self.selectors.get(number);
             let matching = match (&pipeline, selector) {
@@ -128,8 +131,10 @@ impl SeriesCollector {
             };
             let output_batch = matching.as_ref().map_or(*output_batch, |batch| output_batch.on(batch));
             let mut batches = Batches { filter: *filter_batch, output: output_batch };
-            let in_filter = distinct(selected);
-            let in_output = places(&in_filter, rows)?;
+            if std::mem::replace(&mut previous, &selected.rows) != selected.rows {
+                in_filter = distinct(selected);
+                in_output = places(&in_filter, rows)?;
+            }
             let selected_rows = SelectedRows { filter_rows: &in_filter, output_rows: &in_output };
             match pipeline {
                 PipelineCollector::Counted(counter) => {

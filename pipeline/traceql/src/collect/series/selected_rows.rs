@@ -171,10 +171,18 @@ pub(crate) fn union(selected: &[Selected]) -> Vec<u32> {
     if let [selected] = selected {
         return distinct(selected).into_owned();
     }
-    let mut rows: Vec<u32> = selected.iter().flat_map(|selected| distinct(selected).into_owned()).collect();
-    rows.sort_unstable();
-    rows.dedup();
-    rows
+    // Pipelines often select the same rows, and many: marking them is cheaper than sorting them.
+    let mut marked: Vec<bool> = Vec::new();
+    let mut previous: &[u32] = &[];
+    for rows in selected.iter().map(|selected| selected.rows.as_slice()) {
+        if std::mem::replace(&mut previous, rows) == rows {
+            continue;
+        }
+        let end = rows.iter().max().map_or(0, |last| *last as usize + 1);
+        marked.resize(marked.len().max(end), false);
+        rows.iter().for_each(|row| marked[*row as usize] = true);
+    }
+    (0..).zip(marked).filter_map(|(row, marked)| marked.then_some(row)).collect()
 }
 
 /// The positions of `some` in `all`; both are ascending, and `all` contains `some`.
