@@ -132,6 +132,11 @@ impl CompiledQuery {
             }
             selectors.push(selector);
         }
+        if hints(query).facets && !needs_full_trace {
+            // Recent data would have to find the root of each trace for them.
+            output_columns.fixed.remove(schema::ROOT_SPAN_NAME);
+            output_columns.fixed.remove(schema::ROOT_SERVICE_NAME);
+        }
         let mut exemplar_columns = Projection::default();
         if kind.exemplars_max > 0 {
             exemplar_columns.fixed.insert(schema::SPAN_ID);
