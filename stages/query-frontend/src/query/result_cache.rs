@@ -88,6 +88,20 @@ impl ResultCache {
         answers.insert(job.key.clone(), bytes.into()).await;
         self.metrics.cache_bytes.set(i64::try_from(answers.bytes()).unwrap_or(i64::MAX));
     }
+
+    /// Another result than that of a block. Its key must name all that it depends on.
+    pub(crate) async fn get_other(&self, key: &[u8]) -> Option<Bytes> {
+        let known = self.answers.as_ref()?.get(&other_key(key)).await;
+        let counter = if known.is_some() { &self.metrics.cache_hits } else { &self.metrics.cache_misses };
+        counter.inc();
+        known
+    }
+
+    pub(crate) async fn insert_other(&self, key: &[u8], result: Bytes) {
+        let Some(answers) = &self.answers else { return };
+        answers.insert(other_key(key), result).await;
+        self.metrics.cache_bytes.set(i64::try_from(answers.bytes()).unwrap_or(i64::MAX));
+    }
 }
 
 impl BlockJob {
@@ -131,6 +145,11 @@ fn narrowed(kind: &mut SeriesKind, first: u64, last: u64) -> Option<u32> {
     kind.grid_start += from * kind.step;
     kind.intervals = intervals;
     u32::try_from(from).ok()
+}
+
+/// Keys of blocks are protobuf messages, which never begin with 0.
+fn other_key(key: &[u8]) -> Vec<u8> {
+    [&[0], key].concat()
 }
 
 fn decoded(mut bytes: Bytes) -> Option<Vec<Found>> {
