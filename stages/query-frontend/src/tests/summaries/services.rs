@@ -1,9 +1,9 @@
 //! Peers, services and their map.
 
 use serde_json::{Value as Json, json};
-use vivace_proto::otlp::trace::{Span, Status};
+use vivace_proto::otlp::trace::{Span, Status, TracesData};
 
-use super::{BEGIN, Caller, encoded, list, of_resource, of_service, span, text, texts};
+use super::{BEGIN, Caller, S, encoded, home, list, of_resource, of_service, span, text, texts};
 
 const INTERNAL: i32 = 1;
 const SERVER: i32 = 2;
@@ -127,6 +127,44 @@ async fn a_mask_leaves_the_edges_between_visible_spans() {
     let map = checked_map(&Caller { mask, ..odd_system().await }).await;
     assert_eq!(texts(list(&map, "nodes"), "name"), ["", "redis"]);
     assert_eq!(columns(list(&map, "edges"), &["from", "to"]), json!([["", "redis"]]));
+}
+
+#[tokio::test]
+async fn cached_periods_serve_a_map_until_spans_arrive_late() {
+    const HOUR: u64 = 3600 * S;
+    let ago = |hours: u64, span: Span| {
+        let (start, end) = (span.start_time_unix_nano - hours * HOUR, span.end_time_unix_nano - hours * HOUR);
+        Span { start_time_unix_nano: start, end_time_unix_nano: end, ..span }
+    };
+    let children = |parent, first| {
+        (0..20).map(|hours| ago(hours, span(first + hours, parent, SERVER, vec![]))).collect()
+    };
+    let root = ago(21, span(1, 0, SERVER, vec![]));
+    let groups = vec![
+        of_service("a", vec![root]),
+        of_service("b", children(1, 100)),
+        of_service("c", children(2, 200)),
+    ];
+    let mut caller = Caller::of_block(groups).await;
+    let edges = async |caller: &Caller| {
+        columns(list(&checked_map(caller).await, "edges"), &["from", "to", "requests"])
+    };
+    caller.range.start = BEGIN - 18 * HOUR;
+    assert_eq!(edges(&caller).await, json!([["a", "b", 19]]));
+    caller.range.start += S;
+    let hits = caller.fixture.metrics.cache_hits.get();
+    let map = caller.get("/api/metrics/service-map?").await;
+    assert!(caller.fixture.metrics.cache_hits.get() >= hits + 34, "one for each half hour");
+    check_quantiles(&caller, &map["edges"][0]).await;
+    assert_eq!(edges(&caller).await, json!([["a", "b", 18]]));
+    // A child within the range, then a parent that started before it.
+    for (late, expected) in [
+        (of_service("b", vec![ago(9, span(300, 1, SERVER, vec![]))]), json!([["a", "b", 19]])),
+        (of_service("d", vec![ago(22, span(2, 0, SERVER, vec![]))]), json!([["a", "b", 19], ["d", "c", 18]])),
+    ] {
+        caller.fixture.append(home(), &[TracesData { resource_spans: vec![late] }]).await;
+        assert_eq!(edges(&caller).await, expected);
+    }
 }
 
 #[tokio::test]

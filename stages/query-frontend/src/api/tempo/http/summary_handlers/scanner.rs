@@ -1,6 +1,9 @@
 //! Runs the metrics queries of one summary.
 //! Owns: what all summaries share: tenants, time range, mask, limits, and what an answer says of its costs and gaps.
 
+mod periods;
+
+use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -24,7 +27,7 @@ use crate::api::tempo::http::params::Params;
 use crate::api::tempo::requests::SeriesRequest;
 use crate::api::tempo::visible::Visible;
 use crate::compute::compute_over;
-use crate::query::Reports;
+use crate::query::{Reports, SeriesResult, Window};
 use crate::view::damage::{self, DAMAGED_BLOCKS, Damaged};
 
 /// One interval for all times. The range of the search still chooses the spans, and the cached result of a block serves
@@ -104,9 +107,27 @@ impl Scanner {
         scan: Scan,
         finish: impl FnOnce(&SeriesMerger) -> T + Send + 'static,
     ) -> Result<T, QueryError> {
+        let found = self.merged(scan, |merger| (finish(merger), merger.is_truncated())).await?;
+        let mut notes = self.notes.lock();
+        // Scans meet the same files.
+        let known: HashSet<_> = notes.damaged.iter().map(ToString::to_string).collect();
+        notes.damaged.extend(found.damaged.iter().filter(|it| !known.contains(&it.to_string())).cloned());
+        let ((result, truncated), memory) = found.into_parts();
+        notes.truncated |= truncated;
+        notes.memory.extend(memory);
+        Ok(result)
+    }
+
+    /// Runs a scan, and notes only its costs.
+    async fn merged<T: Send + 'static>(
+        &self,
+        scan: Scan,
+        finish: impl FnOnce(&SeriesMerger) -> T + Send + 'static,
+    ) -> Result<SeriesResult<T>, QueryError> {
         let searcher = &self.api.queries.searcher;
         let request = SeriesRequest {
-            query: format!("{}{}", scan.pipelines.join(" + "), scan.hints),
+            query: scan.query(),
+            // Limits apply to the range that was asked for.
             range: self.range.clone(),
             step: 0,
             exemplars: 0,
@@ -120,21 +141,17 @@ impl Scanner {
         let mut query = compute_over(bytes, move || request.to_query(tenants, &config)).await?;
         query.search.masked = self.visible.filter().is_some();
         query.grid = scan.grid.unwrap_or(ALL_TIMES);
-        if let Some(Kind::Series(kind)) = &mut query.search.search.kind {
+        let search = &mut query.search.search;
+        if let Some(Kind::Series(kind)) = &mut search.kind {
             Grid { start: kind.grid_start, step: kind.step, intervals: kind.intervals } = query.grid;
         }
-        let finish = |merger: &SeriesMerger| Ok((finish(merger), merger.is_truncated()));
-        let found = searcher.merged_series(&query, Reports::none(), finish).await?;
-        let mut notes = self.notes.lock();
-        JobCosts::add(&mut notes.costs, found.totals.costs);
-        // A later scan meets the same files.
-        if found.damaged.len() > notes.damaged.len() {
-            notes.damaged.clone_from(&found.damaged);
+        if let Some(range) = scan.range {
+            (search.start, search.end) = (range.start, range.end);
+            query.search.blocks = Window::Of(UnixNanos(range.start)..UnixNanos(range.end));
         }
-        let ((result, truncated), memory) = found.into_parts();
-        notes.truncated |= truncated;
-        notes.memory.extend(memory);
-        Ok(result)
+        let found = searcher.merged_series(&query, Reports::none(), |merger| Ok(finish(merger))).await?;
+        JobCosts::add(&mut self.notes.lock().costs, found.totals.costs);
+        Ok(found)
     }
 
     /// Makes the answer say that there were too many values to count all.
@@ -171,9 +188,11 @@ impl VisibleSelection {
 }
 
 /// Metrics pipelines that are evaluated together.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Scan {
     pipelines: Vec<String>,
+    /// Unix nanoseconds; none: the range of the request.
+    range: Option<Range<u64>>,
     /// None: one interval.
     pub(super) grid: Option<Grid>,
     /// Follows the pipelines.
@@ -185,5 +204,10 @@ impl Scan {
     pub(super) fn add(&mut self, spans: &VisibleSelection, function: &str) -> usize {
         self.pipelines.push(format!("({} | {function})", spans.0));
         self.pipelines.len() - 1
+    }
+
+    /// Queriers count each pipeline by itself. Nobody calculates the sum.
+    fn query(&self) -> String {
+        format!("{}{}", self.pipelines.join(" + "), self.hints)
     }
 }

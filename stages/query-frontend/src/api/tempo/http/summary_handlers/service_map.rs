@@ -1,6 +1,8 @@
 //! `/api/metrics/service-map`: who calls whom.
-//! Owns: nodes, and the edges between services. Does not own: what is called but sends no spans (`targets`).
+//! Owns: the nodes and edges of the answer.
+//! Does not own: finding calls between services (`children`), and what is called but sends no spans (`targets`).
 
+mod children;
 mod targets;
 
 use std::cmp::Reverse;
@@ -9,15 +11,14 @@ use std::collections::BTreeMap;
 use axum::response::Response;
 use serde::Serialize;
 use vivace_traceql::SeriesMerger;
-use vivace_traceql::ast::Literal;
 
+use self::children::{CALLER, Children};
 use self::targets::TargetTimer;
 use super::scanner::{Scan, Scanner};
 use super::services::{Name, SERVICE, Service, ServiceTimer, UniqueNames};
-use super::timings::{Numbers, Timer, Timings};
+use super::timings::Numbers;
 use crate::QueryError;
 
-const CALLER: &str = "parent.resource.service.name";
 /// Nodes that are no services; a crawler calls countless hosts.
 const TARGETS_MAX: usize = 200;
 
@@ -32,7 +33,7 @@ struct ServiceMap {
 struct Node {
     name: String,
     #[serde(rename = "type")]
-    kind: &'static str,
+    kind: String,
     #[serde(flatten)]
     numbers: Numbers,
     query: String,
@@ -47,29 +48,27 @@ struct Edge {
     query: String,
 }
 
-/// The pipelines of a map.
-struct MapTimer {
+/// What a map is made of.
+struct MapParts {
     services: ServiceTimer,
-    /// Spans by the service of their parent, and their own.
-    children: Timer,
     targets: TargetTimer,
+    children: Children,
     masked: bool,
     seconds: f64,
 }
 
 pub(super) async fn service_map(scanner: Scanner) -> Result<Response, QueryError> {
     let summary = async {
-        let (mut scan, masked) = (Scan::default(), scanner.visible.filter().is_some());
-        // With a mask, the parent must be visible, too.
-        let children = scanner.spans(if masked { "{ } > { }" } else { "{ }" }).await?;
-        let timer = MapTimer {
+        // This scan needs no full traces, so the results of its blocks are cached.
+        let mut scan = Scan::default();
+        let parts = MapParts {
             services: ServiceTimer::new(&scanner, &mut scan).await?,
-            children: Timer::new(&mut scan, &children, &[CALLER, SERVICE]),
             targets: TargetTimer::new(&scanner, &mut scan).await?,
-            masked,
+            children: Children::find(&scanner).await?,
+            masked: scanner.visible.filter().is_some(),
             seconds: scanner.seconds(),
         };
-        let (map, truncated) = scanner.run(scan, move |merger| timer.map(merger)).await?;
+        let (map, truncated) = scanner.run(scan, move |merger| parts.map(merger)).await?;
         if truncated {
             scanner.note_truncated();
         }
@@ -81,11 +80,11 @@ pub(super) async fn service_map(scanner: Scanner) -> Result<Response, QueryError
 impl Node {
     fn of(service: &Service) -> Self {
         let (numbers, query) = (service.requests.numbers(), service.query());
-        Self { name: service.name.clone(), kind: "service", numbers, query }
+        Self { name: service.name.clone(), kind: "service".into(), numbers, query }
     }
 }
 
-impl MapTimer {
+impl MapParts {
     /// The map, and whether targets were left out.
     fn map(&self, merger: &SeriesMerger) -> (ServiceMap, bool) {
         let (mut nodes, mut edges) = (Vec::new(), Vec::new());
@@ -94,27 +93,23 @@ impl MapTimer {
             nodes.push(Node::of(&service));
             services.insert(service.value, service.name);
         }
-        let between = |labels: &[Literal]| match labels {
-            [from, to] if from != to && *from != Literal::Nil => Some((Name::of(from), Name::of(to))),
-            _ => None,
-        };
-        let calls = self.children.groups(merger, between);
+        let calls = &self.children.edges;
         // The spans of a caller may have started before the range.
         for service in calls.keys().flat_map(|(from, to)| [from, to]) {
             services.entry(service.clone()).or_insert_with(|| {
-                let idle = Service::new(service.clone(), Timings::default(), &mut names);
+                let idle = Service::new(service.clone(), BTreeMap::new(), &mut names);
                 nodes.push(Node::of(&idle));
                 idle.name
             });
         }
-        for ((from, to), timings) in &calls {
+        for ((from, to), timings) in calls {
             let (numbers, query) = (timings.numbers(), self.query(from, to));
             edges.push(Edge { from: services[from].clone(), to: services[to].clone(), numbers, query });
         }
-        let targets = self.targets.targets(merger);
+        let targets = self.targets.targets(merger, &self.children.answered);
         let truncated = targets.len() > TARGETS_MAX;
         for target in targets.into_iter().take(TARGETS_MAX) {
-            let name = names.give(&target.name, target.kind);
+            let name = names.give(&target.name, &target.kind);
             for (caller, timings) in &target.callers {
                 // A caller is missing only if series were dropped, which the answer says.
                 let Some(from) = services.get(caller).cloned() else { continue };

@@ -2,10 +2,10 @@
 //! Owns: what a request of a service is.
 
 use std::cmp::Reverse;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 
 use axum::response::Response;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use vivace_traceql::SeriesMerger;
 use vivace_traceql::ast::Literal;
 
@@ -35,7 +35,7 @@ struct Row {
 }
 
 /// A value of an attribute that names something. Values of different types differ.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Name {
     pub(super) text: String,
     /// As in queries.
@@ -48,6 +48,8 @@ pub(super) struct Service {
     pub(super) name: String,
     pub(super) value: Name,
     pub(super) requests: Timings,
+    /// The same by interval.
+    intervals: BTreeMap<u32, Timings>,
 }
 
 /// The pipelines that find services and time their requests.
@@ -69,7 +71,9 @@ pub(super) async fn services(scanner: Scanner) -> Result<Response, QueryError> {
         let timer = ServiceTimer::new(&scanner, &mut scan).await?;
         let row = move |service: Service| Row {
             numbers: service.requests.numbers(),
-            series: service.requests.series(points),
+            series: (0..points)
+                .map(|point| service.intervals.get(&point).map_or(0, Timings::spans))
+                .collect(),
             query: service.query(),
             name: service.name,
         };
@@ -92,7 +96,7 @@ impl ServiceTimer {
 
     /// Those with most requests first.
     pub(super) fn services(self, merger: &SeriesMerger, names: &mut UniqueNames) -> Vec<Service> {
-        let mut groups = self.requests.groups(merger, |labels| labels.first().map(Name::of));
+        let mut groups = self.requests.by_interval(merger, |labels| labels.first().map(Name::of));
         for tally in merger.tallies(self.all) {
             for name in tally.labels.iter().map(Name::of) {
                 groups.entry(name).or_default();
@@ -106,8 +110,13 @@ impl ServiceTimer {
 }
 
 impl Service {
-    pub(super) fn new(value: Name, requests: Timings, names: &mut UniqueNames) -> Self {
-        Self { name: names.give(&value.text, "service"), value, requests }
+    pub(super) fn new(value: Name, intervals: BTreeMap<u32, Timings>, names: &mut UniqueNames) -> Self {
+        Self {
+            name: names.give(&value.text, "service"),
+            value,
+            requests: intervals.values().sum(),
+            intervals,
+        }
     }
 
     /// Finds its requests.

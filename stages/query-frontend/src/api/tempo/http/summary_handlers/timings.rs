@@ -2,8 +2,9 @@
 //! Guarantee: a quantile is that of `quantile_over_time()`, but never beyond the shortest or the longest span.
 
 use std::collections::BTreeMap;
+use std::iter::Sum;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use vivace_traceql::ast::{Literal, Status};
 use vivace_traceql::{SeriesMerger, Tally, quantile};
 
@@ -18,10 +19,9 @@ pub(super) struct Timer {
 }
 
 /// What is known of the durations of a group, in nanoseconds.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub(super) struct Timings {
-    /// Spans by interval.
-    intervals: BTreeMap<u32, u64>,
+    spans: u64,
     errors: u64,
     /// Spans by the upper edge of their bucket.
     buckets: BTreeMap<u64, u64>,
@@ -55,51 +55,68 @@ impl Timer {
     pub(super) fn groups<K: Ord>(
         self,
         merger: &SeriesMerger,
-        mut group_of: impl FnMut(&[Literal]) -> Option<K>,
+        group_of: impl FnMut(&[Literal]) -> Option<K>,
     ) -> BTreeMap<K, Timings> {
-        let mut groups: BTreeMap<K, Timings> = BTreeMap::new();
-        for tally in merger.tallies(self.shortest) {
-            let Some((status, labels)) = tally.labels.split_last() else { continue };
-            let Some(group) = group_of(labels) else { continue };
-            let timings = groups.entry(group).or_default();
-            timings.errors += if *status == Literal::Status(Status::Error) { tally.spans() } else { 0 };
-            timings.shortest = durations(&tally).chain(timings.shortest).min();
-            for (interval, count, _) in tally.steps {
-                *timings.intervals.entry(interval).or_default() += count;
-            }
-        }
-        for tally in merger.tallies(self.longest) {
-            if let Some(timings) = group_of(&tally.labels).and_then(|group| groups.get_mut(&group)) {
-                timings.longest = durations(&tally).fold(timings.longest, u64::max);
-            }
-        }
-        for tally in merger.tallies(self.histogram) {
-            if let Some(timings) = group_of(&tally.labels).and_then(|group| groups.get_mut(&group)) {
-                *timings.buckets.entry(tally.bucket as u64).or_default() += tally.spans();
+        let groups = self.by_interval(merger, group_of).into_iter();
+        groups.map(|(group, intervals)| (group, intervals.values().sum())).collect()
+    }
+
+    /// The same for each interval that has spans.
+    pub(super) fn by_interval<K: Ord>(
+        self,
+        merger: &SeriesMerger,
+        mut group_of: impl FnMut(&[Literal]) -> Option<K>,
+    ) -> BTreeMap<K, BTreeMap<u32, Timings>> {
+        let mut groups: BTreeMap<K, BTreeMap<u32, Timings>> = BTreeMap::new();
+        for pipeline in [self.histogram, self.shortest, self.longest] {
+            for Tally { mut labels, bucket, steps } in merger.tallies(pipeline) {
+                let failed =
+                    pipeline == self.shortest && labels.pop() == Some(Literal::Status(Status::Error));
+                let Some(group) = group_of(&labels) else { continue };
+                let intervals = groups.entry(group).or_default();
+                for (interval, spans, value) in steps {
+                    let (timings, duration) =
+                        (intervals.entry(interval).or_default(), value.map(|it| it as u64));
+                    if pipeline == self.histogram {
+                        *timings.buckets.entry(bucket as u64).or_default() += spans;
+                    } else if pipeline == self.shortest {
+                        let errors = if failed { spans } else { 0 };
+                        timings.add(&Timings { spans, errors, shortest: duration, ..Timings::default() });
+                    } else {
+                        timings.longest = timings.longest.max(duration.unwrap_or_default());
+                    }
+                }
             }
         }
         groups
     }
 }
 
-fn durations(tally: &Tally) -> impl Iterator<Item = u64> {
-    tally.steps.iter().filter_map(|(_, _, value)| value.map(|nanoseconds| nanoseconds as u64))
-}
-
 impl Timings {
-    pub(super) fn spans(&self) -> u64 {
-        self.intervals.values().sum()
+    pub(super) const fn spans(&self) -> u64 {
+        self.spans
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        self.spans += other.spans;
+        self.errors += other.errors;
+        other.buckets.iter().for_each(|(edge, spans)| *self.buckets.entry(*edge).or_default() += spans);
+        self.shortest = self.shortest.into_iter().chain(other.shortest).min();
+        self.longest = self.longest.max(other.longest);
     }
 
     pub(super) fn numbers(&self) -> Numbers {
         let buckets: Vec<_> = self.buckets.iter().map(|(edge, count)| (*edge as f64, *count)).collect();
         let shortest = self.shortest.unwrap_or_default();
         let of = |q: f64| (quantile(q, &buckets).round() as u64).min(self.longest).max(shortest);
-        Numbers { requests: self.spans(), errors: self.errors, p50: of(0.5), p95: of(0.95) }
+        Numbers { requests: self.spans, errors: self.errors, p50: of(0.5), p95: of(0.95) }
     }
+}
 
-    /// Spans of each interval.
-    pub(super) fn series(&self, intervals: u32) -> Vec<u64> {
-        (0..intervals).map(|interval| self.intervals.get(&interval).copied().unwrap_or_default()).collect()
+impl<'a> Sum<&'a Self> for Timings {
+    fn sum<I: Iterator<Item = &'a Self>>(parts: I) -> Self {
+        let mut sum = Self::default();
+        parts.for_each(|part| sum.add(part));
+        sum
     }
 }

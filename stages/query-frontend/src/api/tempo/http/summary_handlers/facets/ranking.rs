@@ -13,8 +13,10 @@ const GLANCE: usize = 8;
 const TEXT_CHARS_MAX: u64 = 60;
 /// A value with so many hexadecimal digits in a row, dashes aside, is an id.
 const ID_DIGITS_MIN: usize = 16;
-/// Each chosen attribute of the resource makes further ones worth this much: most follow from the service.
-const RESOURCE_FACTOR: f64 = 0.25;
+/// An attribute that fewer than one in N spans have divides nothing.
+const RARE_ONE_IN: u64 = 1000;
+/// What an attribute is still worth if it mostly follows from another: once for each chosen one of its family.
+const FOLLOWS_FACTOR: f64 = 0.25;
 
 /// The best `limit` attributes of `spans` spans, in order.
 pub(super) fn best(all: Vec<Counts>, spans: u64, limit: usize) -> Vec<Counts> {
@@ -31,16 +33,14 @@ pub(super) fn best(all: Vec<Counts>, spans: u64, limit: usize) -> Vec<Counts> {
             a.total_cmp(b).then(second.attribute.written.len().cmp(&first.attribute.written.len()))
         });
         let Some((_, next)) = candidates.pop() else { break };
-        if of_resource(&next) {
-            let others = candidates.iter_mut().filter(|(_, counts)| of_resource(counts));
-            others.for_each(|(score, _)| *score *= RESOURCE_FACTOR);
-        }
+        let others = candidates.iter_mut().filter(|(_, counts)| family(counts) == family(&next));
+        others.for_each(|(score, _)| *score *= FOLLOWS_FACTOR);
         chosen.push(next);
     }
     chosen
 }
 
-/// Whether it is no constant, no id, no measurement and no long text.
+/// Whether it is not rare, no constant, no id, no measurement and no long text.
 fn is_useful(counts: &Counts, spans: u64) -> bool {
     let values = &counts.values;
     let constant = values.iter().any(|(_, count)| *count == spans);
@@ -48,7 +48,7 @@ fn is_useful(counts: &Counts, spans: u64) -> bool {
     let mostly_unique = values.len() > 2 && values.len() as u64 * 3 > counts.spans * 2;
     let chars: u64 = values.iter().map(|(value, count)| value.plain().chars().count() as u64 * count).sum();
     let unreadable = chars > TEXT_CHARS_MAX * counts.spans || values.iter().all(|(value, _)| is_id(value));
-    !(constant || countless || mostly_unique || unreadable)
+    !(counts.spans * RARE_ONE_IN < spans || constant || countless || mostly_unique || unreadable)
 }
 
 fn is_id(value: &Literal) -> bool {
@@ -69,7 +69,17 @@ fn score(counts: &Counts, spans: u64) -> f64 {
     let at_a_glance = said.iter().take(GLANCE).sum::<f64>() / covered;
     // How often two spans that have it differ in it. That some have it and others do not is worth a little, too.
     let diversity = 1.0 - said.iter().map(|count| (count / covered).powi(2)).sum::<f64>();
-    coverage.sqrt() * at_a_glance.powi(2) * (diversity + 0.1 * (1.0 - coverage))
+    // A library follows from the service and name, a port from the address.
+    let name = &counts.attribute.written;
+    let factor =
+        if name.starts_with("instrumentation") || name.ends_with(".port") { FOLLOWS_FACTOR } else { 1.0 };
+    factor * coverage.sqrt() * at_a_glance.powi(2) * (diversity + 0.1 * (1.0 - coverage))
+}
+
+/// The namespace of an attribute of the span, such as `http`, or else its scope.
+fn family(counts: &Counts) -> Option<&str> {
+    let name = &*counts.attribute.written;
+    name.strip_prefix("span.").unwrap_or(name).split(['.', ':']).next()
 }
 
 /// Whether both have the same counts, and hardly by chance: then they divide the spans in the same way.

@@ -27,7 +27,7 @@ const NAMING: [(&str, &str); 6] = [
 /// Something that is called and sends no spans.
 pub(super) struct Target {
     pub(super) name: String,
-    pub(super) kind: &'static str,
+    pub(super) kind: String,
     /// What its calls meet, and no other span of the range.
     pub(super) condition: String,
     pub(super) calls: Timings,
@@ -35,45 +35,37 @@ pub(super) struct Target {
     pub(super) callers: Vec<(Name, Timings)>,
 }
 
-/// The pipelines that time calls.
-pub(super) struct TargetTimer {
-    /// By the naming attributes, then the service.
-    calls: Timer,
-    /// Counts the calls that have children, by the naming attributes.
-    answered: usize,
-}
+/// Times calls by the naming attributes, then their service.
+pub(super) struct TargetTimer(Timer);
 
 /// Name and kind of a target.
-type Key = (String, &'static str);
+pub(super) type Key = (String, String);
 /// An index in [`NAMING`], and a value of that attribute as in queries.
 type Naming = (usize, String);
+
+/// Counts the calls that have children, with labels for [`key_of`].
+pub(super) async fn count_answered(scanner: &Scanner, scan: &mut Scan) -> Result<usize, QueryError> {
+    let answered = scanner.spans(&format!("{{ ({CALL}) && span:childCount > 0 }}")).await?;
+    let naming = NAMING.map(|(attribute, _)| attribute).join(", ");
+    Ok(scan.add(&answered, &format!("count_over_time() by({naming})")))
+}
 
 impl TargetTimer {
     pub(super) async fn new(scanner: &Scanner, scan: &mut Scan) -> Result<Self, QueryError> {
         let calls = scanner.spans(&format!("{{ {CALL} }}")).await?;
-        let naming = NAMING.map(|(attribute, _)| attribute);
-        let count = format!("count_over_time() by({})", naming.join(", "));
-        Ok(Self {
-            calls: Timer::new(scan, &calls, &[&naming[..], &[SERVICE]].concat()),
-            answered: scan.add(&calls.and("span:childCount > 0"), &count),
-        })
+        let by: Vec<_> = NAMING.iter().map(|(attribute, _)| *attribute).chain([SERVICE]).collect();
+        Ok(Self(Timer::new(scan, &calls, &by)))
     }
 
     /// All databases, and what else leaves most of its calls without a child. Those with most calls come first.
-    pub(super) fn targets(&self, merger: &SeriesMerger) -> Vec<Target> {
-        let mut answered: BTreeMap<Key, u64> = BTreeMap::new();
-        for tally in merger.tallies(self.answered) {
-            if let Some(key) = key_of(&tally.labels) {
-                *answered.entry(key).or_default() += tally.spans();
-            }
-        }
+    pub(super) fn targets(&self, merger: &SeriesMerger, answered: &BTreeMap<Key, u64>) -> Vec<Target> {
         let mut callers: BTreeMap<Key, Vec<_>> = BTreeMap::new();
-        let by_caller = self.calls.groups(merger, |labels| key_of(labels).zip(labels.last().map(Name::of)));
+        let by_caller = self.0.groups(merger, |labels| key_of(labels).zip(labels.last().map(Name::of)));
         for ((key, caller), timings) in by_caller {
             callers.entry(key).or_default().push((caller, timings));
         }
         let mut conditions = Conditions::default();
-        let mut all = self.calls.groups(merger, |labels| conditions.add(labels));
+        let mut all = self.0.groups(merger, |labels| conditions.add(labels));
         all.retain(|key, calls| {
             key.1 == DATABASE || answered.get(key).is_none_or(|some| some * 2 < calls.spans())
         });
@@ -92,8 +84,9 @@ fn present(labels: &[Literal]) -> impl Iterator<Item = (usize, &Literal)> {
     labels.iter().take(NAMING.len()).enumerate().filter(|(_, value)| **value != Literal::Nil)
 }
 
-fn key_of(labels: &[Literal]) -> Option<Key> {
-    present(labels).next().map(|(index, value)| (value.plain().into_owned(), NAMING[index].1))
+/// The target of a call with these values of the naming attributes.
+pub(super) fn key_of(labels: &[Literal]) -> Option<Key> {
+    present(labels).next().map(|(index, value)| (value.plain().into_owned(), NAMING[index].1.to_owned()))
 }
 
 /// Makes the shortest conditions that tell the calls of targets apart.
