@@ -6,6 +6,7 @@ import { hrefWith, param } from "../address";
 import { onKeys } from "../keys";
 import { ALL_INTRINSICS } from "../query/known";
 import { tokensOf } from "../query/tokens";
+import { isWords } from "../query/words";
 import "./box.css";
 import type { Editor } from "./editor";
 import { draft, finding, followAddress, guessed, query, search, setDraft, waiting, words } from "./state";
@@ -118,7 +119,7 @@ function edit(): void {
 export function Understood(): JSX.Element {
   return (
     <>
-      <Show when={words() && query()}>
+      <Show when={words() && query() && (draft() === "" || isWords(draft()))}>
         <section class="understood" aria-label="What was understood">
           <span class="soft wide">Understood as</span>
           <span class="understood-query" title={query()}>

@@ -99,7 +99,7 @@ async function forWords(before: string, explicit: boolean): Promise<CompletionRe
     detail: "service",
     apply: `${/\s/.test(label) ? quote(label) : label} `,
   }));
-  const keys = typed.length < 3 ? [] : (await attributes()).map(keyOf).filter((key) => key.startsWith(typed));
+  const keys = !/^\w{2,}\./.test(typed) ? [] : (await attributes()).map(keyOf).filter((key) => key.startsWith(typed));
   const names = keys.map((label) => ({ label, detail: "attribute", apply: leading(`${label}=`) }));
   const words = Object.entries(WORDS).map(([label, detail]) => ({ label, detail, apply: `${label} ` }));
   const options = [...services, ...words].filter(

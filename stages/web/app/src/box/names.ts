@@ -4,7 +4,8 @@ import { last, param, type Range, range } from "../address";
 import { during, getJson, isSignedIn } from "../api/http";
 import { type Facet, facets } from "../api/summaries";
 import { attributeName, type Scope } from "../query/conditions";
-import { type Known, SERVICE } from "../query/known";
+import { type Known, NOTHING_KNOWN, SERVICE } from "../query/known";
+import { needsOnlyServices } from "../query/words";
 
 const KEPT_MILLIS = 20_000;
 const NAMES_MAX = 5000;
@@ -47,20 +48,29 @@ export async function valuesOf(attribute: string): Promise<string[]> {
   return tagValues.flatMap(({ value }) => value || []);
 }
 
-/** All that words may name. */
-export async function known(): Promise<Known> {
-  const [names, spanNames, exceptionTypes] = await Promise.all([
-    knownToQueries(),
+/** All that these words may name. */
+export async function knownTo(words: string): Promise<Known> {
+  const services = await valuesOf(SERVICE);
+  if (needsOnlyServices(words, services)) return { ...NOTHING_KNOWN, services };
+  const [names, spanNames, exceptionTypes, systems] = await Promise.all([
+    attributes(),
     valuesOf("name"),
     valuesOf("event.exception.type"),
+    systemsInData(),
   ]);
-  return { ...names, spanNames, exceptionTypes };
+  return { attributes: names, services, spanNames, exceptionTypes, systems };
+}
+
+async function systemsInData(): Promise<Known["systems"]> {
+  const names = (await attributes()).filter((name) => /^span\.(db|messaging)\.system(\.name)?$/.test(name));
+  const found = names.map(async (attribute) => (await valuesOf(attribute)).map((value) => ({ attribute, value })));
+  return (await Promise.all(found)).flat();
 }
 
 /** As much as corrections need. */
 export async function knownToQueries(): Promise<Known> {
   const [names, services] = await Promise.all([attributes(), valuesOf(SERVICE)]);
-  return { attributes: names, services, spanNames: [], exceptionTypes: [] };
+  return { ...NOTHING_KNOWN, attributes: names, services };
 }
 
 /** Whether a name that is not among these may be in the data all the same. */

@@ -7,7 +7,7 @@ import { type Known, NOTHING_KNOWN } from "../query/known";
 import { problem } from "../query/problem";
 import { traceIdIn } from "../query/traceId";
 import { isWords, type Meaning, understand } from "../query/words";
-import { known, knownToQueries, mayLackNames } from "./names";
+import { knownTo, knownToQueries, mayLackNames } from "./names";
 
 /** What is wrong with the query of the address, or probably so. */
 export interface Finding {
@@ -35,7 +35,7 @@ async function meaningOf(text: string): Promise<Meaning | undefined> {
   const [search, from] = [++searches, path()];
   setWaiting(true);
   setGuessed(undefined);
-  const names = await known().catch((error: Error) => {
+  const names = await knownTo(text).catch((error: Error) => {
     setGuessed({ words: text, reason: error.message });
     return NOTHING_KNOWN;
   });
@@ -123,6 +123,8 @@ export const finding = createRoot(() => {
     }
     const { text, place } = explain(query(), message);
     const isSame = found && found.place.from === (place ?? found.place).from && found.place.to > found.place.from;
-    return { text, refused: true, place: isSame ? found.place : place, correction: found };
+    // With a name to offer, the server's general advice on names is only in the way.
+    const short = found ? text.replace(/: attributes are written .*/, "") : text;
+    return { text: short, refused: true, place: isSame ? found.place : place, correction: found };
   });
 });

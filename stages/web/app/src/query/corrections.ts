@@ -94,7 +94,10 @@ export function correction(query: string, known: Known): Correction | undefined 
     corrected = corrected.slice(0, edit.from) + edit.insert + corrected.slice(edit.to);
   }
   const [first] = edits;
-  if (!first) return undefined;
+  const lacksValue = tokensOf(corrected).some(
+    ({ text }, at, all) => text === "}" && COMPARISON.test(all[at - 1]?.text ?? ""),
+  );
+  if (!first || lacksValue) return undefined;
   const label = edits.length === 1 && /\w/.test(first.insert) ? first.insert : corrected;
   return { query: corrected, label, place: { from: first.from, to: first.to }, doubt: first.doubt };
 }

@@ -7,9 +7,11 @@ export interface Known {
   services: string[];
   spanNames: string[];
   exceptionTypes: string[];
+  /** Databases and brokers: `redis`, `kafka`. */
+  systems: { attribute: string; value: string }[];
 }
 
-export const NOTHING_KNOWN: Known = { attributes: [], services: [], spanNames: [], exceptionTypes: [] };
+export const NOTHING_KNOWN: Known = { attributes: [], services: [], spanNames: [], exceptionTypes: [], systems: [] };
 export const SERVICE = "resource.service.name";
 
 const list = (words: string): string[] => words.trim().split(/\s+/);

@@ -15,6 +15,7 @@ export const SHOP: Known = {
   services: ["cart", "checkout", "payment-service", "recommendation"],
   spanNames: ["GET", "GET /", "GET /cart", "shop.v1.CheckoutService/PlaceOrder"],
   exceptionTypes: ["shop.CardDeclined"],
+  systems: [{ attribute: "span.db.system.name", value: "postgresql" }],
 };
 
 /** The string literals of an item of a Rust file, from its name to the end of its first list. */

@@ -54,8 +54,14 @@ export function isWords(text: string): boolean {
   return !/^[\d.]+\w*\s*[-+*/<>=!]+\s*(\(|\w+\()/.test(bare) && !(bare.endsWith("}") && !/\{\w+\}$/.test(bare));
 }
 
+/** Whether words are only services, `slow` and `error`. No other names have to be waited for then. */
+export function needsOnlyServices(words: string, services: string[]): boolean {
+  const common = new RegExp(`^(slow|${FAILED})$`, "i");
+  return words.split(/\s+/).every((word) => common.test(word) || services.includes(word));
+}
+
 function rule(pattern: string, apply: Rule[1]): Rule {
-  return [new RegExp(String.raw`^(?:${pattern})[,;:?!.]*(?:\s+|$)`, "iu"), apply];
+  return [new RegExp(String.raw`^(?:${pattern})[,;:?!.]*(?:\s+|$|(?=[<>]=?\s*\d))`, "iu"), apply];
 }
 
 function add(reading: Reading, ...alternatives: string[]): void {
@@ -94,11 +100,20 @@ const RULES: Rule[] = [
   ),
   rule(
     String.raw`([\p{L}_.][\p{L}\d_.:-]*)\s*(=~|!~|[!<>=]=|[=<>])\s*(${PHRASE}|${DURATION}|[^\s,]+)`,
-    (reading, key, operator, value) => add(reading, comparison(key, operator.replace("==", "="), value, reading.known)),
+    (reading, key, operator, value) => {
+      // `checkout > 1s` is a word and a duration.
+      if (/^[<>]/.test(operator) && durationOf(value) && !key.includes(".") && !nameFor(key, reading.known))
+        return false;
+      return add(reading, comparison(key, operator.replace("==", "="), value, reading.known));
+    },
   ),
   rule(String.raw`([\w.]+):(${PHRASE}|[^\s,]+)`, (reading, key, value) =>
     nameFor(key, reading.known) ? add(reading, comparison(key, "=", value, reading.known)) : false,
   ),
+  rule(String.raw`(\w+)\s+(?:id\s+)?(?![1-5](?:\d\d|xx)\b|${DURATION}\b)#?([\w-]*\d[\w-]*)`, (reading, owner, id) => {
+    const name = reading.known.attributes.find((name) => new RegExp(`\\.${owner}[._]?id$`, "i").test(name));
+    return name ? add(reading, ...literals(id).map((value) => `${name} = ${value}`)) : false;
+  }),
   rule("slow(?:est|er|ly|ness)?|longest|latency", (reading) => {
     reading.slowest = true;
   }),
@@ -156,7 +171,11 @@ function word(reading: Reading, typed: string): void {
   const misspelt = names.length === 0 && typed.length >= 5 ? closest(typed, services) : undefined;
   const meant = servicesFor(typed, services);
   const ids = attributes.filter((name) => /^span\..*([._]id|Id)$/.test(name)).sort((a, b) => a.length - b.length);
+  const systems = reading.known.systems.filter(({ value }) =>
+    typed.length >= 5 ? value.startsWith(lower) : value === lower,
+  );
   if (meant.length > 0) reading.services.push(...meant);
+  else if (systems.length > 0) add(reading, ...systems.map(({ attribute, value }) => `${attribute} = ${quote(value)}`));
   else if (name) add(reading, `name = ${quote(name)}`);
   else if (type) add(reading, `event.exception.type = ${quote(type)}`);
   else if (misspelt) reading.services.push(misspelt);

@@ -1,0 +1,88 @@
+// The search box, on the traces of the demo.
+
+import type { Locator, Page } from "@playwright/test";
+import type { Facets } from "../src/api/summaries";
+import { expect, expectAccessible, test } from "./fixtures";
+
+const CHECKOUT = '{ resource.service.name = "checkout" }';
+
+const box = (page: Page): Locator => page.getByRole("textbox", { name: "Search" });
+const asked = (page: Page): Record<string, string> => Object.fromEntries(new URL(page.url()).searchParams);
+
+async function open(page: Page, address: string): Promise<void> {
+  await page.goto(address);
+  await expect(box(page)).toHaveAttribute("contenteditable");
+}
+
+async function type(page: Page, text: string): Promise<void> {
+  await page.keyboard.press("/");
+  await page.keyboard.type(text);
+}
+
+test("words become TraceQL that can be edited, and an id opens its trace", async ({ page, demo }) => {
+  await open(page, `${demo.server.url}/?${demo.times}`);
+  await type(page, "Chekout slow\n");
+  await expect(page.getByRole("region", { name: "What was understood" })).toContainText(CHECKOUT);
+  expect(asked(page)).toMatchObject({ q: CHECKOUT, words: "Chekout slow", order: "slowest" });
+  await expect(page.locator("[data-row]").first()).toBeVisible();
+  await page.keyboard.press("j");
+  const id = /trace\/(\w+)/.exec((await page.locator("[data-row]:focus").getAttribute("href")) ?? "")?.[1];
+
+  await page.getByRole("button", { name: "Edit" }).click();
+  await page.keyboard.type(" && kind = server\n");
+  await expect.poll(() => asked(page).q).toBe(CHECKOUT.replace(" }", " && kind = server }"));
+  expect([asked(page).words, asked(page).order]).toEqual([undefined, "slowest"]);
+  await page.goBack();
+  await expect(box(page)).toHaveText("Chekout slow");
+
+  await box(page).fill(`level=error trace_id=${id?.toUpperCase()}`);
+  await page.keyboard.press("Enter");
+  await expect(page).toHaveURL(new RegExp(`/trace/${id}`));
+});
+
+test("names are completed, and values by their frequency", async ({ page, demo }) => {
+  await open(page, `${demo.server.url}/search?${demo.times}`);
+  await type(page, "{ serv");
+  await expect(page.getByRole("option").first()).toHaveText("resource.service.name");
+  await page.keyboard.press("Tab");
+  await page.keyboard.type("= ");
+  const { facets } = await demo.server.api<Facets>("search/facets", {
+    attribute: "resource.service.name",
+    values: 10,
+    ...demo.range,
+  });
+  const literals = facets[0]?.values.map(({ literal }) => literal) ?? [];
+  await expect(page.locator(".cm-completionLabel")).toHaveText(literals);
+  await expectAccessible(page);
+  for (const key of ["ArrowDown", "ArrowDown", "Enter", "}", "Enter"]) await page.keyboard.press(key);
+  await expect.poll(() => asked(page).q).toBe(`{ resource.service.name = ${literals[1]} }`);
+});
+
+test("an error is marked where it is, and a click corrects it", async ({ page, demo }) => {
+  await open(page, `${demo.server.url}/search?${demo.times}&q={ service = "checkout" }`);
+  await expect(page.getByRole("alert")).toHaveText('Unknown name "service". Did you mean resource.service.name?');
+  await expect(box(page).locator(".wrong")).toHaveText("service");
+  await expectAccessible(page);
+  await page.getByRole("alert").getByRole("link").click();
+  await expect(box(page)).toHaveText(CHECKOUT);
+  await expect(page.locator("[data-row]").first()).toBeVisible();
+
+  await type(page, `${CHECKOUT.replace("checkout", "chekout")}\n`);
+  await page.getByRole("region", { name: "What is wrong" }).getByRole("link", { name: '"checkout"' }).click();
+  expect(asked(page).q).toBe(CHECKOUT);
+});
+
+test("an address may have words, and typing needs no editor", async ({ page, demo }) => {
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  await page.route(/assets\/editor-/, (route) => released.then(() => route.fallback()));
+  await page.goto(`${demo.server.url}/search?${demo.times}&q=checkout`, { waitUntil: "domcontentloaded" });
+  await expect.poll(() => asked(page)).toMatchObject({ q: CHECKOUT, words: "checkout" });
+  await type(page, "payment ");
+  release();
+  await expect(box(page)).toHaveAttribute("contenteditable");
+  await page.keyboard.type("error\n");
+  await expect.poll(() => asked(page).q).toBe('{ resource.service.name = "payment" && status = error }');
+});
