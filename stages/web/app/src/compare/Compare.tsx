@@ -56,7 +56,10 @@ export default function Compare(): JSX.Element {
   const query = createMemo(() => param("q")?.trim() ?? "");
   // The search box is about to turn them into a query.
   const hasWords = (): boolean => (query() ? isWords(query()) : param("words") !== undefined);
-  const selection = createMemo(() => selectionOf(query(), param("by")));
+  // The word `slow` becomes an order, not a condition.
+  const selection = createMemo(() =>
+    selectionOf(query(), param("by"), param("order") === "slowest" ? SLOWEST : FAILED),
+  );
   const load = createLoad(
     () => (hasWords() || isMetrics(query()) ? undefined : { query: query(), selection: selection(), range: range() }),
     (question, signal) => compare(question, signal).catch((error: unknown) => blame(question, error, signal)),

@@ -22,6 +22,13 @@ test.each([
   expect(selectionOf(query, by).by).toBe(chosen);
 });
 
+test("a condition counts more than the order", () => {
+  expect(["{ }", "{ status = error }"].map((query) => selectionOf(query, undefined, "slowest").by)).toEqual([
+    "slowest",
+    "failed",
+  ]);
+});
+
 test("a threshold has three digits", () => {
   expect([0.035354, 1.2, 4321, 0.0004125001, 0].map((seconds) => slowerThan(seconds).slice(11))).toEqual([
     "35.4ms",

@@ -32,13 +32,14 @@ export function selectionsOf(query: string): Selection[] {
   ];
 }
 
-/** The one that the address names; else the last condition on status or duration; else the failed spans. */
-export function selectionOf(query: string, by: string | undefined): Selection {
+/** The one that the address names; else the last condition on status or duration; else `otherwise`. */
+export function selectionOf(query: string, by: string | undefined, otherwise = FAILED): Selection {
   const all = selectionsOf(query);
   const telling = conditionsOf(query)?.findLast((condition) =>
     spelled(condition).some((word) => /^(status|duration|traceDuration|trace:duration)$/.test(word)),
   );
-  return all.find((it) => it.by === by) ?? all.find((it) => it.by === telling) ?? (all[0] as Selection);
+  const named = (name: string | undefined): Selection | undefined => all.find((it) => it.by === name);
+  return named(by) ?? named(telling && isFailed(telling) ? FAILED : telling) ?? (named(otherwise) as Selection);
 }
 
 /** The condition for spans that take longer. It has three significant digits, so it is the one that people read. */

@@ -7,7 +7,7 @@ import { bytes, count, counted, duration, percent } from "../format";
 import { createLoad, poll } from "../load";
 import { Failed, Time, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
-import { type Overview, overview, type Partition, type Tenant, verdict } from "./overview";
+import { gaps, type Overview, overview, type Partition, type Tenant, verdict } from "./overview";
 import { type Column, Table } from "./Table";
 import "./status.css";
 
@@ -103,7 +103,7 @@ function Report(props: { overview: Overview }): JSX.Element {
           </p>
         )}
       </Index>
-      <Partial message={props.overview.missing.join(" ")} />
+      <Partial message={gaps(props.overview).others.join(" ")} />
       <Facts overview={props.overview} />
       <Table title="Partitions" rows={props.overview.partitions} columns={PARTITIONS} none="None is known yet." />
       <Counts overview={props.overview} />
@@ -114,12 +114,15 @@ function Report(props: { overview: Overview }): JSX.Element {
 }
 
 function Facts(props: { overview: Overview }): JSX.Element {
-  const unknown = (): JSX.Element => <span class="soft">not known</span>;
+  const unknown = (why = "not known"): JSX.Element => <span class="soft">{why}</span>;
   return (
     <dl>
       <dt>Time until queryable</dt>
       <dd>
-        <Show when={props.overview.queryableSeconds} fallback={unknown()}>
+        <Show
+          when={props.overview.queryableSeconds}
+          fallback={unknown(gaps(props.overview).prober?.replaceAll("`", ""))}
+        >
           {(time) => (
             <>
               {seconds(time().p50)} at p50, {seconds(time().p99)} at p99

@@ -47,11 +47,21 @@ export function overview(signal: AbortSignal): Promise<Overview> {
   return getJson("status/overview", {}, signal);
 }
 
+/** What is missing in the answer. To run no prober is a choice, so the sentence on that stands apart. */
+export function gaps({ missing }: Overview): { prober: string | undefined; others: string[] } {
+  const prober = missing.find((sentence) => sentence.startsWith("No prober"));
+  return { prober, others: missing.filter((sentence) => sentence !== prober) };
+}
+
 /** Whether all is well. It says so only if nothing is missing. */
-export function verdict({ problems, partitions, missing }: Overview): { text: string; bad: boolean } {
+export function verdict(overview: Overview): { text: string; bad: boolean } {
+  const { problems, partitions } = overview;
   const unowned = partitions.filter(({ owner }) => owner === null).length;
   if (problems.length > 0)
     return { text: `${counted(problems.length, "problem needs", "problems need")} attention`, bad: true };
   if (unowned > 0) return { text: `${counted(unowned, "partition has", "partitions have")} no known owner`, bad: true };
-  return { text: missing.length > 0 ? "No problem is known, but some facts are missing" : "All is well", bad: false };
+  return {
+    text: gaps(overview).others.length > 0 ? "No problem is known, but some facts are missing" : "All is well",
+    bad: false,
+  };
 }

@@ -1,0 +1,83 @@
+// The comparison, with spans in which one version of a service fails and one region is slow.
+
+import { answerOnce, expect, expectAccessible, holdBack, test } from "./fixtures";
+import { until } from "./server";
+import { otlp, type Span, traceId } from "./spans";
+
+const SERVICE = 'resource.service.name = "compared"';
+const VERSION = '2 "<b>"';
+
+/** 20 spans fail, 18 of them in the new version; 18 of the 180 others have it, too. Every tenth has no version. */
+const SPANS = Array.from({ length: 200 }, (_, at): Span => {
+  const version = at % 10 === 9 ? undefined : at < 40 ? VERSION : "1";
+  const slow = at % 25 === 0;
+  return {
+    id: at + 1,
+    service: "compared",
+    name: "GET /",
+    from: 0,
+    to: slow ? 900 : 10,
+    error: at < 20 ? `failure ${at}` : undefined,
+    attributes: { ...(version ? { version } : {}), region: slow ? "far" : "near", request: `request ${at}` },
+  };
+});
+
+let address: (query?: string) => string;
+
+test.beforeAll(async ({ plain }) => {
+  const start = Date.now() - 60_000;
+  const times = { from: `${start - 1000}`, to: `${start + 1000}` };
+  address = (q = `{ ${SERVICE} }`) => `${plain.url}/compare?${new URLSearchParams({ q, ...times })}`;
+  await plain.send(otlp(traceId(0xc0), SPANS, start));
+  await until(async () => (await plain.api<{ traces: [] }>("search", { q: `{ ${SERVICE} }` })).traces.length > 0);
+});
+
+test("the cause stands first, with its shares, and the keys lead to its spans", async ({ page }) => {
+  await page.goto(address());
+  await expect(page.locator(".summary")).toHaveText(`20 failed spans against 180 others, all within { ${SERVICE} }`);
+  await expect(page.locator("[data-row]")).toHaveText([`span.version ${VERSION}`, "span.version 1"]);
+  await expect(page.locator("td.share")).toHaveText(["90.0 %", "10.0 %", "0 %", "80.0 %"]);
+  await expectAccessible(page);
+  await page.setViewportSize({ width: 360, height: 700 });
+  await expectAccessible(page);
+  for (const key of ["j", "j", "k", "Enter"]) await page.keyboard.press(key);
+  await expect(page).toHaveURL(/\/search\?/);
+  const q = `{ ${SERVICE} && status = error && span.version = ${JSON.stringify(VERSION)} }`;
+  expect(new URL(page.url()).searchParams.get("q")).toBe(q);
+});
+
+test("the selection can be the slowest spans or a condition, and a value can be excluded", async ({ page }) => {
+  const summary = page.locator(".summary");
+  await page.goto(address(`{ ${SERVICE} && duration > 500ms }`));
+  await expect(summary).toHaveText(`8 spans with duration > 500ms against 192 others, all within { ${SERVICE} }`);
+  await page.goto(address());
+  // The spans without a version stay.
+  await page.getByRole("link", { name: 'Exclude span.version = "1"' }).click();
+  await expect(summary).toContainText("20 failed spans against 36 others");
+  await page.goBack();
+  await page.getByRole("link", { name: "Slowest 5 %" }).click();
+  await expect(summary).toContainText(/^8 spans with duration > [\d.]+ms against 192 others/);
+  await expect(page.locator("[data-row]").first()).toHaveText("span.region far");
+  await page.getByRole("link", { name: 'Only span.region = "near"' }).click();
+  await expect(page.getByRole("navigation", { name: "Selection" })).toContainText('span.region = "near"');
+});
+
+test("loading, error, partial and empty", async ({ page }) => {
+  const release = await holdBack(page, "metrics/query");
+  await answerOnce(page, "metrics/query", 503, "no querier answers");
+  await page.goto(address(`{ ${SERVICE} && span.region = "far" && span.version = "1" }`));
+  await expect(page.getByRole("alert")).toContainText("No querier answers");
+  await page.getByRole("button", { name: "Try again" }).click();
+  await expect(page.locator(".progress")).toBeAttached();
+  release();
+  await expect(page.locator('[data-state="empty"]')).toContainText("No failure in 6 spans");
+
+  await answerOnce(page, "metrics/query", 200, '{"series":[],"message":"A block is damaged."}');
+  await page.reload();
+  await expect(page.locator('[data-state="partial"]')).toContainText("A block is damaged.");
+  await expect(page.locator('[data-state="empty"]')).toContainText("No spans to compare");
+
+  await page.goto(address("{ status = error && nonsense = 1 }"));
+  await expect(page.locator('main [data-state="error"]')).toContainText("Correct the query above");
+  await expect(page.locator("body")).toContainText(/unknown name "nonsense"/i);
+});

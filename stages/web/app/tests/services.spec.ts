@@ -1,0 +1,64 @@
+// The map of services and its table of calls.
+
+import type { ServiceMap } from "../src/api/summaries";
+import { count, duration, percent, rate } from "../src/format";
+import { answerOnce, expect, expectAccessible, holdBack, test } from "./fixtures";
+
+const ROUTE = "metrics/service-map";
+
+test("map and table have the numbers of the API, and lead to the traces", async ({ page, demo }) => {
+  const map = await demo.server.api<ServiceMap>(ROUTE, demo.range);
+  const query = (): string | null => new URL(page.url()).searchParams.get("q");
+  await page.goto(`${demo.server.url}/services?${demo.times}`);
+  await expect(page.locator(".node")).toHaveCount(map.nodes.length);
+  await expect(page.locator("td.number")).toHaveText(
+    map.edges.flatMap(({ requests, errors, p50, p95 }) => [
+      count(requests),
+      rate(requests / map.seconds),
+      percent(errors / requests),
+      duration(Number(p50)),
+      duration(Number(p95)),
+    ]),
+  );
+  await expect(page.locator(".node", { hasText: "postgresql" })).toContainText("database");
+  await expectAccessible(page);
+
+  const cart = map.nodes.find(({ name }) => name === "cart");
+  const own = map.edges.filter(({ from, to }) => from === "cart" || to === "cart");
+  const node = page.getByRole("link", { name: /^cart, service/ });
+  await expect(node).toContainText(`${rate(Number(cart?.requests) / map.seconds)} · ${duration(Number(cart?.p95))}`);
+  await node.focus();
+  await expect(page.locator(".edge.near")).toHaveCount(own.length);
+  await page.getByLabel("Part of the map").selectOption("cart");
+  await expect(page.locator(".edge")).toHaveCount(own.length);
+  await page.locator(".edge", { hasText: "cart calls redis" }).locator("text").first().click();
+  expect(query()).toBe(own.find(({ to }) => to === "redis")?.query);
+
+  await page.goBack();
+  await page.setViewportSize({ width: 360, height: 700 });
+  await expect(page.locator("[data-row]").first()).toBeInViewport();
+  await expectAccessible(page);
+  for (const key of ["j", "j", "Enter"]) await page.keyboard.press(key);
+  await expect.poll(query).toBe(own[1]?.query);
+});
+
+test("loading, empty, error, and a map that is partial and too large", async ({ page, plain }) => {
+  const release = await holdBack(page, ROUTE);
+  await page.goto(`${plain.url}/services?from=1000000000000&to=1000000060000`);
+  await expect(page.locator('[data-state="loading"]')).toBeVisible();
+  release();
+  await expect(page.locator('[data-state="empty"]')).toContainText("No service sent spans");
+
+  await answerOnce(page, ROUTE, 503, "no querier answers");
+  await page.reload();
+  await expect(page.getByRole("alert")).toContainText("No querier answers");
+
+  const numbers = { requests: 60, errors: 0, p50: null, p95: null, query: "{ }" };
+  const nodes = Array.from({ length: 220 }, (_, at) => ({ ...numbers, name: `<i>${at}`, type: "service" }));
+  const edges = nodes.map(({ name }, at) => ({ ...numbers, from: `<i>${at >> 2}`, to: name }));
+  await answerOnce(page, ROUTE, 200, JSON.stringify({ seconds: 60, nodes, edges, message: "A block is damaged." }));
+  await page.getByRole("button", { name: "Try again" }).click();
+  await expect(page.locator('[data-state="partial"]')).toContainText(["A block is damaged.", "200 of 220 nodes"]);
+  await expect(page.locator(".node")).toHaveCount(200);
+  await expect(page.locator("[data-row]")).toHaveCount(220);
+});

@@ -1,0 +1,59 @@
+// The status for operators.
+
+import type { Overview } from "../src/status/overview";
+import { expect, expectAccessible, holdBack, test } from "./fixtures";
+import { otlp, traceId } from "./spans";
+
+const ROUTE = "status/overview";
+
+test("it says that all is well, and follows the counts of the server", async ({ page, start }) => {
+  const server = await start();
+  await page.goto(`${server.url}/status`);
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("All is well");
+  await expect(page.getByRole("definition").first()).toContainText("run vivace probe");
+  const { partitions } = await server.api<Overview>(ROUTE);
+  await expect(page.getByRole("table", { name: "Partitions" }).locator("td:nth-child(-n + 2)")).toHaveText(
+    partitions.flatMap(({ partition, owner }) => [`${partition}`, `${owner}`]),
+  );
+  await expect(page.getByText("None has sent spans yet.")).toBeVisible();
+
+  await server.send(
+    otlp(
+      traceId(1),
+      [1, 2, 3].map((id) => ({ id, service: "shop", name: "GET /", from: 0, to: 1 })),
+    ),
+  );
+  await expect(page.getByRole("table", { name: "Tenants" }).locator("td:nth-child(2)")).toHaveText("3");
+  await expectAccessible(page);
+  await page.setViewportSize({ width: 360, height: 700 });
+  await expectAccessible(page);
+});
+
+test("loading, error, and problems with what is not known", async ({ page, plain }) => {
+  const release = await holdBack(page, ROUTE);
+  await page.goto(`${plain.url}/status`);
+  await expect(page.locator('[data-state="loading"]')).toBeVisible();
+  release();
+  await expect(page.getByRole("table", { name: "Partitions" })).toBeVisible();
+
+  let answer: object = { status: 502, body: "the proxy finds no server" };
+  await page.route(`**/api/${ROUTE}`, (route) => route.fulfill(answer));
+  await page.reload();
+  await expect(page.getByRole("alert")).toContainText("The proxy finds no server");
+
+  const problems = [{ name: "store", message: "object store does not answer" }];
+  answer = {
+    json: { ...(await plain.api<Overview>(ROUTE)), problems, tenants: null, missing: ["The ledger is not read."] },
+  };
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("1 problem needs attention");
+  await expect(page.locator(".problem")).toHaveText("store object store does not answer");
+  await expect(page.locator('[data-state="partial"]')).toContainText("The ledger is not read.");
+  await expect(page.locator("section", { hasText: "Tenants" })).toContainText("Not known.");
+  await expectAccessible(page);
+});
+
+test("others are told that it is for operators", async ({ page, start }) => {
+  const server = await start([], { QUERY_FRONTEND_STATUS_ENABLED: "false" });
+  await page.goto(`${server.url}/status`);
+  await expect(page.locator('[data-state="empty"]')).toContainText("This view is for operators");
+});
