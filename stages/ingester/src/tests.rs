@@ -1,6 +1,7 @@
 //! The ingester as a whole, on the in-memory log and store, and replays beside it.
 
 mod columns;
+mod excerpts;
 mod history;
 mod limits;
 mod lost_ledger;

@@ -136,7 +136,7 @@ impl<'a> Services<'a> {
         let mut others = Vec::new();
         if let Some(overflow) = AttributeLists::of(batch, schema::RESOURCE_ATTRIBUTES)? {
             let (mut last, mut identity) = (Vec::new(), Vec::new());
-            for row in (0..batch.num_rows()).filter(|row| column.and_then(|c| c.text(*row)).is_none()) {
+            for row in (0..batch.num_rows()).filter(|row| !column.is_some_and(|c| c.has_value(*row))) {
                 identity.clear();
                 overflow.identity(row, &mut identity);
                 if identity != last {
@@ -151,9 +151,10 @@ impl<'a> Services<'a> {
     }
 
     fn name(&self, row: usize) -> &str {
-        self.column.and_then(|column| column.text(row)).unwrap_or_else(|| {
-            let before = &self.others[..self.others.partition_point(|(first, _)| *first <= row)];
-            before.last().map_or("", |(_, name)| name)
-        })
+        if let Some(column) = self.column.filter(|column| column.has_value(row)) {
+            return column.text(row).unwrap_or_default();
+        }
+        let before = &self.others[..self.others.partition_point(|(first, _)| *first <= row)];
+        before.last().map_or("", |(_, name)| name)
     }
 }

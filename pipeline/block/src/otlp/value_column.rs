@@ -53,6 +53,10 @@ impl<'a> ValueColumn<'a> {
         (0..array.len()).filter(move |&row| array.is_valid(row))
     }
 
+    pub(crate) fn has_value(&self, row: usize) -> bool {
+        self.array().is_valid(row)
+    }
+
     /// Whether no row has a value.
     pub(super) fn is_empty(&self) -> bool {
         self.array().null_count() == self.array().len()

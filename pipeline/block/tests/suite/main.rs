@@ -5,6 +5,7 @@
 
 mod assemble;
 mod damage;
+mod excerpts;
 mod file_schema;
 mod merge;
 mod open_block;

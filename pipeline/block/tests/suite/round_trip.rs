@@ -21,7 +21,7 @@ use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
 use crate::support::blocks::{file, stored};
 use crate::support::otlp::{normal, traces_data};
 
-fn config() -> impl Strategy<Value = BlockConfig> {
+pub(crate) fn config() -> impl Strategy<Value = BlockConfig> {
     let choose = |values: Vec<usize>| prop::sample::select(values);
     (choose(vec![0, 3, 256]), choose(vec![1, 4]), choose(vec![1, 3, 1000]), choose(vec![1, 2, 1000]))
         .prop_map(|(columns_max, promote_one_in, row_group_rows_max, page_rows_max)| BlockConfig {
@@ -33,7 +33,7 @@ fn config() -> impl Strategy<Value = BlockConfig> {
         })
 }
 
-fn open(data: &TracesData, config: &BlockConfig) -> OpenBlock {
+pub(crate) fn open(data: &TracesData, config: &BlockConfig) -> OpenBlock {
     let mut block = OpenBlock::new(TenantId::default(), config);
     let appended = block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1));
     assert!(appended.rejected.is_empty(), "{:?}", appended.rejected);
@@ -47,7 +47,7 @@ fn trace_ids(data: &TracesData) -> BTreeSet<Vec<u8>> {
 }
 
 /// Only the spans of one trace.
-fn only(data: &TracesData, id: &[u8]) -> TracesData {
+pub(crate) fn only(data: &TracesData, id: &[u8]) -> TracesData {
     let mut data = data.clone();
     let scopes = data.resource_spans.iter_mut().flat_map(|group| &mut group.scope_spans);
     scopes.for_each(|group| group.spans.retain(|span| span.trace_id == id));
