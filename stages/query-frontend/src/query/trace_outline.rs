@@ -156,7 +156,8 @@ impl Collected {
         for TreeSpan { data, .. } in &mut spans {
             (data.name, data.service) = (name_of[data.name as usize], service_of[data.service as usize]);
         }
-        spans.sort_unstable_by(|a, b| {
+        // The spans of each block are sorted, and a stable sort only merges such runs.
+        spans.sort_by(|a, b| {
             let rest = |span: &TreeSpan<Labels>| (span.end, span.parent_id, span.data, span.kind);
             (a.start, a.id).cmp(&(b.start, b.id)).then_with(|| rest(a).cmp(&rest(b)))
         });

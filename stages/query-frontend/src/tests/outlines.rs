@@ -1,16 +1,20 @@
 //! Tests of the routes for parts of a trace: its outline, single spans, its events.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Extension;
 use object_store::ObjectStoreExt;
 use prost::Message;
 use serde_json::{Value as Json, json};
+use vivace_access::Mask;
 use vivace_model::ByteSize;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::span::{Event, Link, SpanKind};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_proto::tempopb::TraceByIdResponse;
+use vivace_traceql::VisibleSpans;
 
 use super::fixture::{Answer, Fixture, NOW, Options, TRACE, TRACE_HEX, home, names, part, traces};
 use crate::Config;
@@ -188,6 +192,22 @@ async fn events_come_in_time_order_and_count_once() {
             let answer = fixture.get(&path_of(rest), &[]).await.json();
             assert_eq!(answer, json!({"events": expected[..count], "total": 3}), "{rest}");
         }
+    }
+}
+
+#[tokio::test]
+async fn hidden_spans_keep_their_place_and_times_and_nothing_else() {
+    let mut expected = shop_outline();
+    expected["names"] = json!(["", "backwards", "orphan", "root"]);
+    expected["columns"]["name"] = json!([3, 0, 0, 0, 1, 2]);
+    expected["columns"]["kind"] = json!([0, 0, 0, 0, 0, 0]);
+    expected["columns"]["flags"] = json!([8, 2, 2, 2, 0, 4]);
+    let mask = Mask(Arc::new(VisibleSpans::parse(r#"{ span.of =~ "root|backwards|orphan" }"#).unwrap()));
+    for mut fixture in everywhere().await {
+        fixture.router = fixture.router.layer(Extension(mask.clone()));
+        assert_eq!(decoded(&fixture.get(&path_of("outline"), &[]).await), expected);
+        assert_eq!(span_names(&fixture, "3").await, [""]);
+        assert_eq!(fixture.get(&path_of("events"), &[]).await.json()["total"], 2);
     }
 }
 
