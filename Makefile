@@ -3,7 +3,7 @@
 # Where rustup puts cargo, for shells that have not heard of it yet.
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
-.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart image chart-pages pages simulate fairness bench bench-search bench-long-traces bench-merge bench-parts
+.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart image chart-pages pages simulate fairness bench bench-search bench-long-traces bench-merge bench-parts bench-web web pictures
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
@@ -50,6 +50,15 @@ chart: setup ## tests of the Helm chart alone, about a minute
 	cargo build --locked --package vivace
 	.tools/chart/venv/bin/python -m pytest -q k8s/tests
 
+web: setup ## tests of the web page alone, some minutes
+	cargo build --locked --package vivace
+	scripts/web.sh unit
+	scripts/web.sh browser
+
+pictures: setup ## take the pictures of docs/web.md again
+	cargo build --locked --package vivace
+	PICTURES=1 scripts/web.sh browser looks
+
 image: setup ## the container image vivace:VERSION, made by podman, and its tests
 	scripts/chart-tools.sh
 	cargo build --profile dist --locked --package vivace
@@ -88,6 +97,10 @@ bench-long-traces: setup ## what searches cost with and without traces of twelve
 bench-merge: setup ## what merging blocks costs
 	cargo build --profile dist --locked --package vivace-bench --bins
 	target/dist/vivace-bench merge
+
+bench-web: setup ## what opening traces of up to a million spans costs: the table in docs/web.md
+	cargo build --release --locked --package vivace
+	BINARY="$$(realpath $${CARGO_TARGET_DIR:-target})/release/vivace" scripts/web.sh bench
 
 bench-parts: setup ## CPU time of the parts: walk, columns, sort, file, lookup
 	cargo bench --locked --package vivace-bench

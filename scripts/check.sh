@@ -14,6 +14,7 @@ step "format" cargo fmt --all --check
 step "spelling" "$tools/typos"
 step "licences, sources, duplicate versions" "$tools/cargo-deny" --locked check -D unmatched-skip licenses sources bans
 step "unused dependencies" "$tools/cargo-shear" --locked
+step "format, lints and types of the web page" scripts/web.sh check
 if [ "${1:-all}" != quick ]; then
     step "lints" cargo clippy --workspace --all-targets --locked -- -D warnings
     step "documentation" env RUSTDOCFLAGS=-Dwarnings cargo doc --workspace --no-deps --locked

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Makes sure that what building Vivace needs is on this machine: Rust, and on Debian or Ubuntu the packages that the
-# bundled Kafka client (librdkafka, built by cmake with TLS and zstd) wants. Does nothing when all is there.
+# bundled Kafka client (librdkafka, built by cmake with TLS and zstd) wants, and Node for the web page. Does
+# nothing when all is there.
 set -eu
 
 PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
@@ -40,6 +41,17 @@ if [ -n "$missing" ]; then
     $root apt-get update -qq
     # shellcheck disable=SC2086 # one word each is what is wanted
     $root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >&2
+fi
+
+# Debian's Node may be too old, so conda-forge's goes into .tools/, where stages/web/build.rs looks first. Without Node
+# there is a Vivace, too, and the build says what it lacks.
+has_node() {
+    command -v npm && node -e '
+        const [major, minor] = process.versions.node.split(".").map(Number);
+        process.exit(major > 22 || (major == 22 && minor >= 12) || (major == 20 && minor >= 19) ? 0 : 1)'
+}
+if [ -z "${WITHOUT_WEB_PAGE:-}" ] && ! has_node >/dev/null 2>&1; then
+    "$(dirname "$0")/conda-packages.sh" .tools/node nodejs=22 || echo "setup: Node could not be installed" >&2
 fi
 
 # rustup reads rust-toolchain.toml and fetches the right compiler itself.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The one test command: installs what is missing, builds once, and runs the tests in five lanes. It fails when any test
+# The one test command: installs what is missing, builds once, and runs the tests in seven lanes. It fails when any test
 # fails, and when a lane ran none: a skipped test is never reported as passed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -14,8 +14,8 @@ step "build packages" scripts/setup.sh
 lane() {
     local log="$logs/lane" passed
     step "lane '$1'" run_lane "$log" "${@:2}"
-    # What `cargo test`, nextest and pytest say at the end.
-    passed="$(sed -nE 's/^test result: ok\. ([0-9]+) passed.*/\1/p; s/^ *Summary .*: ([0-9]+) passed.*/\1/p; s/^([0-9]+) passed.* in .*/\1/p' "$log" |
+    # What `cargo test`, nextest, pytest, Vitest and Playwright say at the end.
+    passed="$(sed -nE 's/^test result: ok\. ([0-9]+) passed.*/\1/p; s/^ *Summary .*: ([0-9]+) passed.*/\1/p; s/^([0-9]+) passed.* in .*/\1/p; s/^ +(Tests +)?([0-9]+) passed \(.*/\2/p' "$log" |
         awk '{ sum += $1 } END { print sum + 0 }')"
     if [ "$passed" -eq 0 ]; then
         echo "lane '$1' ran no test" >&2
@@ -46,6 +46,10 @@ lane plain "${nextest[@]}"
 
 # The examples in the documentation.
 lane examples cargo test --workspace --doc --locked
+
+# The web page: its functions, and all its views in Chromium, served by the binary.
+lane page scripts/web.sh unit
+lane browser scripts/web.sh browser
 
 # The Helm chart: rendered, installed on a server that keeps objects only, and its settings read by the binary.
 lane chart env VIVACE_BINARY="$binaries/vivace" .tools/chart/venv/bin/python -m pytest -q k8s/tests

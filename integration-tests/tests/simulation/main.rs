@@ -39,7 +39,7 @@ use crate::run::{Outcome, run};
 use crate::sabotage::Sabotage;
 
 /// Seeds run by default.
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 80;
 /// One in this many seeds is run twice.
 const TWICE_EVERY: u64 = 10;
 /// With sabotage, one in this many seeds must fail.

@@ -5,6 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use anyhow::{Result, bail};
+use axum::Json;
+use axum::routing::get;
+use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tracing::info;
@@ -246,6 +249,12 @@ async fn start_stages(
     let page = page_address(&wiring, http);
     log_endpoints(&wiring, http, &page);
     let Wiring { settings, mut supervisor, clock, ports, queries, offers, .. } = wiring;
+    // For the page, which tells where to send spans.
+    let receivers = format!("{}/api/status/receivers", settings.query_frontend.http_api_prefix);
+    let otlp_ports = json!({
+        "grpcPort": offers.otlp.map(|otlp| otlp.grpc.port()),
+        "httpPort": offers.otlp.map(|otlp| otlp.http.port()),
+    });
     if let (Some(say), Some(otlp)) = (demo, offers.otlp) {
         supervisor.spawn_ordered(Phase::Intake as u8, "demo", move |shutdown| {
             demo::run(otlp.grpc, page, clock, say, shutdown)
@@ -259,7 +268,8 @@ async fn start_stages(
         let serve = |shutdown| servers::serve(server, shutdown);
         supervisor.spawn_on(&queries, Phase::Serve as u8, "grpc", serve);
     }
-    routes.http.set(traced(offers.api.unwrap_or_default()).merge(offers.pages));
+    let api = offers.api.map(|api| api.route(&receivers, get(Json(otlp_ports))));
+    routes.http.set(traced(api.unwrap_or_default()).merge(offers.pages));
     routes.admin.set(offers.admin);
     Ok(supervisor)
 }

@@ -4,15 +4,12 @@ use std::future::ready;
 use std::mem::take;
 use std::sync::Arc;
 
-use axum::routing::get;
-use axum::{Json, Router};
 use futures::FutureExt;
 use vivace_ledger::ViewKeeper;
 use vivace_memory::{Claim, Demand, Part};
 use vivace_query_frontend::{Dependencies, Metrics, QueryFrontend};
 use vivace_runtime::serve_on_runtime;
 
-use super::wiring::OtlpPorts;
 use super::{GROUPS, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, names, scale_all};
 use crate::overrides;
 use crate::settings::Settings;
@@ -94,18 +91,9 @@ fn start(wiring: &mut Wiring) {
     let status = status::router(&wiring.settings, observed);
     let api = serve_on_runtime(wiring.queries.clone(), frontend.router().merge(status));
     let prefix = &wiring.settings.query_frontend.http_api_prefix;
-    wiring.offers.api = Some(api.merge(overrides).merge(receivers(prefix, wiring.offers.otlp)));
+    wiring.offers.api = Some(api.merge(overrides));
     wiring.offers.pages = take(&mut wiring.offers.pages).merge(vivace_web::router(prefix));
     wiring.offers.grpc.add_service(frontend.streaming_server());
     let ready = wiring.readiness.check(QUERY_FRONTEND.name);
     wiring.spawn(&QUERY_FRONTEND, |shutdown| frontend.run(ready, shutdown));
-}
-
-/// Where to send spans, as far as this process knows.
-fn receivers(prefix: &str, otlp: Option<OtlpPorts>) -> Router {
-    let ports = serde_json::json!({
-        "grpcPort": otlp.map(|otlp| otlp.grpc.port()),
-        "httpPort": otlp.map(|otlp| otlp.http.port()),
-    });
-    Router::new().route(&format!("{prefix}/api/status/receivers"), get(Json(ports)))
 }

@@ -3,6 +3,8 @@
 
 /** `--service-0` and following in the style sheet. */
 const COLORS = 10;
+/** The first ones are told apart best, so they are used first. */
+const BEST = 6;
 const REMEMBERED_MAX = 500;
 const KEY = "vivace.colors";
 
@@ -18,12 +20,10 @@ function hash(text: string): number {
 export function colorIndex(service: string): number {
   const known = chosen.get(service);
   if (known !== undefined) return known;
-  const preferred = hash(service) % COLORS;
-  if (chosen.size >= REMEMBERED_MAX) return preferred;
-  const uses = Array.from({ length: COLORS }, () => 0);
-  for (const index of chosen.values()) uses[index] = (uses[index] ?? 0) + 1;
-  let index = preferred;
-  while (uses[index] !== Math.min(...uses)) index = (index + 1) % COLORS;
+  if (chosen.size >= REMEMBERED_MAX) return hash(service) % COLORS;
+  const order = Array.from({ length: COLORS }, (_, at) => (at < BEST ? (hash(service) + at) % BEST : at));
+  const uses = order.map((index) => [...chosen.values()].filter((used) => used === index).length);
+  const index = order[uses.indexOf(Math.min(...uses))] ?? 0;
   chosen.set(service, index);
   localStorage.setItem(KEY, JSON.stringify([...chosen].filter(([name]) => name.length < 200)));
   return index;

@@ -1,6 +1,6 @@
 // Starts the page, and chooses the view for the address.
 
-import { type Component, createEffect, createMemo, ErrorBoundary, type JSX, lazy, on, Show } from "solid-js";
+import { type Component, createEffect, createMemo, ErrorBoundary, type JSX, lazy, on, Show, Suspense } from "solid-js";
 import { Dynamic, render } from "solid-js/web";
 import "./style.css";
 import "./shell/shell.css";
@@ -11,7 +11,7 @@ import Home from "./home/Home";
 import { moveAmongRows, onKeys } from "./keys";
 import { Header } from "./shell/Header";
 import { Login } from "./shell/Login";
-import { Empty, Failure } from "./ui/states";
+import { Empty, Failure, Waiting } from "./ui/states";
 
 const VIEWS: Record<string, Component> = {
   "": Home,
@@ -52,7 +52,9 @@ function Page(): JSX.Element {
           {(_) => (
             // Also catches a view that cannot be fetched, because the server has a newer version of the page.
             <ErrorBoundary fallback={(error: Error) => <Failure error={error} retry={() => location.reload()} />}>
-              <Dynamic component={VIEWS[name()] ?? Unknown} />
+              <Suspense fallback={<Waiting doing="Opening" />}>
+                <Dynamic component={VIEWS[name()] ?? Unknown} />
+              </Suspense>
             </ErrorBoundary>
           )}
         </Show>

@@ -1,7 +1,8 @@
 // The search box, on the traces of the demo.
 
 import type { Locator, Page } from "@playwright/test";
-import type { Facets } from "../src/api/summaries";
+import type { Facets, Services } from "../src/api/summaries";
+import { slowerThan } from "../src/query/slow";
 import { expect, expectAccessible, test } from "./fixtures";
 
 const CHECKOUT = '{ resource.service.name = "checkout" }';
@@ -22,15 +23,18 @@ async function type(page: Page, text: string): Promise<void> {
 test("words become TraceQL that can be edited, and an id opens its trace", async ({ page, demo }) => {
   await open(page, `${demo.server.url}/?${demo.times}`);
   await type(page, "Chekout slow\n");
-  await expect(page.getByRole("region", { name: "What was understood" })).toContainText(CHECKOUT);
-  expect(asked(page)).toMatchObject({ q: CHECKOUT, words: "Chekout slow", order: "slowest" });
+  const { services } = await demo.server.api<Services>("metrics/services", demo.range);
+  const slow = slowerThan(CHECKOUT, services.find(({ name }) => name === "checkout")?.p95);
+  expect(slow).toMatch(/ && duration >= [\d.]+m?s \}$/);
+  await expect(page.getByRole("region", { name: "What was understood" })).toContainText(slow);
+  expect(asked(page)).toMatchObject({ q: slow, words: "Chekout slow", order: "slowest" });
   await expect(page.locator("[data-row]").first()).toBeVisible();
   await page.keyboard.press("j");
   const id = /trace\/(\w+)/.exec((await page.locator("[data-row]:focus").getAttribute("href")) ?? "")?.[1];
 
   await page.getByRole("button", { name: "Edit" }).click();
   await page.keyboard.type(" && kind = server\n");
-  await expect.poll(() => asked(page).q).toBe(CHECKOUT.replace(" }", " && kind = server }"));
+  await expect.poll(() => asked(page).q).toBe(slow.replace(" }", " && kind = server }"));
   expect([asked(page).words, asked(page).order]).toEqual([undefined, "slowest"]);
   await page.goBack();
   await expect(box(page)).toHaveText("Chekout slow");

@@ -1,5 +1,6 @@
 //! Arbitrary OTLP messages, and a normal form in which equal ones are identical.
 
+use bytes::Bytes;
 use proptest::prelude::*;
 use prost::Message;
 use vivace_block::schema::LARGE_VALUE_BYTES;
@@ -173,21 +174,23 @@ fn count() -> impl Strategy<Value = u32> {
 
 /// The spans with their encoded resource and scope, in an order that does not depend on grouping. Attributes are
 /// sorted, and absent messages are replaced by empty ones.
-pub(crate) fn normal(data: &TracesData) -> Vec<(Vec<u8>, Vec<u8>, Vec<u8>)> {
+pub(crate) fn normal(data: &TracesData) -> Vec<(Vec<u8>, Bytes, Bytes)> {
     let mut spans = Vec::new();
     for group in &data.resource_spans {
         let mut resource = group.resource.clone().unwrap_or_default();
         normalise(&mut resource.attributes);
         let schema_url = group.schema_url.clone();
         let resource = ResourceSpans { resource: Some(resource), schema_url, scope_spans: Vec::new() };
+        let resource = Bytes::from(resource.encode_to_vec());
         for group in &group.scope_spans {
             let mut scope = group.scope.clone().unwrap_or_default();
             normalise(&mut scope.attributes);
             let schema_url = group.schema_url.clone();
             let scope = ScopeSpans { scope: Some(scope), schema_url, spans: Vec::new() };
+            let scope = Bytes::from(scope.encode_to_vec());
             for span in &group.spans {
                 let span = normal_span(span.clone()).encode_to_vec();
-                spans.push((span, scope.encode_to_vec(), resource.encode_to_vec()));
+                spans.push((span, scope.clone(), resource.clone()));
             }
         }
     }

@@ -13,7 +13,8 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use tokio::time::Instant;
 use tower_http::CompressionLevel;
-use tower_http::compression::CompressionLayer;
+use tower_http::compression::predicate::NotForContentType;
+use tower_http::compression::{CompressionLayer, DefaultPredicate, Predicate};
 use vivace_runtime::WebPages;
 
 use crate::api::tempo::Tempo;
@@ -92,6 +93,9 @@ pub(crate) fn router(api: Arc<Tempo>) -> Router {
         let counter = RouteCounter { metrics: api.metrics.clone(), route };
         (route, handler.layer(middleware::from_fn_with_state(counter, count)))
     };
+    // To halve a large outline takes longer than to send it, and would keep an async thread busy.
+    let compressed =
+        DefaultPredicate::new().and(NotForContentType::const_new("application/vnd.vivace.outline"));
     let router = routes()
         .into_iter()
         .map(counted)
@@ -100,7 +104,9 @@ pub(crate) fn router(api: Arc<Tempo>) -> Router {
             router.route(&format!("/{route}"), handler.clone()).route(route, handler)
         })
         .layer(middleware::from_fn_with_state(Arc::clone(&api), run_in_flow))
-        .layer(CompressionLayer::new().gzip(true).quality(CompressionLevel::Fastest))
+        .layer(
+            CompressionLayer::new().gzip(true).quality(CompressionLevel::Fastest).compress_when(compressed),
+        )
         .with_state(Arc::clone(&api));
     match api.config.http_api_prefix.as_str() {
         "" => router,

@@ -52,7 +52,8 @@ fn checked(path: &str, body: &[u8]) -> bool {
             // This version has none.
             true
         }
-        "/api/traces/{id}/outline" | "/api/traces/{id}/events" => true, // they have no protobuf
+        // They have no protobuf.
+        "/api/traces/{id}/outline" | "/api/traces/{id}/events" | "/api/search/facets" => true,
         "/api/v2/traces/{id}" | "/api/traces/{id}/spans/{spanId}" => {
             let answer = TraceByIdResponse::decode(body).unwrap();
             check_trace(&answer.trace.expect("a trace"));

@@ -15,6 +15,11 @@ export class ApiError extends Error {
   }
 }
 
+/** Counts are limited to a shorter time than searches. */
+export function isRangeTooLong(error: Error | undefined): boolean {
+  return error instanceof ApiError && error.status === 400 && error.message.includes("_RANGE_MAX");
+}
+
 /** What the server asks for before it answers. */
 export interface Challenge {
   /** `Bearer`, `Basic`; none if only the tenant is missing. */

@@ -2,7 +2,7 @@
 
 import { last, param, type Range, range } from "../address";
 import { during, getJson, isSignedIn } from "../api/http";
-import { type Facet, facets } from "../api/summaries";
+import { type Facet, facets, type Services, services } from "../api/summaries";
 import { attributeName, type Scope } from "../query/conditions";
 import { type Known, NOTHING_KNOWN, SERVICE } from "../query/known";
 import { needsOnlyServices } from "../query/words";
@@ -46,6 +46,11 @@ export async function attributes(): Promise<string[]> {
 export async function valuesOf(attribute: string): Promise<string[]> {
   const { tagValues = [] } = await tags<{ tagValues?: { value?: string }[] }>(`tag/${attribute}/values`);
   return tagValues.flatMap(({ value }) => value || []);
+}
+
+/** The requests of each service. */
+export async function requests(): Promise<Services["services"]> {
+  return (await keep(["requests"], () => services(present(), { points: 1 }))).services;
 }
 
 /** All that these words may name. */

@@ -2,12 +2,14 @@
 
 import { createEffect, createMemo, createRoot, createSignal, on, onCleanup } from "solid-js";
 import { amend, type Changes, go, href, hrefWith, param, path, range, refresh } from "../address";
+import { quote } from "../query/conditions";
 import { type Correction, correction, explain, type Place } from "../query/corrections";
-import { type Known, NOTHING_KNOWN } from "../query/known";
+import { type Known, NOTHING_KNOWN, SERVICE } from "../query/known";
 import { problem } from "../query/problem";
+import { slowerThan } from "../query/slow";
 import { traceIdIn } from "../query/traceId";
 import { isWords, type Meaning, understand } from "../query/words";
-import { knownTo, knownToQueries, mayLackNames } from "./names";
+import { knownTo, knownToQueries, mayLackNames, requests } from "./names";
 
 /** What is wrong with the query of the address, or probably so. */
 export interface Finding {
@@ -30,6 +32,15 @@ export const words = (): string => (hasQuery() && param("words")) || "";
 
 let searches = 0;
 
+/** `payment slow` is about the requests in which that service was slow, not about slow ones that passed through it. */
+async function withSlowRequests(meaning: Meaning): Promise<Meaning> {
+  if (!meaning.slowest || !meaning.query.startsWith(`{ ${SERVICE} = `)) return meaning;
+  // The view reports a server that fails. Without the threshold there are only more results.
+  const all = await requests().catch(() => []);
+  const named = all.find(({ name }) => meaning.query === `{ ${SERVICE} = ${quote(name)} }`);
+  return { ...meaning, query: slowerThan(meaning.query, named?.p95) };
+}
+
 /** The meaning of words, unless the person has gone on meanwhile. */
 async function meaningOf(text: string): Promise<Meaning | undefined> {
   const [search, from] = [++searches, path()];
@@ -39,9 +50,10 @@ async function meaningOf(text: string): Promise<Meaning | undefined> {
     setGuessed({ words: text, reason: error.message });
     return NOTHING_KNOWN;
   });
+  const meaning = await withSlowRequests(understand(text, names));
   if (search !== searches) return undefined;
   setWaiting(false);
-  return from === path() ? understand(text, names) : undefined;
+  return from === path() ? meaning : undefined;
 }
 
 function changesOf(text: string, meaning: Meaning): Changes {

@@ -3,7 +3,7 @@
 import { createSignal, For, type JSX, Show } from "solid-js";
 import { href, hrefWith } from "../address";
 import { count, counted, percent } from "../format";
-import { withCondition } from "../query/conditions";
+import { excluding, withCondition } from "../query/conditions";
 import { Service } from "../ui/parts";
 import { Partial } from "../ui/states";
 import type { Comparison, Difference, Value } from "./ranking";
@@ -108,9 +108,7 @@ function Attribute(props: { difference: Difference; compared: Compared }): JSX.E
 function Cells(props: { value: Value; difference: Difference; compared: Compared }): JSX.Element {
   const name = (): string => props.difference.attribute;
   const equal = (): string => `${name()} = ${props.value.literal}`;
-  // `!=` alone would also exclude the spans that lack the attribute.
-  const unequal = (): string =>
-    `${name()} != ${props.value.literal}${props.difference.everywhere ? "" : ` || ${name()} = nil`}`;
+  const unequal = (): string => excluding(name(), props.value.literal, props.difference.everywhere);
   const narrowed = (condition: string): string =>
     hrefWith({ q: withCondition(props.compared.query, condition), words: undefined, by: props.compared.by });
   // Only the others may have the value.

@@ -7,6 +7,8 @@ import { type Services, services } from "../api/summaries";
 import { duration, percent, rate } from "../format";
 import { createLoad, poll } from "../load";
 import { withCondition } from "../query/conditions";
+import { slowerThan } from "../query/slow";
+import { isFailing } from "../services/calls";
 import { createNewest, Earlier } from "../ui/Earlier";
 import { Service, Time, useTitle } from "../ui/parts";
 import { Request, serviceOf } from "../ui/Request";
@@ -69,7 +71,7 @@ function ServiceTable(props: { answer: Services }): JSX.Element {
                 <td class="number">
                   <Show when={service().errors} fallback={<span class="soft">0 %</span>}>
                     <a
-                      class="error"
+                      classList={{ error: isFailing(service()) }}
                       href={href("search", { q: withCondition(query(), "status = error") })}
                       title="Show the failed ones"
                     >
@@ -80,7 +82,10 @@ function ServiceTable(props: { answer: Services }): JSX.Element {
                 <td class="number wide">{quantile(service().p50)}</td>
                 <td class="number">
                   <Show when={quantile(service().p95)}>
-                    <a href={href("search", { q: query(), order: "slowest" })} title="Show the slowest">
+                    <a
+                      href={href("search", { q: slowerThan(query(), service().p95), order: "slowest" })}
+                      title="Show the slowest"
+                    >
                       {quantile(service().p95)}
                     </a>
                   </Show>
@@ -96,7 +101,7 @@ function ServiceTable(props: { answer: Services }): JSX.Element {
 
 function Requests(props: { title: string; q: string; order: Search["order"]; none: string }): JSX.Element {
   const found = createLoad(
-    () => ({ q: props.q, order: props.order, range: range(), limit: ROWS }),
+    () => ({ q: `${props.q} | select(statusMessage)`, order: props.order, range: range(), limit: ROWS }),
     (asked, signal) => search(asked, signal),
   );
   const more = () => (props.order === "slowest" ? { order: props.order } : { q: props.q });

@@ -147,3 +147,8 @@ function replaces(added: string, old: string): boolean {
   if (operator === "=" && oldOperator === "=") return true;
   return value === oldValue && ["=!=", "!=="].includes(operator + oldOperator);
 }
+
+/** The condition that leaves a value out. `!=` alone would also leave out the spans that lack the attribute. */
+export function excluding(attribute: string, literal: string, isEverywhere: boolean): string {
+  return `${attribute} != ${literal}${isEverywhere ? "" : ` || ${attribute} = nil`}`;
+}

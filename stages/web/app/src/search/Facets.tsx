@@ -5,7 +5,7 @@ import { hrefWith } from "../address";
 import type { Facets as Answer, Facet } from "../api/summaries";
 import { brief, counted, shortName } from "../format";
 import type { Load } from "../load";
-import { hasCondition, withCondition, withoutCondition } from "../query/conditions";
+import { excluding, hasCondition, withCondition, withoutCondition } from "../query/conditions";
 import { Dot } from "../ui/parts";
 import { Loaded } from "../ui/states";
 
@@ -16,30 +16,35 @@ function Value(props: {
   attribute: string;
   value: Facet["values"][number];
   spans: number;
+  isEverywhere: boolean;
   query: string;
 }): JSX.Element {
-  const condition = (operator: string): string => `${props.attribute} ${operator} ${props.value.literal}`;
-  const isOn = (): boolean => hasCondition(props.query, condition("="));
+  const condition = (): string => `${props.attribute} = ${props.value.literal}`;
+  const isOn = (): boolean => hasCondition(props.query, condition());
   const to = (q: string): string => hrefWith({ q, words: undefined });
   return (
     <li classList={{ on: isOn() }}>
       <i class="share" style={{ width: `${(props.value.count / props.spans) * 100}%` }} />
       <a
-        href={to((isOn() ? withoutCondition : withCondition)(props.query, condition("=")))}
+        href={to((isOn() ? withoutCondition : withCondition)(props.query, condition()))}
         title={`${props.value.value}: ${counted(props.value.count, "span")}`}
         aria-current={isOn() ? "true" : undefined}
       >
         <Show when={props.attribute === SERVICE}>
           <Dot service={props.value.value} />
         </Show>
-        <span class="cut" classList={{ error: condition("=") === "status = error" }}>
+        <span class="cut" classList={{ error: condition() === "status = error" }}>
           {shortName(props.value.value) || "empty"}
         </span>
         <span class="soft">{brief(props.value.count)}</span>
       </a>
       <a
         class="link other"
-        href={to(isOn() ? withoutCondition(props.query, condition("=")) : withCondition(props.query, condition("!=")))}
+        href={to(
+          isOn()
+            ? withoutCondition(props.query, condition())
+            : withCondition(props.query, excluding(props.attribute, props.value.literal, props.isEverywhere)),
+        )}
         aria-label={`${isOn() ? "Remove" : "Exclude"} ${props.value.value}`}
       >
         {isOn() ? "Remove" : "Exclude"}
@@ -62,7 +67,13 @@ export function Facets(props: { load: Load<Answer>; query: string }): JSX.Elemen
                 <ul>
                   <Index each={facet().values}>
                     {(value) => (
-                      <Value attribute={facet().attribute} value={value()} spans={answer().spans} query={props.query} />
+                      <Value
+                        attribute={facet().attribute}
+                        value={value()}
+                        spans={answer().spans}
+                        isEverywhere={facet().spans === answer().spans}
+                        query={props.query}
+                      />
                     )}
                   </Index>
                 </ul>

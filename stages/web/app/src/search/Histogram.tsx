@@ -21,7 +21,7 @@ interface Bars {
 }
 
 async function bars(asked: { query: string; range: Range }, signal: AbortSignal): Promise<Bars> {
-  const step = stepFor(asked.range, 120);
+  const step = stepFor(asked.range, Math.min(innerWidth / 10, 120));
   const q = withStage(asked.query, "count_over_time() by (status)");
   const { series } = await overTime(asked.range, { q, step: `${step / 1000}s`, exemplars: 1 }, signal);
   const first = Math.floor(asked.range.from / step);
@@ -64,7 +64,7 @@ export function Histogram(props: { query: string; spans: number | undefined }): 
           <span class="soft wide">{pointed() ?? "Drag to look at a part of the time"}</span>
         </span>
         <Show when={param("q")}>
-          <a class="link" href={href("compare", { q: param("q"), words: param("words") })}>
+          <a class="link" href={href("compare", { q: param("q"), words: param("words"), order: param("order") })}>
             What is different?
           </a>
         </Show>

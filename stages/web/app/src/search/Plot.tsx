@@ -37,6 +37,16 @@ interface Props {
   onClick?: (plot: uPlot) => void;
 }
 
+/** Ticks at 1, 2 and 5 times a power of ten; over many powers, only at these. */
+const LOGARITHMIC: uPlot.Axis = {
+  filter: (_plot, ticks) => ticks,
+  splits: (_plot, _axis, least, most) => {
+    const factors = most / least > 1e4 ? [1] : most / least > 8 ? [1, 2, 5] : [1, 1.2, 1.5, 2, 3, 4, 5, 6, 8];
+    const ticks = Array.from({ length: 16 }, (_, power) => factors.map((factor) => factor * 10 ** power)).flat();
+    return ticks.filter((tick) => tick >= least && tick <= most);
+  },
+};
+
 function timeAxis(_: uPlot, ticks: number[], _axis: number, _space: number, step: number): string[] {
   const day = { month: "short", day: "numeric" } as const;
   const clock = {
@@ -82,7 +92,14 @@ export function Plot(props: Props): JSX.Element {
             incrs: SECONDS.map((s) => s * 1000),
             values: timeAxis,
           },
-          { ...axis, size: 60, space: 32, grid: { stroke: paint("line"), width: 1 }, values },
+          {
+            ...axis,
+            size: 60,
+            space: 32,
+            grid: { stroke: paint("line"), width: 1 },
+            values,
+            ...(props.y.distr === 3 ? LOGARITHMIC : {}),
+          },
         ],
         series: [{}, ...props.series],
         hooks: { setSelect: [dragged], setCursor: [(plot) => props.onCursor?.(plot)] },

@@ -33,7 +33,7 @@ function marks(color: string, crosses: boolean): uPlot.Series {
     stroke: paint(color),
     fill: paint(color),
     width: 1.75,
-    alpha: crosses ? 1 : 0.6,
+    alpha: crosses ? 1 : 0.8,
     points: { show: false },
   };
 }

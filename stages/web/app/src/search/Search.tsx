@@ -1,17 +1,18 @@
 // Which requests: their number over time, facets, and the traces as a table or as points.
 
-import { createEffect, createSignal, type JSX, on, onCleanup, Show } from "solid-js";
+import { createEffect, createSignal, type JSX, Match, on, onCleanup, Show, Switch } from "solid-js";
 import { href, hrefWith, param, range } from "../address";
-import { ApiError } from "../api/http";
+import { ApiError, isRangeTooLong } from "../api/http";
 import { type Search as Asked, type Found, search } from "../api/search";
 import { facets } from "../api/summaries";
 import { count, counted } from "../format";
 import { createLoad, type Load } from "../load";
 import { isMetrics } from "../query/conditions";
 import { problem, setProblem } from "../query/problem";
+import { isWords } from "../query/words";
 import { createNewest, Earlier } from "../ui/Earlier";
 import { Choices, useTitle } from "../ui/parts";
-import { Empty, Loaded, Partial } from "../ui/states";
+import { Empty, Loaded, Partial, Waiting } from "../ui/states";
 import { Facets } from "./Facets";
 import { Histogram } from "./Histogram";
 import { Results } from "./Results";
@@ -93,6 +94,7 @@ function Traces(): JSX.Element {
     () => ({ q: query(), range: range() }),
     ({ q, range }, signal) => facets(range, { q }, signal),
   );
+  const isCounted = (): boolean => !isRangeTooLong(summary.error());
   reportProblems(found);
   const title = (traces: number): string =>
     traces < limit() ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
@@ -112,7 +114,16 @@ function Traces(): JSX.Element {
             <div class="search">
               <section>
                 <Partial message={answer().message} />
-                <Histogram query={query()} spans={summary.value()?.spans} />
+                <Show
+                  when={isCounted()}
+                  fallback={
+                    <p class="notice" data-state="partial">
+                      This time is too long for counts and facets. The traces are exact.
+                    </p>
+                  }
+                >
+                  <Histogram query={query()} spans={summary.value()?.spans} />
+                </Show>
                 <div class="heading">
                   <h2 aria-live="polite">{title(answer().traces.length)}</h2>
                   <Choices
@@ -141,7 +152,9 @@ function Traces(): JSX.Element {
                   </Show>
                 </div>
               </section>
-              <Facets load={summary} query={query()} />
+              <Show when={isCounted()}>
+                <Facets load={summary} query={query()} />
+              </Show>
             </div>
           </Show>
         )}
@@ -165,9 +178,14 @@ export default function Search(): JSX.Element {
   return (
     <>
       <h1 class="unseen">Search</h1>
-      <Show when={isMetrics(query())} fallback={<Traces />}>
-        <Metrics />
-      </Show>
+      <Switch fallback={<Traces />}>
+        <Match when={isWords(param("q") || param("words") || "")}>
+          <Waiting doing="Reading the words" />
+        </Match>
+        <Match when={isMetrics(query())}>
+          <Metrics />
+        </Match>
+      </Switch>
     </>
   );
 }

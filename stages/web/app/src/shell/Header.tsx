@@ -62,7 +62,8 @@ function Keys(): JSX.Element {
 
 export function Header(props: { view: string; children: JSX.Element }): JSX.Element {
   // Search and compare are two looks at one query.
-  const kept = (view: string) => (["search", "compare"].includes(view) ? { q: param("q"), words: param("words") } : {});
+  const kept = (view: string) =>
+    ["search", "compare"].includes(view) ? { q: param("q"), words: param("words"), order: param("order") } : {};
   return (
     <header>
       <div class="top">
@@ -78,7 +79,9 @@ export function Header(props: { view: string; children: JSX.Element }): JSX.Elem
         <div class="query">
           <SearchBox />
         </div>
-        <RangePicker />
+        <Show when={props.view !== "status"}>
+          <RangePicker />
+        </Show>
         <div class="more">
           <Show when={isSignedIn() || param("tenant")}>
             <a class="cut" href={href("login")}>

@@ -1,6 +1,6 @@
 // Attributes with their values. Long ones unfold; each can be copied, searched for and excluded.
 
-import { createMemo, createSignal, For, type JSX, lazy, Show } from "solid-js";
+import { createMemo, createSignal, For, type JSX, lazy, Show, Suspense } from "solid-js";
 import { href, MINUTE, type Range, range } from "../address";
 import { type KeyValue, textOf } from "../api/values";
 import { bytes } from "../format";
@@ -42,7 +42,9 @@ export function LongText(props: { name: string; text: string }): JSX.Element {
   return (
     <>
       <Show when={language() === "markdown" && shown().length <= MARKDOWN_MAX} fallback={<pre>{shown()}</pre>}>
-        <Markdown text={shown()} />
+        <Suspense fallback={<pre>{shown()}</pre>}>
+          <Markdown text={shown()} />
+        </Suspense>
       </Show>
       <Show when={start().length < text().trimEnd().length}>
         <button type="button" class="link" aria-expanded={isWhole()} onClick={() => setWhole(!isWhole())}>

@@ -184,7 +184,7 @@ function Pair(props: { traces: [Trace, Trace] }): JSX.Element {
   );
 }
 
-export default function Beside(props: { trace: Trace }): JSX.Element {
+export function Beside(props: { trace: Trace }): JSX.Element {
   const other = createLoad(() => param("with"), fetchTrace);
   return (
     <Show when={param("with")} fallback={<Choose trace={props.trace} />}>

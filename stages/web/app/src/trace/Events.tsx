@@ -24,7 +24,7 @@ function gist({ attributes }: SpanEvent): string {
   return attribute(attributes, "exception.message")?.slice(0, 400) ?? pairs.join(", ");
 }
 
-export default function Events(props: { view: TraceView }): JSX.Element {
+export function Events(props: { view: TraceView }): JSX.Element {
   const { trace } = props.view;
   const [limit, setLimit] = createSignal(LIMITS[0]);
   const [picked, setPicked] = createSignal<SpanEvent>();

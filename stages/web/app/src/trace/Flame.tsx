@@ -14,7 +14,7 @@ const ROW = 24;
 const LEVELS_MAX = 40;
 const ROWS_MAX = 100;
 
-export default function Flame(props: { view: TraceView }): JSX.Element {
+export function Flame(props: { view: TraceView }): JSX.Element {
   let canvas!: HTMLCanvasElement;
   const { trace, selected } = props.view;
   const [frames, operations] = [framesOf(trace), operationsOf(trace)];

@@ -1,6 +1,6 @@
 // Where did the time go, and what broke: the views of one trace, its keys, and what of them is in the address.
 
-import { createEffect, createSignal, For, type JSX, lazy, Match, on, onCleanup, onMount, Show, Switch } from "solid-js";
+import { createEffect, createSignal, For, type JSX, Match, on, onCleanup, onMount, Show, Switch } from "solid-js";
 import { amend, href, hrefWith, param, path } from "../address";
 import { ApiError, request } from "../api/http";
 import { counted, duration, shortName } from "../format";
@@ -8,6 +8,9 @@ import { onKeys } from "../keys";
 import { createLoad, poll } from "../load";
 import { Choices, Copy, Service, Time, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
+import { Beside } from "./Beside";
+import { Events } from "./Events";
+import { Flame } from "./Flame";
 import { fetchTrace } from "./fetchTrace";
 import type { Trace as Data } from "./layout";
 import { Minimap } from "./Minimap";
@@ -18,12 +21,6 @@ import { sharesOf } from "./sums";
 import { createView, type TraceView } from "./view";
 import { Waterfall } from "./Waterfall";
 import "./trace.css";
-
-const [Flame, Events, Beside] = [
-  lazy(() => import("./Flame")),
-  lazy(() => import("./Events")),
-  lazy(() => import("./Beside")),
-];
 
 const FORMS = { Waterfall: undefined, "Flame graph": "flame", Events: "events", "Side by side": "beside" };
 /** Services that the heading names. */

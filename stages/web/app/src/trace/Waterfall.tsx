@@ -138,7 +138,7 @@ export function Waterfall(props: { view: TraceView; label: string; onOpen?: () =
   );
   const ticks = createMemo(() => ticksOf(zoom(), lane().width / 80));
   // In a deep tree, the rows in view move left together.
-  const levels = (): number => Math.max(Math.floor(size().width / 5 / INDENT), 4);
+  const levels = (): number => Math.max(Math.floor(size().width / 5 / INDENT) - 3, 3);
   const skipped = createMemo(() => {
     const all = shown().map((row) => rows().level[rows().spans[row]!]!);
     return Math.max(Math.min(Math.min(...all), Math.max(...all) - levels()), 0);

@@ -3,6 +3,7 @@
 import { type JSX, Show } from "solid-js";
 import { href } from "../address";
 import { countOf, type FoundTrace } from "../api/search";
+import { attribute } from "../api/values";
 import { shortName } from "../format";
 import { Failed } from "./parts";
 
@@ -12,15 +13,16 @@ export function traceHref(trace: FoundTrace, atMatch: boolean): string {
   return href(`trace/${trace.traceID.padStart(32, "0")}`, { match });
 }
 
-/** The link of a row. */
+/** The link of a row. If the search has selected the message of an error, that follows the name. */
 export function Request(props: { trace: FoundTrace; atMatch?: boolean }): JSX.Element {
   const name = (): string | undefined => props.trace.rootTraceName;
   return (
     <a data-row href={traceHref(props.trace, props.atMatch ?? false)} title={name()}>
+      {name() ? shortName(name() ?? "") : <span class="soft">without a root span</span>}
       <Show when={countOf(props.trace, "errorCount") > 0}>
         <Failed />
+        <span class="soft">{attribute(props.trace.spanSets[0]?.spans[0]?.attributes, "statusMessage")}</span>
       </Show>
-      {name() ? shortName(name() ?? "") : <span class="soft">without a root span</span>}
     </a>
   );
 }

@@ -1,9 +1,13 @@
 // The states that every view has besides its content: empty, loading, partial, error.
 
 import { type JSX, Match, Show, Switch } from "solid-js";
-import { href, MINUTE, setRange } from "../address";
-import { ApiError } from "../api/http";
+import { href, last, MINUTE, path, range, setRange } from "../address";
+import { ApiError, isRangeTooLong } from "../api/http";
+import { lasting } from "../format";
 import type { Load } from "../load";
+
+/** Ranges to offer in place of one that is too long. */
+const SHORTER = [24 * 60, 60, 5, 1].map((minutes) => minutes * MINUTE);
 
 /** Why there is nothing, and what to do. */
 export function Empty(props: { title: string; children?: JSX.Element }): JSX.Element {
@@ -29,18 +33,27 @@ export function Partial(props: { message: string | undefined }): JSX.Element {
 /** What went wrong, and what to do next. */
 export function Failure(props: { error: Error; retry: () => void }): JSX.Element {
   const status = (): number => (props.error instanceof ApiError ? props.error.status : 500);
-  const tooMuch = (): boolean => [422, 504].includes(status()) || /time range|range of/.test(props.error.message);
+  const shorter = (): number | undefined => SHORTER.find((length) => length < range().to - range().from);
+  const isTooMuch = (): boolean => [422, 504].includes(status()) || isRangeTooLong(props.error);
+  const shorten = (length: number): void => setRange(last() ? length : { from: range().to - length, to: range().to });
   return (
     <div class="state" data-state="error" role="alert">
       <h2 class="error">{props.error.message.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase())}</h2>
       <div class="soft">
         <Switch fallback={<Retry retry={props.retry} advice={status() === 0 ? "Check that Vivace runs." : ""} />}>
-          <Match when={tooMuch()}>
-            Ask for less:{" "}
-            <button type="button" class="link" onClick={() => setRange(15 * MINUTE)}>
-              the last 15 minutes
-            </button>
-            , or fewer spans.
+          <Match when={isTooMuch() && !path().startsWith("trace/") && shorter()}>
+            {(length) => (
+              <>
+                Ask for less:{" "}
+                <button type="button" class="link" onClick={() => shorten(length())}>
+                  the last {lasting(length())}
+                </button>
+                .
+                <Show when={status() === 504}>
+                  <Retry retry={props.retry} advice="" />
+                </Show>
+              </>
+            )}
           </Match>
           <Match when={status() === 400}>Correct it above, and press Enter.</Match>
           <Match when={status() === 403}>
@@ -65,6 +78,14 @@ function Retry(props: { advice: string; retry: () => void }): JSX.Element {
   );
 }
 
+export function Waiting(props: { doing: string }): JSX.Element {
+  return (
+    <p class="state soft" data-state="loading" role="status">
+      {props.doing}…
+    </p>
+  );
+}
+
 /** The content once it is there; until then what is being done. `doing` is a sentence such as "Counting requests". */
 export function Loaded<T>(props: {
   load: Load<T>;
@@ -72,13 +93,7 @@ export function Loaded<T>(props: {
   children: (value: () => T) => JSX.Element;
 }): JSX.Element {
   return (
-    <Switch
-      fallback={
-        <p class="state soft waiting" data-state="loading" role="status">
-          {props.doing}…
-        </p>
-      }
-    >
+    <Switch fallback={<Waiting doing={props.doing} />}>
       <Match when={props.load.error()}>{(error) => <Failure error={error()} retry={props.load.reload} />}</Match>
       <Match when={props.load.value()}>{(value) => props.children(value)}</Match>
     </Switch>

@@ -1,0 +1,110 @@
+// The search, on the traces of the demo.
+
+import type { Locator, Page } from "@playwright/test";
+import type { Facets } from "../src/api/summaries";
+import { brief, count } from "../src/format";
+import { answerOnce, expect, expectAccessible, holdBack, settled, test } from "./fixtures";
+
+const CHECKOUT = '{ resource.service.name = "checkout" }';
+
+const asked = (page: Page, name: string): string | null => new URL(page.url()).searchParams.get(name);
+const ids = (page: Page): Promise<string[]> =>
+  page
+    .locator("[data-row]")
+    .evaluateAll((links) => links.map((link) => /trace\/(\w+)/.exec(link.getAttribute("href") ?? "")?.[1] ?? ""));
+
+async function drag(page: Page, over: Locator, from: [number, number], to: [number, number]): Promise<void> {
+  const { x = 0, y = 0, width = 0, height = 0 } = (await over.boundingBox()) ?? {};
+  await page.mouse.move(x + width * from[0], y + height * from[1]);
+  await page.mouse.down();
+  await page.mouse.move(x + width * to[0], y + height * to[1], { steps: 3 });
+  await page.mouse.up();
+}
+
+test("traces and counts are those of the API, in both orders", async ({ page, demo }) => {
+  await page.goto(`${demo.server.url}/search?${demo.times}`);
+  await page
+    .getByRole("complementary")
+    .getByRole("link", { name: /^checkout/ })
+    .first()
+    .click();
+  expect(asked(page, "q")).toBe(CHECKOUT);
+  const facets = await demo.server.api<Facets>("search/facets", { q: CHECKOUT, ...demo.range });
+  await expect(page.locator(".histogram h2")).toHaveText(`${count(facets.spans)} matching spans`);
+  const counts = facets.facets.flatMap((facet) => facet.values.map((value) => brief(value.count)));
+  await expect(page.locator(".facets li .soft")).toHaveText(counts);
+  for (const order of ["Slowest", "Newest"]) {
+    await page.getByRole("link", { name: order, exact: true }).click();
+    const params = { q: CHECKOUT, limit: 50, order: order.toLowerCase(), ...demo.range };
+    const { traces } = await demo.server.api<{ traces: { traceID: string }[] }>("search", params);
+    await expect.poll(() => ids(page)).toEqual(traces.map((trace) => trace.traceID.padStart(32, "0")));
+  }
+  await expectAccessible(page);
+
+  const second = (await ids(page))[1];
+  for (const key of "jjjk") await page.keyboard.press(key);
+  await page.keyboard.press("Enter");
+  await expect(page).toHaveURL(new RegExp(`/trace/${second}`));
+  await expect(page.getByRole("treegrid")).toBeVisible();
+  await page.keyboard.press("Escape");
+  await page.locator(".facets .on a").first().click();
+  expect(asked(page, "q")).toBe("{ }");
+});
+
+test("a drag narrows the time, and over the scatter the durations, too", async ({ page, demo }) => {
+  await page.goto(`${demo.server.url}/search?${demo.times}&q=${CHECKOUT}&view=scatter`);
+  await expectAccessible(page);
+  await drag(page, page.locator(".histogram .u-over"), [0.25, 0.5], [0.75, 0.5]);
+  expect(Number(asked(page, "from")) / 1000 - demo.range.start).toBeCloseTo(25, 0);
+  expect(Number(asked(page, "to")) / 1000 - demo.range.start).toBeCloseTo(75, 0);
+  await settled(page);
+  await drag(page, page.locator(".scatter .u-over"), [0.1, 0.01], [0.9, 0.9]);
+  expect(asked(page, "q")).toMatch(
+    /^\{ resource.service.name = "checkout" && trace:duration >= \S+ && trace:duration <= \S+ \}$/,
+  );
+  await settled(page);
+  await expect(page.locator(".scatter canvas")).toBeVisible();
+});
+
+test("an address has absolute times, which are shown in the person's zone", async ({ page, demo }) => {
+  await page.goto(`${demo.server.url}/search?last=1h`);
+  await expect(page.locator(".range")).toHaveText("Last hour");
+  expect(Number(asked(page, "to")) - Number(asked(page, "from"))).toBe(3_600_000);
+  await page.goto(`${demo.server.url}/search?from=${Date.UTC(2026, 0, 2, 10)}&to=${Date.UTC(2026, 0, 2, 11)}`);
+  await expect(page.locator(".range")).toHaveText("Jan 2, 15:30:00 to 16:30:00");
+  await expect(page.locator(".range")).toHaveAttribute("title", /10:00:00.000 UTC/);
+  await page.locator(".range").click();
+  await page.getByLabel("From").fill("2026-01-02T15:00");
+  await page.getByRole("button", { name: "Show this time" }).click();
+  expect(Number(asked(page, "from"))).toBe(Date.UTC(2026, 0, 2, 9, 30));
+  await expect(page.locator("[data-state=empty]")).toContainText("No trace matches in this time");
+  await page.getByRole("link", { name: "Show that time" }).click();
+  await expect(page.locator("[data-row]")).toHaveCount(50);
+});
+
+test("a metrics query is drawn", async ({ page, demo }) => {
+  await page.goto(`${demo.server.url}/search?${demo.times}&q={ } | rate() by (resource.service.name)`);
+  await expect(page.locator(".series tbody")).toContainText("checkout");
+  await expect(page.locator(".series canvas")).toBeVisible();
+});
+
+test("a search that waits, is partial or fails says so", async ({ page, demo }) => {
+  const address = `${demo.server.url}/search?${demo.times}&q=${CHECKOUT}`;
+  const release = await holdBack(page, "search");
+  await page.goto(address);
+  await expect(page.locator("[data-state=loading]")).toHaveText("Searching…");
+  release();
+  await expect(page.locator("[data-row]")).toHaveCount(50);
+  await answerOnce(page, "search", 200, '{"traces":[],"done":true,"message":"1 block is damaged"}\n');
+  await page.reload();
+  await expect(page.locator("[data-state=partial]")).toContainText("1 block is damaged");
+  await answerOnce(page, "search", 200, '{"traces":[]}\n');
+  await page.reload();
+  await expect(page.getByRole("alert")).toContainText("The answer broke off");
+  await page.goto(`${demo.server.url}/search?last=7d&q=${CHECKOUT}`);
+  await expect(page.locator("[data-state=partial]")).toContainText("too long for counts");
+  await expect(page.locator("[data-row]")).toHaveCount(50);
+  await page.goto(`${demo.server.url}/search?last=30d`);
+  await expect(page.getByRole("alert")).toContainText("Ask for less");
+  await expectAccessible(page);
+});

@@ -1,0 +1,133 @@
+// The page with access control, below a prefix, and the size of its first load.
+
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, mkdirSync } from "node:fs";
+import { createServer, request } from "node:http";
+import type { AddressInfo } from "node:net";
+import { expect, expectAccessible, settled, test } from "./fixtures";
+import { BINARY } from "./server";
+import { otlp, type Span, traceId } from "./spans";
+
+const SPANS: Span[] = [
+  { id: 1, service: "shop", name: "GET /pay", from: 0, to: 10 },
+  { id: 2, parent: 1, service: "bank", name: "secret transfer", from: 1, to: 9 },
+];
+
+/** Adds a credential to a file, and returns its secret. */
+function credential(file: string, name: string, ...options: string[]): string {
+  const output = execFileSync("sh", ["-c", '"$@" 2>&1 >>"$0"', file, BINARY, "access", "new", name, ...options], {
+    env: {},
+  });
+  return String(String(output).match(/\S{32,}/)?.[0]);
+}
+
+test("people sign in with a token or a password, and a mask shows what it hides as hidden", async ({ page, start }) => {
+  mkdirSync(test.info().outputDir, { recursive: true });
+  const file = test.info().outputPath("credentials.yaml");
+  appendFileSync(file, "");
+  const both = credential(file, "both", "--tenants", "a,b", "--verbs", "read,write");
+  const masked = credential(
+    file,
+    "masked",
+    "--tenants",
+    "a",
+    "--verbs",
+    "read",
+    "--mask",
+    '{ resource.service.name = "shop" }',
+  );
+  const server = await start([], {
+    ACCESS_MODES: "tokens,basic",
+    ACCESS_CREDENTIALS_FILE: file,
+    MULTITENANCY_ENABLED: "true",
+  });
+  await server.send(otlp(traceId(1), SPANS), { Authorization: `Bearer ${both}`, "X-Scope-OrgID": "a" });
+  const submit = async (fields: Record<string, string>): Promise<void> => {
+    for (const [name, value] of Object.entries(fields)) await page.locator(`[name=${name}]`).fill(value);
+    await page.getByRole("button", { name: "Continue" }).click();
+  };
+
+  const refusal = page.waitForResponse(/outline/);
+  await page.goto(`${server.url}/trace/${traceId(1)}`);
+  expect(
+    (await (await refusal).allHeaders())["www-authenticate"],
+    "it would open the browser's dialog",
+  ).toBeUndefined();
+  await expect(page.getByRole("heading", { name: "Sign in" })).toBeVisible();
+  await expectAccessible(page);
+  await submit({ token: "wrong" });
+  await expect(page.getByRole("alert")).toContainText("not valid");
+  await submit({ token: ` Bearer ${both} ` });
+  await expect(page.getByRole("heading", { name: "Choose a tenant" })).toBeVisible();
+  await submit({ tenant: "a" });
+  await expect(page.getByRole("treegrid")).toContainText("secret transfer");
+  await page.reload();
+  await expect(page.getByRole("treegrid")).toContainText("secret transfer");
+
+  await page.getByRole("link", { name: "a", exact: true }).click();
+  await page.getByRole("button", { name: "Sign out" }).click();
+  await expect(page).not.toHaveURL(/login|tenant/);
+  await expect(page.getByRole("button", { name: "Sign out" })).toBeHidden();
+  await page.goto(`${server.url}/`);
+  await submit({ name: "masked", password: masked });
+  await page.getByRole("link", { name: "GET /pay" }).click();
+  await expect(page.getByRole("treegrid")).toContainText("hidden bank");
+  await expect(page.getByRole("complementary")).toContainText("hidden from you");
+  await page.getByRole("link", { name: "Status" }).click();
+  await expect(page.locator("main")).toContainText("operators");
+});
+
+test("it works below a prefix of its own, behind a proxy that takes another away", async ({ page, start }) => {
+  const server = await start([], { QUERY_FRONTEND_HTTP_API_PREFIX: "/tempo" });
+  await server.send(otlp(traceId(1), SPANS));
+  const proxy = createServer((asked, answer) => {
+    if (!asked.url?.startsWith("/tools/traces/")) return void answer.writeHead(404).end();
+    const target = {
+      host: "127.0.0.1",
+      port: new URL(server.url).port,
+      path: asked.url.slice("/tools/traces".length),
+      headers: asked.headers,
+    };
+    const onward = request(target, (answered) =>
+      answered.pipe(answer.writeHead(answered.statusCode ?? 502, answered.headers)),
+    );
+    onward.on("error", () => answer.destroy()).end();
+  });
+  await once(proxy.listen(0, "127.0.0.1"), "listening");
+  try {
+    await page.goto(`http://localhost:${(proxy.address() as AddressInfo).port}/tools/traces/`);
+    await page.getByRole("link", { name: "GET /pay" }).click();
+    await expect(page).toHaveURL(new RegExp(`/tools/traces/tempo/trace/${traceId(1)}`));
+    await page.reload();
+    await expect(page.getByRole("complementary")).toContainText("service.name");
+    await page.getByRole("link", { name: "Services" }).click();
+    await expect(page.locator("main")).toContainText("bank");
+  } finally {
+    proxy.close().closeAllConnections();
+  }
+});
+
+test("the first load of every view is below 200 KiB, with the editor", async ({ browser, demo }) => {
+  const { traces } = await demo.server.api<{ traces: { traceID: string }[] }>("search");
+  for (const view of ["", "search", `trace/${traces[0]?.traceID}`, "compare", "services", "status"]) {
+    const page = await browser.newPage();
+    const sizes: Promise<number>[] = [];
+    page.on("response", (response) => {
+      if (!response.url().includes("/api/"))
+        sizes.push(
+          response
+            .request()
+            .sizes()
+            .then((size) => size.responseBodySize),
+        );
+    });
+    await page.goto(`${demo.server.url}/${view}`);
+    await expect(page.locator(".cm-editor")).toBeVisible();
+    await settled(page);
+    const bytes = (await Promise.all(sizes)).reduce((sum, size) => sum + size);
+    console.log(`/${view.split("/")[0]}: ${Math.round(bytes / 1024)} KiB`);
+    expect(bytes).toBeLessThan(200 * 1024);
+    await page.close();
+  }
+});
