@@ -5,6 +5,7 @@
 # Usage: scripts/image-files.sh BINARY FOLDER
 set -eu
 cd "$(dirname "$0")/.."
+PATH="$PWD/.tools/node/bin:$PATH"
 binary=$1
 folder=$2/root
 

@@ -56,6 +56,8 @@ def test_the_page_moves_with_the_api_or_is_left_out():
     assert all(reached(moved, f"/tempo{path}") and not reached(moved, path) for path in PAGE)
     without = ingress(render(minimal(ingress={**INGRESS, "page": False})))
     assert [path for path in PAGE if reached(without, path)] == ["/api/search"]
+    without = route(render(minimal(route={"enabled": True, "parentRefs": [{"name": "edge"}], "page": False})))
+    assert [path for path in PAGE if reached(without, path)] == ["/api/search"]
 
 
 @pytest.mark.parametrize(

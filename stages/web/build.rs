@@ -9,7 +9,7 @@ use std::process::Command;
 use std::{env, fs, io};
 
 const WITHOUT_NODE: &str =
-    "Vivace is built without its web page: that needs Node 20.19 or newer, with npm, at build time.";
+    "Vivace is built without its web page: that needs Node 20.19, 22.12 or newer, with npm, at build time.";
 /// Set it to build without the page although Node is there, as on a machine that reaches no registry.
 const SKIP: &str = "WITHOUT_WEB_PAGE";
 /// What a build reads of `app/`.
@@ -32,10 +32,9 @@ fn main() -> Result<(), Box<dyn Error>> {
         built(&out.join("app"), &path)?
     } else {
         println!("cargo::warning={WITHOUT_NODE}");
-        // Node may come later.
-        println!("cargo::rerun-if-env-changed=PATH");
-        for folder in folders.iter().filter(|folder| folder.is_absolute() && folder.is_dir()) {
-            println!("cargo::rerun-if-changed={}", folder.display());
+        if env::var_os(SKIP).is_none() {
+            // Node may come later. While this folder is missing, cargo asks again at each build.
+            println!("cargo::rerun-if-changed={OWN_NODE}");
         }
         let page = format!("<!doctype html><html lang=\"en\"><title>Vivace</title><p>{WITHOUT_NODE}</p>\n");
         format!("const INDEX: &str = {page:?};\nconst ASSETS: &[(&str, &[u8])] = &[];\n")

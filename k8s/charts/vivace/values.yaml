@@ -391,6 +391,8 @@ route:
   parentRefs: []
   # Host names.
   hostnames: []
+  # Add the paths of the web page. Disable it if others use `/` of the host.
+  page: true
   # Annotations of both routes.
   annotations: {}
   # Labels of both routes.

@@ -192,8 +192,11 @@ impl Scan {
         let plan = ScanPlan::with_budget(&search, budget).map_err(|error| failed(&error))?;
         let mut columns = plan.columns();
         columns.fixed.extend([TRACE_ID, START_TIME]);
-        let range = if plan.needs_full_trace() {
+        // Queriers that do not know the hint for facets assemble full traces.
+        if plan.needs_full_trace() || plan.hints().facets {
             columns.fixed.extend(ASSEMBLE_COLUMNS);
+        }
+        let range = if plan.needs_full_trace() {
             time_range(request.read_start, request.read_end)
         } else if matches!(plan.kind(), PlanKind::Traces { .. } | PlanKind::Summaries { .. }) {
             // Return all spans of a trace.

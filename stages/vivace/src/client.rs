@@ -76,7 +76,7 @@ pub(crate) enum ClientCommand {
         /// Most traces, series or differences to show.
         #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
         limit: u32,
-        /// List the slowest traces of the period, not the newest.
+        /// List the slowest traces of the period, by default the last hour, not the newest.
         #[arg(long)]
         slowest: bool,
         /// Most spans to show per trace.

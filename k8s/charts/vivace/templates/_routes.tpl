@@ -5,7 +5,7 @@ http:
 - {path: /status/services, component: query-frontend, port: 3200}
 - {path: /v1/traces, component: distributor, port: 4318}
 {{- range include "vivace.pagePaths" . | fromYamlArray }}
-- {{ merge (dict "component" "query-frontend" "port" 3200) . | toJson }}
+- {{ merge (dict "component" "query-frontend" "port" 3200 "page" true) . | toJson }}
 {{- end }}
 grpc:
 - {service: opentelemetry.proto.collector.trace.v1.TraceService, component: distributor, port: 4317}

@@ -18,6 +18,7 @@ spec:
   {{- end }}
   rules:
     {{- range $rules }}
+    {{- if or $route.page (not .page) }}
     - matches:
         {{- if .path }}
         - path: {type: {{ ternary "Exact" "PathPrefix" (default false .exact) }}, value: {{ .path }}}
@@ -28,6 +29,7 @@ spec:
         {{- with include "vivace.backend" (list $ $protocol .component .port) | fromYaml }}
         - {name: {{ .name }}, port: {{ .port }}}
         {{- end }}
+    {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}

@@ -83,7 +83,8 @@ impl Api {
 
     /// The address of a view of the web page, without credentials, as it is passed on; none for output as JSON.
     pub(super) fn page(&self, path: &[&str], parameters: &Parameters) -> Option<Url> {
-        let mut url = self.url(path, parameters);
+        let tenant = self.tenant.iter().map(|tenant| ("tenant", tenant.clone()));
+        let mut url = self.url(path, &parameters.iter().cloned().chain(tenant).collect());
         url.set_password(None).and_then(|()| url.set_username("")).ok()?;
         (!self.json).then_some(url)
     }
@@ -201,10 +202,14 @@ mod tests {
     fn the_page_is_below_the_endpoint_and_has_no_credentials() {
         let page = |json| {
             let endpoint = Some("https://me:secret@traces.example/tempo/".into());
-            let api = Api::new(QUERY_API, &Options { endpoint, json, ..Options::default() }).unwrap();
+            let options = Options { endpoint, json, tenant: Some("shop".into()), ..Options::default() };
+            let api = Api::new(QUERY_API, &options).unwrap();
             api.page(&["search"], &vec![("q", "{ a && b }".into())]).map(String::from)
         };
-        assert_eq!(page(false).unwrap(), "https://traces.example/tempo/search?q=%7B+a+%26%26+b+%7D");
+        assert_eq!(
+            page(false).unwrap(),
+            "https://traces.example/tempo/search?q=%7B+a+%26%26+b+%7D&tenant=shop"
+        );
         assert_eq!(page(true), None);
     }
 

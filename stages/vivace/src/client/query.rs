@@ -45,7 +45,9 @@ pub(super) async fn run(
         let query = MetricsQuery { text: &options.traceql, query, range, step: options.step, now, limit };
         return Ok((series::run(api, &query, terminal).await?, page));
     }
-    let range = options.period.range(now)?;
+    // A search for the slowest cannot stop early.
+    let range =
+        if options.slowest { Some(options.period.range_or_hour(now)?) } else { options.period.range(now)? };
     let mut parameters = parameters(range.as_ref());
     parameters.push(("q", options.traceql.clone()));
     parameters.push(("limit", options.limit.to_string()));

@@ -84,9 +84,10 @@ export async function settled(page: Page): Promise<void> {
 }
 
 /** Axe finds nothing, and nothing is wider than the window. */
-export async function expectAccessible(page: Page): Promise<void> {
+export async function expectAccessible(page: Page, rules?: string[]): Promise<void> {
   await settled(page);
-  const { violations } = await new AxeBuilder({ page }).setLegacyMode().analyze();
+  const axe = new AxeBuilder({ page }).setLegacyMode().options({ resultTypes: ["violations"] });
+  const { violations } = await (rules ? axe.withRules(rules) : axe).analyze();
   expect(violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html} ${nodes[0]?.failureSummary}`)).toEqual([]);
   const excess = (element: Element): number => element.scrollWidth - element.clientWidth;
   expect([await page.locator("body").evaluate(excess), await page.locator("main").evaluate(excess)]).toEqual([0, 0]);

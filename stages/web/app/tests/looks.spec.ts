@@ -3,15 +3,19 @@
 import { fileURLToPath } from "node:url";
 import { type Demo, expect, expectAccessible, settled, test } from "./fixtures";
 
-const LOOKS = {
-  light: { colorScheme: "light", width: 1360 },
-  dark: { colorScheme: "dark", width: 1360 },
-  phone: { colorScheme: "light", width: 360 },
-} as const;
+/** The tests of each view ask axe about the light look; these are its rules whose outcome a look can change. */
+const LOOKS: Record<string, { colorScheme: "light" | "dark"; width: number; rules: string[] }> = {
+  light: { colorScheme: "light", width: 1360, rules: [] },
+  dark: { colorScheme: "dark", width: 1360, rules: ["color-contrast", "link-in-text-block"] },
+  phone: {
+    colorScheme: "light",
+    width: 360,
+    rules: ["scrollable-region-focusable", "aria-required-children", "link-name"],
+  },
+};
 
 async function views(demo: Demo): Promise<Record<string, string>> {
-  const q =
-    '{ name = "INSERT shop.orders" && status = error } || { trace:rootName = "POST /checkout" && name = "INSERT shop.payments" && status = error }';
+  const q = '{ name =~ "INSERT shop.(orders|shipments|payments)" && status = error }';
   const find = async (q: string) =>
     (await demo.server.api<{ traces: { traceID: string }[] }>("search", { q })).traces[0];
   const trace = (await find(q)) ?? (await find("{ status = error }"));
@@ -25,24 +29,25 @@ async function views(demo: Demo): Promise<Record<string, string>> {
   };
 }
 
-for (const [look, { colorScheme, width }] of Object.entries(LOOKS)) {
-  test(`every view is whole and legible: ${look}`, async ({ page, demo }) => {
-    await page.emulateMedia({ colorScheme });
-    await page.setViewportSize({ width, height: 680 });
-    for (const [name, address] of Object.entries(await views(demo))) {
-      await page.goto(`${demo.server.url}/${address}`);
-      await expect(page.locator("main :is(table, [role=treegrid], ul, ol)").first()).toBeVisible();
-      // The tests of each view ask axe about the light look.
-      await (look === "light" ? settled(page) : expectAccessible(page));
-      await page.screenshot({ path: test.info().outputPath(`${name}.png`) });
+test("every view is whole and legible: light, dark, and on a phone", async ({ page, demo }) => {
+  test.slow();
+  for (const [name, address] of Object.entries(await views(demo))) {
+    await page.goto(`${demo.server.url}/${address}`);
+    await expect(page.locator("main :is(table, [role=treegrid], ul, ol)").first()).toBeVisible();
+    for (const [look, { colorScheme, width, rules }] of Object.entries(LOOKS)) {
+      await page.emulateMedia({ colorScheme });
+      await page.setViewportSize({ width, height: 680 });
+      await settled(page);
+      await page.screenshot({ path: test.info().outputPath(`${name}-${look}.png`) });
+      if (rules.length > 0) await expectAccessible(page, rules);
       if (process.env.PICTURES && look === "light" && ["search", "trace"].includes(name)) {
         await page.screenshot({
           path: fileURLToPath(new URL(`../../../../docs/pictures/${name}.png`, import.meta.url)),
         });
       }
     }
-  });
-}
+  }
+});
 
 test("the switch overrides the system's look, and is remembered", async ({ page, plain }) => {
   await page.goto(`${plain.url}/login`);

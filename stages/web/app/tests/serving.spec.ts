@@ -108,9 +108,9 @@ test("it works below a prefix of its own, behind a proxy that takes another away
   }
 });
 
-test("the first load of every view is below 200 KiB, with the editor", async ({ browser, demo }) => {
-  const { traces } = await demo.server.api<{ traces: { traceID: string }[] }>("search");
-  for (const view of ["", "search", `trace/${traces[0]?.traceID}`, "compare", "services", "status"]) {
+test("the first load is below 200 KiB, with the editor, for the largest views", async ({ browser, plain }) => {
+  await plain.send(otlp(traceId(9), SPANS));
+  for (const view of ["search", `trace/${traceId(9)}`]) {
     const page = await browser.newPage();
     const sizes: Promise<number>[] = [];
     page.on("response", (response) => {
@@ -122,11 +122,10 @@ test("the first load of every view is below 200 KiB, with the editor", async ({ 
             .then((size) => size.responseBodySize),
         );
     });
-    await page.goto(`${demo.server.url}/${view}`);
+    await page.goto(`${plain.url}/${view}`);
     await expect(page.locator(".cm-editor")).toBeVisible();
     await settled(page);
     const bytes = (await Promise.all(sizes)).reduce((sum, size) => sum + size);
-    console.log(`/${view.split("/")[0]}: ${Math.round(bytes / 1024)} KiB`);
     expect(bytes).toBeLessThan(200 * 1024);
     await page.close();
   }

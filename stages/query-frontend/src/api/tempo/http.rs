@@ -11,6 +11,7 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{self, Next};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tower_http::CompressionLevel;
 use tower_http::compression::predicate::NotForContentType;
@@ -175,10 +176,23 @@ impl Drop for Counted {
     }
 }
 
-async fn count(State(counter): State<RouteCounter>, request: Request, next: Next) -> Response {
-    let counted = Counted::new(counter);
+/// A request that is counted when its response begins, unless its handler takes it to count it at the end.
+#[derive(Clone)]
+struct Uncounted(Arc<Mutex<Option<Counted>>>);
+
+impl Uncounted {
+    /// What counts the request with a status, if nothing else has taken that over.
+    fn take(&self) -> impl FnOnce(StatusCode) + use<> {
+        let counted = self.0.lock().take();
+        move |status| counted.into_iter().for_each(|counted| counted.end(status))
+    }
+}
+
+async fn count(State(counter): State<RouteCounter>, mut request: Request, next: Next) -> Response {
+    let uncounted = Uncounted(Arc::new(Mutex::new(Some(Counted::new(counter)))));
+    request.extensions_mut().insert(uncounted.clone());
     let response = next.run(request).await;
-    counted.end(response.status());
+    uncounted.take()(response.status());
     response
 }
 

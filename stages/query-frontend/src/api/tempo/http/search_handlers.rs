@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use axum::extract::{Path, State};
+use axum::extract::{Extension, Path, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use axum::response::Response;
 use prost::Message;
 use vivace_traceql::ast::Attribute;
 
+use super::Uncounted;
 use super::accept::{Format, accepts_lines};
 use super::costs;
 use super::encoded_body::encode_response;
@@ -51,6 +52,7 @@ const SEARCH_PARAMETERS: [&str; 12] = [
 /// `/api/search`.
 pub(super) async fn traces(
     State(api): State<Arc<Tempo>>,
+    Extension(uncounted): Extension<Uncounted>,
     visible: Visible,
     uri: Uri,
     headers: HeaderMap,
@@ -66,7 +68,7 @@ pub(super) async fn traces(
         visible,
     };
     if accepts_lines(&headers) {
-        return search_lines::respond(api, tenants, request).await;
+        return search_lines::respond(api, tenants, request, uncounted.take()).await;
     }
     let found = api.search(tenants, &request, Reports::none()).await?;
     let description = description(&found.totals, &found.damaged);

@@ -5,7 +5,7 @@ use std::future::ready;
 use std::sync::Arc;
 
 use axum::body::Body;
-use axum::http::{HeaderName, header};
+use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::sync::mpsc;
@@ -26,17 +26,18 @@ const REPORTS_WAITING: usize = 1;
 /// Tells nginx to pass each line on at once.
 const PROXY_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
 
-/// The response begins with the first line, so that errors until then have their own status.
+/// The response begins with the first line, so that errors until then have their own status. `ended` gets that of
+/// the search.
 pub(super) async fn respond(
     api: Arc<Tempo>,
     tenants: Vec<TenantId>,
     request: TracesRequest,
+    ended: impl FnOnce(StatusCode) + Send + 'static,
 ) -> Result<Response, QueryError> {
     let (to, reports) = mpsc::channel(REPORTS_WAITING);
     let (flow, searching) = (flow_of(&tenants), Arc::clone(&api));
     let search = async move { searching.search(tenants, &request, Reports::whole(to)).await };
-    // The route counts the request.
-    let answer = run_apart("/api/search", flow.clone().run(search), drop);
+    let answer = run_apart("/api/search", flow.clone().run(search), ended);
     // The reports end with the search.
     let reports = ReceiverStream::new(reports).map(|found| Ok((found, false)));
     let results = reports.chain(stream::once(answer).map_ok(|found| (found, true)));

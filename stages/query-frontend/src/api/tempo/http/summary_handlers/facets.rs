@@ -20,6 +20,8 @@ const VALUES_DEFAULT: u32 = 8;
 const VALUES_MAX: u32 = 1000;
 /// Values of all attributes that a second pass counts, each by a pipeline of its own.
 const RECOUNTED_MAX: usize = 64;
+/// Each of these pipelines repeats the query, and together they must stay within the limits of the parser.
+const REPEATED_BYTES_MAX: usize = 24 << 10;
 /// Longest text that a second pass counts, so that its query stays short.
 const RECOUNTED_BYTES_MAX: usize = 512;
 
@@ -141,7 +143,8 @@ async fn recount(
     facets: &mut [Counts],
 ) -> Result<(), QueryError> {
     let mut inexact: Vec<_> = facets.iter_mut().filter(|counts| !counts.exact).collect();
-    let (share, mut scan, mut values) = (RECOUNTED_MAX / inexact.len().max(1), Scan::default(), Vec::new());
+    let fitting = RECOUNTED_MAX.min(REPEATED_BYTES_MAX / selection.bytes().max(1));
+    let (share, mut scan, mut values) = (fitting / inexact.len().max(1), Scan::default(), Vec::new());
     for counts in &mut inexact {
         counts.retain(|value| !matches!(value, Literal::Text(text) if text.len() > RECOUNTED_BYTES_MAX));
         counts.keep(share);

@@ -181,6 +181,11 @@ impl Scanner {
 pub(super) struct VisibleSelection(String);
 
 impl VisibleSelection {
+    /// The length of its text.
+    pub(super) const fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
     /// Those of its spans that meet a condition, which must reveal nothing of hidden spans.
     pub(super) fn and(&self, condition: &str) -> Self {
         Self(format!("{} | {{ {condition} }}", self.0))

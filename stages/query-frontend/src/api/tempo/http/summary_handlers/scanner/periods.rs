@@ -10,7 +10,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::timeout;
 use tonic::Status;
+use tracing::debug;
 use vivace_traceql::{Grid, SeriesMerger};
 
 use super::{Scan, Scanner, VisibleSelection};
@@ -47,7 +49,7 @@ impl Scanner {
                 (0..periods).map(encode).collect::<Result<Vec<_>, _>>().map_err(broken)
             }
         };
-        let keys = self.keys(scan).await?;
+        let keys = self.keys(scan).await;
         let (mut results, mut missing) = (Vec::<Bytes>::new(), Vec::new());
         let (start, end, cache) = (self.range.start.0, self.range.end.0, &self.api.queries.searcher.cache);
         if keys.is_empty() {
@@ -82,15 +84,15 @@ impl Scanner {
     }
 
     /// The keys of the periods that lie within the range and are over; none if caching does not pay or cannot be done.
-    async fn keys(&self, scan: &Scan) -> Result<BTreeMap<u64, Vec<u8>>, QueryError> {
+    async fn keys(&self, scan: &Scan) -> BTreeMap<u64, Vec<u8>> {
         let first = self.range.start.0.div_ceil(PERIOD).max(BEFORE);
         let end = (self.range.end.0 / PERIOD).min((self.api.now().0 / PERIOD).saturating_sub(AFTER));
         if !CACHED.contains(&end.saturating_sub(first)) || self.api.config.result_cache_bytes.0 == 0 {
-            return Ok(BTreeMap::new());
+            return BTreeMap::new();
         }
         // A span that arrives after this count is at worst in a result whose key no later request has.
-        let Some(spans) = self.spans_by_period(first - BEFORE..end + AFTER).await? else {
-            return Ok(BTreeMap::new());
+        let Some(spans) = self.spans_by_period(first - BEFORE..end + AFTER).await else {
+            return BTreeMap::new();
         };
         let tenants: Vec<_> = self.tenants.iter().map(|tenant| tenant.as_str()).collect();
         let name = format!("{}\n{}\n", tenants.join("|"), scan.query());
@@ -98,11 +100,11 @@ impl Scanner {
             let numbers = around.iter().chain([&period]).flat_map(|number| number.to_le_bytes());
             (period, name.bytes().chain(numbers).collect())
         };
-        Ok((first..end).zip(spans.windows((BEFORE + 1 + AFTER) as usize)).map(key).collect())
+        (first..end).zip(spans.windows((BEFORE + 1 + AFTER) as usize)).map(key).collect()
     }
 
     /// The number of spans, hidden ones too, that started in each period; none if they cannot all be counted.
-    async fn spans_by_period(&self, periods: Range<u64>) -> Result<Option<Vec<u64>>, QueryError> {
+    async fn spans_by_period(&self, periods: Range<u64>) -> Option<Vec<u64>> {
         let grid = grid(periods.start, (periods.end - periods.start) as u32);
         let range = Some(periods.start * PERIOD..periods.end * PERIOD);
         let mut scan = Scan { grid: Some(grid), range, ..Scan::default() };
@@ -114,11 +116,14 @@ impl Scanner {
             }
             spans
         };
-        match self.merged(scan, finish).await {
-            Ok(found) => Ok(found.damaged.is_empty().then_some(found.finished)),
-            // The day before the range must not make the request fail.
-            Err(QueryError::TooLarge(_) | QueryError::Damaged(..)) => Ok(None),
-            Err(error) => Err(error),
+        // The day before the range must not make the request fail. A fault that lasts shows in the scan of the range.
+        match timeout(self.api.config.query_timeout / 3, self.merged(scan, finish)).await {
+            Ok(Ok(found)) => found.damaged.is_empty().then_some(found.finished),
+            Ok(Err(error)) => {
+                debug!(%error, "spans were not counted, so no period is cached");
+                None
+            }
+            Err(_late) => None,
         }
     }
 
