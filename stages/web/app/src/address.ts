@@ -48,6 +48,11 @@ function relative(params: URLSearchParams): number | undefined {
   return Number(count) * (UNITS[unit] ?? 0) || undefined;
 }
 
+function spelled(length: number): string {
+  const [unit, size] = Object.entries(UNITS).findLast(([, size]) => length % size === 0) ?? ["m", MINUTE];
+  return `${length / size}${unit}`;
+}
+
 function pathOf(url: URL): string {
   return url.pathname.slice(BASE.pathname.length).replace(/\/$/, "");
 }
@@ -58,9 +63,10 @@ function placeOf(url: URL, last: number | undefined): Place {
   const given = absolute(params);
   const length = relative(params) ?? last ?? (given ? undefined : LAST_DEFAULT);
   const range = length ? ending(length) : (given as Range);
-  params.delete("last");
-  const named = !length || TIMED.includes(path);
-  apply(params, named ? { ...range } : { from: undefined, to: undefined });
+  // The start follows the present, for others, too.
+  const follows = length !== undefined && !TIMED.includes(path);
+  const bookmark = follows && path === "" && length !== LAST_DEFAULT ? spelled(length) : undefined;
+  apply(params, { last: bookmark, ...(follows ? { from: undefined, to: undefined } : range) });
   return { path, params, range, last: length };
 }
 
@@ -107,7 +113,8 @@ export function href(to: string, changes: Changes = {}): string {
 
 /** The address of this view with other parameters. */
 export function hrefWith(changes: Changes): string {
-  return urlOf(path(), apply(new URLSearchParams(place().params), changes));
+  const replaced = "from" in changes ? { last: undefined } : {};
+  return urlOf(path(), apply(new URLSearchParams(place().params), { ...replaced, ...changes }));
 }
 
 /** Goes to an address. A range that ends now goes on doing so, unless the address has another. */
@@ -126,7 +133,7 @@ export function amend(changes: Changes): void {
 /** Shows a range, or the time of this length that ends now. */
 export function setRange(to: Range | number): void {
   const relative = typeof to === "number";
-  const url = new URL(hrefWith(relative ? {} : { ...to }), BASE);
+  const url = new URL(hrefWith(relative ? { last: undefined } : { ...to }), BASE);
   enter(placeOf(url, relative ? to : undefined), "pushState");
 }
 

@@ -1,14 +1,15 @@
 // The colours of services. A name prefers the colour of its hash and takes the next free one, so few services never
 // share one. The browser remembers the choice.
 
+import { recall, remember } from "./storage";
+
 /** `--service-0` and following in the style sheet. */
 const COLORS = 10;
 /** The first ones are told apart best, so they are used first. */
 const BEST = 6;
 const REMEMBERED_MAX = 500;
-const KEY = "vivace.colors";
 
-const chosen = new Map<string, number>(JSON.parse(localStorage.getItem(KEY) ?? "[]"));
+const chosen = new Map<string, number>(JSON.parse(recall("colors") ?? "[]"));
 
 function hash(text: string): number {
   let value = 0;
@@ -25,7 +26,7 @@ export function colorIndex(service: string): number {
   const uses = order.map((index) => [...chosen.values()].filter((used) => used === index).length);
   const index = order[uses.indexOf(Math.min(...uses))] ?? 0;
   chosen.set(service, index);
-  localStorage.setItem(KEY, JSON.stringify([...chosen].filter(([name]) => name.length < 200)));
+  remember("colors", JSON.stringify([...chosen].filter(([name]) => name.length < 200)));
   return index;
 }
 

@@ -1,11 +1,11 @@
 // Light or dark: as the system says, or as the person chose.
 
 import { createEffect, createRoot, createSignal } from "solid-js";
+import { recall, remember } from "./storage";
 
-const KEY = "vivace.theme";
 const system = matchMedia("(prefers-color-scheme: dark)");
 const [systemDark, setSystemDark] = createSignal(system.matches);
-const [choice, setChoice] = createSignal(localStorage.getItem(KEY));
+const [choice, setChoice] = createSignal(recall("theme"));
 system.addEventListener("change", () => setSystemDark(system.matches));
 
 const [dark, setDark] = createSignal(false);
@@ -22,9 +22,8 @@ export { dark };
 
 /** Switching back to the system's choice follows the system again. */
 export function switchTheme(): void {
-  const next = dark() === systemDark() ? (dark() ? "light" : "dark") : null;
-  if (next) localStorage.setItem(KEY, next);
-  else localStorage.removeItem(KEY);
+  const next = dark() === systemDark() ? (dark() ? "light" : "dark") : undefined;
+  remember("theme", next);
   setChoice(next);
 }
 

@@ -49,5 +49,6 @@ test("a partial answer and a server that is gone are told", async ({ page, start
   await server.stop();
   await page.locator(".range").click();
   await page.getByRole("button", { name: "Last hour" }).click();
+  await expect(page).toHaveURL(/\/\?last=1h$/);
   await expect(page.getByRole("alert")).toContainText("Check that Vivace runs");
 });

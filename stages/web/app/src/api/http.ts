@@ -2,6 +2,7 @@
 
 import { createSignal } from "solid-js";
 import { BASE, param, type Range } from "../address";
+import { recall, remember } from "../storage";
 
 export type Params = Record<string, string | number | string[] | undefined>;
 
@@ -27,15 +28,13 @@ export interface Challenge {
   message: string;
 }
 
-const KEY = "vivace.authorization";
-const [authorization, setAuthorization] = createSignal(sessionStorage.getItem(KEY) ?? undefined);
+const [authorization, setAuthorization] = createSignal(recall("authorization", "sessionStorage"));
 export const [challenge, setChallenge] = createSignal<Challenge>();
 export const isSignedIn = (): boolean => authorization() !== undefined;
 
 /** Keeps credentials until the tab is closed; without a value, forgets them. */
 export function signIn(value: string | undefined): void {
-  if (value) sessionStorage.setItem(KEY, value);
-  else sessionStorage.removeItem(KEY);
+  remember("authorization", value, "sessionStorage");
   setAuthorization(value);
 }
 
