@@ -1,9 +1,10 @@
 // The search box of the header, and the line below it that tells what was understood or is wrong.
 // The box is a plain input until the editor is loaded, and stays one if that fails.
 
-import { createEffect, createSignal, For, type JSX, Match, onCleanup, onMount, Show, Switch } from "solid-js";
+import { createEffect, createSignal, For, type JSX, Match, onCleanup, Show, Switch } from "solid-js";
 import { hrefWith, param } from "../address";
 import { onKeys } from "../keys";
+import { progress } from "../load";
 import { ALL_INTRINSICS } from "../query/known";
 import { tokensOf } from "../query/tokens";
 import { isWords } from "../query/words";
@@ -11,6 +12,8 @@ import "./box.css";
 import type { Editor } from "./editor";
 import { draft, finding, followAddress, guessed, query, search, setDraft, waiting, words } from "./state";
 
+/** Milliseconds. */
+const EDITOR_DELAY = 700;
 const LABEL = "Search";
 const PLACEHOLDER = "checkout slow, an error, a trace id or TraceQL";
 
@@ -50,8 +53,16 @@ export function SearchBox(): JSX.Element {
   let host!: HTMLDivElement;
   followAddress();
   onKeys({ "/": () => focus(0, draft().length) });
-  onMount(() => requestAnimationFrame(() => setTimeout(() => loadEditor(host))));
+  // The editor is most of the page's code, so it waits for the view, unless somebody wants to type.
+  const [isWanted, setWanted] = createSignal(false);
+  const timer = setInterval(() => progress() === undefined && setWanted(true), EDITOR_DELAY);
+  createEffect(() => {
+    if (!isWanted()) return;
+    clearInterval(timer);
+    void loadEditor(host);
+  });
   onCleanup(() => {
+    clearInterval(timer);
     editor()?.destroy();
     setEditor(undefined);
   });
@@ -75,6 +86,7 @@ export function SearchBox(): JSX.Element {
             value={draft()}
             onInput={(event) => setDraft(event.currentTarget.value)}
             onKeyDown={onKeyDown}
+            onFocus={() => setWanted(true)}
             autocomplete="off"
             autocapitalize="off"
             spellcheck={false}
