@@ -85,7 +85,8 @@ function urlOf(path: string, params: URLSearchParams): string {
 const [place, setPlace] = createSignal(placeOf(new URL(location.href), history.state?.last));
 
 function enter(next: Place, how: "pushState" | "replaceState"): void {
-  history[how]({ last: next.last, range: next.range }, "", urlOf(next.path, next.params));
+  const isFirst = how === "replaceState" && history.state?.isFirst !== false;
+  history[how]({ last: next.last, range: next.range, isFirst }, "", urlOf(next.path, next.params));
   setPlace(next);
 }
 
@@ -123,6 +124,13 @@ export function go(address: string): void {
   const given = absolute(url.searchParams);
   const same = !given || (given.from === range().from && given.to === range().to);
   enter(placeOf(url, same ? last() : undefined), url.href === location.href ? "replaceState" : "pushState");
+}
+
+/** A step back, which never leaves the page. */
+export function back(): void {
+  if (!history.state?.isFirst) history.back();
+  else if (path() !== "")
+    enter(placeOf(new URL(href(path().startsWith("trace/") ? "search" : ""), BASE), last()), "replaceState");
 }
 
 /** Changes parameters that are not worth a step back, such as the selected span. The range stays. */

@@ -4,7 +4,7 @@ import { type Component, createEffect, createMemo, ErrorBoundary, type JSX, lazy
 import { Dynamic, render } from "solid-js/web";
 import "./style.css";
 import "./shell/shell.css";
-import { followLinks, href, param, path } from "./address";
+import { back, followLinks, href, param, path } from "./address";
 import { challenge } from "./api/http";
 import { Understood } from "./box/SearchBox";
 import Home from "./home/Home";
@@ -39,7 +39,7 @@ function Page(): JSX.Element {
   // A view begins again for another trace or tenant.
   const place = createMemo(() => `${param("tenant")}/${path()}`);
   createEffect(on(place, () => main?.scrollTo(0, 0)));
-  onKeys({ j: () => moveAmongRows(1), k: () => moveAmongRows(-1), Escape: () => path() !== "" && history.back() });
+  onKeys({ j: () => moveAmongRows(1), k: () => moveAmongRows(-1), Escape: () => path() !== "" && back() });
   return (
     <>
       <Header view={name()}>

@@ -31,6 +31,9 @@ test("its numbers are those of the API, and two clicks lead to why a service is 
   await expect(page.getByRole("table", { name: "Failed requests" }).getByRole("img", { name: "failed" })).toHaveCount(
     10,
   );
+  const colors = (): Promise<string[]> =>
+    table.locator(".dot").evaluateAll((dots) => dots.map((dot) => getComputedStyle(dot).backgroundColor));
+  await expect.poll(async () => new Set(await colors()).size).toBe(services.length);
   await expectAccessible(page);
   await table
     .getByRole("row", { name: /payment/ })

@@ -82,6 +82,17 @@ test("an address has absolute times, which are shown in the person's zone", asyn
   await expect(page.locator("[data-row]")).toHaveCount(50);
 });
 
+test("the slowest traces lead to those in which the match was slow, and errors have their messages", async ({
+  page,
+  demo,
+}) => {
+  await page.goto(`${demo.server.url}/search?${demo.times}&q=${CHECKOUT}&order=slowest`);
+  await page.getByRole("link", { name: "matching span was slow" }).click();
+  expect(asked(page, "q")).toMatch(/"checkout" && duration >= /);
+  await page.goto(`${demo.server.url}/search?${demo.times}&q={ status = error }`);
+  await expect(page.locator(".results")).toContainText("lock timeout");
+});
+
 test("a metrics query is drawn", async ({ page, demo }) => {
   await page.goto(`${demo.server.url}/search?${demo.times}&q={ } | rate() by (resource.service.name)`);
   await expect(page.locator(".series tbody")).toContainText("checkout");

@@ -218,3 +218,29 @@ test("a trace that is missing, on its way, incomplete or refused says so", async
   await page.getByRole("button", { name: "Try again" }).click();
   await expect(rows(page)).toHaveCount(1);
 });
+
+test("spans without a start, a name or a key break no view, and Esc does not leave the page", async ({
+  page,
+  start,
+}) => {
+  const [server, now] = [await start(), Date.now() - 1000];
+  const root: Span = {
+    id: 1,
+    service: "s".repeat(600),
+    name: "",
+    from: 0,
+    to: 10,
+    attributes: { "": "keyless", k: "v" },
+  };
+  await server.send(
+    otlp(traceId(6), [root, { id: 2, parent: 1, service: "odd", name: "timeless", from: -now, to: 5 }], now),
+  );
+  await page.goto(`${server.url}/trace/${traceId(6)}?span=${spanId(1)}`);
+  await expect(page.locator("[data-state=partial]")).toContainText("no start time");
+  await expect(panel(page)).toContainText("keyless");
+  const exclude = await panel(page).getByRole("link", { name: "Exclude" }).first().getAttribute("href");
+  expect(new URL(String(exclude), server.url).searchParams.get("q")).toBe('{ span.k != "v" || span.k = nil }');
+  await expectAccessible(page, ["scrollable-region-focusable"]);
+  await page.keyboard.press("Escape");
+  await expect(page.locator(".results tbody tr")).toContainText(/without a name.*unknown/);
+});

@@ -16,7 +16,8 @@ export interface FoundTrace {
   traceID: string;
   rootServiceName?: string;
   rootTraceName?: string;
-  startTimeUnixNano: string;
+  /** Absent if a span has no start. */
+  startTimeUnixNano?: string;
   durationNanos: string;
   spanSets: { spans: FoundSpan[]; matched?: number }[];
   serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
@@ -62,7 +63,7 @@ export async function search({ range, ...asked }: Search, signal: AbortSignal, r
   return answer;
 }
 
-export const startOf = (trace: FoundTrace): number => Number(trace.startTimeUnixNano) / 1e6;
+export const startOf = (trace: FoundTrace): number => Number(trace.startTimeUnixNano ?? 0) / 1e6;
 export const durationOf = (trace: FoundTrace): number => Number(trace.durationNanos ?? 0);
 
 export function countOf(trace: FoundTrace, what: "spanCount" | "errorCount"): number {

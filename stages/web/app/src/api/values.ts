@@ -29,7 +29,7 @@ export function textOf(value: AnyValue | undefined): string {
   if (value?.arrayValue) return `[${(value.arrayValue.values ?? []).map(json).join(",")}]`;
   if (value?.kvlistValue) {
     const entries = (value.kvlistValue.values ?? []).map(
-      (entry) => `${JSON.stringify(entry.key)}:${json(entry.value)}`,
+      (entry) => `${JSON.stringify(entry.key ?? "")}:${json(entry.value)}`,
     );
     return `{${entries.join(",")}}`;
   }
@@ -40,4 +40,9 @@ export function textOf(value: AnyValue | undefined): string {
 export function attribute(attributes: KeyValue[] | undefined, key: string): string | undefined {
   const found = attributes?.find((attribute) => attribute.key === key);
   return found && textOf(found.value);
+}
+
+/** The API's JSON leaves an empty key out. */
+export function withKeys(attributes: Partial<KeyValue>[] = []): KeyValue[] {
+  return attributes.map(({ key = "", value }) => ({ key, value }));
 }

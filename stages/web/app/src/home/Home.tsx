@@ -6,7 +6,7 @@ import { durationOf, type Search, search, startOf } from "../api/search";
 import { type Services, services } from "../api/summaries";
 import { duration, percent, rate } from "../format";
 import { createLoad, poll } from "../load";
-import { withCondition } from "../query/conditions";
+import { quote, withCondition } from "../query/conditions";
 import { slowerThan } from "../query/slow";
 import { isFailing } from "../services/calls";
 import { createNewest, Earlier } from "../ui/Earlier";
@@ -54,7 +54,9 @@ function ServiceTable(props: { answer: Services }): JSX.Element {
       <tbody>
         <Index each={props.answer.services}>
           {(service) => {
-            const query = (): string => service().query;
+            // Simpler to read than the query that finds only its requests.
+            const query = (): string =>
+              service().name ? `{ resource.service.name = ${quote(service().name)} }` : service().query;
             const quantile = (nanos: number | null): string =>
               service().requests && nanos !== null ? duration(nanos) : "";
             return (

@@ -36,6 +36,7 @@ interface Reading {
 /** Gets the groups of its pattern. Returns `false` if the words are not for it after all. */
 type Rule = [RegExp, (reading: Reading, ...groups: string[]) => unknown];
 
+const PEERS = ["span.service.peer.name", "span.peer.service", "span.server.address"];
 const ID_ATTRIBUTES_MAX = 12;
 /** More unknown words than this are a message that somebody pasted, and are searched in their order. */
 const LOOSE_WORDS_MAX = 2;
@@ -174,10 +175,14 @@ function word(reading: Reading, typed: string): void {
   const systems = reading.known.systems.filter(({ value }) =>
     typed.length >= 5 ? value.startsWith(lower) : value === lower,
   );
+  // The map names what sends no spans by these attributes.
+  const hosts = /^[\w-]+(\.[\w-]+)+$/.test(typed) ? present(PEERS, reading.known) : [];
   if (meant.length > 0) reading.services.push(...meant);
   else if (systems.length > 0) add(reading, ...systems.map(({ attribute, value }) => `${attribute} = ${quote(value)}`));
   else if (name) add(reading, `name = ${quote(name)}`);
   else if (type) add(reading, `event.exception.type = ${quote(type)}`);
+  else if (hosts.length > 0)
+    add(reading, ...hosts.map((host) => `${host} = ${quote(typed)}`), ...containing([typed], reading.known));
   else if (misspelt) reading.services.push(misspelt);
   else if (ids.length > 0 && reading.others.length === 0 && names.length === 0 && /^(?=.*\d\d)[\w-]{4,}$/.test(typed)) {
     const equal = ids.slice(0, ID_ATTRIBUTES_MAX).flatMap((id) => literals(typed).map((value) => `${id} = ${value}`));

@@ -10,7 +10,13 @@ import { Dot } from "../ui/parts";
 import { Loaded } from "../ui/states";
 
 const SERVICE = "resource.service.name";
-const TITLES: Record<string, string> = { [SERVICE]: "Service", name: "Name", status: "Status", kind: "Kind" };
+const TITLES: Record<string, string> = {
+  [SERVICE]: "Service",
+  name: "Name",
+  status: "Status",
+  kind: "Kind",
+  statusMessage: "Message",
+};
 
 function Value(props: {
   attribute: string;
@@ -34,7 +40,7 @@ function Value(props: {
           <Dot service={props.value.value} />
         </Show>
         <span class="cut" classList={{ error: condition() === "status = error" }}>
-          {shortName(props.value.value) || "empty"}
+          {shortName(props.value.value) || (props.attribute === SERVICE ? "no service" : "empty")}
         </span>
         <span class="soft">{brief(props.value.count)}</span>
       </a>
@@ -58,7 +64,9 @@ export function Facets(props: { load: Load<Answer>; query: string }): JSX.Elemen
     <aside class="facets" classList={{ stale: props.load.loading() }} aria-label="Facets">
       <Loaded load={props.load} doing="Counting values">
         {(answer) => (
-          <Index each={answer().facets}>
+          <Index
+            each={answer().facets.toSorted((a, b) => Number(b.attribute in TITLES) - Number(a.attribute in TITLES))}
+          >
             {(facet) => (
               <section>
                 <h2 class="cut" title={facet().attribute}>

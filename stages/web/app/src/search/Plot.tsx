@@ -79,7 +79,7 @@ export function Plot(props: Props): JSX.Element {
         width: width(),
         height: props.height,
         ms: 1,
-        padding: [8, 0, 0, 0],
+        padding: [8, 28, 0, 0],
         legend: { show: false },
         cursor: { y: false, points: { show: false }, drag: { setScale: false, x: true, y: props.box, dist: 4 } },
         scales: { x: { range: [props.range.from, props.range.to] }, y: props.y },

@@ -7,12 +7,13 @@ import { count, duration, shortName } from "../format";
 import { conditionsOf } from "../query/conditions";
 import { Service, Time } from "../ui/parts";
 import { Request, serviceOf } from "../ui/Request";
+import { OwnTime } from "./OwnTime";
 
 const matchOf = (trace: FoundTrace): FoundSpan | undefined => trace.spanSets[0]?.spans[0];
 
 export const isFiltered = (query: string): boolean => conditionsOf(query)?.length !== 0;
 
-export function Results(props: { traces: FoundTrace[]; query: string }): JSX.Element {
+export function Results(props: { traces: FoundTrace[]; query: string; isSlowest: boolean }): JSX.Element {
   const longest = createMemo(() => Math.max(...props.traces.map(durationOf), 1));
   const selects = (): boolean => /\|\s*select\s*\(/.test(props.query);
   const hasMatches = createMemo(
@@ -23,49 +24,56 @@ export function Results(props: { traces: FoundTrace[]; query: string }): JSX.Ele
   const selected = (span: FoundSpan | undefined): string =>
     selects() ? (span?.attributes ?? []).map(({ key, value }) => `${key} = ${textOf(value)}`).join(", ") : "";
   return (
-    <table class="results" aria-label="Traces">
-      <thead>
-        <tr>
-          <th class="name">Request</th>
-          <th class="wide service">Service</th>
-          <Show when={hasMatches()}>
-            <th class="wide match">Matching span</th>
-            <th class="wide number">Took</th>
-          </Show>
-          <th class="wide number">Spans</th>
-          <th class="number">Start</th>
-          <th class="number">Duration</th>
-          <td class="wide length" />
-        </tr>
-      </thead>
-      <tbody>
-        <Index each={props.traces}>
-          {(trace) => (
-            <tr>
-              <td class="cut">
-                <Request trace={trace()} atMatch={isFiltered(props.query)} />
-              </td>
-              <td class="cut wide">
-                <Service name={serviceOf(trace())} />
-              </td>
-              <Show when={hasMatches()}>
-                <td class="cut wide">
-                  {shortName(matchOf(trace())?.name ?? "")} <span class="soft">{selected(matchOf(trace()))}</span>
+    <>
+      <Show when={props.isSlowest && hasMatches()}>
+        <OwnTime query={props.query} />
+      </Show>
+      <table class="results" aria-label="Traces">
+        <thead>
+          <tr>
+            <th class="name">Request</th>
+            <th class="wide service">Service</th>
+            <Show when={hasMatches()}>
+              <th class="wide match">Matching span</th>
+              <th class="number">Span took</th>
+            </Show>
+            <th class="wide number">Spans</th>
+            <th class="number" classList={{ wide: hasMatches() }}>
+              Start
+            </th>
+            <th class="number">{hasMatches() ? "Trace took" : "Duration"}</th>
+            <td class="wide length" />
+          </tr>
+        </thead>
+        <tbody>
+          <Index each={props.traces}>
+            {(trace) => (
+              <tr>
+                <td class="cut">
+                  <Request trace={trace()} atMatch={isFiltered(props.query)} />
                 </td>
-                <td class="wide number">{duration(Number(matchOf(trace())?.durationNanos ?? 0))}</td>
-              </Show>
-              <td class="wide number soft">{count(countOf(trace(), "spanCount"))}</td>
-              <td class="number soft">
-                <Time millis={startOf(trace())} />
-              </td>
-              <td class="number">{duration(durationOf(trace()))}</td>
-              <td class="wide">
-                <i style={{ width: `${(durationOf(trace()) / longest()) * 100}%` }} />
-              </td>
-            </tr>
-          )}
-        </Index>
-      </tbody>
-    </table>
+                <td class="cut wide">
+                  <Service name={serviceOf(trace())} />
+                </td>
+                <Show when={hasMatches()}>
+                  <td class="cut wide">
+                    {shortName(matchOf(trace())?.name ?? "")} <span class="soft">{selected(matchOf(trace()))}</span>
+                  </td>
+                  <td class="number">{duration(Number(matchOf(trace())?.durationNanos ?? 0))}</td>
+                </Show>
+                <td class="wide number soft">{count(countOf(trace(), "spanCount"))}</td>
+                <td class="number soft" classList={{ wide: hasMatches() }}>
+                  <Time millis={startOf(trace())} />
+                </td>
+                <td class="number">{duration(durationOf(trace()))}</td>
+                <td class="wide">
+                  <i style={{ width: `${(durationOf(trace()) / longest()) * 100}%` }} />
+                </td>
+              </tr>
+            )}
+          </Index>
+        </tbody>
+      </table>
+    </>
   );
 }

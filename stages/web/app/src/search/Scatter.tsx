@@ -2,7 +2,7 @@
 
 import { createMemo, createSignal, type JSX } from "solid-js";
 import type uPlot from "uplot";
-import { go, hrefWith } from "../address";
+import { go, hrefWith, range } from "../address";
 import { countOf, durationOf, type FoundTrace, startOf } from "../api/search";
 import { counted, duration, shortName, time } from "../format";
 import { withCondition } from "../query/conditions";
@@ -43,12 +43,14 @@ function literal(nanos: number): string {
 }
 
 export function Scatter(props: { traces: FoundTrace[]; query: string }): JSX.Element {
-  const traces = createMemo(() => props.traces.toSorted((a, b) => startOf(a) - startOf(b)));
+  const traces = createMemo(() => props.traces.filter(startOf).toSorted((a, b) => startOf(a) - startOf(b)));
   const height = (trace: FoundTrace): number => Math.max(durationOf(trace), 1);
   const durations = (failed: boolean): (number | null)[] =>
     traces().map((trace) => (countOf(trace, "errorCount") > 0 === failed ? height(trace) : null));
   const extent = createMemo(() => {
-    const [from, to] = [Math.min(...traces().map(startOf)), Math.max(...traces().map(startOf))];
+    const [from, to] = traces().length
+      ? [Math.min(...traces().map(startOf)), Math.max(...traces().map(startOf))]
+      : [range().from, range().to];
     const margin = Math.max((to - from) / 50, 1000);
     return { from: from - margin, to: to + margin };
   });

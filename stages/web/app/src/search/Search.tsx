@@ -7,7 +7,7 @@ import { type Search as Asked, type Found, search } from "../api/search";
 import { facets } from "../api/summaries";
 import { count, counted } from "../format";
 import { createLoad, type Load } from "../load";
-import { isMetrics } from "../query/conditions";
+import { conditionsOf, isMetrics, withStage } from "../query/conditions";
 import { problem, setProblem } from "../query/problem";
 import { isWords } from "../query/words";
 import { createNewest, Earlier } from "../ui/Earlier";
@@ -27,6 +27,11 @@ const POINTS = 500;
 const query = (): string => param("q")?.trim() || "{ }";
 const order = (): Asked["order"] => (param("order") === "slowest" ? "slowest" : "newest");
 const isScatter = (): boolean => param("view") === "scatter";
+
+/** A search for errors also gets their messages. */
+function withMessages(query: string): string {
+  return conditionsOf(query)?.includes("status = error") ? withStage(query, "select(statusMessage)") : query;
+}
 
 /** Hands what the server says against the query to the search box. */
 function reportProblems(load: Load<unknown>): void {
@@ -87,7 +92,7 @@ function Traces(): JSX.Element {
   createEffect(on(query, () => setStep(0)));
   const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
   const found = createLoad<Asked, Found>(
-    () => ({ q: query(), order: order(), range: range(), limit: limit() }),
+    () => ({ q: withMessages(query()), order: order(), range: range(), limit: limit() }),
     search,
   );
   const summary = createLoad(
@@ -143,7 +148,7 @@ function Traces(): JSX.Element {
                 </div>
                 <div classList={{ stale: found.loading() }}>
                   <Show when={!isScatter()} fallback={<Scatter traces={answer().traces} query={query()} />}>
-                    <Results traces={answer().traces} query={query()} />
+                    <Results traces={answer().traces} query={query()} isSlowest={order() === "slowest"} />
                     <Show when={answer().traces.length >= limit() && step() < LIMITS.length - 1}>
                       <button type="button" class="link next" onClick={() => setStep(step() + 1)}>
                         Show more

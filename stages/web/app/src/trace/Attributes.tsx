@@ -2,9 +2,9 @@
 
 import { createMemo, createSignal, For, type JSX, lazy, Show, Suspense } from "solid-js";
 import { href, MINUTE, type Range, range } from "../address";
-import { type KeyValue, textOf } from "../api/values";
+import { type KeyValue, textOf, withKeys } from "../api/values";
 import { bytes } from "../format";
-import { attributeName, literalOf } from "../query/conditions";
+import { attributeName, excluding, literalOf } from "../query/conditions";
 import { Copy } from "../ui/parts";
 import { languageOf, prettyJson, prettySql } from "./pretty";
 
@@ -23,7 +23,7 @@ export type Scope = Parameters<typeof attributeName>[0];
 
 /** A search in the range of the page, or around `millis` if that lies outside of it. */
 export function searchHref(q: string, millis: number, order?: string): string {
-  const around: Range = { from: Math.floor(millis) - 15 * MINUTE, to: Math.floor(millis) + 15 * MINUTE };
+  const around: Range = { from: Math.max(Math.floor(millis) - 15 * MINUTE, 1), to: Math.floor(millis) + 15 * MINUTE };
   return href("search", {
     q,
     order,
@@ -59,8 +59,8 @@ function Attribute(props: { attribute: KeyValue; scope: Scope; millis: number })
   const text = textOf(props.attribute.value);
   const isLong = text.length > BESIDE_MAX || text.includes("\n") || languageOf(props.attribute.key, text) === "sql";
   const literal = props.attribute.value && text.length <= SEARCHED_MAX ? literalOf(props.attribute.value) : undefined;
-  const search = (operator: string): string =>
-    searchHref(`{ ${attributeName(props.scope, props.attribute.key)} ${operator} ${literal} }`, props.millis);
+  const name = attributeName(props.scope, props.attribute.key);
+  const search = (condition: string): string => searchHref(`{ ${condition} }`, props.millis);
   return (
     <div classList={{ long: isLong }}>
       <dt>{props.attribute.key.split(/(?<=[._])/).map((part) => [part, <wbr />])}</dt>
@@ -69,11 +69,11 @@ function Attribute(props: { attribute: KeyValue; scope: Scope; millis: number })
       </dd>
       <dd class="actions">
         <Copy text={() => text} />
-        <Show when={literal}>
-          <a class="link" href={search("=")}>
+        <Show when={literal && props.attribute.key}>
+          <a class="link" href={search(`${name} = ${literal}`)}>
             Search
           </a>
-          <a class="link" href={search("!=")}>
+          <a class="link" href={search(excluding(name, literal ?? "", name === "resource.service.name"))}>
             Exclude
           </a>
         </Show>
@@ -87,7 +87,7 @@ export function Attributes(props: { attributes: KeyValue[] | undefined; scope: S
   return (
     <Show when={props.attributes?.length}>
       <dl class="attributes">
-        <For each={props.attributes}>
+        <For each={withKeys(props.attributes)}>
           {(attribute) => <Attribute attribute={attribute} scope={props.scope} millis={props.millis} />}
         </For>
       </dl>

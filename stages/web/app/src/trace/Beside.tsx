@@ -28,7 +28,7 @@ function Choose(props: { trace: Trace }): JSX.Element {
       const q = `{ nestedSetParent < 0 && resource.service.name = ${quote(serviceOf(props.trace, 0))} && name = ${quote(nameOf(props.trace, 0))} }`;
       const start = millisOf(props.trace, 0);
       const found = await search(
-        { q, range: { from: start - 60 * MINUTE, to: start + MINUTE }, order: "newest", limit: 11 },
+        { q, range: { from: Math.max(start - 60 * MINUTE, 1), to: start + MINUTE }, order: "newest", limit: 11 },
         signal,
       );
       return found.traces.filter((trace) => trace.traceID.padStart(32, "0") !== id);

@@ -2,7 +2,7 @@
 
 import { createSignal, For, type JSX, Show } from "solid-js";
 import { getJson } from "../api/http";
-import { attribute, textOf } from "../api/values";
+import { attribute, textOf, withKeys } from "../api/values";
 import { count, duration } from "../format";
 import { createLoad } from "../load";
 import { Failed } from "../ui/parts";
@@ -20,7 +20,9 @@ interface Answer {
 }
 
 function gist({ attributes }: SpanEvent): string {
-  const pairs = (attributes ?? []).slice(0, 8).map(({ key, value }) => `${key} = ${textOf(value).slice(0, 200)}`);
+  const pairs = withKeys(attributes)
+    .slice(0, 8)
+    .map(({ key, value }) => `${key} = ${textOf(value).slice(0, 200)}`);
   return attribute(attributes, "exception.message")?.slice(0, 400) ?? pairs.join(", ");
 }
 
@@ -60,7 +62,7 @@ export function Events(props: { view: TraceView }): JSX.Element {
                 <For each={answer().events}>
                   {(event) => (
                     <tr classList={{ picked: picked() === event }}>
-                      <td class="number soft">{duration(offsetOf(trace, event))}</td>
+                      <td class="number soft">{event.timeUnixNano ? duration(offsetOf(trace, event)) : "unknown"}</td>
                       <td class="cut">
                         <button type="button" data-row onClick={() => pick(event)}>
                           {event.name === "exception" && <Failed />}

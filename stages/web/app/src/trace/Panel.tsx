@@ -1,13 +1,13 @@
 // All about the selected span: what the outline has at once, the rest when it has been fetched.
 
-import { createMemo, For, type JSX, Show } from "solid-js";
+import { createMemo, ErrorBoundary, For, type JSX, Show } from "solid-js";
 import { href, MINUTE } from "../address";
 import { peers } from "../api/summaries";
 import { hexOfBase64 } from "../api/values";
 import { count, duration } from "../format";
 import { createLoad } from "../load";
 import { Copy, Service } from "../ui/parts";
-import { Loaded } from "../ui/states";
+import { Failure, Loaded } from "../ui/states";
 import { Attributes, LongText, searchHref } from "./Attributes";
 import { itemsOf, type Trace } from "./layout";
 import { FAILED, HIDDEN, has, idOf, KINDS, labelOf, millisOf, nameOf, ORPHAN, serviceOf } from "./outline";
@@ -39,7 +39,7 @@ function Peers(props: { trace: Trace; span: number }): JSX.Element {
       };
       await settled();
       const isRecent = to > Date.now() - MINUTE;
-      return { ...(await peers({ from: to - 60 * MINUTE, to }, asked, signal)), isRecent };
+      return { ...(await peers({ from: Math.max(to - 60 * MINUTE, 1), to }, asked, signal)), isRecent };
     },
   );
   const answer = () => (load.loading() ? undefined : load.value());
@@ -87,7 +87,9 @@ function Content(props: { trace: Trace; details: Details }): JSX.Element {
           <>
             <h3>
               Event {event.name}{" "}
-              <span class="soft">after {duration(offsetOf(trace, event) - trace.start[details.row]!)}</span>
+              <Show when={event.timeUnixNano}>
+                <span class="soft">after {duration(offsetOf(trace, event) - trace.start[details.row]!)}</span>
+              </Show>
             </h3>
             <Attributes attributes={event.attributes} scope="event" millis={millis} />
           </>
@@ -137,7 +139,7 @@ export function Panel(props: { view: TraceView; ref: (element: HTMLElement) => v
   const current = { ...load, value: () => (load.value()?.row === span() ? load.value() : undefined) };
   return (
     <aside class="panel" aria-label="Selected span" tabindex="0" ref={props.ref}>
-      <h2>{labelOf(trace, span())}</h2>
+      <h2 tabindex={labelOf(trace, span()).length > 80 ? 0 : undefined}>{labelOf(trace, span())}</h2>
       <Show when={group() !== undefined}>
         <p>
           {count(itemsOf(trace.members, group()!).length)} times, {duration(trace.groupTime[group()!]!)} in all. The
@@ -156,12 +158,16 @@ export function Panel(props: { view: TraceView; ref: (element: HTMLElement) => v
       >
         <Peers trace={trace} span={span()} />
         <Show when={has(trace, span(), ORPHAN)}>
-          <p class="notice">Its parent has not arrived, or was not sent.</p>
+          <p class="notice">Its parent has not arrived, was not sent, or is its own descendant.</p>
         </Show>
         <Loaded load={current} doing="Fetching its attributes">
           {(details) => (
             <Show when={details()} keyed>
-              {(details) => <Content trace={trace} details={details} />}
+              {(details) => (
+                <ErrorBoundary fallback={(error: Error) => <Failure error={error} retry={load.reload} />}>
+                  <Content trace={trace} details={details} />
+                </ErrorBoundary>
+              )}
             </Show>
           )}
         </Loaded>

@@ -11,7 +11,7 @@ import { Empty, Loaded, Partial } from "../ui/states";
 import { Beside } from "./Beside";
 import { Events } from "./Events";
 import { Flame } from "./Flame";
-import { fetchTrace } from "./fetchTrace";
+import { fetchTrace, isTraceId } from "./fetchTrace";
 import type { Trace as Data } from "./layout";
 import { Minimap } from "./Minimap";
 import { idOf, labelOf, millisOf, ORPHAN, spanOf } from "./outline";
@@ -30,7 +30,10 @@ const SERVICES_MAX = 12;
 function keepInAddress(view: TraceView): void {
   const { trace, selected, folding } = view;
   const [from = 0, to = 0] = (param("zoom") ?? "").split("-").map(Number);
+  const firstStart = (): number =>
+    trace.start.reduce((least, start) => (start > 0 && start < least ? start : least), trace.durationNanos);
   if (to > from) view.setZoom({ from, to });
+  else if (trace.startUnixNano === "0") view.setZoom({ from: firstStart(), to: trace.durationNanos });
   view.setOnlyCritical(param("only") === "critical");
   const follow = (id: string | undefined): void => {
     const span = id === idOf(trace, selected()) ? undefined : spanOf(trace, id);
@@ -90,7 +93,7 @@ function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
             on: param("view") === view,
           }))}
         />
-        <span class="choices wide">
+        <span class="choices">
           <Copy label="Copy link" text={() => location.href} />
           <Copy label="Copy id" text={() => trace.traceId} />
           <Download id={trace.traceId} />
@@ -140,6 +143,14 @@ function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
   );
 }
 
+/** What is wrong with the spans that were sent. */
+function flawOf(trace: Data): string | undefined {
+  if (trace.startUnixNano === "0") return "A span has no start time, so the trace seems to begin in 1970.";
+  const orphans = trace.flags.reduce((sum, flags) => sum + (flags & ORPHAN ? 1 : 0), 0);
+  if (orphans === 0) return undefined;
+  return `The parent of ${counted(orphans, "span")} is missing: it may still run, was not sent, or has a wrong id.`;
+}
+
 function Shown(props: { trace: Data }): JSX.Element {
   let panel: HTMLElement | undefined;
   const { trace } = props;
@@ -148,7 +159,6 @@ function Shown(props: { trace: Data }): JSX.Element {
   const isWaterfall = (): boolean => !Object.values(FORMS).includes(param("view") ?? "");
   const toError = (): void => view.select(nextError(trace, view.selected()) ?? view.selected());
   const inWaterfall = (act: () => void) => (): unknown => isWaterfall() && act();
-  const orphans = trace.flags.reduce((sum, flags) => sum + (flags & ORPHAN ? 1 : 0), 0);
   useTitle(() => shortName(labelOf(trace, 0)));
   keepInAddress(view);
   onMount(() => grid()?.focus({ focusVisible: false } as FocusOptions));
@@ -168,14 +178,7 @@ function Shown(props: { trace: Data }): JSX.Element {
   return (
     <div class="trace">
       <Heading view={view} toError={toError} />
-      <Partial
-        message={
-          trace.message ??
-          (orphans
-            ? `The parent of ${counted(orphans, "span")} is missing: it may still run, or was not sent.`
-            : undefined)
-        }
-      />
+      <Partial message={trace.message ?? flawOf(trace)} />
       <Show when={param("view") !== "beside"} fallback={<Beside trace={trace} />}>
         <div class="halves">
           <Switch>
@@ -227,10 +230,12 @@ export default function Trace(): JSX.Element {
       >
         {(error) => (
           <Empty title={error().message.replace(/^there/, "There")}>
-            <p>
-              Senders wait some seconds before they send; this page shows the trace when it arrives. It may also have
-              been sampled out, have expired, or belong to another tenant.
-            </p>
+            <Show when={isTraceId(id)}>
+              <p>
+                Senders wait some seconds before they send; this page shows the trace when it arrives. It may also have
+                been sampled out, have expired, or belong to another tenant.
+              </p>
+            </Show>
             <a class="link" href={href("search")}>
               Search for traces
             </a>

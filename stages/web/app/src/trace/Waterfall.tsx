@@ -50,7 +50,7 @@ function Row(props: { view: TraceView; row: number; indent: (level: number) => n
           <Failed />
         </Show>
         <span class="cut">
-          <span classList={{ concealed: has(trace, span(), HIDDEN) }}>{shortName(label())}</span>{" "}
+          <bdi classList={{ concealed: has(trace, span(), HIDDEN) }}>{shortName(label())}</bdi>{" "}
           <span class="soft">
             {trace.service[trace.parent[span()]!] === trace.service[span()] ? "" : serviceOf(trace, span())}
             {has(trace, span(), ORPHAN) ? ", parent missing" : ""}

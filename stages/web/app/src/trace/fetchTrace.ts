@@ -5,9 +5,12 @@ import { traceIdIn } from "../query/traceId";
 import type { Layout, Trace } from "./layout";
 import { readOutline } from "./outline";
 
+const hexOf = (id: string): string | undefined => (/^[\da-f]{1,32}$/i.test(id) ? id : traceIdIn(id)?.traceId);
+export const isTraceId = (id: string): boolean => hexOf(id) !== undefined;
+
 /** `id` may be in any spelling. */
 export async function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
-  const traceId = /^[\da-f]{1,32}$/i.test(id) ? id : traceIdIn(id)?.traceId;
+  const traceId = hexOf(id);
   if (!traceId) throw new ApiError(404, `${id} is not the id of a trace, which has 32 hexadecimal digits`);
   // It starts while the server works.
   const worker = new Worker(new URL("./worker.ts", import.meta.url), { type: "module" });

@@ -7,6 +7,8 @@ import { attribute } from "../api/values";
 import { shortName } from "../format";
 import { Failed } from "./parts";
 
+const hasRoot = (trace: FoundTrace): boolean => trace.rootServiceName !== "<root span not yet received>";
+
 /** With `atMatch`, the trace opens at what the search matched. */
 export function traceHref(trace: FoundTrace, atMatch: boolean): string {
   const match = atMatch ? trace.spanSets[0]?.spans[0]?.spanID : undefined;
@@ -18,7 +20,9 @@ export function Request(props: { trace: FoundTrace; atMatch?: boolean }): JSX.El
   const name = (): string | undefined => props.trace.rootTraceName;
   return (
     <a data-row href={traceHref(props.trace, props.atMatch ?? false)} title={name()}>
-      {name() ? shortName(name() ?? "") : <span class="soft">without a root span</span>}
+      <bdi classList={{ soft: !name() }}>
+        {shortName(name() ?? "") || (hasRoot(props.trace) ? "without a name" : "without a root span")}
+      </bdi>
       <Show when={countOf(props.trace, "errorCount") > 0}>
         <Failed />
         <span class="soft">{attribute(props.trace.spanSets[0]?.spans[0]?.attributes, "statusMessage")}</span>
@@ -29,5 +33,5 @@ export function Request(props: { trace: FoundTrace; atMatch?: boolean }): JSX.El
 
 /** The service of the root; without a root, any. */
 export function serviceOf(trace: FoundTrace): string {
-  return (trace.rootTraceName ? trace.rootServiceName : Object.keys(trace.serviceStats ?? {})[0]) ?? "";
+  return (hasRoot(trace) ? trace.rootServiceName : Object.keys(trace.serviceStats ?? {})[0]) ?? "";
 }

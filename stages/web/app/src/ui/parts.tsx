@@ -12,14 +12,16 @@ export function Service(props: { name: string }): JSX.Element {
   return (
     <>
       <Dot service={props.name} />
-      {props.name || "no service"}
+      <bdi class="service-name" title={props.name}>
+        {props.name || "no service"}
+      </bdi>
     </>
   );
 }
 
 /** In the person's zone, and in UTC on hover. */
 export function Time(props: { millis: number }): JSX.Element {
-  return <time title={utc(props.millis)}>{time(props.millis)}</time>;
+  return <time title={utc(props.millis)}>{props.millis > 0 ? time(props.millis) : "unknown"}</time>;
 }
 
 /** The mark of an error: a shape as well as a colour. */
