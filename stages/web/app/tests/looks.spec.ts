@@ -34,6 +34,7 @@ test("every view is whole and legible: light, dark, and on a phone", async ({ pa
   for (const [name, address] of Object.entries(await views(demo))) {
     await page.goto(`${demo.server.url}/${address}`);
     await expect(page.locator("main :is(table, [role=treegrid], ul, ol)").first()).toBeVisible();
+    await expect(page.locator(".cm-editor")).toBeVisible();
     for (const [look, { colorScheme, width, rules }] of Object.entries(LOOKS)) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height: 680 });

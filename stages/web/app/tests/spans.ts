@@ -26,7 +26,8 @@ function keyValues(attributes: Attributes = {}): object[] {
 
 /** `start` is in Unix milliseconds. */
 export function otlp(trace: string, spans: Span[], start = Date.now() - 60_000): object {
-  const nanos = (millis: number): string => String(BigInt(start) * 1_000_000n + BigInt(Math.round(millis * 1e6)));
+  const nanos = (millis: number): string =>
+    String(BigInt(start + Math.trunc(millis)) * 1_000_000n + BigInt(Math.round((millis % 1) * 1e6)));
   const message = (span: Span): object => ({
     traceId: trace,
     spanId: spanId(span.id),
