@@ -96,7 +96,12 @@ impl Process {
         let bytes = answer.bytes().await.unwrap();
         let is_stream = headers.get("content-type").is_some_and(|kind| kind.starts_with("application/grpc"));
         let text = if is_stream { last_message(&bytes) } else { &bytes };
-        Answer { status, headers, text: String::from_utf8_lossy(text).into_owned() }
+        let mut text = String::from_utf8_lossy(text).into_owned();
+        if path.ends_with("/status/receivers") {
+            // Each process has ports of its own.
+            text.retain(|letter| !letter.is_ascii_digit());
+        }
+        Answer { status, headers, text }
     }
 
     /// Sends traces as OTLP in JSON.
