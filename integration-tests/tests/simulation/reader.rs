@@ -98,7 +98,7 @@ impl QueryPath {
         let frontend = QueryFrontend::new(vivace_query_frontend::Config::default(), parts);
         let readiness = Readiness::new(CancellationToken::new());
         let (first, second) = (readiness.check("querier"), readiness.check("query-frontend"));
-        let router = frontend.router();
+        let router = frontend.routes().into();
         let mut tasks = JoinSet::new();
         tasks.spawn(
             async move { querier.run(first, CancellationToken::new()).await.expect("it never fails") },

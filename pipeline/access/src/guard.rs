@@ -2,11 +2,15 @@
 //! Owns: finding out who calls, and whether the caller may do that.
 
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
+use axum::Router;
+use axum::extract::Request;
+use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
+use axum::middleware::map_request;
 use axum::response::Response;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,6 +22,7 @@ use crate::credentials::Credentials;
 use crate::jwt::{KeysError, Tokens};
 use crate::permissions::{Permissions, Reason, Refusal, Tenants};
 use crate::refusal::Refusals;
+use crate::routes::Routes;
 use crate::rules::{Need, Port};
 use crate::secret_hash::SecretHash;
 use crate::{Config, Mode};
@@ -57,7 +62,13 @@ struct Inner {
     /// Of the secret between stages.
     internal: Option<SecretHash>,
     refusals: Refusals,
+    /// Of the routes of the HTTP port, once the stages have started.
+    needs: OnceLock<matchit::Router<Need>>,
 }
+
+/// An extension of requests that were admitted before the routes were known.
+#[derive(Clone, Copy)]
+struct Early;
 
 impl Access {
     /// Reads the credentials file, and the keys of tokens.
@@ -83,7 +94,15 @@ impl Access {
         let secret = &config.internal_token;
         let internal = (!secret.is_empty()).then(|| SecretHash::of(secret.reveal()));
         let refusals = Refusals::new(&config);
-        Self(Arc::new(Inner { config, surroundings, credentials, tokens, internal, refusals }))
+        Self(Arc::new(Inner {
+            config,
+            surroundings,
+            credentials,
+            tokens,
+            internal,
+            refusals,
+            needs: OnceLock::new(),
+        }))
     }
 
     /// Registers the metrics.
@@ -123,6 +142,23 @@ impl Access {
         let is_needed = config.is_on() || internal.is_some() || surroundings.stage_name.is_some();
         is_needed.then(|| Arc::new(PortGuard { access: self.clone(), port }) as Arc<dyn Guard>)
     }
+
+    /// Tells the guard of the HTTP port what these routes need, and returns what answers them.
+    ///
+    /// # Panics
+    /// If it is called twice.
+    pub fn serve(&self, routes: Routes) -> Router {
+        assert!(self.0.needs.set(routes.needs()).is_ok(), "a process starts once");
+        Router::from(routes).layer(map_request(async |request: Request| {
+            // It may have been admitted for less than its route needs.
+            let is_early = request.extensions().get::<Early>().is_some();
+            if is_early {
+                Err((StatusCode::SERVICE_UNAVAILABLE, "starting, see /ready\n"))
+            } else {
+                Ok(request)
+            }
+        }))
+    }
 }
 
 impl Default for Access {
@@ -134,6 +170,17 @@ impl Default for Access {
 }
 
 impl Inner {
+    fn need(&self, port: Port, request: &mut Parts) -> Need {
+        let needs = self.needs.get();
+        if needs.is_none() {
+            request.extensions.insert(Early);
+        }
+        let path = request.uri.path();
+        let of_route = || Some(*needs?.at(path).ok()?.value);
+        let need = Need::by_rule(port, request).or_else(of_route);
+        need.unwrap_or_else(|| Need::without_route(&self.surroundings.api_prefix, path))
+    }
+
     /// Whether the caller is a stage of this installation.
     fn is_stage(&self, request: &Parts) -> bool {
         let Surroundings { stage_name, .. } = &self.surroundings;
@@ -211,8 +258,7 @@ impl PortGuard {
         if !access.config.is_on() {
             return Ok(());
         }
-        // A query-frontend adds up the metrics of all stages for operators.
-        if request.uri.path() == "/metrics" && need == Need::Operator && access.is_stage(request) {
+        if need == Need::OperatorOrStage && access.is_stage(request) {
             return Ok(());
         }
         let Some(verb) = need.verb() else {
@@ -224,7 +270,7 @@ impl PortGuard {
             return Err(Reason::Verb.into());
         }
         let multitenancy_enabled = access.surroundings.multitenancy_enabled;
-        if need == Need::Operator && multitenancy_enabled && permissions.tenants != Tenants::All {
+        if need.is_for_operators() && multitenancy_enabled && permissions.tenants != Tenants::All {
             return Err(Reason::Tenant.into());
         }
         permissions.tenants.choose(&mut request.headers, multitenancy_enabled)?;
@@ -241,7 +287,7 @@ impl PortGuard {
 impl Guard for PortGuard {
     async fn admit(&self, request: &mut Parts) -> Result<(), Response> {
         let access = &self.access.0;
-        let need = Need::of(self.port, &access.surroundings.api_prefix, request);
+        let need = access.need(self.port, request);
         let checked = self.check(need, request).await;
         checked.map_err(|refusal| access.refusals.refuse(self.port, request, need, refusal))
     }
@@ -249,7 +295,9 @@ impl Guard for PortGuard {
 
 #[cfg(test)]
 mod tests {
-    use axum::http::Request;
+    use axum::body::Body;
+    use axum::routing::get;
+    use tower::ServiceExt;
     use vivace_model::{Secret, TenantId};
 
     use super::*;
@@ -321,6 +369,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_route_gets_only_requests_that_were_admitted_for_its_need() {
+        let (access, secret) = access(&[Mode::Tokens]).await;
+        let token = format!("Bearer {secret}");
+        let of_reader = |path: &str| admitted(&access, request(path, &[("authorization", &token)]));
+        let early = of_reader("/api/all").await.unwrap();
+        let page = Routes::default().route("/page/{id}", Need::Nothing, get(""));
+        let router = access.serve(page.route("/api/all", Need::Operator, get("")));
+        let status = async |head: Parts| {
+            router.clone().oneshot(Request::from_parts(head, Body::empty())).await.unwrap().status()
+        };
+        assert_eq!(status(early).await, 503);
+        assert_eq!(of_reader("/api/all").await.unwrap_err().0, 403);
+        assert_eq!(status(of_reader("/api/unknown").await.unwrap()).await, 404);
+        assert_eq!(status(admitted(&access, request("/page/1", &[])).await.unwrap()).await, 200);
+        assert_eq!(admitted(&access, request("/page/1/more", &[])).await.unwrap_err().0, 401);
+    }
+
+    #[tokio::test]
     async fn who_sees_all_tenants_must_be_for_all() {
         let folder = tempfile::tempdir().unwrap();
         let credentials_file = folder.path().join("credentials.yaml");
@@ -332,6 +398,7 @@ mod tests {
         let config = Config { modes: vec![Mode::Tokens], credentials_file, ..Config::default() };
         let surroundings = Surroundings { multitenancy_enabled: true, ..Surroundings::default() };
         let access = Access::open(config, surroundings).await.unwrap();
+        drop(access.serve(Routes::default().route("/api/overrides", Need::Caller(Verb::Admin), get(""))));
         for (secret, path, status) in [
             (&of_shop, "/api/overrides", 200),
             (&of_shop, "/metrics", 403),

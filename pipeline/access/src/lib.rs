@@ -1,8 +1,8 @@
 //! Who may do what at the ports of a process.
 //! Owns: the credentials of callers, what each of them permits, and refusing all others before any route sees them.
 //! Does not own: listening and TLS (vivace-runtime), applying a mask to a query (vivace-query-frontend).
-//! Guarantee: a request that passes names only tenants that its caller may use. What no rule knows needs the verb
-//! `admin`.
+//! Guarantee: a request that passes names only tenants that its caller may use. A route cannot be added without
+//! saying what it needs.
 
 mod config;
 mod credentials;
@@ -10,6 +10,7 @@ mod guard;
 mod jwt;
 mod permissions;
 mod refusal;
+mod routes;
 mod rules;
 mod secret_hash;
 
@@ -17,4 +18,5 @@ pub use config::{Config, Mode};
 pub use credentials::new_entry;
 pub use guard::{Access, AccessError, Surroundings};
 pub use permissions::{Mask, Verb};
-pub use rules::Port;
+pub use routes::Routes;
+pub use rules::{Need, Port};

@@ -44,7 +44,7 @@ impl Reason {
         let text = match self {
             // The same for pages of operators and for paths that do not exist. Most who ask for them need another
             // address, not the verb admin.
-            Self::Verb if need == Need::Operator => {
+            Self::Verb if need.is_for_operators() => {
                 "there is nothing here for these credentials: queries go to paths below /api, spans to the ports \
                  4317 and 4318"
             }
@@ -54,7 +54,7 @@ impl Reason {
             }
             Self::Missing => "credentials are missing",
             Self::Unknown => "these credentials are not valid",
-            Self::Tenant if need == Need::Operator => {
+            Self::Tenant if need.is_for_operators() => {
                 "this tells about all tenants, and these credentials are for some of them only"
             }
             Self::Tenant => "these credentials are not for this tenant (X-Scope-OrgID)",

@@ -1,7 +1,8 @@
-//! What each path of a port needs.
-//! Guarantee: a path that no rule names needs the verb `admin` for all tenants, so a new page is never open by mistake.
+//! What a request needs.
+//! Owns: the needs of whole ports, of services of gRPC, and of the pages that every process has.
+//! Does not own: the needs of the routes that stages add to the HTTP port; they carry them (`routes.rs`).
+//! Guarantee: a path that no rule and no route names needs the verb `admin` for all tenants, or answers 404.
 
-use axum::http::Method;
 use axum::http::request::Parts;
 use vivace_runtime::is_health_probe;
 
@@ -11,14 +12,6 @@ use crate::permissions::Verb;
 const STAGES: &str = "/vivace.internal.";
 /// The streams of the query API.
 const STREAMS: &str = "/tempopb.StreamingQuerier/";
-/// The one path of the query API that is there without `api/`, too.
-const SERVICES: &str = "status/services";
-/// The one path of the query API that tells about all tenants.
-const OVERVIEW: &str = "status/overview";
-/// The views of the web page, and the folders of its other files. They have no data, and one of them asks for
-/// credentials.
-const VIEWS: [&str; 7] = ["", "/", "/search", "/compare", "/services", "/status", "/login"];
-const FOLDERS: [&str; 2] = ["/trace/", "/assets/"];
 /// Checks of health over gRPC.
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
@@ -50,8 +43,8 @@ impl Port {
 
 /// What a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Need {
-    /// Nothing: it tells no more than that the process is there.
+pub enum Need {
+    /// Nothing: the answer is the same for everybody.
     Nothing,
     /// The credential of a stage.
     Stage,
@@ -59,29 +52,33 @@ pub(crate) enum Need {
     Caller(Verb),
     /// A caller who may look after the process: the answer tells about all tenants.
     Operator,
+    /// An operator, or a stage: a query-frontend adds up the metrics of all stages.
+    OperatorOrStage,
 }
 
 impl Need {
-    /// `api_prefix` is the path before `/api`.
-    pub(crate) fn of(port: Port, api_prefix: &str, request: &Parts) -> Self {
+    /// What the query API needs.
+    pub const READ: Self = Self::Caller(Verb::Read);
+
+    /// The need that a rule gives; none if it is up to the route.
+    pub(crate) fn by_rule(port: Port, request: &Parts) -> Option<Self> {
         let path = request.uri.path();
-        let api = below_api(api_prefix, path).filter(|_| port == Port::Http);
-        if is_health_probe(request) || path.starts_with(HEALTH) {
-            return Self::Nothing;
+        match port {
+            _ if is_health_probe(request) || path.starts_with(HEALTH) => Some(Self::Nothing),
+            _ if path.starts_with(STAGES) => Some(Self::Stage),
+            Port::Otlp => Some(Self::Caller(Verb::Write)),
+            _ if path == "/metrics" => Some(Self::OperatorOrStage),
+            Port::Http | Port::Grpc if path.starts_with(STREAMS) => Some(Self::READ),
+            Port::Grpc | Port::Admin => Some(Self::Operator),
+            Port::Http => None,
         }
-        if path.starts_with(STAGES) {
-            return Self::Stage;
-        }
-        let reads = request.method == Method::GET || request.method == Method::HEAD;
-        match (port, api) {
-            (Port::Otlp, _) => Self::Caller(Verb::Write),
-            (Port::Http | Port::Grpc, _) if path.starts_with(STREAMS) => Self::Caller(Verb::Read),
-            (Port::Http, None) if reads && is_web_page(api_prefix, path) => Self::Nothing,
-            (_, Some(OVERVIEW)) => Self::Operator,
-            (_, Some(path)) if reads && !path.starts_with("overrides") => Self::Caller(Verb::Read),
-            (_, Some(_)) => Self::Caller(Verb::Admin),
-            (Port::Http | Port::Grpc | Port::Admin, None) => Self::Operator,
-        }
+    }
+
+    /// The need of a path of the HTTP port that no route of a stage has. Clients find out by a 404 what the query API
+    /// lacks, so those who may read get it.
+    pub(crate) fn without_route(api_prefix: &str, path: &str) -> Self {
+        let below = path.strip_prefix(api_prefix).map(|path| path.trim_start_matches('/'));
+        if below.is_some_and(|path| path.starts_with("api/")) { Self::READ } else { Self::Operator }
     }
 
     /// What the caller must be permitted to do; none if it need not be known.
@@ -89,21 +86,14 @@ impl Need {
         match self {
             Self::Nothing | Self::Stage => None,
             Self::Caller(verb) => Some(verb),
-            Self::Operator => Some(Verb::Admin),
+            Self::Operator | Self::OperatorOrStage => Some(Verb::Admin),
         }
     }
-}
 
-fn is_web_page(api_prefix: &str, path: &str) -> bool {
-    let is_file = |path: &str| VIEWS.contains(&path) || FOLDERS.iter().any(|folder| path.starts_with(folder));
-    path == "/" || path.strip_prefix(api_prefix).is_some_and(is_file)
-}
-
-/// The rest of a path of the query API.
-fn below_api<'a>(api_prefix: &str, path: &'a str) -> Option<&'a str> {
-    // The configured URL of a data source may end with a slash.
-    let path = path.strip_prefix(api_prefix)?.trim_start_matches('/');
-    path.strip_prefix("api/").or_else(|| (path == SERVICES).then_some(path))
+    /// Whether the answer tells about all tenants.
+    pub(crate) const fn is_for_operators(self) -> bool {
+        matches!(self, Self::Operator | Self::OperatorOrStage)
+    }
 }
 
 #[cfg(test)]
@@ -112,59 +102,40 @@ mod tests {
 
     use super::*;
 
-    fn need(port: Port, method: &str, path: &str) -> Need {
-        let (parts, ()) = Request::builder().method(method).uri(path).body(()).unwrap().into_parts();
-        Need::of(port, "", &parts)
-    }
-
     #[test]
-    fn what_no_rule_names_is_for_operators() {
-        let (write, read, admin) = [Verb::Write, Verb::Read, Verb::Admin].map(Need::Caller).into();
-        for (port, method, path, expected) in [
-            (Port::Otlp, "POST", "/v1/traces", write),
-            (Port::Otlp, "GET", "/anything", write),
-            (Port::Http, "GET", "/api/search", read),
-            (Port::Http, "GET", "//api/search", read),
-            (Port::Http, "POST", "/api/overrides", admin),
-            (Port::Http, "GET", "/api/overrides", admin),
-            (Port::Http, "GET", "/api/status/overview", Need::Operator),
-            (Port::Http, "GET", "//api/status/overview", Need::Operator),
-            (Port::Http, "GET", "/status", Need::Nothing),
-            (Port::Http, "GET", "/trace/1", Need::Nothing),
-            (Port::Http, "POST", "/trace/1", Need::Operator),
-            (Port::Admin, "GET", "/status", Need::Operator),
-            (Port::Http, "GET", "/apis", Need::Operator),
-            (Port::Http, "GET", "/metrics", Need::Operator),
-            (Port::Http, "GET", "/status/config", Need::Operator),
-            (Port::Http, "GET", "/status/services", read),
-            (Port::Http, "GET", "/status/services/more", Need::Operator),
-            (Port::Admin, "GET", "/status/services", Need::Operator),
-            (Port::Grpc, "GET", "/api/search", Need::Operator),
-            (Port::Http, "POST", "/tempopb.StreamingQuerier/Search", read),
-            (Port::Grpc, "POST", "/tempopb.StreamingQuerier/Search", read),
-            (Port::Grpc, "POST", "/new.Service/Call", Need::Operator),
-            (Port::Grpc, "POST", "/vivace.internal.v1.Querier/Search", Need::Stage),
-            (Port::Http, "POST", "/vivace.internal.v1.Querier/Search", Need::Stage),
-            (Port::Grpc, "POST", "/grpc.health.v1.Health/Check", Need::Nothing),
-            (Port::Http, "GET", "/live", Need::Nothing),
-            (Port::Http, "GET", "/ready", Need::Nothing),
-            (Port::Http, "GET", "/ready?detail", Need::Operator),
-            (Port::Admin, "GET", "/metrics", Need::Operator),
+    fn what_no_rule_and_no_route_names_is_for_operators() {
+        let write = Need::Caller(Verb::Write);
+        for (port, path, expected) in [
+            (Port::Otlp, "/v1/traces", write),
+            (Port::Otlp, "/metrics", write),
+            (Port::Http, "/api/unknown", Need::READ),
+            (Port::Http, "//api/unknown", Need::READ),
+            (Port::Http, "/apis", Need::Operator),
+            (Port::Http, "/status/config", Need::Operator),
+            (Port::Admin, "/status", Need::Operator),
+            (Port::Admin, "/api/search", Need::Operator),
+            (Port::Grpc, "/api/search", Need::Operator),
+            (Port::Http, "/tempopb.StreamingQuerier/Search", Need::READ),
+            (Port::Grpc, "/tempopb.StreamingQuerier/Search", Need::READ),
+            (Port::Grpc, "/new.Service/Call", Need::Operator),
+            (Port::Grpc, "/vivace.internal.v1.Querier/Search", Need::Stage),
+            (Port::Http, "/vivace.internal.v1.Querier/Search", Need::Stage),
+            (Port::Grpc, "/grpc.health.v1.Health/Check", Need::Nothing),
+            (Port::Http, "/live", Need::Nothing),
+            (Port::Http, "/ready", Need::Nothing),
+            (Port::Http, "/ready?detail", Need::Operator),
+            (Port::Http, "/metrics", Need::OperatorOrStage),
+            (Port::Admin, "/metrics", Need::OperatorOrStage),
         ] {
-            assert_eq!(need(port, method, path), expected, "{port:?} {method} {path}");
+            let (request, ()) = Request::builder().uri(path).body(()).unwrap().into_parts();
+            let need = Need::by_rule(port, &request).unwrap_or(Need::without_route("", request.uri.path()));
+            assert_eq!(need, expected, "{port:?} {path}");
         }
     }
 
     #[test]
     fn the_api_may_have_a_prefix() {
-        let need = |path: &str| {
-            let (parts, ()) = Request::builder().uri(path).body(()).unwrap().into_parts();
-            Need::of(Port::Http, "/tempo", &parts)
-        };
-        assert_eq!(need("/tempo/api/echo"), Need::Caller(Verb::Read));
-        assert_eq!(need("/tempo/status/services"), Need::Caller(Verb::Read));
-        assert_eq!(need("/api/echo"), Need::Operator);
-        assert_eq!(["/", "/tempo", "/tempo/search"].map(need), [Need::Nothing; 3]);
-        assert_eq!(need("/search"), Need::Operator);
+        assert_eq!(Need::without_route("/tempo", "/tempo/api/unknown"), Need::READ);
+        assert_eq!(Need::without_route("/tempo", "/api/unknown"), Need::Operator);
     }
 }

@@ -6,7 +6,7 @@ use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{MethodRouter, get};
 use axum::{Extension, Router};
 use parking_lot::Mutex;
 use prometheus_client::encoding::text;
@@ -58,7 +58,6 @@ pub fn admin_router(state: AdminState) -> Router {
 ///
 /// `/live` succeeds whenever the process can answer requests: a process that waits for its bucket must not be killed.
 pub fn health_router(state: AdminState) -> Router {
-    let metrics = metrics_router("/metrics", Arc::clone(&state.registry));
     Router::new()
         .route("/live", get("alive\n"))
         .route("/ready", get(ready))
@@ -66,13 +65,13 @@ pub fn health_router(state: AdminState) -> Router {
             "/status/version",
             get(|State(state): State<AdminState>| async move { state.build.to_string() }),
         )
+        .route("/metrics", metrics_page(Arc::clone(&state.registry)))
         .with_state(state)
-        .merge(metrics)
 }
 
 /// A page with the metrics of a registry.
-pub fn metrics_router(path: &str, registry: SharedRegistry) -> Router {
-    Router::new().route(path, get(metrics)).with_state(registry)
+pub fn metrics_page<S: Clone + Send + Sync + 'static>(registry: SharedRegistry) -> MethodRouter<S> {
+    get(metrics).with_state(registry)
 }
 
 /// Whether the request is a probe of health: `/live`, or `/ready` without details. Anybody may send it.

@@ -27,7 +27,7 @@ mod watched;
 mod yaml;
 
 pub use admin::{
-    AdminState, SharedRegistry, admin_router, health_router, is_health_probe, metrics_router, new_registry,
+    AdminState, SharedRegistry, admin_router, health_router, is_health_probe, metrics_page, new_registry,
 };
 pub use build_info::BuildInfo;
 pub use colors::has_colors;

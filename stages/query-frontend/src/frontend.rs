@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use vivace_access::Routes;
 use vivace_ledger::{PartitionState, ViewKeeper};
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
@@ -125,8 +125,8 @@ impl QueryFrontend {
     }
 
     /// The routes of the API, and of its streams over gRPC.
-    pub fn router(&self) -> Router {
-        self.0.tempo.router()
+    pub fn routes(&self) -> Routes {
+        self.0.tempo.routes()
     }
 
     /// The streams of the API as a gRPC service.

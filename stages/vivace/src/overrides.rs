@@ -26,7 +26,7 @@ use vivace_compactor::Retention;
 use vivace_model::{Limits, Overrides, QueryLimits, RetentionLimits, TenantLimits, TenantOverrides};
 use vivace_runtime::{Readiness, Watched, from_yaml};
 
-pub(crate) use self::api::router;
+pub(crate) use self::api::routes;
 pub(crate) use self::config::LimitsConfig;
 use self::stored::StoredOverrides;
 use crate::settings::Settings;

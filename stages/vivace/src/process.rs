@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tracing::info;
-use vivace_access::{Access, Port};
+use vivace_access::{Access, Need, Port};
 use vivace_memory::{Governor, MemoryCollector};
 use vivace_model::SystemClock;
 use vivace_proto::owners::LOCAL_ADDRESS;
@@ -268,8 +268,8 @@ async fn start_stages(
         let serve = |shutdown| servers::serve(server, shutdown);
         supervisor.spawn_on(&queries, Phase::Serve as u8, "grpc", serve);
     }
-    let api = offers.api.map(|api| api.route(&receivers, get(Json(otlp_ports))));
-    routes.http.set(traced(api.unwrap_or_default()).merge(offers.pages));
+    let api = offers.api.map(|api| api.route(&receivers, Need::READ, get(Json(otlp_ports))));
+    routes.http.set(ports.access.serve(api.unwrap_or_default().layered(traced).merge(offers.pages)));
     routes.admin.set(offers.admin);
     Ok(supervisor)
 }

@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -23,6 +22,7 @@ use prometheus_client::encoding::text;
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
+use vivace_access::{Need, Routes};
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::Clock;
 use vivace_query_frontend::QueryFrontend;
@@ -64,12 +64,12 @@ struct Status {
 }
 
 /// The route, below the prefix of the query API.
-pub(crate) fn router(settings: &Settings, observed: Observed) -> Router {
+pub(crate) fn routes(settings: &Settings, observed: Observed) -> Routes {
     let Settings { query_frontend: config, process, access, topics, .. } = settings;
     let path = format!("{}/api/status/overview", config.http_api_prefix);
     // A proxy that checks callers lets each of them use the whole API.
     if !config.status_enabled.unwrap_or(access.is_on() || !process.multitenancy_enabled) {
-        return Router::new().route(&path, get((StatusCode::FORBIDDEN, SWITCHED_OFF)));
+        return Routes::default().route(&path, Need::Operator, get((StatusCode::FORBIDDEN, SWITCHED_OFF)));
     }
     let sources = Sources {
         names: config.status_sources.clone(),
@@ -77,7 +77,7 @@ pub(crate) fn router(settings: &Settings, observed: Observed) -> Router {
         own: process.http_listen,
     };
     let status = Status { observed, topics: topics.clone(), sources, last: Mutex::default() };
-    Router::new().route(&path, get(show)).with_state(Arc::new(status))
+    Routes::default().route(&path, Need::Operator, get(show).with_state(Arc::new(status)))
 }
 
 async fn show(State(status): State<Arc<Status>>) -> Response {

@@ -2,11 +2,11 @@
 //! Owns: its addresses, caching, compression and security headers.
 //! Does not own: any data. The page asks the public API, so its files are the same for everybody.
 
-use axum::Router;
 use axum::extract::Path;
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use vivace_access::{Need, Routes};
 use xxhash_rust::xxh3::xxh3_64;
 
 // `INDEX` and `ASSETS`.
@@ -25,21 +25,23 @@ const SECURITY: [(HeaderName, &str); 3] = [
 /// The encodings that the build makes, best first, with the endings of their files.
 const ENCODINGS: [(&str, &str); 2] = [("br", ".br"), ("gzip", ".gz")];
 
-/// The routes of the page, below `prefix`, which is empty or begins with a slash.
-pub fn router(prefix: &str) -> Router {
-    let mut router = Router::new().route(&format!("{prefix}/assets/{{name}}"), get(asset));
+/// The routes of the page, below `prefix`, which is empty or begins with a slash. They are open to everybody: they
+/// have no data, and one of them asks for credentials.
+pub fn routes(prefix: &str) -> Routes {
+    let mut routes = Routes::default().route(&format!("{prefix}/assets/{{name}}"), Need::Nothing, get(asset));
     for view in VIEWS {
         // A relative base also holds behind a proxy that takes a prefix away.
         let base = format!("./{}", "../".repeat(view.matches('/').count() - 1));
         let page = INDEX.replace("<base href=\"/\"", &format!("<base href=\"{base}\""));
         let answer = move |headers: HeaderMap| std::future::ready(index(page, &headers));
-        router = router.route(&format!("{prefix}{view}"), get(answer));
+        routes = routes.route(&format!("{prefix}{view}"), Need::Nothing, get(answer));
     }
     if let Some((_, last)) = prefix.rsplit_once('/') {
-        let to = |address: String| get(Redirect::temporary(&address));
-        router = router.route("/", to(format!(".{prefix}/"))).route(prefix, to(format!("./{last}/")));
+        for (path, address) in [("/", format!(".{prefix}/")), (prefix, format!("./{last}/"))] {
+            routes = routes.route(path, Need::Nothing, get(Redirect::temporary(&address)));
+        }
     }
-    router
+    routes
 }
 
 /// The document of all views. Browsers ask each time whether it is still the same.
@@ -108,7 +110,7 @@ mod tests {
 
     async fn ask(prefix: &str, path: &str, header: (&str, &str)) -> (Parts, Bytes) {
         let request = Request::get(path).header(header.0, header.1).body(Body::empty()).unwrap();
-        let (head, body) = router(prefix).oneshot(request).await.unwrap().into_parts();
+        let (head, body) = axum::Router::from(routes(prefix)).oneshot(request).await.unwrap().into_parts();
         (head, to_bytes(body, usize::MAX).await.unwrap())
     }
 

@@ -13,8 +13,9 @@ mod visible;
 
 use std::sync::Arc;
 
-use axum::Router;
+use axum::routing::any_service;
 use tonic::server::NamedService;
+use vivace_access::{Need, Routes};
 use vivace_memory::Governor;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::FoundTags;
@@ -46,10 +47,10 @@ pub(crate) struct Tempo {
 
 impl Tempo {
     /// The routes of the API, and of its streams over gRPC.
-    pub(crate) fn router(self: &Arc<Self>) -> Router {
+    pub(crate) fn routes(self: &Arc<Self>) -> Routes {
         // Tonic's own router would answer unknown paths with gRPC errors.
         let calls = format!("/{}/{{*call}}", <StreamingQuerierServer<StreamingApi> as NamedService>::NAME);
-        http::router(Arc::clone(self)).route_service(&calls, self.streaming_server())
+        http::routes(self).route(&calls, Need::READ, any_service(self.streaming_server()))
     }
 
     /// The streams of the API as a gRPC service.

@@ -257,7 +257,9 @@ impl Guarded {
         let config = AccessConfig { modes: vec![Mode::Tokens], credentials_file, ..AccessConfig::default() };
         let surroundings = Surroundings { multitenancy_enabled: true, ..Surroundings::default() };
         let access = Access::open(config, surroundings).await.unwrap();
-        Self { fixture: filled(more).await, access, secrets }
+        let mut fixture = filled(more).await;
+        fixture.router = access.serve(fixture.routes.clone());
+        Self { fixture, access, secrets }
     }
 
     /// Status and text of an answer. An error of gRPC has no text.

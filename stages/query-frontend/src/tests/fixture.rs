@@ -106,6 +106,7 @@ pub(super) struct Fixture {
     pub(super) querier: Querier,
     pub(super) metrics: Metrics,
     pub(super) router: Router,
+    pub(super) routes: vivace_access::Routes,
     pub(super) streaming: StreamingApi,
     pub(super) tasks: JoinSet<()>,
     pub(super) readiness: Readiness,
@@ -182,7 +183,7 @@ impl Fixture {
             metrics: metrics.clone(),
         };
         let frontend = QueryFrontend::new(options.config, dependencies);
-        let router = frontend.router();
+        let routes = frontend.routes();
         let streaming = frontend.streaming_api();
         let mut tasks = JoinSet::new();
         let readiness = Readiness::default();
@@ -204,7 +205,8 @@ impl Fixture {
             ingester,
             querier,
             metrics,
-            router,
+            router: routes.clone().into(),
+            routes,
             streaming,
             tasks,
             readiness,

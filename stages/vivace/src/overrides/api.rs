@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use axum::Json;
-use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::{HeaderMap, StatusCode, Uri, header};
@@ -14,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use serde_json::{Value, json};
 use tracing::info;
+use vivace_access::{Need, Routes, Verb};
 use vivace_model::{TenantError, TenantId, causes};
 
 use super::LimitSources;
@@ -37,16 +37,12 @@ struct Refusal(StatusCode, String);
 type Answer = Result<Response, Refusal>;
 
 /// The route, below the prefix of the query API.
-pub(crate) fn router(settings: &Settings, sources: Arc<LimitSources>) -> Router {
+pub(crate) fn routes(settings: &Settings, sources: Arc<LimitSources>) -> Routes {
     let api = Api { sources, multitenancy_enabled: settings.process.multitenancy_enabled };
-    let routes = Router::new()
-        .route("/api/overrides", get(show).post(replace).patch(merge).delete(remove))
-        .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-        .with_state(api);
-    match settings.query_frontend.http_api_prefix.as_str() {
-        "" => routes,
-        prefix => Router::new().nest(prefix, routes),
-    }
+    let path = format!("{}/api/overrides", settings.query_frontend.http_api_prefix);
+    let methods = get(show).post(replace).patch(merge).delete(remove);
+    let handler = methods.layer(DefaultBodyLimit::max(BODY_BYTES_MAX)).with_state(api);
+    Routes::default().route(&path, Need::Caller(Verb::Admin), handler)
 }
 
 /// With `scope=merged`, what is in force, whoever has set it.

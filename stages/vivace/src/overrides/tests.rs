@@ -244,7 +244,7 @@ impl Fixture {
         ]);
         let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
         let open = || LimitSources::open(&settings, Arc::clone(&store)).unwrap();
-        Self { routers: [(); 2].map(|()| router(&settings, Arc::new(open()))), follower: open() }
+        Self { routers: [(); 2].map(|()| routes(&settings, Arc::new(open())).into()), follower: open() }
     }
 
     /// Status, ETag and JSON of an answer to tenant `a`.

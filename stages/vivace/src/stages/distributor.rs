@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use futures::FutureExt;
-use vivace_access::Port;
+use vivace_access::{Need, Port};
 use vivace_distributor::{Distributor, FAIL_POINTS, Metrics, UsageMetrics};
 use vivace_memory::{Claim, Demand, Part};
 use vivace_model::{ByteSize, Random};
-use vivace_runtime::{SharedRegistry, metrics_router};
+use vivace_runtime::{SharedRegistry, metrics_page};
 
 use super::{OtlpPorts, Phase, RunsOn, StageSpec, Wiring, demand};
 use crate::settings::Settings;
@@ -72,7 +72,7 @@ async fn start(wiring: &mut Wiring) -> Result<()> {
     let mut distributor =
         distributor.limits(wiring.limits.clone()).usage_metrics(UsageMetrics::new(&mut usage.lock()));
     let pages = std::mem::take(&mut wiring.offers.pages);
-    wiring.offers.pages = pages.merge(metrics_router("/usage_metrics", usage));
+    wiring.offers.pages = pages.route("/usage_metrics", Need::Operator, metrics_page(usage));
     // The embedded log has one distributor, to which global rates belong alone.
     if !wiring.embedded {
         distributor = distributor.usage_topic(topics.usage.clone(), &Random::from_system());

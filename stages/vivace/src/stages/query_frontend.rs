@@ -77,7 +77,7 @@ fn start(wiring: &mut Wiring) {
         metrics: Metrics::new(&mut wiring.registry.lock()),
     };
     let frontend = QueryFrontend::new(query_frontend, dependencies);
-    let overrides = overrides::router(&wiring.settings, Arc::clone(&wiring.limit_sources));
+    let overrides = overrides::routes(&wiring.settings, Arc::clone(&wiring.limit_sources));
     let observed = Observed {
         frontend: frontend.clone(),
         stages: stages.iter().map(|stage| stage.name).collect(),
@@ -88,11 +88,11 @@ fn start(wiring: &mut Wiring) {
         client: wiring.client.clone(),
         clock: Arc::clone(&wiring.clock),
     };
-    let status = status::router(&wiring.settings, observed);
-    let api = serve_on_runtime(wiring.queries.clone(), frontend.router().merge(status));
+    let status = status::routes(&wiring.settings, observed);
+    let api = frontend.routes().merge(status).layered(|api| serve_on_runtime(wiring.queries.clone(), api));
     let prefix = &wiring.settings.query_frontend.http_api_prefix;
     wiring.offers.api = Some(api.merge(overrides));
-    wiring.offers.pages = take(&mut wiring.offers.pages).merge(vivace_web::router(prefix));
+    wiring.offers.pages = take(&mut wiring.offers.pages).merge(vivace_web::routes(prefix));
     wiring.offers.grpc.add_service(frontend.streaming_server());
     let ready = wiring.readiness.check(QUERY_FRONTEND.name);
     wiring.spawn(&QUERY_FRONTEND, |shutdown| frontend.run(ready, shutdown));

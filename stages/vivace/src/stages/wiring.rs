@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
+use vivace_access::Routes;
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::{Clock, Limits};
@@ -64,9 +65,9 @@ pub(crate) struct Offers {
     /// Services for the gRPC port.
     pub(crate) grpc: RoutesBuilder,
     /// The query API, for the HTTP port.
-    pub(crate) api: Option<Router>,
+    pub(crate) api: Option<Routes>,
     /// Other pages for the HTTP port.
-    pub(crate) pages: Router,
+    pub(crate) pages: Routes,
     /// Pages for operators, for a port of their own.
     pub(crate) admin: Router,
     /// Where the distributor listens.

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{self, Next};
@@ -16,6 +15,7 @@ use tokio::time::Instant;
 use tower_http::CompressionLevel;
 use tower_http::compression::predicate::NotForContentType;
 use tower_http::compression::{CompressionLayer, DefaultPredicate, Predicate};
+use vivace_access::{Need, Routes};
 use vivace_runtime::WebPages;
 
 use crate::api::tempo::Tempo;
@@ -48,7 +48,7 @@ const CLIENT_GONE: u16 = 499;
 type Route = (&'static str, MethodRouter<Arc<Tempo>>);
 
 /// Tempo's routes, and our own.
-fn routes() -> Vec<Route> {
+fn table() -> Vec<Route> {
     let own = [outline_handlers::routes(), summary_handlers::routes()];
     tempo_routes().into_iter().chain(own.into_iter().flatten()).collect()
 }
@@ -75,13 +75,13 @@ fn tempo_routes() -> [Route; 13] {
 /// For the test that no route returns what its caller may not see.
 #[cfg(test)]
 pub(crate) fn paths() -> Vec<&'static str> {
-    routes().into_iter().map(|(path, _)| path).collect()
+    table().into_iter().map(|(path, _)| path).collect()
 }
 
 /// The web pages that may use the API. The server of its port must apply it, as it also refuses requests.
 #[must_use]
 pub fn web_pages(config: &Config) -> Option<WebPages> {
-    let paths = routes().into_iter().map(|(route, _)| {
+    let paths = table().into_iter().map(|(route, _)| {
         let start = route.split('{').next().unwrap_or(route);
         format!("{}{start}", config.http_api_prefix)
     });
@@ -89,30 +89,23 @@ pub fn web_pages(config: &Config) -> Option<WebPages> {
 }
 
 /// All routes, below the configured prefix. They accept GET only (405).
-pub(crate) fn router(api: Arc<Tempo>) -> Router {
-    let counted = |(route, handler): Route| {
+pub(crate) fn routes(api: &Arc<Tempo>) -> Routes {
+    let mut routes = Routes::default();
+    for (route, handler) in table() {
         let counter = RouteCounter { metrics: api.metrics.clone(), route };
-        (route, handler.layer(middleware::from_fn_with_state(counter, count)))
-    };
-    // To halve a large outline takes longer than to send it, and would keep an async thread busy.
-    let compressed =
-        DefaultPredicate::new().and(NotForContentType::const_new("application/vnd.vivace.outline"));
-    let router = routes()
-        .into_iter()
-        .map(counted)
-        .fold(Router::new(), |router, (route, handler)| {
-            // The configured URL of a data source may end with a slash.
-            router.route(&format!("/{route}"), handler.clone()).route(route, handler)
-        })
-        .layer(middleware::from_fn_with_state(Arc::clone(&api), run_in_flow))
-        .layer(
-            CompressionLayer::new().gzip(true).quality(CompressionLevel::Fastest).compress_when(compressed),
-        )
-        .with_state(Arc::clone(&api));
-    match api.config.http_api_prefix.as_str() {
-        "" => router,
-        prefix => Router::new().nest(prefix, router),
+        let handler =
+            handler.layer(middleware::from_fn_with_state(counter, count)).with_state(Arc::clone(api));
+        // The configured URL of a data source may end with a slash.
+        for slash in ["", "/"] {
+            let path = format!("{}{slash}{route}", api.config.http_api_prefix);
+            routes = routes.route(&path, Need::READ, handler.clone());
+        }
     }
+    // To halve a large outline takes longer than to send it, and would keep an async thread busy.
+    let worth_it = DefaultPredicate::new().and(NotForContentType::const_new(outline_handlers::CONTENT_TYPE));
+    let compression = CompressionLayer::new().gzip(true).quality(CompressionLevel::Fastest);
+    let in_flow = middleware::from_fn_with_state(Arc::clone(api), run_in_flow);
+    routes.layered(|router| router.layer(in_flow).layer(compression.compress_when(worth_it)))
 }
 
 /// Clients enable features by `version`, so our own version is a field of its own.

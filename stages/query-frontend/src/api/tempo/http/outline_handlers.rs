@@ -2,6 +2,8 @@
 
 mod outline_format;
 
+pub(super) use outline_format::CONTENT_TYPE;
+
 use std::io::{self, Write};
 use std::sync::Arc;
 
@@ -63,7 +65,7 @@ async fn outline(
         false => answer.write_binary(out),
     })?;
     if !as_json {
-        let content_type = HeaderValue::from_static(outline_format::CONTENT_TYPE);
+        let content_type = HeaderValue::from_static(CONTENT_TYPE);
         response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     }
     response.headers_mut().extend(description);

@@ -8,7 +8,7 @@ use vivace_model::TraceId;
 use crate::api::tempo::json::{self, Object};
 use crate::query::Outline;
 
-pub(super) const CONTENT_TYPE: &str = "application/vnd.vivace.outline";
+pub(crate) const CONTENT_TYPE: &str = "application/vnd.vivace.outline";
 const VERSION: u32 = 1;
 /// Columns start at multiples of this, so that browsers can view them as typed arrays without a copy.
 const ALIGNMENT: usize = 8;
