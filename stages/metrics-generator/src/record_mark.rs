@@ -1,5 +1,5 @@
 //! Tells a record from others at the same offset, as a topic has that lost its end or was created again
-//! (`docs/decisions/0024-offsets-belong-to-an-incarnation-of-the-topic.md`).
+//! (`docs/design/ledger.md#incarnations-of-a-topic`).
 
 use serde::{Deserialize, Serialize};
 use vivace_log::Record;

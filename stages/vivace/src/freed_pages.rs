@@ -1,8 +1,8 @@
 //! Returns freed memory to the kernel when the process comes near its limit.
 //! Owns: when that happens, and the calls to the allocator.
 //! Does not own: the accounting of memory that is in use (`vivace_memory`).
-//! The allocator keeps freed pages for ten seconds, since fresh ones cost time (decision 14). The kernel counts
-//! them against the limit of a container, and kills a process that passes it.
+//! The allocator keeps freed pages for ten seconds, since fresh ones cost time (`docs/design/memory.md`). The kernel
+//! counts them against the limit of a container, and kills a process that passes it.
 
 use std::convert::Infallible;
 use std::time::Duration;

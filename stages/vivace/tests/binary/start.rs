@@ -222,7 +222,7 @@ fn every_setting_that_the_documents_name_is_one() {
     let output = vivace(&["config"], &[]);
     let settings = String::from_utf8(output.stdout).unwrap();
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let pages = ["docs", "docs/decisions", "docs/formats"]
+    let pages = ["docs", "docs/design", "docs/formats"]
         .into_iter()
         .flat_map(|folder| std::fs::read_dir(root.join(folder)).unwrap())
         .map(|page| page.unwrap().path())
