@@ -17,7 +17,7 @@ use vivace_model::scan::TraceRuns;
 use self::columns::{gather, texts};
 use self::fragment::Fragment;
 use crate::BlockError;
-use crate::nested_set::{Node, Numbering};
+use crate::nested_set::{Node, Numbering, STRUCTURE_COLUMNS};
 use crate::schema::{
     DURATION_NANOS, KIND, NAME, NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, PARENT_SPAN_ID,
     ROOT_SERVICE_NAME, ROOT_SPAN_NAME, SPAN_ID, START_TIME, TRACE_ID, fixed_fields,
@@ -56,9 +56,7 @@ pub fn assemble(
     let selection = order(&spans, fragments)?;
     let runs = TraceRuns::new(selection.iter().map(|&(fragment, row)| &spans[fragment].traces[row]));
     let has = |name: &str| batches.iter().any(|batch| batch.column_by_name(name).is_some());
-    let structured =
-        [NESTED_SET_LEFT, NESTED_SET_RIGHT, NESTED_SET_PARENT, ROOT_SERVICE_NAME, ROOT_SPAN_NAME];
-    let structure = if structured.into_iter().any(has) {
+    let structure = if STRUCTURE_COLUMNS.into_iter().any(has) {
         structure(&spans, &selection, &runs)
     } else {
         Structure::default()

@@ -1,6 +1,14 @@
 //! Computes nested sets of a trace's spans, which reduce structural queries to comparing numbers.
 //! Owns: numbering traces that miss spans, repeat span ids or even have cycles.
 
+use crate::schema::{
+    NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, ROOT_SERVICE_NAME, ROOT_SPAN_NAME,
+};
+
+/// The columns that are computed from all spans of a trace.
+pub(crate) const STRUCTURE_COLUMNS: [&str; 5] =
+    [NESTED_SET_LEFT, NESTED_SET_RIGHT, NESTED_SET_PARENT, ROOT_SERVICE_NAME, ROOT_SPAN_NAME];
+
 /// The fields that determine a span's place in its trace.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Node {
@@ -48,7 +56,7 @@ impl SharedId {
 }
 
 const NONE: u32 = u32::MAX;
-/// Value of [`crate::schema::NESTED_SET_PARENT`] for a span without a parent.
+/// Value of [`NESTED_SET_PARENT`] for a span without a parent.
 const NO_PARENT: i32 = -1;
 /// Its value for a span whose parent is missing.
 const ORPHAN: i32 = 0;

@@ -1,45 +1,16 @@
-//! Dictionary columns from interned strings. They share the full dictionary, or copy the few values in use.
+//! Dictionary columns, from a number for each row and the values that the numbers refer to.
 
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, DictionaryArray, PrimitiveArray, StringArray};
-use arrow::buffer::{BooleanBuffer, NullBuffer, ScalarBuffer};
+use arrow::array::{ArrayRef, DictionaryArray, PrimitiveArray};
+use arrow::buffer::ScalarBuffer;
 use arrow::datatypes::Int32Type;
 use hashbrown::HashMap;
 pub(crate) use vivace_parquet::NULL;
 use vivace_parquet::nulls_by;
 
-use super::interner::Interner;
-
-/// The strings that the numbers refer to.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum StringSource<'a> {
-    /// A finished array that many batches share.
-    Shared(&'a ArrayRef),
-    /// A growing interner: the values in use are copied.
-    Growing(&'a Interner),
-}
-
-impl StringSource<'_> {
-    /// Builds a dictionary column from one number per row, [`NULL`] for none.
-    pub(crate) fn column(self, mut numbers: Vec<i32>) -> ArrayRef {
-        let values: ArrayRef = match self {
-            Self::Shared(values) => Arc::clone(values),
-            Self::Growing(interner) => {
-                let mut texts = Vec::new();
-                let mut taken = HashMap::new();
-                for number in numbers.iter_mut().filter(|number| **number != NULL) {
-                    *number = *taken.entry(*number).or_insert_with(|| {
-                        texts.push(interner.get(*number as u32));
-                        texts.len() as i32 - 1
-                    });
-                }
-                Arc::new(StringArray::from(texts))
-            }
-        };
-        dictionary_column(numbers, values)
-    }
-}
+/// With more than this many values for each row, a hash map is cheaper than a table of all values.
+const TABLE_VALUES_PER_ROW_MAX: usize = 16;
 
 /// Builds a dictionary column from one number per row, [`NULL`] for none, and the values they refer to.
 pub(crate) fn dictionary_column(mut numbers: Vec<i32>, values: ArrayRef) -> ArrayRef {
@@ -49,8 +20,39 @@ pub(crate) fn dictionary_column(mut numbers: Vec<i32>, values: ArrayRef) -> Arra
     Arc::new(DictionaryArray::try_new(keys, values).expect("numbers come from the interner of the values"))
 }
 
-/// The null buffer of a column with `rows` rows; none if every row has a value.
-pub(crate) fn nulls_of(rows: usize, valid: impl FnMut(usize) -> bool) -> Option<NullBuffer> {
-    let nulls = NullBuffer::new(BooleanBuffer::collect_bool(rows, valid));
-    (nulls.null_count() > 0).then_some(nulls)
+/// Numbers the values in use from 0, in order of first use, and calls `used` with the old number of each. The old
+/// numbers are below `values`; [`NULL`] stays.
+pub(super) fn renumber(numbers: &mut [i32], values: usize, mut used: impl FnMut(u32)) {
+    let mut count = 0;
+    let mut replace = |number: &mut i32, new: &mut i32| {
+        if *new == NULL {
+            used(*number as u32);
+            *new = count;
+            count += 1;
+        }
+        *number = *new;
+    };
+    let is_sparse = numbers.len() * TABLE_VALUES_PER_ROW_MAX < values;
+    let numbers = numbers.iter_mut().filter(|number| **number != NULL);
+    if is_sparse {
+        let mut new = HashMap::new();
+        numbers.for_each(|number| replace(number, new.entry(*number).or_insert(NULL)));
+    } else {
+        let mut new = vec![NULL; values];
+        numbers.for_each(|number| replace(number, &mut new[*number as usize]));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_numbered_by_first_use_however_many_there_are() {
+        for values in [10, 10_000] {
+            let (mut numbers, mut used) = ([7, NULL, 0, 7, 9, 0], Vec::new());
+            renumber(&mut numbers, values, |number| used.push(number));
+            assert_eq!((numbers, used), ([0, NULL, 1, 0, 2, 1], vec![7, 0, 9]));
+        }
+    }
 }

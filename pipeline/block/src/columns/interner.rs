@@ -1,5 +1,6 @@
 //! Interns the strings of one column as long as values repeat.
-//! Owns: de-duplication, checking UTF-8 (once per distinct value), and when to give up.
+//! Owns: de-duplication, checking UTF-8 (once per distinct value), when to give up, and whether a column copies
+//! or shares the strings.
 
 use std::hash::BuildHasher;
 use std::str::Utf8Error;
@@ -8,6 +9,8 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, StringArray};
 use arrow::buffer::{Buffer, OffsetBuffer, ScalarBuffer};
 use hashbrown::{DefaultHashBuilder, HashTable};
+
+use super::dictionaries::{dictionary_column, renumber};
 
 /// Lookups before it is first decided whether de-duplication pays.
 const TRIAL_LOOKUPS: u32 = 1024;
@@ -25,6 +28,8 @@ pub(crate) struct Interner {
     lookups: u32,
     distinct: bool,
     gives_up: bool,
+    /// All values, once [`Self::share`] has moved them here.
+    shared: Option<ArrayRef>,
 }
 
 impl Default for Interner {
@@ -37,6 +42,7 @@ impl Default for Interner {
             lookups: 0,
             distinct: true,
             gives_up: true,
+            shared: None,
         }
     }
 }
@@ -103,6 +109,25 @@ impl Interner {
         self.bytes.capacity() + 4 * self.offsets.capacity() + 5 * self.table.capacity()
     }
 
+    /// A dictionary column from one number per row, [`super::NULL`] for none. It has a copy of the values in use, or
+    /// all values if they are shared.
+    pub(super) fn column(&self, mut numbers: Vec<i32>) -> ArrayRef {
+        let values = self.shared.clone().unwrap_or_else(|| {
+            let mut used = Self::default();
+            renumber(&mut numbers, self.len(), |number| {
+                used.push(self.bytes(number));
+            });
+            used.into_array()
+        });
+        dictionary_column(numbers, values)
+    }
+
+    /// Moves the values, without copying them, into an array that all later columns share. Afterwards only
+    /// [`Self::column`] may be called.
+    pub(super) fn share(&mut self) {
+        self.shared = Some(std::mem::take(self).into_array());
+    }
+
     /// All values as an array, without copying them.
     pub(crate) fn into_array(self) -> ArrayRef {
         let offsets = OffsetBuffer::new(ScalarBuffer::from(self.offsets));
@@ -142,6 +167,18 @@ mod tests {
         assert_eq!(interner.get(1), "b");
         let array = interner.into_array();
         assert_eq!(array.as_string::<i32>().iter().flatten().collect::<Vec<_>>(), ["a", "b", ""]);
+    }
+
+    #[test]
+    fn columns_copy_the_values_in_use_until_all_are_shared() {
+        let mut interner = Interner::default();
+        assert_eq!(["a", "b", "c"].map(|value| interner.intern(value.as_bytes()).unwrap()), [0, 1, 2]);
+        let values =
+            |interner: &Interner| Arc::clone(interner.column(vec![2, 0, 2]).as_any_dictionary().values());
+        assert_eq!(values(&interner).as_string::<i32>(), &StringArray::from(vec!["c", "a"]));
+        interner.share();
+        assert_eq!(values(&interner).as_string::<i32>(), &StringArray::from(vec!["a", "b", "c"]));
+        assert!(values(&interner).to_data().ptr_eq(&values(&interner).to_data()));
     }
 
     #[test]

@@ -3,21 +3,21 @@
 
 use std::ops::Range;
 
+use vivace_otlp::value::AnyValue;
+
 use super::OpenBlock;
-use super::any_value::AnyValue;
 use super::attributes::AttributeValues;
-use super::folded_attributes::Folded;
 use super::items::item_bytes;
 use super::origins::Origins;
-use super::promote::Promotion;
+use super::promote::BatchColumns;
 use crate::schema::AttributeScope;
 
 /// Maximum bytes of the lists of a row group, unless a single row has more. Arrow's list offsets end at 2 GiB.
 pub(crate) const ROW_GROUP_BYTES_MAX: usize = 128 << 20;
 
 /// Row ranges in block order, each with at most `rows_max` rows and about [`ROW_GROUP_BYTES_MAX`].
-pub(super) fn row_groups(block: &OpenBlock, rows: &[u32], promotion: &Promotion) -> Vec<Range<usize>> {
-    let bytes = list_bytes(block, promotion);
+pub(super) fn row_groups(block: &OpenBlock, rows: &[u32], columns: &BatchColumns<'_>) -> Vec<Range<usize>> {
+    let bytes = list_bytes(block, columns);
     let rows_max = block.config.row_group_rows_max;
     let mut groups = Vec::with_capacity(rows.len().div_ceil(rows_max));
     let (mut start, mut sum) = (0, 0);
@@ -34,9 +34,9 @@ pub(super) fn row_groups(block: &OpenBlock, rows: &[u32], promotion: &Promotion)
 }
 
 /// Bytes of each row's lists, in order of arrival.
-fn list_bytes(block: &OpenBlock, promotion: &Promotion) -> Vec<u32> {
-    let resources = origin_bytes(AttributeScope::Resource, &block.resources, promotion);
-    let scopes = origin_bytes(AttributeScope::Instrumentation, &block.scopes, promotion);
+fn list_bytes(block: &OpenBlock, columns: &BatchColumns<'_>) -> Vec<u32> {
+    let resources = origin_bytes(AttributeScope::Resource, &block.resources, columns);
+    let scopes = origin_bytes(AttributeScope::Instrumentation, &block.scopes, columns);
     let origins = block.spans.resource.iter().zip(&block.spans.scope);
     let origins = origins.map(|(resource, scope)| resources[*resource as usize] + scopes[*scope as usize]);
     let mut bytes: Vec<u32> = origins.map(saturated).collect();
@@ -48,11 +48,7 @@ fn list_bytes(block: &OpenBlock, promotion: &Promotion) -> Vec<u32> {
     for (item, &row) in (0..).zip(&attributes.overflow_rows) {
         add(row, attributes.overflow.column_bytes(item));
     }
-    let mut promoted = vec![false; attributes.columns.len()];
-    for column in promotion.list.iter().filter(|promoted| promoted.scope == AttributeScope::Span) {
-        promoted[column.column] = true;
-    }
-    for (column, _) in attributes.columns.iter().zip(promoted).filter(|(_, promoted)| !promoted) {
+    for (_, column) in columns.span_overflow(block) {
         let text = matches!(column.values, AttributeValues::Strings(..));
         for (index, &row) in column.rows.iter().enumerate() {
             let value = if text { column.values.get(index) } else { AnyValue::Empty };
@@ -65,12 +61,8 @@ fn list_bytes(block: &OpenBlock, promotion: &Promotion) -> Vec<u32> {
 }
 
 /// Bytes that each resource or scope adds to each of its rows.
-fn origin_bytes(scope: AttributeScope, origins: &Origins, promotion: &Promotion) -> Vec<usize> {
-    let bytes = |origin: &super::origins::Origin| {
-        let attributes = origin.attributes.iter();
-        Folded::new(attributes.filter(|attribute| !promotion.has_column(scope, attribute))).row_bytes()
-    };
-    origins.list.iter().map(bytes).collect()
+fn origin_bytes(scope: AttributeScope, origins: &Origins, columns: &BatchColumns<'_>) -> Vec<usize> {
+    origins.list.iter().map(|origin| columns.origin_overflow(scope, origin).row_bytes()).collect()
 }
 
 fn saturated(bytes: usize) -> u32 {

@@ -1,0 +1,77 @@
+//! Columns from the resources or scopes of some rows. A value is looked up once per origin, and repeated for its rows.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, StringArray};
+use arrow::buffer::NullBuffer;
+use hashbrown::HashMap;
+use vivace_otlp::value::AnyValue;
+use vivace_parquet::nulls_by;
+
+use super::dictionaries::{NULL, dictionary_column, renumber};
+use super::origins::{Origin, Origins};
+
+/// The resources or scopes that some rows have.
+#[derive(Debug)]
+pub(super) struct UsedOrigins<'a> {
+    pub(super) list: Vec<&'a Origin>,
+    /// Position in `list` of each row's origin; [`NULL`] if it has none.
+    of_row: Vec<i32>,
+}
+
+impl<'a> UsedOrigins<'a> {
+    /// `numbers` has the number in `origins` for each row.
+    pub(super) fn new(origins: &'a Origins, numbers: impl Iterator<Item = Option<u32>>) -> Self {
+        let mut of_row: Vec<i32> = numbers.map(|number| number.map_or(NULL, u32::cast_signed)).collect();
+        let mut list = Vec::new();
+        renumber(&mut of_row, origins.list.len(), |number| list.push(&origins.list[number as usize]));
+        Self { list, of_row }
+    }
+
+    /// The position in `list` for each row. Every row must have an origin.
+    pub(super) fn positions(&self) -> impl Iterator<Item = usize> + Clone {
+        self.of_row.iter().map(|&position| position as usize)
+    }
+
+    /// The value of each row. `absent` is the value of rows without an origin.
+    pub(super) fn per_row<T: Copy>(&self, absent: T, value: impl FnMut(&'a Origin) -> T) -> Vec<T> {
+        let values: Vec<T> = self.list.iter().copied().map(value).collect();
+        self.of_row.iter().map(|&at| if at == NULL { absent } else { values[at as usize] }).collect()
+    }
+
+    /// A column of numbers or booleans, made by `new` from values and nulls.
+    pub(super) fn values<T: Copy + Default, V: From<Vec<T>>, A: Array + 'static>(
+        &self,
+        value: impl Fn(&'a Origin) -> Option<T>,
+        new: impl Fn(V, Option<NullBuffer>) -> A,
+    ) -> ArrayRef {
+        let values = self.per_row(T::default(), |origin| value(origin).unwrap_or_default());
+        let valid = self.per_row(false, |origin| value(origin).is_some());
+        Arc::new(new(values.into(), nulls_by(&valid, |valid| valid)))
+    }
+
+    /// A dictionary column, in which each text is once.
+    pub(super) fn texts(&self, text: impl Fn(&'a Origin) -> Option<&'a str>) -> ArrayRef {
+        let (mut texts, mut known) = (Vec::new(), HashMap::new());
+        let numbers = self.per_row(NULL, |origin| {
+            let Some(text) = text(origin) else { return NULL };
+            *known.entry(text).or_insert_with(|| {
+                texts.push(text);
+                texts.len() as i32 - 1
+            })
+        });
+        dictionary_column(numbers, Arc::new(StringArray::from(texts)))
+    }
+}
+
+/// The first value of a key.
+pub(super) fn attribute<'a>(origin: &'a Origin, key: &str) -> Option<AnyValue<'a>> {
+    let found = origin.attributes.iter().find(|attribute| *attribute.key == *key);
+    found.map(|attribute| attribute.value.as_any())
+}
+
+/// The text of a string value.
+pub(super) fn text_of(value: AnyValue<'_>) -> Option<&str> {
+    let AnyValue::String(text) = value else { return None };
+    Some(std::str::from_utf8(text).expect("checked when it was decoded"))
+}
