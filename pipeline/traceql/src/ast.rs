@@ -2,9 +2,13 @@
 //! Owns: the nodes and their names. Does not own: parsing (`parse`), which trees are valid (`validate`), their meaning
 //! (`plan`, `select`, `eval`).
 
+mod intrinsic;
+
 use std::sync::Arc;
 
 use vivace_model::schema::AttributeScope;
+
+pub use self::intrinsic::{Intrinsic, IntrinsicScope, IntrinsicType};
 
 /// A query: what it selects and how it should be run.
 #[derive(Clone, Debug, PartialEq)]
@@ -214,6 +218,14 @@ pub struct Attribute {
     pub written: Arc<str>,
 }
 
+impl Attribute {
+    /// Whether its values are known to be nanoseconds.
+    #[must_use]
+    pub fn is_duration(&self) -> bool {
+        self.target.intrinsic_type() == Some(IntrinsicType::Duration)
+    }
+}
+
 /// Which property of a span.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Target {
@@ -229,53 +241,14 @@ pub enum Target {
     Unscoped(Arc<str>),
 }
 
-/// Built-in properties. `duration` and `span:duration` are the same.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Intrinsic {
-    /// `duration`, `span:duration`.
-    Duration,
-    /// `name`, `span:name`.
-    Name,
-    /// `kind`, `span:kind`.
-    Kind,
-    /// `status`, `span:status`.
-    Status,
-    /// `statusMessage`, `span:statusMessage`.
-    StatusMessage,
-    /// `span:id`: 16 hex digits.
-    SpanId,
-    /// `span:parentID`: 16 hex digits, nil for a root.
-    ParentId,
-    /// `span:childCount`.
-    ChildCount,
-    /// `trace:id`: hex digits.
-    TraceId,
-    /// `traceDuration`, `trace:duration`.
-    TraceDuration,
-    /// `rootName`, `trace:rootName`.
-    RootName,
-    /// `rootServiceName`, `trace:rootService`.
-    RootServiceName,
-    /// `nestedSetLeft`.
-    NestedSetLeft,
-    /// `nestedSetRight`.
-    NestedSetRight,
-    /// `nestedSetParent`: -1 for a root.
-    NestedSetParent,
-    /// `event:name`.
-    EventName,
-    /// `event:timeSinceStart`.
-    EventTimeSinceStart,
-    /// `link:traceID`.
-    LinkTraceId,
-    /// `link:spanID`.
-    LinkSpanId,
-    /// `instrumentation:name`.
-    InstrumentationName,
-    /// `instrumentation:version`.
-    InstrumentationVersion,
-    /// `parent` alone: it parses, but validation rejects it.
-    Parent,
+impl Target {
+    /// The type of an intrinsic; none for attributes, which may have any.
+    pub(crate) const fn intrinsic_type(&self) -> Option<IntrinsicType> {
+        match self {
+            Self::Intrinsic(intrinsic) => Some(intrinsic.value_type()),
+            Self::Scoped(..) | Self::Event(_) | Self::Link(_) | Self::Unscoped(_) => None,
+        }
+    }
 }
 
 /// A number of a spanset.

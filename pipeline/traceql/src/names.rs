@@ -1,93 +1,12 @@
 //! Names in queries, URLs and results.
-//! Owns: names of intrinsics, statuses and kinds in both directions, and parsing attributes from tag names.
+//! Owns: names of statuses and kinds in both directions, and parsing attributes from tag names.
+//! Does not own: names of intrinsics (`ast`).
 
 use std::sync::Arc;
 
 use crate::ast::{Attribute, Intrinsic, Kind, Status, Target};
 use crate::lex;
 use crate::parse_error::ParseError;
-
-/// All spellings. The first one of each intrinsic is printed.
-const INTRINSICS: [(&str, Intrinsic); 30] = [
-    ("duration", Intrinsic::Duration),
-    ("span:duration", Intrinsic::Duration),
-    ("name", Intrinsic::Name),
-    ("span:name", Intrinsic::Name),
-    ("kind", Intrinsic::Kind),
-    ("span:kind", Intrinsic::Kind),
-    ("status", Intrinsic::Status),
-    ("span:status", Intrinsic::Status),
-    ("statusMessage", Intrinsic::StatusMessage),
-    ("span:statusMessage", Intrinsic::StatusMessage),
-    ("span:id", Intrinsic::SpanId),
-    ("span:parentID", Intrinsic::ParentId),
-    ("span:childCount", Intrinsic::ChildCount),
-    ("trace:id", Intrinsic::TraceId),
-    ("traceDuration", Intrinsic::TraceDuration),
-    ("trace:duration", Intrinsic::TraceDuration),
-    ("rootName", Intrinsic::RootName),
-    ("trace:rootName", Intrinsic::RootName),
-    ("rootServiceName", Intrinsic::RootServiceName),
-    ("trace:rootService", Intrinsic::RootServiceName),
-    ("nestedSetLeft", Intrinsic::NestedSetLeft),
-    ("nestedSetRight", Intrinsic::NestedSetRight),
-    ("nestedSetParent", Intrinsic::NestedSetParent),
-    ("event:name", Intrinsic::EventName),
-    ("event:timeSinceStart", Intrinsic::EventTimeSinceStart),
-    ("link:traceID", Intrinsic::LinkTraceId),
-    ("link:spanID", Intrinsic::LinkSpanId),
-    ("instrumentation:name", Intrinsic::InstrumentationName),
-    ("instrumentation:version", Intrinsic::InstrumentationVersion),
-    ("parent", Intrinsic::Parent),
-];
-
-/// Names under which intrinsics are listed as tags.
-pub const INTRINSIC_TAG_NAMES: [&str; 25] = [
-    "duration",
-    "event:name",
-    "event:timeSinceStart",
-    "instrumentation:name",
-    "instrumentation:version",
-    "kind",
-    "link:spanID",
-    "link:traceID",
-    "name",
-    "rootName",
-    "rootServiceName",
-    "span:duration",
-    "span:id",
-    "span:kind",
-    "span:name",
-    "span:parentID",
-    "span:status",
-    "span:statusMessage",
-    "status",
-    "statusMessage",
-    "trace:duration",
-    "trace:id",
-    "trace:rootName",
-    "trace:rootService",
-    "traceDuration",
-];
-
-impl Intrinsic {
-    /// Finds an intrinsic by any spelling.
-    #[must_use]
-    pub fn from_name(name: &str) -> Option<Self> {
-        INTRINSICS.iter().find(|(spelling, _)| *spelling == name).map(|(_, intrinsic)| *intrinsic)
-    }
-
-    /// The name that is printed.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        INTRINSICS.iter().find(|(_, intrinsic)| *intrinsic == self).map_or("", |(name, _)| name)
-    }
-
-    /// Finds an intrinsic by the text after `parent.`. `parent` is a normal key there.
-    pub(crate) fn of_parent(name: &str) -> Option<Self> {
-        Self::from_name(name).filter(|intrinsic| *intrinsic != Self::Parent)
-    }
-}
 
 impl Status {
     /// By number.
@@ -211,12 +130,6 @@ mod tests {
 
     #[test]
     fn names_are_found_in_both_directions() {
-        for (_, intrinsic) in INTRINSICS {
-            assert_eq!(Intrinsic::from_name(intrinsic.name()), Some(intrinsic));
-        }
-        for tag in INTRINSIC_TAG_NAMES {
-            assert!(matches!(Attribute::parse(tag).unwrap().target, Target::Intrinsic(_)), "{tag}");
-        }
         for number in 0..7 {
             assert_eq!(
                 Status::from_name(Status::from_number(number).name()),

@@ -6,8 +6,8 @@
 use std::fmt;
 
 use crate::ast::{
-    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
-    ScalarExpr, SpansetExpr, Stage, Target,
+    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, IntrinsicScope, Literal, MetricsExpr, MetricsFunction,
+    Pipeline, Query, ScalarExpr, SpansetExpr, Stage, Target,
 };
 use crate::parse_error::clip;
 use crate::{ParseError, parse, parse_lenient_filter};
@@ -185,7 +185,12 @@ impl Attribute {
     /// Whether it tells what other spans contain. Their times, services and places do not count.
     #[must_use]
     pub fn reveals_other_spans(&self) -> bool {
-        self.parent || self.target == Target::Intrinsic(Intrinsic::RootName)
+        match self.target {
+            _ if self.parent => true,
+            Target::Intrinsic(Intrinsic::RootServiceName) => false,
+            Target::Intrinsic(intrinsic) => intrinsic.scope() == IntrinsicScope::Root,
+            Target::Scoped(..) | Target::Event(_) | Target::Link(_) | Target::Unscoped(_) => false,
+        }
     }
 }
 

@@ -10,7 +10,7 @@ use super::node::Node;
 use super::operand::Operand;
 use super::predicate::Predicate;
 use crate::EvalError;
-use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Literal, Target};
+use crate::ast::{Attribute, BinaryOp, FieldExpr, IntrinsicType, Literal};
 
 /// Compiles a filter to a condition on a span.
 ///
@@ -150,9 +150,9 @@ fn test(op: BinaryOp, literal: &Literal, negated: bool) -> Result<Option<LeafTes
 
 /// Ids come in capitals too, and without leading zeros.
 fn id_literal(attribute: &Attribute, op: BinaryOp, literal: &Literal) -> Literal {
-    let digits = match attribute.target {
-        Target::Intrinsic(Intrinsic::TraceId | Intrinsic::LinkTraceId) => 32,
-        Target::Intrinsic(Intrinsic::SpanId | Intrinsic::ParentId | Intrinsic::LinkSpanId) => 16,
+    let digits = match attribute.target.intrinsic_type() {
+        Some(IntrinsicType::TraceId) => 32,
+        Some(IntrinsicType::SpanId) => 16,
         _ => return literal.clone(),
     };
     match literal {

@@ -46,7 +46,9 @@ pub(super) fn attribute(rest: &str) -> Result<Option<(Attribute, usize)>, String
         return Err(format!("expected the name of an attribute after {:?}", &rest[..prefix]));
     }
     let written = &rest[..prefix + length];
-    let intrinsic = if parent && scope.is_none() { Intrinsic::of_parent(&keyed[..length]) } else { None };
+    // Only `parent.` has no scope. After it, `parent` is a normal key.
+    let intrinsic = if scope.is_none() { Intrinsic::from_name(&keyed[..length]) } else { None };
+    let intrinsic = intrinsic.filter(|intrinsic| *intrinsic != Intrinsic::Parent);
     let target = intrinsic.map_or_else(|| scope_of_key(Arc::from(key)), Target::Intrinsic);
     Ok(Some((Attribute { parent, target, written: Arc::from(written) }, written.len())))
 }

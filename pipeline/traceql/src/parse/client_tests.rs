@@ -63,7 +63,11 @@ const DATA_SOURCE: [&str; 24] = [
 
 /// All listed tags.
 fn tags() -> impl Iterator<Item = &'static str> {
-    crate::INTRINSIC_TAG_NAMES.into_iter().chain(["resource.service.name", "event.exception.message", ".foo"])
+    crate::ast::Intrinsic::tag_names().into_iter().chain([
+        "resource.service.name",
+        "event.exception.message",
+        ".foo",
+    ])
 }
 
 #[test]

@@ -46,7 +46,7 @@ fn attribute() -> BoxedStrategy<Attribute> {
             other => Target::Scoped(vivace_model::schema::AttributeScope::ALL[usize::from(other) - 4], key),
         })
     });
-    let intrinsic = proptest::sample::select(crate::INTRINSIC_TAG_NAMES.to_vec());
+    let intrinsic = proptest::sample::select(Intrinsic::tag_names());
     prop_oneof![prop_oneof![written, intrinsic].prop_map(|name| Attribute::parse(name).unwrap()), scoped]
         .boxed()
 }

@@ -9,7 +9,7 @@ use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{self, AttributeScope};
 
 use crate::Lists;
-use crate::ast::{Attribute, Intrinsic, Kind, Status, Target};
+use crate::ast::{Attribute, Intrinsic, IntrinsicScope, IntrinsicType, Kind, Status, Target};
 use crate::eval::{Leaf, LeafTest, Node, Operand, Predicate, TextTest};
 use crate::select::{Scalar, Selector, SelectorStage, Spansets};
 use crate::spans::UNSET;
@@ -148,7 +148,7 @@ fn exist(operands: &[&Operand]) -> (Condition, Row) {
 fn leaf(found: &Leaf) -> (Condition, Row) {
     let row = match (&found.attribute.target, found.attribute.parent) {
         (_, true) => Row::Some,
-        (Target::Intrinsic(Intrinsic::RootName | Intrinsic::RootServiceName), _) => Row::Root,
+        (Target::Intrinsic(intrinsic), _) if intrinsic.scope() == IntrinsicScope::Root => Row::Root,
         _ => Row::Own,
     };
     let condition = match &found.test {
@@ -229,25 +229,24 @@ fn on(attribute: &Attribute, test: &Test) -> Condition {
             places.extend([exists(schema::EVENTS), exists(schema::LINKS)]);
             Condition::Any(places)
         }
-        Target::Intrinsic(intrinsic) => match intrinsic {
-            Intrinsic::Duration => fixed(schema::DURATION_NANOS),
-            Intrinsic::Name => fixed(schema::NAME),
-            Intrinsic::StatusMessage => fixed(schema::STATUS_MESSAGE),
-            Intrinsic::RootName => fixed(schema::ROOT_SPAN_NAME),
-            Intrinsic::RootServiceName => fixed(schema::ROOT_SERVICE_NAME),
-            Intrinsic::InstrumentationName => fixed(schema::SCOPE_NAME),
-            Intrinsic::InstrumentationVersion => fixed(schema::SCOPE_VERSION),
-            Intrinsic::ParentId => exists(schema::PARENT_SPAN_ID),
-            Intrinsic::EventName | Intrinsic::EventTimeSinceStart => exists(schema::EVENTS),
-            Intrinsic::LinkTraceId | Intrinsic::LinkSpanId => exists(schema::LINKS),
-            // Other nested set numbers differ between a fragment and the full trace.
-            Intrinsic::NestedSetParent => match test {
-                Test::Between(_, most) if *most < 0.0 => fixed(schema::NESTED_SET_PARENT),
-                _ => Condition::Always,
-            },
+        // Other numbers of the tree differ between a fragment and the full trace.
+        Target::Intrinsic(Intrinsic::NestedSetParent) => match test {
+            Test::Between(_, most) if *most < 0.0 => fixed(schema::NESTED_SET_PARENT),
+            _ => Condition::Always,
+        },
+        Target::Intrinsic(intrinsic) => match *intrinsic.columns() {
+            [column, ..] if intrinsic.is_optional() => exists(column),
+            [column] if is_testable(*intrinsic) => fixed(column),
             _ => Condition::Always,
         },
     }
+}
+
+/// Whether storage can test it: the row of the span or of its root has the text or number that queries compare.
+const fn is_testable(intrinsic: Intrinsic) -> bool {
+    use IntrinsicType::{Duration, Int, Text, TextOrEmpty};
+    matches!(intrinsic.scope(), IntrinsicScope::Span | IntrinsicScope::Root)
+        && matches!(intrinsic.value_type(), Text | TextOrEmpty | Int | Duration)
 }
 
 fn all(mut conditions: Vec<Condition>) -> Condition {

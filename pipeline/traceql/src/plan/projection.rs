@@ -4,7 +4,7 @@ use vivace_model::scan::Projection;
 use vivace_model::schema::{self, AttributeScope};
 
 use super::references::References;
-use crate::ast::{Attribute, Intrinsic, Target};
+use crate::ast::{Attribute, Target};
 
 /// Columns of trace summaries and returned spans.
 pub(super) const SUMMARY: [&str; 9] = [
@@ -37,7 +37,7 @@ pub(super) fn add(attribute: &Attribute, columns: &mut Projection) {
         columns.fixed.extend([schema::NESTED_SET_LEFT, schema::NESTED_SET_PARENT]);
     }
     match &attribute.target {
-        Target::Intrinsic(intrinsic) => columns.fixed.extend(of_intrinsic(*intrinsic)),
+        Target::Intrinsic(intrinsic) => columns.fixed.extend(intrinsic.columns()),
         Target::Scoped(scope, key) => {
             columns.attributes.insert((*scope, key.to_string()));
         }
@@ -59,31 +59,5 @@ pub(super) fn add_filter_columns(references: &References, columns: &mut Projecti
     references.in_conditions.iter().for_each(|attribute| add(attribute, columns));
     if references.structural {
         columns.fixed.extend([schema::NESTED_SET_LEFT, schema::NESTED_SET_RIGHT, schema::NESTED_SET_PARENT]);
-    }
-}
-
-const fn of_intrinsic(intrinsic: Intrinsic) -> &'static [&'static str] {
-    match intrinsic {
-        Intrinsic::Duration => &[schema::DURATION_NANOS],
-        Intrinsic::Name => &[schema::NAME],
-        Intrinsic::Kind => &[schema::KIND],
-        Intrinsic::Status => &[schema::STATUS_CODE],
-        Intrinsic::StatusMessage => &[schema::STATUS_MESSAGE],
-        Intrinsic::SpanId => &[schema::SPAN_ID],
-        Intrinsic::ParentId => &[schema::PARENT_SPAN_ID],
-        Intrinsic::ChildCount => &[schema::NESTED_SET_LEFT, schema::NESTED_SET_PARENT],
-        Intrinsic::TraceId => &[schema::TRACE_ID],
-        Intrinsic::TraceDuration => &[schema::START_TIME, schema::DURATION_NANOS],
-        Intrinsic::RootName => &[schema::ROOT_SPAN_NAME],
-        Intrinsic::RootServiceName => &[schema::ROOT_SERVICE_NAME],
-        Intrinsic::NestedSetLeft => &[schema::NESTED_SET_LEFT],
-        Intrinsic::NestedSetRight => &[schema::NESTED_SET_RIGHT],
-        Intrinsic::NestedSetParent => &[schema::NESTED_SET_PARENT],
-        Intrinsic::EventName => &[schema::EVENTS],
-        Intrinsic::EventTimeSinceStart => &[schema::EVENTS, schema::START_TIME],
-        Intrinsic::LinkTraceId | Intrinsic::LinkSpanId => &[schema::LINKS],
-        Intrinsic::InstrumentationName => &[schema::SCOPE_NAME],
-        Intrinsic::InstrumentationVersion => &[schema::SCOPE_VERSION],
-        Intrinsic::Parent => &[],
     }
 }

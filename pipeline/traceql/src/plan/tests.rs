@@ -118,6 +118,28 @@ fn conditions() {
 }
 
 #[test]
+fn conditions_on_intrinsics() {
+    for (filter, expected) in [
+        ("name = ``", "Leaf(Fixed(name), Text())"),
+        ("statusMessage = `x`", "Leaf(Fixed(status_message), Text(x))"),
+        ("statusMessage = ``", "Always"),
+        ("instrumentation:version = `x`", "Leaf(Fixed(scope_version), Text(x))"),
+        ("rootServiceName = `x`", "Leaf(Fixed(root_service_name), Text(x))"),
+        ("span:parentID = `1`", "Leaf(Fixed(parent_span_id), Exists)"),
+        ("event:timeSinceStart > 1s", "Leaf(Fixed(events), Exists)"),
+        ("link:traceID = `1`", "Leaf(Fixed(links), Exists)"),
+        ("span:id = `1`", "Always"),
+        ("trace:id = `1`", "Always"),
+        ("kind != nil", "Always"),
+        ("nestedSetLeft = 1", "Always"),
+        ("span:childCount = 1", "Always"),
+        ("traceDuration > 1s", "Always"),
+    ] {
+        assert_eq!(condition(&format!("{{ {filter} }}")), expected, "{filter}");
+    }
+}
+
+#[test]
 fn patterns_rule_out_texts() {
     let plan = plan("{ span.a =~ `x.*` }");
     let Condition::Leaf(ScanColumn::Attribute(AttributeScope::Span, _), Test::TextMatches(matches)) =

@@ -10,7 +10,7 @@ use vivace_model::schema;
 use super::columns::Elements;
 use super::{Lists, Spans, Value, Values};
 use crate::EvalError;
-use crate::ast::{Attribute, Intrinsic, Target};
+use crate::ast::{Attribute, IntrinsicScope, Target};
 
 /// Most records that are evaluated together.
 const RECORDS_MAX: usize = 1 << 26;
@@ -50,14 +50,17 @@ impl RecordKind {
 
     /// Whether the property belongs to this kind of record.
     pub(crate) const fn has(self, attribute: &Attribute) -> bool {
-        let kind = match &attribute.target {
-            Target::Event(_) | Target::Intrinsic(Intrinsic::EventName | Intrinsic::EventTimeSinceStart) => {
-                Self::Event
-            }
-            Target::Link(_) | Target::Intrinsic(Intrinsic::LinkTraceId | Intrinsic::LinkSpanId) => Self::Link,
-            _ => return false,
+        let scope = match &attribute.target {
+            Target::Intrinsic(intrinsic) => intrinsic.scope(),
+            Target::Event(_) => IntrinsicScope::Event,
+            Target::Link(_) => IntrinsicScope::Link,
+            Target::Scoped(..) | Target::Unscoped(_) => return false,
         };
-        !attribute.parent && kind as u8 == self as u8
+        !attribute.parent
+            && matches!(
+                (self, scope),
+                (Self::Event, IntrinsicScope::Event) | (Self::Link, IntrinsicScope::Link)
+            )
     }
 }
 

@@ -8,7 +8,7 @@ use vivace_model::schema::{self, AttributeScope};
 use super::attributes::Items;
 use super::{ColumnVector, Spans, Value, Values};
 use crate::EvalError;
-use crate::ast::{Attribute, Intrinsic, Target};
+use crate::ast::{Attribute, Intrinsic, IntrinsicScope, IntrinsicType, Target};
 
 /// Lookup order of an unscoped attribute. Events and links come before the last scope.
 const UNSCOPED: [AttributeScope; 3] =
@@ -21,14 +21,7 @@ impl Target {
     /// Whether it is text that every span has, be it [`UNSET`].
     pub(crate) fn always_text(&self) -> bool {
         match self {
-            Self::Intrinsic(intrinsic) => matches!(
-                intrinsic,
-                Intrinsic::StatusMessage
-                    | Intrinsic::RootName
-                    | Intrinsic::RootServiceName
-                    | Intrinsic::InstrumentationName
-                    | Intrinsic::InstrumentationVersion
-            ),
+            Self::Intrinsic(intrinsic) => intrinsic.value_type() == IntrinsicType::TextOrEmpty,
             Self::Scoped(AttributeScope::Resource, key) => **key == *"service.name",
             Self::Scoped(..) | Self::Event(_) | Self::Link(_) | Self::Unscoped(_) => false,
         }
@@ -78,31 +71,28 @@ impl<'a> Spans<'a> {
     }
 
     fn intrinsic(&self, intrinsic: Intrinsic) -> Result<Values<'a>, EvalError> {
-        let vector = match intrinsic {
-            Intrinsic::Duration => self.ints(schema::DURATION_NANOS)?.map(ColumnVector::Duration),
-            Intrinsic::Name => self.texts(schema::NAME)?.map(ColumnVector::Text),
-            Intrinsic::Kind => self.smalls(schema::KIND)?.map(ColumnVector::Kind),
-            Intrinsic::Status => self.smalls(schema::STATUS_CODE)?.map(ColumnVector::Status),
-            Intrinsic::StatusMessage => self.texts(schema::STATUS_MESSAGE)?.map(ColumnVector::Text),
-            Intrinsic::SpanId => self.ids(schema::SPAN_ID)?.map(ColumnVector::Id),
-            Intrinsic::ParentId => return self.parent_ids(),
-            Intrinsic::ChildCount => return self.child_counts(),
-            Intrinsic::TraceId => return self.trace_ids(),
-            Intrinsic::TraceDuration => return self.trace_durations(),
-            Intrinsic::RootName => self.texts(schema::ROOT_SPAN_NAME)?.map(ColumnVector::Text),
-            Intrinsic::RootServiceName => self.texts(schema::ROOT_SERVICE_NAME)?.map(ColumnVector::Text),
-            Intrinsic::NestedSetLeft => self.smalls(schema::NESTED_SET_LEFT)?.map(ColumnVector::Small),
-            Intrinsic::NestedSetRight => self.smalls(schema::NESTED_SET_RIGHT)?.map(ColumnVector::Small),
-            Intrinsic::NestedSetParent => self.smalls(schema::NESTED_SET_PARENT)?.map(ColumnVector::Small),
-            Intrinsic::EventName | Intrinsic::EventTimeSinceStart => {
-                return self.element_fields(schema::EVENTS, intrinsic);
-            }
-            Intrinsic::LinkTraceId | Intrinsic::LinkSpanId => {
-                return self.element_fields(schema::LINKS, intrinsic);
-            }
-            Intrinsic::InstrumentationName => self.texts(schema::SCOPE_NAME)?.map(ColumnVector::Text),
-            Intrinsic::InstrumentationVersion => self.texts(schema::SCOPE_VERSION)?.map(ColumnVector::Text),
-            Intrinsic::Parent => None,
+        match (intrinsic, intrinsic.scope(), intrinsic.columns()) {
+            (Intrinsic::ParentId, ..) => self.parent_ids(),
+            (Intrinsic::ChildCount, ..) => self.child_counts(),
+            (Intrinsic::TraceId, ..) => self.trace_ids(),
+            (Intrinsic::TraceDuration, ..) => self.trace_durations(),
+            (_, IntrinsicScope::Event, _) => self.element_fields(schema::EVENTS, intrinsic),
+            (_, IntrinsicScope::Link, _) => self.element_fields(schema::LINKS, intrinsic),
+            (.., [column]) => self.stored(column, intrinsic.value_type()),
+            _ => Ok(Values::none()),
+        }
+    }
+
+    /// An intrinsic that is stored as it is.
+    fn stored(&self, column: &str, value_type: IntrinsicType) -> Result<Values<'a>, EvalError> {
+        let vector = match value_type {
+            IntrinsicType::Text | IntrinsicType::TextOrEmpty => self.texts(column)?.map(ColumnVector::Text),
+            IntrinsicType::Int => self.smalls(column)?.map(ColumnVector::Small),
+            IntrinsicType::Duration => self.ints(column)?.map(ColumnVector::Duration),
+            IntrinsicType::Status => self.smalls(column)?.map(ColumnVector::Status),
+            IntrinsicType::Kind => self.smalls(column)?.map(ColumnVector::Kind),
+            IntrinsicType::SpanId | IntrinsicType::TraceId => self.ids(column)?.map(ColumnVector::Id),
+            IntrinsicType::Nil => None,
         };
         Ok(vector.map_or_else(Values::none, Values::one))
     }

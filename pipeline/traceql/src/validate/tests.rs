@@ -94,7 +94,7 @@ fn what_only_spans_can_tell_is_not_refused() {
 
 #[test]
 fn existence_may_be_asked_of_everything() {
-    for tag in crate::INTRINSIC_TAG_NAMES {
+    for tag in crate::ast::Intrinsic::tag_names() {
         assert!(parse(&format!("{{ {tag} != nil }}")).is_ok(), "{tag}");
         assert!(parse(&format!("{{ {tag} = nil }}")).is_err(), "{tag}");
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Result, supported};
-use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Kind, Literal, Status, Target};
+use crate::ast::{Attribute, BinaryOp, FieldExpr, IntrinsicType, Kind, Literal, Status, Target};
 use crate::parse_error::{ParseError, clip};
 use crate::pattern::{PatternBudget, PatternError};
 
@@ -24,34 +24,15 @@ pub(super) enum Type {
 
 impl Type {
     pub(super) const fn of_attribute(attribute: &Attribute) -> Self {
-        match attribute.target {
-            Target::Intrinsic(intrinsic) => Self::of_intrinsic(intrinsic),
-            Target::Scoped(..) | Target::Event(_) | Target::Link(_) | Target::Unscoped(_) => Self::Any,
-        }
-    }
-
-    const fn of_intrinsic(intrinsic: Intrinsic) -> Self {
-        match intrinsic {
-            Intrinsic::Duration | Intrinsic::TraceDuration | Intrinsic::EventTimeSinceStart => Self::Duration,
-            Intrinsic::Kind => Self::Kind,
-            Intrinsic::Status => Self::Status,
-            Intrinsic::ChildCount
-            | Intrinsic::NestedSetLeft
-            | Intrinsic::NestedSetRight
-            | Intrinsic::NestedSetParent => Self::Int,
-            Intrinsic::Name
-            | Intrinsic::StatusMessage
-            | Intrinsic::SpanId
-            | Intrinsic::ParentId
-            | Intrinsic::TraceId
-            | Intrinsic::RootName
-            | Intrinsic::RootServiceName
-            | Intrinsic::EventName
-            | Intrinsic::LinkTraceId
-            | Intrinsic::LinkSpanId
-            | Intrinsic::InstrumentationName
-            | Intrinsic::InstrumentationVersion => Self::Text,
-            Intrinsic::Parent => Self::Nil,
+        use IntrinsicType::{Duration, Int, Kind, Nil, SpanId, Status, Text, TextOrEmpty, TraceId};
+        match attribute.target.intrinsic_type() {
+            None => Self::Any,
+            Some(Text | TextOrEmpty | SpanId | TraceId) => Self::Text,
+            Some(Int) => Self::Int,
+            Some(Duration) => Self::Duration,
+            Some(Status) => Self::Status,
+            Some(Kind) => Self::Kind,
+            Some(Nil) => Self::Nil,
         }
     }
 
@@ -243,13 +224,9 @@ fn nil(op: BinaryOp, left: &FieldExpr, right: &FieldExpr) -> Result<Type> {
         target if target.always_text() => {
             format!("{attribute} = nil never holds: what was not sent is empty, so write {attribute} = \"\"")
         }
-        Target::Intrinsic(
-            Intrinsic::ParentId
-            | Intrinsic::EventName
-            | Intrinsic::EventTimeSinceStart
-            | Intrinsic::LinkTraceId
-            | Intrinsic::LinkSpanId,
-        ) => format!("{attribute} does not go with = nil: write !({attribute} != nil)"),
+        Target::Intrinsic(intrinsic) if intrinsic.is_optional() => {
+            format!("{attribute} does not go with = nil: write !({attribute} != nil)")
+        }
         _ => format!("{attribute} = nil never holds: every span has {attribute}"),
     }))
 }

@@ -157,7 +157,7 @@ fn text(value: &label_value::Value) -> Cow<'_, str> {
 /// What a function of TraceQL becomes, and the attribute that it measures.
 fn measured(function: MetricsFunction) -> Result<(Function, Option<Attribute>), String> {
     let is_time = |attribute: &Attribute| {
-        matches!(attribute.target, Target::Intrinsic(Intrinsic::Duration | Intrinsic::EventTimeSinceStart))
+        attribute.is_duration() && attribute.target != Target::Intrinsic(Intrinsic::TraceDuration)
     };
     match function {
         MetricsFunction::Rate | MetricsFunction::CountOverTime => Ok((Function::Count, None)),

@@ -1,9 +1,7 @@
 //! Times, durations and values of series as people read them.
 
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{
-    Attribute, BinaryOp, Body, Intrinsic, MetricsExpr, MetricsFunction, Query, Target,
-};
+use vivace_traceql::ast::{BinaryOp, Body, MetricsExpr, MetricsFunction, Query};
 
 const SECOND: u64 = 1_000_000_000;
 const MINUTE: u64 = 60 * SECOND;
@@ -95,7 +93,7 @@ impl Unit {
             | MetricsFunction::AvgOverTime(of)
             | MetricsFunction::SumOverTime(of)
             | MetricsFunction::QuantileOverTime(of, _) => {
-                if is_duration(of) {
+                if of.is_duration() {
                     Self::Seconds
                 } else {
                     Self::Number
@@ -127,13 +125,6 @@ impl Unit {
             }
         }
     }
-}
-
-const fn is_duration(attribute: &Attribute) -> bool {
-    matches!(
-        attribute.target,
-        Target::Intrinsic(Intrinsic::Duration | Intrinsic::TraceDuration | Intrinsic::EventTimeSinceStart)
-    )
 }
 
 fn rounded(value: f64) -> String {

@@ -1,7 +1,7 @@
 //! What a metrics function aggregates, and how.
 
 use super::interval_table::Fold;
-use crate::ast::{Attribute, Intrinsic, MetricsFunction, Target};
+use crate::ast::{Attribute, MetricsFunction};
 
 /// The aggregation of a metrics function.
 #[derive(Clone, Copy, Debug)]
@@ -38,13 +38,6 @@ impl<'a> Measure<'a> {
 
     /// Whether the attribute is in nanoseconds.
     pub(crate) fn is_time(&self) -> bool {
-        self.attribute.is_some_and(is_duration)
+        self.attribute.is_some_and(Attribute::is_duration)
     }
-}
-
-const fn is_duration(attribute: &Attribute) -> bool {
-    matches!(
-        attribute.target,
-        Target::Intrinsic(Intrinsic::Duration | Intrinsic::TraceDuration | Intrinsic::EventTimeSinceStart)
-    )
 }

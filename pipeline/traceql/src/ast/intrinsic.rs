@@ -1,0 +1,238 @@
+//! The table of intrinsics: the properties that are built into the language.
+//! Owns: their spellings, scopes, types and columns. Parsing, validation, plans and lookups of tags follow from these.
+//! Does not own: computing a value that is not stored as it is (`spans`).
+
+use vivace_model::schema;
+
+/// Declares [`Intrinsic`] and [`TABLE`] from the same rows.
+macro_rules! intrinsics {
+    ($($(#[$doc:meta])* $variant:ident $scope:ident $type:ident [$($column:ident),*] $($name:literal)+;)*) => {
+        /// Built-in properties. `duration` and `span:duration` are the same.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+        pub enum Intrinsic {
+            $(#[doc = concat!($("`", $name, "`. "),+)] $(#[$doc])* $variant,)*
+        }
+
+        /// In the order of the variants.
+        const TABLE: &[Definition] = &[$(Definition {
+            intrinsic: Intrinsic::$variant,
+            scope: IntrinsicScope::$scope,
+            value_type: IntrinsicType::$type,
+            columns: &[$(schema::$column),*],
+            names: &[$($name),+],
+        }),*];
+    };
+}
+
+intrinsics! {
+    // Variant             scope type        columns             spellings; the first is printed
+    Duration               Span  Duration    [DURATION_NANOS]    "duration" "span:duration";
+    Name                   Span  Text        [NAME]              "name" "span:name";
+    Kind                   Span  Kind        [KIND]              "kind" "span:kind";
+    Status                 Span  Status      [STATUS_CODE]       "status" "span:status";
+    StatusMessage          Span  TextOrEmpty [STATUS_MESSAGE]    "statusMessage" "span:statusMessage";
+    SpanId                 Span  SpanId      [SPAN_ID]           "span:id";
+    /// Nil for a root.
+    ParentId               Span  SpanId      [PARENT_SPAN_ID]    "span:parentID";
+    ChildCount             Tree  Int         [NESTED_SET_LEFT, NESTED_SET_PARENT] "span:childCount";
+    TraceId                Span  TraceId     [TRACE_ID]          "trace:id";
+    TraceDuration          Trace Duration    [START_TIME, DURATION_NANOS] "traceDuration" "trace:duration";
+    RootName               Root  TextOrEmpty [ROOT_SPAN_NAME]    "rootName" "trace:rootName";
+    RootServiceName        Root  TextOrEmpty [ROOT_SERVICE_NAME] "rootServiceName" "trace:rootService";
+    NestedSetLeft          Tree  Int         [NESTED_SET_LEFT]   "nestedSetLeft";
+    NestedSetRight         Tree  Int         [NESTED_SET_RIGHT]  "nestedSetRight";
+    /// -1 for a root.
+    NestedSetParent        Tree  Int         [NESTED_SET_PARENT] "nestedSetParent";
+    EventName              Event Text        [EVENTS]            "event:name";
+    EventTimeSinceStart    Event Duration    [EVENTS, START_TIME] "event:timeSinceStart";
+    LinkTraceId            Link  TraceId     [LINKS]             "link:traceID";
+    LinkSpanId             Link  SpanId      [LINKS]             "link:spanID";
+    InstrumentationName    Span  TextOrEmpty [SCOPE_NAME]        "instrumentation:name";
+    InstrumentationVersion Span  TextOrEmpty [SCOPE_VERSION]     "instrumentation:version";
+    /// It parses, but validation rejects it.
+    Parent                 Span  Nil         []                  "parent";
+}
+
+/// A row of the table.
+struct Definition {
+    intrinsic: Intrinsic,
+    scope: IntrinsicScope,
+    value_type: IntrinsicType,
+    columns: &'static [&'static str],
+    names: &'static [&'static str],
+}
+
+/// What the value of an intrinsic comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IntrinsicScope {
+    /// The span alone.
+    Span,
+    /// Each event of the span.
+    Event,
+    /// Each link of the span.
+    Link,
+    /// The root span of its trace.
+    Root,
+    /// All spans of its trace.
+    Trace,
+    /// Its place in the tree of its trace.
+    Tree,
+}
+
+/// The type of an intrinsic, and of its column if it is stored as it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IntrinsicType {
+    /// Text; a dictionary without nulls.
+    Text,
+    /// Text that is empty if it was not sent; a dictionary with nulls.
+    TextOrEmpty,
+    /// An integer; 32 bits with a sign.
+    Int,
+    /// Nanoseconds; 64 bits with a sign.
+    Duration,
+    /// A status; OTLP's number.
+    Status,
+    /// A kind; OTLP's number.
+    Kind,
+    /// 16 hex digits; 8 bytes.
+    SpanId,
+    /// 32 hex digits; 16 bytes.
+    TraceId,
+    /// No value.
+    Nil,
+}
+
+impl Intrinsic {
+    /// Finds an intrinsic by any spelling.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
+        TABLE.iter().find(|row| row.names.contains(&name)).map(|row| row.intrinsic)
+    }
+
+    /// The spellings that are listed as tags, sorted. Numbers of the tree are not listed.
+    #[must_use]
+    pub fn tag_names() -> Vec<&'static str> {
+        let listed =
+            TABLE.iter().filter(|row| row.scope != IntrinsicScope::Tree && row.intrinsic != Self::Parent);
+        let mut names: Vec<_> = listed.flat_map(|row| row.names).copied().collect();
+        names.sort_unstable();
+        names
+    }
+
+    /// The name that is printed.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        TABLE[self as usize].names[0]
+    }
+
+    /// What its value comes from.
+    #[must_use]
+    pub const fn scope(self) -> IntrinsicScope {
+        TABLE[self as usize].scope
+    }
+
+    /// The type of its value.
+    #[must_use]
+    pub const fn value_type(self) -> IntrinsicType {
+        TABLE[self as usize].value_type
+    }
+
+    /// The columns that it is read or computed from.
+    pub(crate) const fn columns(self) -> &'static [&'static str] {
+        TABLE[self as usize].columns
+    }
+
+    /// Whether its value depends on other spans, so that it differs between a fragment and the full trace.
+    pub(crate) const fn needs_trace(self) -> bool {
+        matches!(self.scope(), IntrinsicScope::Root | IntrinsicScope::Trace | IntrinsicScope::Tree)
+    }
+
+    /// Whether it is a property of events or links.
+    #[must_use]
+    pub const fn is_of_records(self) -> bool {
+        matches!(self.scope(), IntrinsicScope::Event | IntrinsicScope::Link)
+    }
+
+    /// Whether a span may have no value. It has none if its first column is null.
+    pub(crate) const fn is_optional(self) -> bool {
+        self.is_of_records() || matches!(self, Self::ParentId)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ast::{Attribute, Target};
+    use crate::testing::{Event, Link, TestSpan, batch, runs, span};
+    use crate::{Spans, Value};
+
+    /// Clients get this list. The tests of the web page read it here.
+    const TAG_NAMES: [&str; 25] = [
+        "duration",
+        "event:name",
+        "event:timeSinceStart",
+        "instrumentation:name",
+        "instrumentation:version",
+        "kind",
+        "link:spanID",
+        "link:traceID",
+        "name",
+        "rootName",
+        "rootServiceName",
+        "span:duration",
+        "span:id",
+        "span:kind",
+        "span:name",
+        "span:parentID",
+        "span:status",
+        "span:statusMessage",
+        "status",
+        "statusMessage",
+        "trace:duration",
+        "trace:id",
+        "trace:rootName",
+        "trace:rootService",
+        "traceDuration",
+    ];
+
+    #[test]
+    fn names_are_found_in_both_directions() {
+        for row in TABLE {
+            assert_eq!(Intrinsic::from_name(row.intrinsic.name()), Some(row.intrinsic));
+            for name in row.names {
+                assert_eq!(
+                    Attribute::parse(name).unwrap().target,
+                    Target::Intrinsic(row.intrinsic),
+                    "{name}"
+                );
+            }
+        }
+        assert_eq!(Intrinsic::tag_names(), TAG_NAMES);
+    }
+
+    #[test]
+    fn each_has_a_value_of_its_type_in_its_columns_alone() {
+        let link = Link { trace_id: vec![1; 16], span_id: vec![1; 8], ..Link::default() };
+        let child = TestSpan { events: vec![Event::default()], links: vec![link], ..span(2, 1) };
+        let all = batch(&[span(1, 0), child], true);
+        let runs = runs(&all);
+        for row in TABLE {
+            let places: Vec<_> =
+                row.columns.iter().map(|name| all.schema().index_of(name).unwrap()).collect();
+            let own = all.project(&places).unwrap();
+            let values = Spans::new(&own, &runs).values(&Attribute::new(Target::Intrinsic(row.intrinsic)));
+            let value = values.unwrap().first(1);
+            let fits = match row.value_type {
+                IntrinsicType::Text | IntrinsicType::TextOrEmpty => matches!(value, Some(Value::Text(_))),
+                IntrinsicType::Int => matches!(value, Some(Value::Int(_))),
+                IntrinsicType::Duration => matches!(value, Some(Value::Duration(_))),
+                IntrinsicType::Status => matches!(value, Some(Value::Status(_))),
+                IntrinsicType::Kind => matches!(value, Some(Value::Kind(_))),
+                IntrinsicType::SpanId => matches!(value, Some(Value::Id(id)) if id.len() == 8),
+                IntrinsicType::TraceId => matches!(value, Some(Value::Id(id)) if id.len() == 16),
+                IntrinsicType::Nil => value.is_none(),
+            };
+            assert!(fits, "{:?} is {value:?}", row.intrinsic);
+        }
+    }
+}
