@@ -44,7 +44,6 @@ pub use finish::{FinishOptions, Finished, Series, SeriesMerger, Tally, ValueCoun
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;
 pub use merge::{TagsMerger, TraceOrder, TracesMerger, merge_summary};
-pub use names::INTRINSIC_TAG_NAMES;
 pub use parse::{TEXT_BYTES_MAX, compile_bytes, parse, parse_lenient_filter};
 pub use parse_error::{ParseError, Position};
 pub use plan::{CompiledQuery, Grid, Hints, PlanKind, ScanPlan};

@@ -19,19 +19,7 @@ impl Attribute {
     /// [`filter_columns`](crate::ScanPlan::filter_columns); all others are properties of the span alone.
     #[must_use]
     pub const fn needs_trace(&self) -> bool {
-        self.parent
-            || matches!(
-                self.target,
-                Target::Intrinsic(
-                    Intrinsic::ChildCount
-                        | Intrinsic::TraceDuration
-                        | Intrinsic::RootName
-                        | Intrinsic::RootServiceName
-                        | Intrinsic::NestedSetLeft
-                        | Intrinsic::NestedSetRight
-                        | Intrinsic::NestedSetParent
-                )
-            )
+        self.parent || matches!(self.target, Target::Intrinsic(intrinsic) if intrinsic.needs_trace())
     }
 
     /// Whether results always contain it, for the span or its trace, so that a filter on it does not add it.
