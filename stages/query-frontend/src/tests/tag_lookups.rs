@@ -2,7 +2,7 @@ use vivace_model::ByteSize;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{FoundTagScope, FoundTags, LabelValue, label_value};
-use vivace_traceql::INTRINSIC_TAG_NAMES;
+use vivace_traceql::ast::Intrinsic;
 
 use super::scripted::{Scripted, block_at, paths};
 use crate::Config;
@@ -27,7 +27,7 @@ const METRICS: &str = r#""metrics":{"inspectedBytes":"40","totalJobs":4,"complet
 async fn names_come_by_scope_and_without() {
     let querier = Scripted::new(|_| Ok(names()));
     let fixture = querier.fixture(Config::default()).await;
-    let intrinsics = serde_json::to_string(&INTRINSIC_TAG_NAMES).unwrap();
+    let intrinsics = serde_json::to_string(&Intrinsic::tag_names()).unwrap();
     let found = r#"{"name":"resource","tags":["service.name"]},{"name":"span","tags":["a","http.method"]}"#;
     let answer = fixture.get("/api/v2/search/tags?limit=5000", &[]).await;
     let expected = format!(r#"{{"scopes":[{found},{{"name":"intrinsic","tags":{intrinsics}}}],{METRICS}}}"#);

@@ -40,7 +40,7 @@ export function validQueries(): string[] {
     ...drilldown,
     ...clients("DATA_SOURCE"),
     ...structural.flatMap((op) => (/^[&|]/.test(op) ? [op] : [op, `!${op}`, `&${op}`])).map((op) => `{.a}${op}{.b}`),
-    ...literals("names.rs", "INTRINSIC_TAG_NAMES").map((name) => `{ ${name} != nil }`),
+    ...literals("ast/intrinsic.rs", "TAG_NAMES").map((name) => `{ ${name} != nil }`),
     ...literals("parse/grammar_tests.rs", "operators_bind_as_the_language_says"),
     ...literals("parse/grammar_tests.rs", "pipelines_print_as_they_are_meant"),
     ...literals("validate/tests.rs", "what_only_spans_can_tell_is_not_refused"),

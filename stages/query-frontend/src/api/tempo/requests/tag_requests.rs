@@ -6,7 +6,7 @@ use std::time::Duration;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{LabelValue, TagNamesKind, TagValuesKind, label_value};
-use vivace_traceql::ast::{self, Attribute, FieldExpr, Intrinsic, Query, Target};
+use vivace_traceql::ast::{self, Attribute, FieldExpr, Intrinsic, IntrinsicType, Query, Target};
 use vivace_traceql::parse_lenient_filter;
 
 use super::{check_range, invalid, new_query};
@@ -133,33 +133,16 @@ impl TagValuesRequest {
 fn constant(intrinsic: Intrinsic) -> Option<Vec<LabelValue>> {
     let value = |value| LabelValue { value: Some(value) };
     let statuses = [ast::Status::Error, ast::Status::Ok, ast::Status::Unset];
-    match intrinsic {
-        Intrinsic::Status => {
+    match intrinsic.value_type() {
+        IntrinsicType::Status => {
             Some(statuses.map(|status| value(label_value::Value::Status(status as u32))).to_vec())
         }
-        Intrinsic::Kind => {
+        IntrinsicType::Kind => {
             Some(ast::Kind::ALL.map(|kind| value(label_value::Value::Kind(kind as u32))).to_vec())
         }
-        Intrinsic::Duration
-        | Intrinsic::TraceDuration
-        | Intrinsic::SpanId
-        | Intrinsic::ParentId
-        | Intrinsic::ChildCount
-        | Intrinsic::TraceId
-        | Intrinsic::NestedSetLeft
-        | Intrinsic::NestedSetRight
-        | Intrinsic::NestedSetParent
-        | Intrinsic::LinkTraceId
-        | Intrinsic::LinkSpanId
-        | Intrinsic::Parent => Some(Vec::new()),
-        Intrinsic::Name
-        | Intrinsic::StatusMessage
-        | Intrinsic::RootName
-        | Intrinsic::RootServiceName
-        | Intrinsic::EventName
-        | Intrinsic::EventTimeSinceStart
-        | Intrinsic::InstrumentationName
-        | Intrinsic::InstrumentationVersion => None,
+        IntrinsicType::Text | IntrinsicType::TextOrEmpty => None,
+        _ if intrinsic == Intrinsic::EventTimeSinceStart => None,
+        _ => Some(Vec::new()),
     }
 }
 

@@ -7,7 +7,7 @@ use vivace_proto::tempopb::{
     SearchTagValuesResponse, SearchTagValuesV2Response, SearchTagsResponse, SearchTagsV2Response,
     SearchTagsV2Scope, TagValue,
 };
-use vivace_traceql::INTRINSIC_TAG_NAMES;
+use vivace_traceql::ast::Intrinsic;
 
 use super::{metadata_metrics, typed};
 use crate::api::tempo::requests::TagNamesRequest;
@@ -17,7 +17,7 @@ use crate::query::TagsResult;
 pub(crate) fn names_v1(request: &TagNamesRequest, found: TagsResult) -> SearchTagsResponse {
     let mut names: BTreeSet<String> = found.tags.scopes.into_iter().flat_map(|scope| scope.tags).collect();
     if request.only_intrinsics() {
-        names.extend(INTRINSIC_TAG_NAMES.map(str::to_owned));
+        names.extend(Intrinsic::tag_names().into_iter().map(str::to_owned));
     }
     SearchTagsResponse {
         tag_names: names.into_iter().collect(),
@@ -31,7 +31,7 @@ pub(crate) fn names_v2(request: &TagNamesRequest, found: TagsResult) -> SearchTa
     let mut scopes: Vec<_> =
         scopes.map(|scope| SearchTagsV2Scope { name: scope.name, tags: scope.tags }).collect();
     if request.intrinsics() {
-        let tags = INTRINSIC_TAG_NAMES.map(str::to_owned).to_vec();
+        let tags = Intrinsic::tag_names().into_iter().map(str::to_owned).collect();
         scopes.push(SearchTagsV2Scope { name: "intrinsic".to_owned(), tags });
     }
     SearchTagsV2Response { scopes, metrics: Some(metadata_metrics(&found.totals)) }

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use vivace_traceql::ast::{Attribute, Intrinsic, Literal, Target};
+use vivace_traceql::ast::{Attribute, Literal, Target};
 
 /// Floats up to this are exact as integers.
 const WHOLE_MAX: f64 = (1_u64 << 53) as f64;
@@ -70,12 +70,9 @@ impl Counts {
 
 /// Whether events or links may have it. A span is counted for its first only, and found by any.
 const fn of_records(attribute: &Attribute) -> bool {
-    use Intrinsic::{EventName, EventTimeSinceStart, LinkSpanId, LinkTraceId};
-    matches!(
-        attribute.target,
-        Target::Event(_)
-            | Target::Link(_)
-            | Target::Unscoped(_)
-            | Target::Intrinsic(EventName | EventTimeSinceStart | LinkSpanId | LinkTraceId)
-    )
+    match attribute.target {
+        Target::Event(_) | Target::Link(_) | Target::Unscoped(_) => true,
+        Target::Intrinsic(intrinsic) => intrinsic.is_of_records(),
+        Target::Scoped(..) => false,
+    }
 }
