@@ -2,12 +2,14 @@
 //! Owns: the nodes and their names. Does not own: parsing (`parse`), which trees are valid (`validate`), their meaning
 //! (`plan`, `select`, `eval`).
 
+mod function;
 mod intrinsic;
 
 use std::sync::Arc;
 
 use vivace_model::schema::AttributeScope;
 
+pub use self::function::{MetricsFunction, SimpleFunction};
 pub use self::intrinsic::{Intrinsic, IntrinsicScope, IntrinsicType};
 
 /// A query: what it selects and how it should be run.
@@ -311,36 +313,6 @@ pub enum MetricsExpr {
         left: Box<Self>,
         /// Right operand.
         right: Box<Self>,
-    },
-}
-
-/// First stages of metrics.
-#[derive(Clone, Debug, PartialEq)]
-pub enum MetricsFunction {
-    /// `rate()`.
-    Rate,
-    /// `count_over_time()`.
-    CountOverTime,
-    /// `min_over_time(a)`.
-    MinOverTime(Attribute),
-    /// `max_over_time(a)`.
-    MaxOverTime(Attribute),
-    /// `avg_over_time(a)`.
-    AvgOverTime(Attribute),
-    /// `sum_over_time(a)`.
-    SumOverTime(Attribute),
-    /// `quantile_over_time(a, 0.5, 0.9)`.
-    QuantileOverTime(Attribute, Vec<f64>),
-    /// `histogram_over_time(a)`.
-    HistogramOverTime(Attribute),
-    /// `compare({ … }, top_n, start, end)`.
-    Compare {
-        /// Spans that match it are the selection, the others the baseline.
-        selection: FieldExpr,
-        /// Number of values returned for each attribute. Default 10.
-        top_n: usize,
-        /// If set, only spans in this window are in the selection, Unix nanoseconds.
-        window: Option<(i64, i64)>,
     },
 }
 

@@ -137,15 +137,10 @@ impl Checker {
     }
 
     fn function(&mut self, function: &MetricsFunction) -> Result<()> {
+        function.attribute().map_or(Ok(()), |attribute| numeric(attribute, function.name()))?;
+        function.filter().map_or(Ok(()), |filter| self.filter(filter))?;
         match function {
-            MetricsFunction::Rate | MetricsFunction::CountOverTime => Ok(()),
-            MetricsFunction::MinOverTime(attribute)
-            | MetricsFunction::MaxOverTime(attribute)
-            | MetricsFunction::AvgOverTime(attribute)
-            | MetricsFunction::SumOverTime(attribute)
-            | MetricsFunction::HistogramOverTime(attribute) => numeric(attribute, function.name()),
-            MetricsFunction::QuantileOverTime(attribute, quantiles) => {
-                numeric(attribute, function.name())?;
+            MetricsFunction::QuantileOverTime(_, quantiles) => {
                 if quantiles.is_empty() {
                     return Err(ParseError::invalid("quantile_over_time() needs quantiles, such as 0.9"));
                 }
@@ -156,8 +151,7 @@ impl Checker {
                     None => Ok(()),
                 }
             }
-            MetricsFunction::Compare { selection, top_n, window } => {
-                self.filter(selection)?;
+            MetricsFunction::Compare { top_n, window, .. } => {
                 if *top_n == 0 {
                     return Err(ParseError::invalid(
                         "compare() must tell at least 1 value of each attribute",
@@ -170,6 +164,7 @@ impl Checker {
                     _ => Ok(()),
                 }
             }
+            _ => Ok(()),
         }
     }
 }

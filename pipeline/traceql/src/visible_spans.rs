@@ -6,8 +6,8 @@
 use std::fmt;
 
 use crate::ast::{
-    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, IntrinsicScope, Literal, MetricsExpr, MetricsFunction,
-    Pipeline, Query, ScalarExpr, SpansetExpr, Stage, Target,
+    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, IntrinsicScope, Literal, MetricsExpr, Pipeline, Query,
+    ScalarExpr, SpansetExpr, Stage, Target,
 };
 use crate::parse_error::clip;
 use crate::{ParseError, parse, parse_lenient_filter};
@@ -152,17 +152,8 @@ impl VisibleSpans {
         match series {
             MetricsExpr::Pipeline { spans, function, by } => {
                 self.pipeline(spans)?;
-                by.iter().try_for_each(is_own)?;
-                match function {
-                    MetricsFunction::Rate | MetricsFunction::CountOverTime => Ok(()),
-                    MetricsFunction::MinOverTime(attribute)
-                    | MetricsFunction::MaxOverTime(attribute)
-                    | MetricsFunction::AvgOverTime(attribute)
-                    | MetricsFunction::SumOverTime(attribute)
-                    | MetricsFunction::QuantileOverTime(attribute, _)
-                    | MetricsFunction::HistogramOverTime(attribute) => is_own(attribute),
-                    MetricsFunction::Compare { selection, .. } => own(selection),
-                }
+                by.iter().chain(function.attribute()).try_for_each(is_own)?;
+                function.filter().map_or(Ok(()), own)
             }
             MetricsExpr::Stage { input, .. } => self.metrics(input),
             MetricsExpr::Number(_) => Ok(()),

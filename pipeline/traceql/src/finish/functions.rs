@@ -27,21 +27,19 @@ pub(super) fn lines(
 ) -> Result<Vec<Line>, EvalError> {
     let divisor = Measure::of(&merged.function).divisor();
     let value = |_: u64, value: Option<f64>| value.map_or(f64::NAN, |value| value / divisor);
-    let values = |partial: &Partial| merged.samples(partial, f64::NAN, value);
-    let each =
-        |name: &str, samples: &dyn Fn(&Partial) -> Vec<f64>| each(merged, name, series_max, memory, samples);
+    let each = |samples: &dyn Fn(&Partial) -> Vec<f64>| each(merged, series_max, memory, samples);
     match &merged.function {
         MetricsFunction::Rate => {
             let seconds = merged.grid.step_seconds().max(1e-9);
-            each("rate", &|partial| merged.samples(partial, 0.0, |count, _| count as f64 / seconds))
+            each(&|partial| merged.samples(partial, 0.0, |count, _| count as f64 / seconds))
         }
-        MetricsFunction::CountOverTime => each("count_over_time", &|partial| counts(merged, partial)),
-        MetricsFunction::MinOverTime(_) => each("min_over_time", &values),
-        MetricsFunction::MaxOverTime(_) => each("max_over_time", &values),
-        MetricsFunction::SumOverTime(_) => each("sum_over_time", &values),
-        MetricsFunction::AvgOverTime(_) => each("avg_over_time", &|partial| {
-            merged.samples(partial, f64::NAN, |count, sum| value(count, sum) / count as f64)
-        }),
+        MetricsFunction::CountOverTime => each(&|partial| counts(merged, partial)),
+        MetricsFunction::MinOverTime(_)
+        | MetricsFunction::MaxOverTime(_)
+        | MetricsFunction::SumOverTime(_) => each(&|partial| merged.samples(partial, f64::NAN, value)),
+        MetricsFunction::AvgOverTime(_) => {
+            each(&|partial| merged.samples(partial, f64::NAN, |count, sum| value(count, sum) / count as f64))
+        }
         MetricsFunction::QuantileOverTime(_, quantiles) => quantile_lines(merged, quantiles, divisor, memory),
         MetricsFunction::HistogramOverTime(_) => {
             memory.reserve(merged.partials.len(), merged.grid.intervals)?;
@@ -59,7 +57,6 @@ pub(super) fn counts(merged: &MergedPipeline, partial: &Partial) -> Vec<f64> {
 /// Makes one series of each partial series.
 fn each(
     merged: &MergedPipeline,
-    name: &str,
     series_max: usize,
     memory: &SeriesMemory,
     samples: &dyn Fn(&Partial) -> Vec<f64>,
@@ -74,7 +71,7 @@ fn each(
     let lines = partials.into_iter().map(|(partial, exemplars)| {
         let mut labels = partial.labels.clone();
         if merged.single {
-            labels.push((NAME.into(), LabelKey::text(name)));
+            labels.push((NAME.into(), LabelKey::text(merged.function.name())));
         }
         Line { labels, samples: samples(partial), exemplars }
     });

@@ -3,9 +3,7 @@
 use super::climb::{Node, Operator, climb};
 use super::outer::Outer;
 use super::{Parser, Result};
-use crate::ast::{
-    Attribute, BinaryOp, Literal, MetricsExpr, MetricsFunction, Pipeline, ScalarExpr, SecondStage,
-};
+use crate::ast::{BinaryOp, Literal, MetricsExpr, MetricsFunction, Pipeline, ScalarExpr, SecondStage};
 use crate::lex::Symbol;
 use crate::operator::{Level, binary_op};
 use crate::parse_error::ParseError;
@@ -13,20 +11,9 @@ use crate::parse_error::ParseError;
 /// Default number of values that `compare` returns for each attribute.
 const COMPARE_TOP_N: usize = 10;
 
-const FIRST_STAGES: [&str; 9] = [
-    "rate",
-    "count_over_time",
-    "min_over_time",
-    "max_over_time",
-    "avg_over_time",
-    "sum_over_time",
-    "quantile_over_time",
-    "histogram_over_time",
-    "compare",
-];
-
 pub(super) fn is_first_stage(word: &str) -> bool {
-    FIRST_STAGES.contains(&word)
+    matches!(word, "rate" | "count_over_time" | "quantile_over_time" | "compare")
+        || MetricsFunction::simple(word).is_some()
 }
 
 /// Math between series, or between series and a number; and comparisons with a number.
@@ -131,15 +118,16 @@ impl Parser<'_> {
     pub(super) fn first_stage(&mut self, spans: Pipeline) -> Result<Node<MetricsExpr>> {
         let word = self.called().unwrap_or_default();
         self.call(word)?;
-        if word == "compare" {
-            return self.compare(spans);
-        }
         let function = match word {
+            "compare" => return self.compare(spans),
             "rate" => MetricsFunction::Rate,
             "count_over_time" => MetricsFunction::CountOverTime,
             _ => {
                 let attribute = self.attribute("an attribute")?;
-                self.of_attribute(word, attribute)?
+                match MetricsFunction::simple(word) {
+                    Some(function) => function(attribute),
+                    None => MetricsFunction::QuantileOverTime(attribute, self.quantiles()?),
+                }
             }
         };
         self.expect(Symbol::ParenClose, "\")\"")?;
@@ -152,28 +140,18 @@ impl Parser<'_> {
         Ok(Node::leaf(MetricsExpr::Pipeline { spans, function, by }))
     }
 
-    fn of_attribute(&mut self, word: &str, attribute: Attribute) -> Result<MetricsFunction> {
-        Ok(match word {
-            "min_over_time" => MetricsFunction::MinOverTime(attribute),
-            "max_over_time" => MetricsFunction::MaxOverTime(attribute),
-            "avg_over_time" => MetricsFunction::AvgOverTime(attribute),
-            "sum_over_time" => MetricsFunction::SumOverTime(attribute),
-            "histogram_over_time" => MetricsFunction::HistogramOverTime(attribute),
-            _ => {
-                let mut quantiles = Vec::new();
-                while self.take(Symbol::Comma) {
-                    quantiles.push(match self.literal()? {
-                        number @ (Literal::Int(_) | Literal::Float(_)) => float(&number),
-                        other => {
-                            return Err(
-                                self.fail(format!("{other} is no quantile, expected a number from 0 to 1"))
-                            );
-                        }
-                    });
+    /// `, 0.5, 0.9`
+    fn quantiles(&mut self) -> Result<Vec<f64>> {
+        let mut quantiles = Vec::new();
+        while self.take(Symbol::Comma) {
+            match self.literal()? {
+                number @ (Literal::Int(_) | Literal::Float(_)) => quantiles.push(float(&number)),
+                other => {
+                    return Err(self.fail(format!("{other} is no quantile, expected a number from 0 to 1")));
                 }
-                MetricsFunction::QuantileOverTime(attribute, quantiles)
             }
-        })
+        }
+        Ok(quantiles)
     }
 
     /// `compare({ … }, 10, 1, 2)`, from the filter on.

@@ -185,18 +185,15 @@ fn scalar(depth: u32) -> BoxedStrategy<ScalarExpr> {
 }
 
 fn function() -> BoxedStrategy<MetricsFunction> {
+    let simple = proptest::sample::select(MetricsFunction::SIMPLE);
     let window = option::of((any::<i64>(), 1..i64::MAX));
     prop_oneof![
-        Just(MetricsFunction::Rate),
-        Just(MetricsFunction::CountOverTime),
-        attribute().prop_map(MetricsFunction::MinOverTime),
-        attribute().prop_map(MetricsFunction::MaxOverTime),
-        attribute().prop_map(MetricsFunction::AvgOverTime),
-        attribute().prop_map(MetricsFunction::SumOverTime),
-        attribute().prop_map(MetricsFunction::HistogramOverTime),
-        (attribute(), vec(0.0..=1.0, 0..3))
+        1 => Just(MetricsFunction::Rate),
+        1 => Just(MetricsFunction::CountOverTime),
+        5 => (simple, attribute()).prop_map(|((_, function), attribute)| function(attribute)),
+        1 => (attribute(), vec(0.0..=1.0, 0..3))
             .prop_map(|(a, quantiles)| MetricsFunction::QuantileOverTime(a, quantiles)),
-        (field(), 1..99usize, window).prop_map(|(selection, top_n, window)| MetricsFunction::Compare {
+        1 => (field(), 1..99usize, window).prop_map(|(selection, top_n, window)| MetricsFunction::Compare {
             selection,
             top_n,
             window

@@ -93,16 +93,3 @@ pub(super) fn metrics<'a>(series: &'a MetricsExpr, found: &mut Vec<Metrics<'a>>)
         }
     }
 }
-
-/// The attribute that a function aggregates.
-pub(super) const fn measured(function: &MetricsFunction) -> Option<&Attribute> {
-    match function {
-        MetricsFunction::MinOverTime(attribute)
-        | MetricsFunction::MaxOverTime(attribute)
-        | MetricsFunction::AvgOverTime(attribute)
-        | MetricsFunction::SumOverTime(attribute)
-        | MetricsFunction::QuantileOverTime(attribute, _)
-        | MetricsFunction::HistogramOverTime(attribute) => Some(attribute),
-        MetricsFunction::Rate | MetricsFunction::CountOverTime | MetricsFunction::Compare { .. } => None,
-    }
-}

@@ -40,36 +40,14 @@ impl Operand for MetricsExpr {
     }
 }
 
-impl MetricsFunction {
-    /// The name in queries. It also names series without labels.
-    #[must_use]
-    pub const fn name(&self) -> &'static str {
-        match self {
-            Self::Rate => "rate",
-            Self::CountOverTime => "count_over_time",
-            Self::MinOverTime(_) => "min_over_time",
-            Self::MaxOverTime(_) => "max_over_time",
-            Self::AvgOverTime(_) => "avg_over_time",
-            Self::SumOverTime(_) => "sum_over_time",
-            Self::QuantileOverTime(..) => "quantile_over_time",
-            Self::HistogramOverTime(_) => "histogram_over_time",
-            Self::Compare { .. } => "compare",
-        }
-    }
-}
-
 impl Display for MetricsFunction {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{}(", self.name())?;
+        if let Some(attribute) = self.attribute() {
+            attribute.fmt(f)?;
+        }
         match self {
-            Self::Rate | Self::CountOverTime => {}
-            Self::MinOverTime(attribute)
-            | Self::MaxOverTime(attribute)
-            | Self::AvgOverTime(attribute)
-            | Self::SumOverTime(attribute)
-            | Self::HistogramOverTime(attribute) => attribute.fmt(f)?,
-            Self::QuantileOverTime(attribute, quantiles) => {
-                attribute.fmt(f)?;
+            Self::QuantileOverTime(_, quantiles) => {
                 quantiles.iter().try_for_each(|quantile| write!(f, ", {quantile:?}"))?;
             }
             Self::Compare { selection, top_n, window } => {
@@ -78,6 +56,7 @@ impl Display for MetricsFunction {
                     write!(f, ", {start}, {end}")?;
                 }
             }
+            _ => {}
         }
         f.write_str(")")
     }

@@ -82,16 +82,6 @@ fn points(
         _ => None,
     };
     match function {
-        MetricsFunction::Rate | MetricsFunction::CountOverTime => {
-            vec![Point { labels: labels(), number: 0.0 }]
-        }
-        MetricsFunction::MinOverTime(attribute)
-        | MetricsFunction::MaxOverTime(attribute)
-        | MetricsFunction::AvgOverTime(attribute)
-        | MetricsFunction::SumOverTime(attribute) => {
-            let number = number(attribute).into_iter();
-            number.map(|number| Point { labels: labels(), number }).collect()
-        }
         MetricsFunction::QuantileOverTime(attribute, _) | MetricsFunction::HistogramOverTime(attribute) => {
             use Intrinsic::{Duration, TraceDuration};
             let is_time = matches!(attribute.target, Target::Intrinsic(Duration | TraceDuration));
@@ -107,6 +97,10 @@ fn points(
                 .collect()
         }
         MetricsFunction::Compare { selection, .. } => compared(trace, span, selection),
+        _ => {
+            let number = function.attribute().map_or(Some(0.0), number).into_iter();
+            number.map(|number| Point { labels: labels(), number }).collect()
+        }
     }
 }
 
@@ -183,13 +177,11 @@ fn function() -> impl Strategy<Value = MetricsFunction> {
     prop_oneof![
         2 => Just(MetricsFunction::Rate),
         2 => Just(MetricsFunction::CountOverTime),
-        6 => (measured, 0..6_u8).prop_map(|(attribute, function)| match function {
-            0 => MetricsFunction::MinOverTime(attribute),
-            1 => MetricsFunction::MaxOverTime(attribute),
-            2 => MetricsFunction::AvgOverTime(attribute),
-            3 => MetricsFunction::SumOverTime(attribute),
-            4 => MetricsFunction::QuantileOverTime(attribute, vec![0.5, 0.9]),
-            _ => MetricsFunction::HistogramOverTime(attribute),
+        6 => (measured, 0..=MetricsFunction::SIMPLE.len()).prop_map(|(attribute, at)| {
+            match MetricsFunction::SIMPLE.get(at) {
+                Some((_, function)) => function(attribute),
+                None => MetricsFunction::QuantileOverTime(attribute, vec![0.5, 0.9]),
+            }
         }),
         2 => filter().prop_map(|selection| MetricsFunction::Compare { selection, top_n: 10, window: None }),
     ]

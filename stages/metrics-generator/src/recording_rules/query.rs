@@ -176,14 +176,9 @@ fn measured(function: MetricsFunction) -> Result<(Function, Option<Attribute>), 
                  histogram_quantile() in PromQL"
                 .to_owned())
         }
-        MetricsFunction::MinOverTime(_)
-        | MetricsFunction::MaxOverTime(_)
-        | MetricsFunction::AvgOverTime(_)
-        | MetricsFunction::Compare { .. } => {
-            Err("only what grows with each span can be recorded: rate(), count_over_time(), \
-                 sum_over_time(…) and histogram_over_time(duration)"
-                .to_owned())
-        }
+        _ => Err("only what grows with each span can be recorded: rate(), count_over_time(), \
+             sum_over_time(…) and histogram_over_time(duration)"
+            .to_owned()),
     }
 }
 

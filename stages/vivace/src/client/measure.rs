@@ -83,22 +83,11 @@ impl Unit {
     }
 
     fn of_function(function: &MetricsFunction) -> Self {
-        match function {
-            MetricsFunction::Rate => Self::SpansPerSecond,
-            MetricsFunction::CountOverTime
-            | MetricsFunction::HistogramOverTime(_)
-            | MetricsFunction::Compare { .. } => Self::Spans,
-            MetricsFunction::MinOverTime(of)
-            | MetricsFunction::MaxOverTime(of)
-            | MetricsFunction::AvgOverTime(of)
-            | MetricsFunction::SumOverTime(of)
-            | MetricsFunction::QuantileOverTime(of, _) => {
-                if of.is_duration() {
-                    Self::Seconds
-                } else {
-                    Self::Number
-                }
-            }
+        match (function, function.attribute()) {
+            (MetricsFunction::Rate, _) => Self::SpansPerSecond,
+            (MetricsFunction::HistogramOverTime(_), _) | (_, None) => Self::Spans,
+            (_, Some(attribute)) if attribute.is_duration() => Self::Seconds,
+            (_, Some(_)) => Self::Number,
         }
     }
 
@@ -171,6 +160,7 @@ mod tests {
             ("{ } | count_over_time() by (name) | topk(3)", 12_345.0, "12345 spans"),
             ("{ } | quantile_over_time(duration, 0.9)", 0.012_34, "12.3 ms"),
             ("{ } | max_over_time(traceDuration)", 0.0, "0 s"),
+            ("{ } | histogram_over_time(duration)", 2.0, "2 spans"),
             ("{ } | avg_over_time(span.size)", 0.5, "0.5"),
             ("({ } | rate()) + ({ } | rate())", 100.0, "100 spans/s"),
             ("({ status = error } | rate()) / ({ } | rate())", 0.001_234_5, "0.00123"),

@@ -16,19 +16,18 @@ pub(crate) struct Measure<'a> {
 
 impl<'a> Measure<'a> {
     pub(crate) const fn of(function: &'a MetricsFunction) -> Self {
-        let (attribute, fold, bucketed) = match function {
+        let (fold, bucketed) = match function {
             MetricsFunction::Rate | MetricsFunction::CountOverTime | MetricsFunction::Compare { .. } => {
-                (None, Fold::Count, false)
+                (Fold::Count, false)
             }
-            MetricsFunction::MinOverTime(attribute) => (Some(attribute), Fold::Min, false),
-            MetricsFunction::MaxOverTime(attribute) => (Some(attribute), Fold::Max, false),
-            MetricsFunction::AvgOverTime(attribute) | MetricsFunction::SumOverTime(attribute) => {
-                (Some(attribute), Fold::Sum, false)
+            MetricsFunction::MinOverTime(_) => (Fold::Min, false),
+            MetricsFunction::MaxOverTime(_) => (Fold::Max, false),
+            MetricsFunction::AvgOverTime(_) | MetricsFunction::SumOverTime(_) => (Fold::Sum, false),
+            MetricsFunction::QuantileOverTime(..) | MetricsFunction::HistogramOverTime(_) => {
+                (Fold::Count, true)
             }
-            MetricsFunction::QuantileOverTime(attribute, _)
-            | MetricsFunction::HistogramOverTime(attribute) => (Some(attribute), Fold::Count, true),
         };
-        Self { attribute, fold, bucketed }
+        Self { attribute: function.attribute(), fold, bucketed }
     }
 
     /// The divisor of returned numbers: times are returned in seconds.
