@@ -9,7 +9,7 @@ use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind, TracesKind};
 
-use super::references::{Metrics, References, measured, metrics};
+use super::references::{Metrics, References, metrics};
 use super::{Grid, Hints, PlanKind, full_trace, output, projection};
 use crate::ast::{Attribute, Body, Intrinsic, Literal, MetricsFunction, Pipeline, Query, Target};
 use crate::eval;
@@ -262,7 +262,7 @@ fn columns_of(
 ) -> Result<bool, EvalError> {
     projection::add_filter_columns(&References::of(spans), filter_columns);
     let mut needs_full_trace = false;
-    for attribute in measured(function).into_iter().chain(by) {
+    for attribute in function.attribute().into_iter().chain(by) {
         projection::add(attribute, output_columns);
         if attribute.needs_trace() {
             projection::add(attribute, filter_columns);
