@@ -36,7 +36,7 @@ pub(crate) struct Filter {
 
 impl Filter {
     /// # Errors
-    /// [`EvalError::Query`] for a pattern that is none, or constants divided by zero.
+    /// [`EvalError::Query`] for an invalid pattern, or constants divided by zero.
     pub(crate) fn new(expr: &FieldExpr) -> Result<Self, EvalError> {
         Ok(Self { node: filter(expr)? })
     }

@@ -6,13 +6,12 @@
 mod summary;
 mod tags;
 mod top_traces;
-mod trace_order;
 
 pub use summary::merge_summary;
 pub use tags::TagsMerger;
 pub(crate) use tags::{TAG_SCOPES, TagSets};
 pub(crate) use top_traces::TopTraces;
-pub use trace_order::TraceOrder;
+pub use top_traces::TraceOrder;
 
 use vivace_proto::internal::{FoundTrace, FoundTraces};
 

@@ -23,7 +23,7 @@ pub(crate) fn filter(expr: &FieldExpr) -> Result<Node, EvalError> {
 /// Compiles an expression, or its negation, to a condition on a row.
 ///
 /// # Errors
-/// [`EvalError::Query`] for a pattern that is none, or constants divided by zero.
+/// [`EvalError::Query`] for an invalid pattern, or constants divided by zero.
 pub(super) fn compile(expr: &FieldExpr, negated: bool) -> Result<Node, EvalError> {
     match expr {
         FieldExpr::Literal(Literal::Bool(value)) => Ok(Node::Constant(*value != negated)),

@@ -37,7 +37,7 @@ impl Predicate {
     /// `value op constant`.
     ///
     /// # Errors
-    /// A pattern that is none.
+    /// [`EvalError::Query`] for an invalid pattern.
     pub(crate) fn new(op: BinaryOp, constant: &Literal) -> Result<Self, EvalError> {
         let mut predicate = Self { numbers: None, texts: None, flags: [false; 2], statuses: 0, kinds: 0 };
         match constant {

@@ -36,7 +36,7 @@ pub(super) struct MergedPipeline {
     bytes: usize,
 }
 
-/// A series of jobs.
+/// One series, with what all jobs so far have counted for it.
 #[derive(Debug)]
 pub(super) struct Partial {
     pub(super) labels: Labels,

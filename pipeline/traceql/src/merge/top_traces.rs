@@ -1,4 +1,5 @@
-//! Keeps the first traces of an order up to a limit, and merges fragments of the same trace.
+//! The orders in which a search lists traces. Keeps the first traces of an order up to a limit, and merges fragments of
+//! the same trace.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -7,7 +8,34 @@ use hashbrown::HashMap;
 use prost::Message;
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace};
 
-use super::{TraceOrder, merge_summary};
+use super::merge_summary;
+
+/// Which traces a search returns, and their order: by (rank, trace id), descending.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TraceOrder {
+    /// The rank is the start of the first span.
+    #[default]
+    Newest,
+    /// The rank is the time from the start of the first span to the end of the last one.
+    Slowest,
+}
+
+impl TraceOrder {
+    /// The rank of a trace with these times, which are Unix nanoseconds.
+    #[must_use]
+    pub const fn rank(self, start: u64, end: u64) -> u64 {
+        match self {
+            Self::Newest => start,
+            Self::Slowest => end.saturating_sub(start),
+        }
+    }
+
+    /// The rank of a trace by its summary.
+    #[must_use]
+    pub fn rank_of(self, trace: &FoundTrace) -> u64 {
+        trace.summary.as_ref().map_or(0, |summary| self.rank(summary.start, summary.end))
+    }
+}
 
 /// At most `capacity` traces, ordered by (rank, trace id), with at most `spans_max` spans in each spanset.
 #[derive(Debug)]
