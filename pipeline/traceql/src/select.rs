@@ -109,7 +109,7 @@ pub(crate) enum Spansets {
 
 impl Selector {
     /// # Errors
-    /// [`EvalError::Query`] for a pattern that is none, or constants divided by zero.
+    /// [`EvalError::Query`] for an invalid pattern, or constants divided by zero.
     pub(crate) fn new(pipeline: &Pipeline) -> Result<Self, EvalError> {
         compile::selector(pipeline)
     }

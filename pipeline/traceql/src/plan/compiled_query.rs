@@ -33,7 +33,7 @@ impl CompiledQuery {
     /// Compiles a query. [`Kind::Summaries`] names its traces, so the query has no effect on it.
     ///
     /// # Errors
-    /// [`EvalError::Query`] if the query does not fit the kind of output, or has a pattern that is none.
+    /// [`EvalError::Query`] if the query does not fit the kind of output, or has an invalid pattern.
     pub fn compile(query: &Query, output: &Kind) -> Result<Self, EvalError> {
         match output {
             Kind::Traces(kind) => Self::traces(TraceOrder::Newest, kind, query),
