@@ -4,6 +4,8 @@
 use vivace_model::{LongAttributes, UnixNanos};
 
 use crate::rejected::SpanError;
+use crate::schema::{MessageKind, Shape};
+use crate::value::short_text;
 use crate::wire::{Field, Fields, WireError};
 
 /// Maximum nesting of messages below a span, resource or scope. With the levels above it stays below 100, the common
@@ -38,107 +40,7 @@ impl Default for SpanLimits {
     }
 }
 
-/// A message of OTLP traces.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MessageKind {
-    TracesData,
-    ResourceSpans,
-    ScopeSpans,
-    Resource,
-    Scope,
-    Span,
-    KeyValue,
-    AnyValue,
-    ArrayValue,
-    KeyValueList,
-    EntityRef,
-    Event,
-    Link,
-    Status,
-}
-
-/// The type of a field.
-pub(crate) enum Shape {
-    Varint,
-    Fixed32,
-    Fixed64,
-    Bytes,
-    /// A string, which has to be UTF-8.
-    Text,
-    Message(MessageKind),
-    /// An unknown field with any well-formed value.
-    Unknown,
-}
-
 impl MessageKind {
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::TracesData => "TracesData",
-            Self::ResourceSpans => "ResourceSpans",
-            Self::ScopeSpans => "ScopeSpans",
-            Self::Resource => "Resource",
-            Self::Scope => "InstrumentationScope",
-            Self::Span => "Span",
-            Self::KeyValue => "KeyValue",
-            Self::AnyValue => "AnyValue",
-            Self::ArrayValue => "ArrayValue",
-            Self::KeyValueList => "KeyValueList",
-            Self::EntityRef => "EntityRef",
-            Self::Event => "Span.Event",
-            Self::Link => "Span.Link",
-            Self::Status => "Status",
-        }
-    }
-
-    /// Field numbers and types as in opentelemetry-proto 1.x (`trace.proto`, `common.proto`, `resource.proto`).
-    #[inline]
-    pub(crate) const fn shape(self, number: u32) -> Shape {
-        match (self, number) {
-            (Self::Span, 3 | 5) => Shape::Text,
-            (Self::Span, 1 | 2 | 4) => Shape::Bytes,
-            (Self::Span, 6 | 10 | 12 | 14) => Shape::Varint,
-            (Self::Span, 7 | 8) | (Self::Event, 1) | (Self::AnyValue, 4) => Shape::Fixed64,
-            (Self::Span, 16) | (Self::Link, 6) => Shape::Fixed32,
-            (Self::Span, 11) => Shape::Message(Self::Event),
-            (Self::Span, 13) => Shape::Message(Self::Link),
-            (Self::Span, 15) => Shape::Message(Self::Status),
-
-            (Self::Resource | Self::KeyValueList, 1)
-            | (Self::Scope | Self::Event, 3)
-            | (Self::Link, 4)
-            | (Self::Span, 9) => Shape::Message(Self::KeyValue),
-            (Self::Resource, 3) => Shape::Message(Self::EntityRef),
-            (Self::KeyValue, 2) | (Self::ArrayValue, 1) => Shape::Message(Self::AnyValue),
-            (Self::AnyValue, 5) => Shape::Message(Self::ArrayValue),
-            (Self::AnyValue, 6) => Shape::Message(Self::KeyValueList),
-
-            (Self::AnyValue | Self::KeyValue, 1)
-            | (Self::Scope, 1 | 2)
-            | (Self::Event | Self::Status, 2)
-            | (Self::Link | Self::ResourceSpans | Self::ScopeSpans, 3)
-            | (Self::EntityRef, 1..=4) => Shape::Text,
-            (Self::AnyValue, 7) | (Self::Link, 1 | 2) => Shape::Bytes,
-
-            (Self::AnyValue, 2 | 3 | 8)
-            | (Self::Resource, 2)
-            | (Self::Scope | Self::Event, 4)
-            | (Self::Link, 5)
-            | (Self::Status | Self::KeyValue, 3) => Shape::Varint,
-
-            (Self::TracesData, 1) => Shape::Message(Self::ResourceSpans),
-            (Self::ResourceSpans, 1) => Shape::Message(Self::Resource),
-            (Self::ResourceSpans, 2) => Shape::Message(Self::ScopeSpans),
-            (Self::ScopeSpans, 1) => Shape::Message(Self::Scope),
-            (Self::ScopeSpans, 2) => Shape::Message(Self::Span),
-            _ => Shape::Unknown,
-        }
-    }
-
-    /// Whether its strings are keys and values of attributes.
-    pub(crate) const fn is_of_attribute(self) -> bool {
-        matches!(self, Self::KeyValue | Self::AnyValue)
-    }
-
     pub(crate) const fn malformed(self, source: WireError) -> SpanError {
         SpanError::Malformed { message: self.name(), source }
     }
@@ -205,23 +107,26 @@ impl Check {
 
     #[inline]
     fn nested_field(&mut self, field: &Field<'_>, kind: MessageKind, levels: u32) -> Result<(), SpanError> {
-        let well_typed = match kind.shape(field.number) {
-            Shape::Varint => field.varint().map(drop),
+        // An unknown field may have any well-formed value.
+        let Some(shape) = kind.shape(field.number) else { return Ok(()) };
+        let well_typed = match shape {
+            Shape::Bool | Shape::Signed64 | Shape::Unsigned32 | Shape::Enum(_) | Shape::Index => {
+                field.varint().map(drop)
+            }
             Shape::Fixed32 => field.fixed32().map(drop),
-            Shape::Fixed64 => field.fixed64().map(drop),
-            Shape::Bytes => field.bytes().map(drop),
+            Shape::Fixed64 | Shape::Double => field.fixed64().map(drop),
+            Shape::Hex | Shape::Base64 => field.bytes().map(drop),
             Shape::Text => {
                 let text = field.bytes().map_err(|error| kind.malformed(error))?;
                 self.text(text);
                 return self.length(text, kind);
             }
-            Shape::Unknown => Ok(()),
             Shape::Message(inner) => {
                 let message = field.bytes().map_err(|error| kind.malformed(error))?;
                 // Tags and lengths of a short text are ASCII too, so one check is enough.
                 if inner == MessageKind::KeyValue
                     && message.len() <= self.limits.attribute_bytes_max
-                    && is_short_text(message)
+                    && short_text(message).is_some()
                     && is_ascii(message)
                 {
                     return Ok(());
@@ -232,17 +137,6 @@ impl Check {
         };
         well_typed.map_err(|error| kind.malformed(error))
     }
-}
-
-/// Whether it is a `KeyValue` with a string value and lengths of one byte each, as most attributes are. Takes a fifth
-/// of the time of reading the fields.
-#[inline]
-fn is_short_text(message: &[u8]) -> bool {
-    let [0x0a, key @ 0..0x80, rest @ ..] = message else { return false };
-    let Some([0x12, value @ 2..0x80, 0x0a, text, rest @ ..]) = rest.get(usize::from(*key)..) else {
-        return false;
-    };
-    *text == *value - 2 && rest.len() == usize::from(*text)
 }
 
 /// Whether all bytes are ASCII. Checks eight at a time, which suits short strings.
@@ -273,7 +167,7 @@ mod tests {
             if let (at, Some(byte)) = (change.0, message.get_mut(usize::from(change.0 % 16))) && at < 128 {
                 *byte = change.1;
             }
-            if is_short_text(&message) {
+            if short_text(&message).is_some() {
                 prop_assert_eq!(Check::default().nested(&message, MessageKind::KeyValue, 1), Ok(()));
             }
         }
@@ -290,20 +184,11 @@ mod tests {
     }
 
     #[test]
-    fn short_text_is_recognised() {
-        assert!(is_short_text(b"\x0a\x01k\x12\x04\x0a\x02ab"));
-        assert!(is_short_text(b"\x0a\x00\x12\x02\x0a\x00"), "empty key, empty value");
-        for other in [
-            &b"\x0a\x01k\x12\x04\x0a\x02abc"[..],
-            b"\x0a\x01k\x12\x04\x0a\x02a",
-            b"\x0a\x01k\x12\x05\x0a\x02abc",
-            b"\x0a\x01k\x12\x02\x18\x05",
-            b"\x0a\x7fk",
-            b"\x0a\xffk",
-            b"\x0a\x01k\x12\x80\x0a\xff",
-            b"",
-        ] {
-            assert!(!is_short_text(other), "{other:?}");
+    fn indexes_of_strings_are_numbers() {
+        for (field, kind) in [(3, MessageKind::KeyValue), (8, MessageKind::AnyValue)] {
+            let check = |wire_type: u8| Check::default().message(&[field << 3 | wire_type, 0], kind);
+            assert_eq!(check(0), Ok(()));
+            assert_eq!(check(2), Err(kind.malformed(WireError::Mismatch { field: field.into() })));
         }
     }
 

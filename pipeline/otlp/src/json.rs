@@ -5,13 +5,11 @@
 //! Does not own: whether ids, nesting and UTF-8 are right: `split` checks that for all formats.
 
 mod reader;
-mod schema;
 #[cfg(test)]
 mod tests;
 
 use std::fmt;
 use std::ops::Range;
-use std::ptr;
 
 use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
@@ -19,11 +17,9 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
 pub use self::reader::JsonError;
 use self::reader::Reader;
-use self::schema::{
-    ANY_VALUE, Field, Message, REQUEST, RESOURCE, RESOURCE_SPANS, SCOPE, SCOPE_SPANS, SPAN, Shape,
-};
 use crate::check::NESTING_MAX;
-use crate::wire::{begin_message, end_message, put_bytes_header, put_varint};
+use crate::schema::{Field, MessageKind, Shape};
+use crate::wire::{begin_message, end_message, put_bytes, put_fixed32, put_fixed64, put_number};
 
 /// Messages from the request to a span.
 const SPAN_LEVELS: u32 = 4;
@@ -61,7 +57,7 @@ pub struct Unreadable {
 pub fn to_protobuf(json: &[u8]) -> Result<Converted, JsonError> {
     let converted = Converted { protobuf: Vec::with_capacity(json.len() / 2), ..Converted::default() };
     let mut writer = Writer { json: Reader::new(json), converted, spans: 0, levels: 0 };
-    writer.put_fields(&REQUEST)?;
+    writer.put_fields(MessageKind::TracesData)?;
     if writer.json.peek().is_some() {
         return Err(writer.json.error("there is more than the request"));
     }
@@ -81,7 +77,7 @@ struct Writer<'a> {
 
 impl Writer<'_> {
     /// Writes the members of an object as the fields of a message.
-    fn put_fields(&mut self, message: &'static Message) -> Result<(), JsonError> {
+    fn put_fields(&mut self, kind: MessageKind) -> Result<(), JsonError> {
         if self.levels >= SPAN_LEVELS + NESTING_MAX {
             let reason = format!("attribute values are nested deeper than {NESTING_MAX} messages");
             return Err(self.json.error(reason));
@@ -90,9 +86,9 @@ impl Writer<'_> {
         self.json.expect(b'{')?;
         while self.json.next_member(b'}')? {
             let name = self.json.name()?;
-            match message.fields.iter().find(|field| field.is_named(&name)) {
+            match kind.fields().iter().find(|field| is_named(field, &name)) {
+                None | Some(Field { shape: Shape::Index, .. }) => self.json.skip()?,
                 Some(field) => self.put_field(field)?,
-                None => self.json.skip()?,
             }
         }
         self.levels -= 1;
@@ -100,7 +96,7 @@ impl Writer<'_> {
     }
 
     /// Writes a value as a field, or each of its elements.
-    fn put_field(&mut self, field: &'static Field) -> Result<(), JsonError> {
+    fn put_field(&mut self, field: &Field) -> Result<(), JsonError> {
         if self.json.take_null() {
             return Ok(());
         }
@@ -118,16 +114,16 @@ impl Writer<'_> {
             }
             self.converted.nulls += 1;
             // The places of an array's values count.
-            if matches!(field.shape, Shape::Message(message) if ptr::eq(message, &ANY_VALUE)) {
+            if matches!(field.shape, Shape::Message(MessageKind::AnyValue)) {
                 self.put_bytes(field, &[]);
             }
         }
         Ok(())
     }
 
-    fn put_value(&mut self, field: &'static Field) -> Result<(), JsonError> {
-        if let Shape::Message(message) = field.shape {
-            return self.put_message(field.number, message);
+    fn put_value(&mut self, field: &Field) -> Result<(), JsonError> {
+        if let Shape::Message(kind) = field.shape {
+            return self.put_message(field.number, kind);
         }
         match self.json.peek() {
             Some(b'"') => {
@@ -144,19 +140,18 @@ impl Writer<'_> {
     }
 
     /// Writes an object as a message. A span, resource or scope that cannot be read becomes one that nobody can read.
-    fn put_message(&mut self, number: u32, message: &'static Message) -> Result<(), JsonError> {
-        let is_one_of = |others: &[&'static Message]| others.iter().any(|other| ptr::eq(message, *other));
+    fn put_message(&mut self, number: u32, kind: MessageKind) -> Result<(), JsonError> {
         let (position, levels) = (self.json.position(), self.levels);
         let (first_span, noted) = (self.spans, self.converted.unreadable.len());
         let start = begin_message(&mut self.converted.protobuf, number);
-        let written = self.put_fields(message);
-        self.spans += usize::from(ptr::eq(message, &SPAN));
+        let written = self.put_fields(kind);
+        self.spans += usize::from(kind == MessageKind::Span);
         let mut known = None;
-        if is_one_of(&[&RESOURCE_SPANS, &SCOPE_SPANS, &SPAN]) {
+        if matches!(kind, MessageKind::ResourceSpans | MessageKind::ScopeSpans | MessageKind::Span) {
             known = Some(first_span..self.spans);
         }
         if let Err(error) = written {
-            if !is_one_of(&[&RESOURCE, &SCOPE, &SPAN]) {
+            if !matches!(kind, MessageKind::Resource | MessageKind::Scope | MessageKind::Span) {
                 return Err(error);
             }
             self.json.go_to(position);
@@ -195,8 +190,7 @@ impl Writer<'_> {
     fn put_word(&mut self, field: &Field, word: &str) -> Result<(), JsonError> {
         match (field.shape, word) {
             (Shape::Bool, "true" | "false") => {
-                self.put_tag(field, 0);
-                self.converted.protobuf.push(u8::from(word == "true"));
+                put_number(&mut self.converted.protobuf, field.number, u64::from(word == "true"));
                 Ok(())
             }
             (Shape::Text | Shape::Hex | Shape::Base64, _) => Err(self.wrong(field, shown(word.as_bytes()))),
@@ -214,8 +208,7 @@ impl Writer<'_> {
         let number = text.parse::<f64>();
         let written = match (field.shape, whole, number) {
             (Shape::Double, _, Ok(number)) => {
-                self.put_tag(field, 1);
-                self.converted.protobuf.extend_from_slice(&number.to_le_bytes());
+                put_fixed64(&mut self.converted.protobuf, field.number, number.to_bits());
                 true
             }
             (_, Some(whole), _) => self.put_integer(field, whole),
@@ -239,35 +232,32 @@ impl Writer<'_> {
         if !range.contains(&number) {
             return false;
         }
+        let out = &mut self.converted.protobuf;
         match field.shape {
-            Shape::Fixed32 => {
-                self.put_tag(field, 5);
-                self.converted.protobuf.extend_from_slice(&(number as u32).to_le_bytes());
-            }
-            Shape::Fixed64 => {
-                self.put_tag(field, 1);
-                self.converted.protobuf.extend_from_slice(&(number as u64).to_le_bytes());
-            }
-            _ => {
-                self.put_tag(field, 0);
-                put_varint(&mut self.converted.protobuf, number as u64);
-            }
+            Shape::Fixed32 => put_fixed32(out, field.number, number as u32),
+            Shape::Fixed64 => put_fixed64(out, field.number, number as u64),
+            _ => put_number(out, field.number, number as u64),
         }
         true
     }
 
-    fn put_tag(&mut self, field: &Field, wire_type: u32) {
-        put_varint(&mut self.converted.protobuf, u64::from(field.number << 3 | wire_type));
-    }
-
     fn put_bytes(&mut self, field: &Field, bytes: &[u8]) {
-        put_bytes_header(&mut self.converted.protobuf, field.number, bytes.len());
-        self.converted.protobuf.extend_from_slice(bytes);
+        put_bytes(&mut self.converted.protobuf, field.number, bytes);
     }
 
     fn wrong(&self, field: &Field, value: impl fmt::Display) -> JsonError {
         self.json.error(format!("{} cannot be {value}", field.name))
     }
+}
+
+/// Whether `name` is the field's, in lowerCamelCase or as in the .proto file.
+fn is_named(field: &Field, name: &[u8]) -> bool {
+    let mut given = name.iter().copied();
+    field.name.bytes().all(|expected| match given.next() {
+        Some(b'_') if expected.is_ascii_uppercase() => given.next() == Some(expected.to_ascii_lowercase()),
+        Some(byte) => byte == expected,
+        None => false,
+    }) && given.next().is_none()
 }
 
 /// The beginning of a wrong value.

@@ -1,14 +1,14 @@
 //! The formats in which spans arrive, and the way from a request to records:
 //!
 //! ```text
-//! OTLP JSON ── json ──► OTLP protobuf ── split ──► records by partition
+//! OTLP JSON ── json ──► OTLP protobuf ── split ──► records by partition ── view ──► spans, for columns and metrics
 //!                            │  ▲
 //!                            ▼  │ strings that are not UTF-8, or too long
 //!                           repair
 //! ```
 //!
-//! Owns: reading protobuf without copying it, which requests and spans are valid, how invalid ones are repaired,
-//! and the text of values.
+//! Owns: the fields of OTLP (`schema`), reading them without copying, which requests and spans are valid, how invalid
+//! ones are repaired, and the text of values.
 //! Does not own: how requests are received (the distributor), where records go, and how spans are stored.
 
 mod check;
@@ -16,9 +16,11 @@ mod expired;
 pub mod json;
 mod rejected;
 mod repair;
+mod schema;
 mod split;
 mod usage;
 pub mod value;
+pub mod view;
 pub mod wire;
 
 pub use check::{NESTING_MAX, SpanLimits};

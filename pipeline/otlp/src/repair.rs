@@ -5,8 +5,9 @@
 
 use std::borrow::Cow;
 
-use crate::check::{MessageKind, NESTING_MAX, Shape};
-use crate::wire::{Fields, Value, begin_message, end_message, put_bytes_header};
+use crate::check::NESTING_MAX;
+use crate::schema::{MessageKind, Shape};
+use crate::wire::{Fields, Value, begin_message, end_message, put_bytes};
 
 /// The end of a string that was cut.
 const CUT_MARK: &str = "…";
@@ -59,14 +60,13 @@ impl Repaired {
                 return;
             };
             match (kind.shape(field.number), field.value) {
-                (Shape::Text, Value::Bytes(text))
+                (Some(Shape::Text), Value::Bytes(text))
                     if text.len() > text_max || std::str::from_utf8(text).is_err() =>
                 {
                     let text = self.mended(text, text_max);
-                    put_bytes_header(&mut self.request, field.number, text.len());
-                    self.request.extend_from_slice(text.as_bytes());
+                    put_bytes(&mut self.request, field.number, text.as_bytes());
                 }
-                (Shape::Message(inner), Value::Bytes(message)) if levels > 0 => {
+                (Some(Shape::Message(inner)), Value::Bytes(message)) if levels > 0 => {
                     let start = begin_message(&mut self.request, field.number);
                     self.put_fields(message, inner, levels - 1, attribute_bytes_max);
                     end_message(&mut self.request, start);

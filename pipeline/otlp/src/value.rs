@@ -6,7 +6,8 @@ mod json;
 use std::borrow::Cow;
 use std::str::Utf8Error;
 
-use crate::wire::{Fields, WireError};
+use crate::schema::{any_value, array_value, key_value, key_value_list};
+use crate::wire::{Fields, Parts, WireError, repeated};
 
 /// Maximum nesting of messages below a value. The distributor allows less (64 below a span). prost refuses traces that
 /// are nested deeper than 100 messages, so stored values must stay below that.
@@ -69,15 +70,17 @@ impl<'a> AnyValue<'a> {
             let field = field?;
             found = match (field.number, found) {
                 // The last value counts, but two arrays or two maps in a row are parts of one.
-                (5, Self::Array(before)) => Self::Array(field.message(before)?),
-                (6, Self::KvList(before)) => Self::KvList(field.message(before)?),
-                (1, _) => Self::String(field.bytes()?),
-                (2, _) => Self::Bool(field.varint()? != 0),
-                (3, _) => Self::Int(field.varint()? as i64),
-                (4, _) => Self::Double(f64::from_bits(field.fixed64()?)),
-                (5, _) => Self::Array(field.bytes()?),
-                (6, _) => Self::KvList(field.bytes()?),
-                (7, _) => Self::Bytes(field.bytes()?),
+                (any_value::ARRAY, Self::Array(before)) => Self::Array(field.message(before, Parts::Refuse)?),
+                (any_value::KVLIST, Self::KvList(before)) => {
+                    Self::KvList(field.message(before, Parts::Refuse)?)
+                }
+                (any_value::STRING, _) => Self::String(field.bytes()?),
+                (any_value::BOOL, _) => Self::Bool(field.varint()? != 0),
+                (any_value::INT, _) => Self::Int(field.varint()? as i64),
+                (any_value::DOUBLE, _) => Self::Double(f64::from_bits(field.fixed64()?)),
+                (any_value::ARRAY, _) => Self::Array(field.bytes()?),
+                (any_value::KVLIST, _) => Self::KvList(field.bytes()?),
+                (any_value::BYTES, _) => Self::Bytes(field.bytes()?),
                 _ => continue,
             };
         }
@@ -120,12 +123,12 @@ impl<'a> AnyValue<'a> {
             }
             Self::Array(message) => {
                 for item in items(message) {
-                    Self::parse(item?)?.check(level + ARRAY_LEVELS)?;
+                    item?.check(level + ARRAY_LEVELS)?;
                 }
             }
             Self::KvList(message) => {
-                for item in items(message) {
-                    let (key, value) = key_value(item?)?;
+                for entry in entries(message) {
+                    let (key, value) = entry?;
                     std::str::from_utf8(key)?;
                     value.check(level + MAP_LEVELS)?;
                 }
@@ -192,28 +195,69 @@ impl<'a> Nested<'a> {
     }
 }
 
-/// The messages of the items of an `ArrayValue` or a `KeyValueList`.
+/// The items of a list (`ArrayValue`).
 #[inline]
-pub fn items(message: &[u8]) -> impl Iterator<Item = Result<&[u8], WireError>> {
-    Fields::new(message).filter_map(|field| match field {
-        Ok(field) => (field.number == 1).then(|| field.bytes()),
-        Err(error) => Some(Err(error)),
-    })
+pub fn items(list: &[u8]) -> impl Iterator<Item = Result<AnyValue<'_>, WireError>> {
+    repeated(list, array_value::VALUES).map(|item| AnyValue::parse(item?))
+}
+
+/// The keys and values of a map (`KeyValueList`).
+#[inline]
+pub fn entries(map: &[u8]) -> impl Iterator<Item = Result<(&[u8], AnyValue<'_>), WireError>> {
+    repeated(map, key_value_list::VALUES).map(|entry| key_value(entry?))
+}
+
+/// An attribute whose value is not read yet, for callers that need few of the values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeyValue<'a> {
+    /// Unchecked bytes.
+    pub key: &'a [u8],
+    value: &'a [u8],
+}
+
+impl<'a> KeyValue<'a> {
+    /// Reads a `KeyValue`.
+    ///
+    /// # Errors
+    /// [`WireError`] if it is no such message.
+    #[inline]
+    pub fn read(message: &'a [u8], parts: Parts) -> Result<Self, WireError> {
+        let mut read = Self { key: &[], value: &[] };
+        for field in Fields::new(message) {
+            let field = field?;
+            match field.number {
+                key_value::KEY => read.key = field.bytes()?,
+                key_value::VALUE => read.value = field.message(read.value, parts)?,
+                _ => {}
+            }
+        }
+        Ok(read)
+    }
+
+    /// Reads the value.
+    ///
+    /// # Errors
+    /// [`WireError`] if it is no `AnyValue`.
+    #[inline]
+    pub fn value(self) -> Result<AnyValue<'a>, WireError> {
+        AnyValue::parse(self.value)
+    }
 }
 
 /// Key and value of a `KeyValue`.
 ///
 /// # Errors
-/// [`WireError`] if it is no such message.
+/// [`WireError`] if it is no such message, or if its value comes in parts.
 #[inline]
 pub fn key_value(message: &[u8]) -> Result<(&[u8], AnyValue<'_>), WireError> {
     short_text(message)
         .map_or_else(|| any_key_value(message), |(key, text)| Ok((key, AnyValue::String(text))))
 }
 
-/// Fast path for nearly all attributes: a key and a string, with lengths of one byte each.
+/// Fast path for nearly all attributes: a key and a string, with lengths of one byte each. Takes a fifth of the time
+/// of reading the fields.
 #[inline]
-fn short_text(message: &[u8]) -> Option<(&[u8], &[u8])> {
+pub(crate) fn short_text(message: &[u8]) -> Option<(&[u8], &[u8])> {
     let [0x0a, key_len @ 0..0x80, rest @ ..] = message else { return None };
     let (key, rest) = rest.split_at_checked(usize::from(*key_len))?;
     let [0x12, value_len @ 2..0x80, 0x0a, text_len, text @ ..] = rest else { return None };
@@ -222,16 +266,8 @@ fn short_text(message: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 fn any_key_value(message: &[u8]) -> Result<(&[u8], AnyValue<'_>), WireError> {
-    let (mut key, mut value) = (&message[..0], &message[..0]);
-    for field in Fields::new(message) {
-        let field = field?;
-        match field.number {
-            1 => key = field.bytes()?,
-            2 => value = field.message(value)?,
-            _ => {}
-        }
-    }
-    Ok((key, AnyValue::parse(value)?))
+    let attribute = KeyValue::read(message, Parts::Refuse)?;
+    Ok((attribute.key, attribute.value()?))
 }
 
 #[cfg(test)]
@@ -275,5 +311,18 @@ mod tests {
     #[test]
     fn a_short_text_is_recognised() {
         assert_eq!(short_text(b"\x0a\x01k\x12\x04\x0a\x02ab"), Some((&b"k"[..], &b"ab"[..])));
+        assert!(short_text(b"\x0a\x00\x12\x02\x0a\x00").is_some(), "empty key, empty value");
+        for other in [
+            &b"\x0a\x01k\x12\x04\x0a\x02abc"[..],
+            b"\x0a\x01k\x12\x04\x0a\x02a",
+            b"\x0a\x01k\x12\x05\x0a\x02abc",
+            b"\x0a\x01k\x12\x02\x18\x05",
+            b"\x0a\x7fk",
+            b"\x0a\xffk",
+            b"\x0a\x01k\x12\x80\x0a\xff",
+            b"",
+        ] {
+            assert_eq!(short_text(other), None, "{other:?}");
+        }
     }
 }

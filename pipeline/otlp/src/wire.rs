@@ -1,4 +1,4 @@
-//! A protobuf reader that does not copy. It reads the fields of one message in order.
+//! Reads the fields of a protobuf message in order, without copying, and writes fields.
 //! Owns: the wire format (varints, tags, lengths) and its limits.
 //! Does not own: the meaning of fields. Nested messages are returned as bytes, to be read by another [`Fields`].
 //! Source: <https://protobuf.dev/programming-guides/encoding/>.
@@ -30,6 +30,15 @@ pub enum WireError {
         /// Number of the field.
         field: u32,
     },
+}
+
+/// What a reader does with an embedded message that comes in parts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Parts {
+    /// It fails with [`WireError::Parts`], so that its caller can join them.
+    Refuse,
+    /// It takes the last part for the message.
+    Last,
 }
 
 /// An encoded value.
@@ -70,11 +79,12 @@ impl<'a> Field<'a> {
     /// The value as an embedded message that is not a list item. `before` is what the same field had before, or empty.
     ///
     /// # Errors
-    /// [`WireError::Parts`] if both have content; [`WireError::Mismatch`] if it is of another wire type.
+    /// [`WireError::Parts`] if both have content and parts are refused; [`WireError::Mismatch`] if it is of another
+    /// wire type.
     #[inline]
-    pub const fn message(&self, before: &'a [u8]) -> Result<&'a [u8], WireError> {
+    pub const fn message(&self, before: &'a [u8], parts: Parts) -> Result<&'a [u8], WireError> {
         match self.value {
-            Value::Bytes(bytes) if before.is_empty() => Ok(bytes),
+            Value::Bytes(bytes) if before.is_empty() || matches!(parts, Parts::Last) => Ok(bytes),
             Value::Bytes([]) => Ok(before),
             Value::Bytes(_) => Err(WireError::Parts { field: self.number }),
             Value::Varint(_) | Value::Fixed64(_) | Value::Fixed32(_) => Err(self.mismatch()),
@@ -227,6 +237,15 @@ impl<'a> Iterator for Fields<'a> {
     }
 }
 
+/// The messages in the field with this number.
+#[inline]
+pub(crate) fn repeated(message: &[u8], number: u32) -> impl Iterator<Item = Result<&[u8], WireError>> {
+    Fields::new(message).filter_map(move |field| match field {
+        Ok(field) => (field.number == number).then(|| field.bytes()),
+        Err(error) => Some(Err(error)),
+    })
+}
+
 /// Bytes that a varint takes.
 #[must_use]
 pub const fn varint_len(number: u64) -> usize {
@@ -240,6 +259,30 @@ pub fn put_varint(out: &mut Vec<u8>, mut number: u64) {
         number >>= 7;
     }
     out.push(number as u8);
+}
+
+/// Appends a field of wire type 0.
+pub(crate) fn put_number(out: &mut Vec<u8>, field: u32, number: u64) {
+    put_varint(out, u64::from(field << 3));
+    put_varint(out, number);
+}
+
+/// Appends a field of wire type 1.
+pub(crate) fn put_fixed64(out: &mut Vec<u8>, field: u32, number: u64) {
+    put_varint(out, u64::from(field << 3 | 1));
+    out.extend_from_slice(&number.to_le_bytes());
+}
+
+/// Appends a field of wire type 5.
+pub(crate) fn put_fixed32(out: &mut Vec<u8>, field: u32, number: u32) {
+    put_varint(out, u64::from(field << 3 | 5));
+    out.extend_from_slice(&number.to_le_bytes());
+}
+
+/// Appends a field of wire type 2.
+pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
+    put_bytes_header(out, field, bytes.len());
+    out.extend_from_slice(bytes);
 }
 
 /// Appends the tag and length of a field of wire type 2; its bytes follow.

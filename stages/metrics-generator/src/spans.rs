@@ -1,18 +1,21 @@
 //! Reads the spans of a record without copying them.
-//! Owns: which fields and attributes a span has. Does not own: the wire format (vivace-otlp), what spans are counted
-//! as. A span with an invalid id, or with text that is not UTF-8, is left out, as blocks leave it out.
+//! Owns: which spans can be counted, and finding their attributes. Does not own: the fields of OTLP (vivace-otlp), what
+//! spans are counted as. A span with an invalid id, or with text that is not UTF-8, is left out, as blocks leave it
+//! out. Of a resource, scope or value that comes in parts, the last part counts.
 
 use std::borrow::Cow;
+use std::str::from_utf8;
 
 use vivace_model::{SpanId, TraceId};
-use vivace_otlp::value::{AnyValue, Nested};
-use vivace_otlp::wire::{Field, Fields, WireError};
+use vivace_otlp::value::{AnyValue, KeyValue, Nested};
+use vivace_otlp::view::{self, Group, Resource, Span, skip};
+use vivace_otlp::wire::{Parts, WireError};
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 /// A resource.
 #[derive(Debug)]
 pub(crate) struct ResourceView<'a> {
-    attributes: Vec<Attribute<'a>>,
+    attributes: Vec<KeyValue<'a>>,
     /// `service.name`, or nothing.
     pub(crate) service_name: &'a str,
     /// `service.namespace`, or nothing.
@@ -47,16 +50,9 @@ pub(crate) struct SpanView<'a> {
     /// Hash of the encoded resource and scope: equal spans under equal ones are duplicates. It knows no tenant and has
     /// no secret, so both must be mixed in.
     pub(crate) context: u64,
-    /// The encoded resource and the encoded scope, each with its schema URL.
-    pub(crate) origins: [[&'a [u8]; 2]; 2],
-    attributes: &'a [Attribute<'a>],
-}
-
-/// An attribute: its key, and its value as an encoded message.
-#[derive(Clone, Copy, Debug)]
-struct Attribute<'a> {
-    key: &'a [u8],
-    value: &'a [u8],
+    /// The encoded resource and scope.
+    pub(crate) origins: [Group<'a>; 2],
+    attributes: &'a [KeyValue<'a>],
 }
 
 /// The value of an attribute.
@@ -97,24 +93,13 @@ impl<'a> SpanView<'a> {
     }
 
     /// The kind as OTLP names it.
-    pub(crate) const fn kind_name(&self) -> &'static str {
-        match self.kind {
-            1 => "SPAN_KIND_INTERNAL",
-            kind::SERVER => "SPAN_KIND_SERVER",
-            kind::CLIENT => "SPAN_KIND_CLIENT",
-            kind::PRODUCER => "SPAN_KIND_PRODUCER",
-            kind::CONSUMER => "SPAN_KIND_CONSUMER",
-            _ => "SPAN_KIND_UNSPECIFIED",
-        }
+    pub(crate) fn kind_name(&self) -> &'static str {
+        view::kind_name(self.kind)
     }
 
     /// The status code as OTLP names it.
-    pub(crate) const fn status_name(&self) -> &'static str {
-        match self.status_code {
-            1 => "STATUS_CODE_OK",
-            STATUS_ERROR => "STATUS_CODE_ERROR",
-            _ => "STATUS_CODE_UNSET",
-        }
+    pub(crate) fn status_name(&self) -> &'static str {
+        view::status_name(self.status_code)
     }
 
     /// An attribute of the span, not of its resource.
@@ -124,9 +109,8 @@ impl<'a> SpanView<'a> {
 
     /// The spans that this one links to. Links without valid ids name none, and are left out.
     pub(crate) fn links(&self) -> impl Iterator<Item = (TraceId, SpanId)> {
-        // The span was read, so its fields are sound.
-        let fields = Fields::new(self.message).map_while(Result::ok);
-        fields.filter(|field| field.number == 13).filter_map(|field| linked_span(field.bytes().ok()?))
+        let links = view::links(self.message).flatten();
+        links.filter_map(|link| TraceId::new(link.trace_id).ok().zip(SpanId::new(link.span_id).ok()))
     }
 
     /// An attribute of the resource or else of the span, as labels take them.
@@ -143,17 +127,13 @@ impl<'a> ResourceView<'a> {
 
     /// All attributes in their order.
     pub(crate) fn attributes(&self) -> impl Iterator<Item = (&'a str, AttributeValue<'a>)> {
-        self.attributes.iter().filter_map(|attribute| Some((text(attribute.key).ok()?, attribute.value()?)))
+        let attributes = self.attributes.iter();
+        attributes.filter_map(|attribute| from_utf8(attribute.key).ok().zip(AttributeValue::of(*attribute)))
     }
 
     fn read(message: &'a [u8]) -> Result<Self, WireError> {
         let mut attributes = Vec::new();
-        for field in Fields::new(message) {
-            let field = field?;
-            if field.number == 1 {
-                attributes.push(Attribute::read(field.bytes()?)?);
-            }
-        }
+        Resource::read(message, push_to(&mut attributes))?;
         let named = |key| match find(&attributes, key) {
             Some(AttributeValue::Text(text)) => text,
             _ => "",
@@ -166,6 +146,17 @@ impl<'a> ResourceView<'a> {
 }
 
 impl<'a> AttributeValue<'a> {
+    /// None if the value is empty or invalid.
+    fn of(attribute: KeyValue<'a>) -> Option<Self> {
+        match attribute.value().ok()? {
+            AnyValue::String(bytes) => from_utf8(bytes).ok().map(Self::Text),
+            AnyValue::Bool(value) => Some(Self::Bool(value)),
+            AnyValue::Int(value) => Some(Self::Int(value)),
+            AnyValue::Double(value) => Some(Self::Double(value)),
+            other => Nested::new(other).ok()?.map(Self::Nested),
+        }
+    }
+
     /// The value if it is text.
     pub(crate) const fn as_text(self) -> Option<&'a str> {
         match self {
@@ -186,46 +177,11 @@ impl<'a> AttributeValue<'a> {
     }
 }
 
-impl<'a> Attribute<'a> {
-    fn read(message: &'a [u8]) -> Result<Self, WireError> {
-        let mut attribute = Self { key: &[], value: &[] };
-        for field in Fields::new(message) {
-            let field = field?;
-            match field.number {
-                1 => attribute.key = field.bytes()?,
-                2 => attribute.value = field.bytes()?,
-                _ => {}
-            }
-        }
-        Ok(attribute)
-    }
-
-    fn value(&self) -> Option<AttributeValue<'a>> {
-        match AnyValue::parse(self.value).ok()? {
-            AnyValue::String(bytes) => text(bytes).ok().map(AttributeValue::Text),
-            AnyValue::Bool(value) => Some(AttributeValue::Bool(value)),
-            AnyValue::Int(value) => Some(AttributeValue::Int(value)),
-            AnyValue::Double(value) => Some(AttributeValue::Double(value)),
-            other => Nested::new(other).ok()?.map(AttributeValue::Nested),
-        }
-    }
-}
-
-/// A span that is left out.
-struct Invalid;
-
-impl From<WireError> for Invalid {
-    fn from(_: WireError) -> Self {
-        Self
-    }
-}
-
 /// Calls `visit` for each readable span, in order. Returns what is not readable.
 pub(crate) fn read_record(record: &[u8], visit: &mut dyn FnMut(&SpanView<'_>)) -> Unreadable {
     let mut unreadable = Unreadable::default();
     let mut attributes = Vec::new();
-    for field in Fields::new(record) {
-        let group = field.and_then(|field| if field.number == 1 { field.bytes() } else { Ok(&[]) });
+    for group in view::resource_spans(record) {
         if group.and_then(|group| read_resource(group, &mut attributes, &mut unreadable, visit)).is_err() {
             unreadable.groups += 1;
         }
@@ -236,135 +192,62 @@ pub(crate) fn read_record(record: &[u8], visit: &mut dyn FnMut(&SpanView<'_>)) -
 /// Reads the spans of a resource.
 fn read_resource<'a>(
     group: &'a [u8],
-    attributes: &mut Vec<Attribute<'a>>,
+    attributes: &mut Vec<KeyValue<'a>>,
     unreadable: &mut Unreadable,
     visit: &mut dyn FnMut(&SpanView<'_>),
 ) -> Result<(), WireError> {
-    let [resource, schema_url] = origin(group)?;
-    let view = ResourceView::read(resource)?;
-    for field in Fields::new(group) {
-        let field = field?;
-        if field.number != 2 {
-            continue;
-        }
-        let scope_group = field.bytes()?;
-        let [scope, scope_schema_url] = origin(scope_group)?;
-        let context = hash(&[resource, schema_url, scope, scope_schema_url]);
-        let origins = [[resource, schema_url], [scope, scope_schema_url]];
-        for field in Fields::new(scope_group) {
-            let field = field?;
-            if field.number != 2 {
-                continue;
-            }
-            match read_span(field.bytes()?, &view, context, attributes) {
-                Ok(span) => visit(&SpanView { attributes, origins, ..span }),
-                Err(_) => unreadable.spans += 1,
+    let group = Group::read(group, Parts::Last)?;
+    let resource = ResourceView::read(group.origin)?;
+    for scope in group.members() {
+        let scope = Group::read(scope, Parts::Last)?;
+        let context = hash([group.header(), scope.header()].as_flattened());
+        for message in scope.members() {
+            match read_span(message, &resource, [group, scope], context, attributes) {
+                Some(span) => visit(&span),
+                None => unreadable.spans += 1,
             }
         }
     }
     Ok(())
 }
 
-/// The resource or scope of a group, and its schema URL. Both may come after the spans.
-fn origin(group: &[u8]) -> Result<[&[u8]; 2], WireError> {
-    let mut origin: [&[u8]; 2] = [&[], &[]];
-    for field in Fields::new(group) {
-        let field = field?;
-        match field.number {
-            1 => origin[0] = field.bytes()?,
-            3 => origin[1] = field.bytes()?,
-            _ => {}
-        }
-    }
-    Ok(origin)
-}
-
-/// Reads a span; its attributes go to `attributes`.
-fn read_span<'a, 'b>(
+/// Reads a span; none if it is invalid. `attributes` is the buffer for its attributes.
+fn read_span<'a: 'b, 'b>(
     message: &'a [u8],
     resource: &'b ResourceView<'b>,
+    origins: [Group<'b>; 2],
     context: u64,
-    attributes: &mut Vec<Attribute<'a>>,
-) -> Result<SpanView<'b>, Invalid>
-where
-    'a: 'b,
-{
+    attributes: &'b mut Vec<KeyValue<'a>>,
+) -> Option<SpanView<'b>> {
     attributes.clear();
-    let mut trace_id: &[u8] = &[];
-    let mut span = SpanView {
+    let span = Span::read(message, push_to(attributes), skip, skip).ok()?;
+    SpanId::new(span.span_id).ok()?;
+    Some(SpanView {
         resource,
-        trace_id: TraceId::from_bytes([0; 16]),
-        span_id: &[],
-        parent_span_id: &[],
-        name: "",
-        kind: 0,
-        status_code: 0,
-        status_message: "",
-        trace_state: "",
-        start: 0,
-        end: 0,
+        trace_id: TraceId::new(span.trace_id).ok()?,
+        span_id: span.span_id,
+        parent_span_id: span.parent_span_id,
+        name: from_utf8(span.name).ok()?,
+        kind: span.kind,
+        status_code: span.status_code,
+        status_message: from_utf8(span.status_message).ok()?,
+        trace_state: from_utf8(span.trace_state).ok()?,
+        start: span.start,
+        end: span.end,
         message,
         context,
-        origins: [[&[]; 2]; 2],
-        attributes: &[],
-    };
-    for field in Fields::new(message) {
-        let field = field?;
-        match field.number {
-            1 => trace_id = field.bytes()?,
-            2 => span.span_id = field.bytes()?,
-            3 => span.trace_state = text(field.bytes()?)?,
-            4 => span.parent_span_id = field.bytes()?,
-            5 => span.name = text(field.bytes()?)?,
-            6 => span.kind = enumeration(&field)?,
-            7 => span.start = field.fixed64()?,
-            8 => span.end = field.fixed64()?,
-            9 => attributes.push(Attribute::read(field.bytes()?)?),
-            15 => read_status(field.bytes()?, &mut span)?,
-            _ => {}
-        }
-    }
-    span.trace_id = TraceId::new(trace_id).map_err(|_| Invalid)?;
-    SpanId::new(span.span_id).map_err(|_| Invalid)?;
-    Ok(span)
+        origins,
+        attributes,
+    })
 }
 
-fn linked_span(link: &[u8]) -> Option<(TraceId, SpanId)> {
-    let mut ids: [&[u8]; 2] = [&[], &[]];
-    for field in Fields::new(link) {
-        let field = field.ok()?;
-        match field.number {
-            1 => ids[0] = field.bytes().ok()?,
-            2 => ids[1] = field.bytes().ok()?,
-            _ => {}
-        }
-    }
-    TraceId::new(ids[0]).ok().zip(SpanId::new(ids[1]).ok())
+/// Collects attributes without reading their values.
+fn push_to<'a>(attributes: &mut Vec<KeyValue<'a>>) -> impl FnMut(&'a [u8]) -> Result<(), WireError> {
+    |message| KeyValue::read(message, Parts::Last).map(|attribute| attributes.push(attribute))
 }
 
-fn read_status<'a>(message: &'a [u8], span: &mut SpanView<'a>) -> Result<(), Invalid> {
-    for field in Fields::new(message) {
-        let field = field?;
-        match field.number {
-            2 => span.status_message = text(field.bytes()?)?,
-            3 => span.status_code = enumeration(&field)?,
-            _ => {}
-        }
-    }
-    Ok(())
-}
-
-/// Enums are 32-bit numbers in the varint of a 64-bit one.
-fn enumeration(field: &Field<'_>) -> Result<i32, WireError> {
-    field.varint().map(|number| number as i32)
-}
-
-fn text(bytes: &[u8]) -> Result<&str, Invalid> {
-    std::str::from_utf8(bytes).map_err(|_| Invalid)
-}
-
-fn find<'a>(attributes: &[Attribute<'a>], key: &str) -> Option<AttributeValue<'a>> {
-    attributes.iter().find(|attribute| attribute.key == key.as_bytes())?.value()
+fn find<'a>(attributes: &[KeyValue<'a>], key: &str) -> Option<AttributeValue<'a>> {
+    AttributeValue::of(*attributes.iter().find(|attribute| attribute.key == key.as_bytes())?)
 }
 
 fn hash(parts: &[&[u8]]) -> u64 {

@@ -2,80 +2,15 @@
 
 use prost::Message;
 use vivace_otlp::repair;
-use vivace_otlp::wire::{Fields, WireError, put_bytes_header};
+use vivace_otlp::value::key_value;
+use vivace_otlp::view::{Group, Span, request_of, resource_spans};
+use vivace_otlp::wire::{Parts, WireError};
 use vivace_proto::otlp::trace::TracesData;
 
-use super::any_value::{DecodeError, key_value};
+use super::any_value::DecodeError;
+use super::origins::Origins;
 use super::{Appended, OpenBlock, RejectedSpans};
 use crate::duplicates::DuplicateFilter;
-
-/// The scalar fields of a span that is being decoded.
-#[derive(Debug, Default)]
-struct SpanScalars<'a> {
-    trace_id: &'a [u8],
-    span_id: &'a [u8],
-    parent_span_id: &'a [u8],
-    trace_state: &'a [u8],
-    name: &'a [u8],
-    status_message: &'a [u8],
-    start: u64,
-    end: u64,
-    kind: i32,
-    status_code: i32,
-    flags: u32,
-    dropped_attributes: u32,
-    dropped_events: u32,
-    dropped_links: u32,
-}
-
-impl<'a> SpanScalars<'a> {
-    /// `Status`: 2 message, 3 code. If it comes in parts, each part sets the fields that it has.
-    fn read_status(&mut self, message: &'a [u8]) -> Result<(), WireError> {
-        for field in Fields::new(message) {
-            let field = field?;
-            match field.number {
-                2 => self.status_message = field.bytes()?,
-                3 => self.status_code = field.varint()? as i32,
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-}
-
-/// A `ResourceSpans` or `ScopeSpans` message without its children.
-/// `ResourceSpans`: 1 resource, 2 scope_spans, 3 schema_url. `ScopeSpans`: 1 scope, 2 spans, 3 schema_url.
-struct SpansMessage<'a> {
-    origin: &'a [u8],
-    schema_url: &'a [u8],
-}
-
-impl<'a> SpansMessage<'a> {
-    fn read(message: &'a [u8]) -> Result<Self, WireError> {
-        let mut group = Self { origin: &[], schema_url: &[] };
-        for field in Fields::new(message) {
-            let field = field?;
-            match field.number {
-                1 => group.origin = field.message(group.origin)?,
-                2 => {
-                    field.bytes()?;
-                }
-                3 => group.schema_url = field.bytes()?,
-                _ => {}
-            }
-        }
-        Ok(group)
-    }
-
-    fn members(message: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
-        let fields = Fields::new(message).map_while(Result::ok).filter(|field| field.number == 2);
-        fields.filter_map(|field| field.bytes().ok())
-    }
-
-    const fn parts(&self) -> [&'a [u8]; 2] {
-        [self.origin, self.schema_url]
-    }
-}
 
 /// Numbers of a span's resource and scope, and the hash of both.
 #[derive(Clone, Copy)]
@@ -106,14 +41,9 @@ impl OpenBlock {
 
     fn append_as_it_is(&mut self, record: &[u8], seen: &mut DuplicateFilter) -> Appended {
         let mut appended = Appended::default();
-        for field in Fields::new(record) {
-            let result = field.and_then(|field| match field.number {
-                1 => field.bytes().map(Some),
-                _ => Ok(None),
-            });
-            match result {
-                Ok(Some(resource_spans)) => self.append_resource(resource_spans, seen, &mut appended),
-                Ok(None) => {}
+        for message in resource_spans(record) {
+            match message {
+                Ok(message) => self.append_resource(message, seen, &mut appended),
                 Err(error) => {
                     let reason = error.to_string();
                     let traces_data = record.to_vec();
@@ -126,53 +56,42 @@ impl OpenBlock {
     }
 
     fn append_resource(&mut self, message: &[u8], seen: &mut DuplicateFilter, appended: &mut Appended) {
-        let group = SpansMessage::read(message).map_err(DecodeError::from);
-        let interned = group.and_then(|group| {
-            let number = self.resources.intern(group.origin, group.schema_url)?;
-            Ok((group, number))
-        });
-        let (group, resource) = match interned {
+        let (group, resource) = match interned(&mut self.resources, message) {
             Ok(interned) => interned,
-            Err(error) => return reject(appended, error, &[message], 0),
+            Err(error) => return reject(appended, error, message, 0),
         };
         let mut unread = Unread::default();
-        for scope_spans in SpansMessage::members(message) {
-            self.append_scope(scope_spans, &group, resource, seen, appended, &mut unread);
+        for scope_spans in group.members() {
+            self.append_scope(scope_spans, group, resource, seen, appended, &mut unread);
         }
         if let Some(error) = unread.error {
-            let scopes: Vec<_> = unread.scopes.iter().map(Vec::as_slice).collect();
-            reject(appended, error, &[&wrap(&group, &scopes)], unread.spans);
+            reject(appended, error, &group.with_members(&unread.scopes), unread.spans);
         }
     }
 
     fn append_scope(
         &mut self,
         message: &[u8],
-        parent: &SpansMessage<'_>,
+        parent: Group<'_>,
         resource: u32,
         seen: &mut DuplicateFilter,
         appended: &mut Appended,
         unread: &mut Unread,
     ) {
-        let group = SpansMessage::read(message).map_err(DecodeError::from);
-        let interned = group.and_then(|group| {
-            let number = self.scopes.intern(group.origin, group.schema_url)?;
-            Ok((group, number))
-        });
-        let (group, scope) = match interned {
+        let (group, scope) = match interned(&mut self.scopes, message) {
             Ok(interned) => interned,
             Err(error) => {
-                let spans = SpansMessage::members(message).count();
+                let spans = Group::count_members(message);
                 if is_mendable(&error) {
                     return unread.add(error, message.to_vec(), spans);
                 }
-                return reject(appended, error, &[&wrap(parent, &[message])], spans);
+                return reject(appended, error, &parent.with_members(&[message]), spans);
             }
         };
-        let context = seen.context(&self.tenant, parent.parts(), group.parts());
+        let context = seen.context(&self.tenant, parent.header(), group.header());
         let origin = SpanOrigin { resource, scope, context };
         let (mut mendable, mut first_error) = (Vec::new(), None);
-        for span in SpansMessage::members(message) {
+        for span in group.members() {
             let fingerprint = DuplicateFilter::fingerprint(origin.context, span);
             if !seen.insert(fingerprint) {
                 appended.duplicates += 1;
@@ -187,19 +106,18 @@ impl OpenBlock {
                 }
                 Err(error) => {
                     seen.remove(fingerprint);
-                    let wrapped = wrap(parent, &[&wrap(&group, &[span])]);
-                    reject(appended, error, &[&wrapped], 1);
+                    reject(appended, error, &parent.with_members(&[group.with_members(&[span])]), 1);
                 }
             }
         }
         if let Some(error) = first_error {
-            unread.add(error, wrap(&group, &mendable), mendable.len());
+            unread.add(error, group.with_members(&mendable), mendable.len());
         }
     }
 
     fn append_span(&mut self, message: &[u8], origin: SpanOrigin) -> Result<(), DecodeError> {
         let row = u32::try_from(self.rows()).expect("a block is sealed long before 2^32 rows");
-        let result = self.read_span(message, row).and_then(|scalars| self.push_scalars(&scalars, origin));
+        let result = self.read_span(message, row).and_then(|span| self.push_scalars(&span, origin));
         if result.is_err() {
             self.attributes.rollback(row);
             self.events.rollback(row);
@@ -208,65 +126,48 @@ impl OpenBlock {
         result
     }
 
-    /// Decodes a span: lists go to their columns, scalar fields are returned. If a field is repeated, the last value
-    /// counts, also of the fields of its status.
-    fn read_span<'a>(&mut self, message: &'a [u8], row: u32) -> Result<SpanScalars<'a>, DecodeError> {
-        let mut scalars = SpanScalars::default();
+    /// Decodes a span: lists go to their columns, scalar fields are returned.
+    fn read_span<'a>(&mut self, message: &'a [u8], row: u32) -> Result<Span<'a>, DecodeError> {
         let mut previous = None;
-        for field in Fields::new(message) {
-            let field = field?;
-            match field.number {
-                1 => scalars.trace_id = field.bytes()?,
-                2 => scalars.span_id = field.bytes()?,
-                3 => scalars.trace_state = field.bytes()?,
-                4 => scalars.parent_span_id = field.bytes()?,
-                5 => scalars.name = field.bytes()?,
-                6 => scalars.kind = field.varint()? as i32,
-                7 => scalars.start = field.fixed64()?,
-                8 => scalars.end = field.fixed64()?,
-                9 => {
-                    let (key, value) = key_value(field.bytes()?)?;
-                    previous = self.attributes.push(row, key, value, previous)?;
-                }
-                10 => scalars.dropped_attributes = field.varint()? as u32,
-                11 => self.events.push(row, field.bytes()?)?,
-                12 => scalars.dropped_events = field.varint()? as u32,
-                13 => self.links.push(row, field.bytes()?)?,
-                14 => scalars.dropped_links = field.varint()? as u32,
-                15 => scalars.read_status(field.bytes()?)?,
-                16 => scalars.flags = field.fixed32()?,
-                _ => {}
-            }
-        }
-        Ok(scalars)
+        let attribute = |attribute| {
+            let (key, value) = key_value(attribute)?;
+            previous = self.attributes.push(row, key, value, previous)?;
+            Ok(())
+        };
+        Span::read(
+            message,
+            attribute,
+            |event| self.events.push(row, event),
+            |link| self.links.push(row, link),
+        )
     }
 
     /// Appends the scalar fields. Everything that can fail happens before the first push.
-    fn push_scalars(&mut self, scalars: &SpanScalars<'_>, origin: SpanOrigin) -> Result<(), DecodeError> {
-        let trace_id = id("trace", scalars.trace_id)?;
-        let span_id = id("span", scalars.span_id)?;
-        let parent_span_id = match scalars.parent_span_id {
+    fn push_scalars(&mut self, span: &Span<'_>, origin: SpanOrigin) -> Result<(), DecodeError> {
+        let trace_id = id("trace", span.trace_id)?;
+        let span_id = id("span", span.span_id)?;
+        let parent_span_id = match span.parent_span_id {
             [] => None,
             bytes => Some(bytes.try_into().map_err(|_| DecodeError::IdLength("parent span", bytes.len()))?),
         };
-        let name = self.names.intern(scalars.name)?;
-        let status_message = self.text(scalars.status_message)?;
-        let trace_state = self.text(scalars.trace_state)?;
+        let name = self.names.intern(span.name)?;
+        let status_message = self.text(span.status_message)?;
+        let trace_state = self.text(span.trace_state)?;
         let spans = &mut self.spans;
         spans.trace_id.push(trace_id);
         spans.span_id.push(span_id);
         spans.parent_span_id.push(parent_span_id);
-        spans.start.push(scalars.start);
-        spans.end.push(scalars.end);
+        spans.start.push(span.start);
+        spans.end.push(span.end);
         spans.name.push(name);
-        spans.kind.push(scalars.kind);
-        spans.status_code.push(scalars.status_code);
+        spans.kind.push(span.kind);
+        spans.status_code.push(span.status_code);
         spans.status_message.push(status_message);
         spans.trace_state.push(trace_state);
-        spans.flags.push(scalars.flags);
-        spans.dropped_attributes.push(scalars.dropped_attributes);
-        spans.dropped_events.push(scalars.dropped_events);
-        spans.dropped_links.push(scalars.dropped_links);
+        spans.flags.push(span.flags);
+        spans.dropped_attributes.push(span.dropped_attributes);
+        spans.dropped_events.push(span.dropped_events);
+        spans.dropped_links.push(span.dropped_links);
         spans.resource.push(origin.resource);
         spans.scope.push(origin.scope);
         Ok(())
@@ -275,6 +176,12 @@ impl OpenBlock {
     fn text(&mut self, text: &[u8]) -> Result<u32, DecodeError> {
         if text.is_empty() { Ok(0) } else { Ok(self.texts.intern(text)?) }
     }
+}
+
+/// A resource or scope with its members, and its number among `origins`.
+fn interned<'a>(origins: &mut Origins, message: &'a [u8]) -> Result<(Group<'a>, u32), DecodeError> {
+    let group = Group::read(message, Parts::Refuse)?;
+    Ok((group, origins.intern(group.origin, group.schema_url)?))
 }
 
 /// Spans of one resource that can be read once their strings are repaired or their messages joined. They are mended
@@ -318,28 +225,7 @@ fn id<const N: usize>(what: &'static str, bytes: &[u8]) -> Result<[u8; N], Decod
     if id == [0; N] { Err(DecodeError::IdZero(what)) } else { Ok(id) }
 }
 
-/// The message with only the given children.
-fn wrap(group: &SpansMessage<'_>, members: &[&[u8]]) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_bytes_header(&mut out, 1, group.origin.len());
-    out.extend_from_slice(group.origin);
-    for member in members {
-        put_bytes_header(&mut out, 2, member.len());
-        out.extend_from_slice(member);
-    }
-    if !group.schema_url.is_empty() {
-        put_bytes_header(&mut out, 3, group.schema_url.len());
-        out.extend_from_slice(group.schema_url);
-    }
-    out
-}
-
-fn reject(appended: &mut Appended, error: DecodeError, resource_spans: &[&[u8]], spans: usize) {
-    let mut traces_data = Vec::new();
-    for message in resource_spans {
-        put_bytes_header(&mut traces_data, 1, message.len());
-        traces_data.extend_from_slice(message);
-    }
-    let is_mendable = is_mendable(&error);
+fn reject(appended: &mut Appended, error: DecodeError, resource_spans: &[u8], spans: usize) {
+    let (traces_data, is_mendable) = (request_of(resource_spans), is_mendable(&error));
     appended.rejected.push(RejectedSpans { reason: error.to_string(), spans, traces_data, is_mendable });
 }

@@ -8,9 +8,10 @@ use arrow::array::{
     UInt32Array,
 };
 use arrow::buffer::{NullBuffer, OffsetBuffer};
-use vivace_otlp::wire::Fields;
+use vivace_otlp::value::key_value;
+use vivace_otlp::view;
 
-use super::any_value::{DecodeError, key_value};
+use super::any_value::DecodeError;
 use super::interner::Interner;
 use super::items::Items;
 use crate::schema::{attribute_fields, event_fields, item, link_fields};
@@ -24,6 +25,19 @@ struct Elements {
 }
 
 impl Elements {
+    /// Adds an attribute to the element that is being read.
+    fn push_attribute(&mut self, message: &[u8]) -> Result<(), DecodeError> {
+        let (key, value) = key_value(message)?;
+        self.attributes.push(key, value)?;
+        Ok(())
+    }
+
+    /// Ends the element that is being read.
+    fn push(&mut self, row: u32) {
+        self.rows.push(row);
+        self.attributes_end.push(self.attributes.len() as u32);
+    }
+
     fn rollback(&mut self, row: u32) -> usize {
         let kept = self.rows.partition_point(|&r| r < row);
         self.rows.truncate(kept);
@@ -114,7 +128,7 @@ fn lists_of(
     Arc::new(list(fields, ranges.iter().map(ExactSizeIterator::len), make(&elements)))
 }
 
-/// Events of an open block. `Span.Event`: 1 time, 2 name, 3 attributes, 4 dropped_attributes_count.
+/// Events of an open block.
 #[derive(Debug, Default)]
 pub(crate) struct Events {
     elements: Elements,
@@ -131,25 +145,11 @@ impl Events {
     }
 
     pub(crate) fn push(&mut self, row: u32, message: &[u8]) -> Result<(), DecodeError> {
-        let (mut time, mut name, mut dropped) = (0, &message[..0], 0);
-        for field in Fields::new(message) {
-            let field = field?;
-            match field.number {
-                1 => time = field.fixed64()?,
-                2 => name = field.bytes()?,
-                3 => {
-                    let (key, value) = key_value(field.bytes()?)?;
-                    self.elements.attributes.push(key, value)?;
-                }
-                4 => dropped = field.varint()? as u32,
-                _ => {}
-            }
-        }
-        self.names.push(self.interner.intern(name)?);
-        self.times.push(time);
-        self.dropped.push(dropped);
-        self.elements.rows.push(row);
-        self.elements.attributes_end.push(self.elements.attributes.len() as u32);
+        let event = view::Event::read(message, |attribute| self.elements.push_attribute(attribute))?;
+        self.names.push(self.interner.intern(event.name)?);
+        self.times.push(event.time);
+        self.dropped.push(event.dropped_attributes);
+        self.elements.push(row);
         Ok(())
     }
 
@@ -196,8 +196,7 @@ struct Link {
     dropped: u32,
 }
 
-/// Links of an open block. `Span.Link`: 1 trace_id, 2 span_id, 3 trace_state, 4 attributes,
-/// 5 dropped_attributes_count, 6 flags.
+/// Links of an open block.
 #[derive(Debug, Default)]
 pub(crate) struct Links {
     elements: Elements,
@@ -212,24 +211,8 @@ impl Links {
     }
 
     pub(crate) fn push(&mut self, row: u32, message: &[u8]) -> Result<(), DecodeError> {
-        let none = &message[..0];
-        let (mut trace_id, mut span_id, mut trace_state) = (none, none, none);
-        let (mut flags, mut dropped) = (0, 0);
-        for field in Fields::new(message) {
-            let field = field?;
-            match field.number {
-                1 => trace_id = field.bytes()?,
-                2 => span_id = field.bytes()?,
-                3 => trace_state = field.bytes()?,
-                4 => {
-                    let (key, value) = key_value(field.bytes()?)?;
-                    self.elements.attributes.push(key, value)?;
-                }
-                5 => dropped = field.varint()? as u32,
-                6 => flags = field.fixed32()?,
-                _ => {}
-            }
-        }
+        let view::Link { trace_id, span_id, trace_state, flags, dropped_attributes } =
+            view::Link::read(message, |attribute| self.elements.push_attribute(attribute))?;
         let trace_state = std::str::from_utf8(trace_state)?;
         self.memory_bytes += size_of::<Link>() + trace_id.len() + span_id.len() + trace_state.len();
         self.links.push(Link {
@@ -237,10 +220,9 @@ impl Links {
             span_id: span_id.into(),
             trace_state: trace_state.into(),
             flags,
-            dropped,
+            dropped: dropped_attributes,
         });
-        self.elements.rows.push(row);
-        self.elements.attributes_end.push(self.elements.attributes.len() as u32);
+        self.elements.push(row);
         Ok(())
     }
 

@@ -12,9 +12,9 @@ use arrow::datatypes::Int8Type;
 use arrow::error::ArrowError;
 use hashbrown::HashMap;
 use vivace_model::scan::Projection;
-use vivace_otlp::wire::Fields;
+use vivace_otlp::value::{AnyValue, entries};
+use vivace_otlp::view::put_map_entry;
 
-use super::any_value::{AnyValue, key_value, put_key_value};
 use super::events_and_links::list;
 use super::items::{ItemBuilder, item_bytes};
 use super::origins::OwnedAttribute;
@@ -43,7 +43,7 @@ impl<'a> Folded<'a> {
         let mut message = Vec::new();
         listed.retain(|attribute| {
             if attribute.value.large().is_none() {
-                put_key_value(&mut message, &attribute.key, &attribute.value.as_any());
+                put_map_entry(&mut message, &attribute.key, attribute.value.as_any());
             }
             attribute.value.large().is_some()
         });
@@ -188,8 +188,8 @@ impl Unfolder<'_> {
         }
         let first = *added;
         let mut filter = AttributeFilter::new(self.scope, self.projection);
-        for field in Fields::new(self.large.value(item)) {
-            let (key, value) = key_value(field.ok()?.bytes().ok()?).ok()?;
+        for entry in entries(self.large.value(item)) {
+            let (key, value) = entry.ok()?;
             let key = std::str::from_utf8(key).ok()?;
             value.check_nested().ok()?;
             if filter.includes(key) {

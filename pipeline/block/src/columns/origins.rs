@@ -4,9 +4,10 @@ use std::hash::BuildHasher;
 
 use arrow::buffer::Buffer;
 use hashbrown::{DefaultHashBuilder, HashSet, HashTable};
-use vivace_otlp::wire::Fields;
+use vivace_otlp::value::{AnyValue, key_value};
+use vivace_otlp::view::{Resource, Scope};
 
-use super::any_value::{AnyValue, DecodeError, key_value};
+use super::any_value::DecodeError;
 use crate::schema::LARGE_VALUE_BYTES;
 
 /// An attribute value that owns its bytes, in buffers that columns share.
@@ -86,9 +87,7 @@ pub(crate) struct Origin {
 /// The message that an [`Origin`] is decoded from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OriginKind {
-    /// `Resource`: 1 attributes, 2 dropped_attributes_count.
     Resource,
-    /// `InstrumentationScope`: 1 name, 2 version, 3 attributes, 4 dropped_attributes_count.
     Scope,
 }
 
@@ -96,23 +95,22 @@ impl Origin {
     fn decode(kind: OriginKind, message: &[u8], schema_url: &[u8]) -> Result<Self, DecodeError> {
         let mut origin = Self { schema_url: std::str::from_utf8(schema_url)?.into(), ..Self::default() };
         let mut keys: HashSet<&[u8]> = HashSet::new();
-        for field in Fields::new(message) {
-            let field = field?;
-            match (kind, field.number) {
-                (OriginKind::Scope, 1) => origin.name = std::str::from_utf8(field.bytes()?)?.into(),
-                (OriginKind::Scope, 2) => origin.version = std::str::from_utf8(field.bytes()?)?.into(),
-                (OriginKind::Resource, 1) | (OriginKind::Scope, 3) => {
-                    let (key, value) = key_value(field.bytes()?)?;
-                    let first = keys.insert(key);
-                    let (key, value) = (std::str::from_utf8(key)?.into(), OwnedValue::new(value)?);
-                    origin.attributes.push(OwnedAttribute { key, value, first });
-                }
-                (OriginKind::Resource, 2) | (OriginKind::Scope, 4) => {
-                    origin.dropped_attributes_count = field.varint()? as u32;
-                }
-                _ => {}
+        let attribute = |attribute| -> Result<(), DecodeError> {
+            let (key, value) = key_value(attribute)?;
+            let first = keys.insert(key);
+            let (key, value) = (std::str::from_utf8(key)?.into(), OwnedValue::new(value)?);
+            origin.attributes.push(OwnedAttribute { key, value, first });
+            Ok(())
+        };
+        origin.dropped_attributes_count = match kind {
+            OriginKind::Resource => Resource::read(message, attribute)?.dropped_attributes,
+            OriginKind::Scope => {
+                let scope = Scope::read(message, attribute)?;
+                origin.name = std::str::from_utf8(scope.name)?.into();
+                origin.version = std::str::from_utf8(scope.version)?.into();
+                scope.dropped_attributes
             }
-        }
+        };
         Ok(origin)
     }
 

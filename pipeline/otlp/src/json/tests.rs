@@ -43,8 +43,7 @@ fn error(span: &str) -> String {
 /// The field of a message.
 fn nest(field: u32, message: &[u8]) -> Vec<u8> {
     let mut out = Vec::new();
-    put_bytes_header(&mut out, field, message.len());
-    out.extend_from_slice(message);
+    put_bytes(&mut out, field, message);
     out
 }
 
@@ -118,6 +117,12 @@ fn names_may_be_written_either_way() {
     let span = &resource.scope_spans[0].spans[0];
     assert_eq!((&span.trace_id[..], &span.span_id[..], span.start_time_unix_nano), (&[10][..], &[11][..], 5));
     assert_eq!(span.attributes[0].value.as_ref().unwrap().value, Some(Value::StringValue("v".into())));
+}
+
+#[test]
+fn indexes_of_strings_are_skipped() {
+    let span = decode_span(r#"{"attributes":[{"keyStrindex":1,"value":{"stringValueStrindex":{}}}]}"#);
+    assert_eq!(span.attributes[0].encode_to_vec(), nest(2, b""));
 }
 
 #[test]

@@ -9,15 +9,11 @@ use std::collections::HashMap;
 
 use super::plan::SplitPlan;
 use super::scan::ByteRange;
+use crate::schema::{resource, resource_spans, span};
 use crate::usage::{Dimension, Usage};
-use crate::value::AnyValue;
-use crate::wire::Fields;
+use crate::value::KeyValue;
+use crate::wire::{Parts, repeated};
 
-/// `ResourceSpans.resource`, and `Resource.attributes`.
-const RESOURCE: u32 = 1;
-const RESOURCE_ATTRIBUTES: u32 = 1;
-/// `Span.attributes`.
-const SPAN_ATTRIBUTES: u32 = 9;
 /// Longest value that is told apart; of longer ones, the first bytes count.
 const VALUE_BYTES_MAX: usize = 256;
 
@@ -99,11 +95,9 @@ impl SplitPlan {
     fn resource_values(&self, source: u32, dimensions: &[Dimension]) -> Values<'_> {
         let fragments = self.scan.fragments(self.scan.resources[source as usize]);
         let value = |dimension: &Dimension| {
-            let fields =
-                fragments.iter().flat_map(|fragment| Fields::new(fragment.of(&self.request)).flatten());
-            let mut resources =
-                fields.filter(|field| field.number == RESOURCE).filter_map(|field| field.bytes().ok());
-            resources.find_map(|resource| attribute(resource, RESOURCE_ATTRIBUTES, &dimension.key))
+            let fragments = fragments.iter().map(|fragment| fragment.of(&self.request));
+            let mut parts = fragments.flat_map(|fields| repeated(fields, resource_spans::RESOURCE).flatten());
+            parts.find_map(|part| attribute(part, resource::ATTRIBUTES, &dimension.key))
         };
         dimensions.iter().map(|dimension| dimension.of_resource.then(|| value(dimension)).flatten()).collect()
     }
@@ -117,10 +111,9 @@ impl SplitPlan {
     ) -> Values<'a> {
         let mut values = of_resource.clone();
         if dimensions.iter().any(|dimension| dimension.of_span) {
-            let field = Fields::new(span.of(&self.request)).flatten().next();
-            let message = field.and_then(|field| field.bytes().ok()).unwrap_or_default();
-            for (value, dimension) in values.iter_mut().zip(dimensions).filter(|(_, wanted)| wanted.of_span) {
-                if let Some(own) = attribute(message, SPAN_ATTRIBUTES, &dimension.key) {
+            let message = span.span(&self.request);
+            for (value, dimension) in values.iter_mut().zip(dimensions).filter(|(_, it)| it.of_span) {
+                if let Some(own) = attribute(message, span::ATTRIBUTES, &dimension.key) {
                     *value = Some(own);
                 }
             }
@@ -131,15 +124,10 @@ impl SplitPlan {
 
 /// The value of an attribute that field `list` of a message has, as text. None if it is empty or invalid.
 fn attribute<'a>(message: &'a [u8], list: u32, key: &str) -> Option<Cow<'a, str>> {
-    let attributes = Fields::new(message).flatten().filter(|field| field.number == list);
-    let value = attributes.filter_map(|field| field.bytes().ok()).find_map(|attribute| {
-        let bytes_of = |number| {
-            let mut fields = Fields::new(attribute).flatten().filter(|field| field.number == number);
-            fields.next().and_then(|field| field.bytes().ok())
-        };
-        (bytes_of(1).unwrap_or_default() == key.as_bytes()).then(|| bytes_of(2).unwrap_or_default())
-    })?;
-    Some(match AnyValue::parse(value).ok()?.text().ok()?? {
+    let mut attributes =
+        repeated(message, list).flat_map(|attribute| KeyValue::read(attribute?, Parts::Last));
+    let found = attributes.find(|attribute| attribute.key == key.as_bytes())?;
+    Some(match found.value().ok()?.text().ok()?? {
         Cow::Borrowed(text) => Cow::Borrowed(&text[..text.floor_char_boundary(VALUE_BYTES_MAX)]),
         Cow::Owned(text) => Cow::Owned(text[..text.floor_char_boundary(VALUE_BYTES_MAX)].to_owned()),
     })

@@ -1,12 +1,14 @@
 //! Finds the spans of a request, and the fields of their resources and scopes that are copied with them.
+//! It does not use the view: it needs the position of each field, and checks all of them in the same pass.
 
 use vivace_model::{IdError, Partition, SpanId, TenantShard, TraceId, UnixNanos};
 
 use super::SplitError;
-use crate::check::{Check, MessageKind, SpanLimits};
+use crate::check::{Check, SpanLimits};
 use crate::expired::ExpiredSpans;
 use crate::rejected::{Rejected, RejectedSpan, SpanError};
-use crate::wire::{Fields, WireError};
+use crate::schema::{MessageKind, resource_spans, scope_spans, span, traces_data};
+use crate::wire::{Fields, WireError, repeated};
 
 /// Most memory of a plan for a span: its place, its byte range, and a scope and a resource of its own in a record.
 const PLAN_BYTES_PER_SPAN: usize = 80;
@@ -32,6 +34,11 @@ impl ByteRange {
 
     pub(super) fn of(self, request: &[u8]) -> &[u8] {
         &request[self.start as usize..self.end as usize]
+    }
+
+    /// The span in this range, without its tag and length.
+    pub(super) fn span(self, request: &[u8]) -> &[u8] {
+        repeated(self.of(request), scope_spans::SPANS).flatten().next().unwrap_or_default()
     }
 }
 
@@ -108,7 +115,7 @@ impl Scan {
         let mut fields = Fields::new(request);
         while let Some(field) = fields.next() {
             let field = field.map_err(malformed)?;
-            if field.number == 1 {
+            if field.number == traces_data::RESOURCE_SPANS {
                 let message = field.bytes().map_err(malformed)?;
                 scan.resource_spans(message, request.len() - fields.rest().len())?;
             }
@@ -126,9 +133,7 @@ impl Scan {
 
     /// The trace of a span that was scanned.
     pub(super) fn trace_id(request: &[u8], span: &SpanPlace) -> TraceId {
-        let message = Fields::new(span.field.of(request)).next().and_then(Result::ok);
-        let fields = Fields::new(message.as_ref().and_then(|field| field.bytes().ok()).unwrap_or_default());
-        let ids = fields.flatten().filter(|field| field.number == 1).filter_map(|field| field.bytes().ok());
+        let ids = repeated(span.field.span(request), span::TRACE_ID).flatten();
         ids.last().and_then(|id| TraceId::new(id).ok()).expect("the scan has checked the id")
     }
 
@@ -147,15 +152,17 @@ impl Scan {
             let field = field.map_err(malformed)?;
             let next = end - fields.rest().len();
             match field.number {
-                1 => {
+                resource_spans::RESOURCE => {
                     let message = field.bytes().map_err(malformed)?;
                     flaw = flaw.or(self.check.message(message, MessageKind::Resource).err());
                 }
-                2 => self.scope_spans(field.bytes().map_err(malformed)?, next, resource)?,
-                3 => self.check.text(field.bytes().map_err(malformed)?),
+                resource_spans::SCOPE_SPANS => {
+                    self.scope_spans(field.bytes().map_err(malformed)?, next, resource)?
+                }
+                resource_spans::SCHEMA_URL => self.check.text(field.bytes().map_err(malformed)?),
                 _ => {}
             }
-            if field.number != 2 {
+            if field.number != resource_spans::SCOPE_SPANS {
                 push_fragment(&mut header, ByteRange::new(start, next));
             }
             self.check_memory(&header)?;
@@ -183,15 +190,17 @@ impl Scan {
             let field = field.map_err(malformed)?;
             let next = end - fields.rest().len();
             match field.number {
-                1 => {
+                scope_spans::SCOPE => {
                     let message = field.bytes().map_err(malformed)?;
                     flaw = flaw.or(self.check.message(message, MessageKind::Scope).err());
                 }
-                2 => self.span(field.bytes().map_err(malformed)?, ByteRange::new(start, next), scope),
-                3 => self.check.text(field.bytes().map_err(malformed)?),
+                scope_spans::SPANS => {
+                    self.span(field.bytes().map_err(malformed)?, ByteRange::new(start, next), scope)
+                }
+                scope_spans::SCHEMA_URL => self.check.text(field.bytes().map_err(malformed)?),
                 _ => {}
             }
-            if field.number != 2 {
+            if field.number != scope_spans::SPANS {
                 push_fragment(&mut header, ByteRange::new(start, next));
             }
             self.check_memory(&header)?;
@@ -254,10 +263,10 @@ impl Scan {
             let field = field.map_err(malformed)?;
             // If a field is repeated, the last value counts, as in protobuf.
             match field.number {
-                1 => trace_id = field.bytes().map_err(malformed)?,
-                2 => span_id = field.bytes().map_err(malformed)?,
-                4 => parent = field.bytes().map_err(malformed)?,
-                7 | 8 => end = field.fixed64().map_err(malformed)?.max(end),
+                span::TRACE_ID => trace_id = field.bytes().map_err(malformed)?,
+                span::SPAN_ID => span_id = field.bytes().map_err(malformed)?,
+                span::PARENT_SPAN_ID => parent = field.bytes().map_err(malformed)?,
+                span::START | span::END => end = field.fixed64().map_err(malformed)?.max(end),
                 _ => self.check.field(&field, MessageKind::Span)?,
             }
         }

@@ -6,12 +6,9 @@ use super::layout::RecordLayout;
 use super::plan::SplitPlan;
 use super::scan::{Header, Scan};
 use super::{SpansRecord, SplitRequest};
+use crate::schema::resource_spans::SCOPE_SPANS;
+use crate::schema::traces_data::RESOURCE_SPANS;
 use crate::wire::put_bytes_header;
-
-/// `TracesData.resource_spans`.
-const RESOURCE_SPANS: u32 = 1;
-/// `ResourceSpans.scope_spans`.
-const SCOPE_SPANS: u32 = 2;
 
 impl SplitPlan {
     /// Writes the records.

@@ -1,7 +1,7 @@
 //! Writes values as plain JSON. Every list and map that becomes text is written here: in answers, labels and blocks.
 //! Guarantee: the text depends on the value alone. Entries of maps keep their order, and there are no blanks.
 
-use super::{AnyValue, items, key_value};
+use super::{AnyValue, entries, items};
 use crate::wire::WireError;
 
 impl AnyValue<'_> {
@@ -29,13 +29,12 @@ fn put(out: &mut String, value: AnyValue<'_>) -> Result<(), WireError> {
         AnyValue::Bytes(bytes) => out.extend(["\"", &hex::encode(bytes), "\""]),
         AnyValue::Array(message) => {
             out.push('[');
-            put_items(out, message, |out, item| put(out, AnyValue::parse(item)?))?;
+            put_all(out, items(message), put)?;
             out.push(']');
         }
         AnyValue::KvList(message) => {
             out.push('{');
-            put_items(out, message, |out, item| {
-                let (key, value) = key_value(item)?;
+            put_all(out, entries(message), |out, (key, value)| {
                 put_text(out, key);
                 out.push(':');
                 put(out, value)
@@ -46,13 +45,13 @@ fn put(out: &mut String, value: AnyValue<'_>) -> Result<(), WireError> {
     Ok(())
 }
 
-/// The items of an `ArrayValue` or a `KeyValueList`.
-fn put_items(
+/// The items of a list or the entries of a map, with commas between them.
+fn put_all<T>(
     out: &mut String,
-    message: &[u8],
-    put: fn(&mut String, &[u8]) -> Result<(), WireError>,
+    items: impl Iterator<Item = Result<T, WireError>>,
+    put: fn(&mut String, T) -> Result<(), WireError>,
 ) -> Result<(), WireError> {
-    for (number, item) in items(message).enumerate() {
+    for (number, item) in items.enumerate() {
         if number > 0 {
             out.push(',');
         }

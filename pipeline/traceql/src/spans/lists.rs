@@ -64,7 +64,7 @@ pub(crate) fn whole(value: AnyValue<'_>) -> Result<Option<Value<'_>>, ValueError
 fn elements<'a>(list: &'a [u8], take: &mut impl FnMut(Value<'a>)) -> Result<(), ValueError> {
     let mut any = false;
     for item in items(list) {
-        match AnyValue::parse(item?)? {
+        match item? {
             AnyValue::Empty => continue,
             inner @ AnyValue::Array(list) => {
                 // It limits the depth of this recursion.

@@ -92,6 +92,17 @@ fn a_resource_may_come_after_its_spans() {
 }
 
 #[test]
+fn of_a_resource_in_parts_the_last_counts() {
+    // Each is one `ResourceSpans`, after its tag and a length of one byte.
+    let parts =
+        [record(&[("service.name", "a")], vec![span(1, "a", 1)]), record(&[("service.name", "b")], vec![])];
+    let group = parts.map(|part| part[2..].to_vec()).concat();
+    let mut services = Vec::new();
+    read_record(&view::request_of(&group), &mut |span| services.push(span.resource.service_name.to_owned()));
+    assert_eq!(services, ["b"]);
+}
+
+#[test]
 fn the_context_tells_resources_apart() {
     let context = |resource: &[(&str, &str)]| {
         let mut context = 0;
