@@ -22,8 +22,8 @@ use crate::EvalError;
 use crate::ast::Attribute;
 use crate::select::Selector;
 
+pub(crate) use self::attributes::Items;
 pub use self::lists::Lists;
-pub(crate) use self::lists::whole;
 pub(crate) use self::records::{RecordKind, Records};
 pub(crate) use self::resolve::UNSET;
 pub use self::value::Value;

@@ -88,7 +88,7 @@ pub(super) struct Elements<'a> {
 }
 
 impl<'a> Elements<'a> {
-    fn new(name: &str, list: &'a ListArray) -> Result<Option<Self>, EvalError> {
+    pub(super) fn new(name: &str, list: &'a ListArray) -> Result<Option<Self>, EvalError> {
         if list.null_count() == list.len() {
             return Ok(None);
         }
