@@ -6,19 +6,21 @@ use std::ops::Range;
 
 use arrow::array::{
     Array, AsArray, BinaryArray, BinaryViewArray, BooleanArray, Float64Array, Int8Array, Int64Array,
-    StringArray,
+    ListArray, StringArray,
 };
 use vivace_model::schema::{LARGE, value_type};
 use vivace_otlp::value::{AnyValue, ValueError};
 
 use super::columns::Elements;
+use super::lists::whole;
 use super::{Lists, Value};
 use crate::EvalError;
 
-/// The items of one key in a list column, and their values.
+/// The items of a list column.
 #[derive(Debug)]
-pub(super) struct Items<'a> {
+pub(crate) struct Items<'a> {
     elements: Elements<'a>,
+    keys: &'a StringArray,
     kinds: &'a Int8Array,
     strings: Option<&'a StringArray>,
     ints: Option<&'a Int64Array>,
@@ -35,16 +37,25 @@ impl<'a> Items<'a> {
         key: &str,
         rows: &[Range<usize>],
     ) -> Result<Option<(Self, Vec<u32>)>, EvalError> {
-        let missing = || EvalError::Batch("attributes lack their keys or types".into());
-        let keys: &StringArray =
-            elements.field("key", |column| column.as_string_opt::<i32>())?.ok_or_else(missing)?;
+        let keys = keys(elements)?;
         let mut found = Vec::new();
         rows.iter().for_each(|rows| add_with_key(keys, elements.of_rows(rows), key, &mut found));
         if found.is_empty() {
             return Ok(None);
         }
-        let items = Self {
+        Ok(Some((Self::of(elements, keys)?, found)))
+    }
+
+    /// All items of a list, as if large values were empty; none if there are no items.
+    pub(crate) fn without_large(list: &'a ListArray) -> Result<Option<Self>, EvalError> {
+        let Some(elements) = Elements::new("attributes", list)? else { return Ok(None) };
+        Ok(Some(Self { large: None, ..Self::of(elements, keys(elements)?)? }))
+    }
+
+    fn of(elements: Elements<'a>, keys: &'a StringArray) -> Result<Self, EvalError> {
+        Ok(Self {
             elements,
+            keys,
             kinds: elements.field("type", |column| column.as_primitive_opt())?.ok_or_else(missing)?,
             strings: elements.field("string", |column| column.as_string_opt::<i32>())?,
             ints: elements.field("int", |column| column.as_primitive_opt())?,
@@ -52,8 +63,21 @@ impl<'a> Items<'a> {
             bools: elements.field("bool", |column| column.as_boolean_opt())?,
             bytes: elements.binaries("bytes")?,
             large: elements.field(LARGE, |column| column.as_binary_view_opt())?,
-        };
-        Ok(Some((items, found)))
+        })
+    }
+
+    /// Calls `take` with the key and the value of each item of a row that is not empty. A list is one value.
+    pub(crate) fn each_of(
+        &self,
+        row: usize,
+        mut take: impl FnMut(&'a str, Value<'a>),
+    ) -> Result<(), EvalError> {
+        for item in self.elements.of_row(row).map(|item| item as usize) {
+            if let Some(value) = self.nested(item).map_or_else(|| self.scalar(item), whole)? {
+                take(self.keys.value(item), value);
+            }
+        }
+        Ok(())
     }
 
     /// Values of the items `found`, with the row of each.
@@ -116,6 +140,14 @@ impl<'a> Items<'a> {
     fn large(&self, item: usize) -> Option<&'a [u8]> {
         self.large.filter(|column| column.is_valid(item)).map(|column| column.value(item))
     }
+}
+
+fn keys(elements: Elements<'_>) -> Result<&StringArray, EvalError> {
+    elements.field("key", |column| column.as_string_opt::<i32>())?.ok_or_else(missing)
+}
+
+fn missing() -> EvalError {
+    EvalError::Batch("attributes lack their keys or types".into())
 }
 
 /// Adds the positions in the range that have the key.

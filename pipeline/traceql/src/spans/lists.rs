@@ -48,7 +48,7 @@ impl Lists {
 
 /// A stored value as one value; none if it is empty.
 #[inline]
-pub(crate) fn whole(value: AnyValue<'_>) -> Result<Option<Value<'_>>, ValueError> {
+pub(super) fn whole(value: AnyValue<'_>) -> Result<Option<Value<'_>>, ValueError> {
     Ok(match value {
         AnyValue::Empty => None,
         AnyValue::String(text) => Some(Value::Text(std::str::from_utf8(text)?)),
