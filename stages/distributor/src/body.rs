@@ -132,12 +132,12 @@ mod tests {
     use prometheus_client::metrics::gauge::Gauge;
 
     use super::*;
-    use crate::request_memory::{self, RequestMemory};
+    use crate::request_memory::governor;
 
     async fn read_frames(frames: &[&[u8]], framing: Framing, max: usize) -> Result<Bytes, RequestError> {
         let frames: Vec<_> =
             frames.iter().map(|frame| Ok::<_, Infallible>(Bytes::copy_from_slice(frame))).collect();
-        let mut permit = RequestMemory::new(request_memory::governor(1000), Gauge::default()).permit();
+        let mut permit = RequestPermit::new(&governor(1000), Gauge::default());
         read(&mut Body::from_stream(stream::iter(frames)), framing, max, &mut permit, |_| Ok(())).await
     }
 

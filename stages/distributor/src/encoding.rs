@@ -232,7 +232,7 @@ mod tests {
     use prometheus_client::metrics::gauge::Gauge;
 
     use super::*;
-    use crate::request_memory::{self, RequestMemory};
+    use crate::request_memory::governor;
 
     fn gzip(plain: &[u8]) -> Bytes {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());
@@ -269,7 +269,7 @@ mod tests {
 
     fn inflate(encoding: Encoding, bytes: Bytes, max: usize) -> (Result<Bytes, RequestError>, i64) {
         let gauge = Gauge::default();
-        let mut permit = RequestMemory::new(request_memory::governor(1 << 30), gauge.clone()).permit();
+        let mut permit = RequestPermit::new(&governor(1 << 30), gauge.clone());
         permit.grow(bytes.len()).unwrap();
         let result = Inflate::new(encoding, bytes, max)
             .and_then(|mut inflate| inflate.run(usize::MAX, &mut permit))
@@ -324,7 +324,7 @@ mod tests {
         let plain: Vec<u8> = (0..500_000).map(|i| (i / 3) as u8).collect();
         // Gzip says how long it will be, and is done in one step.
         for (encoding, bytes) in compressed(&plain).into_iter().skip(1) {
-            let mut permit = RequestMemory::new(request_memory::governor(1 << 30), Gauge::default()).permit();
+            let mut permit = RequestPermit::new(&governor(1 << 30), Gauge::default());
             let mut inflate = Inflate::new(encoding, bytes, 1 << 20).unwrap();
             assert_eq!(inflate.run(1000, &mut permit).unwrap(), None, "{encoding:?}");
             assert_eq!(inflate.run(usize::MAX, &mut permit).unwrap().unwrap(), plain, "{encoding:?}");

@@ -9,7 +9,6 @@ use tonic::Code;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, TenantError};
-use vivace_otlp::json::JsonError;
 use vivace_otlp::{SplitError, Usage};
 
 use crate::encoding::Encoding;
@@ -67,8 +66,9 @@ pub(crate) enum RequestError {
     Frame(&'static str),
     #[error("request cannot be decompressed: {0}")]
     Decompress(io::Error),
-    #[error("malformed OTLP JSON: {0}")]
-    Json(JsonError),
+    /// It cannot be converted to OTLP protobuf.
+    #[error("{0}")]
+    Malformed(String),
     #[error("{0}")]
     Split(#[from] SplitError),
     /// None of its spans can be stored.
@@ -135,7 +135,7 @@ impl RequestError {
             | Self::Encoding(_)
             | Self::Frame(_)
             | Self::Decompress(_)
-            | Self::Json(_)
+            | Self::Malformed(_)
             | Self::Split(_)
             | Self::Rejected(_)
             | Self::OverBurst { .. }
@@ -221,7 +221,7 @@ impl RequestError {
             Self::Encoding(_)
             | Self::Frame(_)
             | Self::Decompress(_)
-            | Self::Json(_)
+            | Self::Malformed(_)
             | Self::Split(_)
             | Self::Rejected(_)
             | Self::Misdirected(_) => Outcome::Invalid,

@@ -22,6 +22,7 @@ use vivace_runtime::is_grpc;
 use crate::body::{Framing, GRPC_PREFIX};
 use crate::encoding::Encoding;
 use crate::error::RequestError;
+use crate::format::Format;
 use crate::intake::{Head, Intake};
 use crate::metrics::{Outcome, Protocol};
 use crate::rpc::ExportTraceServiceResponse;
@@ -68,7 +69,7 @@ async fn handle(intake: &Intake, request: Request) -> Result<ExportTraceServiceR
     let (head, mut body) = request.into_parts();
     let tenant = intake.tenant(&head.headers)?;
     let encoding = Encoding::of_header(head.headers.get("grpc-encoding"))?;
-    let head = Head { protocol: Protocol::Grpc, encoding, framing: Framing::Grpc };
+    let head = Head { format: Format::OtlpProtobuf, encoding, framing: Framing::Grpc };
     intake.ingest(head, tenant, &mut body).await
 }
 

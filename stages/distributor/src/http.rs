@@ -1,5 +1,5 @@
-//! OTLP over HTTP: `POST /v1/traces` in protobuf or JSON.
-//! Owns: content types, HTTP statuses, responses in the format of the request.
+//! Spans over HTTP: a `POST` to a path of [`PATHS`], in one of its formats.
+//! Owns: methods, HTTP statuses and headers. Does not own: the bodies of requests and responses (`format`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,14 +10,14 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use prost::Message;
 use tokio::time::timeout;
 
 use crate::body::{self, Framing};
 use crate::encoding::Encoding;
 use crate::error::RequestError;
+use crate::format::{Format, OTLP, PATHS};
 use crate::intake::{Head, Intake};
-use crate::metrics::{Outcome, Protocol};
+use crate::metrics::Outcome;
 use crate::rpc::ExportTraceServiceResponse;
 
 /// How long to keep reading after a refusal, so that the sender gets the response instead of a connection reset.
@@ -25,17 +25,18 @@ const DISCARD_TIME_MAX: Duration = Duration::from_secs(5);
 /// How many bytes to read then.
 const DISCARD_BYTES_MAX: usize = 256 << 20;
 
-const PROTOBUF: HeaderValue = HeaderValue::from_static("application/x-protobuf");
-const JSON: HeaderValue = HeaderValue::from_static("application/json");
-
 /// The paths of the HTTP port.
 pub(crate) fn router(intake: Arc<Intake>) -> Router {
-    Router::new().route("/v1/traces", any(export)).fallback(elsewhere).with_state(intake)
+    let mut router = Router::new();
+    for &(path, formats) in PATHS {
+        router = router.route(path, any(move |intake, request| export(intake, formats, request)));
+    }
+    router.fallback(elsewhere).with_state(intake)
 }
 
-async fn export(State(intake): State<Arc<Intake>>, request: Request) -> Response {
+async fn export(State(intake): State<Arc<Intake>>, formats: &[Format], request: Request) -> Response {
     let (head, mut body) = request.into_parts();
-    let response = answer(&intake, &head.method, &head.headers, &mut body).await;
+    let response = answer(&intake, formats, &head.method, &head.headers, &mut body).await;
     if !response.status().is_success() {
         discard(head.version, &mut body).await;
     }
@@ -46,8 +47,8 @@ async fn elsewhere(State(intake): State<Arc<Intake>>, request: Request) -> Respo
     let (head, mut body) = request.into_parts();
     let error = intake.misdirected(&head.method, head.uri.path());
     discard(head.version, &mut body).await;
-    match protocol(&head.headers) {
-        Some(protocol) => failure(&intake, &error, protocol),
+    match Format::of(&head.headers, OTLP) {
+        Some(format) => failure(&intake, &error, format),
         None => (error.status(), format!("{error}\n")).into_response(),
     }
 }
@@ -61,43 +62,39 @@ async fn discard(version: Version, body: &mut Body) {
     }
 }
 
-async fn answer(intake: &Intake, method: &Method, headers: &HeaderMap, body: &mut Body) -> Response {
+async fn answer(
+    intake: &Intake,
+    formats: &[Format],
+    method: &Method,
+    headers: &HeaderMap,
+    body: &mut Body,
+) -> Response {
     if method != Method::POST {
         let allow = [(header::ALLOW, HeaderValue::from_static("POST"))];
         return (StatusCode::METHOD_NOT_ALLOWED, allow, "405 method not allowed, supported: [POST]\n")
             .into_response();
     }
-    let Some(protocol) = protocol(headers) else {
-        let text = "415 unsupported media type, supported: [application/x-protobuf, application/json]\n";
+    let Some(format) = Format::of(headers, formats) else {
+        let supported: Vec<_> = formats.iter().map(|format| format.content_type()).collect();
+        let text = format!("415 unsupported media type, supported: [{}]\n", supported.join(", "));
         return (StatusCode::UNSUPPORTED_MEDIA_TYPE, text).into_response();
     };
-    let count = intake.metrics.request(protocol);
-    match handle(intake, protocol, headers, body).await {
+    let count = intake.metrics.request(format.protocol());
+    match handle(intake, format, headers, body).await {
         Ok(response) => {
             count.finish(if response.rejects_spans() { Outcome::Partial } else { Outcome::Accepted });
-            success(&response, protocol)
+            format.accepted(&response)
         }
         Err(error) => {
             count.finish(error.outcome());
-            failure(intake, &error, protocol)
+            failure(intake, &error, format)
         }
-    }
-}
-
-/// The protocol by content type, without parameters.
-fn protocol(headers: &HeaderMap) -> Option<Protocol> {
-    let value = headers.get(header::CONTENT_TYPE)?.as_bytes();
-    let end = value.iter().position(|&byte| byte == b';').unwrap_or(value.len());
-    match value[..end].trim_ascii() {
-        name if name.eq_ignore_ascii_case(PROTOBUF.as_bytes()) => Some(Protocol::HttpProtobuf),
-        name if name.eq_ignore_ascii_case(JSON.as_bytes()) => Some(Protocol::HttpJson),
-        _ => None,
     }
 }
 
 async fn handle(
     intake: &Intake,
-    protocol: Protocol,
+    format: Format,
     headers: &HeaderMap,
     body: &mut Body,
 ) -> Result<ExportTraceServiceResponse, RequestError> {
@@ -105,24 +102,12 @@ async fn handle(
     let encoding = Encoding::of_header(headers.get(header::CONTENT_ENCODING))?;
     let length = headers.get(header::CONTENT_LENGTH).and_then(|value| value.to_str().ok());
     let framing = Framing::Http { content_length: length.and_then(|length| length.parse().ok()) };
-    intake.ingest(Head { protocol, encoding, framing }, tenant, body).await
+    intake.ingest(Head { format, encoding, framing }, tenant, body).await
 }
 
-fn success(response: &ExportTraceServiceResponse, protocol: Protocol) -> Response {
-    let (content_type, body) = match protocol {
-        Protocol::HttpJson => (JSON, response.to_json()),
-        Protocol::HttpProtobuf | Protocol::Grpc => (PROTOBUF, response.encode_to_vec()),
-    };
-    ([(header::CONTENT_TYPE, content_type)], body).into_response()
-}
-
-fn failure(intake: &Intake, error: &RequestError, protocol: Protocol) -> Response {
+fn failure(intake: &Intake, error: &RequestError, format: Format) -> Response {
     let refusal = intake.refusal(error);
-    let (content_type, body) = match protocol {
-        Protocol::HttpJson => (JSON, refusal.to_json()),
-        Protocol::HttpProtobuf | Protocol::Grpc => (PROTOBUF, refusal.to_protobuf()),
-    };
-    let mut response = (error.status(), [(header::CONTENT_TYPE, content_type)], body).into_response();
+    let mut response = (error.status(), format.refused(&refusal)).into_response();
     if let Some(delay) = refusal.retry_delay {
         // In whole seconds; at least one, or senders would retry immediately.
         let seconds = delay.as_secs_f64().ceil().max(1.0) as u64;
@@ -133,22 +118,4 @@ fn failure(intake: &Intake, error: &RequestError, protocol: Protocol) -> Respons
         response.headers_mut().insert(header::ACCEPT_ENCODING, accepted);
     }
     response
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn content_types_name_the_protocol() {
-        let of = |text: &'static str| {
-            protocol(&HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static(text))]))
-        };
-        assert_eq!(of("application/x-protobuf"), Some(Protocol::HttpProtobuf));
-        assert_eq!(of("application/json; charset=utf-8"), Some(Protocol::HttpJson));
-        assert_eq!(of("Application/JSON ;charset=utf-8"), Some(Protocol::HttpJson));
-        assert_eq!(of("text/plain"), None);
-        assert_eq!(of("application/x-protobuf2"), None);
-        assert_eq!(protocol(&HeaderMap::new()), None);
-    }
 }

@@ -3,8 +3,8 @@
 //! Does not own: the protocol's framing and responses.
 //! Guarantee: a request is accepted only after the log has made all of its records durable.
 
-mod job;
 mod parts;
+mod prepare_request;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,20 +17,22 @@ use tokio::time::{Instant, timeout};
 use tracing::field::Empty;
 use tracing::{Instrument, Span, info_span, warn};
 use vivace_log::{LogError, NewRecord, SharedLog};
+use vivace_memory::Governor;
 use vivace_model::{Clock, ErrorKind, Limits, Sharding, SystemClock, TenantId};
 use vivace_otlp::json::Unreadable;
 use vivace_otlp::{ExpiredSpans, RecordLimits, Rejected, RejectedSpan, SpansRecord};
 use vivace_runtime::{Injected, RefusalLog, Watched, is_traced, leave_out};
 
-use self::job::{Job, Prepared, Progress, Repairs, Rules};
+use self::prepare_request::{Prepared, Progress, Received, Repairs, Rules};
 use crate::admission::{Admission, Limiter};
 use crate::body::{self, Framing, GRPC_PREFIX};
 use crate::config::Config;
 use crate::encoding::Encoding;
 use crate::error::RequestError;
+use crate::format::Format;
 use crate::hourly_warnings::HourlyWarnings;
-use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, Protocol, RepairKind};
-use crate::request_memory::{self, RequestMemory};
+use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, RepairKind};
+use crate::request_memory::{self, RequestPermit};
 use crate::rpc::{ExportTraceServiceResponse, PartialSuccess, RpcStatus};
 use crate::usage::{Dimensions, UsageMetrics};
 use crate::{fail_points, grpc};
@@ -55,8 +57,8 @@ pub(crate) struct Intake {
     record_limits: RecordLimits,
     pub(crate) limiter: Limiter,
     pub(crate) usage: UsageMetrics,
-    pub(crate) request_memory: RequestMemory,
-    /// One permit per job on a blocking thread. More concurrent jobs would only use more memory.
+    pub(crate) memory: Arc<Governor>,
+    /// One permit per request on a blocking thread. More at a time would only use more memory.
     threads: Arc<Semaphore>,
     warnings: HourlyWarnings,
     pub(crate) clock: Arc<dyn Clock>,
@@ -65,7 +67,7 @@ pub(crate) struct Intake {
 /// What the headers of a request say.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Head {
-    pub(crate) protocol: Protocol,
+    pub(crate) format: Format,
     pub(crate) encoding: Encoding,
     pub(crate) framing: Framing,
 }
@@ -83,7 +85,6 @@ impl Intake {
             output_bytes_max: config.output_bytes_max(),
         };
         let memory = request_memory::governor(config.inflight_bytes_max.as_usize());
-        let request_memory = RequestMemory::new(memory, metrics.inflight_bytes.clone());
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         let threads = Arc::new(Semaphore::new(threads));
         let (limits, multitenancy_enabled) = (Watched::fixed(Limits::default()), false);
@@ -98,7 +99,7 @@ impl Intake {
             record_limits,
             limiter: Limiter::default(),
             usage: UsageMetrics::default(),
-            request_memory,
+            memory,
             threads,
             warnings: HourlyWarnings::default(),
             clock: Arc::new(SystemClock),
@@ -143,7 +144,7 @@ impl Intake {
         body: &mut Body,
         admission: Admission,
     ) -> Result<ExportTraceServiceResponse, RequestError> {
-        let job = self.receive(head, body, admission).await?;
+        let request = self.receive(head, body, admission).await?;
         let decoding = info_span!("decode", spans = Empty, bytes = Empty);
         let Prepared {
             split,
@@ -157,7 +158,7 @@ impl Intake {
             unreadable,
             is_own,
             mut permit,
-        } = self.prepare(job).instrument(decoding.clone()).await?;
+        } = self.prepare(request).instrument(decoding.clone()).await?;
         decoding.record("spans", spans as i64).record("bytes", bytes as i64);
         if self.log.copies_appended() {
             let bytes: usize = split.records.iter().map(|record| record.value.len()).sum();
@@ -199,14 +200,22 @@ impl Intake {
     }
 
     /// Receives a request.
-    async fn receive(&self, head: Head, body: &mut Body, admission: Admission) -> Result<Job, RequestError> {
-        let mut permit = self.request_memory.permit();
+    async fn receive(
+        &self,
+        head: Head,
+        body: &mut Body,
+        admission: Admission,
+    ) -> Result<Received, RequestError> {
+        let mut permit = RequestPermit::new(&self.memory, self.metrics.inflight_bytes.clone());
         let max = self.config.largest_request().as_usize();
         let prefix = if matches!(head.framing, Framing::Grpc) { GRPC_PREFIX } else { 0 };
-        let json = head.protocol == Protocol::HttpJson;
-        // Protobuf without compression is not smaller than with it, but smaller than JSON.
-        let expect =
-            |bytes: usize| if json { Ok(()) } else { admission.expect_bytes(bytes.saturating_sub(prefix)) };
+        let expect = |bytes: usize| {
+            // A body of another format may be larger than its protobuf, whose size counts.
+            if head.format != Format::OtlpProtobuf {
+                return Ok(());
+            }
+            admission.expect_bytes(bytes.saturating_sub(prefix))
+        };
         let receive = body::read(body, head.framing, max + prefix, &mut permit, expect);
         let bytes = timeout(self.config.receive_timeout, receive)
             .await
@@ -234,24 +243,24 @@ impl Intake {
             is_traced: is_traced(),
             admission,
         };
-        Job::new(bytes, encoding, json, max, rules, permit)
+        Received::new(bytes, encoding, head.format, max, rules, permit)
     }
 
     /// Does short work immediately and the rest on a blocking thread.
-    async fn prepare(&self, job: Job) -> Result<Prepared, RequestError> {
-        let job = match job.advance(true)? {
+    async fn prepare(&self, request: Received) -> Result<Prepared, RequestError> {
+        let request = match request.prepare(true)? {
             Progress::Done(prepared) => return Ok(prepared),
-            Progress::Paused(job) => job,
+            Progress::Paused(request) => request,
         };
         let permit = Arc::clone(&self.threads).acquire_owned().await.expect("the semaphore is never closed");
         let task = tokio::task::spawn_blocking(move || {
-            let progress = job.advance(false);
+            let progress = request.prepare(false);
             drop(permit);
             progress
         });
         match task.await.map_err(RequestError::Task)?? {
             Progress::Done(prepared) => Ok(prepared),
-            Progress::Paused(_) => unreachable!("a job pauses only if `inline` is set"),
+            Progress::Paused(_) => unreachable!("it pauses only if `inline` is set"),
         }
     }
 

@@ -13,6 +13,7 @@ mod encoding;
 mod error;
 mod exchange;
 mod fail_points;
+mod format;
 mod grpc;
 mod hourly_warnings;
 mod http;
@@ -49,7 +50,6 @@ pub use usage::UsageMetrics;
 
 use crate::exchange::Exchange;
 use crate::intake::Intake;
-use crate::request_memory::RequestMemory;
 
 /// The stage, before its ports are open.
 #[derive(Debug)]
@@ -115,7 +115,7 @@ impl Distributor {
     /// size.
     #[must_use]
     pub fn memory(mut self, memory: Arc<Governor>) -> Self {
-        self.intake.request_memory = RequestMemory::new(memory, self.intake.metrics.inflight_bytes.clone());
+        self.intake.memory = memory;
         self
     }
 

@@ -1,5 +1,6 @@
-//! Memory of requests that are being processed: a part of the process's memory.
-//! Owns: its gauge. Does not own: the accounting (`vivace_memory`).
+//! Memory of a request that is being processed.
+//! Owns: refusing a request that could never fit, and the gauge of all requests. The governor cannot tell their sum: an
+//! ingester in the same process reserves from the same part. Does not own: the accounting (`vivace_memory`).
 //! Guarantee: all permits together never exceed the part's share.
 
 use std::sync::Arc;
@@ -9,34 +10,21 @@ use vivace_memory::{Governor, Part, Permit, Shares};
 
 use crate::error::RequestError;
 
-#[derive(Clone, Debug)]
-pub(crate) struct RequestMemory {
-    memory: Arc<Governor>,
+/// Memory reserved for a request; released on drop.
+#[derive(Debug)]
+pub(crate) struct RequestPermit {
+    permit: Permit,
     /// What a request can get if it is the only one.
     max: usize,
     gauge: Gauge,
 }
 
-impl RequestMemory {
-    pub(crate) fn new(memory: Arc<Governor>, gauge: Gauge) -> Self {
-        Self { max: memory.most(Part::InFlight), memory, gauge }
-    }
-
-    /// An empty permit.
-    pub(crate) fn permit(&self) -> RequestPermit {
-        RequestPermit { permit: self.memory.empty(Part::InFlight), max: self.max, gauge: self.gauge.clone() }
-    }
-}
-
-/// Memory reserved for a request; released on drop.
-#[derive(Debug)]
-pub(crate) struct RequestPermit {
-    permit: Permit,
-    max: usize,
-    gauge: Gauge,
-}
-
 impl RequestPermit {
+    /// An empty permit.
+    pub(crate) fn new(memory: &Arc<Governor>, gauge: Gauge) -> Self {
+        Self { permit: memory.empty(Part::InFlight), max: memory.most(Part::InFlight), gauge }
+    }
+
     /// Reserves more.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), RequestError> {
         // Its sender would retry for ever.
@@ -75,8 +63,8 @@ mod tests {
     #[test]
     fn permits_never_exceed_the_share() {
         let (memory, gauge) = (governor(100), Gauge::default());
-        let request_memory = RequestMemory::new(Arc::clone(&memory), gauge.clone());
-        let (mut one, mut two) = (request_memory.permit(), request_memory.permit());
+        let permit = || RequestPermit::new(&memory, gauge.clone());
+        let (mut one, mut two) = (permit(), permit());
         one.grow(60).unwrap();
         assert!(matches!(two.grow(41), Err(RequestError::Busy(_))));
         two.grow(40).unwrap();
@@ -90,7 +78,7 @@ mod tests {
 
     #[test]
     fn a_refusal_names_the_setting() {
-        let refused = RequestMemory::new(governor(100), Gauge::default()).permit().grow(101).unwrap_err();
+        let refused = RequestPermit::new(&governor(100), Gauge::default()).grow(101).unwrap_err();
         assert!(refused.to_string().contains("VIVACE_DISTRIBUTOR_INFLIGHT_BYTES_MAX"), "{refused}");
     }
 }

@@ -1,10 +1,11 @@
-//! Turns a received request into records. The work can move to another thread half-way.
+//! Prepares a received request for the log: decompress, convert to OTLP protobuf, apply limits, repair, split.
+//! The work can move to another thread half-way.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use vivace_model::{Sharding, TenantShard, UnixNanos};
-use vivace_otlp::json::{self, Unreadable};
+use vivace_otlp::json::Unreadable;
 use vivace_otlp::{
     ExpiredSpans, GrowTrace, RecordLimits, SpanLimits, SplitError, SplitPlan, SplitRequest, Usage,
     repair_and_cut,
@@ -14,6 +15,7 @@ use vivace_runtime::OWN_NAMESPACE;
 use crate::admission::Admission;
 use crate::encoding::{Encoding, Inflate};
 use crate::error::RequestError;
+use crate::format::Format;
 use crate::request_memory::RequestPermit;
 use crate::usage::{Dimensions, UsageByValues};
 
@@ -21,14 +23,15 @@ use crate::usage::{Dimensions, UsageByValues};
 const INLINE_COMPRESSED_MAX: usize = 64 * 1024;
 const INLINE_INFLATED_MAX: usize = 512 * 1024;
 const INLINE_WALK_MAX: usize = 1024 * 1024;
-const INLINE_JSON_MAX: usize = 64 * 1024;
+const INLINE_CONVERT_MAX: usize = 64 * 1024;
 /// Memory that a plan takes without a reservation: there is one plan per thread at most.
 const PLAN_BYTES_FREE: usize = 1024 * 1024;
 
+/// A request whose body has arrived.
 #[derive(Debug)]
-pub(super) struct Job {
+pub(super) struct Received {
     input: Input,
-    json: bool,
+    format: Format,
     rules: Rules,
     permit: RequestPermit,
 }
@@ -94,14 +97,14 @@ pub(super) struct Repairs {
 pub(super) enum Progress {
     Done(Prepared),
     /// The rest takes longer.
-    Paused(Job),
+    Paused(Received),
 }
 
-impl Job {
+impl Received {
     pub(super) fn new(
         bytes: Bytes,
         encoding: Encoding,
-        json: bool,
+        format: Format,
         max: usize,
         rules: Rules,
         permit: RequestPermit,
@@ -114,11 +117,11 @@ impl Job {
                 Input::Compressed { inflate: Inflate::new(encoding, bytes, max)?, small }
             }
         };
-        Ok(Self { input, json, rules, permit })
+        Ok(Self { input, format, rules, permit })
     }
 
     /// Does the work; with `inline`, only as far as that is quick.
-    pub(super) fn advance(mut self, inline: bool) -> Result<Progress, RequestError> {
+    pub(super) fn prepare(mut self, inline: bool) -> Result<Progress, RequestError> {
         let mut bytes = match self.input {
             Input::Plain(bytes) => bytes,
             Input::Compressed { mut inflate, small } => {
@@ -136,16 +139,14 @@ impl Job {
                 }
             }
         };
-        let inline_max = if self.json { INLINE_JSON_MAX } else { INLINE_WALK_MAX };
+        let inline_max =
+            if self.format == Format::OtlpProtobuf { INLINE_WALK_MAX } else { INLINE_CONVERT_MAX };
         if inline && bytes.len() > inline_max {
             self.input = Input::Plain(bytes);
             return Ok(Progress::Paused(self));
         }
         let (mut repairs, mut unreadable) = (Repairs::default(), Vec::new());
-        if self.json {
-            // The protobuf is at most a little larger than its JSON, and its buffer grows by doubling.
-            self.permit.grow(2 * bytes.len())?;
-            let converted = json::to_protobuf(&bytes).map_err(RequestError::Json)?;
+        if let Some(converted) = self.format.to_otlp(&bytes, &mut self.permit)? {
             self.permit.shrink_to(converted.protobuf.capacity());
             (repairs.half_characters, repairs.nulls) = (converted.half_characters, converted.nulls);
             (bytes, unreadable) = (converted.protobuf.into(), converted.unreadable);
