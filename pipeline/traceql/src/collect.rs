@@ -2,36 +2,32 @@
 //! Owns: what is kept of the matching spans, and the form in which it is sent to the query-frontend.
 //! Does not own: matching (`select`), merging the results of several jobs (`merge`).
 
+mod batch;
 pub(crate) mod labels;
-mod output_rows;
-mod phases;
+mod needed_rows;
 pub(crate) mod series;
 mod span_times;
 mod summaries_collector;
 mod tags_collector;
 mod traces_collector;
 
+use arrow::array::RecordBatch;
 use vivace_model::{UnixNanos, WorkBudget};
 use vivace_proto::internal::search_job_part::Found;
 
-pub use self::phases::{Collected, NeedsExemplars, NeedsOutput};
+pub use self::batch::Batch;
+pub use self::needed_rows::NeededRows;
 use self::series::SeriesCollector;
 pub use self::span_times::SpanTimes;
 use self::summaries_collector::SummariesCollector;
 use self::tags_collector::TagsCollector;
 use self::traces_collector::TracesCollector;
-use crate::{GroupLimit, PlanKind, ScanPlan};
+use crate::{EvalError, GroupLimit, PlanKind, ScanPlan, Selected, Spans};
 
-/// Collects the results of one job, batch by batch. [`Self::filtered`] begins a batch; the collector comes back when
-/// the batch is complete:
-///
-/// ```text
-/// Collector ── filtered ──► NeedsOutput ── add_output ──► Collected::Done ──────────────────────► Collector
-///                                                    └──► Collected::NeedsExemplars ── add_exemplars ──┘
-/// ```
+/// Collects the results of one job, batch by batch. Each kind of result has a collector, which adds a [`Batch`].
 #[derive(Debug)]
 pub struct Collector {
-    /// Boxed: it is large, and moves from phase to phase.
+    /// Boxed: it is large, and moves between threads with each batch.
     kind: Box<CollectorKind>,
     groups: GroupLimit,
     budget: WorkBudget,
@@ -61,6 +57,98 @@ impl Collector {
     pub fn with_limit(mut self, groups: GroupLimit) -> Self {
         self.groups = groups;
         self
+    }
+
+    /// The rows that it needs of the spans that [`ScanPlan::select`] found. They have to be added before the next call.
+    ///
+    /// # Errors
+    /// [`EvalError`] for a batch of another form, or when the budget is over.
+    pub fn needed_rows(
+        &mut self,
+        mut selected: Vec<Selected>,
+        filter_batch: &Spans<'_>,
+    ) -> Result<NeededRows, EvalError> {
+        let meter = self.budget.meter();
+        meter.check()?;
+        if let (CollectorKind::Traces(traces), Some(selected)) = (&mut *self.kind, selected.first_mut()) {
+            traces.keep_first(selected, filter_batch)?;
+        }
+        Ok(match *self.kind {
+            // A summary covers all spans of its trace.
+            CollectorKind::Traces(_) | CollectorKind::Summaries(_) => {
+                NeededRows::of_traces(selected, filter_batch.runs())
+            }
+            CollectorKind::Series(_) | CollectorKind::Tags(_) => NeededRows::of_spans(selected),
+        })
+    }
+
+    /// Adds the spans of a batch.
+    ///
+    /// # Errors
+    /// As [`Self::needed_rows`]; [`EvalError::TooLarge`] if groups exceed their memory limit.
+    pub fn add(&mut self, batch: &Batch<'_>) -> Result<(), EvalError> {
+        if batch.rows() == 0 {
+            return Ok(());
+        }
+        let meter = self.budget.meter();
+        meter.check()?;
+        let batch = &batch.metered(&meter);
+        match &mut *self.kind {
+            CollectorKind::Traces(traces) => traces.add(batch),
+            CollectorKind::Series(series) => series.add(batch),
+            CollectorKind::Tags(tags) => tags.add(batch),
+            CollectorKind::Summaries(summaries) => summaries.add(batch),
+        }?;
+        self.check_bytes()
+    }
+
+    /// Selects spans of a batch that has all [`ScanPlan::columns`], and adds them.
+    ///
+    /// # Errors
+    /// As [`ScanPlan::select`] and [`Self::add`].
+    pub fn search(&mut self, plan: &ScanPlan, spans: &Spans<'_>) -> Result<(), EvalError> {
+        let rows = self.needed_rows(plan.select(spans)?, spans)?;
+        self.add(&Batch::new(spans, &rows, plan.output_columns(), None)?)
+    }
+
+    /// For a search for names of attributes: adds names that are known without reading spans. `names` has one row, with
+    /// an attribute of each name.
+    ///
+    /// # Errors
+    /// As [`Self::add`].
+    pub fn add_tag_names(&mut self, names: &RecordBatch) -> Result<(), EvalError> {
+        if let CollectorKind::Tags(tags) = &mut *self.kind {
+            tags.add_names(names)?;
+        }
+        self.check_bytes()
+    }
+
+    /// The rows of the last filter batch that became exemplars and lack their span ids, ascending. Ids are read for
+    /// these few alone, and passed to [`Self::add_exemplars`] before the next batch.
+    #[must_use]
+    pub fn exemplar_rows(&self) -> Vec<u32> {
+        match &*self.kind {
+            CollectorKind::Series(series) => series.exemplar_rows(),
+            CollectorKind::Traces(_) | CollectorKind::Tags(_) | CollectorKind::Summaries(_) => Vec::new(),
+        }
+    }
+
+    /// Completes the exemplars; `read` has the [`ScanPlan::exemplar_columns`] of the [`Self::exemplar_rows`].
+    ///
+    /// # Errors
+    /// [`EvalError::Batch`] for a batch of another form.
+    pub fn add_exemplars(&mut self, read: &RecordBatch) -> Result<(), EvalError> {
+        match &mut *self.kind {
+            CollectorKind::Series(series) => series.add_exemplars(read),
+            CollectorKind::Traces(_) | CollectorKind::Tags(_) | CollectorKind::Summaries(_) => Ok(()),
+        }
+    }
+
+    fn check_bytes(&self) -> Result<(), EvalError> {
+        match *self.kind {
+            CollectorKind::Traces(_) => self.groups.check_traces(self.bytes()),
+            _ => self.groups.check(self.bytes()),
+        }
     }
 
     /// Estimated bytes of the results. Summaries do not count: the request limits their number.
@@ -121,7 +209,7 @@ impl CollectorKind {
             PlanKind::TagValues { attribute, values_max } => {
                 Self::Tags(TagsCollector::values(attribute, *values_max))
             }
-            PlanKind::Summaries { ids } => Self::Summaries(SummariesCollector::new(ids)),
+            PlanKind::Summaries { .. } => Self::Summaries(SummariesCollector::default()),
         }
     }
 }

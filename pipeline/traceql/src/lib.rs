@@ -7,10 +7,16 @@
 //! A [`CompiledQuery`] is a query compiled for one kind of output. A [`ScanPlan`] adds the rows that it is evaluated
 //! on.
 //!
-//! A search reads each batch in up to three steps:
-//! 1. [`ScanPlan::select`] finds spansets in a batch with the [`ScanPlan::filter_columns`].
-//! 2. A [`Collector`] names the rows that it needs, and takes them with the [`ScanPlan::output_columns`].
-//! 3. If it chose exemplars, it takes their [`ScanPlan::exemplar_columns`].
+//! A search goes through each batch in three steps, so that it reads most columns for few rows:
+//!
+//! ```text
+//! selected = plan.select(&filter_batch)                        the filter columns, of all rows
+//! rows     = collector.needed_rows(selected, &filter_batch)
+//! collector.add(&Batch::new(&filter_batch, &rows, …))          the output columns, of these rows
+//! ```
+//!
+//! [`Collector::search`] does all three for a batch that has all columns. Span ids are read last, and only of the
+//! [`Collector::exemplar_rows`].
 
 pub mod ast;
 mod collect;
@@ -38,7 +44,7 @@ mod visible_spans;
 
 pub use collect::series::buckets::quantile;
 pub use collect::series::compare::FACET_VALUES_MAX;
-pub use collect::{Collected, Collector, NeedsExemplars, NeedsOutput, SpanTimes};
+pub use collect::{Batch, Collector, NeededRows, SpanTimes};
 pub use error::EvalError;
 pub use finish::{FinishOptions, Finished, Series, SeriesMerger, Tally, ValueCounts, finish, instant};
 pub use grid::{check_points, default_step};

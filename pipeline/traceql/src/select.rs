@@ -48,6 +48,22 @@ impl Selected {
             (spanset, rows)
         })
     }
+
+    /// Keeps only the spansets of these traces, whose numbers ascend.
+    pub fn keep_traces(&mut self, traces: &[u32]) {
+        let (mut rows, mut start) = (Vec::new(), 0);
+        self.spansets.retain_mut(|spanset| {
+            let own = start as usize..spanset.end as usize;
+            start = spanset.end;
+            let keep = traces.binary_search(&spanset.trace).is_ok();
+            if keep {
+                rows.extend_from_slice(&self.rows[own]);
+                spanset.end = rows.len() as u32;
+            }
+            keep
+        });
+        self.rows = rows;
+    }
 }
 
 /// A compiled pipeline.
@@ -149,27 +165,11 @@ impl Selector {
         };
         let mut selected = found.into_selected();
         if let Some(mask) = traces {
-            selected.keep_traces(mask);
+            let in_range = selected.iter().filter(|(_, rows)| rows.iter().any(|row| mask.get(*row as usize)));
+            let traces: Vec<u32> = in_range.map(|(spanset, _)| spanset.trace).collect();
+            selected.keep_traces(&traces);
         }
         Ok(selected)
-    }
-}
-
-impl Selected {
-    /// Drops the spansets of traces that have none of these rows.
-    fn keep_traces(&mut self, mask: &Mask) {
-        let mut kept = Self::default();
-        let spansets: Vec<(&Spanset, &[u32])> = self.iter().collect();
-        for trace in spansets.chunk_by(|a, b| a.0.trace == b.0.trace) {
-            if !trace.iter().any(|(_, rows)| rows.iter().any(|row| mask.get(*row as usize))) {
-                continue;
-            }
-            for (spanset, rows) in trace {
-                kept.rows.extend_from_slice(rows);
-                kept.spansets.push(Spanset { end: kept.rows.len() as u32, ..(*spanset).clone() });
-            }
-        }
-        *self = kept;
     }
 }
 

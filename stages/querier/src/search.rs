@@ -2,15 +2,22 @@
 //! Owns: which scan units are read, and how: single spans, full traces, or given traces.
 //! Does not own: the meaning of a query (vivace-traceql), reading a block (vivace-block), the job (`jobs`).
 //! Guarantee: each span of the job's blocks and recent data is evaluated once; the answer does not depend on timing.
+//!
+//! ```text
+//! Search::finish ─┬─ single spans ───────────────────────────────────┐
+//!                 ├─ given traces ── trace_summaries ────────────────┤ a task for each scan unit
+//!                 └─ full traces ─── candidates ── [slowest_traces] ─┤
+//!                                    full_traces, which assembles    ▼
+//!                                    those in several units ───► evaluation ──► Search::results
+//! ```
 
 mod candidates;
-mod condition;
 mod evaluation;
 mod far_blocks;
+mod filter_batch;
 mod full_traces;
 mod indexed_unit;
 mod recent_search;
-mod row_numbers;
 mod scan_unit;
 mod slowest_traces;
 mod tag_names;

@@ -12,27 +12,25 @@ pub(crate) mod interval_table;
 pub(crate) mod measure;
 mod measured_values;
 mod overflow_list;
-mod selected_rows;
 mod series_ids;
 
 #[cfg(test)]
 mod tests;
 
-use std::borrow::Cow;
 use std::sync::Arc;
 
-use arrow::array::Array;
+use arrow::array::{Array, RecordBatch};
 use vivace_model::schema::SPAN_ID;
 use vivace_proto::internal::{FoundSeries, Label, PartialSeries};
 
 use self::compare::CompareCollector;
 use self::counter::Counter;
 use self::exemplars::Exemplars;
-use self::selected_rows::{Batches, SelectedRows, distinct, places, union};
+use super::Batch;
 use super::labels::LabelKey;
 use crate::ast::{Attribute, MetricsFunction};
 use crate::select::Selector;
-use crate::{EvalError, Grid, Selected, Spans};
+use crate::{EvalError, Grid, Spans};
 
 /// Label with the upper edge of a bucket.
 pub(crate) const BUCKET: &str = "__bucket";
@@ -95,65 +93,30 @@ impl SeriesCollector {
         self
     }
 
-    /// All selected rows, ascending.
-    #[allow(clippy::unused_self, clippy::unnecessary_wraps, reason = "as all collectors have it")]
-    pub(crate) fn rows_needing_output(
-        &mut self,
-        selected: &[Selected],
-        _filter_batch: &Spans<'_>,
-    ) -> Result<Vec<u32>, EvalError> {
-        Ok(union(selected))
-    }
-
-    /// Counts the selected rows of each pipeline; `output_batch` has the rows `rows`.
-    pub(crate) fn add(
-        &mut self,
-        selected: &[Selected],
-        filter_batch: &Spans<'_>,
-        rows: &[u32],
-        output_batch: &Spans<'_>,
-    ) -> Result<(), EvalError> {
-        if selected.len() != self.pipelines.len() || rows.len() != output_batch.rows() {
+    /// Counts the selected rows of each pipeline.
+    pub(crate) fn add(&mut self, batch: &Batch<'_>) -> Result<(), EvalError> {
+        let selections = batch.selections();
+        if selections.len() != self.pipelines.len() {
             return Err(EvalError::Batch("selections or rows do not belong to this batch".into()));
         }
-        // Neighbouring pipelines often select the same rows.
-        let (mut previous, mut in_filter, mut in_output) = (&[][..], Cow::default(), Vec::new());
-        for (number, (pipeline, selected)) in self.pipelines.iter_mut().zip(selected).enumerate() {
-            let selector = self.selectors.get(number);
-            let matching = match (&pipeline, selector) {
-                (PipelineCollector::Counted(counter), Some(selector)) => selector.matching_records(
-                    |kind| counter.refers_to(kind),
-                    filter_batch,
-                    rows,
-                    output_batch.batch(),
-                )?,
-                _ => None,
-            };
-            let output_batch = matching.as_ref().map_or(*output_batch, |batch| output_batch.on(batch));
-            let mut batches = Batches { filter: *filter_batch, output: output_batch };
-            if std::mem::replace(&mut previous, &selected.rows) != selected.rows {
-                in_filter = distinct(selected);
-                in_output = places(&in_filter, rows)?;
-            }
-            let selected_rows = SelectedRows { filter_rows: &in_filter, output_rows: &in_output };
-            match pipeline {
-                PipelineCollector::Counted(counter) => {
-                    if let Some(selector) = selector {
-                        batches = batches.matching(selector);
-                    }
-                    counter.add(&batches, selected_rows)?;
+        for (number, (pipeline, rows)) in self.pipelines.iter_mut().zip(selections).enumerate() {
+            match (pipeline, self.selectors.get(number)) {
+                (PipelineCollector::Counted(counter), Some(selector)) => {
+                    let matching = batch.matching(selector, counter.attributes())?;
+                    counter.add(&matching, &rows)
                 }
-                PipelineCollector::Compared(compare) => compare.add(&batches, selected_rows)?,
-            }
+                (PipelineCollector::Counted(counter), None) => counter.add(batch, &rows),
+                (PipelineCollector::Compared(compare), _) => compare.add(batch, &rows),
+            }?;
         }
         Ok(())
     }
 
-    /// Rows of the last batch that are exemplars without a span id, ascending.
+    /// See [`Collector::exemplar_rows`](super::Collector::exemplar_rows).
     pub(crate) fn exemplar_rows(&self) -> Vec<u32> {
         let exemplars = self.pipelines.iter().map(|pipeline| match pipeline {
-            PipelineCollector::Counted(counter) => counter.exemplars(),
-            PipelineCollector::Compared(compare) => compare.exemplars(),
+            PipelineCollector::Counted(counter) => &counter.exemplars,
+            PipelineCollector::Compared(compare) => &compare.exemplars,
         });
         let mut rows: Vec<u32> = exemplars.flat_map(Exemplars::exemplar_rows).collect();
         rows.sort_unstable();
@@ -162,14 +125,15 @@ impl SeriesCollector {
     }
 
     /// Completes these exemplars with their span ids.
-    pub(crate) fn set_span_ids(&mut self, rows: &[u32], spans: &Spans<'_>) -> Result<(), EvalError> {
-        let ids = spans.ids(SPAN_ID)?.filter(|ids| ids.len() == rows.len());
+    pub(crate) fn add_exemplars(&mut self, read: &RecordBatch) -> Result<(), EvalError> {
+        let rows = self.exemplar_rows();
+        let ids = Spans::without_traces(read).ids(SPAN_ID)?.filter(|ids| ids.len() == rows.len());
         let ids = ids.ok_or_else(|| EvalError::Batch("ids of spans are missing".into()))?;
         let id = |row: u32| rows.binary_search(&row).map_or_else(|_| Vec::new(), |at| ids.value(at).to_vec());
         for pipeline in &mut self.pipelines {
             match pipeline {
-                PipelineCollector::Counted(counter) => counter.exemplars_mut().set_span_ids(id),
-                PipelineCollector::Compared(compare) => compare.exemplars_mut().set_span_ids(id),
+                PipelineCollector::Counted(counter) => counter.exemplars.set_span_ids(id),
+                PipelineCollector::Compared(compare) => compare.exemplars.set_span_ids(id),
             }
         }
         Ok(())

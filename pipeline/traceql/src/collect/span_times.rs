@@ -2,11 +2,11 @@
 
 use std::ops::Range;
 
-use arrow::array::{AsArray, RecordBatch};
-use arrow::datatypes::{ArrowPrimitiveType, Int64Type, TimestampNanosecondType};
+use arrow::array::RecordBatch;
+use arrow::datatypes::{Int64Type, TimestampNanosecondType};
 use vivace_model::schema::{DURATION_NANOS, START_TIME};
 
-use super::output_rows::{missing, mistyped};
+use super::batch::numbers;
 use crate::EvalError;
 
 /// The starts and durations of a batch.
@@ -41,12 +41,4 @@ impl<'a> SpanTimes<'a> {
             (first.min(start), last.max(end))
         })
     }
-}
-
-pub(super) fn numbers<'a, T: ArrowPrimitiveType>(
-    batch: &'a RecordBatch,
-    name: &'static str,
-) -> Result<&'a [T::Native], EvalError> {
-    let column = batch.column_by_name(name).ok_or_else(|| missing(name))?;
-    Ok(column.as_primitive_opt::<T>().ok_or_else(|| mistyped(name))?.values())
 }

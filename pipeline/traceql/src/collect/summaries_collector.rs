@@ -1,86 +1,94 @@
 //! Collects trace summaries: start, end, root and services.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
 
-use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
+use arrow::array::{Array, AsArray, FixedSizeBinaryArray, StringArray, TypedDictionaryArray};
+use arrow::datatypes::{Int32Type, Int64Type};
 use hashbrown::HashMap;
-use vivace_model::schema::{
-    AttributeScope, DURATION_NANOS, NAME, PARENT_SPAN_ID, SPAN_ID, START_TIME, STATUS_CODE,
-};
+use vivace_model::schema::{AttributeScope, DURATION_NANOS, NAME, PARENT_SPAN_ID, SPAN_ID, STATUS_CODE};
 use vivace_proto::internal::{FoundRoot, FoundTrace, FoundTraces, ServiceStats, TraceSummary};
 
-use super::output_rows::{IdColumn, OutputProperty, OutputRows, PrimitiveColumn, TextColumn, text};
+use super::batch::{Batch, column, numbers};
 use crate::ast::{Attribute, Status, Target};
 use crate::merge::merge_summary;
-use crate::{EvalError, Spans};
+use crate::{EvalError, Lists, Value, Values};
 
-/// Columns of summaries, for some rows of a batch.
+/// The columns of a batch that summaries are made of.
 #[derive(Debug)]
 pub(super) struct SummaryColumns<'a> {
-    start: PrimitiveColumn<'a, TimestampNanosecondType>,
-    duration: PrimitiveColumn<'a, Int64Type>,
-    status: PrimitiveColumn<'a, Int32Type>,
-    span_id: IdColumn<'a>,
-    parent_id: IdColumn<'a>,
-    name: TextColumn<'a>,
-    service: OutputProperty<'a>,
+    starts: &'a [i64],
+    durations: &'a [i64],
+    statuses: &'a [i32],
+    span_ids: &'a FixedSizeBinaryArray,
+    parent_ids: &'a FixedSizeBinaryArray,
+    names: TypedDictionaryArray<'a, Int32Type, StringArray>,
+    services: Values<'a>,
 }
 
 impl<'a> SummaryColumns<'a> {
-    pub(super) fn new(output: &OutputRows<'a>) -> Result<Self, EvalError> {
+    pub(super) fn new(batch: &'a Batch<'_>) -> Result<Self, EvalError> {
         let service = Target::Scoped(AttributeScope::Resource, "service.name".into());
         let service = Attribute { parent: false, target: service, written: "resource.service.name".into() };
+        let columns = batch.columns();
+        let ids = |name| column(columns, name, |ids| ids.as_fixed_size_binary_opt());
         Ok(Self {
-            start: output.column(START_TIME)?.numbers(START_TIME)?,
-            duration: output.column(DURATION_NANOS)?.numbers(DURATION_NANOS)?,
-            status: output.column(STATUS_CODE)?.numbers(STATUS_CODE)?,
-            span_id: output.column(SPAN_ID)?.ids(SPAN_ID)?,
-            parent_id: output.column(PARENT_SPAN_ID)?.ids(PARENT_SPAN_ID)?,
-            name: output.column(NAME)?.texts(NAME)?,
-            service: output.property(&service)?,
+            starts: batch.starts()?,
+            durations: numbers::<Int64Type>(columns, DURATION_NANOS)?,
+            statuses: numbers::<Int32Type>(columns, STATUS_CODE)?,
+            span_ids: ids(SPAN_ID)?,
+            parent_ids: ids(PARENT_SPAN_ID)?,
+            names: column(columns, NAME, |names| names.as_dictionary_opt::<Int32Type>()?.downcast_dict())?,
+            services: batch.values(&service, Lists::Whole)?,
         })
     }
 
     /// Unix nanoseconds.
-    pub(super) fn start(&self, position: usize) -> u64 {
-        self.start.at(position).cast_unsigned()
+    pub(super) const fn start(&self, row: usize) -> u64 {
+        self.starts[row].cast_unsigned()
     }
 
     /// Nanoseconds. Old blocks have negative durations for spans that end before they start.
-    pub(super) fn duration(&self, position: usize) -> u64 {
-        self.duration.at(position).max(0).cast_unsigned()
+    pub(super) fn duration(&self, row: usize) -> u64 {
+        self.durations[row].max(0).cast_unsigned()
     }
 
-    pub(super) fn name(&self, position: usize) -> &'a str {
-        self.name.at(position)
+    /// Empty if there is none.
+    pub(super) fn name(&self, row: usize) -> &'a str {
+        let keys = self.names.keys();
+        if keys.is_valid(row) { self.names.values().value(keys.value(row) as usize) } else { "" }
     }
 
-    pub(super) fn span_id(&self, position: usize) -> &'a [u8] {
-        self.span_id.bytes(position)
+    pub(super) fn span_id(&self, row: usize) -> &'a [u8] {
+        self.span_ids.value(row)
     }
 
-    /// Summarises the spans of one trace at these positions.
-    pub(super) fn summarise(&self, positions: Range<usize>) -> TraceSummary {
-        let names: Vec<_> = positions.clone().map(|at| self.service.at(at).map(text)).collect();
+    /// An id of zeros means no parent.
+    fn is_root(&self, row: usize) -> bool {
+        self.parent_ids.is_null(row) || self.parent_ids.value(row).iter().all(|byte| *byte == 0)
+    }
+
+    /// Summarises the spans of one trace in these rows.
+    pub(super) fn summarise(&self, rows: Range<usize>) -> TraceSummary {
+        let names: Vec<_> = rows.clone().map(|at| self.services.first(at).map(text)).collect();
         let mut services: HashMap<&str, (u32, u32), ahash::RandomState> = HashMap::default();
         let mut summary = TraceSummary { start: u64::MAX, ..TraceSummary::default() };
         let mut root: Option<(u64, &[u8], usize)> = None;
-        for (at, service) in positions.clone().zip(&names) {
+        for (at, service) in rows.clone().zip(&names) {
             let start = self.start(at);
             summary.start = summary.start.min(start);
             summary.end = summary.end.max(start.saturating_add(self.duration(at)));
             let (spans, errors) = services.entry(service.as_deref().unwrap_or_default()).or_default();
             *spans += 1;
-            *errors += u32::from(self.status.at(at) == Status::Error as i32);
-            if self.parent_id.at(at).is_none() {
+            *errors += u32::from(self.statuses[at] == Status::Error as i32);
+            if self.is_root(at) {
                 let candidate = (start, self.span_id(at), at);
                 root = Some(root.map_or(candidate, |root| root.min(candidate)));
             }
         }
         summary.root = root.map(|(start, span_id, at)| FoundRoot {
-            service: names[at - positions.start].as_deref().unwrap_or_default().to_owned(),
+            service: names[at - rows.start].as_deref().unwrap_or_default().to_owned(),
             name: self.name(at).to_owned(),
             start,
             span_id: span_id.to_vec(),
@@ -96,42 +104,31 @@ impl<'a> SummaryColumns<'a> {
     }
 }
 
-/// Collects summaries of the given traces.
-#[derive(Debug)]
+/// A value as text, for names.
+fn text(value: Value<'_>) -> Cow<'_, str> {
+    match value {
+        Value::Text(text) => Cow::Borrowed(text),
+        Value::Id(id) => Cow::Owned(hex::encode(id)),
+        Value::Nested(nested) => Cow::Owned(nested.text()),
+        Value::Bool(value) => Cow::Owned(value.to_string()),
+        Value::Int(value) | Value::Duration(value) => Cow::Owned(value.to_string()),
+        Value::Float(value) => Cow::Owned(value.to_string()),
+        Value::Status(status) => Cow::Owned((status as u32).to_string()),
+        Value::Kind(kind) => Cow::Owned((kind as u32).to_string()),
+    }
+}
+
+/// Collects summaries of the selected traces.
+#[derive(Debug, Default)]
 pub(super) struct SummariesCollector {
-    ids: Arc<[[u8; 16]]>,
     found: BTreeMap<[u8; 16], TraceSummary>,
-    /// Traces of the current batch whose rows were requested, and their number of rows.
-    pending: Vec<([u8; 16], usize)>,
 }
 
 impl SummariesCollector {
-    pub(super) fn new(ids: &Arc<[[u8; 16]]>) -> Self {
-        Self { ids: Arc::clone(ids), found: BTreeMap::new(), pending: Vec::new() }
-    }
-
-    pub(super) fn rows_needing_output(&mut self, filter_batch: &Spans<'_>) -> Vec<u32> {
-        self.pending.clear();
-        let mut output = Vec::new();
-        for id in self.ids.iter() {
-            let Some(trace) = filter_batch.runs().find(id) else { continue };
-            let rows = filter_batch.runs().rows_of(trace);
-            self.pending.push((*id, rows.len()));
-            output.extend(rows.map(|row| row as u32));
-        }
-        output
-    }
-
-    pub(super) fn add(&mut self, output: &OutputRows<'_>) -> Result<(), EvalError> {
-        if output.len() == 0 {
-            return Ok(());
-        }
-        let columns = SummaryColumns::new(output)?;
-        let mut at = 0;
-        for (id, rows) in self.pending.drain(..) {
-            let summary = columns.summarise(at..at + rows);
-            merge_summary(self.found.entry(id).or_default(), summary);
-            at += rows;
+    pub(super) fn add(&mut self, batch: &Batch<'_>) -> Result<(), EvalError> {
+        let columns = SummaryColumns::new(batch)?;
+        for trace in batch.traces() {
+            merge_summary(self.found.entry(trace.id).or_default(), columns.summarise(trace.rows));
         }
         Ok(())
     }

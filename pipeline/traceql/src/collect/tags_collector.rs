@@ -2,17 +2,17 @@
 
 use std::hash::Hash;
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, ListArray, StructArray};
+use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, ListArray, RecordBatch, StructArray};
 use arrow::datatypes::{Int8Type, Int32Type};
 use hashbrown::HashSet;
 use vivace_model::schema::{AttributeScope, EVENTS, LINKS, value_type};
 use vivace_proto::internal::FoundTags;
 
+use super::batch::{Batch, missing, mistyped};
 use super::labels::LabelKey;
-use super::output_rows::{OutputRows, missing, mistyped};
 use crate::ast::{Attribute, Kind, Status};
 use crate::merge::{TAG_SCOPES, TagSets};
-use crate::{ColumnVector, EvalError, Lists, Spans, Value, Values};
+use crate::{ColumnVector, EvalError, Lists, Value, Values};
 
 /// Collects names or values.
 #[derive(Debug)]
@@ -56,14 +56,18 @@ impl TagsCollector {
         Self { what: What::Values(attribute.clone()), sets: TagSets::new(0, values_max) }
     }
 
-    pub(super) fn add(&mut self, output: &OutputRows<'_>) -> Result<(), EvalError> {
-        if output.len() == 0 {
-            return Ok(());
-        }
-        match &self.what {
-            What::Names { nothing: true, .. } => Ok(()),
-            What::Names { scope, .. } => add_names(&mut self.sets, *scope, &output.output_batch),
-            What::Values(attribute) => add_values(&mut self.sets, attribute, output),
+    pub(super) fn add(&mut self, batch: &Batch<'_>) -> Result<(), EvalError> {
+        let What::Values(attribute) = &self.what else { return self.add_names(batch.columns()) };
+        // They are suggestions for a condition, which tests the elements of a list.
+        add_values(&mut self.sets, &batch.values(attribute, Lists::Elements)?);
+        Ok(())
+    }
+
+    /// Adds the names of the attributes that any row has, if names are collected.
+    pub(super) fn add_names(&mut self, columns: &RecordBatch) -> Result<(), EvalError> {
+        match self.what {
+            What::Names { scope, nothing: false } => add_names(&mut self.sets, scope, columns),
+            What::Names { nothing: true, .. } | What::Values(_) => Ok(()),
         }
     }
 
@@ -76,9 +80,8 @@ impl TagsCollector {
     }
 }
 
-fn add_names(sets: &mut TagSets, only: Option<usize>, spans: &Spans<'_>) -> Result<(), EvalError> {
+fn add_names(sets: &mut TagSets, only: Option<usize>, batch: &RecordBatch) -> Result<(), EvalError> {
     let is_selected = |scope| only.is_none_or(|only| only == scope);
-    let batch = spans.batch();
     for (field, column) in batch.schema_ref().fields().iter().zip(batch.columns()) {
         let Some((scope, key)) = AttributeScope::parse_column(field.name()) else { continue };
         if is_selected(number(scope)) && column.null_count() < column.len() {
@@ -131,33 +134,13 @@ fn items(lists: &ArrayRef, name: &str) -> Result<StructArray, EvalError> {
     Ok(items.slice(begin, end - begin))
 }
 
-fn add_values(sets: &mut TagSets, attribute: &Attribute, output: &OutputRows<'_>) -> Result<(), EvalError> {
-    // They are suggestions for a condition, which tests the elements of a list.
-    let property = output.property_with(attribute, Lists::Elements)?;
-    match property.rows {
-        None => add_vectors(sets, &property.values, |_| true, 0..output.len()),
-        Some(rows) => {
-            let has = |row: u32| rows.binary_search(&row).is_ok();
-            add_vectors(sets, &property.values, has, rows.iter().map(|row| *row as usize));
-        }
-    }
-    Ok(())
-}
-
-/// Adds the values of `rows`; `has` tells whether a row is one of them.
-fn add_vectors(
-    sets: &mut TagSets,
-    values: &Values<'_>,
-    has: impl Fn(u32) -> bool,
-    rows: impl Iterator<Item = usize> + Clone,
-) {
+fn add_values(sets: &mut TagSets, values: &Values<'_>) {
     for vector in &values.vectors {
-        let rows = rows.clone();
         match vector {
-            ColumnVector::Text(array) => add_texts(sets, array, rows),
+            ColumnVector::Text(array) => add_texts(sets, array),
             ColumnVector::Sparse(pairs) => {
                 let mut last = None;
-                for (_, value) in pairs.iter().filter(|(row, _)| has(*row)) {
+                for (_, value) in pairs {
                     match value {
                         Value::Text(text) => sets.insert_text(text),
                         // Spans of one resource share its values.
@@ -166,32 +149,28 @@ fn add_vectors(
                     }
                 }
             }
-            ColumnVector::Int(array) => {
-                add_distinct(sets, *array, rows, |row| array.value(row), LabelKey::Int)
-            }
+            ColumnVector::Int(array) => add_distinct(sets, *array, |row| array.value(row), LabelKey::Int),
             ColumnVector::Small(array) => {
-                add_distinct(sets, *array, rows, |row| array.value(row).into(), LabelKey::Int);
+                add_distinct(sets, *array, |row| array.value(row).into(), LabelKey::Int);
             }
             ColumnVector::Float(array) => {
                 let float = |bits| LabelKey::float(f64::from_bits(bits));
-                add_distinct(sets, *array, rows, |row| array.value(row).to_bits(), float);
+                add_distinct(sets, *array, |row| array.value(row).to_bits(), float);
             }
-            ColumnVector::Bool(array) => {
-                add_distinct(sets, *array, rows, |row| array.value(row), LabelKey::Bool)
-            }
+            ColumnVector::Bool(array) => add_distinct(sets, *array, |row| array.value(row), LabelKey::Bool),
             ColumnVector::Duration(array) => {
-                add_distinct(sets, *array, rows, |row| array.value(row), LabelKey::Duration);
+                add_distinct(sets, *array, |row| array.value(row), LabelKey::Duration);
             }
             ColumnVector::Id(array) => {
-                add_distinct(sets, *array, rows, |row| array.value(row), |id| LabelKey::of(Value::Id(id)));
+                add_distinct(sets, *array, |row| array.value(row), |id| LabelKey::of(Value::Id(id)));
             }
             ColumnVector::Status(array) => {
                 let status = |number: i32| LabelKey::Status(Status::from_number(number));
-                add_distinct(sets, *array, rows, |row| array.value(row), status);
+                add_distinct(sets, *array, |row| array.value(row), status);
             }
             ColumnVector::Kind(array) => {
                 let kind = |number: i32| LabelKey::Kind(Kind::from_number(number));
-                add_distinct(sets, *array, rows, |row| array.value(row), kind);
+                add_distinct(sets, *array, |row| array.value(row), kind);
             }
         }
     }
@@ -201,11 +180,10 @@ fn add_vectors(
 fn add_distinct<T: Hash + Eq>(
     sets: &mut TagSets,
     array: &dyn Array,
-    rows: impl Iterator<Item = usize>,
     value: impl Fn(usize) -> T,
     tag: impl Fn(T) -> LabelKey,
 ) {
-    let valid = rows.filter(|row| array.is_valid(*row));
+    let valid = (0..array.len()).filter(|row| array.is_valid(*row));
     let distinct: HashSet<T, ahash::RandomState> = valid.map(value).collect();
     for value in distinct {
         sets.insert_value(tag(value));
@@ -213,10 +191,10 @@ fn add_distinct<T: Hash + Eq>(
 }
 
 /// Adds each text of the dictionary that any row has.
-fn add_texts(sets: &mut TagSets, array: &DictionaryArray<Int32Type>, rows: impl Iterator<Item = usize>) {
+fn add_texts(sets: &mut TagSets, array: &DictionaryArray<Int32Type>) {
     let Some(texts) = array.values().as_string_opt::<i32>() else { return };
     let mut used = vec![false; texts.len()];
-    for key in rows.filter_map(|row| array.key(row)) {
+    for key in (0..array.len()).filter_map(|row| array.key(row)) {
         used[key] = true;
     }
     for (key, _) in used.iter().enumerate().filter(|(_, used)| **used) {

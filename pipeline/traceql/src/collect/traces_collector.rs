@@ -2,7 +2,6 @@
 //! Memory: the requested number of traces and spans, and the rows of one batch whose traces are among them.
 
 use std::cmp::Reverse;
-use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::datatypes::{Int32Type, TimestampNanosecondType};
@@ -10,15 +9,14 @@ use vivace_model::UnixNanos;
 use vivace_model::schema::{NESTED_SET_LEFT, START_TIME};
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, FoundTraces, Label};
 
+use super::batch::{Batch, numbers};
 use super::labels::LabelKey;
-use super::output_rows::{OutputProperty, OutputRows, PrimitiveColumn};
-use super::span_times::{SpanTimes, numbers};
+use super::span_times::SpanTimes;
 use super::summaries_collector::SummaryColumns;
 use crate::ast::{Attribute, Literal};
 use crate::merge::TopTraces;
 use crate::select::Selector;
-use crate::spans::RecordKind;
-use crate::{EvalError, Selected, Spans, TraceOrder};
+use crate::{EvalError, Lists, Selected, Spans, TraceOrder, Values};
 
 /// Collects the first traces of an order.
 #[derive(Debug)]
@@ -26,30 +24,20 @@ pub(super) struct TracesCollector {
     order: TraceOrder,
     limit: usize,
     spans_max: usize,
-    attributes: Vec<OutputAttribute>,
+    /// Returned with each span.
+    attributes: Vec<Attribute>,
     selectors: Arc<[Selector]>,
     top: TopTraces,
     more: bool,
-    /// Traces of the current batch whose rows were requested.
-    pending: Vec<CandidateTrace>,
 }
 
-/// An attribute that is returned with each span.
-#[derive(Debug)]
-struct OutputAttribute {
-    name: String,
-    attribute: Attribute,
-}
-
-/// A trace of the current batch that is among the first so far.
+/// A trace with selected spans.
 #[derive(Debug)]
 struct CandidateTrace {
     rank: u64,
     id: [u8; 16],
-    /// Its rows in the batch.
-    rows: Range<usize>,
-    /// Indexes of its spansets in the selection.
-    spansets: Range<usize>,
+    /// Its number in the batch.
+    number: u32,
 }
 
 impl TracesCollector {
@@ -60,52 +48,39 @@ impl TracesCollector {
         attributes: &[Attribute],
         selectors: &Arc<[Selector]>,
     ) -> Self {
-        let attributes = attributes.iter().map(|attribute| OutputAttribute {
-            name: attribute.answer_key().to_owned(),
-            attribute: attribute.clone(),
-        });
         Self {
             order,
             limit,
             spans_max,
-            attributes: attributes.collect(),
+            attributes: attributes.to_vec(),
             selectors: Arc::clone(selectors),
             top: TopTraces::new(order, limit, spans_max),
             more: false,
-            pending: Vec::new(),
         }
     }
 
-    /// All rows of the traces that may be among the first: a summary covers all spans.
-    pub(super) fn rows_needing_output(
-        &mut self,
-        selected: &[Selected],
-        filter_batch: &Spans<'_>,
-    ) -> Result<Vec<u32>, EvalError> {
-        self.pending.clear();
-        let Some(selected) = selected.first().filter(|selected| !selected.spansets.is_empty()) else {
-            return Ok(Vec::new());
-        };
-        let (mut known, mut fresh) = (Vec::new(), Vec::new());
-        for pending in candidates(self.order, selected, filter_batch)? {
-            if self.top.contains(&pending.id) { known.push(pending) } else { fresh.push(pending) }
+    /// Keeps the spansets of the traces that may be among the first, so that nothing is read of the others.
+    pub(super) fn keep_first(&mut self, selected: &mut Selected, spans: &Spans<'_>) -> Result<(), EvalError> {
+        if selected.spansets.is_empty() {
+            return Ok(());
         }
-        fresh.sort_unstable_by_key(|pending| Reverse((pending.rank, pending.id)));
-        let kept = self.places(&fresh);
-        self.more |= kept < fresh.len();
-        fresh.truncate(kept);
-        self.pending = known;
-        self.pending.append(&mut fresh);
-        self.pending.sort_unstable_by_key(|pending| pending.rows.start);
-        Ok(self.pending.iter().flat_map(|pending| pending.rows.clone()).map(|row| row as u32).collect())
+        let (known, mut fresh): (Vec<_>, Vec<_>) =
+            candidates(self.order, selected, spans)?.partition(|trace| self.top.contains(&trace.id));
+        fresh.sort_unstable_by_key(|trace| Reverse((trace.rank, trace.id)));
+        let places = self.places(&fresh);
+        self.more |= places < fresh.len();
+        let mut kept: Vec<u32> = known.iter().chain(&fresh[..places]).map(|trace| trace.number).collect();
+        kept.sort_unstable();
+        selected.keep_traces(&kept);
+        Ok(())
     }
 
     /// How many of these traces, which are in order, are among the first if added to those collected so far.
     fn places(&self, fresh: &[CandidateTrace]) -> usize {
         let mut here = self.top.keys().peekable();
         let (mut before, mut kept) = (0, 0);
-        for pending in fresh {
-            while here.next_if(|key| *key > (pending.rank, pending.id.as_slice())).is_some() {
+        for trace in fresh {
+            while here.next_if(|key| *key > (trace.rank, trace.id.as_slice())).is_some() {
                 before += 1;
             }
             if before + kept >= self.limit {
@@ -116,43 +91,26 @@ impl TracesCollector {
         kept
     }
 
-    pub(super) fn add(&mut self, selected: &[Selected], output: &OutputRows<'_>) -> Result<(), EvalError> {
-        let Some(selected) = selected.first().filter(|_| output.len() > 0) else {
-            return Ok(());
+    pub(super) fn add(&mut self, batch: &Batch<'_>) -> Result<(), EvalError> {
+        let matching = batch.matching(&self.selectors[0], self.attributes.iter())?;
+        let attributes = self
+            .attributes
+            .iter()
+            .map(|attribute| Ok((attribute.answer_key(), matching.values(attribute, Lists::Whole)?)));
+        let columns = TraceColumns {
+            summary: SummaryColumns::new(batch)?,
+            lefts: numbers::<Int32Type>(batch.columns(), NESTED_SET_LEFT)?,
+            attributes: attributes.collect::<Result<_, EvalError>>()?,
         };
-        let is_output =
-            |kind: RecordKind| self.attributes.iter().any(|attribute| kind.has(&attribute.attribute));
-        let selector = self.selectors.first();
-        let matching = match selector {
-            Some(selector) => selector.matching_records(
-                is_output,
-                &output.filter_batch,
-                output.rows,
-                output.output_batch.batch(),
-            )?,
-            None => None,
-        };
-        let output_batch =
-            matching.as_ref().map_or(output.output_batch, |batch| output.output_batch.on(batch));
-        let output = OutputRows { output_batch, ..*output };
-        let columns = TraceColumns::new(&output, selector, &self.attributes)?;
-        let mut at = 0;
-        for pending in self.pending.drain(..) {
-            let found = FoundTrace {
-                trace_id: pending.id.to_vec(),
-                summary: Some(columns.summary.summarise(at..at + pending.rows.len())),
-                spansets: pending
-                    .spansets
-                    .map(|number| {
-                        let rows = spanset_rows(selected, number);
-                        let positions = rows.iter().map(|row| *row as usize - pending.rows.start + at);
-                        let attributes = &selected.spansets[number].attributes;
-                        columns.spanset(positions.collect(), attributes, self.spans_max)
-                    })
-                    .collect(),
-            };
-            at += pending.rows.len();
-            self.more |= self.top.insert(found);
+        for trace in batch.traces() {
+            let spansets = trace.spansets.into_iter();
+            let spansets =
+                spansets.map(|(spanset, rows)| columns.spanset(rows, &spanset.attributes, self.spans_max));
+            self.more |= self.top.insert(FoundTrace {
+                trace_id: trace.id.to_vec(),
+                summary: Some(columns.summary.summarise(trace.rows)),
+                spansets: spansets.collect(),
+            });
         }
         Ok(())
     }
@@ -182,71 +140,43 @@ impl TracesCollector {
 fn candidates(
     order: TraceOrder,
     selected: &Selected,
-    filter_batch: &Spans<'_>,
-) -> Result<Vec<CandidateTrace>, EvalError> {
-    let starts = numbers::<TimestampNanosecondType>(filter_batch.batch(), START_TIME)?;
-    let times = (order == TraceOrder::Slowest).then(|| SpanTimes::new(filter_batch.batch())).transpose()?;
-    let runs = filter_batch.runs();
-    let mut begin = 0;
-    let of_trace = selected.spansets.chunk_by(|a, b| a.trace == b.trace);
-    let pending = of_trace.map(|spansets| {
-        let trace = spansets[0].trace as usize;
-        let rows = runs.rows_of(trace);
-        let spansets = begin..begin + spansets.len();
-        begin = spansets.end;
+    spans: &Spans<'_>,
+) -> Result<impl Iterator<Item = CandidateTrace>, EvalError> {
+    let starts = numbers::<TimestampNanosecondType>(spans.batch(), START_TIME)?;
+    let times = (order == TraceOrder::Slowest).then(|| SpanTimes::new(spans.batch())).transpose()?;
+    let runs = spans.runs();
+    Ok(selected.spansets.chunk_by(|a, b| a.trace == b.trace).map(move |spansets| {
+        let number = spansets[0].trace;
+        let rows = runs.rows_of(number as usize);
         // Rows are sorted by start within a trace.
         let first = starts[rows.start].cast_unsigned();
-        let (start, end) = times.map_or((first, first), |times| times.of(rows.clone()));
-        CandidateTrace { rank: order.rank(start, end), id: runs.ids()[trace], rows, spansets }
-    });
-    Ok(pending.collect())
+        let (start, end) = times.map_or((first, first), |times| times.of(rows));
+        CandidateTrace { rank: order.rank(start, end), id: runs.ids()[number as usize], number }
+    }))
 }
 
-fn spanset_rows(selected: &Selected, number: usize) -> &[u32] {
-    let begin = number.checked_sub(1).map_or(0, |before| selected.spansets[before].end);
-    &selected.rows[begin as usize..selected.spansets[number].end as usize]
-}
-
-/// Columns of the returned traces, for some rows of a batch.
+/// The columns of a batch that returned traces are made of.
 struct TraceColumns<'a> {
     summary: SummaryColumns<'a>,
-    left: PrimitiveColumn<'a, Int32Type>,
-    attributes: Vec<(&'a OutputAttribute, OutputProperty<'a>)>,
+    lefts: &'a [i32],
+    /// With their names in results.
+    attributes: Vec<(&'a str, Values<'a>)>,
 }
 
-impl<'a> TraceColumns<'a> {
-    fn new(
-        output: &OutputRows<'a>,
-        selector: Option<&'a Selector>,
-        attributes: &'a [OutputAttribute],
-    ) -> Result<Self, EvalError> {
-        let matching = selector.map_or(*output, |selector| OutputRows {
-            filter_batch: output.filter_batch.matching(selector),
-            output_batch: output.output_batch.matching(selector),
-            ..*output
-        });
-        let attributes =
-            attributes.iter().map(|attribute| Ok((attribute, matching.property(&attribute.attribute)?)));
-        Ok(Self {
-            summary: SummaryColumns::new(output)?,
-            left: output.column(NESTED_SET_LEFT)?.numbers(NESTED_SET_LEFT)?,
-            attributes: attributes.collect::<Result<_, EvalError>>()?,
-        })
-    }
-
+impl TraceColumns<'_> {
     fn spanset(
         &self,
-        mut positions: Vec<usize>,
+        mut rows: Vec<usize>,
         attributes: &[(Arc<str>, Literal)],
         spans_max: usize,
     ) -> FoundSpanset {
-        let matched = u32::try_from(positions.len()).unwrap_or(u32::MAX);
+        let matched = u32::try_from(rows.len()).unwrap_or(u32::MAX);
         // Ancestors come before descendants that start at the same time.
-        positions.sort_by_key(|&at| (self.summary.start(at), self.left.at(at)));
-        positions.truncate(spans_max);
+        rows.sort_by_key(|&at| (self.summary.start(at), self.lefts[at]));
+        rows.truncate(spans_max);
         FoundSpanset {
             matched,
-            spans: positions.into_iter().map(|at| self.span(at)).collect(),
+            spans: rows.into_iter().map(|at| self.span(at)).collect(),
             attributes: attributes
                 .iter()
                 .map(|(name, value)| Label {
@@ -259,9 +189,9 @@ impl<'a> TraceColumns<'a> {
 
     fn span(&self, at: usize) -> FoundSpan {
         let mut attributes: Vec<Label> = Vec::new();
-        for (attribute, property) in &self.attributes {
-            let Some(value) = property.at(at) else { continue };
-            let label = Label { name: attribute.name.clone(), value: LabelKey::of(value).message() };
+        for (name, values) in &self.attributes {
+            let Some(value) = values.first(at) else { continue };
+            let label = Label { name: (*name).to_owned(), value: LabelKey::of(value).message() };
             // `span.a` and `resource.a` have the same name: return both if they differ.
             if !attributes.contains(&label) {
                 attributes.push(label);
@@ -273,7 +203,7 @@ impl<'a> TraceColumns<'a> {
             start: self.summary.start(at),
             duration: self.summary.duration(at),
             attributes,
-            nested_set_left: self.left.at(at),
+            nested_set_left: self.lefts[at],
         }
     }
 }

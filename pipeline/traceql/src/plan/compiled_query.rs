@@ -274,7 +274,7 @@ fn columns_of(
         output_columns.fixed.extend(projection::COMPARED);
         let mut references = References::default();
         references.field(selection);
-        // The selection may be evaluated on either batch.
+        // The selection is evaluated on the filter batch if it needs the trace, and else on the selected rows.
         projection::add_filter_columns(&references, filter_columns);
         projection::add_filter_columns(&references, output_columns);
         needs_full_trace |= full_trace::node_needs(&eval::filter(selection)?);

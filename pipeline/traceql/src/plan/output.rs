@@ -1,8 +1,29 @@
-//! Chooses the attributes that are returned with each span, and their names.
+//! The output of a search: the attributes that are returned with each span, their names, and which columns have to be
+//! read for them.
 
+use vivace_model::scan::Projection;
+use vivace_model::schema::START_TIME;
+
+use super::ScanPlan;
+use super::references::References;
 use crate::ast::{Attribute, Intrinsic, Target};
 
-use super::references::References;
+impl ScanPlan {
+    /// Those of [`Self::output_columns`] that are read for the needed rows; none if the filter columns include all. A
+    /// [`Batch`](crate::Batch) takes the others from the filter batch.
+    #[must_use]
+    pub fn output_columns_to_read(&self) -> Option<Projection> {
+        let (filter, mut output) = (self.filter_columns_within(), self.output_columns().clone());
+        let is_covered = output.fixed.is_subset(&filter.fixed)
+            && output.scopes.is_subset(&filter.scopes)
+            && output.attributes.iter().all(|(scope, key)| filter.includes(*scope, key));
+        // Series often need most rows: taking their start times is cheaper than decoding them again.
+        if self.kind().goes_by_start() && filter.fixed.contains(START_TIME) {
+            output.fixed.remove(START_TIME);
+        }
+        (!is_covered).then_some(output)
+    }
+}
 
 impl Attribute {
     /// The name of the attribute in results: its key without the scope, or the intrinsic as written.
@@ -15,8 +36,7 @@ impl Attribute {
         }
     }
 
-    /// Whether the value depends on other spans of the trace. Such attributes are read from the batch of
-    /// [`filter_columns`](crate::ScanPlan::filter_columns); all others are properties of the span alone.
+    /// Whether the value depends on other spans of the trace. All others are properties of the span alone.
     #[must_use]
     pub const fn needs_trace(&self) -> bool {
         self.parent || matches!(self.target, Target::Intrinsic(intrinsic) if intrinsic.needs_trace())

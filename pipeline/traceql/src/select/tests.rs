@@ -1,5 +1,6 @@
 //! Spans and spansets that pipelines select.
 
+use super::{Selected, Spanset};
 use crate::testing::{Event, TestSpan, attribute, failure, found, span, spansets};
 
 /// Trace 1: 1 > (2 > (4, 5), 3 > 6). Trace 2: 11 > 12. Trace 3: an orphan 21 > 22.
@@ -190,4 +191,15 @@ fn structure_relates_single_spansets() {
     assert_eq!(found("({ status = error } | by(name) | coalesce()) > { }", &spans), [4, 5]);
     assert_eq!(found("({ } | by(name)) || { status = error }", &spans).len(), 10);
     assert_eq!(found("({ } | count() > 2) >> { status = error }", &spans), [2, 6]);
+}
+
+#[test]
+fn spansets_of_other_traces_are_left_out() {
+    let spanset = |trace, end| Spanset { trace, end, attributes: Vec::new() };
+    let mut selected = Selected {
+        rows: vec![0, 1, 4, 5, 7, 8],
+        spansets: vec![spanset(0, 2), spanset(2, 3), spanset(2, 4), spanset(5, 6)],
+    };
+    selected.keep_traces(&[2, 3]);
+    assert_eq!(selected, Selected { rows: vec![4, 5], spansets: vec![spanset(2, 1), spanset(2, 2)] });
 }

@@ -9,7 +9,6 @@ use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_traceql::Spans;
 
-use super::condition;
 use super::evaluation::Evaluation;
 use super::far_blocks::{FarBlocks, TraceIds};
 use super::indexed_unit::{IndexedUnit, Times, TimesNeeded, index};
@@ -108,7 +107,7 @@ pub(super) async fn find(evaluation: &Arc<Evaluation>, sources: Sources<'_>) -> 
 /// Traces with a row that may meet the filter condition; those of each unit ascend.
 async fn matching(evaluation: &Arc<Evaluation>, units: &[IndexedUnit]) -> Result<Vec<u128>, JobError> {
     let condition = evaluation.plan().condition();
-    let columns = condition::columns(condition);
+    let columns = evaluation.plan().condition_columns();
     let mut selective = columns.is_some();
     let mut ids: Vec<u128> = Vec::new();
     for indexed in units {
@@ -127,13 +126,11 @@ async fn matching(evaluation: &Arc<Evaluation>, units: &[IndexedUnit]) -> Result
         let (plan, runs) = (Arc::clone(evaluation.plan()), Arc::clone(&indexed.runs));
         let meeting = move || {
             let _permit = permit;
-            let met = condition::met(plan.condition(), &Spans::new(&batch, &runs))?;
-            let traces = (0..runs.len()).filter(|trace| met[runs.rows_of(*trace)].contains(&true));
-            Ok(traces.map(|trace| u128::from_be_bytes(runs.ids()[trace])).collect::<Vec<_>>())
+            Ok(plan.candidates(&Spans::new(&batch, &runs))?)
         };
         let found = compute(evaluation.plan().budget(), meeting).await?;
         selective = found.len() * SELECTIVE_ONE_IN <= indexed.runs.len();
-        ids.extend(found);
+        ids.extend(found.into_iter().map(u128::from_be_bytes));
     }
     Ok(ids)
 }

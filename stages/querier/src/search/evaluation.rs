@@ -4,7 +4,6 @@
 //! Does not own: which units are searched, and what is collected of them (vivace-traceql).
 //! Guarantee: results are collected in the order of the units, so that the same job always gives the same answer.
 
-use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -18,10 +17,10 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_proto::internal::SearchJobMetrics;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::{Collected, Collector, NeedsOutput, PlanKind, ScanPlan, Selected, Spans};
+use vivace_traceql::{Batch, Collector, EvalError, NeededRows, PlanKind, ScanPlan, Selected, Spans};
 
-use super::row_numbers::{keep_traces, rows_in_unit, runs_of_traces, traces_of_rows};
-use super::scan_unit::{ScanUnit, merge_ranges, take_rows};
+use super::filter_batch::{FilterBatch, runs_of_traces};
+use super::scan_unit::{ScanUnit, merge_ranges};
 use crate::JobError;
 use crate::compute::{bytes_of, compute_over};
 use crate::job_memory::{JobMemory, ScanPermit};
@@ -59,8 +58,8 @@ pub(super) struct Evaluation {
     turns: Turns,
     /// Units that this job reads at the same time.
     concurrent: usize,
-    /// The filter columns include all output columns.
-    filter_covers_output: bool,
+    /// The columns that are read for the selected spans of a row group; none if the filter columns include all.
+    output_columns: Option<Projection>,
     memory: Arc<JobMemory>,
 }
 
@@ -76,34 +75,11 @@ struct State {
 
 /// The spans of a unit that match.
 struct Selection {
-    unit: ScanUnit,
-    /// Rows that were read; none: all.
-    rows: Option<Vec<Range<usize>>>,
-    /// Traces that were read, by their numbers in the unit; none: all.
-    traces: Option<Vec<u32>>,
+    filter: Arc<FilterBatch>,
     selected: Vec<Selected>,
-    columns: FilterColumns,
     prune: bool,
     permit: Arc<ScanPermit>,
 }
-
-/// The filter columns of some rows. Cheap to clone.
-#[derive(Clone)]
-struct FilterColumns {
-    batch: RecordBatch,
-    runs: Arc<TraceRuns>,
-}
-
-/// How far the collector is with the selected spans of a unit.
-enum Progress {
-    /// Their output columns have to be read.
-    NeedsOutput(NeedsOutput),
-    /// The batch with the filter columns had the output columns, too.
-    Collected(Collected),
-}
-
-/// The memory of the job, and the permit of the unit.
-type StepPermits = (Arc<JobMemory>, Arc<ScanPermit>);
 
 impl Task {
     pub(super) const fn all_of(unit: ScanUnit) -> Self {
@@ -123,7 +99,7 @@ impl Evaluation {
             state: Mutex::default(),
             turns: turns.clone(),
             concurrent,
-            filter_covers_output: covers(plan.filter_columns_within(), plan.output_columns()),
+            output_columns: plan.output_columns_to_read(),
             memory: Arc::clone(memory),
         })
     }
@@ -144,7 +120,7 @@ impl Evaluation {
         }
         let rows = task.sparse.then(|| task.unit.rows() / SPARSE_ONE_IN);
         let bytes = |projection| task.unit.read_bytes(projection, rows);
-        let output_bytes = if self.filter_covers_output { 0 } else { bytes(self.plan.output_columns()) };
+        let output_bytes = self.output_columns.as_ref().map_or(0, bytes);
         self.permit(bytes(self.filter_columns(&task.unit)).saturating_add(output_bytes)).await
     }
 
@@ -281,37 +257,33 @@ impl Evaluation {
         }
         let Task { unit, traces, sparse, prune } = task;
         let all = unit.runs().await?;
-        let read = traces.as_ref().filter(|_| sparse);
-        let rows = read.map(|traces| merge_ranges(traces.iter().map(|trace| all.rows_of(*trace as usize))));
-        let batch = unit.columns(self.filter_columns(&unit), rows.as_deref()).await?;
+        let rows = |traces: &Vec<u32>| merge_ranges(traces.iter().map(|trace| all.rows_of(*trace as usize)));
+        let read = traces.as_ref().filter(|_| sparse).map(rows);
+        let columns = unit.columns(self.filter_columns(&unit), read.as_deref()).await?;
         self.count_inspected(&all, traces.as_deref());
         // The memory of recent data is reserved already.
         if !unit.is_recent() {
-            permit.has_read(&batch);
+            permit.has_read(&columns);
         }
-        let plan = Arc::clone(&self.plan);
-        let (permits, bytes) = (self.step_permits(&permit), self.bytes_of(&batch));
+        let (plan, permits) = (Arc::clone(&self.plan), self.step_permits(&permit));
+        let bytes = self.bytes_of(&columns);
         let select = move || {
             let _permits = permits;
-            let runs = if sparse { runs_of_traces(&all, traces.as_deref()) } else { Arc::clone(&all) };
-            let columns = FilterColumns { batch, runs };
-            if matches!(plan.kind(), PlanKind::Summaries { .. }) {
-                return Ok((columns, Vec::new(), traces, true));
+            let runs =
+                if sparse { runs_of_traces(&all, traces.as_deref().unwrap_or_default()).into() } else { all };
+            let filter = FilterBatch { unit, read, columns, runs };
+            let mut selected = plan.select(&filter.spans())?;
+            if let Some(traces) = traces.filter(|_| !sparse) {
+                selected.iter_mut().for_each(|selected| selected.keep_traces(&traces));
             }
-            let mut selected = plan.select(&columns.spans())?;
-            if let Some(traces) = traces.as_deref().filter(|_| !sparse) {
-                selected.iter_mut().for_each(|selected| keep_traces(selected, traces));
-            }
-            let found = selected.iter().any(|selected| !selected.rows.is_empty());
-            Ok((columns, selected, traces, found))
+            Ok((filter, selected))
         };
-        let (columns, selected, traces, found) = compute_over(self.plan.budget(), bytes, select).await?;
-        if !found {
-            self.record_searched(unit, Vec::new(), true);
+        let (filter, selected) = compute_over(self.plan.budget(), bytes, select).await?;
+        if selected.iter().all(|selected| selected.rows.is_empty()) {
+            self.record_searched(filter.unit, Vec::new(), true);
             return Ok(None);
         }
-        let traces = traces.filter(|_| sparse);
-        Ok(Some(Selection { unit, rows, traces, selected, columns, prune, permit }))
+        Ok(Some(Selection { filter: Arc::new(filter), selected, prune, permit }))
     }
 
     /// Collects the selected spans of a unit.
@@ -320,82 +292,65 @@ impl Evaluation {
         collector: Collector,
         selection: Selection,
     ) -> Result<Collector, JobError> {
-        let unit = selection.unit.clone();
+        let unit = selection.filter.unit.clone();
         // Boxed once for a unit: its state is large.
         catch_panics(|| unit.name(), Box::pin(self.collect(collector, selection))).await
     }
 
     async fn collect(&self, collector: Collector, selection: Selection) -> Result<Collector, JobError> {
-        let Selection { unit, rows, traces, selected, columns, prune, permit } = selection;
+        let Selection { filter, selected, prune, permit } = selection;
         // Checked again, because the first check depends on timing.
-        if prune && self.too_old(&unit) {
-            self.record_searched(unit, Vec::new(), true);
+        if prune && self.too_old(&filter.unit) {
+            self.record_searched(filter.unit.clone(), Vec::new(), true);
             return Ok(collector);
         }
-        let has_output = self.filter_covers_output || unit.is_recent();
-        let (plan, filter, permits) = (Arc::clone(&self.plan), columns.clone(), self.step_permits(&permit));
-        let bytes = self.bytes_of(&filter.batch);
-        let begin = move || {
-            let (memory, _permit) = &permits;
-            let batch = collector.filtered(selected, &filter.spans())?;
-            let returned = match plan.kind() {
-                PlanKind::Traces { .. } => traces_of_rows(batch.rows(), &filter.runs, traces.as_deref()),
-                _ => Vec::new(),
-            };
-            if !has_output && !batch.rows().is_empty() {
-                return Ok((returned, Progress::NeedsOutput(batch)));
+        let to_read = self.output_columns.as_ref().filter(|_| !filter.unit.is_recent());
+        let (has_output, batch) = (to_read.is_none(), Arc::clone(&filter));
+        let choose_rows = move |plan: &ScanPlan, collector: &mut Collector| {
+            let rows = collector.needed_rows(selected, &batch.spans())?;
+            if has_output {
+                collector.add(&Batch::new(&batch.spans(), &rows, plan.output_columns(), None)?)?;
             }
-            let collected = filter.add_output(batch)?;
-            memory.grouped(collected.bytes())?;
-            Ok((returned, Progress::Collected(collected)))
+            Ok(rows)
         };
-        let (returned, progress) = compute_over(self.plan.budget(), bytes, begin).await?;
-        let collected = match progress {
-            Progress::Collected(collected) => collected,
-            Progress::NeedsOutput(batch) => {
-                self.read_output(batch, &unit, rows.as_deref(), columns, &permit).await?
-            }
-        };
-        let collector = match collected {
-            Collected::Done(collector) => collector,
-            Collected::NeedsExemplars(batch) => {
-                let unit_rows = rows_in_unit(batch.rows(), rows.as_deref());
-                let exemplars = unit.columns(self.plan.exemplar_columns(), Some(&unit_rows)).await?;
-                batch.add_exemplars(&Spans::without_traces(&exemplars))?
-            }
-        };
-        self.record_searched(unit, returned, true);
+        let (mut collector, rows) = self.step(collector, &filter.columns, &permit, choose_rows).await?;
+        let returned = if self.completes_summaries() { rows.trace_numbers() } else { Vec::new() };
+        if let Some(columns) = to_read.filter(|_| !rows.numbers().is_empty()) {
+            collector = self.read_and_add(collector, &filter, rows, columns, &permit).await?;
+        }
+        let exemplar_rows = collector.exemplar_rows();
+        if !exemplar_rows.is_empty() {
+            collector.add_exemplars(&filter.read(self.plan.exemplar_columns(), &exemplar_rows).await?)?;
+        }
+        self.record_searched(filter.unit.clone(), returned, true);
         self.state.lock().horizon = collector.horizon();
         Ok(collector)
     }
 
-    /// Reads the output columns that the collector needs, and adds them; `read` are the rows that were read before.
-    async fn read_output(
+    /// Reads output columns of the rows, and adds them.
+    async fn read_and_add(
         &self,
-        batch: NeedsOutput,
-        unit: &ScanUnit,
-        read: Option<&[Range<usize>]>,
-        columns: FilterColumns,
+        mut collector: Collector,
+        filter: &Arc<FilterBatch>,
+        rows: NeededRows,
+        columns: &Projection,
         permit: &Arc<ScanPermit>,
-    ) -> Result<Collected, JobError> {
-        let all_rows = batch.rows().len() == unit.rows();
-        if all_rows && matches!(self.plan.kind(), PlanKind::TagNames { .. }) {
-            // The metadata of the unit may have the names.
-            if let Some(names) = unit.attribute_names(self.plan.output_columns()).await? {
-                return Ok(batch.add_tag_names(&Spans::without_traces(&names))?);
-            }
+    ) -> Result<Collector, JobError> {
+        // The metadata of the unit may have the names of all its attributes.
+        if matches!(self.plan.kind(), PlanKind::TagNames { .. })
+            && rows.numbers().len() == filter.unit.rows()
+            && let Some(names) = filter.unit.attribute_names(columns).await?
+        {
+            collector.add_tag_names(&names)?;
+            return Ok(collector);
         }
-        let unit_rows = rows_in_unit(batch.rows(), read);
-        let output = unit.columns(self.plan.output_columns(), Some(&unit_rows)).await?;
+        let output = filter.read(columns, rows.numbers()).await?;
         permit.has_read(&output);
-        let (permits, bytes) = (self.step_permits(permit), self.bytes_of(&output));
-        let add = move || {
-            let (memory, _permit) = &permits;
-            let collected = batch.add_output(&columns.spans(), &Spans::without_traces(&output))?;
-            memory.grouped(collected.bytes())?;
-            Ok(collected)
+        let (filter, read) = (Arc::clone(filter), output.clone());
+        let add = move |plan: &ScanPlan, collector: &mut Collector| {
+            collector.add(&Batch::new(&filter.spans(), &rows, plan.output_columns(), Some(&read))?)
         };
-        compute_over(self.plan.budget(), bytes, add).await
+        Ok(self.step(collector, &output, permit, add).await?.0)
     }
 
     /// Evaluates full traces that were assembled from several units.
@@ -407,27 +362,31 @@ impl Evaluation {
         permit: Arc<ScanPermit>,
     ) -> Result<Collector, JobError> {
         permit.has_read(&batch);
-        let columns = FilterColumns { batch, runs: Arc::new(runs) };
-        self.count_inspected(&columns.runs, None);
-        let (plan, permits) = (Arc::clone(&self.plan), self.step_permits(&permit));
-        let bytes = self.bytes_of(&columns.batch);
-        let work = move || {
-            let (memory, _permit) = &permits;
-            let selected = plan.select(&columns.spans())?;
-            if selected.iter().all(|selected| selected.rows.is_empty()) {
-                return Ok(collector);
-            }
-            let collected = columns.add_output(collector.filtered(selected, &columns.spans())?)?;
-            memory.grouped(collected.bytes())?;
-            match collected {
-                Collected::Done(collector) => Ok(collector),
-                Collected::NeedsExemplars(batch) => {
-                    let exemplars = take_rows(&columns.batch, batch.rows().to_vec())?;
-                    Ok(batch.add_exemplars(&Spans::without_traces(&exemplars))?)
-                }
-            }
+        self.count_inspected(&runs, None);
+        let columns = batch.clone();
+        let search = move |plan: &ScanPlan, collector: &mut Collector| {
+            collector.search(plan, &Spans::new(&columns, &runs))
         };
-        compute_over(self.plan.budget(), bytes, work).await
+        Ok(self.step(collector, &batch, &permit, search).await?.0)
+    }
+
+    /// Runs work of the collector on a batch, off the async threads unless it is small, and reserves memory for what
+    /// was collected.
+    async fn step<T: Send + 'static>(
+        &self,
+        mut collector: Collector,
+        batch: &RecordBatch,
+        permit: &Arc<ScanPermit>,
+        work: impl FnOnce(&ScanPlan, &mut Collector) -> Result<T, EvalError> + Send + 'static,
+    ) -> Result<(Collector, T), JobError> {
+        let (plan, permits) = (Arc::clone(&self.plan), self.step_permits(permit));
+        let step = move || {
+            let (memory, _permit) = &permits;
+            let result = work(&plan, &mut collector)?;
+            memory.grouped(collector.bytes())?;
+            Ok((collector, result))
+        };
+        compute_over(self.plan.budget(), self.bytes_of(batch), step).await
     }
 
     /// About how many bytes evaluating the query on a batch goes through.
@@ -437,7 +396,7 @@ impl Evaluation {
     }
 
     /// Moved into work off the async threads, which continues after the job was cancelled.
-    fn step_permits(&self, permit: &Arc<ScanPermit>) -> StepPermits {
+    fn step_permits(&self, permit: &Arc<ScanPermit>) -> (Arc<JobMemory>, Arc<ScanPermit>) {
         (Arc::clone(&self.memory), Arc::clone(permit))
     }
 
@@ -447,32 +406,13 @@ impl Evaluation {
             state.metrics.row_groups_inspected += u64::from(inspected);
             state.metrics.row_groups_skipped += u64::from(!inspected);
         }
-        // Only these results are completed with summaries.
-        if matches!(self.plan.kind(), PlanKind::Traces { .. }) && !self.plan.needs_full_trace() {
+        if self.completes_summaries() {
             state.searched.push(SearchedUnit { unit, returned });
         }
     }
-}
 
-impl FilterColumns {
-    fn spans(&self) -> Spans<'_> {
-        Spans::new(&self.batch, &self.runs)
+    /// Whether found traces may have fragments that did not match, which their summaries have to cover.
+    fn completes_summaries(&self) -> bool {
+        matches!(self.plan.kind(), PlanKind::Traces { .. }) && !self.plan.needs_full_trace()
     }
-
-    /// Adds the output columns, which this batch has, too.
-    fn add_output(&self, batch: NeedsOutput) -> Result<Collected, JobError> {
-        let output = if batch.rows().len() == self.batch.num_rows() {
-            self.batch.clone()
-        } else {
-            take_rows(&self.batch, batch.rows().to_vec())?
-        };
-        Ok(batch.add_output(&self.spans(), &Spans::without_traces(&output))?)
-    }
-}
-
-/// Whether the first projection has all columns of the second.
-fn covers(first: &Projection, second: &Projection) -> bool {
-    second.fixed.is_subset(&first.fixed)
-        && second.scopes.is_subset(&first.scopes)
-        && second.attributes.iter().all(|(scope, key)| first.includes(*scope, key))
 }

@@ -232,7 +232,8 @@ impl ScanUnit {
             (Self::Recent(batch, _), Some([one])) => Ok(batch.slice(one.start, one.len())),
             (Self::Recent(batch, _), Some(rows)) => {
                 let rows = rows.iter().flat_map(|range| range.start as u32..range.end as u32);
-                take_rows(batch, rows.collect())
+                let taken = take_record_batch(batch, &UInt32Array::from_iter_values(rows));
+                taken.map_err(|error| EvalError::Batch(error.to_string()).into())
             }
         }
     }
@@ -242,17 +243,6 @@ impl ScanUnit {
 pub(super) fn path_of(block: &BlockRef) -> Result<Path, JobError> {
     Path::parse(&block.path)
         .map_err(|error| JobError::Invalid(format!("block path {:?}: {error}", block.path)))
-}
-
-/// Some rows of a batch.
-pub(super) fn take_rows(batch: &RecordBatch, rows: Vec<u32>) -> Result<RecordBatch, JobError> {
-    let taken = take_record_batch(batch, &UInt32Array::from(rows));
-    taken.map_err(|error| EvalError::Batch(error.to_string()).into())
-}
-
-/// Converts row numbers to ranges.
-pub(super) fn ranges(rows: impl IntoIterator<Item = usize>) -> Vec<Range<usize>> {
-    merge_ranges(rows.into_iter().map(|row| row..row + 1))
 }
 
 /// Merges adjacent ranges; they must ascend.

@@ -7,22 +7,22 @@ mod counts;
 use std::sync::Arc;
 
 use ahash::RandomState;
-use arrow::array::{Array, ArrayRef, AsArray, ListArray};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch};
 use arrow::datatypes::{DataType, Int32Type};
 use hashbrown::HashMap;
 use vivace_model::schema::AttributeScope;
-use vivace_proto::internal::{Exemplar, FoundSeries};
+use vivace_proto::internal::FoundSeries;
 
 use self::counts::AttributeCounts;
 use super::dictionary::{DictionaryEncoder, NIL, NestedCodes};
 use super::exemplars::Exemplars;
-use super::selected_rows::{Batches, Property, SelectedRows, Side, expr_needs_trace};
 use super::{CHUNK_ROWS, label, overflow_list};
 use crate::ast::{Attribute, FieldExpr, Intrinsic, Target};
+use crate::collect::batch::mistyped;
 use crate::collect::labels::LabelKey;
 use crate::eval::Filter;
 use crate::grid::Intervals;
-use crate::{ColumnVector, EvalError, Grid, Lists};
+use crate::{Batch, ColumnVector, EvalError, Grid, Lists, Values};
 
 /// Label that says what a series counts.
 pub(crate) const META_TYPE: &str = "__meta_type";
@@ -73,7 +73,7 @@ pub(crate) struct CompareCollector {
     numbers: HashMap<Arc<str>, usize, RandomState>,
     attributes: Vec<AttributeCounts>,
     /// Exemplars of the selection.
-    exemplars: Exemplars,
+    pub(super) exemplars: Exemplars,
     truncated: bool,
     /// Leaves out the values of the trace, and those of attributes with many.
     pub(super) facets: bool,
@@ -82,17 +82,10 @@ pub(crate) struct CompareCollector {
 /// The rows of a batch that have an interval. All lists have the same length.
 #[derive(Debug, Default)]
 struct Compared {
-    filter_rows: Vec<u32>,
-    output_rows: Vec<u32>,
+    rows: Vec<u32>,
     intervals: Vec<u32>,
     /// [`BASELINE`] or [`SELECTION`].
     parts: Vec<u32>,
-}
-
-impl Compared {
-    fn rows(&self) -> SelectedRows<'_> {
-        SelectedRows { filter_rows: &self.filter_rows, output_rows: &self.output_rows }
-    }
 }
 
 /// A key of an overflow list.
@@ -100,17 +93,17 @@ struct OverflowKey<'a> {
     /// Index of its counts; none if there are too many attributes, or if it is counted elsewhere.
     number: Option<usize>,
     /// The key's own column, if it has one.
-    column: Option<(Side, &'a ArrayRef)>,
-    /// Position of the last row that had it.
-    last: Option<usize>,
+    column: Option<&'a ArrayRef>,
+    /// The last row that had it.
+    last: Option<u32>,
     nested: NestedCodes<'a>,
 }
 
 impl OverflowKey<'_> {
     /// Whether this is the first value of the key in the row: if a key repeats, only its first value counts.
-    fn is_first(&mut self, rows: SelectedRows<'_>, at: usize) -> bool {
-        let in_column = self.column.is_some_and(|(side, column)| column.is_valid(rows.of(side)[at] as usize));
-        self.last.replace(at) != Some(at) && !in_column
+    fn is_first(&mut self, row: u32) -> bool {
+        let in_column = self.column.is_some_and(|column| column.is_valid(row as usize));
+        self.last.replace(row) != Some(row) && !in_column
     }
 }
 
@@ -135,33 +128,29 @@ impl CompareCollector {
         }
     }
 
-    pub(crate) fn add(&mut self, batches: &Batches<'_>, rows: SelectedRows<'_>) -> Result<(), EvalError> {
-        let compared = self.compared(batches, rows)?;
+    pub(crate) fn add(&mut self, batch: &Batch<'_>, rows: &[u32]) -> Result<(), EvalError> {
+        let compared = self.compared(batch, rows)?;
         for (name, intrinsic) in INTRINSICS {
             let attribute =
                 Attribute { parent: false, target: Target::Intrinsic(intrinsic), written: name.into() };
             if !(self.facets && attribute.needs_trace()) {
-                self.count_property(name, batches.property(&attribute, Lists::Whole)?, &compared)?;
+                self.count_property(name, batch.values(&attribute, Lists::Whole)?, &compared)?;
             }
         }
         let service = Attribute::new(Target::Scoped(SERVICE.0, SERVICE.1.into()));
-        self.count_property(&service.written, batches.property(&service, Lists::Whole)?, &compared)?;
-        let promoted = promoted(batches);
-        for (side, (scope, key), column) in promoted.iter().copied().filter(|(_, own, _)| *own != SERVICE) {
-            batches.filter.check()?;
+        self.count_property(&service.written, batch.values(&service, Lists::Whole)?, &compared)?;
+        let promoted = promoted(batch.columns());
+        for ((scope, key), column) in promoted.iter().copied().filter(|(own, _)| *own != SERVICE) {
+            batch.check()?;
             let name = written(scope, key);
-            let vector =
-                vector(column).ok_or_else(|| EvalError::Batch(format!("column {name} has another type")))?;
-            self.count_property(
-                &name,
-                Property { vectors: vec![(side, vector)], default_value: None },
-                &compared,
-            )?;
+            let vectors = vec![vector(column).ok_or_else(|| mistyped(&name))?];
+            self.count_property(&name, Values { vectors, default_value: None }, &compared)?;
         }
         for scope in AttributeScope::ALL {
-            batches.filter.check()?;
-            if let Some((side, list)) = overflow_list(batches, scope)? {
-                self.count_overflow(scope, (side, list), &promoted, &compared)?;
+            batch.check()?;
+            if let Some(list) = batch.columns().column_by_name(scope.overflow()) {
+                let list = list.as_list_opt().ok_or_else(|| mistyped(scope.overflow()))?;
+                self.count_overflow(scope, list, &promoted, &compared)?;
             }
         }
         self.attributes.iter_mut().for_each(AttributeCounts::prune);
@@ -174,46 +163,33 @@ impl CompareCollector {
     }
 
     /// Assigns the rows to intervals, and to selection or baseline.
-    fn compared(&mut self, batches: &Batches<'_>, rows: SelectedRows<'_>) -> Result<Compared, EvalError> {
-        let (start_side, starts) = batches.starts()?;
-        let side = if expr_needs_trace(&self.selection) { Side::Filter } else { Side::Output };
-        if self.filter.is_none() {
-            self.filter = Some(Filter::new(&self.selection)?);
-        }
-        let spans = if side == Side::Filter { &batches.filter } else { &batches.output };
-        let matches = self.filter.as_ref().expect("made above").matches(spans)?;
+    fn compared(&mut self, batch: &Batch<'_>, rows: &[u32]) -> Result<Compared, EvalError> {
+        let starts = batch.starts()?;
+        let filter = match &self.filter {
+            Some(filter) => filter,
+            None => self.filter.insert(Filter::new(&self.selection)?),
+        };
+        let matches = batch.matches(&self.selection, filter)?;
         let mut compared = Compared::default();
-        for at in 0..rows.len() {
-            let start = starts[rows.of(start_side)[at] as usize];
+        for row in rows.iter().map(|row| *row as usize) {
+            let start = starts[row];
             let interval = self.intervals.of(start);
             if interval == Intervals::NONE {
                 continue;
             }
-            let row = rows.of(side)[at] as usize;
             let selected =
                 matches.value(row) && self.window.is_none_or(|(from, to)| (from..to).contains(&start));
-            compared.filter_rows.push(rows.filter_rows[at]);
-            compared.output_rows.push(rows.output_rows[at]);
+            compared.rows.push(row as u32);
             compared.intervals.push(interval);
             compared.parts.push(if selected { SELECTION } else { BASELINE });
-            let time = start.cast_unsigned();
-            if selected && !self.exemplars.is_off() && self.exemplars.may_accept(interval, time) {
-                let (trace_id, span_id) = batches.ids(rows, at)?;
-                let row_without_id = span_id.is_none().then(|| rows.filter_rows[at]);
-                let span_id = span_id.unwrap_or_default();
-                let exemplar = Exemplar { trace_id, span_id, time, value: f64::NAN };
-                self.exemplars.offer(SELECTION, interval, exemplar, row_without_id);
+            if selected
+                && !self.exemplars.is_off()
+                && self.exemplars.may_accept(interval, start.cast_unsigned())
+            {
+                self.exemplars.offer_span(SELECTION, interval, batch, row, f64::NAN)?;
             }
         }
         Ok(compared)
-    }
-
-    pub(crate) const fn exemplars(&self) -> &Exemplars {
-        &self.exemplars
-    }
-
-    pub(crate) const fn exemplars_mut(&mut self) -> &mut Exemplars {
-        &mut self.exemplars
     }
 
     /// Index of the counts of an attribute; none if there are too many attributes.
@@ -236,18 +212,17 @@ impl CompareCollector {
     fn count_property(
         &mut self,
         name: &str,
-        property: Property<'_>,
+        values: Values<'_>,
         compared: &Compared,
     ) -> Result<(), EvalError> {
-        if property.vectors.is_empty() && property.default_value.is_none() {
+        if values.vectors.is_empty() && values.default_value.is_none() {
             return Ok(());
         }
-        let mut lookup = DictionaryEncoder::new(property)?;
+        let mut lookup = DictionaryEncoder::new(values)?;
         let Some(number) = self.number(name) else { return Ok(()) };
         let attribute = &mut self.attributes[number];
         let mut codes = Vec::new();
-        for start in (0..compared.filter_rows.len()).step_by(CHUNK_ROWS) {
-            let rows = compared.rows().part(start, CHUNK_ROWS);
+        for (start, rows) in (0..).step_by(CHUNK_ROWS).zip(compared.rows.chunks(CHUNK_ROWS)) {
             lookup.fill(&mut attribute.codes, rows, &mut codes);
             let (intervals, parts) = (&compared.intervals[start..], &compared.parts[start..]);
             for ((code, interval), part) in codes.iter().zip(intervals).zip(parts) {
@@ -262,20 +237,20 @@ impl CompareCollector {
     fn count_overflow(
         &mut self,
         scope: AttributeScope,
-        (side, list): (Side, &ListArray),
+        list: &ListArray,
         promoted: &[Promoted<'_>],
         compared: &Compared,
     ) -> Result<(), EvalError> {
         let mut keys: HashMap<&str, OverflowKey<'_>, RandomState> = HashMap::default();
-        overflow_list::each(list, compared.rows().of(side), |at, key, value| {
+        overflow_list::each(list, &compared.rows, |at, key, value| {
             let key = keys.entry(key).or_insert_with(|| {
-                let column = promoted.iter().find(|(_, attribute, _)| *attribute == (scope, key));
-                let column = column.map(|(side, _, column)| (*side, *column));
+                let column = promoted.iter().find(|(attribute, _)| *attribute == (scope, key));
+                let column = column.map(|(_, column)| *column);
                 let number = ((scope, key) != SERVICE).then(|| self.number(&written(scope, key)));
                 OverflowKey { number: number.flatten(), column, last: None, nested: NestedCodes::default() }
             });
             if let Some(number) = key.number
-                && key.is_first(compared.rows(), at)
+                && key.is_first(compared.rows[at])
             {
                 let attribute = &mut self.attributes[number];
                 let code = key.nested.code(&mut attribute.codes, value);
@@ -309,21 +284,13 @@ fn written(scope: AttributeScope, key: &str) -> Arc<str> {
 }
 
 /// An attribute with a column of its own.
-type Promoted<'a> = (Side, (AttributeScope, &'a str), &'a ArrayRef);
+type Promoted<'a> = ((AttributeScope, &'a str), &'a ArrayRef);
 
-/// Attributes with columns of their own, in both batches.
-fn promoted<'a>(batches: &Batches<'a>) -> Vec<Promoted<'a>> {
-    let mut columns: Vec<Promoted<'a>> = Vec::new();
-    for (side, spans) in [(Side::Output, batches.output), (Side::Filter, batches.filter)] {
-        let batch = spans.batch();
-        for (field, column) in batch.schema_ref().fields().iter().zip(batch.columns()) {
-            let Some(attribute) = AttributeScope::parse_column(field.name()) else { continue };
-            if columns.iter().all(|(_, other, _)| *other != attribute) {
-                columns.push((side, attribute, column));
-            }
-        }
-    }
+fn promoted(batch: &RecordBatch) -> Vec<Promoted<'_>> {
+    let columns = batch.schema_ref().fields().iter().zip(batch.columns());
     columns
+        .filter_map(|(field, column)| Some((AttributeScope::parse_column(field.name())?, column)))
+        .collect()
 }
 
 fn vector(column: &ArrayRef) -> Option<ColumnVector<'_>> {
@@ -334,19 +301,4 @@ fn vector(column: &ArrayRef) -> Option<ColumnVector<'_>> {
         DataType::Boolean => column.as_boolean_opt().map(ColumnVector::Bool),
         _ => None,
     }
-}
-
-fn overflow_list<'a>(
-    batches: &Batches<'a>,
-    scope: AttributeScope,
-) -> Result<Option<(Side, &'a ListArray)>, EvalError> {
-    let name = scope.overflow();
-    for (side, spans) in [(Side::Output, batches.output), (Side::Filter, batches.filter)] {
-        if let Some(column) = spans.batch().column_by_name(name) {
-            let list = column.as_list_opt::<i32>();
-            let list = list.ok_or_else(|| EvalError::Batch(format!("column {name} has another type")))?;
-            return Ok(Some((side, list)));
-        }
-    }
-    Ok(None)
 }

@@ -1,21 +1,18 @@
 //! Counts or aggregates the spans of one metrics pipeline by labels and interval.
 //! Owns: the steps for a chunk of rows: intervals, numbers, series, table cells, exemplars.
 
-use vivace_proto::internal::{Exemplar, FoundSeries};
+use vivace_proto::internal::FoundSeries;
 
 use super::dictionary::{DROPPED, DictionaryEncoder};
 use super::exemplars::Exemplars;
 use super::interval_table::IntervalTable;
 use super::measure::Measure;
-use super::measured_values::MeasuredValues;
-use super::selected_rows::{Batches, SelectedRows, Side};
 use super::series_ids::{PairIds, SeriesIds};
-use super::{BUCKET, CHUNK_ROWS, buckets, label, partial};
+use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values, partial};
 use crate::ast::{Attribute, MetricsFunction};
 use crate::collect::labels::LabelKey;
 use crate::grid::Intervals;
-use crate::spans::RecordKind;
-use crate::{EvalError, Grid, Lists};
+use crate::{Batch, EvalError, Grid, Lists, Values};
 
 /// Maximum number of cells of a pipeline: 128 MiB, or twice that with values.
 const CELLS_MAX: usize = 1 << 24;
@@ -32,15 +29,15 @@ pub(crate) struct Counter {
     /// Numbers the pairs of series and bucket, if there are buckets.
     buckets: Option<PairIds>,
     table: IntervalTable,
-    exemplars: Exemplars,
+    pub(super) exemplars: Exemplars,
     scratch: Scratch,
 }
 
 /// Buffers for the rows of a chunk.
 #[derive(Debug, Default)]
 struct Scratch {
-    filter_rows: Vec<u32>,
-    output_rows: Vec<u32>,
+    /// The rows that count, unless all do.
+    rows: Vec<u32>,
     intervals: Vec<u32>,
     /// Empty if spans are only counted.
     values: Vec<f64>,
@@ -50,10 +47,9 @@ struct Scratch {
 
 /// The columns of a batch that the pipeline reads.
 struct BatchColumns<'a> {
-    batches: &'a Batches<'a>,
-    side: Side,
+    batch: &'a Batch<'a>,
     starts: &'a [i64],
-    numbers: Option<MeasuredValues<'a>>,
+    numbers: Option<Values<'a>>,
     labels: Vec<DictionaryEncoder<'a>>,
 }
 
@@ -79,35 +75,35 @@ impl Counter {
         }
     }
 
-    /// Whether the function or a label refers to records of this kind.
-    pub(crate) fn refers_to(&self, kind: RecordKind) -> bool {
-        self.measured.iter().chain(&self.by).any(|attribute| kind.has(attribute))
+    /// The attributes of the function and of the labels.
+    pub(crate) fn attributes(&self) -> impl Iterator<Item = &Attribute> + Clone {
+        self.measured.iter().chain(&self.by)
     }
 
-    pub(crate) fn add(&mut self, batches: &Batches<'_>, rows: SelectedRows<'_>) -> Result<(), EvalError> {
-        let (side, starts) = batches.starts()?;
-        let numbers = match &self.measured {
-            Some(attribute) => Some(MeasuredValues::new(batches.property(attribute, Lists::Elements)?)),
-            None => None,
+    pub(crate) fn add(&mut self, batch: &Batch<'_>, rows: &[u32]) -> Result<(), EvalError> {
+        let numbers = self.measured.as_ref().map(|attribute| batch.values(attribute, Lists::Elements));
+        let labels = self.by.iter().map(|attribute| DictionaryEncoder::of_label(batch, attribute));
+        let mut columns = BatchColumns {
+            batch,
+            starts: batch.starts()?,
+            numbers: numbers.transpose()?,
+            labels: labels.collect::<Result<_, _>>()?,
         };
-        let labels = self.by.iter().map(|attribute| DictionaryEncoder::of_label(batches, attribute));
-        let labels = labels.collect::<Result<_, _>>()?;
-        let mut columns = BatchColumns { batches, side, starts, numbers, labels };
-        for start in (0..rows.len()).step_by(CHUNK_ROWS) {
-            batches.filter.check()?;
-            self.add_chunk(&mut columns, rows.part(start, CHUNK_ROWS))?;
+        for chunk in rows.chunks(CHUNK_ROWS) {
+            batch.check()?;
+            self.add_chunk(&mut columns, chunk)?;
         }
         Ok(())
     }
 
-    fn add_chunk(&mut self, columns: &mut BatchColumns<'_>, rows: SelectedRows<'_>) -> Result<(), EvalError> {
+    fn add_chunk(&mut self, columns: &mut BatchColumns<'_>, rows: &[u32]) -> Result<(), EvalError> {
         let Self { is_time, intervals, series_ids, buckets, table, exemplars, scratch, .. } = self;
         let starts = columns.starts;
-        let times = rows.of(columns.side).iter().map(|row| starts[*row as usize]);
+        let times = rows.iter().map(|row| starts[*row as usize]);
         scratch.intervals.clear();
         scratch.intervals.extend(times.map(|time| intervals.of(time)));
         if let Some(numbers) = &columns.numbers {
-            numbers.fill(rows, &mut scratch.values);
+            measured_values::fill(numbers, rows, &mut scratch.values);
             if buckets.is_some() {
                 let zero = if *is_time { buckets::TIME_MIN } else { 0.0 };
                 for value in scratch.values.iter_mut().filter(|value| **value <= 0.0) {
@@ -116,8 +112,8 @@ impl Counter {
             }
         }
         let all_count = !scratch.drop_uncounted(rows);
-        let Scratch { filter_rows, output_rows, intervals, values, slots, codes } = scratch;
-        let rows = if all_count { rows } else { SelectedRows { filter_rows, output_rows } };
+        let Scratch { rows: counted, intervals, values, slots, codes } = scratch;
+        let rows = if all_count { rows } else { counted };
         series_ids.fill(&mut columns.labels, rows, slots, codes);
         if let Some(pairs) = buckets {
             for (slot, value) in slots.iter_mut().zip(&*values) {
@@ -130,27 +126,14 @@ impl Counter {
             table.count(slots, intervals);
         }
         if !exemplars.is_off() {
-            for at in 0..rows.len() {
-                let time = starts[rows.of(columns.side)[at] as usize].cast_unsigned();
-                if exemplars.may_accept(intervals[at], time) && slots[at] != DROPPED {
-                    let (trace_id, span_id) = columns.batches.ids(rows, at)?;
+            for (at, row) in rows.iter().map(|row| *row as usize).enumerate() {
+                if exemplars.may_accept(intervals[at], starts[row].cast_unsigned()) && slots[at] != DROPPED {
                     let value = values.get(at).copied().unwrap_or(f64::NAN);
-                    let row_without_id = span_id.is_none().then(|| rows.filter_rows[at]);
-                    let span_id = span_id.unwrap_or_default();
-                    let exemplar = Exemplar { trace_id, span_id, time, value };
-                    exemplars.offer(slots[at], intervals[at], exemplar, row_without_id);
+                    exemplars.offer_span(slots[at], intervals[at], columns.batch, row, value)?;
                 }
             }
         }
         Ok(())
-    }
-
-    pub(crate) const fn exemplars(&self) -> &Exemplars {
-        &self.exemplars
-    }
-
-    pub(crate) const fn exemplars_mut(&mut self) -> &mut Exemplars {
-        &mut self.exemplars
     }
 
     /// Estimated bytes of memory; `usize::MAX` if something was left out for lack of memory.
@@ -187,29 +170,27 @@ impl Counter {
 impl Scratch {
     /// Removes rows without an interval or, if numbers are aggregated, without a number. Returns false if there are
     /// none.
-    fn drop_uncounted(&mut self, rows: SelectedRows<'_>) -> bool {
-        self.filter_rows.clear();
-        self.output_rows.clear();
+    fn drop_uncounted(&mut self, rows: &[u32]) -> bool {
+        self.rows.clear();
         let lacks = |intervals: &[u32], values: &[f64], at: usize| {
             intervals[at] == Intervals::NONE || values.get(at).is_some_and(|value| value.is_nan())
         };
         if !(0..rows.len()).any(|at| lacks(&self.intervals, &self.values, at)) {
             return false;
         }
-        for at in 0..rows.len() {
+        for (at, row) in rows.iter().enumerate() {
             if lacks(&self.intervals, &self.values, at) {
                 continue;
             }
-            let kept = self.filter_rows.len();
+            let kept = self.rows.len();
             self.intervals[kept] = self.intervals[at];
             if let Some(value) = self.values.get(at) {
                 self.values[kept] = *value;
             }
-            self.filter_rows.push(rows.filter_rows[at]);
-            self.output_rows.push(rows.output_rows[at]);
+            self.rows.push(*row);
         }
-        self.intervals.truncate(self.filter_rows.len());
-        self.values.truncate(self.filter_rows.len());
+        self.intervals.truncate(self.rows.len());
+        self.values.truncate(self.rows.len());
         true
     }
 }

@@ -10,10 +10,9 @@ use arrow::datatypes::Int32Type;
 use hashbrown::HashMap;
 use vivace_otlp::value::Nested;
 
-use super::selected_rows::{Batches, Property, SelectedRows, Side};
 use crate::ast::{Attribute, Kind, Status};
 use crate::collect::labels::LabelKey;
-use crate::{ColumnVector, EvalError, Lists, Value};
+use crate::{Batch, ColumnVector, EvalError, Lists, Value, Values};
 
 /// Code of a missing value.
 pub(crate) const NIL: u32 = 0;
@@ -122,62 +121,52 @@ impl<'a> NestedCodes<'a> {
 /// Encodes a property of one batch.
 #[derive(Debug)]
 pub(crate) struct DictionaryEncoder<'a> {
-    vectors: Vec<(Side, ColumnVector<'a>, Vec<u32>)>,
+    vectors: Vec<(ColumnVector<'a>, Vec<u32>)>,
     default_value: Option<Value<'a>>,
-    /// If set, each row of the filter batch has the value of this other row.
+    /// If set, each row has the value of this other row.
     parents: Option<Vec<Option<u32>>>,
 }
 
 impl<'a> DictionaryEncoder<'a> {
     /// Encodes a label of `by()`. That of a parent is read from the parent's row, so its dictionary is of use.
-    pub(crate) fn of_label(batches: &Batches<'a>, attribute: &Attribute) -> Result<Self, EvalError> {
-        if attribute.parent {
-            let own = Attribute { parent: false, ..attribute.clone() };
-            let own = batches.filter.with_lists(Lists::Whole).values(&own)?;
-            // Sparse vectors are read in the order of their rows.
-            if !own.vectors.iter().any(ColumnVector::is_sparse) {
-                let vectors = own.vectors.into_iter().map(|vector| (Side::Filter, vector)).collect();
-                let encoder = Self::new(Property { vectors, default_value: own.default_value })?;
-                return Ok(Self { parents: Some(batches.filter.parent_rows()?), ..encoder });
-            }
+    pub(crate) fn of_label(batch: &'a Batch<'_>, attribute: &Attribute) -> Result<Self, EvalError> {
+        match batch.parents(attribute)? {
+            Some(parents) => Ok(Self { parents: Some(parents.rows), ..Self::new(parents.values)? }),
+            None => Self::new(batch.values(attribute, Lists::Whole)?),
         }
-        Self::new(batches.property(attribute, Lists::Whole)?)
     }
 
-    pub(crate) fn new(property: Property<'a>) -> Result<Self, EvalError> {
+    pub(crate) fn new(values: Values<'a>) -> Result<Self, EvalError> {
         let table = |vector: &ColumnVector<'_>| match vector {
             ColumnVector::Text(array) => Ok(vec![UNKNOWN; texts_of(array)?.len()]),
             ColumnVector::Status(_) | ColumnVector::Kind(_) => Ok(vec![UNKNOWN; SMALL]),
             _ => Ok(Vec::new()),
         };
-        let vectors = property
-            .vectors
-            .into_iter()
-            .map(|(side, vector)| table(&vector).map(|table| (side, vector, table)));
+        let vectors = values.vectors.into_iter().map(|vector| table(&vector).map(|table| (vector, table)));
         Ok(Self {
             vectors: vectors.collect::<Result<_, EvalError>>()?,
-            default_value: property.default_value,
+            default_value: values.default_value,
             parents: None,
         })
     }
 
     /// The codes of the first value of each row.
-    pub(crate) fn fill(&mut self, codes: &mut ValueDictionary, rows: SelectedRows<'_>, out: &mut Vec<u32>) {
+    pub(crate) fn fill(&mut self, codes: &mut ValueDictionary, rows: &[u32], out: &mut Vec<u32>) {
         let Some(parents) = &self.parents else { return self.fill_own(codes, rows, out) };
-        let parents: Vec<_> = rows.filter_rows.iter().map(|row| parents[*row as usize]).collect();
+        let parents: Vec<_> = rows.iter().map(|row| parents[*row as usize]).collect();
         let (present, mut found) = (parents.iter().flatten().copied().collect::<Vec<_>>(), Vec::new());
-        self.fill_own(codes, SelectedRows { filter_rows: &present, output_rows: &present }, &mut found);
+        self.fill_own(codes, &present, &mut found);
         let mut found = found.into_iter();
         out.clear();
         out.extend(parents.iter().map(|parent| parent.and_then(|_| found.next()).unwrap_or(NIL)));
     }
 
-    fn fill_own(&mut self, codes: &mut ValueDictionary, rows: SelectedRows<'_>, out: &mut Vec<u32>) {
+    fn fill_own(&mut self, codes: &mut ValueDictionary, rows: &[u32], out: &mut Vec<u32>) {
         out.clear();
         out.resize(rows.len(), NIL);
         // The first vector with a value decides: so it writes last.
-        for (side, vector, table) in self.vectors.iter_mut().rev() {
-            fill_vector(vector, table, codes, rows.of(*side), out);
+        for (vector, table) in self.vectors.iter_mut().rev() {
+            fill_vector(vector, table, codes, rows, out);
         }
         if let Some(value) = self.default_value.filter(|_| out.contains(&NIL)) {
             let other = codes.code(value);
@@ -320,11 +309,8 @@ mod tests {
     fn keys(vectors: Vec<ColumnVector<'_>>, rows: &[u32]) -> Vec<LabelKey> {
         let mut codes = ValueDictionary::new(100, 1000);
         let mut out = Vec::new();
-        DictionaryEncoder::new(Property::of(vectors)).unwrap().fill(
-            &mut codes,
-            SelectedRows::same(rows),
-            &mut out,
-        );
+        let values = Values { vectors, default_value: None };
+        DictionaryEncoder::new(values).unwrap().fill(&mut codes, rows, &mut out);
         out.into_iter().map(|code| codes.key(code).clone()).collect()
     }
 

@@ -4,6 +4,8 @@
 
 use vivace_proto::internal::Exemplar;
 
+use crate::{Batch, EvalError};
+
 /// Maximum number of exemplars of a stretch of intervals.
 const STRETCH_MAX: usize = 2;
 
@@ -31,7 +33,7 @@ pub(crate) struct RankedExemplar {
     pub(crate) slot: u32,
     pub(crate) interval: u32,
     pub(crate) exemplar: Exemplar,
-    /// Row of the span in the current batch, until its id is known.
+    /// Row of the span in the last filter batch, until its id is known.
     row_without_id: Option<u32>,
 }
 
@@ -55,15 +57,32 @@ impl Exemplars {
         rank_of(time) < self.limits[self.stretches.of(interval)]
     }
 
-    /// Accepts an exemplar if it ranks before one that is there. `row_without_id` is set if the span id is not known
-    /// yet.
-    pub(crate) fn offer(
+    /// Accepts an exemplar if it ranks before one that is there.
+    pub(crate) fn offer(&mut self, slot: u32, interval: u32, exemplar: Exemplar) {
+        self.insert(slot, interval, exemplar, None);
+    }
+
+    /// Offers a span of a batch, with the value that was measured.
+    pub(crate) fn offer_span(
         &mut self,
         slot: u32,
         interval: u32,
-        exemplar: Exemplar,
-        row_without_id: Option<u32>,
-    ) {
+        batch: &Batch<'_>,
+        row: usize,
+        value: f64,
+    ) -> Result<(), EvalError> {
+        let span_id = batch.span_id(row)?;
+        let exemplar = Exemplar {
+            trace_id: batch.trace_id(row).to_vec(),
+            span_id: span_id.unwrap_or_default().to_vec(),
+            time: batch.starts()?[row].cast_unsigned(),
+            value,
+        };
+        self.insert(slot, interval, exemplar, span_id.is_none().then(|| batch.filter_row(row)));
+        Ok(())
+    }
+
+    fn insert(&mut self, slot: u32, interval: u32, exemplar: Exemplar, row_without_id: Option<u32>) {
         if self.is_off() {
             return;
         }
@@ -83,7 +102,7 @@ impl Exemplars {
         }
     }
 
-    /// Rows of the current batch that are exemplars without a span id.
+    /// Rows of the last filter batch that are exemplars without a span id.
     pub(crate) fn exemplar_rows(&self) -> impl Iterator<Item = u32> {
         self.iter().filter_map(|kept| kept.row_without_id)
     }
@@ -137,7 +156,7 @@ mod tests {
         {
             let mut exemplars = Exemplars::new(intervals, exemplars_max);
             for time in 0..10_000 {
-                exemplars.offer(0, time % intervals, exemplar(u64::from(time)), None);
+                exemplars.offer(0, time % intervals, exemplar(u64::from(time)));
             }
             assert_eq!(exemplars.iter().count(), expected, "{intervals} {exemplars_max}");
         }
@@ -146,8 +165,8 @@ mod tests {
     #[test]
     fn spans_get_their_ids_once() {
         let mut exemplars = Exemplars::new(1, 2);
-        exemplars.offer(0, 0, exemplar(1), Some(7));
-        exemplars.offer(0, 0, exemplar(2), None);
+        exemplars.insert(0, 0, exemplar(1), Some(7));
+        exemplars.offer(0, 0, exemplar(2));
         assert_eq!(exemplars.exemplar_rows().collect::<Vec<_>>(), [7]);
         exemplars.set_span_ids(|row| vec![row as u8; 8]);
         exemplars.set_span_ids(|_| unreachable!("all have one"));
@@ -162,14 +181,14 @@ mod tests {
             let mut single_job = new();
             let mut jobs = [new(), new(), new()];
             for (time, job) in times {
-                single_job.offer(0, time as u32 / 50, exemplar(time), None);
+                single_job.offer(0, time as u32 / 50, exemplar(time));
                 if jobs[job].may_accept(time as u32 / 50, time) {
-                    jobs[job].offer(0, time as u32 / 50, exemplar(time), None);
+                    jobs[job].offer(0, time as u32 / 50, exemplar(time));
                 }
             }
             let mut merged = new();
             for kept in jobs.iter().flat_map(Exemplars::iter) {
-                merged.offer(kept.slot, kept.interval, kept.exemplar.clone(), None);
+                merged.offer(kept.slot, kept.interval, kept.exemplar.clone());
             }
             prop_assert!(merged.iter().eq(single_job.iter()));
         }

@@ -3,51 +3,36 @@
 use arrow::array::Array;
 
 use super::dictionary::for_each_first;
-use super::selected_rows::{Property, SelectedRows};
-use crate::{ColumnVector, Value};
+use crate::{ColumnVector, Value, Values};
 
-/// The values of a batch. Times are nanoseconds.
-#[derive(Debug)]
-pub(crate) struct MeasuredValues<'a> {
-    property: Property<'a>,
+/// The first value of each row; NaN if there is none that counts. Times are nanoseconds.
+pub(super) fn fill(values: &Values<'_>, rows: &[u32], out: &mut Vec<f64>) {
+    out.clear();
+    out.resize(rows.len(), f64::NAN);
+    // The first vector with a value decides, be it a number or not: so it writes last.
+    for vector in values.vectors.iter().rev() {
+        fill_vector(vector, rows, out);
+    }
 }
 
-impl<'a> MeasuredValues<'a> {
-    pub(crate) const fn new(property: Property<'a>) -> Self {
-        Self { property }
-    }
-
-    /// The first value of each row; NaN if there is none that counts.
-    pub(crate) fn fill(&self, rows: SelectedRows<'_>, out: &mut Vec<f64>) {
-        out.clear();
-        out.resize(rows.len(), f64::NAN);
-        // The first vector with a value decides, be it a number or not: so it writes last.
-        for (side, vector) in self.property.vectors.iter().rev() {
-            Self::fill_vector(vector, rows.of(*side), out);
+fn fill_vector(vector: &ColumnVector<'_>, rows: &[u32], out: &mut [f64]) {
+    match vector {
+        ColumnVector::Int(array) | ColumnVector::Duration(array) => {
+            fill_with(*array, rows, out, |row| array.values()[row] as f64);
         }
-    }
-
-    fn fill_vector(vector: &ColumnVector<'_>, rows: &[u32], out: &mut [f64]) {
-        match vector {
-            ColumnVector::Int(array) | ColumnVector::Duration(array) => {
-                fill_with(*array, rows, out, |row| array.values()[row] as f64);
-            }
-            ColumnVector::Small(array) => fill_with(*array, rows, out, |row| f64::from(array.values()[row])),
-            ColumnVector::Float(array) => fill_with(*array, rows, out, |row| finite(array.values()[row])),
-            ColumnVector::Text(array) => fill_with(*array, rows, out, |_| f64::NAN),
-            ColumnVector::Bool(array) => fill_with(*array, rows, out, |_| f64::NAN),
-            ColumnVector::Status(array) | ColumnVector::Kind(array) => {
-                fill_with(*array, rows, out, |_| f64::NAN)
-            }
-            ColumnVector::Id(array) => fill_with(*array, rows, out, |_| f64::NAN),
-            ColumnVector::Sparse(items) => for_each_first(items, rows, |at, value| {
-                out[at] = match value {
-                    Value::Int(value) | Value::Duration(value) => value as f64,
-                    Value::Float(value) => finite(value),
-                    _ => f64::NAN,
-                };
-            }),
-        }
+        ColumnVector::Small(array) => fill_with(*array, rows, out, |row| f64::from(array.values()[row])),
+        ColumnVector::Float(array) => fill_with(*array, rows, out, |row| finite(array.values()[row])),
+        ColumnVector::Text(array) => fill_with(*array, rows, out, |_| f64::NAN),
+        ColumnVector::Bool(array) => fill_with(*array, rows, out, |_| f64::NAN),
+        ColumnVector::Status(array) | ColumnVector::Kind(array) => fill_with(*array, rows, out, |_| f64::NAN),
+        ColumnVector::Id(array) => fill_with(*array, rows, out, |_| f64::NAN),
+        ColumnVector::Sparse(items) => for_each_first(items, rows, |at, value| {
+            out[at] = match value {
+                Value::Int(value) | Value::Duration(value) => value as f64,
+                Value::Float(value) => finite(value),
+                _ => f64::NAN,
+            };
+        }),
     }
 }
 
@@ -83,7 +68,7 @@ mod tests {
         let floats = Float64Array::from(vec![None, None, Some(0.5), Some(f64::INFINITY)]);
         let vectors = vec![ColumnVector::Text(&text), ColumnVector::Int(&ints), ColumnVector::Float(&floats)];
         let mut out = Vec::new();
-        MeasuredValues::new(Property::of(vectors)).fill(SelectedRows::same(&[0, 1, 2, 3]), &mut out);
+        fill(&Values { vectors, default_value: None }, &[0, 1, 2, 3], &mut out);
         let numbers = out.into_iter().map(|value| Some(value).filter(|value| !value.is_nan()));
         assert_eq!(numbers.collect::<Vec<_>>(), [None, Some(1.0), Some(0.5), None]);
     }

@@ -4,7 +4,6 @@ use ahash::RandomState;
 use hashbrown::HashMap;
 
 use super::dictionary::{DROPPED, DictionaryEncoder, ValueDictionary};
-use super::selected_rows::SelectedRows;
 use crate::collect::labels::LabelKey;
 
 /// Pairs are looked up in a table if their second half is below this and their first half below [`TABLE_HEIGHT`]; all
@@ -107,7 +106,7 @@ impl SeriesIds {
     pub(crate) fn fill(
         &mut self,
         labels: &mut [DictionaryEncoder<'_>],
-        rows: SelectedRows<'_>,
+        rows: &[u32],
         out: &mut Vec<u32>,
         scratch: &mut Vec<u32>,
     ) {
@@ -152,8 +151,7 @@ impl SeriesIds {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::collect::series::selected_rows::Property;
-    use crate::{ColumnVector, Value};
+    use crate::{ColumnVector, Value, Values};
 
     #[test]
     fn pairs_have_one_number_each() {
@@ -172,9 +170,10 @@ mod tests {
             ColumnVector::Sparse((0..4).map(|row| (row, Value::Int(i64::from(row) / step))).collect())
         };
         let mut tuples = SeriesIds::new(3, 100);
-        let rows = SelectedRows::same(&[0, 1, 2, 3]);
-        let mut labels =
-            [1, 2, 4].map(|step| DictionaryEncoder::new(Property::of(vec![vector(step)])).unwrap());
+        let rows = &[0, 1, 2, 3];
+        let mut labels = [1, 2, 4].map(|step| {
+            DictionaryEncoder::new(Values { vectors: vec![vector(step)], default_value: None }).unwrap()
+        });
         let (mut out, mut scratch) = (Vec::new(), Vec::new());
         tuples.fill(&mut labels, rows, &mut out, &mut scratch);
         assert_eq!(out, [0, 1, 2, 3]);

@@ -5,11 +5,10 @@ mod rows;
 
 use std::collections::BTreeMap;
 
-use arrow::array::UInt32Array;
 use arrow::compute::take_record_batch;
 use proptest::prelude::*;
-use vivace_model::scan::TraceRuns;
-use vivace_model::schema::AttributeScope;
+use vivace_model::scan::{Projection, TraceRuns};
+use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::internal::FoundSeries;
 
 use self::rows::{Row, Size, batch, row};
@@ -20,7 +19,7 @@ use crate::ast::{
     Status, Target,
 };
 use crate::collect::labels::LabelKey;
-use crate::{FinishOptions, Finished, Grid, Selected, Spans, finish};
+use crate::{Batch, FinishOptions, Finished, Grid, NeededRows, Selected, Spans, finish};
 
 const GRID: Grid = Grid { start: 1000, step: 100, intervals: 10 };
 
@@ -49,7 +48,7 @@ fn runs_of(rows: &[Row]) -> TraceRuns {
     TraceRuns::new(&ids)
 }
 
-/// The results of a job. `all_first`: all columns are in the filter batch, otherwise in the output batch.
+/// The results of a job. `all_first`: all columns are in the filter batch, otherwise they are read later.
 fn found(
     function: &MetricsFunction,
     by: &[Attribute],
@@ -66,14 +65,16 @@ fn found(
         let mut selected: Vec<u32> =
             (0..rows.len() as u32).filter(|at| rows[*at as usize].selected).collect();
         selected.sort_by_key(|at| at % 2);
-        let selected = [Selected { rows: selected, spansets: Vec::new() }];
+        let rows = NeededRows::of_spans(vec![Selected { rows: selected, spansets: Vec::new() }]);
         let nothing = full_batch.project(&[]).unwrap();
-        let first = if all_first { &full_batch } else { &nothing };
-        let first = Spans::new(first, &runs);
-        let output_rows = collector.rows_needing_output(&selected, &first).unwrap();
-        let second = if all_first { &nothing } else { &full_batch };
-        let second = take_record_batch(second, &UInt32Array::from(output_rows.clone())).unwrap();
-        collector.add(&selected, &first, &output_rows, &Spans::without_traces(&second)).unwrap();
+        let first = Spans::new(if all_first { &full_batch } else { &nothing }, &runs);
+        let read = (!all_first).then(|| take_record_batch(&full_batch, &rows.numbers).unwrap());
+        let columns = Projection {
+            fixed: [schema::START_TIME, schema::DURATION_NANOS, schema::NAME, schema::STATUS_CODE].into(),
+            scopes: AttributeScope::ALL.into(),
+            ..Projection::default()
+        };
+        collector.add(&Batch::new(&first, &rows, &columns, read.as_ref()).unwrap()).unwrap();
     }
     collector.finish()
 }

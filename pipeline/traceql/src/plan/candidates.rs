@@ -1,5 +1,5 @@
-//! Evaluates the filter condition of a query on the columns of a batch.
-//! Owns: tests of single values. Does not own: where conditions come from (vivace-traceql).
+//! Finds the traces of a batch that may match, by the condition of the plan alone. That works on fragments of traces.
+//! Owns: tests of single values. Does not own: where conditions come from (`condition`).
 //! Guarantee: a test that is not understood counts as met, so no match is ever lost.
 
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, PrimitiveArray};
@@ -7,14 +7,28 @@ use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Int32Type, Int64Type, TimestampNanosecondType, UInt32Type,
 };
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
-use vivace_traceql::ast::{Attribute, Target};
-use vivace_traceql::{ColumnVector, EvalError, Lists, Spans, Value};
 
-/// The columns that the condition reads; none if it cannot exclude any row.
-pub(super) fn columns(condition: &Condition) -> Option<Projection> {
-    let mut columns = Projection::default();
-    let useful = add_columns(condition, &mut columns);
-    useful.then_some(columns)
+use super::ScanPlan;
+use crate::ast::{Attribute, Target};
+use crate::{ColumnVector, EvalError, Lists, Spans, Value};
+
+impl ScanPlan {
+    /// The columns that [`Self::candidates`] reads; none if the condition cannot exclude any row.
+    #[must_use]
+    pub fn condition_columns(&self) -> Option<Projection> {
+        let mut columns = Projection::default();
+        add_columns(self.condition(), &mut columns).then_some(columns)
+    }
+
+    /// The ids of the traces with a row that may meet the condition, in the order of the batch.
+    ///
+    /// # Errors
+    /// [`EvalError::Batch`] for a batch of another form.
+    pub fn candidates(&self, spans: &Spans<'_>) -> Result<Vec<[u8; 16]>, EvalError> {
+        let (met, runs) = (met(self.condition(), spans)?, spans.runs());
+        let traces = (0..runs.len()).filter(|trace| met[runs.rows_of(*trace)].contains(&true));
+        Ok(traces.map(|trace| runs.ids()[trace]).collect())
+    }
 }
 
 /// False if the condition excludes nothing.
@@ -39,7 +53,7 @@ fn add_columns(condition: &Condition, columns: &mut Projection) -> bool {
 }
 
 /// Whether each row meets the condition.
-pub(super) fn met(condition: &Condition, spans: &Spans<'_>) -> Result<Vec<bool>, EvalError> {
+fn met(condition: &Condition, spans: &Spans<'_>) -> Result<Vec<bool>, EvalError> {
     match condition {
         Condition::Always => Ok(vec![true; spans.rows()]),
         Condition::All(all) => {
@@ -187,5 +201,28 @@ fn met_by(test: &Test, value: Value<'_>) -> bool {
         (Test::Bool(expected), Value::Bool(value)) => *expected == value,
         (Test::Between(least, most), _) => number.is_some_and(|it| (*least..=*most).contains(&it)),
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{self, TestSpan, batch, projected, runs, search, span, trace_id};
+
+    #[test]
+    fn a_trace_is_a_candidate_if_any_of_its_spans_meets_the_condition() {
+        let span = |trace, id, value: i64| TestSpan {
+            trace,
+            attributes: vec![testing::attribute("a", value)],
+            ..span(id, 0)
+        };
+        let spans = [span(1, 1, 1), span(1, 2, 7), span(2, 3, 1), span(3, 4, 9)];
+        let plan = ScanPlan::new(&search("{ span.a > 5 } | count() > 1")).unwrap();
+        for promoted in [false, true] {
+            let stored = batch(&spans, promoted);
+            let read = projected(&stored, &plan.condition_columns().unwrap());
+            assert_eq!(plan.candidates(&Spans::new(&read, &runs(&stored))).unwrap(), [1, 3].map(trace_id));
+        }
+        assert_eq!(ScanPlan::new(&search("{ } | count() > 1")).unwrap().condition_columns(), None);
     }
 }
