@@ -2,6 +2,7 @@
 //! Owns: which columns are read, which rows can be skipped without reading them, and which spans are counted.
 //! Does not own: the results made from the spans (`collect`).
 
+mod candidates;
 mod compiled_query;
 mod condition;
 mod full_trace;
@@ -156,18 +157,6 @@ impl ScanPlan {
     pub fn of_query(mut query: CompiledQuery, range: Option<Range<UnixNanos>>, budget: &WorkBudget) -> Self {
         if range.is_some() || matches!(query.kind, PlanKind::Traces { .. }) {
             query.filter_columns.fixed.insert(schema::START_TIME);
-        }
-        if let PlanKind::Series { pipelines, .. } = &query.kind {
-            let compares =
-                pipelines.iter().any(|(function, _)| matches!(function, MetricsFunction::Compare { .. }));
-            // Start times are read from either batch. Values derived from several columns must come from one batch: the
-            // time of an event since the start of its span, and the selection of a comparison.
-            if query.filter_columns.fixed.contains(schema::START_TIME)
-                && !query.output_columns.fixed.contains(schema::EVENTS)
-                && !compares
-            {
-                query.output_columns.fixed.remove(schema::START_TIME);
-            }
         }
         let with_durations = (range.is_some() && !query.kind.goes_by_start()).then(|| {
             let mut columns = query.filter_columns.clone();

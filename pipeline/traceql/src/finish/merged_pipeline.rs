@@ -76,7 +76,7 @@ impl MergedPipeline {
         self.bytes += steps.bytes() - before;
         for exemplar in series.exemplars {
             if let Some(interval) = self.grid.interval(exemplar.time) {
-                self.exemplars.offer(number, interval, exemplar, None);
+                self.exemplars.offer(number, interval, exemplar);
             }
         }
         Ok(())

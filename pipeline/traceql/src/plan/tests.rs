@@ -165,7 +165,7 @@ fn work_ends_with_the_budget_of_the_job() {
     };
     assert_eq!((failed.kind(), failed), (ErrorKind::Invalid, out_of_time.clone()));
     assert_eq!(
-        Collector::new(&plan).filtered(Vec::new(), &Spans::new(&full_batch, &all)).map(drop),
+        Collector::new(&plan).needed_rows(Vec::new(), &Spans::new(&full_batch, &all)).map(drop),
         Err(out_of_time)
     );
     let Condition::Leaf(_, Test::TextMatches(matches)) = plan.condition() else {

@@ -7,7 +7,7 @@ use vivace_block::{ASSEMBLE_COLUMNS, OpenBlock, SealedBlock, assemble};
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::TRACE_ID;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::{Collected, Collector, EvalError, ScanPlan, Selected, Spans};
+use vivace_traceql::{Batch, Collector, EvalError, ScanPlan, Selected, Spans};
 
 /// A block, open or sealed.
 #[allow(clippy::large_enum_variant, reason = "there are a few")]
@@ -37,20 +37,18 @@ pub(crate) fn collect(plan: &ScanPlan, blocks: &[Block]) -> Result<(Found, Vec<S
     let mut searched = Vec::new();
     for block in blocks {
         let ids = block.scan(&Projection { fixed: [TRACE_ID].into(), ..Projection::default() });
-        let (first, second) = (block.scan(plan.filter_columns()), block.scan(plan.output_columns()));
-        for (number, (ids, (first, second))) in ids.iter().zip(first.iter().zip(second)).enumerate() {
+        let output = plan.output_columns_to_read().map(|columns| block.scan(&columns));
+        for (number, (ids, filter)) in ids.iter().zip(block.scan(plan.filter_columns())).enumerate() {
             let runs = runs(ids);
-            let spans = Spans::new(first, &runs);
+            let spans = Spans::new(&filter, &runs);
             let selected = plan.select(&spans)?;
-            let batch = collector.filtered(selected.clone(), &spans)?;
-            let second = take(&second, batch.rows());
-            collector = match batch.add_output(&spans, &Spans::without_traces(&second))? {
-                Collected::Done(collector) => collector,
-                Collected::NeedsExemplars(batch) => {
-                    let third = take(&block.scan(plan.exemplar_columns())[number], batch.rows());
-                    batch.add_exemplars(&Spans::without_traces(&third))?
-                }
-            };
+            let rows = collector.needed_rows(selected.clone(), &spans)?;
+            let read = output.as_ref().map(|output| take(&output[number], rows.numbers()));
+            collector.add(&Batch::new(&spans, &rows, plan.output_columns(), read.as_ref())?)?;
+            let rows = collector.exemplar_rows();
+            if !rows.is_empty() {
+                collector.add_exemplars(&take(&block.scan(plan.exemplar_columns())[number], &rows))?;
+            }
             searched.push(SearchedBatch { runs, selected });
         }
     }
@@ -65,13 +63,9 @@ pub(crate) fn collect_full_traces(plan: &ScanPlan, blocks: &[Block]) -> Result<F
     let rows: Vec<Range<usize>> = batches.iter().map(|batch| 0..batch.num_rows()).collect();
     let fragments = batches.iter().zip(&rows).map(|(batch, rows)| (batch, std::slice::from_ref(rows)));
     let (batch, runs) = assemble(&fragments.collect::<Vec<_>>()).unwrap();
-    let spans = Spans::new(&batch, &runs);
-    let needs_output = Collector::new(plan).filtered(plan.select(&spans)?, &spans)?;
-    let output = take(&batch, needs_output.rows());
-    match needs_output.add_output(&spans, &Spans::without_traces(&output))? {
-        Collected::Done(collector) => Ok(collector.finish()),
-        Collected::NeedsExemplars(_) => unreachable!("the batch has all columns"),
-    }
+    let mut collector = Collector::new(plan);
+    collector.search(plan, &Spans::new(&batch, &runs))?;
+    Ok(collector.finish())
 }
 
 fn runs(batch: &RecordBatch) -> TraceRuns {
