@@ -5,8 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use arrow::array::{RecordBatch, UInt32Array};
-use arrow::compute::take_record_batch;
+use arrow::array::RecordBatch;
 use serde::{Deserialize, Serialize};
 use vivace_model::WorkBudget;
 use vivace_model::scan::{Projection, TraceRuns};
@@ -17,7 +16,7 @@ use vivace_traceql::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Kind, Literal, MetricsExpr, MetricsFunction, Pipeline,
     Query, SpansetExpr, Stage, Status, Target,
 };
-use vivace_traceql::{Collected, Collector, CompiledQuery, EvalError, ScanPlan, Spans, parse};
+use vivace_traceql::{Collector, CompiledQuery, EvalError, ScanPlan, Spans, parse};
 
 use crate::labels::{Labels, label_name};
 
@@ -101,19 +100,11 @@ impl RuleQuery {
         batch: &RecordBatch,
         traces: &TraceRuns,
     ) -> Result<Vec<PartialSeries>, EvalError> {
-        let spans = Spans::new(batch, traces);
-        let matching = Collector::new(&self.plan).filtered(self.plan.select(&spans)?, &spans)?;
-        if matching.rows().is_empty() {
-            return Ok(Vec::new());
-        }
-        let rows = UInt32Array::from(matching.rows().to_vec());
-        let output = take_record_batch(batch, &rows).map_err(|error| EvalError::Batch(error.to_string()))?;
-        match matching.add_output(&spans, &Spans::without_traces(&output))? {
-            Collected::Done(collector) => match collector.finish() {
-                Found::Series(found) => Ok(found.series),
-                Found::Traces(_) | Found::Tags(_) => Ok(Vec::new()),
-            },
-            Collected::NeedsExemplars(_) => Err(EvalError::Batch("nobody asked for exemplars".into())),
+        let mut collector = Collector::new(&self.plan);
+        collector.search(&self.plan, &Spans::new(batch, traces))?;
+        match collector.finish() {
+            Found::Series(found) => Ok(found.series),
+            Found::Traces(_) | Found::Tags(_) => Ok(Vec::new()),
         }
     }
 
