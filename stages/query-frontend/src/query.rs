@@ -90,7 +90,9 @@ impl Totals {
     }
 }
 
-/// Runs searches.
+/// Runs searches. Each kind begins in a file of its own: [`Self::traces`] in `search_traces`, [`Self::series`] in
+/// `search_series`, [`Self::tags`] in `search_tags`. `query_limits` has the limits of their tenants, and this file how
+/// one job is answered.
 #[derive(Debug)]
 pub(crate) struct Searcher {
     pub(crate) config: Config,
