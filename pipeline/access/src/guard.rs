@@ -107,7 +107,7 @@ impl Access {
 
     /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
-        self.0.refusals.register(registry);
+        self.0.refusals.metrics.register(registry);
         self.0.credentials.register(registry, "vivace_access_credentials");
     }
 

@@ -7,8 +7,8 @@ use axum::response::{IntoResponse, Response};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 use tonic::{Code, Status};
+use vivace_model::metrics;
 use vivace_runtime::{RefusalLog, is_grpc};
 
 use crate::permissions::{Reason, Refusal, Verb};
@@ -28,6 +28,13 @@ struct Labels {
     reason: Reason,
 }
 
+metrics! {
+    pub(crate) struct Metrics: "vivace_access_" {
+        /// Requests that were refused because of who sent them.
+        refused: Family<Labels, Counter>,
+    }
+}
+
 /// Answers requests that may not pass.
 #[derive(Debug)]
 pub(crate) struct Refusals {
@@ -35,7 +42,7 @@ pub(crate) struct Refusals {
     schemes: Vec<&'static str>,
     /// The claim of tokens that names tenants.
     tenants_claim: String,
-    refused: Family<Labels, Counter>,
+    pub(crate) metrics: Metrics,
 }
 
 impl Reason {
@@ -76,18 +83,13 @@ impl Refusals {
         if schemes.is_empty() || config.has(Mode::Tokens) || config.has(Mode::Jwt) {
             schemes.push("Bearer");
         }
-        Self { schemes, tenants_claim: config.jwt_tenants_claim.clone(), refused: Family::default() }
-    }
-
-    pub(crate) fn register(&self, registry: &mut Registry) {
-        let help = "Requests that were refused because of who sent them";
-        registry.register("vivace_access_refused", help, self.refused.clone());
+        Self { schemes, tenants_claim: config.jwt_tenants_claim.clone(), metrics: Metrics::default() }
     }
 
     /// Counts and logs a refusal, and makes its answer in the form of the request.
     pub(crate) fn refuse(&self, port: Port, request: &Parts, need: Need, refusal: Refusal) -> Response {
         let (port, Refusal { reason, detail }) = (port.name(), refusal);
-        self.refused.get_or_create(&Labels { port, reason }).inc();
+        self.metrics.refused.get_or_create(&Labels { port, reason }).inc();
         let (status, code) = match reason {
             Reason::Missing | Reason::Unknown | Reason::Stage => {
                 (StatusCode::UNAUTHORIZED, Code::Unauthenticated)

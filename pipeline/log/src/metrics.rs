@@ -7,10 +7,9 @@ use async_trait::async_trait;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::Registry;
+use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Instant;
-use vivace_model::{Offset, OffsetRange, Partition};
+use vivace_model::{Offset, OffsetRange, Partition, histogram, metrics};
 
 use crate::{
     Log, LogError, Membership, NewRecord, Reader, Record, SharedLog, TopicSpec, TopicStatus, Weakness,
@@ -22,66 +21,30 @@ struct TopicLabel {
     topic: String,
 }
 
-/// Metrics of the log.
-#[derive(Clone, Debug)]
-pub struct Metrics {
-    appended_records: Family<TopicLabel, Counter>,
-    appended_bytes: Family<TopicLabel, Counter>,
-    append_errors: Family<TopicLabel, Counter>,
-    append_seconds: Family<TopicLabel, Histogram>,
-    read_records: Family<TopicLabel, Counter>,
-    read_bytes: Family<TopicLabel, Counter>,
-    read_errors: Family<TopicLabel, Counter>,
-    abandoned_groups: Family<TopicLabel, Counter>,
-}
-
-/// Metrics that are not registered.
-impl Default for Metrics {
-    fn default() -> Self {
-        Self {
-            appended_records: Family::default(),
-            appended_bytes: Family::default(),
-            append_errors: Family::default(),
-            append_seconds: Family::new_with_constructor(|| {
-                Histogram::new(exponential_buckets(0.000_5, 2.0, 16))
-            }),
-            read_records: Family::default(),
-            read_bytes: Family::default(),
-            read_errors: Family::default(),
-            abandoned_groups: Family::default(),
-        }
+metrics! {
+    /// Metrics of the log.
+    pub struct Metrics: "vivace_log_" {
+        /// Records that the log acknowledged.
+        appended_records: Family<TopicLabel, Counter>,
+        /// Bytes of their values.
+        appended_bytes: Family<TopicLabel, Counter>,
+        /// Appends that the log refused or did not answer.
+        append_errors: Family<TopicLabel, Counter>,
+        /// Time from append to acknowledgement.
+        append_seconds: Family<TopicLabel, Histogram> =
+            Family::new_with_constructor(|| histogram(0.000_5, 16)),
+        /// Records read.
+        read_records: Family<TopicLabel, Counter>,
+        /// Bytes of their values.
+        read_bytes: Family<TopicLabel, Counter>,
+        /// Reads that failed.
+        read_errors: Family<TopicLabel, Counter>,
+        /// Consumer groups for which the embedded log no longer keeps records, as they had no member.
+        abandoned_groups: Family<TopicLabel, Counter>,
     }
 }
 
 impl Metrics {
-    /// Registers the metrics.
-    pub fn new(registry: &mut Registry) -> Self {
-        let metrics = Self::default();
-        let counters = [
-            ("vivace_log_appended_records", "Records that the log acknowledged", &metrics.appended_records),
-            ("vivace_log_appended_bytes", "Bytes of their values", &metrics.appended_bytes),
-            (
-                "vivace_log_append_errors",
-                "Appends that the log refused or did not answer",
-                &metrics.append_errors,
-            ),
-            ("vivace_log_read_records", "Records read", &metrics.read_records),
-            ("vivace_log_read_bytes", "Bytes of their values", &metrics.read_bytes),
-            ("vivace_log_read_errors", "Reads that failed", &metrics.read_errors),
-            (
-                "vivace_log_abandoned_groups",
-                "Consumer groups for which the embedded log no longer keeps records, as they had no member",
-                &metrics.abandoned_groups,
-            ),
-        ];
-        for (name, help, family) in counters {
-            registry.register(name, help, family.clone());
-        }
-        let help = "Time from append to acknowledgement";
-        registry.register("vivace_log_append_seconds", help, metrics.append_seconds.clone());
-        metrics
-    }
-
     pub(crate) fn group_abandoned(&self, topic: &str) {
         self.abandoned_groups.get_or_create(&TopicLabel { topic: topic.to_owned() }).inc();
     }

@@ -12,7 +12,7 @@ mod clock;
 mod error_kind;
 mod generator_settings;
 mod ids;
-mod named_tenants;
+mod metrics;
 mod offset;
 mod overridable;
 mod overrides;
@@ -44,7 +44,7 @@ pub use generator_settings::{
     SpanNameSanitization,
 };
 pub use ids::{IdError, SpanId, TraceId};
-pub use named_tenants::NamedTenants;
+pub use metrics::{NamedTenants, histogram, register_metric};
 pub use offset::{Offset, OffsetRange, Partition};
 pub use overridable::Key;
 pub use overrides::{CompactionOverrides, GlobalOverrides, Overrides, TenantOverrides};

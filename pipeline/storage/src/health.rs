@@ -15,6 +15,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::debug;
+use vivace_model::metrics;
 use vivace_runtime::Dependency;
 
 use crate::explained::Explanation;
@@ -43,6 +44,13 @@ pub struct StoreHealth {
     pub(crate) deletes: Arc<OperationHealth>,
 }
 
+metrics! {
+    struct Metrics: "vivace_store_" {
+        /// Whether reads, writes and deletes in object storage work (1) or not (0).
+        operation_up: Family<[(&'static str, &'static str); 1], Gauge>,
+    }
+}
+
 /// The health of one kind of request.
 #[derive(Debug)]
 pub(crate) struct OperationHealth {
@@ -69,13 +77,11 @@ impl StoreHealth {
     /// Reports to `store`, and registers `vivace_store_operation_up`.
     #[must_use]
     pub fn new(store: &Dependency, registry: &mut Registry) -> Self {
-        let gauges = Family::<[(&str, &str); 1], Gauge>::default();
+        let gauges = Metrics::new(registry).operation_up;
         let [reads, writes, deletes] = ["read", "write", "delete"].map(|operation| {
             let answers = store.kind_with(operation, gauges.get_or_create_owned(&[("operation", operation)]));
             Arc::new(OperationHealth { answers, doubt: Mutex::new(Doubt::NONE) })
         });
-        let help = "Whether reads, writes and deletes in object storage work (1) or not (0)";
-        registry.register("vivace_store_operation_up", help, gauges);
         Self { reads, writes, deletes }
     }
 

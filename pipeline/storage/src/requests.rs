@@ -12,8 +12,8 @@ use object_store::{ClientOptions, Result};
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 use reqwest::Method;
+use vivace_model::metrics;
 
 use crate::listing;
 
@@ -24,21 +24,17 @@ struct OperationLabel {
     operation: &'static str,
 }
 
-/// The requests of a process by operation. Cheap to clone; the default is not registered.
-#[derive(Clone, Debug, Default)]
-pub struct StoreRequests(Family<OperationLabel, Counter>);
+metrics! {
+    /// The requests of a process by operation. Cheap to clone.
+    pub struct StoreRequests: "vivace_store_" {
+        /// Requests to object storage by operation, with repeated ones and each part of an upload.
+        requests: Family<OperationLabel, Counter>,
+    }
+}
 
 impl StoreRequests {
-    /// Registers the metric.
-    pub fn new(registry: &mut Registry) -> Self {
-        let requests = Self::default();
-        let help = "Requests to object storage by operation, with repeated ones and each part of an upload";
-        registry.register("vivace_store_requests", help, requests.0.clone());
-        requests
-    }
-
     fn count(&self, operation: &'static str) {
-        self.0.get_or_create(&OperationLabel { operation }).inc();
+        self.requests.get_or_create(&OperationLabel { operation }).inc();
     }
 }
 
@@ -135,7 +131,7 @@ mod tests {
         let path = Path::from("a");
         let (found, _connection) = tokio::join!(store.get(&path), answer);
         assert!(matches!(found, Err(Error::NotFound { .. })), "{found:?}");
-        let count = |operation| requests.0.get_or_create(&OperationLabel { operation }).get();
+        let count = |operation| requests.requests.get_or_create(&OperationLabel { operation }).get();
         assert_eq!(["get", "head", "put"].map(count), [1, 0, 0]);
     }
 }

@@ -6,9 +6,8 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::{Registry, Unit};
-use vivace_model::Partition;
+use prometheus_client::metrics::histogram::Histogram;
+use vivace_model::{Partition, histogram, metrics};
 
 /// How a job ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -44,112 +43,59 @@ struct PartitionLabel {
     partition: u32,
 }
 
-/// Metrics of the compactor. Cheap to clone; the default is not registered.
-#[derive(Clone, Debug)]
-pub struct Metrics {
-    pub(crate) partitions: Gauge,
-    pub(crate) clock_suspect: Gauge,
-    backlog_blocks: Family<PartitionLabel, Gauge>,
-    backlog_seconds: Family<PartitionLabel, Gauge>,
-    refused: Family<PartitionLabel, Gauge>,
-    jobs: Family<OutcomeLabel, Counter>,
-    pub(crate) merge_seconds: Histogram,
-    pub(crate) blocks_in: Counter,
-    pub(crate) blocks_out: Counter,
-    pub(crate) bytes_in: Counter,
-    pub(crate) bytes_out: Counter,
-    pub(crate) rows_in: Counter,
-    pub(crate) rows_out: Counter,
-    pub(crate) duplicates: Counter,
-    pub(crate) expired_rows: Counter,
-    pub(crate) expired_blocks: Counter,
-    pub(crate) deleted: Counter,
-    pub(crate) orphans: Counter,
-    pub(crate) retries: Counter,
-    pub(crate) panics: Counter,
-    pub(crate) blocks_set_aside: Counter,
-    pub(crate) set_aside: Gauge,
-}
-
-impl Default for Metrics {
-    fn default() -> Self {
-        let seconds = || Histogram::new(exponential_buckets(0.01, 2.0, 16));
-        Self {
-            partitions: Gauge::default(),
-            clock_suspect: Gauge::default(),
-            backlog_blocks: Family::default(),
-            backlog_seconds: Family::default(),
-            refused: Family::default(),
-            jobs: Family::default(),
-            merge_seconds: seconds(),
-            blocks_in: Counter::default(),
-            blocks_out: Counter::default(),
-            bytes_in: Counter::default(),
-            bytes_out: Counter::default(),
-            rows_in: Counter::default(),
-            rows_out: Counter::default(),
-            duplicates: Counter::default(),
-            expired_rows: Counter::default(),
-            expired_blocks: Counter::default(),
-            deleted: Counter::default(),
-            orphans: Counter::default(),
-            retries: Counter::default(),
-            panics: Counter::default(),
-            blocks_set_aside: Counter::default(),
-            set_aside: Gauge::default(),
-        }
+metrics! {
+    /// Metrics of the compactor. Cheap to clone.
+    pub struct Metrics: "vivace_compactor_" {
+        /// Partitions assigned to this compactor.
+        pub(crate) partitions: Gauge,
+        /// 1 while nothing is merged, expired or deleted because the clock may be wrong.
+        pub(crate) clock_suspect: Gauge,
+        /// Blocks that wait to be merged or expired.
+        backlog_blocks: Family<PartitionLabel, Gauge>,
+        /// Age of the oldest block that waits.
+        #[metric(unit = Seconds)]
+        backlog_seconds: Family<PartitionLabel, Gauge>,
+        /// 1 while nothing is done for a partition because its ledger is damaged.
+        refused as "partition_refused": Family<PartitionLabel, Gauge>,
+        /// Merges and expirations, by outcome.
+        jobs: Family<OutcomeLabel, Counter>,
+        /// Time to read, merge and write the blocks of a merge.
+        #[metric(unit = Seconds)]
+        pub(crate) merge_seconds: Histogram = histogram(0.01, 16),
+        /// Blocks that were merged.
+        pub(crate) blocks_in as "input_blocks": Counter,
+        /// Blocks written by merges.
+        pub(crate) blocks_out as "output_blocks": Counter,
+        /// Bytes of blocks that were merged.
+        pub(crate) bytes_in as "input_bytes": Counter,
+        /// Bytes of blocks written by merges.
+        pub(crate) bytes_out as "output_bytes": Counter,
+        /// Spans of blocks that were merged.
+        pub(crate) rows_in as "input_spans": Counter,
+        /// Spans of blocks written by merges.
+        pub(crate) rows_out as "output_spans": Counter,
+        /// Duplicate spans dropped by merges.
+        pub(crate) duplicates as "duplicate_spans": Counter,
+        /// Spans dropped by retention.
+        pub(crate) expired_rows as "expired_spans": Counter,
+        /// Blocks dropped by retention.
+        pub(crate) expired_blocks: Counter,
+        /// Deleted files of replaced and expired blocks.
+        pub(crate) deleted as "deleted_files": Counter,
+        /// Deleted orphaned files.
+        pub(crate) orphans as "orphan_files": Counter,
+        /// Retries after a failure.
+        pub(crate) retries: Counter,
+        /// Caught panics, of merges and other work on partitions.
+        pub(crate) panics: Counter,
+        /// Blocks set aside because work on them failed twice in a row.
+        pub(crate) blocks_set_aside as "set_aside_blocks": Counter,
+        /// Blocks that are currently set aside because work on them failed.
+        pub(crate) set_aside as "blocks_aside": Gauge,
     }
 }
 
 impl Metrics {
-    /// Registers them below `vivace_compactor`.
-    #[must_use]
-    pub fn new(registry: &mut Registry) -> Self {
-        let metrics = Self::default();
-        let registry = registry.sub_registry_with_prefix("vivace_compactor");
-        let Self { partitions, backlog_blocks, backlog_seconds, jobs, merge_seconds, .. } = metrics.clone();
-        registry.register("partitions", "Partitions assigned to this compactor", partitions);
-        let help = "Blocks that are currently set aside because work on them failed";
-        registry.register("blocks_aside", help, metrics.set_aside.clone());
-        registry.register("backlog_blocks", "Blocks that wait to be merged or expired", backlog_blocks);
-        let backlog = "Age of the oldest block that waits";
-        registry.register_with_unit("backlog", backlog, Unit::Seconds, backlog_seconds);
-        let suspect = "1 while nothing is merged, expired or deleted because the clock may be wrong";
-        registry.register("clock_suspect", suspect, metrics.clock_suspect.clone());
-        let refused = "1 while nothing is done for a partition because its ledger is damaged";
-        registry.register("partition_refused", refused, metrics.refused.clone());
-        registry.register("jobs", "Merges and expirations, by outcome", jobs);
-        registry.register_with_unit(
-            "merge",
-            "Time to read, merge and write the blocks of a merge",
-            Unit::Seconds,
-            merge_seconds,
-        );
-        for (name, help, counter) in [
-            ("input_blocks", "Blocks that were merged", &metrics.blocks_in),
-            ("output_blocks", "Blocks written by merges", &metrics.blocks_out),
-            ("input_bytes", "Bytes of blocks that were merged", &metrics.bytes_in),
-            ("output_bytes", "Bytes of blocks written by merges", &metrics.bytes_out),
-            ("input_spans", "Spans of blocks that were merged", &metrics.rows_in),
-            ("output_spans", "Spans of blocks written by merges", &metrics.rows_out),
-            ("duplicate_spans", "Duplicate spans dropped by merges", &metrics.duplicates),
-            ("expired_spans", "Spans dropped by retention", &metrics.expired_rows),
-            ("expired_blocks", "Blocks dropped by retention", &metrics.expired_blocks),
-            ("deleted_files", "Deleted files of replaced and expired blocks", &metrics.deleted),
-            ("orphan_files", "Deleted orphaned files", &metrics.orphans),
-            ("retries", "Retries after a failure", &metrics.retries),
-            ("panics", "Caught panics, of merges and other work on partitions", &metrics.panics),
-            (
-                "set_aside_blocks",
-                "Blocks set aside because work on them failed twice in a row",
-                &metrics.blocks_set_aside,
-            ),
-        ] {
-            registry.register(name, help, counter.clone());
-        }
-        metrics
-    }
-
     pub(crate) fn ended(&self, outcome: Outcome) {
         self.jobs.get_or_create(&OutcomeLabel { outcome: outcome.as_str() }).inc();
     }

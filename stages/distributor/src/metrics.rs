@@ -10,91 +10,51 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::Registry;
-use vivace_model::{NamedTenants, TenantId};
+use prometheus_client::metrics::histogram::Histogram;
+use vivace_model::{NamedTenants, TenantId, histogram, metrics};
 use vivace_otlp::{RejectReason, Rejected, Usage};
 
-/// Metrics of the distributor.
-#[derive(Clone, Debug)]
-pub struct Metrics {
-    pub(crate) spans_received: Counter,
-    pub(crate) bytes_received: Counter,
-    pub(crate) records_appended: Counter,
-    pub(crate) requests: Family<RequestLabels, Counter>,
-    acknowledged_spans: Family<TenantLabels, Counter>,
-    acknowledged_bytes: Family<TenantLabels, Counter>,
-    discarded_spans: Family<DiscardedLabels, Counter>,
-    discarded_bytes: Family<DiscardedLabels, Counter>,
-    expired_spans: Family<TenantLabels, Counter>,
-    spans_rejected: Family<[(&'static str, &'static str); 1], Counter>,
-    pub(crate) connections: SumOfPorts,
-    pub(crate) rates_stale: Gauge,
-    repairs: Family<RepairLabels, Counter>,
-    tenants: NamedTenants,
-    pub(crate) misdirected: Family<MisdirectedLabels, Counter>,
-    pub(crate) inflight_bytes: Gauge,
-    pub(crate) append_seconds: Histogram,
+metrics! {
+    /// Metrics of the distributor.
+    pub struct Metrics: "vivace_distributor_" {
+        /// Spans of well-formed requests.
+        pub(crate) spans_received: Counter,
+        /// Bytes of well-formed requests as protobuf, after decompression.
+        pub(crate) bytes_received: Counter,
+        /// Records acknowledged by the log.
+        pub(crate) records_appended: Counter,
+        /// Requests by protocol and outcome.
+        pub(crate) requests: Family<RequestLabels, Counter>,
+        /// Spans that are durable in the log and were acknowledged, by tenant.
+        acknowledged_spans: Family<TenantLabels, Counter>,
+        /// Bytes of acknowledged requests as protobuf, without discarded spans, by tenant.
+        acknowledged_bytes: Family<TenantLabels, Counter>,
+        /// Spans that were refused, by tenant and reason; those of requests that were refused unread are unknown.
+        discarded_spans: Family<DiscardedLabels, Counter>,
+        /// Bytes that were refused, by tenant and reason.
+        discarded_bytes: Family<DiscardedLabels, Counter>,
+        /// Spans that were accepted although they are older than the retention, by tenant.
+        expired_spans: Family<TenantLabels, Counter>,
+        /// Spans that were too large; vivace_distributor_discarded_spans_total has all reasons.
+        spans_rejected: Family<[(&'static str, &'static str); 1], Counter>,
+        /// Open connections of senders.
+        pub(crate) connections: SumOfPorts,
+        /// 1 while this distributor and the others cannot tell each other how they use global rates.
+        pub(crate) rates_stale: Gauge,
+        /// Strings and values of spans that were repaired or cut, by tenant and kind.
+        repairs: Family<RepairLabels, Counter>,
+        #[metric(skip)]
+        tenants: NamedTenants,
+        /// Requests that are not OTLP traces, by what they are.
+        pub(crate) misdirected as "misdirected_requests": Family<MisdirectedLabels, Counter>,
+        /// Memory of requests in progress.
+        pub(crate) inflight_bytes: Gauge,
+        /// Time the log took to make a request durable.
+        pub(crate) append_seconds: Histogram = histogram(0.001, 15),
+    }
 }
 
 impl Metrics {
-    /// Registers the metrics.
-    #[must_use]
-    pub fn new(registry: &mut Registry) -> Self {
-        let metrics = Self {
-            spans_received: Counter::default(),
-            bytes_received: Counter::default(),
-            records_appended: Counter::default(),
-            requests: Family::default(),
-            acknowledged_spans: Family::default(),
-            acknowledged_bytes: Family::default(),
-            discarded_spans: Family::default(),
-            discarded_bytes: Family::default(),
-            expired_spans: Family::default(),
-            spans_rejected: Family::default(),
-            connections: SumOfPorts::default(),
-            rates_stale: Gauge::default(),
-            repairs: Family::default(),
-            tenants: NamedTenants::default(),
-            misdirected: Family::default(),
-            inflight_bytes: Gauge::default(),
-            append_seconds: Histogram::new(exponential_buckets(0.001, 2.0, 15)),
-        };
-        let registry = registry.sub_registry_with_prefix("vivace_distributor");
-        registry.register("spans_received", "Spans of well-formed requests", metrics.spans_received.clone());
-        let help = "Bytes of well-formed requests as protobuf, after decompression";
-        registry.register("bytes_received", help, metrics.bytes_received.clone());
-        registry.register(
-            "records_appended",
-            "Records acknowledged by the log",
-            metrics.records_appended.clone(),
-        );
-        registry.register("requests", "Requests by protocol and outcome", metrics.requests.clone());
-        let help = "Spans that are durable in the log and were acknowledged, by tenant";
-        registry.register("acknowledged_spans", help, metrics.acknowledged_spans.clone());
-        let help = "Bytes of acknowledged requests as protobuf, without discarded spans, by tenant";
-        registry.register("acknowledged_bytes", help, metrics.acknowledged_bytes.clone());
-        let help = "Spans that were refused, by tenant and reason; those of requests that were refused unread are unknown";
-        registry.register("discarded_spans", help, metrics.discarded_spans.clone());
-        let help = "Bytes that were refused, by tenant and reason";
-        registry.register("discarded_bytes", help, metrics.discarded_bytes.clone());
-        let help = "Spans that were accepted although they are older than the retention, by tenant";
-        registry.register("expired_spans", help, metrics.expired_spans.clone());
-        let help = "Spans that were too large; vivace_distributor_discarded_spans_total has all reasons";
-        registry.register("spans_rejected", help, metrics.spans_rejected.clone());
-        registry.register("connections", "Open connections of senders", metrics.connections.clone());
-        let help = "1 while this distributor and the others cannot tell each other how they use global rates";
-        registry.register("rates_stale", help, metrics.rates_stale.clone());
-        let help = "Strings and values of spans that were repaired or cut, by tenant and kind";
-        registry.register("repairs", help, metrics.repairs.clone());
-        let help = "Requests that are not OTLP traces, by what they are";
-        registry.register("misdirected_requests", help, metrics.misdirected.clone());
-        registry.register("inflight_bytes", "Memory of requests in progress", metrics.inflight_bytes.clone());
-        let help = "Time the log took to make a request durable";
-        registry.register("append_seconds", help, metrics.append_seconds.clone());
-        metrics
-    }
-
     /// Counts repairs of a tenant's spans.
     pub(crate) fn repaired(&self, tenant: &TenantId, kind: RepairKind, count: usize) {
         if count == 0 {

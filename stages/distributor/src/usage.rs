@@ -9,9 +9,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::registry::Registry;
 use tokio::time::Instant;
-use vivace_model::CostAttribution;
+use vivace_model::{CostAttribution, metrics};
 use vivace_otlp::{Dimension, SplitPlan, Usage};
 
 /// Value of a label whose attribute spans do not have, as in Tempo.
@@ -31,12 +30,17 @@ const CLEAN_UP: Duration = Duration::from_secs(60);
 
 type Labels = Vec<(String, String)>;
 
-/// Spans and bytes by attributes. Cheap to clone; clones count together.
-#[derive(Clone, Debug, Default)]
-pub struct UsageMetrics {
-    bytes: Family<Labels, Counter>,
-    spans: Family<Labels, Counter>,
-    series: Arc<Mutex<Series>>,
+metrics! {
+    /// Spans and bytes by attributes. Cheap to clone; clones count together.
+    pub struct UsageMetrics: "" {
+        // Tempo's name, which queries and dashboards for costs use.
+        /// Bytes of acknowledged spans by attributes, with their part of the resource.
+        bytes as "tempo_usage_tracker_bytes_received": Family<Labels, Counter>,
+        /// Acknowledged spans by attributes.
+        spans as "vivace_usage_tracker_spans_received": Family<Labels, Counter>,
+        #[metric(skip)]
+        series: Arc<Mutex<Series>>,
+    }
 }
 
 /// When each series has grown, by the label of its tenant.
@@ -107,18 +111,6 @@ fn label_name(text: &str) -> String {
 }
 
 impl UsageMetrics {
-    /// Registers the metrics.
-    #[must_use]
-    pub fn new(registry: &mut Registry) -> Self {
-        let metrics = Self::default();
-        let help = "Bytes of acknowledged spans by attributes, with their part of the resource";
-        // Tempo's name, which queries and dashboards for costs use.
-        registry.register("tempo_usage_tracker_bytes_received", help, metrics.bytes.clone());
-        let help = "Acknowledged spans by attributes";
-        registry.register("vivace_usage_tracker_spans_received", help, metrics.spans.clone());
-        metrics
-    }
-
     /// Counts an acknowledged request. `tenant` is the label, of which there is a limited number.
     pub(crate) fn add(&self, tenant: &str, dimensions: &Dimensions, usage: UsageByValues) {
         let now = Instant::now();
@@ -159,6 +151,7 @@ impl UsageMetrics {
 #[cfg(test)]
 mod tests {
     use prometheus_client::encoding::text;
+    use prometheus_client::registry::Registry;
 
     use super::*;
 

@@ -4,8 +4,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
-use vivace_model::{NamedTenants, Partition, TenantId};
+use vivace_model::{NamedTenants, Partition, TenantId, metrics};
 
 /// Why a set of blocks was sealed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -70,79 +69,50 @@ struct TenantLabel {
     tenant: String,
 }
 
-/// Metrics of the ingester. Cheap to clone; the default is registered nowhere.
-#[derive(Clone, Debug, Default)]
-pub struct Metrics {
-    /// Of the steps to a block.
-    pub(crate) build: vivace_build::Metrics,
-    sealed: Family<CauseLabel, Counter>,
-    pub(crate) blocks: Counter,
-    pub(crate) block_bytes: Counter,
-    stored_spans: Family<TenantLabel, Counter>,
-    stored_bytes: Family<TenantLabel, Counter>,
-    tenants: NamedTenants,
-    lag: Family<PartitionLabel, Gauge>,
-    open_bytes: Family<PartitionLabel, Gauge>,
-    recent_bytes: Family<PartitionLabel, Gauge>,
-    pub(crate) partitions: Gauge,
-    refused: Family<PartitionLabel, Gauge>,
-    pub(crate) conflicts: Counter,
-    pub(crate) retries: Counter,
-    pub(crate) panics: Counter,
-    pub(crate) recent_requests: Counter,
-    pub(crate) recent_refused: Counter,
+metrics! {
+    /// Metrics of the ingester. Cheap to clone.
+    pub struct Metrics: "vivace_ingester_" {
+        /// Of the steps to a block.
+        #[metric(nested)]
+        pub(crate) build: vivace_build::Metrics,
+        /// Sets of blocks sealed, by cause.
+        sealed: Family<CauseLabel, Counter>,
+        /// Blocks named by the ledger.
+        pub(crate) blocks: Counter,
+        /// Bytes of blocks named by the ledger.
+        pub(crate) block_bytes: Counter,
+        /// Spans in blocks named by the ledger, by tenant.
+        stored_spans: Family<TenantLabel, Counter>,
+        /// Bytes of blocks named by the ledger, by tenant.
+        stored_bytes: Family<TenantLabel, Counter>,
+        #[metric(skip)]
+        tenants: NamedTenants,
+        /// Records in the log that are not ingested yet.
+        lag as "lag_records": Family<PartitionLabel, Gauge>,
+        /// Memory of spans that no entry names yet.
+        open_bytes: Family<PartitionLabel, Gauge>,
+        /// Memory of spans kept after an entry named them.
+        recent_bytes: Family<PartitionLabel, Gauge>,
+        /// Partitions assigned to this ingester.
+        pub(crate) partitions: Gauge,
+        /// 1 while nothing of the partition is stored until somebody helps.
+        refused as "partition_refused": Family<PartitionLabel, Gauge>,
+        /// Times that work was dropped because another ingester was faster.
+        pub(crate) conflicts: Counter,
+        /// Retries because log or store did not answer.
+        pub(crate) retries: Counter,
+        /// Caught panics, of records, sets of blocks, partitions and requests.
+        pub(crate) panics: Counter,
+        /// Requests for recent data.
+        pub(crate) recent_requests: Counter,
+        /// Earlier name of vivace_ingester_recent_requests_total.
+        recent_questions: Counter = recent_requests.clone(),
+        /// Requests for recent data that were refused.
+        pub(crate) recent_refused: Counter,
+    }
 }
 
 impl Metrics {
-    /// Registers all metrics.
-    pub fn new(registry: &mut Registry) -> Self {
-        let registry = registry.sub_registry_with_prefix("vivace_ingester");
-        let metrics = Self { build: vivace_build::Metrics::new(registry), ..Self::default() };
-        for (name, help, counter) in [
-            ("blocks", "Blocks named by the ledger", &metrics.blocks),
-            ("block_bytes", "Bytes of blocks named by the ledger", &metrics.block_bytes),
-            (
-                "conflicts",
-                "Times that work was dropped because another ingester was faster",
-                &metrics.conflicts,
-            ),
-            ("retries", "Retries because log or store did not answer", &metrics.retries),
-            ("panics", "Caught panics, of records, sets of blocks, partitions and requests", &metrics.panics),
-            ("recent_requests", "Requests for recent data", &metrics.recent_requests),
-            (
-                "recent_questions",
-                "Earlier name of vivace_ingester_recent_requests_total",
-                &metrics.recent_requests,
-            ),
-            ("recent_refused", "Requests for recent data that were refused", &metrics.recent_refused),
-        ] {
-            registry.register(name, help, counter.clone());
-        }
-        let help = "Spans in blocks named by the ledger, by tenant";
-        registry.register("stored_spans", help, metrics.stored_spans.clone());
-        let help = "Bytes of blocks named by the ledger, by tenant";
-        registry.register("stored_bytes", help, metrics.stored_bytes.clone());
-        registry.register("sealed", "Sets of blocks sealed, by cause", metrics.sealed.clone());
-        registry.register("lag_records", "Records in the log that are not ingested yet", metrics.lag.clone());
-        registry.register(
-            "open_bytes",
-            "Memory of spans that no entry names yet",
-            metrics.open_bytes.clone(),
-        );
-        registry.register(
-            "recent_bytes",
-            "Memory of spans kept after an entry named them",
-            metrics.recent_bytes.clone(),
-        );
-        registry.register("partitions", "Partitions assigned to this ingester", metrics.partitions.clone());
-        registry.register(
-            "partition_refused",
-            "1 while nothing of the partition is stored until somebody helps",
-            metrics.refused.clone(),
-        );
-        metrics
-    }
-
     /// Counts a block that the ledger names.
     pub(crate) fn stored(&self, tenant: &TenantId, spans: u64, bytes: u64) {
         let label = TenantLabel { tenant: self.tenants.label(tenant.as_str()) };

@@ -4,31 +4,51 @@ use std::fmt;
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::Registry;
+use prometheus_client::metrics::histogram::Histogram;
+use vivace_model::{histogram, metrics};
 
-/// What a prober counts.
-#[derive(Clone, Debug)]
-pub struct Metrics {
-    pub(crate) sent: Counter,
-    pub(crate) acknowledged: Counter,
-    pub(crate) refused: Counter,
-    pub(crate) held_back: Counter,
-    pub(crate) waiting: Gauge,
-    pub(crate) found_by_id: Counter,
-    pub(crate) found_by_search: Counter,
-    pub(crate) found_again: Counter,
-    pub(crate) counts: Counter,
-    pub(crate) late: Counter,
-    pub(crate) missing: Counter,
-    pub(crate) twice: Counter,
-    pub(crate) strange: Counter,
-    pub(crate) miscounts: Counter,
-    pub(crate) errors: Counter,
-    pub(crate) unanswered: Counter,
-    pub(crate) ack_seconds: Histogram,
-    pub(crate) found_by_id_seconds: Histogram,
-    pub(crate) found_by_search_seconds: Histogram,
+metrics! {
+    /// What a prober counts.
+    pub struct Metrics: "vivace_probe_" {
+        /// Traces sent.
+        pub(crate) sent: Counter,
+        /// Traces acknowledged.
+        pub(crate) acknowledged: Counter,
+        /// Traces that were not acknowledged.
+        pub(crate) refused: Counter,
+        /// Traces not sent, since too many wait for answers.
+        pub(crate) held_back: Counter,
+        /// Traces that wait for answers.
+        pub(crate) waiting: Gauge,
+        /// Acknowledged traces found by id.
+        pub(crate) found_by_id: Counter,
+        /// Acknowledged traces found by search.
+        pub(crate) found_by_search: Counter,
+        /// Older traces that were found again.
+        pub(crate) found_again: Counter,
+        /// Counts that were exact.
+        pub(crate) counts: Counter,
+        /// Answers that lacked acknowledged spans, which a later one had.
+        pub(crate) late: Counter,
+        /// Traces with acknowledged spans that are gone.
+        pub(crate) missing: Counter,
+        /// Answers with a span more than once.
+        pub(crate) twice: Counter,
+        /// Answers with a span that nobody sent.
+        pub(crate) strange: Counter,
+        /// Counts that were too low or too high.
+        pub(crate) miscounts: Counter,
+        /// Questions answered with an error and asked again.
+        pub(crate) errors: Counter,
+        /// Questions given up without an answer.
+        pub(crate) unanswered: Counter,
+        /// From sending to the acknowledgement.
+        pub(crate) ack_seconds: Histogram = histogram(0.001, 17),
+        /// From the acknowledgement to found by id.
+        pub(crate) found_by_id_seconds: Histogram = histogram(0.001, 17),
+        /// From the acknowledgement to found by search.
+        pub(crate) found_by_search_seconds: Histogram = histogram(0.001, 17),
+    }
 }
 
 /// The results so far: numbers of traces, unless stated otherwise.
@@ -119,68 +139,6 @@ impl fmt::Display for Tally {
 }
 
 impl Metrics {
-    /// Registers the metrics.
-    #[must_use]
-    pub fn new(registry: &mut Registry) -> Self {
-        let histogram = || Histogram::new(exponential_buckets(0.001, 2.0, 17));
-        let metrics = Self {
-            sent: Counter::default(),
-            acknowledged: Counter::default(),
-            refused: Counter::default(),
-            held_back: Counter::default(),
-            waiting: Gauge::default(),
-            found_by_id: Counter::default(),
-            found_by_search: Counter::default(),
-            found_again: Counter::default(),
-            counts: Counter::default(),
-            late: Counter::default(),
-            missing: Counter::default(),
-            twice: Counter::default(),
-            strange: Counter::default(),
-            miscounts: Counter::default(),
-            errors: Counter::default(),
-            unanswered: Counter::default(),
-            ack_seconds: histogram(),
-            found_by_id_seconds: histogram(),
-            found_by_search_seconds: histogram(),
-        };
-        let registry = registry.sub_registry_with_prefix("vivace_probe");
-        let counters = [
-            ("sent", "Traces sent", &metrics.sent),
-            ("acknowledged", "Traces acknowledged", &metrics.acknowledged),
-            ("refused", "Traces that were not acknowledged", &metrics.refused),
-            ("held_back", "Traces not sent, since too many wait for answers", &metrics.held_back),
-            ("found_by_id", "Acknowledged traces found by id", &metrics.found_by_id),
-            ("found_by_search", "Acknowledged traces found by search", &metrics.found_by_search),
-            ("found_again", "Older traces that were found again", &metrics.found_again),
-            ("counts", "Counts that were exact", &metrics.counts),
-            ("late", "Answers that lacked acknowledged spans, which a later one had", &metrics.late),
-            ("missing", "Traces with acknowledged spans that are gone", &metrics.missing),
-            ("twice", "Answers with a span more than once", &metrics.twice),
-            ("strange", "Answers with a span that nobody sent", &metrics.strange),
-            ("miscounts", "Counts that were too low or too high", &metrics.miscounts),
-            ("errors", "Questions answered with an error and asked again", &metrics.errors),
-            ("unanswered", "Questions given up without an answer", &metrics.unanswered),
-        ];
-        for (name, help, counter) in counters {
-            registry.register(name, help, counter.clone());
-        }
-        registry.register("waiting", "Traces that wait for answers", metrics.waiting.clone());
-        let histograms = [
-            ("ack_seconds", "From sending to the acknowledgement", &metrics.ack_seconds),
-            ("found_by_id_seconds", "From the acknowledgement to found by id", &metrics.found_by_id_seconds),
-            (
-                "found_by_search_seconds",
-                "From the acknowledgement to found by search",
-                &metrics.found_by_search_seconds,
-            ),
-        ];
-        for (name, help, histogram) in histograms {
-            registry.register(name, help, histogram.clone());
-        }
-        metrics
-    }
-
     /// The results so far.
     #[must_use]
     pub fn tally(&self) -> Tally {

@@ -13,6 +13,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 use vivace_memory::{AllocatorStats, Governor};
+use vivace_model::metrics;
 use vivace_runtime::{SharedRegistry, Supervisor};
 
 use crate::memory::allocator_stats;
@@ -25,20 +26,23 @@ const RESIDENT_MAX_PERCENT: u64 = 70;
 /// Fewest freed bytes that are worth returning.
 const FREED_MIN: u64 = 16 << 20;
 
+metrics! {
+    struct Metrics: "vivace_memory_freed_pages_" {
+        /// How often freed memory was given back to the kernel, because the process came near its limit.
+        returned: Counter,
+    }
+}
+
 /// Returns pages whenever the process comes near this limit, in bytes.
 #[derive(Debug)]
 pub(crate) struct FreedPages {
     limit: u64,
-    returned: Counter,
+    metrics: Metrics,
 }
 
 impl FreedPages {
     pub(crate) fn new(memory: &Governor, registry: &SharedRegistry) -> Self {
-        let returned = Counter::default();
-        let help =
-            "How often freed memory was given back to the kernel, because the process came near its limit";
-        registry.lock().register("vivace_memory_freed_pages_returned", help, returned.clone());
-        Self { limit: memory.shares().limit().bytes.0, returned }
+        Self { limit: memory.shares().limit().bytes.0, metrics: Metrics::new(&mut registry.lock()) }
     }
 
     /// Checks until the process stops.
@@ -57,7 +61,7 @@ impl FreedPages {
                     Ok(Err(error)) => debug!(%error, "the allocator did not give all freed pages back"),
                     Err(error) => debug!(%error, "giving freed pages back was given up"),
                 }
-                self.returned.inc();
+                self.metrics.returned.inc();
             }
         }
         Ok(())
@@ -88,7 +92,7 @@ mod tests {
 
     #[test]
     fn pages_are_given_back_near_the_limit_only() {
-        let pages = FreedPages { limit: 500 << 20, returned: Counter::default() };
+        let pages = FreedPages { limit: 500 << 20, metrics: Metrics::default() };
         let stats = |allocated: u64, resident: u64| AllocatorStats {
             allocated: allocated << 20,
             resident: resident << 20,

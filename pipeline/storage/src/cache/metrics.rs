@@ -4,7 +4,7 @@ use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use prometheus_client::registry::Registry;
+use vivace_model::metrics;
 
 /// Which cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
@@ -43,30 +43,21 @@ struct TierLabel {
     tier: TierName,
 }
 
-/// The metrics. Cheap to clone; the default is not registered.
-#[derive(Clone, Debug, Default)]
-pub struct CacheMetrics {
-    lookups: Family<Labels, Counter>,
-    hit_bytes: Family<TierLabel, Counter>,
-    writes: Family<Labels, Counter>,
-    pub(super) disk_bytes: Gauge,
+metrics! {
+    /// The metrics. Cheap to clone.
+    pub struct CacheMetrics: "vivace_cache_" {
+        /// Ranges of block files that were looked up on disk or in memcached, by outcome.
+        lookups: Family<Labels, Counter>,
+        /// Bytes of block files that came from disk or memcached.
+        hit_bytes: Family<TierLabel, Counter>,
+        /// Parts of block files that were to be written to disk or memcached, by outcome.
+        writes: Family<Labels, Counter>,
+        /// Size of the cache on disk.
+        pub(super) disk_bytes: Gauge,
+    }
 }
 
 impl CacheMetrics {
-    /// Registers all metrics.
-    pub fn new(registry: &mut Registry) -> Self {
-        let metrics = Self::default();
-        let lookups = "Ranges of block files that were looked up on disk or in memcached, by outcome";
-        registry.register("vivace_cache_lookups", lookups, metrics.lookups.clone());
-        let hit_bytes = "Bytes of block files that came from disk or memcached";
-        registry.register("vivace_cache_hit_bytes", hit_bytes, metrics.hit_bytes.clone());
-        let writes = "Parts of block files that were to be written to disk or memcached, by outcome";
-        registry.register("vivace_cache_writes", writes, metrics.writes.clone());
-        let disk_bytes = "Size of the cache on disk";
-        registry.register("vivace_cache_disk_bytes", disk_bytes, metrics.disk_bytes.clone());
-        metrics
-    }
-
     /// Counts the lookup of a range, with its bytes if it was found.
     pub(super) fn looked_up(&self, tier: TierName, found: Option<usize>) {
         let outcome = if found.is_some() { Outcome::Hit } else { Outcome::Miss };
