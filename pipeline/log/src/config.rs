@@ -370,7 +370,6 @@ impl LogConfig {
     }
 
     /// Opens the log that the settings choose; the embedded one lies in `dir`. Topics are ensured by the caller.
-    /// Appends and reads are counted only if the caller wraps the log in [`crate::Measured`].
     ///
     /// # Errors
     /// When the log cannot be opened or what it holds is damaged.

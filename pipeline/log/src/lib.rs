@@ -40,7 +40,7 @@ pub use group_workers::{GroupOptions, GroupWork, GroupWorkers, StopSignal};
 pub use kafka::KafkaLog;
 pub use local::LocalLog;
 pub use memory::MemoryLog;
-pub use metrics::{Measured, Metrics};
+pub use metrics::Metrics;
 pub use status::{TopicStatus, Weakness};
 
 /// One record to append.

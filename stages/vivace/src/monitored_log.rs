@@ -1,6 +1,6 @@
-//! A log that reports whether it takes spans.
-//! Owns: which appends mean that the log is down. Does not own: the consequences (`Dependency`), and whether the log
-//! answers at all, which [`crate::topics`] asks every second.
+//! A log that counts appends and reads, and reports whether it takes spans.
+//! Owns: their metrics, and which appends mean that the log is down. Does not own: the consequences (`Dependency`), and
+//! whether the log answers at all, which [`crate::topics`] asks every second.
 
 use std::error::Error;
 use std::io;
@@ -8,9 +8,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Instant;
-use vivace_log::{Log, LogError, Membership, NewRecord, Reader, SharedLog, TopicSpec, TopicStatus, Weakness};
-use vivace_model::{Offset, OffsetRange, Partition};
+use vivace_log::{
+    Log, LogError, Membership, NewRecord, Reader, Record, SharedLog, TopicSpec, TopicStatus, Weakness,
+};
+use vivace_model::{Offset, OffsetRange, Partition, histogram, metrics};
 use vivace_runtime::Dependency;
 
 /// An append has failed if its caller gives up after this time.
@@ -25,12 +31,45 @@ pub(crate) struct MonitoredLog {
     spans_topic: String,
     appends: Dependency,
     failed_at: Mutex<Option<Instant>>,
+    metrics: TrafficMetrics,
+}
+
+metrics! {
+    /// What this process appends and reads.
+    pub(crate) struct TrafficMetrics: "vivace_log_" {
+        /// Records that the log acknowledged.
+        appended_records: Family<TopicLabel, Counter>,
+        /// Bytes of their values.
+        appended_bytes: Family<TopicLabel, Counter>,
+        /// Appends that the log refused or did not answer.
+        append_errors: Family<TopicLabel, Counter>,
+        /// Time from append to acknowledgement.
+        append_seconds: Family<TopicLabel, Histogram> =
+            Family::new_with_constructor(|| histogram(0.000_5, 16)),
+        /// Records read.
+        read_records: Family<TopicLabel, Counter>,
+        /// Bytes of their values.
+        read_bytes: Family<TopicLabel, Counter>,
+        /// Reads that failed.
+        read_errors: Family<TopicLabel, Counter>,
+    }
+}
+
+/// Topics are few and named by settings.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct TopicLabel {
+    topic: String,
 }
 
 impl MonitoredLog {
-    pub(crate) fn new(inner: SharedLog, spans_topic: &str, answers: &Dependency) -> Arc<Self> {
+    pub(crate) fn new(
+        inner: SharedLog,
+        spans_topic: &str,
+        answers: &Dependency,
+        metrics: TrafficMetrics,
+    ) -> Arc<Self> {
         let (spans_topic, appends) = (spans_topic.to_owned(), answers.kind("append"));
-        Arc::new(Self { inner, spans_topic, appends, failed_at: Mutex::default() })
+        Arc::new(Self { inner, spans_topic, appends, failed_at: Mutex::default(), metrics })
     }
 
     /// Keeps an idle distributor from reporting an outage that is long over.
@@ -46,7 +85,7 @@ impl MonitoredLog {
     }
 }
 
-/// An append, which its caller may drop.
+/// An append of spans, which its caller may drop.
 struct Append<'a> {
     log: &'a MonitoredLog,
     /// None once it has a result.
@@ -54,7 +93,7 @@ struct Append<'a> {
 }
 
 impl Append<'_> {
-    fn end(&mut self, error: Option<&LogError>) {
+    fn end(mut self, error: Option<&LogError>) {
         self.waits_since = None;
         match error {
             None => self.log.appends.answered(),
@@ -77,12 +116,22 @@ impl Drop for Append<'_> {
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the inner log says")]
 impl Log for MonitoredLog {
     async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
-        if topic != self.spans_topic {
-            return self.inner.append(topic, records).await;
-        }
-        let mut append = Append { log: self, waits_since: Some(Instant::now()) };
+        let (count, bytes) =
+            (records.len() as u64, records.iter().map(|record| record.value.len() as u64).sum());
+        let started = Instant::now();
+        let of_spans = (topic == self.spans_topic).then(|| Append { log: self, waits_since: Some(started) });
         let result = self.inner.append(topic, records).await;
-        append.end(result.as_ref().err());
+        let label = TopicLabel { topic: topic.to_owned() };
+        if result.is_ok() {
+            self.metrics.append_seconds.get_or_create(&label).observe(started.elapsed().as_secs_f64());
+            self.metrics.appended_records.get_or_create(&label).inc_by(count);
+            self.metrics.appended_bytes.get_or_create(&label).inc_by(bytes);
+        } else {
+            self.metrics.append_errors.get_or_create(&label).inc();
+        }
+        if let Some(append) = of_spans {
+            append.end(result.as_ref().err());
+        }
         result
     }
 
@@ -112,7 +161,14 @@ impl Log for MonitoredLog {
         partition: Partition,
         from: Offset,
     ) -> Result<Box<dyn Reader>, LogError> {
-        self.inner.read(topic, partition, from).await
+        let inner = self.inner.read(topic, partition, from).await?;
+        let label = TopicLabel { topic: topic.to_owned() };
+        Ok(Box::new(CountingReader {
+            inner,
+            records: self.metrics.read_records.get_or_create_owned(&label),
+            bytes: self.metrics.read_bytes.get_or_create_owned(&label),
+            errors: self.metrics.read_errors.get_or_create_owned(&label),
+        }))
     }
 
     async fn join(&self, topic: &str, group: &str) -> Result<Box<dyn Membership>, LogError> {
@@ -134,5 +190,31 @@ impl Log for MonitoredLog {
 
     fn copies_appended(&self) -> bool {
         self.inner.copies_appended()
+    }
+}
+
+#[derive(Debug)]
+struct CountingReader {
+    inner: Box<dyn Reader>,
+    records: Counter,
+    bytes: Counter,
+    errors: Counter,
+}
+
+#[tonic::async_trait]
+impl Reader for CountingReader {
+    fn position(&self) -> Offset {
+        self.inner.position()
+    }
+
+    async fn next(&mut self, bytes_max: usize) -> Result<Vec<Record>, LogError> {
+        let result = self.inner.next(bytes_max).await;
+        if let Ok(records) = &result {
+            self.records.inc_by(records.len() as u64);
+            self.bytes.inc_by(records.iter().map(|record| record.value.len() as u64).sum());
+        } else {
+            self.errors.inc();
+        }
+        result
     }
 }

@@ -136,6 +136,7 @@ fn all_metrics() -> BTreeMap<String, Registered> {
     let _pipeline = (
         ConnectionMetrics::new(&mut registry),
         vivace_log::Metrics::new(&mut registry),
+        crate::monitored_log::TrafficMetrics::new(&mut registry),
         crate::topics::TopicMetrics::new(&mut registry),
         vivace_ledger::Metrics::new(&mut registry),
         vivace_block::Metrics::new(&mut registry),

@@ -13,13 +13,13 @@ use axum::response::{IntoResponse, Response};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tower::ServiceExt;
-use vivace_log::{Measured, SharedLog};
+use vivace_log::SharedLog;
 use vivace_runtime::{
     ConnectionMetrics, Dependency, Readiness, ReadinessCheck, Server, ServerOptions, SharedRegistry,
     Supervisor, log_routes,
 };
 
-use crate::monitored_log::MonitoredLog;
+use crate::monitored_log::{MonitoredLog, TrafficMetrics};
 use crate::settings::Settings;
 use crate::stages::{Phase, Stages};
 use crate::topics::{self, Follower, Reports, TopicMetrics};
@@ -99,7 +99,8 @@ pub(crate) async fn open_log(
     };
     let ensured = topics::ensure_all(log.as_ref(), settings, waiting).await?;
     let is_kafka = settings.log().is_kafka();
-    let log = MonitoredLog::new(Measured::new(log, metrics), &settings.topics.spans, &answers);
+    let traffic = TrafficMetrics::new(&mut registry.lock());
+    let log = MonitoredLog::new(log, &settings.topics.spans, &answers, traffic);
     let runs = |name| stages.iter().any(|stage| stage.name == name);
     let (takes_spans, takes_queries) = (runs("distributor"), runs("query-frontend"));
     let is_useful_without_log = is_kafka && takes_queries && settings.querier.answer_without_log;

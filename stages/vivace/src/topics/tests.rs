@@ -13,7 +13,7 @@ use vivace_runtime::{Dependency, Environment, Readiness};
 
 use super::health::Health;
 use super::*;
-use crate::monitored_log::MonitoredLog;
+use crate::monitored_log::{MonitoredLog, TrafficMetrics};
 
 const SPANS: &str = "vivace.spans";
 const LEDGER: &str = "vivace.ledger";
@@ -46,7 +46,7 @@ impl Fixture {
     async fn start(settings: &Settings) -> Self {
         let (mut registry, readiness) = (Registry::default(), Readiness::default());
         let answers = Dependency::new("message log", "log", readiness.dependency("log"), &mut registry);
-        let log = MonitoredLog::new(MemoryLog::new(1), SPANS, &answers);
+        let log = MonitoredLog::new(MemoryLog::new(1), SPANS, &answers, TrafficMetrics::new(&mut registry));
         let counts = ensure_all(log.as_ref(), settings, |_| ()).await.unwrap().counts;
         let (metrics, weak) = (TopicMetrics::new(&mut registry), readiness.dependency("topics"));
         let reports = Reports { metrics, answers, intake: None, weak, lag_of: Some("g".into()) };
@@ -130,6 +130,28 @@ async fn lag_is_known_without_an_ingester() {
     pass(11).await;
     assert!(fixture.shows(r#"vivace_topic_lag_records{group="g",partition="0"} 0"#));
     assert!(fixture.shows(r#"vivace_topic_committed_offset{group="g",partition="0"} 1"#));
+}
+
+#[tokio::test(start_paused = true)]
+async fn appends_and_reads_are_counted_by_topic() {
+    let fixture = Fixture::start(&settings(1)).await;
+    fixture.log.append(SPANS, [record(0), record(0)].concat()).await.unwrap();
+    fixture.log.append(LEDGER, record(9)).await.unwrap_err();
+    let read =
+        async |from| fixture.log.read(SPANS, Partition(0), Offset(from)).await.unwrap().next(100).await;
+    read(1).await.unwrap();
+    read(7).await.unwrap_err();
+    for line in [
+        r#"vivace_log_appended_records_total{topic="vivace.spans"} 2"#,
+        r#"vivace_log_appended_bytes_total{topic="vivace.spans"} 2"#,
+        r#"vivace_log_append_seconds_count{topic="vivace.spans"} 1"#,
+        r#"vivace_log_append_errors_total{topic="vivace.ledger"} 1"#,
+        r#"vivace_log_read_records_total{topic="vivace.spans"} 1"#,
+        r#"vivace_log_read_bytes_total{topic="vivace.spans"} 1"#,
+        r#"vivace_log_read_errors_total{topic="vivace.spans"} 1"#,
+    ] {
+        assert!(fixture.shows(line), "{line}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
