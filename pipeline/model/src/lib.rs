@@ -5,18 +5,15 @@
 
 mod backoff;
 pub mod block;
-mod block_id;
 mod byte_size;
-mod causes;
 mod clock;
-mod error_kind;
+mod error;
 mod generator_settings;
 mod ids;
 mod metrics;
 mod offset;
 mod overridable;
 mod overrides;
-mod partitioner;
 mod random;
 pub mod reach;
 pub mod scan;
@@ -27,15 +24,13 @@ mod sharding;
 pub mod span_tree;
 mod tenant;
 mod tenant_limits;
-mod too_new;
 mod work_budget;
 
 pub use backoff::Backoff;
-pub use block_id::BlockId;
+pub use block::BlockId;
 pub use byte_size::{ByteSize, ByteSizeError};
-pub use causes::causes;
 pub use clock::{Clock, ManualClock, SystemClock, UnixNanos};
-pub use error_kind::ErrorKind;
+pub use error::{ErrorKind, TooNew, causes};
 pub use generator_settings::{
     DimensionMapping, FilterPolicy, GeneratorOverrides, GeneratorSettings, HistogramKind, HostInfoOverrides,
     HostInfoSettings, IntrinsicDimensionOverrides, IntrinsicDimensions, MatchType, PolicyAttribute,
@@ -48,17 +43,15 @@ pub use metrics::{NamedTenants, histogram, register_metric};
 pub use offset::{Offset, OffsetRange, Partition};
 pub use overridable::Key;
 pub use overrides::{CompactionOverrides, GlobalOverrides, Overrides, TenantOverrides};
-pub use partitioner::partition_of;
 pub use random::Random;
 pub use secret::{Secret, has_credentials};
-pub use sharding::{Sharding, TenantShard};
+pub use sharding::{Sharding, TenantShard, partition_of};
 pub use tenant::{TenantError, TenantId};
 pub use tenant_limits::{
     CostAttribution, CostAttributionOverrides, IngestionLimits, IngestionOverrides, Limits, LongAttributes,
     MatchingTraces, QueryLimits, QueryOverrides, RateStrategy, RetentionLimits, RetentionOverrides,
     SlowTraces, TenantLimits,
 };
-pub use too_new::TooNew;
 pub use work_budget::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
 
 /// Used by the expansion of [`settings!`] in other crates.

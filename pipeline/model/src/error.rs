@@ -1,6 +1,19 @@
-//! An error as people read it: with its causes.
+//! What the errors of all crates share: their kinds, their text with all causes, and the one for data that is too new.
 
 use std::error::Error;
+
+/// What the caller should do about an error. Every error enum of the workspace maps to one through `kind()`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum ErrorKind {
+    /// The input is invalid: reject it, do not retry.
+    Invalid,
+    /// A dependency did not respond: retry. The operation may have succeeded.
+    Unavailable,
+    /// Another process took over: drop the work.
+    Fenced,
+    /// Data is corrupt, or of a newer version than this process: stop, retrying does not help.
+    Corrupt,
+}
 
 /// An error and its causes in one line, the outermost first. Many libraries repeat the cause in the text of an error:
 /// what was said is left out.
@@ -17,6 +30,28 @@ pub fn causes(error: &dyn Error) -> String {
         cause = error.source();
     }
     text
+}
+
+/// The data is sound, but in a format that only newer versions know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "a newer version of Vivace wrote it, in format {found}. This one reads formats up to {known}: upgrade this stage first"
+)]
+pub struct TooNew {
+    /// The format of the data.
+    pub found: u32,
+    /// The newest format that this process reads.
+    pub known: u32,
+}
+
+impl TooNew {
+    /// Checks the version of a format.
+    ///
+    /// # Errors
+    /// If it is newer than the known one.
+    pub const fn check(found: u32, known: u32) -> Result<(), Self> {
+        if found > known { Err(Self { found, known }) } else { Ok(()) }
+    }
 }
 
 #[cfg(test)]
