@@ -10,10 +10,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-mod nearest;
-
-pub use nearest::nearest;
-
 /// What all our variables start with.
 const PREFIX: &str = "VIVACE_";
 
@@ -298,6 +294,29 @@ fn is_service_link(name: &str, value: &str) -> bool {
         || name.contains("_SERVICE_PORT")
         || (name.ends_with("_PORT") && address)
         || port_part
+}
+
+/// The one of `known` that `name` was probably meant to be: the fewest letters to change, and at most a quarter of
+/// them.
+#[must_use]
+pub fn nearest<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
+    let best = known.iter().map(|candidate| (distance(name, candidate), *candidate)).min()?;
+    (best.0 <= name.len() / 4).then_some(best.1)
+}
+
+/// Letters to insert, delete or replace (Levenshtein), over bytes: names of settings are ASCII.
+fn distance(left: &str, right: &str) -> usize {
+    let mut row: Vec<usize> = (0..=right.len()).collect();
+    for (i, l) in left.bytes().enumerate() {
+        let mut diagonal = row[0];
+        row[0] = i + 1;
+        for (j, r) in right.bytes().enumerate() {
+            let replaced = diagonal + usize::from(l != r);
+            diagonal = row[j + 1];
+            row[j + 1] = replaced.min(row[j] + 1).min(row[j + 1] + 1);
+        }
+    }
+    row[right.len()]
 }
 
 #[cfg(test)]

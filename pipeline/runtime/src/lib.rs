@@ -6,10 +6,8 @@
 mod admin;
 mod build_info;
 mod causes;
-mod colors;
 mod config;
 mod dependency;
-mod descriptors;
 mod fail_point;
 mod grpc_client;
 mod other_runtime;
@@ -19,21 +17,17 @@ mod process_metrics;
 mod readiness;
 mod refusal_log;
 mod server;
-mod signal;
 mod supervisor;
 mod telemetry;
 mod tls;
 mod watched;
-mod yaml;
 
 pub use admin::{
     AdminState, SharedRegistry, admin_router, health_router, is_health_probe, metrics_page, new_registry,
 };
 pub use build_info::BuildInfo;
-pub use colors::has_colors;
 pub use config::{ConfigError, Environment, Setting, nearest, render};
 pub use dependency::Dependency;
-pub use descriptors::connections_per_listener;
 pub use fail_point::{FailPoint, FailPointError, FailPointHook, Injected, arm_fail_points, hook_fail_points};
 pub use grpc_client::{GrpcClient, StageChannel, StageHeaders};
 pub use other_runtime::serve_on_runtime;
@@ -45,11 +39,9 @@ pub use readiness::{CheckReport, PartitionReport, Readiness, ReadinessCheck, Rea
 pub use refusal_log::RefusalLog;
 pub use server::{
     Anonymous, ClientCertificate, ConnectionMetrics, Guard, Server, ServerOptions, Timeouts, WebPages,
-    is_origin, log_routes,
+    connections_per_listener, is_origin, log_routes,
 };
-pub use signal::shutdown_signal;
-pub use supervisor::{BoxError, Supervisor, SupervisorError};
-pub use telemetry::{LogFormat, LogWriter, TelemetryConfig, TelemetryError, init_telemetry};
+pub use supervisor::{BoxError, Supervisor, SupervisorError, shutdown_signal};
+pub use telemetry::{LogFormat, LogWriter, TelemetryConfig, TelemetryError, has_colors, init_telemetry};
 pub use tls::{ClientCertificates, Tls, TlsOptions};
-pub use watched::{Watched, WatchedError, read_file};
-pub use yaml::from_yaml;
+pub use watched::{Watched, WatchedError, from_yaml, read_file};

@@ -5,19 +5,23 @@
 //! Guarantee: no work waits for spans to be sent, and sending them makes no new ones.
 
 mod context;
-mod queue;
 mod requests;
 mod sender;
 
 use std::convert::Infallible;
+use std::time::Duration;
 
 use axum::http::HeaderMap;
 use opentelemetry::trace::{Link, SpanKind, TraceContextExt, TraceId, TracerProvider};
 use opentelemetry::{Context, KeyValue};
 use opentelemetry_sdk::Resource;
-use opentelemetry_sdk::trace::{Sampler, SamplingResult, SdkTracer, SdkTracerProvider, ShouldSample};
+use opentelemetry_sdk::error::OTelSdkResult;
+use opentelemetry_sdk::trace::{
+    Sampler, SamplingResult, SdkTracer, SdkTracerProvider, ShouldSample, SpanData, SpanProcessor,
+};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::level_filters::LevelFilter;
 use tracing::{Metadata, Span, Subscriber};
@@ -26,7 +30,6 @@ use tracing_subscriber::Layer;
 use tracing_subscriber::filter::filter_fn;
 use tracing_subscriber::registry::LookupSpan;
 
-use self::queue::{LEFT_OUT, SpanQueue, span_queue};
 use self::sender::Sender;
 use crate::Dependency;
 
@@ -40,6 +43,10 @@ pub const OWN_NAMESPACE: &str = "vivace";
 
 /// Longest text of an attribute.
 const TEXT_BYTES_MAX: usize = 1024;
+/// Attribute of spans that are not sent.
+const LEFT_OUT: &str = "vivace.left_out";
+/// Spans that wait: some megabytes.
+const WAITING_SPANS_MAX: usize = 4096;
 
 /// What is traced, as what, and where it is sent.
 #[derive(Debug)]
@@ -75,7 +82,8 @@ impl OwnTraces {
     pub fn new(options: OwnTracesOptions) -> Self {
         let OwnTracesOptions { service, instance, version, ratio, headers, receiver, connect } = options;
         let lost = Counter::default();
-        let (queue, spans) = span_queue(lost.clone());
+        let (finished, spans) = mpsc::channel(WAITING_SPANS_MAX);
+        let queue = SpanQueue { spans: finished, lost: lost.clone() };
         // The builder also takes attributes from the usual variable, `OTEL_RESOURCE_ATTRIBUTES`.
         let resource = Resource::builder()
             .with_attributes([
@@ -165,6 +173,33 @@ impl ShouldSample for RequestsOnly {
     ) -> SamplingResult {
         let sampler = if *kind == SpanKind::Server { &self.0 } else { &Sampler::AlwaysOff };
         sampler.should_sample(parent, trace_id, name, kind, attributes, links)
+    }
+}
+
+/// Where finished spans enter the queue in which they wait to be sent. It counts those that do not fit.
+#[derive(Debug)]
+struct SpanQueue {
+    spans: mpsc::Sender<SpanData>,
+    lost: Counter,
+}
+
+impl SpanProcessor for SpanQueue {
+    fn on_start(&self, _span: &mut opentelemetry_sdk::trace::Span, _context: &Context) {}
+
+    fn on_end(&self, span: SpanData) {
+        let is_left_out = span.attributes.iter().any(|attribute| attribute.key.as_str() == LEFT_OUT);
+        if !is_left_out && self.spans.try_send(span).is_err() {
+            self.lost.inc();
+        }
+    }
+
+    /// The sender does that at shutdown.
+    fn force_flush(&self) -> OTelSdkResult {
+        Ok(())
+    }
+
+    fn shutdown_with_timeout(&self, _timeout: Duration) -> OTelSdkResult {
+        Ok(())
     }
 }
 

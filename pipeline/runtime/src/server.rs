@@ -15,7 +15,6 @@ mod guard;
 mod handshake;
 mod metrics;
 mod options;
-mod routes;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -31,8 +30,7 @@ use tracing::{debug, warn};
 pub use self::cors::{WebPages, is_origin};
 pub use self::guard::{Anonymous, ClientCertificate, Guard};
 pub use self::metrics::ConnectionMetrics;
-pub use self::options::{ServerOptions, Timeouts};
-pub use self::routes::log_routes;
+pub use self::options::{ServerOptions, Timeouts, connections_per_listener};
 
 use self::connection::Settings;
 use self::connections::{Connections, network};
@@ -185,6 +183,26 @@ impl Server {
         self.evict(connections, |_| true);
         sleep(ACCEPT_PAUSE).await;
     }
+}
+
+/// Logs the routes that a port has from now on, at the level `debug`: for those who look for a route, and for the test
+/// that asks all of them who may see what. [`Server`] does it by itself for those that it begins with.
+pub fn log_routes(server: &str, router: &Router) {
+    debug!(server, routes = paths(router), "port has routes");
+}
+
+/// The paths of all routes as they were declared, separated by spaces. Only the debug output of Axum has them.
+fn paths(router: &Router) -> String {
+    let text = format!("{router:?}");
+    // What follows answers all other paths.
+    let routes = text.split("fallback_router: ").next().unwrap_or_default();
+    let path = |route: &str| {
+        let path = route.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix("): \"")?;
+        Some(path.split('"').next().unwrap_or_default().to_owned())
+    };
+    let mut paths: Vec<_> = routes.split("RouteId(").filter_map(path).collect();
+    paths.sort();
+    paths.join(" ")
 }
 
 #[cfg(test)]

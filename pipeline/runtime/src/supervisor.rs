@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
@@ -213,6 +214,28 @@ fn failure_of(name: &str, result: Result<Result<(), BoxError>, JoinError>) -> Op
         Err(error) => {
             let panic = error.try_into_panic().ok()?; // else we aborted it
             Some(SupervisorError::Panicked { name, message: message_of(panic.as_ref()) })
+        }
+    }
+}
+
+/// Completes at the first SIGTERM or SIGINT. Once polled, neither ends the process by itself any more.
+pub async fn shutdown_signal() {
+    let name = tokio::select! {
+        () = received(SignalKind::terminate()) => "SIGTERM",
+        () = received(SignalKind::interrupt()) => "SIGINT",
+    };
+    info!(signal = name, "signal received");
+}
+
+async fn received(kind: SignalKind) {
+    match signal(kind) {
+        Ok(mut signals) => {
+            signals.recv().await;
+        }
+        Err(error) => {
+            // Such a process can still be killed; refusing to run would help nobody.
+            error!(%error, "failed to listen for a signal");
+            std::future::pending::<()>().await;
         }
     }
 }

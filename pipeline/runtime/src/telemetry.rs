@@ -1,9 +1,12 @@
 //! What becomes of the events and spans of `tracing`: events are logged to stderr, as text or JSON lines, and spans are
 //! those of own traces.
-//! Owns: levels and formats. Does not own: writing the lines (`writer`), sending the spans (`own_traces`).
+//! Owns: levels, formats and colours. Does not own: writing the lines (`writer`), sending the spans (`own_traces`).
 
 mod writer;
 
+use std::env;
+use std::ffi::OsStr;
+use std::io::IsTerminal;
 use std::panic;
 
 use serde::{Deserialize, Serialize};
@@ -15,7 +18,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt};
 
 pub use self::writer::LogWriter;
-use crate::{OwnTraces, has_colors};
+use crate::OwnTraces;
 
 /// Hides the store client's own lines about retries: dozens per second while the store is down. `Dependency` logs once
 /// that the store does not answer. The configured level can override this.
@@ -127,6 +130,15 @@ pub fn init_telemetry(
     Ok(())
 }
 
+/// Whether output there may have colours: it is a terminal with colours, and `NO_COLOR` is not set.
+pub fn has_colors(stream: &impl IsTerminal) -> bool {
+    allows_colors(stream.is_terminal(), env::var_os("NO_COLOR").as_deref(), env::var_os("TERM").as_deref())
+}
+
+fn allows_colors(is_terminal: bool, no_color: Option<&OsStr>, term: Option<&OsStr>) -> bool {
+    is_terminal && no_color.is_none_or(OsStr::is_empty) && term.is_none_or(|term| term != "dumb")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -169,5 +181,14 @@ mod tests {
             .unwrap();
         assert_eq!((config.log_level.as_str(), config.log_format), ("debug", LogFormat::Json));
         environment.finish().unwrap();
+    }
+
+    #[test]
+    fn colors_are_for_terminals_of_people_who_want_them() {
+        let (xterm, dumb) = (Some(OsStr::new("xterm-256color")), Some(OsStr::new("dumb")));
+        assert!(allows_colors(true, None, xterm) && allows_colors(true, Some(OsStr::new("")), None));
+        assert!(!allows_colors(false, None, xterm));
+        assert!(!allows_colors(true, Some(OsStr::new("1")), xterm));
+        assert!(!allows_colors(true, None, dumb));
     }
 }

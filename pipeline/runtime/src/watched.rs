@@ -1,5 +1,5 @@
 //! A value from files that is reloaded when they change: settings in YAML, certificates.
-//! Owns: periodic reloads, handling of invalid files, and the versions of the last hour.
+//! Owns: reading them, periodic reloads, handling of invalid files, and the versions of the last hour.
 //! Does not own: what the values mean; their owner makes them of the file.
 //! Guarantee: only validated values are used; if the file becomes invalid, the last valid value stays.
 
@@ -16,6 +16,7 @@ use parking_lot::{Mutex, RwLock};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
@@ -292,15 +293,32 @@ pub fn read_file(path: &Path) -> Result<String, WatchedError> {
     std::fs::read_to_string(path).map_err(failed)
 }
 
+/// Reads YAML that people write: overrides, credentials. Errors have no excerpt of the file, which may have secrets.
+///
+/// # Errors
+/// What is wrong and where, for the author of the file.
+pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    let options = serde_saphyr::options! { with_snippet: false };
+    serde_saphyr::from_str_with_options(text, options).map_err(|error| match &error {
+        // The library speaks of its own options there.
+        serde_saphyr::Error::DuplicateMappingKey { key, location } => {
+            let key = key.as_ref().map(|key| format!(" `{key}`")).unwrap_or_default();
+            format!("duplicate key{key}, again in line {}: remove one", location.line())
+        }
+        _ => error.to_string(),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used, reason = "a test ends by it")]
 
+    use std::collections::BTreeMap;
     use std::sync::atomic::AtomicU32;
     use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 
     use super::*;
-    use crate::{Readiness, from_yaml};
+    use crate::Readiness;
 
     #[derive(Debug, PartialEq, serde::Deserialize)]
     #[serde(deny_unknown_fields)]
@@ -389,5 +407,13 @@ mod tests {
         write(3);
         watched.look();
         assert_eq!(recent(), [2, 3]);
+    }
+
+    #[test]
+    fn errors_say_where_and_show_no_secrets() {
+        let problem = |text| from_yaml::<BTreeMap<String, u8>>(text).unwrap_err();
+        assert_eq!(problem("a: 1\nb: 2\na: 3"), "duplicate key `a`, again in line 3: remove one");
+        let problem = problem("a: 1\nb: hunter2 # hunter3");
+        assert!(problem.contains("line 2") && !problem.contains("hunter3"), "{problem}");
     }
 }

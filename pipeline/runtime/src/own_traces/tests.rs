@@ -10,9 +10,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
 use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTraceServiceRequest, ExportTraceServiceResponse,
 };
-use opentelemetry_sdk::trace::SpanData;
 use tokio::net::TcpListener;
-use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
@@ -147,7 +145,7 @@ async fn a_receiver_that_takes_no_spans_is_named_with_its_setting() {
             if let Some(detail) = readiness.report().checks[0].detail.clone() {
                 return detail;
             }
-            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
         }
     };
     let said = tokio::select! {

@@ -1,7 +1,10 @@
-//! Options of a listener.
+//! Options of a listener, and how many connections the limit on open files leaves it.
 
 use std::sync::Arc;
 use std::time::Duration;
+
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tracing::{debug, warn};
 
 use super::cors::WebPages;
 use super::guard::Guard;
@@ -11,6 +14,10 @@ use crate::Tls;
 const HTTP1_BUFFER_MAX: usize = 64 << 10;
 /// The default of HTTP/2; enough for small requests.
 const HTTP2_WINDOW: u32 = (64 << 10) - 1;
+/// Fewest file descriptors reserved for files, Kafka and the store.
+const RESERVED_MIN: u64 = 256;
+/// One in this many descriptors is reserved for them, if that is more.
+const RESERVED_PART: u64 = 4;
 
 /// Timeouts of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,5 +119,42 @@ impl Default for ServerOptions {
             guard: None,
             pages: None,
         }
+    }
+}
+
+/// Raises the limit on open files to the maximum that the system allows. Returns how many connections each of
+/// `listeners` may have so that all together stay below it.
+#[must_use]
+pub fn connections_per_listener(listeners: usize) -> usize {
+    let before = getrlimit(Resource::Nofile);
+    let raised = Rlimit { current: before.maximum, maximum: before.maximum };
+    if before.current != before.maximum
+        && let Err(error) = setrlimit(Resource::Nofile, raised)
+    {
+        warn!(%error, limit = before.current, "the limit on open files cannot be raised");
+    }
+    let limit = getrlimit(Resource::Nofile).current;
+    let connections = share(limit, listeners);
+    debug!(?limit, connections_per_port = connections, "open files");
+    connections
+}
+
+fn share(limit: Option<u64>, listeners: usize) -> usize {
+    let Some(limit) = limit else { return usize::MAX };
+    let reserved = RESERVED_MIN.max(limit / RESERVED_PART);
+    let connections = usize::try_from(limit.saturating_sub(reserved)).unwrap_or(usize::MAX);
+    (connections / listeners.max(1)).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_connections_together_leave_room_for_files() {
+        assert_eq!(share(Some(1024), 4), 192);
+        assert_eq!(share(Some(65_536), 2), 24_576);
+        assert_eq!(share(Some(100), 4), 1, "hopeless, but not closed");
+        assert_eq!(share(None, 4), usize::MAX);
     }
 }

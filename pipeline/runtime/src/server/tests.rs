@@ -7,11 +7,13 @@ mod tls;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::{ConnectionMetrics, Guard, Server as Listener, ServerOptions, WebPages};
+use super::{ConnectionMetrics, Guard, Server as Listener, ServerOptions, WebPages, paths};
 use crate::{AdminState, Anonymous, BuildInfo, Readiness, Setting, admin_router, new_registry};
 use async_trait::async_trait;
+use axum::extract::Request;
 use axum::http::StatusCode;
 use axum::http::request::Parts;
+use axum::middleware::{Next, from_fn};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Extension, Router};
@@ -216,4 +218,18 @@ async fn a_request_begun_before_shutdown_is_answered() {
     assert!(answer.ends_with("slow but sure"), "{answer}");
     server.task.join_next().await.unwrap().unwrap();
     drop(idle); // a silent client did not hold up the end
+}
+
+#[test]
+fn every_route_is_named() {
+    let inner = Router::new().route("/{id}", get("")).fallback(|| async {});
+    let routes = Router::new()
+        .route("/a", get("").post(""))
+        .route_service("/service/{*call}", get(""))
+        .nest("/inner", inner)
+        .layer(from_fn(|request: Request, next: Next| next.run(request)))
+        .merge(Router::new().route("/b", get("")))
+        .fallback(|| async {});
+    assert_eq!(paths(&routes), "/a /b /inner/{id} /service/{*call}");
+    assert_eq!(paths(&Router::new()), "");
 }

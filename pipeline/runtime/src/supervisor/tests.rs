@@ -1,7 +1,9 @@
 use std::future::{pending, ready};
 use std::io;
+use std::process::Command;
 use std::sync::Arc;
 
+use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
@@ -134,4 +136,13 @@ async fn draining_is_told_before_any_task_is_asked() {
     });
     assert!(!draining.is_cancelled());
     tasks.run_until(ready(())).await.unwrap();
+}
+
+#[tokio::test]
+async fn sigterm_is_heard() {
+    let mut heard = Box::pin(shutdown_signal());
+    assert_eq!((&mut heard).now_or_never(), None, "now listening");
+    let kill = Command::new("kill").args(["-TERM", &std::process::id().to_string()]).status().unwrap();
+    assert!(kill.success());
+    heard.await;
 }
