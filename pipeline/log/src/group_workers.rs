@@ -14,15 +14,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::Notify;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
 use vivace_model::{Backoff, ErrorKind, Offset, Partition, Random, causes};
 
-use crate::{Assignment, Commits, LogError, Membership, SharedLog};
+use crate::{Assignment, LogError, Membership, SharedLog};
 
 /// First wait between two attempts to join.
 const JOIN_WAIT_MIN: Duration = Duration::from_millis(100);
@@ -345,5 +347,33 @@ impl GroupWorkers {
                 }
             }
         }
+    }
+}
+
+/// Offsets to commit. Workers note them, the driver of the group takes them.
+#[derive(Debug, Default)]
+pub struct Commits {
+    waiting: Mutex<BTreeMap<Partition, Offset>>,
+    news: Notify,
+}
+
+impl Commits {
+    /// Notes that everything below `offset` was processed.
+    pub fn note(&self, partition: Partition, offset: Offset) {
+        self.waiting.lock().insert(partition, offset);
+        self.news.notify_one();
+    }
+
+    /// Waits until there is an offset to commit. Cancel-safe.
+    async fn pending(&self) {
+        self.news.notified().await;
+    }
+
+    fn take(&self) -> BTreeMap<Partition, Offset> {
+        std::mem::take(&mut self.waiting.lock())
+    }
+
+    fn forget(&self, partition: Partition) {
+        self.waiting.lock().remove(&partition);
     }
 }

@@ -5,7 +5,6 @@
 
 mod brokers;
 mod client;
-mod committed;
 mod member;
 mod producer;
 mod reader;
@@ -21,11 +20,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::producer::Producer as _;
+use rdkafka::{Offset as RdOffset, TopicPartitionList};
 use tokio::time::{Duration, Instant, sleep};
 use vivace_model::{ByteSize, Offset, OffsetRange, Partition};
 
-use self::client::{Failure, partition_id};
+use self::client::{Failure, LogContext, partition_id};
 use self::member::KafkaMembership;
 use self::producer::Producer;
 use self::reader::KafkaReader;
@@ -35,6 +36,8 @@ use crate::{
 
 /// Interval of polls for something that changes soon: a new topic, a partition that changes its leader.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
+/// Time in which an idle client handles its events, which would pile up otherwise.
+const POLL: Duration = Duration::from_millis(1);
 /// Fetches are not reduced below this size.
 const FETCH_MIN: ByteSize = ByteSize::kib(256);
 
@@ -47,7 +50,9 @@ pub struct KafkaLog {
 struct Shared {
     config: KafkaConfig,
     producer: Producer,
-    group_clients: committed::Clients,
+    /// Idle clients that read what a group has committed, by group. They take no part in it. One whose request fails is
+    /// replaced.
+    group_clients: Mutex<HashMap<String, BaseConsumer<LogContext>>>,
     /// `min.insync.replicas` of the topics whose settings were read.
     in_sync_min: Mutex<HashMap<String, usize>>,
     /// For how many readers the size of fetches is meant, and the most partitions that a topic was seen to have.
@@ -217,6 +222,26 @@ impl Log for KafkaLog {
         group: &str,
         partition: Partition,
     ) -> Result<Option<Offset>, LogError> {
-        committed::read(&self.shared, topic, group, partition).await
+        let action = format!("failed to read what group {group} committed of {topic}/{partition}");
+        let (topic, group) = (topic.to_owned(), group.to_owned());
+        let read = self.shared.ask(action, move |shared| {
+            let idle = shared.group_clients.lock().remove(&group);
+            let create =
+                || client::committed(&shared.config, &group).create_with_context(LogContext::default());
+            let consumer = idle.map_or_else(create, Ok)?;
+            let mut list = TopicPartitionList::with_capacity(1);
+            list.add_partition(&topic, partition_id(partition));
+            let list = consumer.committed_offsets(list, shared.config.request_timeout)?;
+            while consumer.poll(POLL).is_some() {}
+            let replaced = shared.group_clients.lock().insert(group, consumer);
+            drop(replaced);
+            let elements = list.elements();
+            let Some(element) = elements.first() else { return Ok(None) };
+            element.error()?;
+            // Another kind of offset means that the group never committed one.
+            let RdOffset::Offset(offset) = element.offset() else { return Ok(None) };
+            Ok(u64::try_from(offset).ok().map(Offset))
+        });
+        Ok(read.await?)
     }
 }

@@ -10,7 +10,6 @@
 //! longer than the topic's retention is abandoned: no records are kept for it any more. Without groups, a fixed size is
 //! kept.
 
-mod commits;
 mod config;
 #[doc(hidden)]
 pub mod contract;
@@ -21,7 +20,6 @@ pub mod kafka;
 pub mod local;
 pub mod memory;
 mod metrics;
-mod status;
 
 use std::fmt;
 use std::sync::Arc;
@@ -31,17 +29,15 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_model::{Offset, OffsetRange, Partition, UnixNanos};
 
-pub use commits::Commits;
 pub use config::{
     Compression, KafkaConfig, LocalConfig, LogConfig, SaslMechanism, SecurityProtocol, TopicsConfig,
 };
 pub use error::LogError;
-pub use group_workers::{GroupOptions, GroupWork, GroupWorkers, StopSignal};
+pub use group_workers::{Commits, GroupOptions, GroupWork, GroupWorkers, StopSignal};
 pub use kafka::KafkaLog;
 pub use local::LocalLog;
 pub use memory::MemoryLog;
 pub use metrics::Metrics;
-pub use status::{TopicStatus, Weakness};
 
 /// One record to append.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,6 +96,35 @@ pub enum Retention {
     Time(Duration),
     /// The newest record of each key; the embedded log keeps all of the newest segments.
     Compacted,
+}
+
+/// The state of a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TopicStatus {
+    /// Number of partitions.
+    pub partitions: u32,
+    /// How many of them take no records: they have no leader, or too few replicas in sync.
+    pub unwritable: u32,
+}
+
+/// A setting in which a topic is less safe than it should be.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Weakness {
+    /// Kafka's name of the setting, or `replicas` or `partitions`.
+    pub setting: &'static str,
+    /// The value that the topic has.
+    pub found: String,
+    /// The value that it should have.
+    pub expected: String,
+    /// What follows from the difference.
+    pub risk: &'static str,
+}
+
+impl fmt::Display for Weakness {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { setting, found, expected, risk } = self;
+        write!(f, "{setting}={found} instead of {expected} ({risk})")
+    }
 }
 
 /// Change of a member's partitions.

@@ -1,8 +1,6 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use parking_lot::Mutex;
-
 use super::*;
 use crate::memory::MemoryHandle;
 use crate::{Log, MemoryLog, Retention, TopicSpec};
