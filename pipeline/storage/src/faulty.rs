@@ -6,7 +6,6 @@
 
 mod chances;
 mod listing;
-mod upload;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -20,7 +19,7 @@ use object_store::path::Path;
 use object_store::{
     CopyOptions, Error, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta,
     ObjectStore, ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
-    memory::InMemory,
+    UploadPart, memory::InMemory,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -28,7 +27,6 @@ use tokio::time::Instant;
 use chances::CallFaults;
 pub use chances::{FaultCounts, Faults};
 use listing::Changes;
-use upload::FaultyUpload;
 
 /// A store whose calls fail sometimes. Clones share everything.
 #[derive(Clone, Debug)]
@@ -224,7 +222,7 @@ impl ObjectStore for FaultyStore {
         let plan = self.0.begin(Operation::Multipart, path).await?;
         let inner = self.0.inner.put_multipart_opts(path, options).await?;
         let upload: Box<dyn MultipartUpload> =
-            Box::new(FaultyUpload::new(Arc::clone(&self.0), path.clone(), inner));
+            Box::new(FaultyUpload { shared: Arc::clone(&self.0), path: path.clone(), inner });
         self.0.end(&plan, Ok(upload)).await
     }
 
@@ -293,6 +291,41 @@ async fn wait(delay: Duration) {
 
 fn failure(what: String) -> Error {
     Error::Generic { store: "faulty", source: what.into() }
+}
+
+/// A multipart upload whose parts and completion fail sometimes.
+#[derive(Debug)]
+struct FaultyUpload {
+    shared: Arc<Shared>,
+    path: Path,
+    inner: Box<dyn MultipartUpload>,
+}
+
+#[async_trait]
+impl MultipartUpload for FaultyUpload {
+    fn put_part(&mut self, data: PutPayload) -> UploadPart {
+        let (shared, path) = (Arc::clone(&self.shared), self.path.clone());
+        // The part's number is given out now, in the order of these calls.
+        let part = self.inner.put_part(data);
+        Box::pin(async move {
+            let plan = shared.begin(Operation::Part, &path).await?;
+            let result = part.await;
+            shared.end(&plan, result).await
+        })
+    }
+
+    async fn complete(&mut self) -> Result<PutResult> {
+        let plan = self.shared.begin(Operation::Complete, &self.path).await?;
+        let result = self.inner.complete().await;
+        if result.is_ok() {
+            self.shared.changes.created(&self.path);
+        }
+        self.shared.end(&plan, result).await
+    }
+
+    async fn abort(&mut self) -> Result<()> {
+        self.inner.abort().await
+    }
 }
 
 #[cfg(test)]
