@@ -17,14 +17,17 @@ mod http_receiver;
 mod metrics;
 mod native_histogram;
 mod protocol;
-mod receiver;
 mod target;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::error::Error;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use async_trait::async_trait;
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -43,13 +46,12 @@ pub(crate) use self::metrics::RemoteWriteMetrics;
 pub use self::protocol::Protocol;
 pub(crate) use self::target::TargetConfig;
 
-use self::answer::{Refusal, Verdict};
+use self::answer::{Answer, Refusal, Verdict};
 use self::batch::Sample;
 use self::encode::encode;
 use self::health::Health;
 use self::http_receiver::HttpReceiver;
 use self::metrics::TargetMetrics;
-use self::receiver::Receiver;
 
 /// First and longest pause before a request is repeated, unless the receiver asks for a longer one.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -63,6 +65,13 @@ const RETRY_ATTEMPT: HeaderName = HeaderName::from_static("retry-attempt");
 
 /// The label that tells the series of different slots apart.
 const INSTANCE_LABEL: &str = "__metrics_gen_instance";
+
+/// Takes requests of remote write: the seam between them and the way they take.
+#[async_trait]
+pub(crate) trait Receiver: Send + Sync + fmt::Debug {
+    /// Sends one request. An error means that there is no answer: the receiver may have written the samples or not.
+    async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Answer, Box<dyn Error + Send + Sync>>;
+}
 
 /// Whose samples are sent.
 #[derive(Debug)]

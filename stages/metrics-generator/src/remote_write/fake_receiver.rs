@@ -16,10 +16,10 @@ use prost::Message;
 use vivace_model::TenantId;
 
 use self::messages::{Exemplar, Histogram, Label, RequestV2, TimeSeries, WriteRequest};
+use super::Receiver;
 use super::answer::{Answer, EXEMPLARS_WRITTEN, HISTOGRAMS_WRITTEN, SAMPLES_WRITTEN};
 use super::encode::STALE_BITS;
 use super::protocol::Protocol;
-use super::receiver::Receiver;
 
 /// Labels of a series. If the request names a tenant, that is one, too: [`TenantId::HEADER`].
 pub(crate) type Labels = BTreeMap<String, String>;

@@ -18,9 +18,9 @@ use tokio::time::Instant;
 use vivace_model::{Secret, causes};
 use vivace_runtime::{Watched, WatchedError, read_file};
 
+use super::Receiver;
 use super::answer::Answer;
 use super::aws::AwsSigner;
-use super::receiver::Receiver;
 use super::target::TargetConfig;
 
 /// So much is read of what a receiver says.

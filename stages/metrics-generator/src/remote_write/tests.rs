@@ -1,12 +1,10 @@
 use axum::Router;
 use axum::routing::post;
-use bytes::Bytes;
 use http::{StatusCode, header};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use vivace_model::{HistogramKind, TraceId, UnixNanos};
 
-use super::answer::Answer;
 use super::fake_receiver::{FakeReceiver, Fault, Labels, Stored, StoredValue};
 use super::*;
 use crate::config::Config;
