@@ -43,7 +43,7 @@ use self::member::LocalMembership;
 use self::queue::Queue;
 use self::reader::LocalReader;
 use self::recover::Recovered;
-use self::topic::{Poison, Topic};
+use self::topic::{FatalError, Topic};
 use self::writer::Writer;
 use crate::config::topic_name_valid;
 use crate::{LocalConfig, Log, LogError, Membership, Metrics, NewRecord, Reader, TopicSpec, TopicStatus};
@@ -65,7 +65,7 @@ struct Inner {
     topics: Arc<Topics>,
     /// Locked while a topic is created.
     creating: Mutex<()>,
-    poison: Arc<Poison>,
+    fatal: Arc<FatalError>,
     keeper: Arc<Signal>,
     writers: Mutex<Vec<JoinHandle<()>>>,
     keeping: Mutex<Option<JoinHandle<()>>>,
@@ -102,7 +102,7 @@ impl LocalLog {
             metrics,
             topics: Arc::default(),
             creating: Mutex::new(()),
-            poison: Arc::default(),
+            fatal: Arc::default(),
             keeper: Arc::default(),
             writers: Mutex::default(),
             keeping: Mutex::default(),
@@ -157,7 +157,7 @@ impl Inner {
             queue: Queue::new(self.config.queue_bytes_max.as_usize()),
             index: RwLock::new(index),
             groups,
-            poison: Arc::clone(&self.poison),
+            fatal: Arc::clone(&self.fatal),
             keeper: Arc::clone(&self.keeper),
             metrics: self.metrics.clone(),
             retention: Mutex::new(None),
@@ -184,7 +184,7 @@ impl Inner {
     }
 
     fn ensure_topic(&self, spec: &TopicSpec) -> Result<(), LogError> {
-        self.poison.check()?;
+        self.fatal.check()?;
         let _creating = self.creating.lock();
         let found = self.topics.read().get(&spec.name).cloned();
         if let Some(topic) = found {
@@ -206,7 +206,7 @@ impl Inner {
 impl Inner {
     /// Stops the writer of the topic, stores the new number of partitions and opens the topic again.
     fn grow_topic(&self, name: &str, partitions: u32) -> Result<(), LogError> {
-        self.poison.check()?;
+        self.fatal.check()?;
         let _creating = self.creating.lock();
         let found = self.topics.read().get(name).cloned();
         let Some(topic) = found else { return Err(LogError::TopicMissing(name.to_owned())) };
@@ -227,7 +227,7 @@ impl Inner {
             drop(writers.swap_remove(index).join());
         }
         drop(writers);
-        self.poison.check()?;
+        self.fatal.check()?;
         topic.groups.save().map_err(storage(format!("failed to write the groups of topic {name}")))?;
         let dir = self.dir.join(name);
         recover::grow(&dir, partitions)?;
@@ -264,7 +264,7 @@ impl Drop for Inner {
             drop(keeping.join());
         }
         // Fail readers that outlive the log instead of blocking them forever.
-        self.poison.set("it was closed".into());
+        self.fatal.set("it was closed".into());
         for topic in self.topics.read().values() {
             topic.wake_all();
         }
@@ -277,7 +277,7 @@ struct Ending(Arc<Topic>);
 impl Drop for Ending {
     fn drop(&mut self) {
         if thread::panicking() {
-            self.0.poison.set(format!("the writer of topic {} panicked", self.0.name));
+            self.0.fatal.set(format!("the writer of topic {} panicked", self.0.name));
         }
         self.0.queue.abandon();
         self.0.wake_all();
@@ -317,7 +317,7 @@ impl Log for LocalLog {
         let topic = self.topic(topic)?;
         blocking(move || {
             topic.has_folder();
-            topic.poison.check()?;
+            topic.fatal.check()?;
             Ok(TopicStatus { partitions: topic.partitions, unwritable: 0 })
         })
         .await
@@ -343,7 +343,7 @@ impl Log for LocalLog {
     }
 
     async fn join(&self, topic: &str, group: &str) -> Result<Box<dyn Membership>, LogError> {
-        self.inner.poison.check()?;
+        self.inner.fatal.check()?;
         let (topic, group) = (self.topic(topic)?, group.to_owned());
         let membership = blocking(move || LocalMembership::join(topic, &group)).await?;
         Ok(Box::new(membership))
@@ -355,7 +355,7 @@ impl Log for LocalLog {
         group: &str,
         partition: Partition,
     ) -> Result<Option<Offset>, LogError> {
-        self.inner.poison.check()?;
+        self.inner.fatal.check()?;
         let topic = self.topic(topic)?;
         topic.check_partition(partition)?;
         Ok(topic.groups.committed(group, partition))

@@ -61,7 +61,7 @@ impl GrpcClient {
         Self { tls, headers: StageHeaders(None) }
     }
 
-    /// Sends this secret with each request; an empty one is none.
+    /// Sends this secret with each request, unless it is empty.
     ///
     /// # Errors
     /// If it has characters that a header cannot have.

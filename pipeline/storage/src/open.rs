@@ -248,7 +248,7 @@ pub fn check_url(url: &str) -> std::result::Result<(), String> {
     if bucket || parsed.scheme() == "https" { Ok(()) } else { Err(unknown(url)) }
 }
 
-/// What to say of a URL that is none, or of no known store.
+/// What to say of a URL that is invalid, or of no known store.
 fn unknown(url: &str) -> String {
     // It could be a secret with a typing mistake.
     let shown = if url.contains(['@', '?']) { String::new() } else { format!(" {url:?}") };

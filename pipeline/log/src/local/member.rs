@@ -27,7 +27,7 @@ impl LocalMembership {
 #[async_trait]
 impl Membership for LocalMembership {
     async fn next(&mut self) -> Result<Assignment, LogError> {
-        self.topic.poison.check()?;
+        self.topic.fatal.check()?;
         self.place.next().await
     }
 

@@ -68,7 +68,7 @@ impl Reader for LocalReader {
             // Housekeeping takes a segment out of the index before it deletes the file.
             if self.topic.watermarks(self.partition)?.contains(self.next) {
                 self.topic.stop_without(&segment::path(&self.topic.dir, plan.sequence));
-                self.topic.poison.check()?;
+                self.topic.fatal.check()?;
             }
             return Err(self.topic.out_of_range(self.partition, self.next));
         };

@@ -29,9 +29,9 @@ const GROUP_EMPTY_MIN: Duration = Duration::from_secs(3600);
 
 /// The fatal error of the log, shared by all topics.
 #[derive(Debug, Default)]
-pub(super) struct Poison(OnceLock<String>);
+pub(super) struct FatalError(OnceLock<String>);
 
-impl Poison {
+impl FatalError {
     pub(super) fn set(&self, reason: String) {
         self.0.get_or_init(|| reason);
     }
@@ -58,7 +58,7 @@ pub(super) struct Topic {
     pub(super) queue: Queue,
     pub(super) index: RwLock<Index>,
     pub(super) groups: Groups,
-    pub(super) poison: Arc<Poison>,
+    pub(super) fatal: Arc<FatalError>,
     pub(super) keeper: Arc<Signal>,
     pub(super) metrics: Metrics,
     /// The specification from the last [`crate::Log::ensure_topic`]; nothing is deleted before.
@@ -79,7 +79,7 @@ impl Topic {
 
     /// Stops the log, because one of its files is gone.
     pub(super) fn stop_without(&self, path: &Path) {
-        self.poison.0.get_or_init(|| {
+        self.fatal.0.get_or_init(|| {
             let reason = format!("{} was deleted or replaced", path.display());
             error!(topic = self.name, "{reason}; the log stops, and the process must be restarted");
             reason
@@ -95,7 +95,7 @@ impl Topic {
     }
 
     pub(super) async fn append(&self, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
-        self.poison.check()?;
+        self.fatal.check()?;
         if records.is_empty() {
             return Ok(Vec::new());
         }
@@ -114,7 +114,7 @@ impl Topic {
     }
 
     pub(super) fn watermarks(&self, partition: Partition) -> Result<OffsetRange, LogError> {
-        self.poison.check()?;
+        self.fatal.check()?;
         self.check_partition(partition)?;
         Ok(self.index.read().watermarks(partition))
     }
@@ -129,7 +129,7 @@ impl Topic {
         loop {
             let mut news = pin!(self.news[partition.0 as usize].notified());
             news.as_mut().enable();
-            self.poison.check()?;
+            self.fatal.check()?;
             {
                 let index = self.index.read();
                 self.check_range(partition, from, index.watermarks(partition))?;

@@ -107,7 +107,7 @@ impl Writer {
         let group = self.place(batches);
         self.write(&group)?;
         if let Err(error) = self.disk.sync(&self.file) {
-            return Err(self.poison("sync", &error));
+            return Err(self.stop_log("sync", &error));
         }
         self.check_file()?;
         Ok(self.publish(group))
@@ -124,7 +124,7 @@ impl Writer {
             kind: io::ErrorKind::Other,
             code: None,
         };
-        self.topic.poison.check().map_err(stopped)
+        self.topic.fatal.check().map_err(stopped)
     }
 
     fn begin_segment(&mut self) -> Result<(), CommitError> {
@@ -143,7 +143,7 @@ impl Writer {
                 format!("failed to begin segment {sequence} of {}", self.topic.name),
                 &error,
             )),
-            Err(CreateError::Unknown(error)) => Err(self.poison("begin the next segment after", &error)),
+            Err(CreateError::Unknown(error)) => Err(self.stop_log("begin the next segment after", &error)),
         }
     }
 
@@ -202,7 +202,7 @@ impl Writer {
         }
         let Err(error) = result else { return Ok(()) };
         if let Err(error) = self.disk.cut(&self.file, self.length) {
-            return Err(self.poison("cut off a failed write in", &error));
+            return Err(self.stop_log("cut off a failed write in", &error));
         }
         let action =
             format!("failed to write to {}", segment::path(&self.topic.dir, self.sequence).display());
@@ -210,11 +210,11 @@ impl Writer {
         Err(CommitError::new(action, &error))
     }
 
-    fn poison(&self, what: &str, error: &io::Error) -> CommitError {
+    fn stop_log(&self, what: &str, error: &io::Error) -> CommitError {
         let path = segment::path(&self.topic.dir, self.sequence);
         let action = format!("failed to {what} {}", path.display());
         error!(topic = self.topic.name, %error, "{action}; the log stops");
-        self.topic.poison.set(format!("{action}: {error}"));
+        self.topic.fatal.set(format!("{action}: {error}"));
         self.topic.wake_all();
         CommitError::new(action, error)
     }

@@ -1,6 +1,6 @@
 //! The entries of caches outside of the process: a part of a file, with the proof that it is this part.
 //! Owns: cutting ranges into entries, their names and their format. Does not own: where they are kept.
-//! Guarantee: an entry that is cut off, damaged or of another part is none.
+//! Guarantee: an entry that is cut off, damaged or of another part counts as missing.
 
 use std::ops::Range;
 
