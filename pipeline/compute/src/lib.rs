@@ -1,6 +1,7 @@
 //! Runs CPU-heavy work off the async threads, and shares processors and turns fairly among tenants.
-//! Owns: which thread runs the work, the limit of concurrent work for queries, and whose turn it is.
-//! Does not own: the work, its time limit, and how many callers [`run`] has.
+//! Owns: which thread runs the work, the limit of concurrent work for queries, whose turn it is, and the processor time
+//! of a job.
+//! Does not own: the work, and how many callers [`run`] has.
 //! Guarantee: on a single-threaded runtime all work runs in place. Only tests and simulations compute on one, and they
 //! have to be reproducible.
 
@@ -8,6 +9,7 @@ mod fair_queue;
 mod flow;
 mod query_threads;
 mod turns;
+mod work_budget;
 
 use std::future;
 use std::panic::resume_unwind;
@@ -18,6 +20,7 @@ use tokio::task::spawn_blocking;
 pub use flow::Flow;
 pub use query_threads::{ANY_SIZE, ComputeStopped, ComputeThreads, run_for_query, thread_nanos};
 pub use turns::{TooManyWait, Turn, Turns};
+pub use work_budget::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
 
 /// Runs work on a thread of its own. It runs to its end even if the caller is dropped. Within a query, that is a
 /// [`Flow`], the work takes its turn on the threads of queries, see [`run_for_query`].
