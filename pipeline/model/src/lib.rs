@@ -1,5 +1,5 @@
-//! The vocabulary of Vivace: ids, offsets, tenants and their limits, the clock, work budgets, partitioning, columns of
-//! spans, the tree of a trace.
+//! The vocabulary of Vivace: ids, offsets, tenants and their limits, the clock, partitioning, columns of spans, the
+//! tree of a trace.
 //! Owns: types that all crates share, and the rules that make their values valid.
 //! Does not own: any I/O, anything async, any message format.
 
@@ -24,7 +24,6 @@ mod sharding;
 pub mod span_tree;
 mod tenant;
 mod tenant_limits;
-mod work_budget;
 
 pub use backoff::Backoff;
 pub use block::BlockId;
@@ -52,7 +51,7 @@ pub use tenant_limits::{
     MatchingTraces, QueryLimits, QueryOverrides, RateStrategy, RetentionLimits, RetentionOverrides,
     SlowTraces, TenantLimits,
 };
-pub use work_budget::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
+pub use vivace_compute::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
 
 /// Used by the expansion of [`settings!`] in other crates.
 #[doc(hidden)]
