@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use tokio::time::Instant;
-use vivace_block::{DuplicateFilter, OpenBlock};
+use vivace_block::{BlockConfig, DuplicateFilter};
 use vivace_ledger::Fingerprint;
 use vivace_log::Record;
 use vivace_model::{Offset, Sharding, TenantId};
@@ -17,7 +17,7 @@ use crate::error::BuildError;
 use crate::fail_points::{DECODING, ENCODING, SEALING};
 use crate::metrics::RejectReason;
 use crate::rejected::{RejectedRecord, shorten};
-use crate::segment::{Content, Rows, Segment};
+use crate::segment::{Content, Segment};
 
 /// Quarantined records, with the reasons.
 pub type Poison = BTreeMap<Offset, String>;
@@ -100,6 +100,26 @@ fn decode_all(
     segment.measure(&segment.content.read());
 }
 
+/// As [`decode`], for a segment that is only queried and never stored: what is rejected is just left out, and nothing
+/// is counted. The log has no further record below `end`. CPU-bound.
+pub(crate) fn decode_for_queries(
+    segment: &Segment,
+    records: &[Record],
+    end: Offset,
+    seen: &mut DuplicateFilter,
+) {
+    let (mut content, config) = (segment.content.write(), BlockConfig::default());
+    content.changing = true;
+    for record in records {
+        if let Ok(tenant) = TenantId::of_record(record.header(TenantId::HEADER)) {
+            content.append(&tenant, record, &config, seen);
+        }
+    }
+    content.changing = false;
+    content.end = end;
+    segment.measure(&content);
+}
+
 fn rejected_whole(record: &Record, class: RejectReason, reason: String) -> RejectedRecord {
     let (offset, value) = (record.offset, record.value.clone());
     RejectedRecord { offset, class, reason, spans: 0, tenant: tenant_of(record), value }
@@ -129,16 +149,8 @@ fn append(
     record: &Record,
     seen: &mut DuplicateFilter,
 ) -> Vec<RejectedRecord> {
-    let rows = content.tenants.entry(tenant.clone());
-    let rows = rows
-        .or_insert_with_key(|tenant| Rows::Open(Box::new(OpenBlock::new(tenant.clone(), &builder.block))));
-    let Rows::Open(block) = rows else {
-        unreachable!("only the open segment grows, and its blocks are open")
-    };
-    let appended = block.append(&record.value, seen);
-    if block.is_empty() {
-        content.tenants.remove(&tenant);
-    } else {
+    let appended = content.append(&tenant, record, &builder.block, seen);
+    if content.tenants.contains_key(&tenant) {
         let sharding = sharding_of(record);
         content.shardings.entry(tenant).and_modify(|known| *known = known.or(sharding)).or_insert(sharding);
     }

@@ -1,11 +1,14 @@
-//! Builds the blocks of a partition from its records:
+//! Builds the blocks of a partition from its records, and answers queries from them meanwhile:
 //!
 //! ```text
 //! records ─ decode ─► Segment, FrozenSet ─ seal ─► SealedSet ─ upload ─► StoredSet ─ list ─► ListedSet ─► commit
+//!                        │
+//!                        └─► RecentBuffer ─► RecentData ─► answers
 //! ```
 //!
-//! Each step is in the file of its name. Ingesters use them all; a replay lists the stored sets in an entry of its own.
-//! Owns: the steps and their retries, rejected records, where work on a partition starts.
+//! Each step is in the file of its name; [`FrozenSet::store`] seals and uploads. Ingesters use them all; a replay lists
+//! the stored sets in an entry of its own.
+//! Owns: the steps and their retries, rejected records, where work on a partition starts, recent data (`recent`).
 //! Does not own: which records make a set, what to do about a failure (the callers), columns and Parquet (the block),
 //! the rules of the chain (the ledger).
 //! Guarantee: a ledger entry names only stored blocks, and rejected records that are on their topic. Only a set that an
@@ -15,11 +18,12 @@ mod builder;
 mod decode;
 mod error;
 pub mod fail_points;
+mod frozen;
 mod history;
 mod list;
-mod memory;
 mod metrics;
 mod range_reader;
+mod recent;
 mod rejected;
 mod retry;
 mod seal;
@@ -30,13 +34,16 @@ mod upload;
 pub use builder::{BlockBuilder, Dependencies, RetryObserver};
 pub use decode::{Poison, decode, fingerprint};
 pub use error::{BuildError, FailedSet, SetError};
+pub use frozen::FrozenSet;
 pub use history::{TopicMatch, compare_topic};
 pub use list::{ListedSet, hint};
 pub use metrics::{Metrics, RejectReason};
 pub use range_reader::RangeReader;
+pub use recent::{
+    BufferMemory, Follower, RecentBuffer, RecentBuffers, RecentCounters, RecentData, RecentStore, Serving,
+};
 pub use rejected::{REJECTED_PARTITION, shorten};
 pub use retry::Backoff;
-pub use seal::FrozenSet;
-pub use segment::{Content, Rows, Segment};
+pub use segment::{Content, Segment};
 pub use start::find_start;
 pub use upload::StoredSet;

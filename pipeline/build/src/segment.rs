@@ -3,13 +3,15 @@
 //! segment at any time.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::RwLock;
 use tokio::time::Instant;
-use vivace_block::{OpenBlock, SealedBlock};
+use vivace_block::{Appended, BlockConfig, DuplicateFilter, OpenBlock, SealedBlock};
 use vivace_ledger::Fingerprint;
+use vivace_log::Record;
 use vivace_model::{Offset, OffsetRange, Sharding, TenantId};
 
 use crate::error::FailedSet;
@@ -17,17 +19,38 @@ use crate::rejected::RejectedRecord;
 
 /// The spans of one tenant in a segment.
 #[derive(Debug)]
-pub enum Rows {
+pub(crate) enum Rows {
     /// Still growing, or waiting to be sealed.
-    Open(Box<OpenBlock>),
+    Open(Box<OpenRows>),
     /// Sorted.
     Sealed(Arc<SealedBlock>),
+}
+
+/// Spans in the order of their records.
+#[derive(Debug)]
+pub(crate) struct OpenRows {
+    pub(crate) block: OpenBlock,
+    /// The offset of each record, and its first row.
+    records: Vec<(Offset, usize)>,
+}
+
+impl OpenRows {
+    /// The rows of the records at these offsets.
+    pub(crate) fn of(&self, offsets: OffsetRange) -> Range<usize> {
+        let first_row = |from| {
+            let record = self.records.partition_point(|(offset, _)| *offset < from);
+            self.records.get(record).map_or(self.block.rows(), |(_, row)| *row)
+        };
+        first_row(offsets.start)..first_row(offsets.end)
+    }
 }
 
 impl Rows {
     fn memory_bytes(&self) -> usize {
         match self {
-            Self::Open(block) => block.memory_bytes(),
+            Self::Open(rows) => {
+                rows.block.memory_bytes() + rows.records.capacity() * size_of::<(Offset, usize)>()
+            }
             Self::Sealed(block) => block.memory_bytes(),
         }
     }
@@ -45,11 +68,11 @@ pub struct Content {
     /// The last of these.
     pub(crate) last_record: Offset,
     /// True during a change. A reader that sees it under the lock knows that the change panicked.
-    pub changing: bool,
+    pub(crate) changing: bool,
     /// Steps at which a test makes this segment fail.
     pub(crate) injected_failures: InjectedFailures,
     /// Spans by tenant.
-    pub tenants: BTreeMap<TenantId, Rows>,
+    pub(crate) tenants: BTreeMap<TenantId, Rows>,
     /// How the records of each tenant were sharded over partitions.
     pub(crate) shardings: BTreeMap<TenantId, Sharding>,
     /// Rejected records, or spans of them, until they are on their topic.
@@ -88,10 +111,37 @@ impl Content {
     #[must_use]
     pub fn rows(&self) -> usize {
         let rows = self.tenants.values().map(|rows| match rows {
-            Rows::Open(block) => block.rows(),
+            Rows::Open(rows) => rows.block.rows(),
             Rows::Sealed(block) => usize::try_from(block.stats.rows).unwrap_or(usize::MAX),
         });
         rows.sum()
+    }
+
+    /// The number of tenants that have spans.
+    #[must_use]
+    pub fn tenant_count(&self) -> usize {
+        self.tenants.len()
+    }
+
+    /// Adds the spans of a record, but for invalid ones and those in `seen`. CPU-bound.
+    pub(crate) fn append(
+        &mut self,
+        tenant: &TenantId,
+        record: &Record,
+        config: &BlockConfig,
+        seen: &mut DuplicateFilter,
+    ) -> Appended {
+        let empty = || OpenRows { block: OpenBlock::new(tenant.clone(), config), records: Vec::new() };
+        let rows = self.tenants.entry(tenant.clone()).or_insert_with(|| Rows::Open(Box::new(empty())));
+        let Rows::Open(rows) = rows else {
+            unreachable!("only the open segment grows, and its blocks are open")
+        };
+        rows.records.push((record.offset, rows.block.rows()));
+        let appended = rows.block.append(&record.value, seen);
+        if rows.block.is_empty() {
+            self.tenants.remove(tenant);
+        }
+        appended
     }
 }
 

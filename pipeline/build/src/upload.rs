@@ -13,13 +13,13 @@ use object_store::{ObjectStoreExt, PutPayload};
 use tokio::time::{Instant, timeout};
 use vivace_block::{Description, SealedBlock, write_block};
 use vivace_ledger::{BlockMeta, PartitionState, Rejected};
-use vivace_model::{BlockId, ErrorKind, OffsetRange, Partition, Sharding, TenantId};
+use vivace_model::{BlockId, OffsetRange, Partition, Sharding, TenantId};
 
 use crate::builder::BlockBuilder;
-use crate::error::{BuildError, SetError};
+use crate::error::BuildError;
 use crate::metrics::observe;
 use crate::retry::Backoff;
-use crate::seal::{FrozenSet, SealedSet};
+use crate::seal::SealedSet;
 use crate::segment::Segment;
 use crate::{fail_points, rejected};
 
@@ -39,38 +39,12 @@ pub struct StoredSet {
     pub rejected: Vec<Rejected>,
 }
 
-impl FrozenSet {
-    /// Seals and uploads the set. `state` is the one of the chain that the blocks are for. `sealed` is called when the
-    /// open columns are freed.
-    ///
-    /// # Errors
-    /// [`BuildError::Set`] if that fails although log and store answer: one of the records may be the cause.
-    pub async fn store(
+impl SealedSet {
+    pub(crate) async fn upload(
         self,
         builder: &BlockBuilder,
         state: &PartitionState,
-        sealed: impl FnOnce() + Send,
     ) -> Result<StoredSet, BuildError> {
-        let segment = Arc::clone(&self.segment);
-        let steps = async {
-            let set = self.seal(builder).await;
-            sealed();
-            fail_points::SEALED.pass().await?;
-            set.upload(builder, state).await
-        };
-        let source = match vivace_runtime::caught(steps).await {
-            Ok(Err(BuildError::Block { source, .. })) if source.kind() == ErrorKind::Corrupt => {
-                SetError::Block(source)
-            }
-            Ok(made) => return made,
-            Err(panicked) => SetError::Panicked(panicked),
-        };
-        Err(BuildError::Set { set: segment.failed(), source })
-    }
-}
-
-impl SealedSet {
-    async fn upload(self, builder: &BlockBuilder, state: &PartitionState) -> Result<StoredSet, BuildError> {
         let started = Instant::now();
         let Self { segment, offsets, blocks, memory } = self;
         let shardings = segment.content.read().shardings.clone();

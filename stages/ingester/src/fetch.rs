@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 use vivace_block::DuplicateFilter;
-use vivace_build::{Backoff, BuildError, Content, FrozenSet, Poison, decode};
+use vivace_build::{Backoff, BufferMemory, BuildError, Content, FrozenSet, Poison, RecentBuffer, decode};
 use vivace_log::{LogError, Reader, Record};
 use vivace_model::{ErrorKind, Partition};
 
@@ -20,7 +20,6 @@ use crate::fail_points;
 use crate::memory_budget::{PartitionMemory, Pressure};
 use crate::metrics::SealCause;
 use crate::quarantine::SetLimit;
-use crate::recent_buffer::{Memory, RecentBuffer};
 use crate::shared::Shared;
 use crate::store::WaitingSet;
 
@@ -195,7 +194,7 @@ impl Fetcher {
             Some(SealCause::Rows)
         } else if bytes >= memory_max.min(self.shared.budget.set_bytes_max()) {
             Some(SealCause::Memory)
-        } else if content.tenants.len() >= TENANTS_MAX {
+        } else if content.tenant_count() >= TENANTS_MAX {
             Some(SealCause::Tenants)
         } else if opened.elapsed() >= self.shared.config.block_age_max {
             Some(SealCause::Age)
@@ -272,7 +271,7 @@ impl Fetcher {
         self.shared.metrics().set_memory(self.partition, memory.total - memory.listed, memory.listed);
     }
 
-    fn report(&mut self) -> Memory {
+    fn report(&mut self) -> BufferMemory {
         let memory = self.buffer.memory_bytes();
         let seen = self.seen.as_ref().map_or(0, DuplicateFilter::memory_bytes);
         self.memory.set(memory.total + seen);

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use tracing::{info, warn};
-use vivace_build::{BuildError, RangeReader, fingerprint};
+use vivace_build::{BuildError, RangeReader, RecentBuffer, fingerprint};
 use vivace_model::{OffsetRange, Partition, causes};
 
-use crate::recent_buffer::RecentBuffer;
 use crate::shared::Shared;
 
 /// How long the log has to show that it has the records.

@@ -1,12 +1,12 @@
 //! The ingester turns the records of its partitions into blocks, and serves recent data until it is in a View.
-//! Owns: membership of the consumer group, one pipeline per assigned partition, when a segment is stored, recent data
-//! and its memory budget, the search for records that cannot be stored, the status.
-//! Does not own: the steps from a record to a listed block (`vivace_build`), the log, the gRPC server.
+//! Owns: membership of the consumer group, one pipeline per assigned partition, when a segment is stored, the memory
+//! budget of recent data, the search for records that cannot be stored, the status.
+//! Does not own: the steps from a record to a listed block, and answers from recent data (`vivace_build`); the log, the
+//! gRPC server.
 //! Guarantee: a record is in the blocks of one ledger entry, or named there as rejected or lost, even after crashes and
 //! while two ingesters believe to own its partition. An offset is committed only after every earlier span is queryable.
 //! Memory is bounded.
 
-mod compute;
 mod config;
 mod error;
 mod fail_points;
@@ -17,10 +17,6 @@ mod memory_budget;
 mod metrics;
 mod pipeline;
 mod quarantine;
-mod recent;
-mod recent_buffer;
-mod recent_columns;
-mod recent_parts;
 mod shared;
 mod status;
 mod store;
@@ -34,7 +30,8 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 use vivace_block::BlockConfig;
-use vivace_build::BlockBuilder;
+pub use vivace_build::RecentData;
+use vivace_build::{BlockBuilder, RecentBuffers, RecentCounters, RecentStore};
 use vivace_log::{Commits, TopicsConfig};
 use vivace_model::Partition;
 pub use vivace_model::Random;
@@ -44,11 +41,9 @@ pub use config::Config;
 pub use error::IngesterError;
 pub use fail_points::FAIL_POINTS;
 pub use metrics::Metrics;
-pub use recent::RecentData;
 pub use shared::Dependencies;
 
 use crate::memory_budget::MemoryBudget;
-use crate::recent_buffer::RecentBuffers;
 use crate::shared::{Retries, Shared};
 use crate::status::Status;
 
@@ -104,7 +99,19 @@ impl Ingester {
     /// ended, and is empty then.
     #[must_use]
     pub fn recent(&self) -> Arc<RecentData> {
-        Arc::new(RecentData::new(Arc::clone(&self.shared)))
+        let Shared { buffers, config, dependencies: Dependencies { memory, metrics, .. }, .. } =
+            &*self.shared;
+        let store = RecentStore::Owned {
+            buffers: buffers.clone(),
+            memory: Arc::clone(memory),
+            cpu_max: config.answer_cpu_max,
+        };
+        let counters = RecentCounters {
+            requests: metrics.recent_requests.clone(),
+            refused: metrics.recent_refused.clone(),
+            panics: metrics.panics.clone(),
+        };
+        Arc::new(RecentData::new(store, counters))
     }
 
     /// The name under which this ingester announces what it owns.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, warn};
-use vivace_build::{Backoff, BuildError, SetError, find_start};
+use vivace_build::{Backoff, BuildError, RecentBuffer, SetError, find_start};
 use vivace_log::StopSignal;
 use vivace_model::{ErrorKind, Offset, Partition, causes};
 use vivace_runtime::caught;
@@ -16,7 +16,6 @@ use vivace_runtime::caught;
 use crate::fetch::{FetchEnd, Fetcher};
 use crate::handover::hand_over;
 use crate::quarantine::Quarantine;
-use crate::recent_buffer::RecentBuffer;
 use crate::shared::Shared;
 use crate::store::Storer;
 use crate::upkeep::Upkeep;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use tracing::{debug, warn};
-use vivace_build::{BlockBuilder, RetryObserver};
+use vivace_build::{BlockBuilder, RecentBuffers, RetryObserver};
 use vivace_log::{Commits, SharedLog, TopicsConfig};
 use vivace_memory::Governor;
 use vivace_model::{Clock, Partition, Random, causes};
@@ -13,7 +13,6 @@ use vivace_model::{Clock, Partition, Random, causes};
 use crate::config::Config;
 use crate::memory_budget::MemoryBudget;
 use crate::metrics::Metrics;
-use crate::recent_buffer::RecentBuffers;
 use crate::status::Status;
 
 /// Dependencies of an ingester. Tests can replace all of them.

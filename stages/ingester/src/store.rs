@@ -9,11 +9,10 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
-use vivace_build::{BuildError, FrozenSet, ListedSet, hint};
+use vivace_build::{BuildError, FrozenSet, ListedSet, RecentBuffer, hint};
 use vivace_ledger::{Chain, LedgerError, PartitionState};
 use vivace_model::{Partition, causes};
 
-use crate::recent_buffer::RecentBuffer;
 use crate::shared::Shared;
 
 /// Shortest interval between checks of the chain that readers trigger.

@@ -6,12 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
-use vivace_build::Backoff;
+use vivace_build::{Backoff, RecentBuffer};
 use vivace_log::NewRecord;
 use vivace_model::{Offset, Partition, UnixNanos, causes};
 use vivace_proto::owners::Owner;
 
-use crate::recent_buffer::RecentBuffer;
 use crate::shared::Shared;
 
 /// Interval of ownership announcements. Repeating them corrects what an ingester wrote that had lost the partition

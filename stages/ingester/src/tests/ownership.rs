@@ -1,3 +1,5 @@
+//! Crashes, lost partitions, other writers of the ledger, and gaps in the topic.
+
 use std::time::Duration;
 
 use tonic::Code;

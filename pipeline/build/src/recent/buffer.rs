@@ -11,13 +11,14 @@ use std::time::Duration;
 use parking_lot::RwLock;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use vivace_build::Segment;
 use vivace_ledger::Fingerprint;
 use vivace_model::{Offset, Partition};
 
+use crate::segment::Segment;
+
 /// Why a request for recent data is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NotBuffered {
+pub(super) enum NotBuffered {
     #[error("offset {requested} is older than the recent data, which begins at {oldest}")]
     TooOld { requested: Offset, oldest: Offset },
     #[error("offset {requested} is no segment boundary of the recent data, which ends at {consumed}")]
@@ -43,7 +44,7 @@ impl Buffered {
 
 /// The recent data of one partition.
 #[derive(Debug)]
-pub(crate) struct RecentBuffer {
+pub struct RecentBuffer {
     /// Oldest first; each starts where the one before ends; the last is open. Never empty.
     segments: RwLock<VecDeque<Buffered>>,
     /// The incarnation of the topic that the offsets belong to.
@@ -56,7 +57,7 @@ pub(crate) struct RecentBuffer {
 
 impl RecentBuffer {
     /// An empty buffer that begins at `start`.
-    pub(crate) fn new(start: Offset, incarnation: u32) -> Arc<Self> {
+    pub fn new(start: Offset, incarnation: u32) -> Arc<Self> {
         Arc::new(Self {
             incarnation,
             segments: RwLock::new([Buffered::new(start)].into()),
@@ -67,7 +68,7 @@ impl RecentBuffer {
 
     /// The segments with exactly the records from `offset` on. The last one may still grow: its `end`, read together
     /// with its rows, says how far the answer goes.
-    pub(crate) fn snapshot(
+    pub(super) fn snapshot(
         &self,
         offset: Offset,
         incarnation: Option<u32>,
@@ -96,18 +97,23 @@ impl RecentBuffer {
         }
     }
 
+    /// All segments, oldest first.
+    pub(super) fn segments(&self) -> Vec<Arc<Segment>> {
+        self.segments.read().iter().map(|buffered| Arc::clone(&buffered.segment)).collect()
+    }
+
     /// Waits until a reader is refused. Cancel-safe.
-    pub(crate) async fn suspected_stale(&self) {
+    pub async fn suspected_stale(&self) {
         self.maybe_stale.notified().await;
     }
 
     /// The open segment.
-    pub(crate) fn open(&self) -> Arc<Segment> {
+    pub fn open(&self) -> Arc<Segment> {
         Arc::clone(&self.segments.read().back().expect("there is always an open segment").segment)
     }
 
     /// The newest record, unless the ledger has it.
-    pub(crate) fn last_unlisted(&self) -> Option<(Offset, Fingerprint)> {
+    pub fn last_unlisted(&self) -> Option<(Offset, Fingerprint)> {
         let segments = self.segments.read();
         segments
             .iter()
@@ -120,7 +126,7 @@ impl RecentBuffer {
     ///
     /// # Panics
     /// If the open segment holds no offset: two segments would start at one boundary.
-    pub(crate) fn freeze(&self) -> Arc<Segment> {
+    pub fn freeze(&self) -> Arc<Segment> {
         let mut segments = self.segments.write();
         let frozen = Arc::clone(&segments.back().expect("there is always an open segment").segment);
         let offsets = frozen.offsets();
@@ -133,7 +139,7 @@ impl RecentBuffer {
     ///
     /// # Panics
     /// If it was noted before.
-    pub(crate) fn listed(&self, segment: &Segment) {
+    pub fn listed(&self, segment: &Segment) {
         let segments = self.segments.read();
         let buffered = segments.iter().find(|buffered| buffered.segment.start() == segment.start());
         let noted = buffered.is_some_and(|buffered| buffered.listed.set(Instant::now()).is_ok());
@@ -142,17 +148,17 @@ impl RecentBuffer {
     }
 
     /// Notes that the memory of a segment has changed.
-    pub(crate) fn sealed(&self) {
+    pub fn sealed(&self) {
         self.stored.notify_one();
     }
 
     /// Waits until a segment was sealed or listed. Cancel-safe. Supports a single waiter.
-    pub(crate) async fn stored(&self) {
+    pub async fn stored(&self) {
         self.stored.notified().await;
     }
 
     /// Evicts the oldest segment if it was listed at least `retention` ago. Returns whether it did.
-    pub(crate) fn evict(&self, retention: Duration) -> bool {
+    pub fn evict(&self, retention: Duration) -> bool {
         let mut segments = self.segments.write();
         let oldest = segments.front().and_then(|oldest| oldest.listed.get());
         let due = oldest.is_some_and(|listed| listed.elapsed() >= retention);
@@ -163,13 +169,13 @@ impl RecentBuffer {
     }
 
     /// When [`evict`](Self::evict) has work to do; `None` while no segment is listed.
-    pub(crate) fn evict_at(&self, retention: Duration) -> Option<Instant> {
+    pub fn evict_at(&self, retention: Duration) -> Option<Instant> {
         self.segments.read().front()?.listed.get().map(|listed| *listed + retention)
     }
 
     /// Memory of all segments, and of the listed ones among them.
-    pub(crate) fn memory_bytes(&self) -> Memory {
-        let mut memory = Memory::default();
+    pub fn memory_bytes(&self) -> BufferMemory {
+        let mut memory = BufferMemory::default();
         for buffered in self.segments.read().iter() {
             let bytes = buffered.segment.memory_bytes();
             memory.total += bytes;
@@ -183,36 +189,37 @@ impl RecentBuffer {
 
 /// Memory of the recent data of a partition, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Memory {
-    pub(crate) total: usize,
+pub struct BufferMemory {
+    /// All segments.
+    pub total: usize,
     /// The part that can be evicted now.
-    pub(crate) listed: usize,
+    pub listed: usize,
 }
 
-/// The recent data of all partitions that this ingester serves.
+/// The recent data of all partitions that an ingester serves.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RecentBuffers(Arc<RwLock<BTreeMap<Partition, Arc<RecentBuffer>>>>);
+pub struct RecentBuffers(Arc<RwLock<BTreeMap<Partition, Arc<RecentBuffer>>>>);
 
 impl RecentBuffers {
-    pub(crate) fn get(&self, partition: Partition) -> Option<Arc<RecentBuffer>> {
+    pub(super) fn get(&self, partition: Partition) -> Option<Arc<RecentBuffer>> {
         self.0.read().get(&partition).map(Arc::clone)
     }
 
     /// Serves the partition until the guard is dropped.
-    pub(crate) fn serve(&self, partition: Partition, buffer: &Arc<RecentBuffer>) -> Serving {
+    pub fn serve(&self, partition: Partition, buffer: &Arc<RecentBuffer>) -> Serving {
         self.0.write().insert(partition, Arc::clone(buffer));
         Serving { buffers: self.clone(), partition, buffer: Arc::clone(buffer), keep_serving: false }
     }
 
     /// Stops serving the partition.
-    pub(crate) fn remove(&self, partition: Partition) {
+    pub fn remove(&self, partition: Partition) {
         self.0.write().remove(&partition);
     }
 }
 
 /// Serves a partition while it exists.
 #[derive(Debug)]
-pub(crate) struct Serving {
+pub struct Serving {
     buffers: RecentBuffers,
     partition: Partition,
     buffer: Arc<RecentBuffer>,
@@ -221,7 +228,7 @@ pub(crate) struct Serving {
 
 impl Serving {
     /// Keeps serving until [`RecentBuffers::remove`] although ingest has ended. Readers get later records from the log.
-    pub(crate) fn keep(mut self) {
+    pub fn keep(mut self) {
         self.keep_serving = true;
     }
 }
@@ -279,7 +286,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn listed_pieces_stay_for_the_retention_and_go_in_order() {
+    async fn listed_segments_stay_for_the_retention_and_go_in_order() {
         let retention = Duration::from_secs(30);
         let buffer = RecentBuffer::new(Offset(0), 0);
         consume(&buffer, 3);
