@@ -17,7 +17,6 @@ mod far_blocks;
 mod filter_batch;
 mod full_traces;
 mod indexed_unit;
-mod recent_search;
 mod scan_unit;
 mod slowest_traces;
 mod tag_names;
@@ -26,7 +25,7 @@ mod trace_summaries;
 use std::sync::Arc;
 
 use futures::stream::{self, BoxStream};
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use parking_lot::Mutex;
 use vivace_block::BlockReader;
 use vivace_compute::Turns;
@@ -38,7 +37,6 @@ use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
 use self::candidates::Sources;
 use self::evaluation::{Evaluation, SearchedUnit, Task};
 pub(crate) use self::far_blocks::FarBlocks;
-pub(crate) use self::recent_search::needs_spans_once;
 pub(crate) use self::scan_unit::{Block, ScanUnit};
 use crate::job_memory::JobMemory;
 use crate::{Config, JobError};
@@ -70,6 +68,15 @@ impl Search<'_> {
     pub(crate) fn begin(&self) -> SearchState {
         let (evaluation, collector) = self.evaluation(&self.plan);
         SearchState { evaluation, collector, recent: Vec::new() }
+    }
+
+    /// Searches one unit by itself.
+    pub(crate) async fn add(&self, state: SearchState, unit: ScanUnit) -> Result<SearchState, JobError> {
+        let SearchState { evaluation, collector, recent } = state;
+        let tasks = stream::iter([Ok(Task::all_of(unit))]).boxed();
+        // Boxed, as it is deep within the futures of the job.
+        let collector = evaluation.run(collector, tasks).boxed().await?;
+        Ok(SearchState { evaluation, collector, recent })
     }
 
     /// Searches kept recent data, and the blocks.
