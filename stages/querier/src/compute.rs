@@ -1,4 +1,4 @@
-//! Where CPU-heavy steps of jobs run.
+//! CPU-heavy steps of jobs: [`WorkBudget::run`] with their type of error, which `?` could not infer, and their size.
 
 use arrow::array::{Array, RecordBatch};
 use vivace_compute::ANY_SIZE;
@@ -24,13 +24,7 @@ pub(crate) async fn compute_over<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> Result<T, JobError> + Send + 'static,
 ) -> Result<T, JobError> {
-    let budget = budget.clone();
-    let metered = move || {
-        let meter = budget.meter();
-        meter.check()?;
-        work()
-    };
-    vivace_compute::run_for_query(bytes, metered).await.unwrap_or(Err(JobError::Stopped))
+    budget.run(bytes, work).await
 }
 
 /// About how many bytes evaluating a query on a batch goes through. Dictionaries count in full: a filter may test each

@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 use vivace_block::BlockError;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
-use vivace_model::{ErrorKind, Offset, Partition, WorkEnd, causes};
+use vivace_model::{ErrorKind, Partition, WorkEnd, causes};
 use vivace_proto::internal::BLOCK_METADATA;
 use vivace_runtime::{Injected, Panicked};
 use vivace_traceql::EvalError;
@@ -40,14 +40,6 @@ pub enum JobError {
         /// What the owner said.
         message: String,
     },
-    /// The View of the caller is too old: the log no longer has the records after its end.
-    #[error("partition {partition}: the log no longer holds offset {offset}")]
-    Truncated {
-        /// The partition.
-        partition: Partition,
-        /// The requested offset.
-        offset: Offset,
-    },
     /// A block cannot be read.
     #[error("failed to read block {path}")]
     Block {
@@ -56,7 +48,7 @@ pub enum JobError {
         /// The cause.
         source: BlockError,
     },
-    /// The log cannot be read.
+    /// The end of the log cannot be read.
     #[error("failed to read the log of partition {partition}")]
     Log {
         /// The partition.
@@ -72,18 +64,10 @@ pub enum JobError {
         /// The partition.
         partition: Partition,
     },
-    /// The log returns no records although it must have some.
-    #[error("the log of partition {partition} returns no records from offset {offset} on")]
-    LogSilent {
-        /// The partition.
-        partition: Partition,
-        /// The next offset.
-        offset: Offset,
-    },
     /// The query is invalid, or the spans are malformed.
     #[error(transparent)]
     Search(EvalError),
-    /// The columns that an owner sent cannot be read.
+    /// The columns of recent data cannot be read.
     #[error("columns of recent data cannot be read: {0}")]
     Recent(String),
     /// The search needs more recent data than allowed.
@@ -109,15 +93,22 @@ pub enum JobError {
         /// The limit.
         cpu_max: Duration,
     },
-    /// The owner needs more processor time than allowed.
-    #[error("{0}")]
-    OwnerOutOfTime(String),
-    /// The owner rejects the query as invalid.
-    #[error("{0}")]
-    OwnerRefused(String),
-    /// The owner has no memory for the answer.
-    #[error("{0}")]
-    OwnerBusy(String),
+    /// The owner refuses the query, and any other source would, too.
+    #[error("{message}")]
+    Owner {
+        /// Its code, which the job passes on.
+        code: Code,
+        /// What the owner said.
+        message: String,
+    },
+    /// Recent data cannot be answered from the log.
+    #[error("{message}")]
+    Tail {
+        /// Its code, which the job passes on.
+        code: Code,
+        /// Why not.
+        message: String,
+    },
     /// Injected by a test.
     #[error(transparent)]
     Injected(#[from] Injected),
@@ -139,25 +130,24 @@ impl JobError {
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         match self {
-            Self::Invalid(_)
-            | Self::UnknownKind
-            | Self::TooMuch { .. }
-            | Self::OutOfTime { .. }
-            | Self::OwnerOutOfTime(_)
-            | Self::OwnerRefused(_) => ErrorKind::Invalid,
+            Self::Invalid(_) | Self::UnknownKind | Self::TooMuch { .. } | Self::OutOfTime { .. } => {
+                ErrorKind::Invalid
+            }
+            Self::Owner { code, .. } | Self::Tail { code, .. } => match code {
+                Code::InvalidArgument | Code::OutOfRange => ErrorKind::Invalid,
+                Code::FailedPrecondition => ErrorKind::Fenced,
+                Code::Internal | Code::DataLoss => ErrorKind::Corrupt,
+                _ => ErrorKind::Unavailable,
+            },
             Self::Memory(short) => short.kind(),
             Self::Search(source) => source.kind(),
             Self::Recent(_) | Self::Panicked { .. } => ErrorKind::Corrupt,
-            Self::BlockGone { .. } | Self::NoBoundary { .. } | Self::Truncated { .. } => ErrorKind::Fenced,
+            Self::BlockGone { .. } | Self::NoBoundary { .. } => ErrorKind::Fenced,
             Self::Block { source, .. } => source.kind(),
             Self::Log { source, .. } => source.kind(),
-            Self::Busy
-            | Self::Waited(_)
-            | Self::OwnerBusy(_)
-            | Self::NoEnd { .. }
-            | Self::LogSilent { .. }
-            | Self::Injected(_)
-            | Self::Stopped => ErrorKind::Unavailable,
+            Self::Busy | Self::Waited(_) | Self::NoEnd { .. } | Self::Injected(_) | Self::Stopped => {
+                ErrorKind::Unavailable
+            }
         }
     }
 
@@ -168,6 +158,14 @@ impl JobError {
             BlockError::Missing { .. } => Self::BlockGone { path },
             source => Self::Block { path, source },
         }
+    }
+
+    /// Whether the job may succeed with less recent data in memory at once.
+    pub(crate) const fn lacks_memory(&self) -> bool {
+        matches!(
+            self,
+            Self::TooMuch { .. } | Self::Memory(_) | Self::Tail { code: Code::ResourceExhausted, .. }
+        )
     }
 
     /// Whether this process is too old for the job or for a block. Another one may not be.
@@ -195,10 +193,12 @@ impl JobError {
             return Code::Unimplemented;
         }
         match (self, self.kind()) {
-            (Self::Busy | Self::Waited(_) | Self::OwnerBusy(_), _)
-            | (Self::Memory(_), ErrorKind::Unavailable) => Code::ResourceExhausted,
+            (Self::Owner { code, .. } | Self::Tail { code, .. }, _) => *code,
+            (Self::Busy | Self::Waited(_), _) | (Self::Memory(_), ErrorKind::Unavailable) => {
+                Code::ResourceExhausted
+            }
             (Self::TooMuch { .. } | Self::Memory(_) | Self::Search(EvalError::TooLarge(_)), _)
-            | (Self::OutOfTime { .. } | Self::OwnerOutOfTime(_), _) => Code::OutOfRange,
+            | (Self::OutOfTime { .. }, _) => Code::OutOfRange,
             (Self::Panicked { .. }, _) => Code::Internal,
             (_, ErrorKind::Invalid) => Code::InvalidArgument,
             (_, ErrorKind::Unavailable) => Code::Unavailable,

@@ -1,7 +1,28 @@
 //! Runs jobs: finds the spans of a trace, or the results of a search, in blocks and in recent data.
+//!
+//! The way of a search, by the modules that it passes:
+//!
+//! ```text
+//! SearchJob ─► querier: its turn, its processor time ─► jobs::search_job: the plan
+//!                                                          │
+//!                        ┌────────── recent data ──────────┴───── blocks ─────┐
+//!                        ▼                                                    ▼
+//! recent ─ batches ─► recent_rows: searches each at once, or keeps them    search: opens them
+//! asks the owner,        │ batches                                            │ row groups
+//! else the log           └─────────────────────────────┬──────────────────────┘
+//!                                                      ▼ scan units
+//!                   search: which units are read, for single spans or for full traces
+//!                                                      ▼
+//!                   search::evaluation: reads a unit, filters it, collects what matches
+//!                                                      ▼
+//!                   jobs::search_answer ─► SearchJobParts
+//! ```
+//!
+//! A lookup is shorter: `jobs::trace_job` fills a `jobs::trace_answer`, from `jobs::trace_in_blocks` or from `recent`.
+//!
 //! Owns: the table of partition owners, the fallback to the log if no owner answers, the limits of a job.
 //! Does not own: planning jobs, the View, assembling full traces (query-frontend); reading a block (vivace-block); the
-//! meaning of a query (vivace-traceql); recent data itself (ingester).
+//! meaning of a query (vivace-traceql); recent data itself (vivace-build).
 //! Guarantee: the answer of a job about recent data has every record from the requested offset up to the offset that it
 //! names, each once. That offset is not below the end of the log when the job began, if that end could be read.
 
@@ -16,6 +37,7 @@ mod metrics;
 mod panics;
 mod querier;
 mod recent;
+mod recent_rows;
 mod search;
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use tracing::{Instrument, debug, error, info_span};
 use vivace_block::BlockReader;
+use vivace_build::Follower;
 use vivace_compute::{Flow, Turn, Turns};
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
@@ -20,10 +21,10 @@ use vivace_proto::internal::{
 };
 use vivace_runtime::ReadinessCheck;
 
-use crate::jobs::{SearchAnswer, Searcher, TraceAnswer, TraceFinder};
+use crate::jobs::{SearchAnswer, SearchJobRunner, TraceAnswer, TraceJobRunner};
 use crate::metrics::JobKind;
 use crate::panics::catch_panics;
-use crate::recent::{Outages, Owners, Recent, Tails};
+use crate::recent::{Outages, Owners, RecentSources};
 use crate::{Config, JobError, Metrics, RecentServices, costs, fail_points};
 
 /// The dependencies of a querier.
@@ -45,8 +46,8 @@ pub struct Dependencies {
     pub metrics: Metrics,
 }
 
-/// The shared tails of the log get one N-th of the memory for recent data of searches.
-const TAILS_ONE_IN: usize = 2;
+/// Followed partitions get one N-th of the memory for recent data of searches.
+const FOLLOWED_ONE_IN: usize = 2;
 
 /// How long a job waits for its turn.
 const JOB_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -58,9 +59,9 @@ pub struct Querier(Arc<Inner>);
 struct Inner {
     config: Config,
     owners_topic: String,
-    recent: Recent,
-    finder: TraceFinder,
-    searcher: Searcher,
+    recent: RecentSources,
+    trace_jobs: TraceJobRunner,
+    search_jobs: SearchJobRunner,
     metrics: Metrics,
     /// Jobs that run. Tenants share them by the bytes that are read.
     turns: Turns,
@@ -82,27 +83,30 @@ impl Querier {
     /// A querier without a table of owners: [`Querier::run`] reads it.
     #[must_use]
     pub fn new(config: Config, dependencies: Dependencies) -> Self {
-        let recent = Recent {
+        let recent = RecentSources {
             config: config.clone(),
-            log: dependencies.log,
+            log: Arc::clone(&dependencies.log),
             topic: dependencies.spans_topic.clone(),
-            owners: Arc::new(Owners::new(dependencies.spans_topic)),
+            owners: Arc::new(Owners::new(dependencies.spans_topic.clone())),
             services: dependencies.recent,
             metrics: dependencies.metrics.clone(),
             outages: Outages::default(),
-            tails: Tails::new(
-                config.search_recent_bytes_max.as_usize() / TAILS_ONE_IN,
+            follower: Arc::new(Follower::new(
+                dependencies.log,
+                dependencies.spans_topic,
+                config.search_recent_bytes_max.as_usize() / FOLLOWED_ONE_IN,
                 Arc::clone(&dependencies.memory),
-            ),
+                dependencies.metrics.log_bytes.clone(),
+            )),
         };
         Self(Arc::new(Inner {
             owners_topic: dependencies.owners_topic,
-            finder: TraceFinder::new(
+            trace_jobs: TraceJobRunner::new(
                 Arc::clone(&dependencies.blocks),
                 config.clone(),
                 Arc::clone(&dependencies.memory),
             ),
-            searcher: Searcher::new(dependencies.blocks, config.clone(), dependencies.memory),
+            search_jobs: SearchJobRunner::new(dependencies.blocks, config.clone(), dependencies.memory),
             recent,
             metrics: dependencies.metrics,
             turns: Turns::new(config.jobs_max, config.jobs_waiting_max),
@@ -119,7 +123,7 @@ impl Querier {
         ready: ReadinessCheck,
         shutdown: CancellationToken,
     ) -> Result<(), std::convert::Infallible> {
-        let Recent { owners, log, tails, .. } = &self.0.recent;
+        let RecentSources { owners, log, follower, .. } = &self.0.recent;
         let follow = owners.follow(log, &self.0.owners_topic, &shutdown);
         let announce = async {
             owners.loaded().await;
@@ -129,7 +133,7 @@ impl Querier {
             tokio::select! {
                 biased;
                 () = shutdown.cancelled() => {}
-                ((), ()) = async { tokio::join!(announce, tails.expire()) } => {}
+                ((), ()) = async { tokio::join!(announce, follower.expire()) } => {}
             }
         };
         tokio::join!(follow, until_shutdown);
@@ -168,7 +172,7 @@ impl Querier {
         fail_points::STARTED.pass().await?;
         let budget = WorkBudget::new(self.0.config.job_cpu_max);
         let _waits = budget.cancel_on_drop();
-        let mut answer = self.0.finder.run(&self.0.recent, job, source, &budget).await?;
+        let mut answer = self.0.trace_jobs.run(&self.0.recent, job, source, &budget).await?;
         JobCosts::add(&mut answer.metrics.costs, costs::of_work(budget.used()));
         slot.turn.settle(answer.metrics.bytes_read);
         fail_points::ANSWERED.pass().await?;
@@ -181,7 +185,7 @@ impl Querier {
         fail_points::STARTED.pass().await?;
         let budget = WorkBudget::new(self.0.config.job_cpu_max);
         let _waits = budget.cancel_on_drop();
-        let mut answer = Box::pin(self.0.searcher.run(&self.0.recent, job, &budget)).await?;
+        let mut answer = Box::pin(self.0.search_jobs.run(&self.0.recent, job, &budget)).await?;
         JobCosts::add(&mut answer.metrics.costs, costs::of_work(budget.used()));
         slot.turn.settle(answer.metrics.bytes_read);
         fail_points::ANSWERED.pass().await?;

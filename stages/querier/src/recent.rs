@@ -1,12 +1,10 @@
 //! Jobs about recent data: every record of a partition from an offset on.
-//! Owns: the order of sources: the owner, a new owner, the log.
-//! Does not own: who owns a partition (`owners`), connections to ingesters (`services`).
+//! Owns: the order of sources: the owner, a new owner, the log. Each is a `Recent` service and gets the same request.
+//! Does not own: who owns a partition (`owners`), connections to ingesters (`services`), following the
+//! log and answering from it (vivace-build).
 //! Guarantee: an answer has every record from the requested offset up to its `through`, each once. `through` is not
 //! below the end of the log when the job began, unless the settings allow answers without that end.
 
-mod columns;
-mod kept_rows;
-mod log_tail;
 mod owners;
 mod services;
 mod trace;
@@ -15,23 +13,20 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Code, Status};
 use tracing::{Instrument, debug, info_span, warn};
+use vivace_build::{Follower, RecentCounters, RecentData, RecentStore};
 use vivace_log::SharedLog;
-use vivace_model::{ErrorKind, Offset, Partition};
+use vivace_model::{ErrorKind, Offset, Partition, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentService, RecentSource};
 
-pub(crate) use self::columns::{ColumnsQuery, RowSink};
-pub(crate) use self::kept_rows::{KeepRows, KeptRows};
-pub(crate) use self::log_tail::Tails;
-use self::log_tail::{PartitionLog, SegmentRange};
 pub(crate) use self::owners::Owners;
 pub use self::services::RecentServices;
-pub(crate) use self::trace::TraceQuery;
+pub(crate) use self::trace::RecentTraceQuery;
 use crate::metrics::{Metrics, RecentOutcome};
 use crate::{Config, JobError};
 
@@ -63,40 +58,40 @@ impl From<RecentSource> for RecentStart {
     }
 }
 
-/// A query for recent data: how to send it to an owner, and how to add parts of the owner's answer or records of the
-/// log to the result.
+/// A query for recent data: how to send it to a source, and how to add the parts of its answer to the result.
 pub(crate) trait RecentQuery: Sync {
-    /// One message of an owner's answer.
-    type Part: Send;
+    /// One message of a source's answer.
+    type Part: Send + 'static;
     /// The result.
     type Answer: Send;
 
     /// An empty result.
     fn empty(&self) -> Self::Answer;
 
-    /// Sends the query to an owner.
+    /// The processor time of the job.
+    fn budget(&self) -> &WorkBudget;
+
+    /// The most that the result takes of a trace.
+    fn trace_bytes_max(&self) -> usize {
+        usize::MAX
+    }
+
+    /// Sends the query to a source.
     fn send(
         &self,
-        owner: &RecentService,
+        source: &RecentService,
         from: RecentStart,
     ) -> impl Future<Output = Result<PartStream<Self::Part>, Status>> + Send;
 
     /// The offset below which the answer of this part is complete.
     fn through(part: &Self::Part) -> Offset;
 
-    /// Adds a part of an owner's answer; false if no more is needed.
+    /// Adds a part of a source's answer; false if no more is needed.
     fn add_part(
         &self,
         answer: Self::Answer,
         part: Self::Part,
     ) -> impl Future<Output = Result<(Self::Answer, bool), Status>> + Send;
-
-    /// Adds records of the log; false if no more is needed.
-    fn add_records(
-        &self,
-        answer: Self::Answer,
-        records: SegmentRange,
-    ) -> impl Future<Output = Result<(Self::Answer, bool), JobError>> + Send;
 }
 
 /// An answer, and the offset below which it is complete.
@@ -108,9 +103,9 @@ pub(crate) struct RecentAnswer<A> {
     is_done: bool,
 }
 
-/// Answers jobs about recent data.
+/// The sources of recent data.
 #[derive(Debug)]
-pub(crate) struct Recent {
+pub(crate) struct RecentSources {
     pub(crate) config: Config,
     pub(crate) log: SharedLog,
     pub(crate) topic: String,
@@ -119,11 +114,11 @@ pub(crate) struct Recent {
     pub(crate) metrics: Metrics,
     /// Partitions without an owner that answers.
     pub(crate) outages: Outages,
-    /// Records of the log, cached for those partitions.
-    pub(crate) tails: Tails,
+    /// Reads the log for those partitions, and for owners that are behind.
+    pub(crate) follower: Arc<Follower>,
 }
 
-impl Recent {
+impl RecentSources {
     pub(crate) async fn find<Q: RecentQuery>(
         &self,
         query: &Q,
@@ -188,17 +183,17 @@ impl Recent {
                         let message = status.message().to_owned();
                         return Err(JobError::NoBoundary { partition: from.partition, message });
                     }
-                    // The query is invalid; another owner would reject it, too.
-                    Err(status) if status.code() == Code::InvalidArgument => {
-                        return Err(JobError::OwnerRefused(status.message().to_owned()));
-                    }
-                    // Any other process would need as long.
-                    Err(status) if status.code() == Code::OutOfRange => {
-                        return Err(JobError::OwnerOutOfTime(status.message().to_owned()));
-                    }
-                    // Reading the log instead would take more memory, not less.
-                    Err(status) if status.code() == Code::ResourceExhausted => {
-                        return Err(JobError::OwnerBusy(status.message().to_owned()));
+                    // Another source would reject the query, too, or need as long. The log would take more memory.
+                    Err(status)
+                        if matches!(
+                            status.code(),
+                            Code::InvalidArgument | Code::OutOfRange | Code::ResourceExhausted
+                        ) =>
+                    {
+                        return Err(JobError::Owner {
+                            code: status.code(),
+                            message: status.message().to_owned(),
+                        });
                     }
                     // It does not know this kind of request: the log has the same data.
                     Err(status) if status.code() == Code::Unimplemented => return Ok(None),
@@ -228,17 +223,17 @@ impl Recent {
         let mut pause = CATCH_UP_PAUSE;
         loop {
             let deadline = Instant::now() + self.config.owner_timeout;
-            let mut stream = timeout_at(deadline, query.send(service, from)).await.map_err(exceeded)??;
-            let first = next_part(&mut stream).await?;
-            let first = first.ok_or_else(|| Status::internal("answer without any part"))?;
+            let parts = timeout_at(deadline, query.send(service, from)).await.map_err(exceeded)??;
+            let mut parts = in_time(parts);
+            let first = first_part(&mut parts).await?;
             let behind = end.is_some_and(|end| Q::through(&first) < end);
             if behind && Instant::now() + pause < retries_end {
-                drop(stream);
+                drop(parts);
                 tokio::time::sleep(pause).await;
                 pause *= 2;
                 continue;
             }
-            return collect(query, first, stream).await;
+            return collect(query, query.empty(), first, parts).await;
         }
     }
 
@@ -258,12 +253,13 @@ impl Recent {
                     .await
             }
             _ => {
-                self.tails.forget(from.partition);
+                self.follower.forget(from.partition);
                 Ok(RecentAnswer { answer, through, is_done })
             }
         }
     }
 
+    /// Adds the records up to `end` to the answer, from a service in this process that follows the log.
     async fn read_log<Q: RecentQuery>(
         &self,
         query: &Q,
@@ -271,12 +267,23 @@ impl Recent {
         end: Offset,
         answer: Q::Answer,
     ) -> Result<RecentAnswer<Q::Answer>, JobError> {
-        let RecentStart { partition, offset, incarnation, .. } = from;
-        let range = log_tail::range(offset, end);
-        let log = PartitionLog { log: &self.log, topic: &self.topic, partition, incarnation };
-        let (answer, bytes) = self.tails.read(log, range, query, answer).await?;
-        self.metrics.log_bytes.inc_by(bytes);
-        Ok(RecentAnswer { answer, through: range.end, is_done: true })
+        let store = RecentStore::Followed {
+            follower: Arc::clone(&self.follower),
+            end,
+            budget: query.budget().clone(),
+            trace_bytes_max: query.trace_bytes_max(),
+        };
+        let counters = RecentCounters { panics: self.metrics.panics.clone(), ..RecentCounters::default() };
+        let service: RecentService = Arc::new(RecentData::new(store, counters));
+        let read = async {
+            let mut parts = query.send(&service, from).await?;
+            collect(query, answer, first_part(&mut parts).await?, parts).await
+        };
+        read.await.map_err(|status| match query.budget().check() {
+            // The limit is that of the job, not the one of ingesters that the status names.
+            Err(ended) => ended.into(),
+            Ok(()) => JobError::Tail { code: status.code(), message: status.message().to_owned() },
+        })
     }
 
     /// The end of the log, with retries for as long as configured.
@@ -297,23 +304,31 @@ impl Recent {
     }
 }
 
-/// The next part of an owner's answer.
-async fn next_part<P>(stream: &mut PartStream<P>) -> Result<Option<P>, Status> {
-    timeout(PART_WAIT_MAX, stream.try_next()).await.map_err(exceeded)?
+/// The parts of an owner's answer, which fails if one takes too long.
+fn in_time<P: Send + 'static>(parts: PartStream<P>) -> PartStream<P> {
+    let next = |mut parts: PartStream<P>| async move {
+        let part = timeout(PART_WAIT_MAX, parts.try_next()).await.map_err(exceeded)?;
+        part.map(|part| part.map(|part| (part, parts)))
+    };
+    stream::try_unfold(parts, next).boxed()
 }
 
 fn exceeded(_: Elapsed) -> Status {
     Status::deadline_exceeded("no answer in time")
 }
 
-/// Collects all parts of an owner's answer.
+async fn first_part<P>(parts: &mut PartStream<P>) -> Result<P, Status> {
+    parts.try_next().await?.ok_or_else(|| Status::internal("answer without any part"))
+}
+
+/// Adds the parts of a source's answer to `answer`, as long as the query needs more.
 async fn collect<Q: RecentQuery>(
     query: &Q,
+    mut answer: Q::Answer,
     first: Q::Part,
-    mut stream: PartStream<Q::Part>,
+    mut rest: PartStream<Q::Part>,
 ) -> Result<RecentAnswer<Q::Answer>, Status> {
     let through = Q::through(&first);
-    let mut answer = query.empty();
     let (mut next, mut more) = (Some(first), true);
     while let Some(part) = next {
         if Q::through(&part) != through {
@@ -323,7 +338,7 @@ async fn collect<Q: RecentQuery>(
         if !more {
             break;
         }
-        next = next_part(&mut stream).await?;
+        next = rest.try_next().await?;
     }
     Ok(RecentAnswer { answer, through, is_done: !more })
 }

@@ -1,38 +1,26 @@
 //! Search jobs, of blocks and recent data.
-//! Does not own: how scan units are searched (`search`), how much recent data is read at once (`recent_data`).
+//! Does not own: how scan units are searched (`search`), how much recent data is read at once (`recent_rows`).
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use vivace_block::BlockReader;
 use vivace_compute::Turns;
-use vivace_memory::{Governor, Part};
-use vivace_model::scan::TraceShare;
+use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, UnixNanos, WorkBudget};
 use vivace_proto::internal::{self, JointSearch, SearchJob};
 use vivace_traceql::ScanPlan;
 
-use super::recent_data::RecentData;
 use super::search_answer::SearchAnswer;
 use crate::compute::compute_over;
 use crate::job_memory::JobMemory;
-use crate::recent::{ColumnsQuery, KeepRows, Recent, RecentStart};
-use crate::search::{FarBlocks, Search, needs_spans_once};
+use crate::recent::RecentSources;
+use crate::recent_rows::{self, RowsRequest};
+use crate::search::{FarBlocks, Search};
 use crate::{Config, JobError};
-
-/// Memory for messages of an owner: one that is in flight and one that is searched, of 2 MiB each. Columns that are
-/// kept count separately.
-const MESSAGES_BYTES: usize = 4 << 20;
-/// How long a query for recent data waits for that memory.
-const MESSAGES_WAIT_MAX: Duration = Duration::from_secs(10);
-
-/// A search that can divide its traces into shares takes one N-th of the memory for recent data. Each partition has a
-/// job, and other searches need memory at the same time.
-const SHARE_ONE_IN: usize = 8;
 
 /// Runs the search jobs of a querier.
 #[derive(Debug)]
-pub(crate) struct Searcher {
+pub(crate) struct SearchJobRunner {
     blocks: Arc<BlockReader>,
     config: Config,
     /// For the scan units that all jobs together read at the same time. Tenants share them by bytes.
@@ -40,7 +28,7 @@ pub(crate) struct Searcher {
     memory: Arc<Governor>,
 }
 
-impl Searcher {
+impl SearchJobRunner {
     pub(crate) fn new(blocks: Arc<BlockReader>, config: Config, memory: Arc<Governor>) -> Self {
         // Each job waits for one turn at a time.
         let turns = Turns::new(config.search_pieces_max, usize::MAX);
@@ -49,7 +37,7 @@ impl Searcher {
 
     pub(crate) async fn run(
         &self,
-        recent: &Recent,
+        recent: &RecentSources,
         job: SearchJob,
         budget: &WorkBudget,
     ) -> Result<SearchAnswer, JobError> {
@@ -69,36 +57,15 @@ impl Searcher {
             far: job.far.map(|far| FarBlocks::new(far, &self.blocks, self.config.blocks_concurrent_max)),
             memory: JobMemory::new(&self.memory),
         };
-        let Some(source) = job.recent else {
-            let (found, metrics) = search.finish(search.begin(), job.blocks).await?;
-            return Ok(SearchAnswer { found, through: Offset::ZERO, metrics, memory: search.memory });
+        let ((found, metrics), through) = match job.recent {
+            None => (search.finish(search.begin(), job.blocks).await?, Offset::ZERO),
+            Some(source) => {
+                let (start, read_start, read_end) = (source.into(), job.read_start, job.read_end);
+                let request = RowsRequest { search: request, read_start, read_end, tenants, start };
+                recent_rows::search(&search, recent, &self.memory, request, job.blocks).await?
+            }
         };
-        let query = ColumnsQuery {
-            search: request,
-            read_start: job.read_start,
-            read_end: job.read_end,
-            tenant: tenants.first().cloned().unwrap_or_default(),
-            plan: Arc::clone(&search.plan),
-            share: TraceShare::ALL,
-            sink: (),
-        };
-        let messages = self.memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
-        if needs_spans_once(&search.plan) && tenants.len() > 1 {
-            return Err(JobError::Invalid("a joint search does not need full traces".into()));
-        }
-        let recent = RecentData { recent, start: RecentStart::from(source), tenants, messages };
-        if needs_spans_once(&search.plan) {
-            return recent.search_arriving(&search, query.with_sink(&search), job.blocks).await;
-        }
-        let mut rows = KeepRows {
-            bytes_max: self.config.search_recent_bytes_max.as_usize(),
-            memory: Arc::clone(&self.memory),
-        };
-        if search.plan.needs_full_trace() {
-            rows.bytes_max = rows.bytes_max.min(self.memory.most(Part::Tail) / SHARE_ONE_IN);
-            return recent.search_full_traces(&search, query.with_sink(rows), job.blocks).await;
-        }
-        recent.search_kept(&search, query.with_sink(rows), job.blocks).await
+        Ok(SearchAnswer { found, through, metrics, memory: search.memory })
     }
 }
 

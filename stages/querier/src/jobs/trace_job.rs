@@ -11,25 +11,25 @@ use vivace_proto::internal::trace_job::Source;
 
 use super::trace_answer::TraceAnswer;
 use super::trace_in_blocks;
-use crate::recent::{Recent, RecentAnswer, RecentStart, TraceQuery};
+use crate::recent::{RecentAnswer, RecentSources, RecentStart, RecentTraceQuery};
 use crate::{Config, JobError};
 
 /// Runs the trace jobs of a querier.
 #[derive(Debug)]
-pub(crate) struct TraceFinder {
+pub(crate) struct TraceJobRunner {
     blocks: Arc<BlockReader>,
     config: Config,
     memory: Arc<Governor>,
 }
 
-impl TraceFinder {
+impl TraceJobRunner {
     pub(crate) const fn new(blocks: Arc<BlockReader>, config: Config, memory: Arc<Governor>) -> Self {
         Self { blocks, config, memory }
     }
 
     pub(crate) async fn run(
         &self,
-        recent: &Recent,
+        recent: &RecentSources,
         job: TraceJob,
         source: Source,
         budget: &WorkBudget,
@@ -57,7 +57,7 @@ impl TraceFinder {
             }
             Source::Recent(source) => {
                 let (memory, budget) = (Arc::clone(memory), budget.clone());
-                let query = TraceQuery { tenant, trace_id, excerpt, bytes_max, memory, budget };
+                let query = RecentTraceQuery { tenant, trace_id, excerpt, bytes_max, memory, budget };
                 let RecentAnswer { mut answer, through, .. } =
                     recent.find(&query, RecentStart::from(source)).await?;
                 answer.through = through;

@@ -56,7 +56,7 @@ impl RecentServices {
             Status::unavailable(format!("owner's address {address:?} is not valid: {error}"))
         })?;
         let client = RecentClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let service: RecentService = Arc::new(Remote(client));
+        let service: RecentService = Arc::new(RemoteIngester(client));
         let announced = announced();
         remote.retain(|known, _| announced.contains(known));
         remote.insert(address.to_owned(), Arc::clone(&service));
@@ -71,10 +71,10 @@ impl fmt::Debug for RecentServices {
 }
 
 /// An ingester in another process.
-struct Remote(RecentClient<StageChannel>);
+struct RemoteIngester(RecentClient<StageChannel>);
 
 #[tonic::async_trait]
-impl Recent for Remote {
+impl Recent for RemoteIngester {
     type TraceStream = PartStream<RecentTracePart>;
     type ColumnsStream = PartStream<RecentColumnsPart>;
 

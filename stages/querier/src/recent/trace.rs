@@ -9,15 +9,12 @@ use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, TraceId, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentService, RecentTracePart, RecentTraceRequest};
 
-use super::log_tail::SegmentRange;
 use super::{RecentQuery, RecentStart};
-use crate::JobError;
-use crate::compute::compute;
 use crate::jobs::TraceAnswer;
 
 /// One trace of one tenant.
 #[derive(Clone, Debug)]
-pub(crate) struct TraceQuery {
+pub(crate) struct RecentTraceQuery {
     pub(crate) memory: Arc<Governor>,
     pub(crate) tenant: TenantId,
     pub(crate) trace_id: TraceId,
@@ -28,7 +25,7 @@ pub(crate) struct TraceQuery {
     pub(crate) budget: WorkBudget,
 }
 
-impl RecentQuery for TraceQuery {
+impl RecentQuery for RecentTraceQuery {
     type Part = RecentTracePart;
     type Answer = TraceAnswer;
 
@@ -36,9 +33,17 @@ impl RecentQuery for TraceQuery {
         TraceAnswer::new(self.excerpt, self.bytes_max, &self.memory)
     }
 
+    fn budget(&self) -> &WorkBudget {
+        &self.budget
+    }
+
+    fn trace_bytes_max(&self) -> usize {
+        self.bytes_max
+    }
+
     async fn send(
         &self,
-        owner: &RecentService,
+        source: &RecentService,
         from: RecentStart,
     ) -> Result<PartStream<RecentTracePart>, Status> {
         let request = RecentTraceRequest {
@@ -49,7 +54,7 @@ impl RecentQuery for TraceQuery {
             incarnation: from.incarnation,
             excerpt: self.excerpt.to_message(),
         };
-        Ok(owner.trace(Request::new(request)).await?.into_inner())
+        Ok(source.trace(Request::new(request)).await?.into_inner())
     }
 
     fn through(part: &RecentTracePart) -> Offset {
@@ -64,23 +69,5 @@ impl RecentQuery for TraceQuery {
         answer.metrics.spans += part.spans;
         let more = answer.push(part.traces_data);
         Ok((answer, more))
-    }
-
-    async fn add_records(
-        &self,
-        mut answer: TraceAnswer,
-        records: SegmentRange,
-    ) -> Result<(TraceAnswer, bool), JobError> {
-        let (tenant, trace_id) = (self.tenant.clone(), self.trace_id);
-        let work = move || {
-            let SegmentRange { segment, range } = records;
-            answer.metrics.bytes_read += segment.bytes_of(&tenant, &range);
-            let Some(batch) = segment.trace(&tenant, &range, &trace_id, answer.excerpt()) else {
-                return Ok((answer, true));
-            };
-            let more = answer.push_rows(&batch).map_err(|error| JobError::Recent(error.to_string()))?;
-            Ok((answer, more))
-        };
-        compute(&self.budget, work).await
     }
 }

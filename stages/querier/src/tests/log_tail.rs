@@ -7,6 +7,7 @@ use vivace_log::memory::Faults;
 use vivace_memory::{Governor, Part, Shares};
 use vivace_model::{ByteSize, Offset};
 use vivace_proto::internal::RecentSource;
+use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::trace_job::Source;
 
 use super::fixture::{FakeIngester, Fixture, PARTITION, SPANS, part};
@@ -108,6 +109,43 @@ async fn duplicates_count_once_also_beyond_the_limit() {
     fill(&fixture, 0, 100).await;
     fill(&fixture, 0, 100).await;
     assert_eq!(span_names(&fixture, 0).await, names(0..100));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_search_counts_each_span_once_from_any_offset() {
+    // The shared records end after the first fetch.
+    let config = Config { search_recent_bytes_max: ByteSize(1 << 20), ..no_wait() };
+    let fixture = Fixture::within(Governor::unlimited(), config, &[]).await;
+    for number in 1..=100 {
+        fixture.append_values([encoded(&[made(number, 1, 0, 1, "a")])]).await;
+        fill(&fixture, number.into(), 1).await;
+    }
+    // At the start of the shared records, before them, within them, after them, and at the end of the log.
+    for from_offset in [20, 3, 41, 170, 200] {
+        let mut job = with_recent(job(&series("{ name = `a` } | count_over_time()"), &[]));
+        job.recent.as_mut().unwrap().from_offset = from_offset;
+        assert_eq!(counted(&fixture, job).await, (200 - from_offset) / 2, "from {from_offset}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn summaries_have_spans_of_other_segments_that_do_not_match() {
+    let fixture = Fixture::within(Governor::unlimited(), no_wait(), &[]).await;
+    fixture.append_values([encoded(&[made(1, 2, 1, 2, "child")])]).await;
+    fill(&fixture, 0, 300).await;
+    fixture.append_values([encoded(&[made(1, 1, 0, 1, "root")])]).await;
+    let mut parts = fixture.search(with_recent(job(&traces("{ name = `child` }", 5), &[]))).await.unwrap();
+    let Some(Found::Traces(mut found)) = parts.remove(0).found else { panic!("{parts:?}") };
+    assert_eq!(found.traces.remove(0).summary.unwrap().root.unwrap().name, "root");
+}
+
+#[tokio::test(start_paused = true)]
+async fn answers_from_the_log_take_the_processor_time_of_their_job() {
+    let fixture = Fixture::new(Config { job_cpu_max: Duration::from_nanos(1), ..no_wait() }, &[]).await;
+    fill(&fixture, 0, 1).await;
+    let refused = fixture.recent(0).await.unwrap_err();
+    assert_eq!(refused.code(), tonic::Code::OutOfRange);
+    assert!(refused.message().contains("VIVACE_QUERIER_JOB_CPU_MAX"), "{}", refused.message());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,0 +1,208 @@
+//! The recent data of a search job, and how many of its rows are in memory at once:
+//!
+//! | the search needs | rows in memory | function |
+//! | --- | --- | --- |
+//! | each span once: metrics, tags | one batch, which is searched as it arrives | `search_arriving` |
+//! | spans again, for summaries | all, which are searched with the blocks | `search_kept` |
+//! | full traces | all, or those of one share of the traces after the other | `search_full_traces` |
+//!
+//! `query` asks for the rows and decodes them; `sinks` has what is done with each batch.
+//! Does not own: where the rows come from (`recent`), searching them (`search`).
+
+mod query;
+mod sinks;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use vivace_memory::{Governor, Part, Permit};
+use vivace_model::scan::TraceShare;
+use vivace_model::{Offset, TenantId};
+use vivace_proto::internal::search_job_part::Found;
+use vivace_proto::internal::{self, ScanBlock, SearchJobMetrics};
+use vivace_traceql::{PlanKind, ScanPlan};
+
+use self::query::RowsQuery;
+use self::sinks::{KeepRows, KeptRows, RowSink, SearchRows};
+use crate::JobError;
+use crate::recent::{RecentAnswer, RecentSources, RecentStart};
+use crate::search::{Search, SearchState};
+
+/// Memory for messages of a source: one that is in flight and one that is searched, of 2 MiB each. Columns that are
+/// kept count separately.
+const MESSAGES_BYTES: usize = 4 << 20;
+/// How long a job waits for that memory.
+const MESSAGES_WAIT_MAX: Duration = Duration::from_secs(10);
+/// Into how many shares the traces are divided, until the recent data of one fits into memory. Each reads all segments
+/// of the source again.
+const SHARES: [u32; 4] = [1, 4, 16, 64];
+/// A search that can divide its traces into shares takes one N-th of the memory for recent data. Each partition has a
+/// job, and other searches need memory at the same time.
+const SHARE_ONE_IN: usize = 8;
+
+/// The recent data that a job needs.
+pub(crate) struct RowsRequest {
+    pub(crate) search: internal::Search,
+    /// As in the job.
+    pub(crate) read_start: u64,
+    pub(crate) read_end: u64,
+    /// At least one.
+    pub(crate) tenants: Vec<TenantId>,
+    pub(crate) start: RecentStart,
+}
+
+type Results = (Found, SearchJobMetrics);
+
+/// Reads the recent data of one job.
+struct RecentRows<'a> {
+    search: &'a Search<'a>,
+    sources: &'a RecentSources,
+    request: RowsRequest,
+    /// Memory for messages of the source. Released after the last read, because searching blocks may take long.
+    messages: Permit,
+    progress: Progress,
+}
+
+/// What was read so far.
+struct Progress {
+    /// Complete for all records below this offset.
+    through: Offset,
+    bytes: u64,
+    /// Spans that were skipped before the evaluation, which counts the others.
+    spans_skipped: u64,
+}
+
+impl Progress {
+    const NONE: Self = Self { through: Offset(u64::MAX), bytes: 0, spans_skipped: 0 };
+}
+
+/// Searches recent data and blocks. Also returns the offset below which the results are complete.
+pub(crate) async fn search(
+    search: &Search<'_>,
+    sources: &RecentSources,
+    memory: &Arc<Governor>,
+    request: RowsRequest,
+    blocks: Vec<ScanBlock>,
+) -> Result<(Results, Offset), JobError> {
+    let messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
+    let mut rows = RecentRows { search, sources, request, messages, progress: Progress::NONE };
+    let bytes_max = search.config.search_recent_bytes_max.as_usize();
+    let (found, mut metrics) = if search.plan.needs_full_trace() {
+        let bytes_max = bytes_max.min(memory.most(Part::Tail) / SHARE_ONE_IN);
+        rows.search_full_traces(&KeepRows { bytes_max, memory }, blocks).await?
+    } else if needs_spans_again(&search.plan) {
+        rows.search_kept(&KeepRows { bytes_max, memory }, blocks).await?
+    } else {
+        rows.search_arriving(blocks).await?
+    };
+    metrics.bytes_read += rows.progress.bytes;
+    metrics.spans_inspected += rows.progress.spans_skipped;
+    Ok(((found, metrics), rows.progress.through))
+}
+
+/// Whether the search makes summaries of traces.
+fn needs_spans_again(plan: &ScanPlan) -> bool {
+    match plan.kind() {
+        PlanKind::Traces { .. } | PlanKind::Summaries { .. } => true,
+        PlanKind::Series { .. } | PlanKind::TagNames { .. } | PlanKind::TagValues { .. } => false,
+    }
+}
+
+impl RecentRows<'_> {
+    /// Searches recent data as it arrives, then the blocks.
+    async fn search_arriving(&mut self, blocks: Vec<ScanBlock>) -> Result<Results, JobError> {
+        let [tenant] = self.request.tenants.as_slice() else {
+            return Err(JobError::Invalid("a joint search does not need full traces".into()));
+        };
+        let state = self.read(&SearchRows(self.search), tenant.clone(), TraceShare::ALL).await?;
+        self.messages.shrink_to(0);
+        self.search.finish(state, blocks).await
+    }
+
+    /// Reads recent data, then searches it together with the blocks.
+    async fn search_kept(
+        &mut self,
+        keep: &KeepRows<'_>,
+        blocks: Vec<ScanBlock>,
+    ) -> Result<Results, JobError> {
+        let kept = self.read_tenants(keep, TraceShare::ALL).await?;
+        self.messages.shrink_to(0);
+        self.search.finish(self.with_kept(self.search.begin(), kept), blocks).await
+    }
+
+    /// Searches full traces, all at once or, if their recent data takes too much memory, share by share.
+    async fn search_full_traces(
+        &mut self,
+        keep: &KeepRows<'_>,
+        blocks: Vec<ScanBlock>,
+    ) -> Result<Results, JobError> {
+        let search = self.search;
+        let blocks = search.open_all(blocks).await?;
+        let mut refused = JobError::Stopped;
+        'division: for shares in SHARES {
+            let mut state = search.begin();
+            self.progress = Progress::NONE;
+            for number in 0..shares {
+                let share = TraceShare::new(number, shares);
+                let kept = match self.read_tenants(keep, share).await {
+                    Err(error) if error.lacks_memory() => {
+                        refused = error;
+                        continue 'division;
+                    }
+                    read => read?,
+                };
+                if number + 1 == shares {
+                    self.messages.shrink_to(0);
+                }
+                state = search.full_traces(self.with_kept(state, kept), &blocks, share).await?;
+                // The next share needs the memory of this one.
+                state = self.with_kept(state, keep.empty());
+            }
+            return search.results(state, &blocks).await;
+        }
+        Err(refused)
+    }
+
+    /// The rows of all tenants, within one limit.
+    async fn read_tenants(&mut self, keep: &KeepRows<'_>, share: TraceShare) -> Result<KeptRows, JobError> {
+        let mut all = keep.empty();
+        for tenant in self.request.tenants.clone() {
+            let kept = self.read(keep, tenant, share).await?;
+            keep.join(&mut all, kept)?;
+        }
+        Ok(all)
+    }
+
+    /// Gives the rows of one tenant and share to a sink.
+    async fn read<S: RowSink>(
+        &mut self,
+        sink: &S,
+        tenant: TenantId,
+        share: TraceShare,
+    ) -> Result<S::Rows, JobError> {
+        let (request, plan) = (&self.request, &self.search.plan);
+        let query = RowsQuery {
+            search: internal::Search { tenant: tenant.as_str().to_owned(), ..request.search.clone() },
+            read_start: request.read_start,
+            read_end: request.read_end,
+            share,
+            budget: plan.budget(),
+            sink,
+        };
+        let RecentAnswer { answer, through, .. } = self.sources.find(&query, request.start).await?;
+        self.progress.through = self.progress.through.min(through);
+        self.progress.bytes += answer.bytes_read;
+        // The traces of summaries were inspected before.
+        if !matches!(plan.kind(), PlanKind::Summaries { .. }) {
+            self.progress.spans_skipped += answer.spans_skipped();
+        }
+        answer.rows
+    }
+
+    /// Adds rows to a search; their memory is reserved until others replace them, or the job ends.
+    fn with_kept(&self, mut state: SearchState, kept: KeptRows) -> SearchState {
+        self.search.memory.keep_recent(kept.memory);
+        state.recent = kept.units;
+        state
+    }
+}
