@@ -22,11 +22,11 @@ use crate::client::ENDPOINT_DEFAULT;
 /// How often traces are sent.
 const PACE: Duration = Duration::from_millis(500);
 /// Time from the start of one trace to the start of the next.
-const INTERVAL: Duration = Duration::from_millis(80);
+const INTERVAL: Duration = Duration::from_millis(400);
 /// Traces are sent this long after their start. By then nearly all have ended.
 const LENGTH: Duration = Duration::from_secs(1);
-/// The first traces start this long before the process, so that charts are not empty.
-const BEFORE: Duration = Duration::from_secs(120);
+/// The first traces start this long before the process, so that the charts of the web page are full.
+const BEFORE: Duration = Duration::from_secs(15 * 60);
 /// Most traces in a request.
 const TRACES_MAX: usize = 100;
 /// Largest request of the shop.

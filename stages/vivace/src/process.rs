@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use axum::Json;
+use axum::http::StatusCode;
 use axum::routing::get;
 use serde_json::json;
 use tokio::net::TcpListener;
@@ -269,9 +270,20 @@ async fn start_stages(
         supervisor.spawn_on(&queries, Phase::Serve as u8, "grpc", serve);
     }
     let api = offers.api.map(|api| api.route(&receivers, Need::READ, get(Json(otlp_ports))));
-    routes.http.set(ports.access.serve(api.unwrap_or_default().layered(traced).merge(offers.pages)));
+    let elsewhere = (StatusCode::NOT_FOUND, no_such_path(&settings, api.is_some()));
+    let all = api.unwrap_or_default().layered(traced).merge(offers.pages);
+    routes.http.set(ports.access.serve(all).fallback(elsewhere));
     routes.admin.set(offers.admin);
     Ok(supervisor)
+}
+
+/// What the HTTP port says about a path that it does not have.
+fn no_such_path(settings: &Settings, has_api: bool) -> String {
+    let prefix = &settings.query_frontend.http_api_prefix;
+    match has_api {
+        true => format!("no such path: the web page is at {prefix}/, the query API below {prefix}/api\n"),
+        false => "no such path: the web page and the query API are those of a query-frontend\n".to_owned(),
+    }
 }
 
 /// The address of the web page and of the query API, for somebody at this machine; without a slash at its end.

@@ -11,12 +11,16 @@ import Home from "./home/Home";
 import { moveAmongRows, onKeys } from "./keys";
 import { Header } from "./shell/Header";
 import { Login } from "./shell/Login";
+import { fetchEarly } from "./trace/fetchTrace";
 import { Empty, Failure, Waiting } from "./ui/states";
 
 const VIEWS: Record<string, Component> = {
   "": Home,
   search: lazy(() => import("./search/Search")),
-  trace: lazy(() => import("./trace/Trace")),
+  trace: lazy(() => {
+    fetchEarly();
+    return import("./trace/Trace");
+  }),
   compare: lazy(() => import("./compare/Compare")),
   services: lazy(() => import("./services/Services")),
   status: lazy(() => import("./status/Status")),

@@ -36,7 +36,7 @@ export const test = base.extend<{ start: typeof Server.start }, { demo: Demo; pl
       await until(
         async () => (await server.api<{ traces: [] }>("search", { start: end + 5, end: end + 99 })).traces.length > 0,
       );
-      await use({ server, times: `from=${(end - 100) * 1000}&to=${end * 1000}`, range: { start: end - 100, end } });
+      await use({ server, times: `from=${(end - 500) * 1000}&to=${end * 1000}`, range: { start: end - 500, end } });
       await server.stop();
     },
     { scope: "worker", timeout: 90_000 },

@@ -55,8 +55,8 @@ test("a drag narrows the time, and over the scatter the durations, too", async (
   await page.goto(`${demo.server.url}/search?${demo.times}&q=${CHECKOUT}&view=scatter`);
   await expectAccessible(page);
   await drag(page, page.locator(".histogram .u-over"), [0.25, 0.5], [0.75, 0.5]);
-  expect(Number(asked(page, "from")) / 1000 - demo.range.start).toBeCloseTo(25, 0);
-  expect(Number(asked(page, "to")) / 1000 - demo.range.start).toBeCloseTo(75, 0);
+  expect(Number(asked(page, "from")) / 1000 - demo.range.start).toBeCloseTo(125, -1);
+  expect(Number(asked(page, "to")) / 1000 - demo.range.start).toBeCloseTo(375, -1);
   await settled(page);
   await drag(page, page.locator(".scatter .u-over"), [0.1, 0.01], [0.9, 0.9]);
   expect(asked(page, "q")).toMatch(

@@ -22,6 +22,11 @@ function credential(file: string, name: string, ...options: string[]): string {
   return String(String(output).match(/\S{32,}/)?.[0]);
 }
 
+test("a wrong path says where the page is", async ({ plain }) => {
+  const response = await fetch(`${plain.url}/explore`);
+  expect([response.status, await response.text()]).toEqual([404, expect.stringContaining("the web page is at /,")]);
+});
+
 test("people sign in with a token or a password, and a mask shows what it hides as hidden", async ({ page, start }) => {
   mkdirSync(test.info().outputDir, { recursive: true });
   const file = test.info().outputPath("credentials.yaml");

@@ -34,6 +34,10 @@ test.each(['{ .user.id = "1" }', "{ span.unlike.any = 1 }", '{ resource.service.
   (query) => expect(correction(query, SHOP)).toBeUndefined(),
 );
 
+test("a correction that only adds quotes says so", () => {
+  expect(correction("{ resource.service.name = cart }", SHOP)?.label).toBe('"cart", in quotes');
+});
+
 test("the server counts characters and lines", () => {
   const query = '{\n name = "😀" && oops }';
   const { text, place } = explain(query, 'parse error at line 2, col 16: unknown name "oops"');

@@ -98,7 +98,9 @@ export function correction(query: string, known: Known): Correction | undefined 
     ({ text }, at, all) => text === "}" && COMPARISON.test(all[at - 1]?.text ?? ""),
   );
   if (!first || lacksValue) return undefined;
-  const label = edits.length === 1 && /\w/.test(first.insert) ? first.insert : corrected;
+  const onlyQuotes = first.insert === quote(query.slice(first.from, first.to));
+  const part = onlyQuotes ? `${first.insert}, in quotes` : first.insert;
+  const label = edits.length === 1 && /\w/.test(first.insert) ? part : corrected;
   return { query: corrected, label, place: { from: first.from, to: first.to }, doubt: first.doubt };
 }
 

@@ -1,5 +1,7 @@
 // Finds a trace id in what somebody pasted: the id in any spelling, a header, a line of a log, or a URL.
 
+import { hexOfBase64 } from "../api/values";
+
 export interface TraceId {
   /** 32 lower-case digits. */
   traceId: string;
@@ -20,10 +22,7 @@ const SPAN = /(?:span[_. -]?id\\?["']?\s*[=:]\s*\\?["']?|[?&](?:span|uiFind)=)(?
 const IN_URL = [/\/traces?\/([\da-f]{1,32})(?:$|[/?#])/i, /"query":\s*"([\da-f]{15,32})"/i];
 
 function digitsOf(text: string, lengthMin: number): string | undefined {
-  if (/^[\w+/-]{21}[AQgw]==$/.test(text)) {
-    const bytes = atob(text.replaceAll("-", "+").replaceAll("_", "/"));
-    return Array.from(bytes, (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0")).join("");
-  }
+  if (/^[\w+/-]{21}[AQgw]==$/.test(text)) return hexOfBase64(text.replaceAll("-", "+").replaceAll("_", "/"));
   const digits = /^(?:0x)?([\da-f]{1,32})$/i.exec(text)?.[1];
   return digits && digits.length >= lengthMin ? digits : undefined;
 }

@@ -6,10 +6,10 @@ import type { Facets as Answer, Facet } from "../api/summaries";
 import { brief, counted, shortName } from "../format";
 import type { Load } from "../load";
 import { excluding, hasCondition, withCondition, withoutCondition } from "../query/conditions";
+import { SERVICE } from "../query/known";
 import { Dot } from "../ui/parts";
 import { Loaded } from "../ui/states";
 
-const SERVICE = "resource.service.name";
 const TITLES: Record<string, string> = {
   [SERVICE]: "Service",
   name: "Name",

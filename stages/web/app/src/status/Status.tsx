@@ -121,7 +121,12 @@ function Facts(props: { overview: Overview }): JSX.Element {
       <dd>
         <Show
           when={props.overview.queryableSeconds}
-          fallback={unknown(gaps(props.overview).prober?.replaceAll("`", ""))}
+          fallback={
+            <details class="soft">
+              <summary>not measured</summary>
+              {gaps(props.overview).prober?.replaceAll("`", "")}
+            </details>
+          }
         >
           {(time) => (
             <>

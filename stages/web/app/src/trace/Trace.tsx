@@ -1,7 +1,7 @@
 // Where did the time go, and what broke: the views of one trace, its keys, and what of them is in the address.
 
 import { createEffect, createSignal, For, type JSX, Match, on, onCleanup, onMount, Show, Switch } from "solid-js";
-import { amend, href, hrefWith, param, path } from "../address";
+import { amend, href, hrefWith, param } from "../address";
 import { ApiError, request } from "../api/http";
 import { counted, duration, shortName } from "../format";
 import { onKeys } from "../keys";
@@ -11,7 +11,7 @@ import { Empty, Loaded, Partial } from "../ui/states";
 import { Beside } from "./Beside";
 import { Events } from "./Events";
 import { Flame } from "./Flame";
-import { fetchTrace, isTraceId } from "./fetchTrace";
+import { fetchTrace, idInAddress, isTraceId } from "./fetchTrace";
 import type { Trace as Data } from "./layout";
 import { Minimap } from "./Minimap";
 import { idOf, labelOf, millisOf, ORPHAN, spanOf } from "./outline";
@@ -208,7 +208,7 @@ function Shown(props: { trace: Data }): JSX.Element {
 }
 
 export default function Trace(): JSX.Element {
-  const id = decodeURIComponent(path().slice("trace/".length));
+  const id = idInAddress();
   const load = createLoad(() => id, fetchTrace);
   const missing = (): Error | undefined => {
     const error = load.error();

@@ -1,5 +1,6 @@
 // Gets a trace that is ready to be shown.
 
+import { path } from "../address";
 import { ApiError, request } from "../api/http";
 import { traceIdIn } from "../query/traceId";
 import type { Layout, Trace } from "./layout";
@@ -8,8 +9,31 @@ import { readOutline } from "./outline";
 const hexOf = (id: string): string | undefined => (/^[\da-f]{1,32}$/i.test(id) ? id : traceIdIn(id)?.traceId);
 export const isTraceId = (id: string): boolean => hexOf(id) !== undefined;
 
+export const idInAddress = (): string => decodeURIComponent(path().slice("trace/".length));
+
+let early: { id: string; trace: Promise<Trace>; control: AbortController } | undefined;
+
+/** Asks for the trace of the address, so that the server works while the code of the view is fetched. */
+export function fetchEarly(): void {
+  const [id, control] = [idInAddress(), new AbortController()];
+  early = { id, control, trace: fetchAndLayOut(id, control.signal) };
+  // The view shows the error, once it has taken the trace.
+  early.trace.catch(() => undefined);
+}
+
 /** `id` may be in any spelling. */
-export async function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
+export function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
+  const taken = early;
+  early = undefined;
+  if (taken?.id === id) {
+    signal.addEventListener("abort", () => taken.control.abort());
+    return taken.trace;
+  }
+  taken?.control.abort();
+  return fetchAndLayOut(id, signal);
+}
+
+async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
   const traceId = hexOf(id);
   if (!traceId) throw new ApiError(404, `${id} is not the id of a trace, which has 32 hexadecimal digits`);
   // It starts while the server works.
