@@ -11,7 +11,7 @@ use axum::http::StatusCode;
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use axum::middleware::map_request;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prometheus_client::registry::Registry;
@@ -26,6 +26,9 @@ use crate::routes::Routes;
 use crate::rules::{Need, Port};
 use crate::secret_hash::SecretHash;
 use crate::{Config, Mode};
+
+/// The answer to requests for routes that are not there yet.
+pub const STARTING: (StatusCode, &str) = (StatusCode::SERVICE_UNAVAILABLE, "starting, see /ready\n");
 
 /// Why access control cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -66,7 +69,7 @@ struct Inner {
     needs: OnceLock<matchit::Router<Need>>,
 }
 
-/// An extension of requests that were admitted before the routes were known.
+/// An extension of requests whose need is up to a route, and that came before the routes were known.
 #[derive(Clone, Copy)]
 struct Early;
 
@@ -152,11 +155,7 @@ impl Access {
         Router::from(routes).layer(map_request(async |request: Request| {
             // It may have been admitted for less than its route needs.
             let is_early = request.extensions().get::<Early>().is_some();
-            if is_early {
-                Err((StatusCode::SERVICE_UNAVAILABLE, "starting, see /ready\n"))
-            } else {
-                Ok(request)
-            }
+            if is_early { Err(STARTING) } else { Ok(request) }
         }))
     }
 }
@@ -171,14 +170,15 @@ impl Default for Access {
 
 impl Inner {
     fn need(&self, port: Port, request: &mut Parts) -> Need {
+        if let Some(need) = Need::by_rule(port, request) {
+            return need;
+        }
         let needs = self.needs.get();
         if needs.is_none() {
             request.extensions.insert(Early);
         }
-        let path = request.uri.path();
-        let of_route = || Some(*needs?.at(path).ok()?.value);
-        let need = Need::by_rule(port, request).or_else(of_route);
-        need.unwrap_or_else(|| Need::without_route(&self.surroundings.api_prefix, path))
+        let of_route = needs.and_then(|needs| Some(*needs.at(request.uri.path()).ok()?.value));
+        of_route.unwrap_or_else(|| Need::without_route(&self.surroundings.api_prefix, request))
     }
 
     /// Whether the caller is a stage of this installation.
@@ -289,7 +289,11 @@ impl Guard for PortGuard {
         let access = &self.access.0;
         let need = access.need(self.port, request);
         let checked = self.check(need, request).await;
-        checked.map_err(|refusal| access.refusals.refuse(self.port, request, need, refusal))
+        checked.map_err(|refusal| match request.extensions.get() {
+            // It may be for a page that will be open to it.
+            Some(Early) if need == Need::Operator => STARTING.into_response(),
+            _ => access.refusals.refuse(self.port, request, need, refusal),
+        })
     }
 }
 
@@ -374,6 +378,7 @@ mod tests {
         let token = format!("Bearer {secret}");
         let of_reader = |path: &str| admitted(&access, request(path, &[("authorization", &token)]));
         let early = of_reader("/api/all").await.unwrap();
+        assert_eq!(admitted(&access, request("/page/1", &[])).await.unwrap_err().0, 503);
         let page = Routes::default().route("/page/{id}", Need::Nothing, get(""));
         let router = access.serve(page.route("/api/all", Need::Operator, get("")));
         let status = async |head: Parts| {
@@ -449,6 +454,7 @@ mod tests {
     #[tokio::test]
     async fn stages_read_metrics_and_no_other_page() {
         let (access, _) = access(&[Mode::Tokens]).await;
+        drop(access.serve(Routes::default()));
         let with = |path: &str| request(path, &[("authorization", &format!("Bearer {INTERNAL}"))]);
         assert!(admitted(&access, with("/metrics")).await.is_ok());
         for path in ["/status/config", "/api/search", "/ready?detail"] {

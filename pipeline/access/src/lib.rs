@@ -16,7 +16,7 @@ mod secret_hash;
 
 pub use config::{Config, Mode};
 pub use credentials::new_entry;
-pub use guard::{Access, AccessError, Surroundings};
+pub use guard::{Access, AccessError, STARTING, Surroundings};
 pub use permissions::{Mask, Verb};
 pub use routes::Routes;
 pub use rules::{Need, Port};

@@ -3,6 +3,7 @@
 //! Does not own: the needs of the routes that stages add to the HTTP port; they carry them (`routes.rs`).
 //! Guarantee: a path that no rule and no route names needs the verb `admin` for all tenants, or answers 404.
 
+use axum::http::Method;
 use axum::http::request::Parts;
 use vivace_runtime::is_health_probe;
 
@@ -76,9 +77,13 @@ impl Need {
 
     /// The need of a path of the HTTP port that no route of a stage has. Clients find out by a 404 what the query API
     /// lacks, so those who may read get it.
-    pub(crate) fn without_route(api_prefix: &str, path: &str) -> Self {
-        let below = path.strip_prefix(api_prefix).map(|path| path.trim_start_matches('/'));
-        if below.is_some_and(|path| path.starts_with("api/")) { Self::READ } else { Self::Operator }
+    pub(crate) fn without_route(api_prefix: &str, request: &Parts) -> Self {
+        let below = request.uri.path().strip_prefix(api_prefix).map(|path| path.trim_start_matches('/'));
+        match request.method {
+            _ if !below.is_some_and(|path| path.starts_with("api/")) => Self::Operator,
+            Method::GET | Method::HEAD => Self::READ,
+            _ => Self::Caller(Verb::Admin),
+        }
     }
 
     /// What the caller must be permitted to do; none if it need not be known.
@@ -101,6 +106,10 @@ mod tests {
     use axum::http::Request;
 
     use super::*;
+
+    fn request(method: &str, path: &str) -> Parts {
+        Request::builder().method(method).uri(path).body(()).unwrap().into_parts().0
+    }
 
     #[test]
     fn what_no_rule_and_no_route_names_is_for_operators() {
@@ -127,15 +136,17 @@ mod tests {
             (Port::Http, "/metrics", Need::OperatorOrStage),
             (Port::Admin, "/metrics", Need::OperatorOrStage),
         ] {
-            let (request, ()) = Request::builder().uri(path).body(()).unwrap().into_parts();
-            let need = Need::by_rule(port, &request).unwrap_or(Need::without_route("", request.uri.path()));
+            let request = request("GET", path);
+            let need = Need::by_rule(port, &request).unwrap_or(Need::without_route("", &request));
             assert_eq!(need, expected, "{port:?} {path}");
         }
     }
 
     #[test]
     fn the_api_may_have_a_prefix() {
-        assert_eq!(Need::without_route("/tempo", "/tempo/api/unknown"), Need::READ);
-        assert_eq!(Need::without_route("/tempo", "/api/unknown"), Need::Operator);
+        let need = |method, path| Need::without_route("/tempo", &request(method, path));
+        assert_eq!(need("GET", "/tempo/api/unknown"), Need::READ);
+        assert_eq!(need("POST", "/tempo/api/unknown"), Need::Caller(Verb::Admin));
+        assert_eq!(need("GET", "/api/unknown"), Need::Operator);
     }
 }

@@ -8,7 +8,6 @@ use std::sync::{Arc, OnceLock};
 use anyhow::Result;
 use axum::Router;
 use axum::extract::Request;
-use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -68,7 +67,7 @@ impl LateRoutes {
                 Ok(response) => response,
                 Err(never) => match never {},
             },
-            None => (StatusCode::SERVICE_UNAVAILABLE, "starting, see /ready\n").into_response(),
+            None => vivace_access::STARTING.into_response(),
         }
     }
 }
