@@ -6,7 +6,6 @@ use std::time::Duration;
 use vivace_compute::{CancelOnDrop, WorkBudget};
 use vivace_memory::Governor;
 use vivace_model::{Offset, OffsetRange, Partition};
-use vivace_proto::parts::PART_BYTES_MAX;
 
 use super::buffer::RecentBuffers;
 use super::error::{RecentError, RecentStream};
@@ -81,11 +80,11 @@ impl RecentStore {
         }
     }
 
-    /// The size of the parts of a trace: no larger than what the job takes, so that it is truncated close to its limit.
-    pub(super) fn trace_part_bytes_max(&self) -> usize {
+    /// The most that whoever asks takes of a trace, as far as that is known.
+    pub(super) const fn trace_bytes_max(&self) -> usize {
         match self {
-            Self::Owned { .. } => PART_BYTES_MAX,
-            Self::Followed { trace_bytes_max, .. } => PART_BYTES_MAX.min(*trace_bytes_max),
+            Self::Owned { .. } => usize::MAX,
+            Self::Followed { trace_bytes_max, .. } => *trace_bytes_max,
         }
     }
 }

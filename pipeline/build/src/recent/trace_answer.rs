@@ -9,6 +9,7 @@ use vivace_block::{Excerpt, ExcerptEncoder, RecordBatch};
 use vivace_compute::{ANY_SIZE, WorkBudget};
 use vivace_model::{Offset, TenantId, TraceId};
 use vivace_proto::internal::{RecentTracePart, RecentTraceRequest};
+use vivace_proto::parts::PART_BYTES_MAX;
 
 use super::error::{RecentError, RecentStream};
 use super::segment_range::SegmentRange;
@@ -31,7 +32,8 @@ struct TraceAnswer {
     /// Records that are not searched yet.
     ranges: Fuse<RecentStream<SegmentRange>>,
     encoder: ExcerptEncoder,
-    part_bytes_max: usize,
+    /// Parts are no larger than what will still be taken, so that a trace is truncated close to its limit.
+    bytes_left: usize,
     through: Offset,
     /// The first part is sent even without spans: it carries `through_offset`.
     first: bool,
@@ -59,7 +61,7 @@ pub(super) async fn answer(
     };
     let answer = TraceAnswer {
         encoder: ExcerptEncoder::new(lookup.excerpt),
-        part_bytes_max: store.trace_part_bytes_max(),
+        bytes_left: store.trace_bytes_max(),
         ranges: ranges.fuse(),
         first: true,
         lookup,
@@ -105,7 +107,9 @@ impl TraceAnswer {
         let budget = self.lookup.budget.clone();
         let encode = move || {
             let mut spans = slice.num_rows() as u64;
-            let mut encoded = self.encoder.encode(slice, self.part_bytes_max)?;
+            let mut encoded = self.encoder.encode(slice, PART_BYTES_MAX.min(self.bytes_left))?;
+            self.bytes_left =
+                encoded.iter().fold(self.bytes_left, |left, part| left.saturating_sub(part.len()));
             // The first part of a slice counts all its spans, also if the excerpt has nothing of them.
             encoded.resize(encoded.len().max(1), Default::default());
             let part = |traces_data| RecentTracePart {

@@ -244,3 +244,15 @@ async fn a_tail_does_not_answer_for_offsets_that_are_used_again() {
     fill(&fixture, 7, 1).await;
     assert_eq!(ask(1, Some(1)).await, ["span 7"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_long_trace_is_truncated_close_to_its_limit() {
+    let all = names(1000..5000);
+    let spans: Vec<_> = all.iter().map(|name| (7, name.as_str())).collect();
+    let job_bytes_max = ByteSize(encoded(&spans).len() as u64 * 3 / 4);
+    let fixture = Fixture::new(Config { job_bytes_max, ..no_wait() }, &[]).await;
+    fixture.append(&[&spans]).await;
+    let answered = fixture.recent(0).await.unwrap();
+    assert!(answered.metrics.truncated);
+    assert!((2500..=3000).contains(&answered.names.len()), "{} spans", answered.names.len());
+}
