@@ -1,5 +1,5 @@
-//! Evaluates a search on scan units in two steps: select spans by the filter columns, then read the output columns of
-//! the selected spans.
+//! Evaluates a search on scan units in the steps that vivace-traceql names: selects spans by the filter columns, reads
+//! the output columns of those that the collector needs, and adds them.
 //! Owns: concurrency, and the order in which results are collected.
 //! Does not own: which units are searched, and what is collected of them (vivace-traceql).
 //! Guarantee: results are collected in the order of the units, so that the same job always gives the same answer.
@@ -120,7 +120,8 @@ impl Evaluation {
         }
         let rows = task.sparse.then(|| task.unit.rows() / SPARSE_ONE_IN);
         let bytes = |projection| task.unit.read_bytes(projection, rows);
-        let output_bytes = self.output_columns.as_ref().map_or(0, bytes);
+        // Those that are not read again are copied from the filter columns.
+        let output_bytes = bytes(self.plan.output_columns());
         self.permit(bytes(self.filter_columns(&task.unit)).saturating_add(output_bytes)).await
     }
 
