@@ -1,13 +1,13 @@
 //! Builds the blocks of a partition from its records, and answers queries from them meanwhile:
 //!
 //! ```text
-//! records ─ decode ─► Segment, FrozenSet ─ seal ─► SealedSet ─ upload ─► StoredSet ─ list ─► ListedSet ─► commit
-//!                        │
-//!                        └─► RecentBuffer ─► RecentData ─► answers
+//! records ─ decode ─► Segment ─ freeze ─► FrozenSet ─ seal ─► SealedSet ─ upload ─► StoredSet ─ list ─► ListedSet
+//!                        │                                                                                 │
+//!                        └─► RecentBuffer ─► RecentData ─► answers                                       commit
 //! ```
 //!
-//! Each step is in the file of its name; [`FrozenSet::store`] seals and uploads. Ingesters use them all; a replay lists
-//! the stored sets in an entry of its own.
+//! The [`RecentBuffer`] holds the segments, and freezes the open one. Each other step is in the file of its name, and
+//! [`FrozenSet::store`] seals and uploads. Ingesters use them all; a replay lists the stored sets in its own entry.
 //! Owns: the steps and their retries, rejected records, where work on a partition starts, recent data (`recent`).
 //! Does not own: which records make a set, what to do about a failure (the callers), columns and Parquet (the block),
 //! the rules of the chain (the ledger).

@@ -1,4 +1,4 @@
-//! Sorts the blocks of a segment: `Segment -> SealedSet`.
+//! Sorts the blocks of a segment: `FrozenSet -> SealedSet`.
 //! Owns: that readers of the segment wait for one block at most; the memory that sealing and encoding take.
 //! Does not own: the order of rows (the block), the memory of the segments themselves, which the caller reports.
 

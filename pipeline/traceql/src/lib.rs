@@ -17,6 +17,8 @@
 //!
 //! [`Collector::search`] does all three for a batch that has all columns. Span ids are read last, and only of the
 //! [`Collector::exemplar_rows`].
+//!
+//! In the query-frontend, `merge` joins what the collectors of all jobs have found, and `finish` makes series of it.
 
 pub mod ast;
 mod collect;

@@ -178,6 +178,7 @@ impl Attribute {
     pub fn reveals_other_spans(&self) -> bool {
         match self.target {
             _ if self.parent => true,
+            // Of the root, only the service is known to all: `rootName` is hidden, and so is any new intrinsic.
             Target::Intrinsic(Intrinsic::RootServiceName) => false,
             Target::Intrinsic(intrinsic) => intrinsic.scope() == IntrinsicScope::Root,
             Target::Scoped(..) | Target::Event(_) | Target::Link(_) | Target::Unscoped(_) => false,

@@ -1,4 +1,4 @@
-//! Ingests a request: receive, decompress, split, append to the log.
+//! Ingests a request: receives it, has `prepare_request` decompress, convert, limit and split it, appends to the log.
 //! Owns: the order of these steps, the thread of each, and reserving memory for all of it.
 //! Does not own: the protocol's framing and responses.
 //! Guarantee: a request is accepted only after the log has made all of its records durable.

@@ -1,5 +1,5 @@
-//! Fetches the records of one partition, and decides when to seal the open segment.
-//! Owns: when to fetch, when to seal and why, and how long listed spans stay in memory.
+//! Fetches the records of one partition, and decides when to freeze the open segment.
+//! Owns: when to fetch, when to freeze and why, and how long listed spans stay in memory.
 //! Does not own: what happens to a frozen segment (`store`).
 //! Guarantee: memory is bounded. Nothing is fetched while the memory budget is used up, or while full segments wait to
 //! be stored.

@@ -18,6 +18,9 @@
 //!                   jobs::search_answer ─► SearchJobParts
 //! ```
 //!
+//! `recent` is answered by `recent` of vivace-build, in the owner or here. `search::scan_unit` reads by `reader::scan`
+//! of vivace-block.
+//!
 //! A lookup is shorter: `jobs::trace_job` fills a `jobs::trace_answer`, from `jobs::trace_in_blocks` or from `recent`.
 //!
 //! Owns: the table of partition owners, the fallback to the log if no owner answers, the limits of a job.

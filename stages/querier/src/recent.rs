@@ -1,4 +1,4 @@
-//! Jobs about recent data: every record of a partition from an offset on.
+//! Chooses who answers about recent data: about every record of a partition from an offset on.
 //! Owns: the order of sources: the owner, a new owner, the log. Each is a `Recent` service and gets the same request.
 //! Does not own: who owns a partition (`owners`), connections to ingesters (`services`), following the
 //! log and answering from it (vivace-build).

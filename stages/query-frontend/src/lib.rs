@@ -1,4 +1,17 @@
 //! Answers queries over HTTP and gRPC in Tempo's API: plans them as jobs for queriers, and merges the results.
+//!
+//! The way of a search, by the modules that it passes:
+//!
+//! ```text
+//! request ─► api::tempo::http or grpc: parameters ─► query::query_runner: its turn, its time
+//!                                                          ▼
+//!            query::search_traces, search_series or search_tags: merges results, and knows when there are enough
+//!                                                          ▼
+//!            query::job_runner: the jobs of job_planner, newest first ─► result_cache
+//!                                                                            ▼
+//!            queriers::dispatch: sends a job, and tries again elsewhere ─► SearchJob, on in vivace-querier
+//! ```
+//!
 //! Owns: the View, the planning, dispatching and retrying of jobs, the parameters, formats and errors of the API.
 //! Does not own: finding spans (querier), the ledger (vivace-ledger), what counts as a duplicate (vivace-block),
 //! listening on ports (vivace).

@@ -218,7 +218,9 @@ fn take_items(items: &mut Vec<(u32, Value<'_>)>, rows: &[u32]) {
         while rows.get(at).is_some_and(|needed| needed < row) {
             at += 1;
         }
-        rows.get(at) == Some(&std::mem::replace(row, at as u32))
+        let is_needed = rows.get(at) == Some(row);
+        *row = at as u32;
+        is_needed
     });
 }
 
