@@ -249,7 +249,7 @@ async fn a_tail_does_not_answer_for_offsets_that_are_used_again() {
 async fn a_long_trace_is_truncated_close_to_its_limit() {
     let all = names(1000..5000);
     let spans: Vec<_> = all.iter().map(|name| (7, name.as_str())).collect();
-    let job_bytes_max = ByteSize(encoded(&spans).len() as u64 * 3 / 4);
+    let job_bytes_max = ByteSize(super::fixture::encoded(&spans).len() as u64 * 3 / 4);
     let fixture = Fixture::new(Config { job_bytes_max, ..no_wait() }, &[]).await;
     fixture.append(&[&spans]).await;
     let answered = fixture.recent(0).await.unwrap();

@@ -183,8 +183,7 @@ impl Fixture {
             metrics: metrics.clone(),
         };
         let frontend = QueryFrontend::new(options.config, dependencies);
-        let routes = frontend.routes();
-        let streaming = frontend.streaming_api();
+        let (routes, streaming) = (frontend.routes(), frontend.streaming_api());
         let mut tasks = JoinSet::new();
         let readiness = Readiness::default();
         let (running, ready) = (querier.clone(), readiness.check("querier"));
