@@ -3,6 +3,7 @@
 //! frequent ones and marks the attribute.
 
 mod counts;
+mod groups;
 
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::FoundSeries;
 
 use self::counts::AttributeCounts;
+use self::groups::{Cell, Grouper};
 use super::dictionary::{DictionaryEncoder, NIL, NestedCodes};
 use super::exemplars::Exemplars;
 use super::{CHUNK_ROWS, label, overflow_list};
@@ -79,13 +81,11 @@ pub(crate) struct CompareCollector {
     pub(super) facets: bool,
 }
 
-/// The rows of a batch that have an interval. All lists have the same length.
-#[derive(Debug, Default)]
+/// The selected rows of a batch that have an interval.
+#[derive(Debug)]
 struct Compared {
     rows: Vec<u32>,
-    intervals: Vec<u32>,
-    /// [`BASELINE`] or [`SELECTION`].
-    parts: Vec<u32>,
+    grouper: Grouper,
 }
 
 /// A key of an overflow list.
@@ -129,22 +129,22 @@ impl CompareCollector {
     }
 
     pub(crate) fn add(&mut self, batch: &Batch<'_>, rows: &[u32]) -> Result<(), EvalError> {
-        let compared = self.compared(batch, rows)?;
+        let mut compared = self.compared(batch, rows)?;
         for (name, intrinsic) in INTRINSICS {
             let attribute =
                 Attribute { parent: false, target: Target::Intrinsic(intrinsic), written: name.into() };
             if !(self.facets && attribute.needs_trace()) {
-                self.count_property(name, batch.values(&attribute, Lists::Whole)?, &compared)?;
+                self.count_property(name, batch.values(&attribute, Lists::Whole)?, &mut compared)?;
             }
         }
         let service = Attribute::new(Target::Scoped(SERVICE.0, SERVICE.1.into()));
-        self.count_property(&service.written, batch.values(&service, Lists::Whole)?, &compared)?;
+        self.count_property(&service.written, batch.values(&service, Lists::Whole)?, &mut compared)?;
         let promoted = promoted(batch.columns());
         for ((scope, key), column) in promoted.iter().copied().filter(|(own, _)| *own != SERVICE) {
             batch.check()?;
             let name = written(scope, key);
             let vectors = vec![vector(column).ok_or_else(|| mistyped(&name))?];
-            self.count_property(&name, Values { vectors, default_value: None }, &compared)?;
+            self.count_property(&name, Values { vectors, default_value: None }, &mut compared)?;
         }
         for scope in AttributeScope::ALL {
             batch.check()?;
@@ -170,7 +170,7 @@ impl CompareCollector {
             None => self.filter.insert(Filter::new(&self.selection)?),
         };
         let matches = batch.matches(&self.selection, filter)?;
-        let mut compared = Compared::default();
+        let (mut counted, mut cells) = (Vec::new(), vec![Cell::default(); batch.rows()]);
         for row in rows.iter().map(|row| *row as usize) {
             let start = starts[row];
             let interval = self.intervals.of(start);
@@ -179,9 +179,8 @@ impl CompareCollector {
             }
             let selected =
                 matches.value(row) && self.window.is_none_or(|(from, to)| (from..to).contains(&start));
-            compared.rows.push(row as u32);
-            compared.intervals.push(interval);
-            compared.parts.push(if selected { SELECTION } else { BASELINE });
+            counted.push(row as u32);
+            cells[row] = Cell::new(if selected { SELECTION } else { BASELINE }, interval);
             if selected
                 && !self.exemplars.is_off()
                 && self.exemplars.may_accept(interval, start.cast_unsigned())
@@ -189,7 +188,7 @@ impl CompareCollector {
                 self.exemplars.offer_span(SELECTION, interval, batch, row, f64::NAN)?;
             }
         }
-        Ok(compared)
+        Ok(Compared { grouper: Grouper::new(&counted, cells), rows: counted })
     }
 
     /// Index of the counts of an attribute; none if there are too many attributes.
@@ -213,22 +212,25 @@ impl CompareCollector {
         &mut self,
         name: &str,
         values: Values<'_>,
-        compared: &Compared,
+        compared: &mut Compared,
     ) -> Result<(), EvalError> {
         if values.vectors.is_empty() && values.default_value.is_none() {
             return Ok(());
         }
+        let mut groups = compared.grouper.group(&values);
         let mut lookup = DictionaryEncoder::new(values)?;
         let Some(number) = self.number(name) else { return Ok(()) };
         let attribute = &mut self.attributes[number];
-        let mut codes = Vec::new();
-        for (start, rows) in (0..).step_by(CHUNK_ROWS).zip(compared.rows.chunks(CHUNK_ROWS)) {
-            lookup.fill(&mut attribute.codes, rows, &mut codes);
-            let (intervals, parts) = (&compared.intervals[start..], &compared.parts[start..]);
-            for ((code, interval), part) in codes.iter().zip(intervals).zip(parts) {
-                if *code != NIL {
-                    attribute.count(*code, *part, *interval, 1);
-                }
+        let (mut first_rows, mut codes) = (Vec::new(), Vec::new());
+        // A default value gets its code after the other values of its chunk, so before too many of them have one.
+        for last in compared.rows.chunks(CHUNK_ROWS).filter_map(<[u32]>::last) {
+            let chunk;
+            (chunk, groups) = groups.split_at(groups.partition_point(|group| group.first_row <= *last));
+            first_rows.clear();
+            first_rows.extend(chunk.iter().map(|group| group.first_row));
+            lookup.fill(&mut attribute.codes, &first_rows, &mut codes);
+            for (code, group) in codes.iter().zip(chunk).filter(|(code, _)| **code != NIL) {
+                attribute.count(*code, group.cell.part(), group.cell.interval(), group.rows.into());
             }
         }
         Ok(())
@@ -242,7 +244,7 @@ impl CompareCollector {
         compared: &Compared,
     ) -> Result<(), EvalError> {
         let mut keys: HashMap<&str, OverflowKey<'_>, RandomState> = HashMap::default();
-        overflow_list::each(list, &compared.rows, |at, key, value| {
+        overflow_list::each(list, &compared.rows, |row, key, value| {
             let key = keys.entry(key).or_insert_with(|| {
                 let column = promoted.iter().find(|(attribute, _)| *attribute == (scope, key));
                 let column = column.map(|(_, column)| *column);
@@ -250,11 +252,12 @@ impl CompareCollector {
                 OverflowKey { number: number.flatten(), column, last: None, nested: NestedCodes::default() }
             });
             if let Some(number) = key.number
-                && key.is_first(compared.rows[at])
+                && key.is_first(row)
             {
                 let attribute = &mut self.attributes[number];
                 let code = key.nested.code(&mut attribute.codes, value);
-                attribute.count(code, compared.parts[at], compared.intervals[at], 1);
+                let cell = compared.grouper.cell(row);
+                attribute.count(code, cell.part(), cell.interval(), 1);
             }
         })
     }

@@ -103,17 +103,20 @@ impl AttributeCounts {
         let mut totals = IntervalTable::new(Fold::Count, self.intervals, usize::MAX);
         let cut = self.others.slots() > 0;
         for (part, kind) in (0..PARTS).zip(TYPES) {
+            let kind = label(META_TYPE, &LabelKey::text(kind));
             self.others.each(part, |interval, count, _| {
                 totals.add(part, interval, count);
             });
             for code in NIL + 1..self.codes.len() as u32 {
-                let slot = code * PARTS + part;
-                self.values.each(slot, |interval, count, _| {
-                    totals.add(part, interval, count);
-                });
-                let labels =
-                    vec![label(META_TYPE, &LabelKey::text(kind)), label(&self.name, self.codes.key(code))];
-                series.extend(partial(pipeline, labels, &self.values, slot));
+                // Most values are in one part only: labels are made for series that exist.
+                let Some(found) = partial(pipeline, Vec::new(), &self.values, code * PARTS + part) else {
+                    continue;
+                };
+                for (interval, count) in found.intervals.iter().zip(&found.counts) {
+                    totals.add(part, *interval, *count);
+                }
+                let labels = vec![kind.clone(), label(&self.name, self.codes.key(code))];
+                series.push(PartialSeries { labels, ..found });
             }
         }
         for (part, kind) in (0..PARTS).zip(TOTAL_TYPES) {
