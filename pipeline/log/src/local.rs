@@ -365,9 +365,13 @@ impl Log for LocalLog {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, LogError> + Send + 'static,
 ) -> Result<T, LogError> {
-    let stopped = |source: tokio::task::JoinError| LogError::Unavailable {
-        action: "work on the embedded log was stopped".into(),
-        source: source.into(),
-    };
-    tokio::task::spawn_blocking(work).await.map_err(stopped)?
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => result,
+        // The runtime shuts down, and is about to drop this task. An error would be logged as a failure of the log.
+        Err(source) if source.is_cancelled() => std::future::pending().await,
+        Err(source) => Err(LogError::Unavailable {
+            action: "work on the embedded log was stopped".into(),
+            source: source.into(),
+        }),
+    }
 }
