@@ -1,7 +1,7 @@
 // Gets a trace that is ready to be shown.
 
 import { path } from "../address";
-import { ApiError, request } from "../api/http";
+import { ApiError, apiHeaders, request } from "../api/http";
 import { traceIdIn } from "../query/traceId";
 import type { Layout, Trace } from "./layout";
 import { readOutline } from "./outline";
@@ -11,21 +11,26 @@ export const isTraceId = (id: string): boolean => hexOf(id) !== undefined;
 
 export const idInAddress = (): string => decodeURIComponent(path().slice("trace/".length));
 
-let early: { id: string; trace: Promise<Trace>; control: AbortController } | undefined;
+/** The answer depends on who asks. */
+const keyOf = (id: string): string => JSON.stringify([id, apiHeaders()]);
+
+let early: { key: string; trace: Promise<Trace>; control: AbortController } | undefined;
 
 /** Asks for the trace of the address, so that the server works while the code of the view is fetched. */
 export function fetchEarly(): void {
   const [id, control] = [idInAddress(), new AbortController()];
-  early = { id, control, trace: fetchAndLayOut(id, control.signal) };
-  // The view shows the error, once it has taken the trace.
-  early.trace.catch(() => undefined);
+  early = { key: keyOf(id), control, trace: fetchAndLayOut(id, control.signal) };
+  // The view asks again, and shows the error.
+  early.trace.catch(() => {
+    early = undefined;
+  });
 }
 
 /** `id` may be in any spelling. */
 export function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
   const taken = early;
   early = undefined;
-  if (taken?.id === id) {
+  if (taken?.key === keyOf(id)) {
     signal.addEventListener("abort", () => taken.control.abort());
     return taken.trace;
   }
