@@ -20,10 +20,8 @@ let early: { key: string; trace: Promise<Trace>; control: AbortController } | un
 export function fetchEarly(): void {
   const [id, control] = [idInAddress(), new AbortController()];
   early = { key: keyOf(id), control, trace: fetchAndLayOut(id, control.signal) };
-  // The view asks again, and shows the error.
-  early.trace.catch(() => {
-    early = undefined;
-  });
+  // The view shows the error, once it has taken the trace.
+  early.trace.catch(() => undefined);
 }
 
 /** `id` may be in any spelling. */
