@@ -82,3 +82,6 @@ export function lasting(millis: number): string {
   if (minutes > 1440 && minutes % 1440 === 0) return `${minutes / 1440} days`;
   return (minutes % 60 === 0 ? counted(minutes / 60, "hour") : counted(minutes, "minute")).replace(/^1 /, "");
 }
+
+/** What the heading of a quantile says on hover. */
+export const ESTIMATED = "Estimated from buckets that end at powers of two";

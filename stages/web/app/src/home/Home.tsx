@@ -4,7 +4,7 @@ import { Index, type JSX, Show } from "solid-js";
 import { href, last, range, refresh } from "../address";
 import { durationOf, type Search, search, startOf } from "../api/search";
 import { type Services, services } from "../api/summaries";
-import { duration, percent, rate } from "../format";
+import { duration, ESTIMATED, percent, rate } from "../format";
 import { createLoad, poll } from "../load";
 import { quote, withCondition } from "../query/conditions";
 import { slowerThan } from "../query/slow";
@@ -47,8 +47,12 @@ function ServiceTable(props: { answer: Services }): JSX.Element {
             <span class="unseen">Over time</span>
           </th>
           <th class="number">Errors</th>
-          <th class="number wide">p50</th>
-          <th class="number">p95</th>
+          <th class="number wide" title={ESTIMATED}>
+            ≈ p50
+          </th>
+          <th class="number" title={ESTIMATED}>
+            ≈ p95
+          </th>
         </tr>
       </thead>
       <tbody>
@@ -188,7 +192,7 @@ export default function Home(): JSX.Element {
                   <ServiceTable answer={answer()} />
                 </section>
                 <div>
-                  <Requests title="Slowest requests" q="{ }" order="slowest" none="None in this time." />
+                  <Requests title="Slowest traces" q="{ }" order="slowest" none="None in this time." />
                   <Requests title="Failed requests" q={FAILED} order="newest" none="Nothing failed in this time." />
                 </div>
               </div>

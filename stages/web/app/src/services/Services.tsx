@@ -3,7 +3,7 @@
 import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, param, range } from "../address";
 import { type ServiceMap, serviceMap } from "../api/summaries";
-import { count, percent, rate } from "../format";
+import { count, ESTIMATED, percent, rate } from "../format";
 import { createLoad } from "../load";
 import { Failed, Service, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
@@ -26,7 +26,7 @@ export default function Services(): JSX.Element {
       <div class="heading">
         <h1>Who calls whom?</h1>
         <Show when={load.value()?.nodes.length}>
-          <p class="soft wide">Rate · p95, and errors below. Errors of 1 % or more are marked.</p>
+          <p class="soft wide">Rate · estimated p95, and errors below. Errors of 1 % or more are marked.</p>
           <select
             class="field"
             aria-label="Part of the map"
@@ -96,8 +96,12 @@ function Calls(props: { map: ServiceMap }): JSX.Element {
             <th class="number wide">Calls</th>
             <th class="number wide">Rate</th>
             <th class="number">Errors</th>
-            <th class="number wide">p50</th>
-            <th class="number">p95</th>
+            <th class="number wide" title={ESTIMATED}>
+              ≈ p50
+            </th>
+            <th class="number" title={ESTIMATED}>
+              ≈ p95
+            </th>
           </tr>
         </thead>
         <tbody>
