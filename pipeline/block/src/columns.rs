@@ -16,10 +16,10 @@
 //!   chooses the columns, and `batch` builds them, with `fixed`, `dictionaries` and `folded_attributes`.
 //! - What sealing adds: `row_groups` splits the rows, and a `sealed_block` has the batches.
 
-mod any_value;
 mod append;
 mod attributes;
 mod batch;
+mod decode_error;
 mod dictionaries;
 mod events_and_links;
 mod fixed;
@@ -36,7 +36,6 @@ mod sealed_block;
 mod selection;
 mod used_origins;
 
-pub(crate) use self::any_value::AnyValue;
 pub(crate) use self::dictionaries::{NULL, dictionary_column};
 pub(crate) use self::events_and_links::list;
 pub(crate) use self::folded_attributes::any_folded;

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
 use arrow::compute::interleave;
 use arrow::datatypes::{DataType, Field, Float64Type, Int32Type, Int64Type};
+use vivace_otlp::value::AnyValue;
 
 use super::RowRef;
 use super::columns::{self, gather};
 use super::fragment::wrong_type;
 use crate::BlockError;
-use crate::columns::{AnyValue, ItemBuilder, list};
+use crate::columns::{ItemBuilder, list};
 use crate::complete::complete;
 use crate::schema::{AttributeScope, attribute_fields, dictionary, fixed_fields};
 

@@ -7,7 +7,7 @@ use vivace_otlp::view::{Group, Span, request_of, resource_spans};
 use vivace_otlp::wire::{Parts, WireError};
 use vivace_proto::otlp::trace::TracesData;
 
-use super::any_value::DecodeError;
+use super::decode_error::DecodeError;
 use super::origins::Origins;
 use super::{Appended, OpenBlock, RejectedSpans};
 use crate::duplicates::DuplicateFilter;

@@ -5,8 +5,9 @@
 use std::hash::BuildHasher;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
+use vivace_otlp::value::AnyValue;
 
-use super::any_value::{AnyValue, DecodeError};
+use super::decode_error::DecodeError;
 use super::interner::{Interner, equal};
 use super::items::Items;
 use crate::schema::LARGE_VALUE_BYTES;

@@ -11,7 +11,7 @@ use arrow::buffer::{NullBuffer, OffsetBuffer};
 use vivace_otlp::value::key_value;
 use vivace_otlp::view;
 
-use super::any_value::DecodeError;
+use super::decode_error::DecodeError;
 use super::interner::Interner;
 use super::items::Items;
 use crate::schema::{attribute_fields, event_fields, item, link_fields};

@@ -9,8 +9,9 @@ use arrow::array::{
 };
 use arrow::buffer::Buffer;
 use hashbrown::HashMap;
+use vivace_otlp::value::AnyValue;
 
-use super::any_value::{AnyValue, DecodeError};
+use super::decode_error::DecodeError;
 use super::interner::Interner;
 use crate::schema::{FOLDED_KEY, LARGE_VALUE_BYTES, attribute_fields, value_type};
 

@@ -7,7 +7,7 @@ use hashbrown::{DefaultHashBuilder, HashSet, HashTable};
 use vivace_otlp::value::{AnyValue, key_value};
 use vivace_otlp::view::{Resource, Scope};
 
-use super::any_value::DecodeError;
+use super::decode_error::DecodeError;
 use crate::schema::LARGE_VALUE_BYTES;
 
 /// An attribute value that owns its bytes, in buffers that columns share.

@@ -9,8 +9,9 @@ use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringBuilder, StructArr
 use arrow::datatypes::{Field, Int8Type};
 use arrow::error::ArrowError;
 use hashbrown::HashMap;
+use vivace_otlp::value::AnyValue;
 
-use crate::columns::{AnyValue, NULL, dictionary_column};
+use crate::columns::{NULL, dictionary_column};
 use crate::schema::value_type;
 
 /// A list column with JSON added to its attributes; none if nothing has to be added.

@@ -1,11 +1,9 @@
-//! Values of attributes on their way into columns: why one, or its span, cannot be stored.
+//! Why a span, or a value of its attributes, cannot be stored.
 
 use std::str::Utf8Error;
 
 use vivace_otlp::value::{LEVELS_MAX, ValueError};
 use vivace_otlp::wire::WireError;
-
-pub(crate) use vivace_otlp::value::AnyValue;
 
 /// Why a span cannot be stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
