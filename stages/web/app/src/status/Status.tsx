@@ -114,7 +114,6 @@ function Report(props: { overview: Overview }): JSX.Element {
 }
 
 function Facts(props: { overview: Overview }): JSX.Element {
-  const unknown = (why = "not known"): JSX.Element => <span class="soft">{why}</span>;
   return (
     <dl>
       <dt>Time until queryable</dt>
@@ -137,7 +136,7 @@ function Facts(props: { overview: Overview }): JSX.Element {
       </dd>
       <dt>Waiting for compaction</dt>
       <dd>
-        <Show when={props.overview.backlog} fallback={unknown()}>
+        <Show when={props.overview.backlog} fallback={<span class="soft">not known</span>}>
           {(backlog) => (
             <>
               {backlog().blocks
