@@ -75,34 +75,34 @@ pages: setup ## write the pages of docs/ that are made from the code anew
 simulate: setup ## many seeds of the simulation, SEEDS=5000 by default
 	SEEDS=$${SEEDS:-5000} cargo test --workspace --test simulation -- --nocapture what_was
 
-fairness: setup ## what a tenant notices of one that sends and asks without pause, some minutes: the table in docs/tenants.md
+fairness: setup ## what a tenant notices of one that sends and asks without pause, some minutes: docs/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench fairness
 
-bench: setup ## what a whole server costs, from OTLP to blocks and lookups: the table in the README
+bench: setup ## what a whole server costs, from OTLP to blocks and lookups: docs/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench whole
 
-bench-search: setup ## what TraceQL queries take over blocks of three million spans: the second table in the README
+bench-search: setup ## what TraceQL queries take over blocks of three million spans: docs/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench search
 	scripts/test-tools.sh
 	target/dist/vivace-bench caches
 
-bench-long-traces: setup ## what searches cost with and without traces of twelve hours: the table in docs/time-ranges.md
+bench-long-traces: setup ## what searches cost with and without traces of twelve hours: docs/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench long-traces --long 0
 	target/dist/vivace-bench long-traces --long 20
 
-bench-look-back: setup ## what first answers cost for the newest five minutes and for older ones, in 27 million spans: docs/benchmarks.md
+bench-look-back: setup ## what first answers cost for the newest five minutes and for older ones, in 27 million spans: docs/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench look-back
 
-bench-beside: setup ## Vivace beside those of Tempo 3, VictoriaTraces and Jaeger 2 that are on the PATH: docs/benchmarks.md
+bench-beside: setup ## Vivace beside those of Tempo 3, VictoriaTraces and Jaeger 2 that are on the PATH: docs/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench beside
 
-bench-formats: setup ## what a server costs for the same spans in OTLP and in each format of Zipkin and Jaeger: docs/getting-data-in.md
+bench-formats: setup ## what a server costs for the same spans in OTLP and in each format of Zipkin and Jaeger: docs/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench formats
 
@@ -110,7 +110,7 @@ bench-merge: setup ## what merging blocks costs
 	cargo build --profile dist --locked --package vivace-bench --bins
 	target/dist/vivace-bench merge
 
-bench-web: setup ## what opening traces of up to a million spans costs: the table in docs/web.md
+bench-web: setup ## what opening traces of up to a million spans costs: docs/performance.md
 	cargo build --release --locked --package vivace
 	BINARY="$$(realpath $${CARGO_TARGET_DIR:-target})/release/vivace" scripts/web.sh bench
 
