@@ -66,8 +66,10 @@ impl Results {
         let (first, last) = (dates.iter().min().unwrap_or(&"never"), dates.iter().max().unwrap_or(&"never"));
         let when = if first == last { (*first).to_owned() } else { format!("{first} to {last}") };
         let run = results.len();
+        let outcome = if good == run { "all went well".to_owned() } else { format!("{} failed", run - good) };
+        let left = possible.saturating_sub(run);
         let mut text = format!(
-            "Last run: {when}. {run} of {possible} cells were run, and {good} of them went well.\n\n| who | fault |"
+            "Last run: {when}. {run} cells were run, and {outcome}; {left} were not run.\n\n| who | fault |"
         );
         for step in Step::ALL {
             write!(text, " {} |", step.name()).expect("a string takes all");
