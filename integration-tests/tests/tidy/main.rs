@@ -1,5 +1,6 @@
 //! Rules of the house that no other tool checks: length of files, width of comments, headers, layers of crates, circles
-//! of imports, spawned tasks. Each is a function from text to violations, with a test of a text that breaks it.
+//! of imports, spawned tasks, links of pages. Each is a function from text to violations, with a test of a text that
+//! breaks it.
 //! Quick, without a network: `cargo test -p vivace-integration-tests --test tidy`.
 
 #![allow(clippy::unwrap_used, reason = "a test ends by it")]
@@ -7,6 +8,7 @@
 mod imports;
 mod known_circles;
 mod layers;
+mod pages;
 mod shape;
 mod sources;
 mod spawners;
@@ -38,6 +40,13 @@ fn crates_use_those_below_them() {
 #[test]
 fn tasks_are_spawned_by_the_supervisor_or_for_a_reason() {
     assert_none(&spawners::violations(&files("rs")));
+}
+
+#[test]
+fn pages_are_in_the_index_and_their_links_lead_somewhere() {
+    let mut others: Vec<_> = ["rs", "py", "sh", "ts", "yaml"].into_iter().flat_map(files).collect();
+    others.push(File { path: "Makefile".into(), text: include_str!("../../../Makefile").into() });
+    assert_none(&pages::violations(&files("md"), &others));
 }
 
 fn is_known(name: &str, circle: &str) -> bool {

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+pub(crate) const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 /// Folders of what was built or stored; hidden ones are left out, too.
 const LEFT_OUT: [&str; 3] = ["target", "vivace-data", "node_modules"];
 
