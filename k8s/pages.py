@@ -16,6 +16,7 @@ from dashboards import dashboards
 K8S = Path(__file__).resolve().parent
 CHART = K8S / "charts/vivace"
 README = CHART / "README.md"
+DEFAULTS = CHART / "files/defaults.yaml"
 MANIFESTS = K8S / "kustomize/base/vivace.yaml"
 HELM = K8S.parent / ".tools/chart/helm4/bin/helm"
 MARK = "<!-- Everything below is made from values.yaml by `make chart-pages`. -->\n"
@@ -50,7 +51,7 @@ def readme():
             default = default[part]
         parent = any(other.startswith(f"{name}.") for other in documented)
         shown = "" if parent or default in ("", None, [], {}) else f"`{json.dumps(default).strip(chr(34))}`"
-        lines.append(f"| `{name}` | {shown} | {meaning} |".replace("||", "| |"))
+        lines.append(f"| `{name}` | {shown} | " + meaning.replace("|", "\\|") + " |")
     return README.read_text().split(MARK)[0] + MARK + "\n".join(lines + old_values()) + "\n"
 
 
@@ -63,6 +64,13 @@ def old_values():
     rows |= {key: f"do not copy it: {why}" for key, why in old["different"].items()}
     head = ["", "## Values of tempo-distributed that differ", "", "`*` stands for every component.", ""]
     return head + ["| value | here |", "| --- | --- |"] + [f"| `{key}` | {rows[key]} |" for key in sorted(rows)]
+
+
+def defaults() -> str:
+    """The values without their comments. Templates can read this file, but not values.yaml."""
+    values = yaml.safe_load((CHART / "values.yaml").read_text())
+    lines = [f"{key}: {json.dumps(value)}\n" for key, value in values.items()]
+    return "# Made from values.yaml by `make chart-pages`.\n" + "".join(lines)
 
 
 def manifests():
@@ -92,6 +100,7 @@ def manifests():
 def pages():
     """All these files with their text."""
     return {
+        DEFAULTS: defaults(),
         README: readme(),
         MANIFESTS: manifests(),
         **{CHART / "files/dashboards" / name: text for name, text in dashboards().items()},
@@ -99,5 +108,7 @@ def pages():
 
 
 if __name__ == "__main__":
+    # The manifests are rendered with it.
+    DEFAULTS.write_text(defaults())
     for file, text in pages().items():
         file.write_text(text)

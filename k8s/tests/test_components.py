@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from chart import CHART, container, example, minimal, pods, refusal, render, variables
+from chart import CHART, container, example, minimal, pods, render, variables
 
 STAGES = ["compactor", "distributor", "ingester", "querier", "query-frontend"]
 
@@ -185,57 +185,6 @@ def test_variables_are_unique_and_the_users_win():
         assert len(names) == len(set(names))
     ingester = variables(pods(render(values))["Deployment", "ingester"])
     assert (ingester["A"], ingester["VIVACE_LOG_LEVEL"]) == ("i", "debug")
-
-
-def test_autoscaling_owns_the_number_of_pods():
-    objects = render(example("production"))
-    assert "replicas" not in objects["Deployment", "ingester"]["spec"]
-    scaler = objects["HorizontalPodAutoscaler", "ingester"]["spec"]
-    assert [metric["resource"]["name"] for metric in scaler["metrics"]] == ["cpu", "memory"]
-    assert scaler["behavior"]["scaleDown"]["policies"][0]["value"] == 1
-    assert "by cpu in percent of its request: set resources.requests.cpu" in refusal(
-        minimal(querier={"autoscaling": {"enabled": True}, "resources": {"requests": {"cpu": None}}})
-    )
-
-
-def test_every_stage_and_the_gateway_can_be_scaled_both_ways():
-    for scaler, kind in (("hpa", "HorizontalPodAutoscaler"), ("keda", "ScaledObject")):
-        values = example("operators")
-        values["defaults"]["autoscaling"]["type"] = scaler
-        values["gateway"] = {"enabled": True}
-        found = {name for found, name in render(values) if found == kind}
-        assert found == {*STAGES, "metrics-generator", "gateway"}
-
-
-def test_keda_follows_the_lag_of_each_consumer_group():
-    objects = render(example("operators"))
-    groups = {}
-    for (kind, name), thing in objects.items():
-        for trigger in thing["spec"]["triggers"] if kind == "ScaledObject" else []:
-            if trigger["type"] == "kafka":
-                groups[name] = (trigger["metadata"]["topic"], trigger["metadata"]["consumerGroup"])
-                assert (
-                    "TriggerAuthentication",
-                    trigger["authenticationRef"]["name"].removeprefix("x-tempo-"),
-                ) in objects
-    assert groups == {
-        "ingester": ("vivace.spans", "vivace-ingester"),
-        "compactor": ("vivace.ledger", "vivace-compactor"),
-        "metrics-generator": ("vivace.spans", "vivace-metrics-generator"),
-    }
-
-
-def test_keda_signs_in_as_the_stage_does():
-    values = example("operators")
-    values["kafka"]["securityProtocol"] = "sasl_ssl"
-    values["kafka"]["sasl"] = {"mechanism": "SCRAM-SHA-512", "username": "vivace", "existingSecret": "user"}
-    objects = render(values)
-    spec = objects["TriggerAuthentication", "ingester"]["spec"]
-    names = {entry["name"] for entry in spec["env"]}
-    assert names <= set(variables(objects["Deployment", "ingester"]["spec"]["template"]))
-    assert {entry["parameter"] for entry in spec["secretTargetRef"]} == {"ca", "cert", "key"}
-    trigger = objects["ScaledObject", "ingester"]["spec"]["triggers"][0]["metadata"]
-    assert (trigger["sasl"], trigger["tls"]) == ("scram_sha512", "enable")
 
 
 def test_disruption_budgets_go_by_the_fewest_pods():

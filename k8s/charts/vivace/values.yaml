@@ -1,5 +1,6 @@
 # Values of the chart. The table in README.md is made from the comments here (`make chart-pages`).
 # Keys are those of the chart tempo-distributed where they mean the same.
+# After a change, `make chart-pages` also writes files/defaults.yaml, from which empty sections get their defaults.
 
 # -- Names --
 
@@ -59,9 +60,11 @@ topics:
   # Who creates the topics. `start`: each process creates missing ones when it starts; `job`: a Job before each
   # install and upgrade; `strimzi`: the operator Strimzi, by `KafkaTopic` objects; `none`: they exist.
   create: start
-  # Partitions of the spans topic, the upper bound for ingesters that share the work. It can be raised (see
-  # `VIVACE_TOPICS_GROW`). A lower number leaves the topics as they are.
+  # Partitions of the spans topic, the upper bound for ingesters that share the work. It can be raised. A lower
+  # number leaves the topics as they are.
   partitions: 16
+  # With `start` or `job`: add partitions to topics that have fewer.
+  grow: true
   # Replicas of each partition. With one, acknowledged spans are lost with their broker.
   replication: 3
   # How long Kafka keeps spans, which limits how far back a replay can go: `24h` or `2d`.
@@ -85,6 +88,22 @@ storage:
   # `GOOGLE_SERVICE_ACCOUNT_KEY`, or `AZURE_STORAGE_ACCOUNT_NAME` and `AZURE_STORAGE_ACCOUNT_KEY`. Empty: the
   # identity of the service account.
   existingSecret: ""
+  # Put the bucket into the host name of S3 requests; `endpoint` must then begin with it. Default: into the path.
+  virtualHostedStyle: false
+  sse:
+    # How S3 encrypts new files: `SSE-S3` or `SSE-KMS`. Empty: as the bucket is set up.
+    type: ""
+    # Id or ARN of the key for `SSE-KMS`. Empty: that of the account.
+    kmsKeyId: ""
+  # Storage account of Azure, if the Secret does not have it.
+  accountName: ""
+  tls:
+    # Existing Secret with the certificate authority of a store of your own.
+    existingSecret: ""
+    # Key of the certificate authority in the Secret.
+    caKey: ca.crt
+    # Do not check the certificate of the store.
+    insecureSkipVerify: false
 
 # -- Settings --
 
@@ -97,6 +116,13 @@ queries:
   searchRangeMax: ""
   # Longest time range of a metrics query: `1d`; `0s`: any.
   metricsRangeMax: ""
+  # Whether `X-Scope-OrgID` may name several tenants, as `a|b`.
+  multiTenant: false
+history:
+  # HTTP API of the Tempo that has the traces from before the move: `http://tempo-query-frontend.tempo.svc:3200`.
+  url: ""
+  # The time from which Vivace has all spans: `2026-03-01T12:00:00Z`. Tempo answers for times before it.
+  until: ""
 remoteWrite:
   # Where the metrics-generator writes metrics to, such as `http://prometheus:9090/api/v1/write`. Required if
   # `metricsGenerator.enabled`.
@@ -105,6 +131,19 @@ remoteWrite:
   existingSecret: ""
   # Which of the two the Secret has: `bearer` or `basic`.
   authentication: basic
+  # Headers of all requests: `{X-Scope-OrgID: traces}`.
+  headers: {}
+  # Labels of all series: `{cluster: eu-1}`.
+  externalLabels: {}
+  tls:
+    # Existing Secret with the certificate authority of the receiver, and with a client certificate if it asks for one.
+    existingSecret: ""
+    # Key of the certificate authority in the Secret. Empty: those of the system.
+    caKey: ca.crt
+    # Key of the client certificate in the Secret. Empty: none.
+    certificateKey: ""
+    # Key of the client certificate's private key in the Secret.
+    privateKeyKey: ""
 log:
   # `error`, `warn`, `info`, `debug` or `trace`.
   level: info
@@ -116,9 +155,58 @@ log:
 config: {}
 # Settings from existing Secrets: `VIVACE_…: {name: SECRET, key: KEY}`.
 secretConfig: {}
-# Existing Secrets that all stages find as folders, for settings that name a file: `{tls: SECRET}` is
-# `/etc/vivace/secrets/tls`.
+# Existing Secrets that all stages find as folders, for settings that name a file: `{keys: SECRET}` is
+# `/etc/vivace/secrets/keys`.
 secretFiles: {}
+
+# -- TLS and access control: probes, monitors, gateway, routes and prober follow them --
+
+tls:
+  # Existing Secret with `tls.crt`, `tls.key` and the authority. With it, all ports speak TLS only. The certificate
+  # needs the name `stageName`, and the full names of the Services of distributor and query-frontend.
+  existingSecret: ""
+  # In place of it, an issuer of cert-manager, which then makes the certificates: `{name: NAME, kind: ClusterIssuer}`.
+  issuerRef: {}
+  # More names for the certificate of `issuerRef`, by which clients reach the release.
+  dnsNames: []
+  # Key of the certificate authority in the Secret.
+  caKey: ca.crt
+  # The name by which stages know each other. Give no client a certificate that has it.
+  stageName: vivace
+  # Whether clients show a certificate: `none`, `optional` or `required`.
+  clientCertificate: none
+  # Existing Secret with the `tls.crt` and `tls.key` that prober and monitors show. With `issuerRef`, the default is a
+  # certificate for the name `<release>-client`.
+  existingClientSecret: ""
+access:
+  # How callers prove who they are: any of `tokens`, `basic`, `mtls` and `jwt`. Empty: not at all.
+  modes: []
+  # The callers, as `vivace access new` prints them. They have hashes, not secrets. Changes need no restart.
+  credentials: {}
+  # Existing Secret with `credentials.yaml`, in place of `credentials`.
+  existingSecret: ""
+  # `{name, key}` in an existing Secret: 32 random characters or more, by which stages know each other. Required with
+  # `modes`, unless there is `tls.clientCertificate`.
+  internalToken: {name: "", key: internal-token}
+  # The same for the secret of the prober and of `helm test`: a credential for one tenant, with `write` and `read`.
+  proberToken: {name: "", key: prober-token}
+  # The same for the secret with which the monitors scrape: a credential for all tenants, with `admin`.
+  monitorToken: {name: "", key: monitor-token}
+  # Without `modes`: trust `X-Scope-OrgID`, because a proxy checks callers and sets it.
+  tenantHeaderTrusted: false
+  jwt:
+    # URL of the keys that sign tokens, or a file of `secretFiles`.
+    keys: ""
+    # Who must have issued them.
+    issuer: ""
+    # For whom they must be.
+    audience: ""
+    # How they may be signed. Default: `[RS256, ES256]`.
+    algorithms: []
+    # Claim with the tenants. Default: `tenants`.
+    tenantsClaim: ""
+    # Claim with the verbs. Default: `verbs`.
+    verbsClaim: ""
 
 # -- Receivers: OTLP is always on, at 4317 and 4318 --
 
@@ -162,8 +250,7 @@ llm:
 
 # -- Tenants --
 
-# Require each request to name its tenant in `X-Scope-OrgID`. Needs access control, or a proxy that checks callers:
-# `config.VIVACE_ACCESS_MODES` or `config.VIVACE_ACCESS_TENANT_HEADER_TRUSTED`.
+# Require each request to name its tenant in `X-Scope-OrgID`. Needs `access.modes` or `access.tenantHeaderTrusted`.
 multitenancyEnabled: false
 overrides:
   # Overrides for all tenants. Pods see changes of overrides within a minute or two, without a restart.
@@ -188,7 +275,8 @@ defaults:
   podAnnotations: {}
   # Labels of pods. Azure's workload identity wants `azure.workload.identity/use: "true"`.
   podLabels: {}
-  # Requests and limits. Memory budgets follow the limit by themselves.
+  # Requests and limits; in `defaults`, those of the stages. They replace the chart's as a whole. Memory budgets follow
+  # the limit by themselves.
   resources: {}
   # Image, as `image` above. Empty keys are taken from there.
   image: {}
@@ -237,7 +325,7 @@ defaults:
   # Lifecycle hooks. Default: components that clients connect to wait for 5 s before they stop, so that load
   # balancers notice first (Kubernetes 1.30).
   lifecycle: {}
-  # Restart when this fails. It depends on nothing but the process.
+  # Restart when this fails. It depends on nothing but the process. `enabled: false` removes a probe.
   livenessProbe:
     httpGet: {path: /live, port: http-metrics}
     periodSeconds: 10
@@ -269,8 +357,7 @@ defaults:
   autoscaling:
     # Let the number of pods follow the load.
     enabled: false
-    # `hpa` or `keda`. With `keda`, ingester, compactor and metrics-generator follow the lag of their consumer
-    # group, too.
+    # `hpa` or `keda`. With `keda`, stages also follow what waits for them: see `keda.prometheus`.
     type: hpa
     # Fewest pods.
     minReplicas: 1
@@ -280,8 +367,10 @@ defaults:
     targetCPUUtilizationPercentage: 75
     # Average memory use in percent of the requests. null: ignore.
     targetMemoryUtilizationPercentage: null
-    # Records of lag per pod that KEDA aims at. Offsets are committed when blocks are stored, so normal lag is
-    # what arrives in about two minutes. Default: 20000, for the compactor 100.
+    # With `keda.prometheus`: how much may wait for each pod. docs/scaling.md has the unit and default of each stage.
+    waitingThreshold: null
+    # Without it: records of the consumer group's lag per pod. Ingesters commit when blocks are stored, so their normal
+    # lag is what arrives in about two minutes. Default: 20000 for the ingester, 100 for the compactor.
     lagThreshold: null
     # Speed of scaling. Each change moves partitions, so pods are removed slowly.
     behavior:
@@ -328,43 +417,37 @@ defaults:
 
 # Receives spans and appends them to Kafka.
 distributor:
-  resources:
-    requests: {cpu: 200m, memory: 200Mi}
-    limits: {cpu: 400m, memory: 400Mi}
+  # Default: requests 200m and 200Mi, limits 400m and 400Mi.
+  resources: {}
 
 # Writes blocks and serves recent data. It has no volumes: add and remove pods at any time.
 ingester:
-  resources:
-    requests: {cpu: 300m, memory: 300Mi}
-    limits: {cpu: 500m, memory: 600Mi}
+  # Default: requests 300m and 300Mi, limits 500m and 600Mi.
+  resources: {}
 
 # Searches blocks and recent data.
 querier:
-  resources:
-    requests: {cpu: 200m, memory: 200Mi}
-    limits: {cpu: 400m, memory: 400Mi}
+  # Default: requests 200m and 200Mi, limits 400m and 400Mi.
+  resources: {}
 
 # Serves the query API.
 queryFrontend:
   mcp_server:
     # Serve `/api/mcp`, by which agents read traces.
     enabled: false
-  resources:
-    requests: {cpu: 300m, memory: 300Mi}
-    limits: {cpu: 500m, memory: 500Mi}
+  # Default: requests 300m and 300Mi, limits 500m and 500Mi.
+  resources: {}
 
 # Merges blocks and deletes expired traces.
 compactor:
-  resources:
-    requests: {cpu: 300m, memory: 400Mi}
-    limits: {cpu: 500m, memory: 700Mi}
+  # Default: requests 300m and 400Mi, limits 500m and 700Mi.
+  resources: {}
 
 # Writes metrics of spans to Prometheus. Needs `remoteWrite.url`.
 metricsGenerator:
   enabled: false
-  resources:
-    requests: {cpu: 200m, memory: 200Mi}
-    limits: {cpu: 400m, memory: 400Mi}
+  # Default: requests 200m and 200Mi, limits 400m and 400Mi.
+  resources: {}
 
 # Cache of blocks that queriers share. Four fifths of the memory limit are for entries.
 memcached:
@@ -376,9 +459,8 @@ memcached:
     tcpSocket: {port: memcached}
   readinessProbe: *memcached
   startupProbe: *memcached
-  resources:
-    requests: {cpu: 300m, memory: 400Mi}
-    limits: {cpu: 500m, memory: 700Mi}
+  # Default: requests 300m and 400Mi, limits 500m and 700Mi.
+  resources: {}
 
 # One address for senders, queries and the page, with basic authentication if wanted. Ingress and routes lead to it.
 gateway:
@@ -390,12 +472,25 @@ gateway:
     httpGet: {path: /live, port: http}
   readinessProbe: *gateway
   startupProbe: *gateway
-  resources:
-    requests: {cpu: 100m, memory: 32Mi}
-    limits: {memory: 128Mi}
+  # Default: requests 100m and 32Mi, limits 128Mi.
+  resources: {}
 basicAuth:
   # Existing Secret with the file `.htpasswd`, for the gateway. Empty: no authentication.
   existingSecret: ""
+
+keda:
+  prometheus:
+    # The Prometheus that scrapes the release: `http://prometheus.monitoring:9090`. With it, KEDA scales each stage by
+    # what waits for it. Without it, only ingester and compactor, by the lag of their consumer groups.
+    serverAddress: ""
+    # Labels that tell this cluster's series from others: `{cluster: eu-1}`.
+    labels: {}
+    # Headers of the queries: `X-Scope-OrgID=metrics`.
+    customHeaders: ""
+    # How KEDA signs in there: `bearer`, `basic` or `tls`.
+    authModes: ""
+    # Its existing TriggerAuthentication: `{name: NAME}`.
+    authenticationRef: {}
 
 # -- Access from outside --
 
@@ -404,8 +499,10 @@ ingress:
   enabled: false
   # Ingress class.
   ingressClassName: ""
-  # Annotations of both Ingresses.
-  annotations: {}
+  # Annotations of both Ingresses. Without these, ingress-nginx refuses batches above 1 MB, and ends queries after 60 s.
+  annotations:
+    nginx.ingress.kubernetes.io/proxy-body-size: 64m
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "600"
   # Labels of both Ingresses.
   labels: {}
   # Host names.
@@ -426,12 +523,14 @@ ingress:
     enabled: false
     # Its host names. Default: those above.
     hosts: []
+    # Type of its paths. They have dots, for which some versions of ingress-nginx want `ImplementationSpecific`.
+    pathType: Prefix
     # Its annotations. Those of ingress-nginx are set; other controllers have their own.
     annotations:
       nginx.ingress.kubernetes.io/backend-protocol: GRPC
 
 route:
-  # Create an HTTPRoute and a GRPCRoute of the Gateway API.
+  # Create routes of the Gateway API.
   enabled: false
   # Gateways: `[{name: NAME, namespace: NAMESPACE}]`.
   parentRefs: []
@@ -441,6 +540,18 @@ route:
   page: true
   # Add `/jaeger`, for Jaeger's API. Disable it if a Jaeger has this path of the host.
   jaeger: true
+  grpc:
+    # Route gRPC, too: spans and streamed searches.
+    enabled: true
+    # Host names of a GRPCRoute, other than those above. Without these and `parentRefs`, gRPC comes by an HTTPRoute.
+    hostnames: []
+    # Its Gateways or listeners. Default: those above.
+    parentRefs: []
+  # Timeouts of HTTPRoutes: `{request: 10m}`. Gateways on Envoy may end queries after 15 s without it.
+  timeouts: {}
+  # With `tls`: where Gateways find the authority, as in a BackendTLSPolicy. Default: the Secret of `tls`; some take only
+  # `[{group: "", kind: ConfigMap, name: NAME}]`.
+  caCertificateRefs: []
   # Annotations of both routes.
   annotations: {}
   # Labels of both routes.
@@ -453,7 +564,8 @@ networkPolicy:
   clients: []
   # Who may read metrics. Empty: everyone.
   monitoring: []
-  # Egress rules for Kafka, bucket and Prometheus. With any, other egress is denied but for DNS and the release itself.
+  # Egress rules for Kafka, bucket and Prometheus. With any, other egress is denied but for DNS, the release itself,
+  # `history.url` and `access.jwt.keys`.
   egress: []
 
 # -- Accounts --
@@ -493,10 +605,16 @@ metaMonitoring:
     relabelings: []
     # Rules that change the labels of metrics.
     metricRelabelings: []
-    # `http` or `https`.
+    # `http` or `https`. Default: by `tls`.
     scheme: ""
-    # TLS options.
+    # TLS options, over those that follow from `tls`.
     tlsConfig: {}
+    # A credential, as in a ServiceMonitor, in place of `access.monitorToken`.
+    authorization: {}
+    # The same for the mode `basic`.
+    basicAuth: {}
+    # The same for the mode `jwt`.
+    oauth2: {}
   # The same for a PodMonitor, which needs no Services.
   podMonitor: *monitor
 prometheusRule:
@@ -537,12 +655,10 @@ probe:
   schedule: ""
   # More arguments.
   extraArgs: []
-  # More environment variables. With access control: `VIVACE_TOKEN`, a credential that may send and query.
+  # More environment variables.
   extraEnv: []
-  # Requests and limits.
-  resources:
-    requests: {cpu: 50m, memory: 64Mi}
-    limits: {memory: 128Mi}
+  # Default: requests 50m and 64Mi, limits 128Mi.
+  resources: {}
 
 # -- More --
 

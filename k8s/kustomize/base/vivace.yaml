@@ -272,6 +272,8 @@ spec:
           value: /etc/vivace/overrides/overrides.yaml
         - name: VIVACE_SHUTDOWN_GRACE
           value: 45s
+        - name: VIVACE_TOPICS_GROW
+          value: 'true'
         envFrom:
         - configMapRef:
             name: vivace-settings
@@ -403,6 +405,8 @@ spec:
           value: /etc/vivace/overrides/overrides.yaml
         - name: VIVACE_SHUTDOWN_GRACE
           value: 45s
+        - name: VIVACE_TOPICS_GROW
+          value: 'true'
         envFrom:
         - configMapRef:
             name: vivace-settings
@@ -550,6 +554,8 @@ spec:
           value: /etc/vivace/overrides/overrides.yaml
         - name: VIVACE_SHUTDOWN_GRACE
           value: 45s
+        - name: VIVACE_TOPICS_GROW
+          value: 'true'
         envFrom:
         - configMapRef:
             name: vivace-settings
@@ -788,6 +794,8 @@ spec:
           value: /etc/vivace/overrides/overrides.yaml
         - name: VIVACE_SHUTDOWN_GRACE
           value: 45s
+        - name: VIVACE_TOPICS_GROW
+          value: 'true'
         envFrom:
         - configMapRef:
             name: vivace-settings
@@ -921,6 +929,8 @@ spec:
           value: vivace-compactor:3200,vivace-distributor-discovery:3200,vivace-ingester:3200,http://vivace-prober:3201,vivace-querier:3200,vivace-query-frontend-discovery:3200
         - name: VIVACE_SHUTDOWN_GRACE
           value: 45s
+        - name: VIVACE_TOPICS_GROW
+          value: 'true'
         envFrom:
         - configMapRef:
             name: vivace-settings

@@ -29,9 +29,8 @@ remoteWrite:
   existingSecret: prometheus
 config:
   VIVACE_KAFKA_MESSAGE_BYTES_MAX: 2000000
-  VIVACE_TOPICS_GROW: true
-  # The gateway asks for passwords.
-  VIVACE_ACCESS_TENANT_HEADER_TRUSTED: true
+# The gateway asks for passwords.
+access: {tenantHeaderTrusted: true}
 secretConfig:
   VIVACE_KAFKA_CLIENT_ID: {name: kafka-user, key: client}
 secretFiles:
@@ -72,6 +71,7 @@ route:
   enabled: true
   parentRefs: [{name: public, namespace: gateways}]
   hostnames: [traces.example.com]
+  grpc: {hostnames: [otlp.example.com]}
 networkPolicy:
   enabled: true
   clients: [{namespaceSelector: {}}]

@@ -34,7 +34,8 @@ ingress:
   grpc: {enabled: true, hosts: [grpc.example.com]}
 route:
   enabled: true
-  parentRefs: [{name: public}]
+  parentRefs: [{name: public, sectionName: https}]
+  grpc: {parentRefs: [{name: public, sectionName: grpc}]}
 networkPolicy:
   enabled: true
   clients: [{namespaceSelector: {matchLabels: {traced: "true"}}}]

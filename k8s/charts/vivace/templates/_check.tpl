@@ -1,43 +1,100 @@
-{{- /* Refuses values that cannot work, and says what to do. */}}
+{{- /* Refuses values that cannot work, all at once, and says what to do. */}}
 {{- define "vivace.check" -}}
+{{- /* These come first and alone: what else is wrong follows from them. */}}
+{{- with include "vivace.oldValues" . | fromYamlArray }}
+{{- fail (printf "\n\n- %s\n\nk8s/migrate.py turns values of tempo-distributed into values of this chart.\n" (join "\n- " .)) }}
+{{- end }}
 {{- $problems := list }}
+{{- range list "missingSettings" "securityProblems" "receiverProblems" "routeProblems" }}
+{{- $problems = concat $problems (include (print "vivace." .) $ | fromYamlArray) }}
+{{- end }}
+{{- range (include "vivace.deployed" . | fromYaml).names }}
+{{- $component := include "vivace.component" (list $ .) | fromYaml }}
+{{- $problems = concat $problems (include "vivace.resourceProblems" $component | fromYamlArray) }}
+{{- $problems = concat $problems (include "vivace.scalingProblems" (list $ $component) | fromYamlArray) }}
+{{- end }}
+{{- /* A release that runs with such values must not be kept from an upgrade: there they are notes. */}}
+{{- if not .Release.IsUpgrade }}
+{{- $problems = concat $problems (include "vivace.idleValues" . | fromYamlArray) }}
+{{- end }}
+{{- with $problems }}
+{{- fail (printf "\n\n- %s\n" (join "\n- " .)) }}
+{{- end }}
+{{- end }}
+
+{{- /* Values that others need, as a YAML list. */}}
+{{- define "vivace.missingSettings" -}}
 {{- /* These may also come from a ConfigMap or Secret. */}}
 {{- if not (or .Values.defaults.extraEnvFrom .Values.global.extraEnvFrom) }}
-{{- $distributor := include "vivace.component" (list . "distributor") | fromYaml }}
-{{- $settings := include "vivace.settings" (list . $distributor) | fromYaml }}
+{{- $settings := include "vivace.settingsOf" (list . "distributor") | fromYaml }}
 {{- if not $settings.VIVACE_KAFKA_BROKERS }}
-{{- $problems = append $problems "kafka.brokers is missing: the addresses of Kafka, such as kafka:9092." }}
+- "kafka.brokers is missing: the addresses of Kafka, such as kafka:9092."
 {{- end }}
 {{- if not $settings.VIVACE_STORAGE_URL }}
-{{- $problems = append $problems "storage.url is missing: where blocks are kept, such as s3://bucket/prefix." }}
+- "storage.url is missing: where blocks are kept, such as s3://bucket/prefix."
 {{- end }}
 {{- if and .Values.multitenancyEnabled (not (or $settings.VIVACE_ACCESS_MODES $settings.VIVACE_ACCESS_TENANT_HEADER_TRUSTED)) }}
-{{- $problems = append $problems "multitenancyEnabled needs access control (config.VIVACE_ACCESS_MODES, see docs/security.md) or, if a proxy checks callers and sets X-Scope-OrgID, config.VIVACE_ACCESS_TENANT_HEADER_TRUSTED: true." }}
+- "multitenancyEnabled needs access control (access.modes) or, if a proxy checks callers and sets X-Scope-OrgID, access.tenantHeaderTrusted: true."
 {{- end }}
-{{- $generator := include "vivace.component" (list . "metrics-generator") | fromYaml }}
-{{- if $generator.enabled }}
-{{- $settings = include "vivace.settings" (list . $generator) | fromYaml }}
-{{- if not $settings.VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL }}
-{{- $problems = append $problems "metricsGenerator.enabled needs remoteWrite.url, where metrics are written to." }}
+{{- if (include "vivace.component" (list . "metrics-generator") | fromYaml).enabled }}
+{{- if not (include "vivace.settingsOf" (list . "metrics-generator") | fromYaml).VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL }}
+- metricsGenerator.enabled needs remoteWrite.url, where metrics are written to.
 {{- end }}
 {{- end }}
 {{- end }}
-{{- if and .Values.basicAuth.existingSecret (not .Values.gateway.enabled) }}
-{{- $problems = append $problems "basicAuth.existingSecret needs gateway.enabled." }}
+{{- with .Values }}
+{{- if and .basicAuth.existingSecret (not .gateway.enabled) }}
+- basicAuth.existingSecret needs gateway.enabled.
 {{- end }}
-{{- if and (.Values.llm).file (.Values.llm).existingConfigMap }}
-{{- $problems = append $problems "llm.file and llm.existingConfigMap are both set. Remove one." }}
+{{- if and .llm.file .llm.existingConfigMap }}
+- llm.file and llm.existingConfigMap are both set. Remove one.
 {{- end }}
-{{- $problems = concat $problems (include "vivace.receiverProblems" . | fromYamlArray) }}
+{{- if and .history.url (not .history.until) }}
+- "history.url needs history.until: the time from which Vivace has all spans, such as 2026-03-01T12:00:00Z."
+{{- else if and .history.until (not .history.url) }}
+- "history.until needs history.url: the HTTP API of the Tempo that has the older traces."
+{{- end }}
+{{- if and .storage.sse.kmsKeyId (ne .storage.sse.type "SSE-KMS") }}
+- "storage.sse.kmsKeyId needs storage.sse.type: SSE-KMS."
+{{- end }}
+{{- if and (eq .topics.create "job") (not .kafka.brokers) }}
+- "topics.create: job needs kafka.brokers."
+{{- else if and (eq .topics.create "strimzi") (not .topics.strimzi.cluster) }}
+- "topics.create: strimzi needs topics.strimzi.cluster, the name of the Kafka object."
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* Values of tempo-distributed that would mislead, as a YAML list. */}}
+{{- define "vivace.oldValues" -}}
 {{- $old := .Files.Get "files/tempo-distributed.yaml" | fromYaml }}
 {{- range $key, $new := mergeOverwrite $old.moved $old.refused }}
 {{- range include "vivace.present" (list $ $key) | fromYamlArray }}
 {{- $instead := $new | replace "*" (splitList "." . | first) }}
-{{- $problems = append $problems (printf "%s of tempo-distributed has no effect here. Instead: %s" . $instead) }}
+- {{ printf "%s of tempo-distributed has no effect here. Instead: %s" . $instead | toJson }}
 {{- end }}
 {{- end }}
-{{- if $problems }}
-{{- fail (printf "\n\n- %s\n\n%s\n" (join "\n- " $problems) (include "vivace.migration" .)) }}
+{{- $sections := dict "config" .Values.config "defaults.config" .Values.defaults.config }}
+{{- range include "vivace.components" . | fromYaml }}
+{{- $_ := set $sections (print .values ".config") (get $.Values .values).config }}
+{{- end }}
+{{- range $section, $config := $sections }}
+{{- $unknown := list }}
+{{- range $name, $_ := ternary $config dict (kindIs "map" $config) }}
+{{- if not (regexMatch "^[A-Z][A-Z0-9_]*$" $name) }}
+{{- $unknown = append $unknown $name }}
+{{- end }}
+{{- end }}
+{{- if or $unknown (and $config (kindIs "string" $config)) }}
+- {{ printf "%s has settings by the names of docs/settings.md, not %s." $section (join ", " $unknown | default "a text") | toJson }}
+{{- end }}
+{{- end }}
+{{- with .Values.overrides }}
+{{- with ternary . (dict "as a text" true) (kindIs "map" .) }}
+{{- with without (keys .) "defaults" "per_tenant_override_config" | sortAlpha }}
+- {{ printf "overrides has only defaults, not %s. Those of tenants are in per_tenant_overrides." (join ", " .) | toJson }}
+{{- end }}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -51,22 +108,13 @@ Usage: include "vivace.present" (list $ KEY) | fromYamlArray
 {{- $keys := list $key }}
 {{- if hasPrefix "*" $key }}
 {{- $keys = list }}
-{{- range include "vivace.components" $root | fromYaml }}
-{{- $keys = append $keys ($key | replace "*" .values) }}
+{{- range list "distributor" "ingester" "querier" "queryFrontend" "compactor" "metricsGenerator" "memcached" "gateway" }}
+{{- $keys = append $keys ($key | replace "*" .) }}
 {{- end }}
 {{- end }}
 {{- range $keys }}
-{{- $value := $root.Values }}
-{{- range splitList "." . }}
-{{- $value = ternary $value dict (kindIs "map" $value) }}
-{{- $value = get $value . }}
-{{- end }}
-{{- if $value }}
+{{- if include "vivace.valueAt" (list $root.Values .) }}
 - {{ . }}
 {{- end }}
 {{- end }}
-{{- end }}
-
-{{- define "vivace.migration" -}}
-For values of tempo-distributed: k8s/migrate.py turns them into values of this chart.
 {{- end }}

@@ -6,53 +6,63 @@ What is deployed, and what differs between the components. The other templates l
   ports     name: port
   clients   ports that senders and queries come to; the others are for the release itself
   headless  whether its Service only names the addresses of all pods, as nobody needs one for all of them
-  lag       the topic and consumer group by which KEDA scales it, and the lag to aim at
+  lag       the topic and consumer group by which KEDA scales it without Prometheus, and the lag to aim at. The
+            metrics-generator has none: it commits where a restart would begin, ten minutes back
+  size      its requests and limits, unless the values have any. In values.yaml, Helm would mix the two
 */}}
 {{- define "vivace.components" -}}
 distributor:
   values: distributor
+  size: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 400m, memory: 400Mi}}
   stage: true
   ports: {http-metrics: 3200, grpc-otlp: 4317, http-otlp: 4318}
   clients: [grpc-otlp, http-otlp]
 ingester:
   values: ingester
+  size: {requests: {cpu: 300m, memory: 300Mi}, limits: {cpu: 500m, memory: 600Mi}}
   stage: true
   ports: {http-metrics: 3200, grpc: 9095}
   headless: true
   lag: {topic: VIVACE_TOPICS_SPANS, group: VIVACE_INGESTER_GROUP, threshold: 20000}
 querier:
   values: querier
+  size: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 400m, memory: 400Mi}}
   stage: true
   ports: {http-metrics: 3200, grpc: 9095}
   headless: true
 query-frontend:
   values: queryFrontend
+  size: {requests: {cpu: 300m, memory: 300Mi}, limits: {cpu: 500m, memory: 500Mi}}
   stage: true
   ports: {http-metrics: 3200, grpc: 9095}
   clients: [http-metrics, grpc]
 compactor:
   values: compactor
+  size: {requests: {cpu: 300m, memory: 400Mi}, limits: {cpu: 500m, memory: 700Mi}}
   stage: true
   ports: {http-metrics: 3200}
   headless: true
   lag: {topic: VIVACE_TOPICS_LEDGER, group: VIVACE_COMPACTOR_GROUP, threshold: 100}
 metrics-generator:
   values: metricsGenerator
+  size: {requests: {cpu: 200m, memory: 200Mi}, limits: {cpu: 400m, memory: 400Mi}}
   stage: true
   ports: {http-metrics: 3200}
   headless: true
-  lag: {topic: VIVACE_TOPICS_SPANS, group: VIVACE_METRICS_GENERATOR_GROUP, threshold: 20000}
 memcached:
   values: memcached
+  size: {requests: {cpu: 300m, memory: 400Mi}, limits: {cpu: 500m, memory: 700Mi}}
   kind: StatefulSet
   ports: {memcached: 11211}
   headless: true
 gateway:
   values: gateway
+  size: {requests: {cpu: 100m, memory: 32Mi}, limits: {memory: 128Mi}}
   ports: {http: 8080, grpc: 4317}
   clients: [http, grpc]
 prober:
   values: probe
+  size: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 128Mi}}
   ports: {probe-metrics: 3201}
   headless: true
 {{- end }}
@@ -69,9 +79,23 @@ Usage: include "vivace.component" (list $ "ingester") | fromYaml
 {{- $kept := printf "vivace.component.%s" $name }}
 {{- if not (hasKey $root $kept) }}
 {{- $facts := get (include "vivace.components" $root | fromYaml) $name }}
-{{- $own := get $root.Values $facts.values | default dict }}
-{{- $defaults := include "vivace.defaults" $root | fromYaml }}
-{{- $component := mergeOverwrite $defaults $own (dict "kind" "Deployment") (omit $facts "values") }}
+{{- $own := deepCopy (get $root.Values $facts.values) }}
+{{- $component := deepCopy $root.Values.defaults }}
+{{- include "vivace.overlay" (list $component $own false) }}
+{{- include "vivace.prune" (list $component list) }}
+{{- $component = mergeOverwrite $component (dict "kind" "Deployment") (omit $facts "size") }}
+{{- if eq $name "memcached" }}
+{{- $_ := set $component.autoscaling "enabled" false }}
+{{- end }}
+{{- $shared := and $facts.stage $root.Values.defaults.resources }}
+{{- $resources := include "vivace.resources" (list $own.resources $shared $facts.size) | fromYaml }}
+{{- /* An autoscaler divides by the request. Where the values have neither request nor limit, it is the chart's. */}}
+{{- range $resource, $_ := ternary (include "vivace.targets" $component | fromYaml) dict $component.autoscaling.enabled }}
+{{- if not (or (dig "requests" $resource "" $resources) (dig "limits" $resource "" $resources)) }}
+{{- $resources = merge $resources (dict "requests" (pick $facts.size.requests $resource)) }}
+{{- end }}
+{{- end }}
+{{- $_ := set $component "resources" $resources }}
 {{- if eq $name "prober" }}
 {{- range $key, $value := include "vivace.prober" (list $root $component) | fromYaml }}
 {{- $_ := set $component $key $value }}
@@ -90,13 +114,6 @@ Usage: include "vivace.component" (list $ "ingester") | fromYaml
 {{- $_ := set $root $kept (toJson $component) }}
 {{- end }}
 {{- get $root $kept }}
-{{- end }}
-
-{{- /* `defaults`. What others are added to is there even if it was set to null. */}}
-{{- define "vivace.defaults" -}}
-{{- $maps := dict "podLabels" dict "podAnnotations" dict "image" dict "config" dict }}
-{{- $lists := dict "extraArgs" list "extraEnv" list "extraEnvFrom" list }}
-{{- mergeOverwrite $maps $lists (deepCopy .Values.defaults) | toYaml }}
 {{- end }}
 
 {{- /* The names of all components that are deployed, as a YAML list below `names`. */}}
@@ -119,8 +136,11 @@ A pod that runs a command of Vivace and ends, in the form of a component. It has
 Usage: include "vivace.task" (list $ NAME ARGUMENTS VALUES) | fromYaml
 */}}
 {{- define "vivace.task" -}}
-{{- $defaults := include "vivace.defaults" (index . 0) | fromYaml }}
-{{- $image := mergeOverwrite (deepCopy (index . 0).Values.image) $defaults.image }}
-{{- $own := dict "name" (index . 1) "args" (index . 2) "image" $image "restartPolicy" "Never" }}
-{{- mergeOverwrite (deepCopy $defaults) $own (index . 3) | toYaml }}
+{{- $task := deepCopy (index . 0).Values.defaults }}
+{{- include "vivace.prune" (list $task list) }}
+{{- $image := mergeOverwrite (deepCopy (index . 0).Values.image) $task.image }}
+{{- range $key, $value := merge (dict "name" (index . 1) "args" (index . 2) "image" $image "restartPolicy" "Never") (index . 3) }}
+{{- $_ := set $task $key $value }}
+{{- end }}
+{{- toJson $task }}
 {{- end }}

@@ -1,7 +1,8 @@
 {{- /* Names and labels. */}}
 
 {{- define "vivace.name" -}}
-{{- .Values.nameOverride | default .Chart.Name | trunc 40 | trimSuffix "-" }}
+{{- /* The name of the chart is its alias, which may have capitals and underscores. */}}
+{{- .Values.nameOverride | default (lower .Chart.Name | replace "_" "-") | trunc 40 | trimSuffix "-" }}
 {{- end }}
 
 {{- /* The beginning of all names. 40 characters leave room for what follows. */}}

@@ -14,7 +14,7 @@ metadata:
   {{- $annotations := deepCopy .podAnnotations }}
   {{- if eq .name "gateway" }}
   {{- $_ := set $annotations "checksum/config" (include "vivace.nginx" $root | sha256sum) }}
-  {{- else if and (eq .name "query-frontend") ($root.Values.llm).file }}
+  {{- else if and (eq .name "query-frontend") $root.Values.llm.file }}
   {{- $_ := set $annotations "checksum/llm" (toYaml $root.Values.llm.file | sha256sum) }}
   {{- end }}
   {{- with $annotations }}
@@ -76,7 +76,11 @@ spec:
     {{- with .extraContainers }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-  {{- with include "vivace.volumes" (list $root .) | fromYamlArray }}
+  {{- $volumes := list }}
+  {{- range include "vivace.folders" (list $root .) | fromYamlArray }}
+  {{- $volumes = append $volumes (omit . "path") }}
+  {{- end }}
+  {{- with concat $volumes .extraVolumes }}
   volumes:
     {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -123,11 +127,9 @@ ports:
 {{- end }}
 {{- if .ports }}
 {{- range $key := list "startupProbe" "livenessProbe" "readinessProbe" }}
-{{- with get $component $key }}
+{{- with and (dig $key "enabled" true $component) (get $component $key) }}
 {{ $key }}:
-  {{- /* A probe of another kind replaces the request that `defaults` has. */}}
-  {{- $other := or (hasKey . "tcpSocket") (hasKey . "exec") (hasKey . "grpc") }}
-  {{- ternary (omit . "httpGet") . $other | toYaml | nindent 2 }}
+  {{- include "vivace.healthCheck" (list $root $component .) | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -148,11 +150,34 @@ resources:
 securityContext:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with include "vivace.mounts" (list $root .) | fromYamlArray }}
+{{- $mounts := list }}
+{{- range include "vivace.folders" (list $root .) | fromYamlArray }}
+{{- $mount := dict "name" .name "mountPath" .path }}
+{{- $mounts = append $mounts (ternary $mount (merge (dict "readOnly" true) $mount) (hasKey . "emptyDir")) }}
+{{- end }}
+{{- with concat $mounts .extraVolumeMounts }}
 volumeMounts:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- /* A probe of Kubernetes. Usage: include "vivace.healthCheck" (list $ COMPONENT PROBE) */}}
+{{- define "vivace.healthCheck" -}}
+{{- $root := index . 0 }}
+{{- $component := index . 1 }}
+{{- $probe := omit (deepCopy (index . 2)) "enabled" }}
+{{- /* A probe of another kind replaces the request that `defaults` has. */}}
+{{- if or $probe.tcpSocket $probe.exec $probe.grpc }}
+{{- $_ := unset $probe "httpGet" }}
+{{- else if and $probe.httpGet (eq $component.name "gateway") }}
+{{- $_ := set $probe.httpGet "scheme" (include "vivace.scheme" $root | upper) }}
+{{- else if and $probe.httpGet $component.stage }}
+{{- if (include "vivace.settings" (list $root $component) | fromYaml).VIVACE_TLS_CERTIFICATE_FILE }}
+{{- $_ := set $probe.httpGet "scheme" "HTTPS" }}
+{{- end }}
+{{- end }}
+{{- toYaml $probe }}
 {{- end }}
 
 {{- /* What a component sets itself comes first, then the image of all stages, then `global`. */}}
@@ -175,23 +200,12 @@ volumeMounts:
 - {{ $component.name }}
 {{- else if eq $component.name "memcached" }}
 # Megabytes for entries, connections, largest entry.
-{{- with dig "limits" "memory" "" $component.resources }}
-- -m {{ div (mul (include "vivace.mebibytes" .) 4) 5 }}
+{{- with dig "limits" "memory" (dig "requests" "memory" "" $component.resources) $component.resources }}
+- -m {{ divf (mulf (include "vivace.quantity" .) 0.8) 1048576 | int }}
 {{- end }}
 - -c 16384
 - -I 8m
 {{- end }}
-{{- end }}
-
-{{- /* A quantity of memory, such as 700Mi or 2Gi, in MiB. */}}
-{{- define "vivace.mebibytes" -}}
-{{- $units := dict "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "k" 1000 "M" 1000000 "G" 1000000000 "" 1 }}
-{{- $text := toString . }}
-{{- $unit := regexReplaceAll "^[0-9.]+" $text "" }}
-{{- if not (hasKey $units $unit) }}
-{{- fail (printf "\n\nWrite the memory limit of memcached as 700Mi or 2Gi, not %q.\n" $text) }}
-{{- end }}
-{{- divf (mulf (regexFind "^[0-9.]+" $text | float64) (get $units $unit)) 1048576 | int }}
 {{- end }}
 
 {{- /*
@@ -223,69 +237,38 @@ References such as $(POD_IP) work only to variables before.
 {{- end }}
 {{- end }}
 
-{{- /* Folders below /etc/vivace/secrets, by name. */}}
-{{- define "vivace.secretFiles" -}}
-{{- $files := deepCopy .Values.secretFiles }}
-{{- with .Values.kafka.tls.existingSecret }}
-{{- $_ := set $files "kafka" . }}
-{{- end }}
-{{- toYaml $files }}
-{{- end }}
-
-{{- define "vivace.volumes" -}}
+{{- /*
+The volumes of a component, each with the `path` where it is mounted. Folders, never single files (`subPath`): only these
+follow changes of their ConfigMap or Secret.
+*/}}
+{{- define "vivace.folders" -}}
 {{- $root := index . 0 }}
 {{- $component := index . 1 }}
+{{- with $root.Values }}
 {{- if $component.stage }}
-{{- range $name, $secret := include "vivace.secretFiles" $root | fromYaml }}
-- name: secret-{{ $name }}
-  secret: {secretName: {{ $secret }}}
+{{- $secrets := dict "kafka" .kafka.tls.existingSecret "storage" .storage.tls.existingSecret }}
+{{- if eq $component.name "metrics-generator" }}
+{{- $_ := set $secrets "remote-write" .remoteWrite.tls.existingSecret }}
+{{- end }}
+{{- range $name, $secret := merge $secrets .secretFiles }}
+{{- with $secret }}
+- {name: secret-{{ $name }}, path: /etc/vivace/secrets/{{ $name }}, secret: {secretName: {{ . }}}}
+{{- end }}
 {{- end }}
 {{- if ne $component.name "topics" }}
-{{- $overrides := $root.Values.externalRuntimeConfigName | default (include "vivace.nameOf" (list $root "overrides")) }}
-- name: overrides
-  configMap: {name: {{ $overrides }}}
+{{- $overrides := .externalRuntimeConfigName | default (include "vivace.nameOf" (list $root "overrides")) }}
+- {name: overrides, path: /etc/vivace/overrides, configMap: {name: {{ $overrides }}}}
 {{- end }}
-{{- if and (eq $component.name "query-frontend") (include "vivace.llmConfigMap" $root) }}
-- name: llm
-  configMap: {name: {{ include "vivace.llmConfigMap" $root }}}
+{{- with and (eq $component.name "query-frontend") (include "vivace.llmConfigMap" $root) }}
+- {name: llm, path: /etc/vivace/llm, configMap: {name: {{ . }}}}
 {{- end }}
 {{- else if eq $component.name "gateway" }}
-- name: config
-  configMap: {name: {{ $component.fullname }}}
-- name: tmp
-  emptyDir: {sizeLimit: 1Gi}
-{{- with $root.Values.basicAuth.existingSecret }}
-- name: users
-  secret: {secretName: {{ . }}}
+- {name: config, path: /etc/nginx, configMap: {name: {{ $component.fullname }}}}
+- {name: tmp, path: /tmp, emptyDir: {sizeLimit: 1Gi}}
+{{- with .basicAuth.existingSecret }}
+- {name: users, path: /etc/nginx-users, secret: {secretName: {{ . }}}}
 {{- end }}
 {{- end }}
-{{- with $component.extraVolumes }}
-{{ toYaml . }}
 {{- end }}
-{{- end }}
-
-{{- /* Folders, never single files (`subPath`): only these follow changes of their ConfigMap or Secret. */}}
-{{- define "vivace.mounts" -}}
-{{- $root := index . 0 }}
-{{- $component := index . 1 }}
-{{- if $component.stage }}
-{{- range $name, $_ := include "vivace.secretFiles" $root | fromYaml }}
-- {name: secret-{{ $name }}, mountPath: /etc/vivace/secrets/{{ $name }}, readOnly: true}
-{{- end }}
-{{- if ne $component.name "topics" }}
-- {name: overrides, mountPath: /etc/vivace/overrides, readOnly: true}
-{{- end }}
-{{- if and (eq $component.name "query-frontend") (include "vivace.llmConfigMap" $root) }}
-- {name: llm, mountPath: /etc/vivace/llm, readOnly: true}
-{{- end }}
-{{- else if eq $component.name "gateway" }}
-- {name: config, mountPath: /etc/nginx, readOnly: true}
-- {name: tmp, mountPath: /tmp}
-{{- if $root.Values.basicAuth.existingSecret }}
-- {name: users, mountPath: /etc/nginx-users, readOnly: true}
-{{- end }}
-{{- end }}
-{{- with $component.extraVolumeMounts }}
-{{ toYaml . }}
-{{- end }}
+{{- include "vivace.securityFolders" . }}
 {{- end }}

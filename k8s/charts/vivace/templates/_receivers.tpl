@@ -124,7 +124,7 @@ VIVACE_DISTRIBUTOR_TOPICS_TENANT: {{ toJson .tenant }}
 {{- end }}
 {{- range $key, $value := pick .config "auth" "tls" }}
 {{- if $value }}
-{{- $problems = append $problems (printf "traces.%s.receiverConfig.%s would not protect the port. Instead: TLS and access control for all ports, see docs/security.md." $receiver.key $key) }}
+{{- $problems = append $problems (printf "traces.%s.receiverConfig.%s would not protect the port. Instead: the values `tls` and `access`, which hold for all ports." $receiver.key $key) }}
 {{- end }}
 {{- end }}
 {{- if and .udp $.Values.multitenancyEnabled (not $tenant) }}
@@ -152,7 +152,7 @@ VIVACE_DISTRIBUTOR_TOPICS_TENANT: {{ toJson .tenant }}
 {{- if and .udp (eq $distributor.service.type "LoadBalancer") }}
 {{- $notes = append $notes "the distributor's Service has TCP and UDP ports, which not every load balancer can do." }}
 {{- end }}
-{{- if and .udp (or $.Values.basicAuth.existingSecret ($.Values.config).VIVACE_ACCESS_MODES) }}
+{{- if and .udp (or $.Values.basicAuth.existingSecret (include "vivace.modes" $)) }}
 {{- $notes = append $notes "UDP has no credentials: whoever reaches the port can send spans. Limit that by networkPolicy.clients." }}
 {{- end }}
 {{- end }}

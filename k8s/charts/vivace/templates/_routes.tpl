@@ -6,6 +6,19 @@ What is reached from outside, for Ingress, Gateway API and our own gateway. Of a
   aliasOf   the path to which the gateway hands on what is posted to it
 */}}
 {{- define "vivace.routes" -}}
+{{- $deployed := (include "vivace.deployed" . | fromYaml).names }}
+{{- range $protocol, $routes := include "vivace.allRoutes" . | fromYaml }}
+{{ $protocol }}:
+{{- range $routes }}
+{{- if has .component $deployed }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The same, also for components that are not deployed. */}}
+{{- define "vivace.allRoutes" -}}
 {{- $receivers := (include "vivace.component" (list . "distributor") | fromYaml).receivers -}}
 http:
 - {path: /api, component: query-frontend, port: 3200}
@@ -52,5 +65,42 @@ Usage: include "vivace.backend" (list $ "http" COMPONENT PORT) | fromYaml
 {{- $root := index . 0 }}
 {{- $gateway := $root.Values.gateway.enabled }}
 name: {{ include "vivace.nameOf" (list $root (ternary "gateway" (index . 2) $gateway)) }}
-port: {{ ternary (get (dict "http" 80 "grpc" 4317) (index . 1)) (index . 3) $gateway }}
+port: {{ ternary (get (dict "http" (include "vivace.gatewayPort" $root) "grpc" 4317) (index . 1)) (index . 3) $gateway }}
+{{- end }}
+
+{{- /* The port of the gateway's Service for HTTP, as in tempo-distributed; with TLS, the one that URLs imply. */}}
+{{- define "vivace.gatewayPort" -}}
+{{ if include "vivace.tlsSecret" . }}443{{ else }}80{{ end }}
+{{- end }}
+
+{{- /* Not empty if gRPC has no place of its own at a Gateway, and so comes by an HTTPRoute. */}}
+{{- define "vivace.grpcByHttpRoute" -}}
+{{- with .Values.route }}
+{{- if and .enabled .grpc.enabled (not (or .grpc.hostnames .grpc.parentRefs)) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{- /* What a Gateway would not accept, as a YAML list. */}}
+{{- define "vivace.routeProblems" -}}
+{{- with and .Values.route.enabled .Values.route }}
+{{- if not .parentRefs }}
+- "route.enabled needs route.parentRefs: [{name: GATEWAY, namespace: NAMESPACE}]."
+{{- end }}
+{{- $shared := false }}
+{{- range .grpc.parentRefs | default .parentRefs }}
+{{- $shared = or $shared (has . $.Values.route.parentRefs) }}
+{{- end }}
+{{- /* No host name stands for all, and `*.example.com` for all below it. */}}
+{{- $overlap := false }}
+{{- range $grpc := .grpc.hostnames | default .hostnames | default (list "*") }}
+{{- range $http := $.Values.route.hostnames | default (list "*") }}
+{{- range list (list $grpc $http) (list $http $grpc) }}
+{{- $overlap = or $overlap (eq $grpc $http) (and (hasPrefix "*" (first .)) (hasSuffix (trimPrefix "*" (first .)) (last .))) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if and .grpc.enabled (not (include "vivace.grpcByHttpRoute" $)) $shared $overlap }}
+- route.grpc shares a host name and a listener with the HTTPRoute, and a Gateway may accept only one of them. Give both other host names, or remove those of route.grpc.
+{{- end }}
+{{- end }}
 {{- end }}

@@ -6,22 +6,48 @@ own defaults apply.
 Usage: include "vivace.settings" (list $ COMPONENT) | fromYaml
 */}}
 {{- define "vivace.settings" -}}
-{{- $values := (index . 0).Values }}
+{{- $root := index . 0 }}
+{{- $kept := printf "vivace.settings.%s" (index . 1).name }}
+{{- if not (hasKey $root $kept) }}
 {{- $settings := include "vivace.typedSettings" . | fromYaml }}
-{{- range $variable, $key := $values.secretConfig }}
+{{- with $settings.Error }}
+{{- fail (printf "\n\nA value cannot be made a setting: %s\n" .) }}
+{{- end }}
+{{- range $variable, $key := $root.Values.secretConfig }}
 {{- $_ := set $settings $variable (dict "secretKeyRef" $key) }}
 {{- end }}
-{{- range $variable, $value := mergeOverwrite $settings $values.config (index . 1).config }}
-{{- if not (regexMatch "^[A-Z][A-Z0-9_]*$" $variable) }}
-{{- $problem := printf "`config` has settings by the names of docs/settings.md, which %q is not." $variable }}
-{{- fail (printf "\n\n%s\n%s\n" $problem (include "vivace.migration" .)) }}
+{{- range list $root.Values.config (index . 1).config }}
+{{- range $variable, $value := . }}
+{{- $_ := set $settings $variable $value }}
 {{- end }}
+{{- end }}
+{{- $texts := dict }}
+{{- range $variable, $value := $settings }}
 {{- if kindIs "map" $value }}
-{{ $variable }}: {{ toJson $value }}
-{{- else if not (or (kindIs "invalid" $value) (eq (toString $value) "")) }}
-{{ $variable }}: {{ include "vivace.text" $value | quote }}
+{{- $_ := set $texts $variable $value }}
+{{- else if not (kindIs "invalid" $value) }}
+{{- with include "vivace.text" $value }}
+{{- $_ := set $texts $variable . }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- $_ := set $root $kept (toJson $texts) }}
+{{- end }}
+{{- get $root $kept }}
+{{- end }}
+
+{{- /* The same by the name of a stage. Usage: include "vivace.settingsOf" (list $ "ingester") | fromYaml */}}
+{{- define "vivace.settingsOf" -}}
+{{- include "vivace.settings" (list (index . 0) (include "vivace.component" . | fromYaml)) }}
+{{- end }}
+
+{{- /* A map as `NAME=VALUE`, in a JSON list. */}}
+{{- define "vivace.pairs" -}}
+{{- $pairs := list }}
+{{- range $name, $value := . }}
+{{- $pairs = append $pairs (printf "%s=%s" $name (include "vivace.text" $value)) }}
+{{- end }}
+{{- toJson $pairs }}
 {{- end }}
 
 {{- /* A value as text: lists with commas, and numbers in full (`toString` makes 1e+06 of a million). */}}
@@ -40,15 +66,16 @@ VIVACE_GRPC_LISTEN: "{{ $any }}:9095"
 VIVACE_SHUTDOWN_GRACE: {{ div (mul $component.terminationGracePeriodSeconds 3) 4 }}s
 VIVACE_LOG_LEVEL: {{ toJson .log.level }}
 VIVACE_LOG_FORMAT: {{ toJson .log.format }}
+{{- if ne $component.name "topics" }}
 VIVACE_MULTITENANCY_ENABLED: {{ .multitenancyEnabled }}
-VIVACE_OVERRIDES_FILE: {{ ternary "" "/etc/vivace/overrides/overrides.yaml" (eq $component.name "topics") }}
-VIVACE_STORAGE_URL: {{ toJson .storage.url }}
-AWS_REGION: {{ toJson .storage.region }}
-AWS_ENDPOINT: {{ toJson .storage.endpoint }}
-{{- if hasPrefix "http://" .storage.endpoint }}
-AWS_ALLOW_HTTP: true
+VIVACE_OVERRIDES_FILE: /etc/vivace/overrides/overrides.yaml
+{{- include "vivace.securitySettings" $root }}
 {{- end }}
-VIVACE_TOPICS_PARTITIONS: {{ .topics.partitions }}
+{{- include "vivace.storageSettings" .storage }}
+{{- if and .topics.grow (or (eq .topics.create "start") (eq $component.name "topics")) }}
+VIVACE_TOPICS_GROW: true
+{{- end }}
+VIVACE_TOPICS_PARTITIONS: {{ int .topics.partitions }}
 VIVACE_TOPICS_REPLICATION: {{ .topics.replication }}
 VIVACE_TOPICS_RETENTION: {{ toJson .topics.retention }}
 VIVACE_KAFKA_TOPICS_CREATE: {{ or (eq .topics.create "start") (eq $component.name "topics") }}
@@ -94,6 +121,11 @@ VIVACE_QUERY_FRONTEND_QUERIERS: {{ include "vivace.hostOf" (list $root "querier"
 VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT: {{ toJson .queries.timeout }}
 VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX: {{ toJson .queries.searchRangeMax }}
 VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX: {{ toJson .queries.metricsRangeMax }}
+{{- if .queries.multiTenant }}
+VIVACE_QUERY_FRONTEND_MULTI_TENANT_QUERIES_ENABLED: true
+{{- end }}
+VIVACE_QUERY_FRONTEND_HISTORY_URL: {{ toJson .history.url }}
+VIVACE_QUERY_FRONTEND_HISTORY_UNTIL: {{ toJson .history.until }}
 VIVACE_QUERY_FRONTEND_STATUS_SOURCES: {{ include "vivace.statusSources" $root | fromYamlArray | toJson }}
 {{- if ($component.mcp_server).enabled }}
 VIVACE_QUERY_FRONTEND_MCP_ENABLED: true
@@ -103,7 +135,7 @@ VIVACE_QUERY_FRONTEND_LLM_FILE: /etc/vivace/llm/llm.yaml
 {{- end }}
 {{- /* An Ingress cannot leave out one path below /api, so the query-frontend refuses it. */}}
 {{- $outside := or .ingress.enabled .route.enabled .gateway.enabled (ne $component.service.type "ClusterIP") }}
-{{- $modes := mergeOverwrite (dict) (.config | default dict) $component.config | dig "VIVACE_ACCESS_MODES" "" | default "none" }}
+{{- $modes := $component.config.VIVACE_ACCESS_MODES | default (include "vivace.modes" $root) | default "none" }}
 {{- if and $outside (eq (include "vivace.text" $modes) "none") }}
 VIVACE_QUERY_FRONTEND_STATUS_ENABLED: false
 {{- end }}
@@ -112,6 +144,13 @@ VIVACE_COMPACTOR_RETENTION: {{ toJson .retention }}
 {{- else if eq $component.name "metrics-generator" }}
 VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL: {{ toJson .remoteWrite.url }}
 {{- with .remoteWrite }}
+VIVACE_METRICS_GENERATOR_REMOTE_WRITE_HEADERS: {{ include "vivace.pairs" .headers }}
+VIVACE_METRICS_GENERATOR_EXTERNAL_LABELS: {{ include "vivace.pairs" .externalLabels }}
+{{- range $variable, $key := dict "CA" .tls.caKey "CERTIFICATE" .tls.certificateKey "KEY" .tls.privateKeyKey }}
+{{- if and $key $root.Values.remoteWrite.tls.existingSecret }}
+VIVACE_METRICS_GENERATOR_REMOTE_WRITE_{{ $variable }}_FILE: /etc/vivace/secrets/remote-write/{{ $key }}
+{{- end }}
+{{- end }}
 {{- if and .existingSecret (eq .authentication "bearer") }}
 VIVACE_METRICS_GENERATOR_REMOTE_WRITE_BEARER_TOKEN: {secretKeyRef: {name: {{ .existingSecret }}, key: token}}
 {{- else if .existingSecret }}
@@ -120,6 +159,28 @@ VIVACE_METRICS_GENERATOR_REMOTE_WRITE_PASSWORD: {secretKeyRef: {name: {{ .existi
 {{- end }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The settings of the bucket. Takes the value `storage`. */}}
+{{- define "vivace.storageSettings" }}
+VIVACE_STORAGE_URL: {{ toJson .url }}
+AWS_REGION: {{ toJson .region }}
+AWS_ENDPOINT: {{ toJson .endpoint }}
+{{- if hasPrefix "http://" .endpoint }}
+AWS_ALLOW_HTTP: true
+{{- end }}
+{{- if .virtualHostedStyle }}
+AWS_VIRTUAL_HOSTED_STYLE_REQUEST: true
+{{- end }}
+AWS_SERVER_SIDE_ENCRYPTION: {{ get (dict "SSE-S3" "AES256" "SSE-KMS" "aws:kms") .sse.type | toJson }}
+AWS_SSE_KMS_KEY_ID: {{ toJson .sse.kmsKeyId }}
+AZURE_STORAGE_ACCOUNT_NAME: {{ toJson .accountName }}
+{{- if .tls.existingSecret }}
+SSL_CERT_FILE: /etc/vivace/secrets/storage/{{ .tls.caKey }}
+{{- end }}
+{{- if .tls.insecureSkipVerify }}
+{{ get (dict "gs" "GOOGLE" "az" "AZURE" "ab" "AZURE") (trunc 2 .url) | default "AWS" }}_ALLOW_INVALID_CERTIFICATES: true
 {{- end }}
 {{- end }}
 

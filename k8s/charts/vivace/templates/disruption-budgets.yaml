@@ -1,3 +1,4 @@
+{{- include "vivace.prepare" . }}
 {{- range (include "vivace.deployed" . | fromYaml).names }}
 {{- with include "vivace.component" (list $ .) | fromYaml }}
 {{- if and .podDisruptionBudget.enabled (gt (include "vivace.podsMin" . | int) 1) }}

@@ -1,3 +1,4 @@
+{{- include "vivace.prepare" . }}
 {{- range .Values.extraObjects }}
 ---
 {{ include "vivace.render" (list $ .) }}

@@ -1,3 +1,6 @@
+{{- include "vivace.prepare" . }}
+{{- $tls := not (empty (include "vivace.tlsSecret" .)) }}
+{{- $protocol := "nginx.ingress.kubernetes.io/backend-protocol" }}
 {{- with .Values.ingress }}
 {{- if .enabled }}
 {{- $http := list }}
@@ -5,15 +8,19 @@
 {{- $backend := include "vivace.backend" (list $ "http" .component (int .port)) | fromYaml }}
 {{- $http = append $http (dict "path" .path "pathType" (.pathType | default (ternary "Exact" "Prefix" (default false .exact))) "backend" $backend) }}
 {{- end }}
-{{- include "vivace.ingress" (list $ (include "vivace.fullname" $) .hosts .annotations $http) }}
+{{- $annotations := merge (dict) .annotations (ternary (dict $protocol "HTTPS") dict $tls) }}
+{{- include "vivace.ingress" (list $ (include "vivace.fullname" $) .hosts $annotations $http) }}
 {{- end }}
 {{- if .grpc.enabled }}
 {{- $grpc := list }}
 {{- range (include "vivace.routes" $ | fromYaml).grpc }}
 {{- $backend := include "vivace.backend" (list $ "grpc" .component .port) | fromYaml }}
-{{- $grpc = append $grpc (dict "path" (printf "/%s" .service) "backend" $backend) }}
+{{- $grpc = append $grpc (dict "path" (printf "/%s" .service) "pathType" $.Values.ingress.grpc.pathType "backend" $backend) }}
 {{- end }}
 {{- $annotations := mergeOverwrite (deepCopy .annotations) .grpc.annotations }}
+{{- if and $tls (eq (get $annotations $protocol) "GRPC") }}
+{{- $_ := set $annotations $protocol "GRPCS" }}
+{{- end }}
 {{- $hosts := .grpc.hosts | default .hosts }}
 {{- include "vivace.ingress" (list $ (include "vivace.nameOf" (list $ "grpc")) $hosts $annotations $grpc) }}
 {{- end }}

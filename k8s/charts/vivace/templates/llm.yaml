@@ -1,4 +1,5 @@
-{{- with (.Values.llm).file }}
+{{- include "vivace.prepare" . }}
+{{- with .Values.llm.file }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -10,5 +11,5 @@ data:
 
 {{- /* The name of the ConfigMap with llm.yaml, if there is one. */}}
 {{- define "vivace.llmConfigMap" -}}
-{{- if (.Values.llm).file }}{{ include "vivace.nameOf" (list . "llm") }}{{ else }}{{ (.Values.llm).existingConfigMap | default "" }}{{ end }}
+{{- if .Values.llm.file }}{{ include "vivace.nameOf" (list . "llm") }}{{ else }}{{ .Values.llm.existingConfigMap }}{{ end }}
 {{- end }}

@@ -1,3 +1,4 @@
+{{- include "vivace.prepare" . }}
 {{- $name := include "vivace.fullname" . }}
 {{- with .Values.metaMonitoring }}
 {{- range $kind, $monitor := dict "ServiceMonitor" .serviceMonitor "PodMonitor" .podMonitor }}
@@ -14,11 +15,17 @@ spec:
     matchLabels:
       {{- include "vivace.selector" (list $ "") | nindent 6 }}
   {{ ternary "endpoints" "podMetricsEndpoints" (eq $kind "ServiceMonitor") }}:
-    {{- /* The prober has no TLS. */}}
-    {{- range $port, $tls := dict "http-metrics" (list "scheme" "tlsConfig") "probe-metrics" list }}
+    {{- $secure := include "vivace.scrapeSecurity" $ | fromYaml }}
+    {{- if or .authorization .basicAuth .oauth2 }}
+    {{- $_ := unset $secure "authorization" }}
+    {{- end }}
+    {{- $secure = mergeOverwrite $secure (pick . "tlsConfig" "authorization" "basicAuth" "oauth2") }}
+    {{- $_ := set $secure "scheme" (.scheme | default $secure.scheme) }}
+    {{- /* The port of the prober has neither TLS nor access control. */}}
+    {{- range $port, $security := dict "http-metrics" $secure "probe-metrics" dict }}
     - port: {{ $port }}
-      {{- range $key := concat (list "interval" "scrapeTimeout" "metricRelabelings") $tls }}
-      {{- with get $monitor $key }}
+      {{- range $key, $value := merge (pick $monitor "interval" "scrapeTimeout" "metricRelabelings") $security }}
+      {{- with $value }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
       {{- end }}

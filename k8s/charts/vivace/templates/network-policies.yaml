@@ -1,3 +1,4 @@
+{{- include "vivace.prepare" . }}
 {{- if .Values.networkPolicy.enabled }}
 {{- range (include "vivace.deployed" . | fromYaml).names }}
 {{- with include "vivace.component" (list $ .) | fromYaml }}
@@ -38,6 +39,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
+  {{- $urls := list (and .stage $.Values.access.jwt.keys) (and (eq .name "query-frontend") $.Values.history.url) }}
   {{- with $.Values.networkPolicy.egress }}
   egress:
     - to:
@@ -47,8 +49,36 @@ spec:
     - ports:
         - {port: 53, protocol: UDP}
         - {port: 53, protocol: TCP}
+    {{- range compact $urls }}
+    {{- with include "vivace.egressTo" (list $ .) | fromYamlArray }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+    {{- end }}
     {{- toYaml . | nindent 4 }}
   {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /*
+Egress rules for a URL. Policies know no host names, and see the port of a pod, not that of its Service: so for a Service
+they allow its namespace, and for other hosts the port. A name with one dot may be either.
+Usage: include "vivace.egressTo" (list $ URL) | fromYamlArray
+*/}}
+{{- define "vivace.egressTo" -}}
+{{- if regexMatch "^https?://" (index . 1) }}
+{{- $url := urlParse (index . 1) }}
+{{- $labels := splitList "." $url.hostname }}
+{{- $service := or (regexMatch `^[^.:]+$` $url.hostname) (regexMatch `^[^.]+\.[^.]+\.svc(\.|$)` $url.hostname) }}
+{{- if or $service (eq (len $labels) 2) }}
+- to:
+    - namespaceSelector:
+        matchLabels:
+          kubernetes.io/metadata.name: {{ index (append $labels (index . 0).Release.Namespace) 1 | quote }}
+{{- end }}
+{{- if not $service }}
+- ports:
+    - port: {{ regexFind ":[0-9]+$" $url.host | trimPrefix ":" | default (ternary 443 80 (eq $url.scheme "https")) }}
 {{- end }}
 {{- end }}
 {{- end }}

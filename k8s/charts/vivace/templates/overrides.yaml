@@ -1,3 +1,4 @@
+{{- include "vivace.prepare" . }}
 {{- if not .Values.externalRuntimeConfigName }}
 # Always there, so that the first override needs no restart either.
 apiVersion: v1

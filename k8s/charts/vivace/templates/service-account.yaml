@@ -1,3 +1,4 @@
+{{- include "vivace.prepare" . }}
 {{- with .Values.serviceAccount }}
 {{- if .create }}
 apiVersion: v1

@@ -1,3 +1,4 @@
+{{- include "vivace.prepare" . }}
 {{- range (include "vivace.deployed" . | fromYaml).names }}
 {{- with include "vivace.component" (list $ .) | fromYaml }}
 ---
@@ -10,7 +11,15 @@ spec:
   {{- if and .headless (eq .service.type "ClusterIP") }}
   clusterIP: None
   {{- end }}
-  {{- range $key, $value := omit .service "type" "annotations" "labels" }}
+  {{- /* Kubernetes refuses what belongs to another type, and `defaults` may have it. */}}
+  {{- $options := omit .service "type" "annotations" "labels" }}
+  {{- if ne .service.type "LoadBalancer" }}
+  {{- $options = omit $options "loadBalancerIP" "loadBalancerSourceRanges" }}
+  {{- end }}
+  {{- if eq .service.type "ClusterIP" }}
+  {{- $options = omit $options "externalTrafficPolicy" }}
+  {{- end }}
+  {{- range $key, $value := $options }}
   {{- with $value }}
   {{ $key }}: {{ toJson . }}
   {{- end }}
@@ -18,7 +27,7 @@ spec:
   selector:
     {{- include "vivace.selector" (list $ .name) | nindent 4 }}
   ports:
-    {{- include "vivace.servicePorts" (list . (keys .ports)) | nindent 4 }}
+    {{- include "vivace.servicePorts" (list $ . (keys .ports)) | nindent 4 }}
 {{- if has .name (list "distributor" "query-frontend") }}
 ---
 # The addresses of all pods: for the status page, and for senders that balance by themselves, such as the exporter
@@ -29,27 +38,37 @@ metadata:
   {{- include "vivace.metadata" (list $ (include "vivace.discovery" .) .name .service.labels) | nindent 2 }}
 spec:
   clusterIP: None
+  {{- range $key, $value := pick .service "ipFamilies" "ipFamilyPolicy" }}
+  {{- with $value }}
+  {{ $key }}: {{ toJson . }}
+  {{- end }}
+  {{- end }}
   selector:
     {{- include "vivace.selector" (list $ .name) | nindent 4 }}
   ports:
     {{- /* With the port of metrics, a ServiceMonitor would read each pod twice. */}}
-    {{- include "vivace.servicePorts" (list . (without .clients "http-metrics")) | nindent 4 }}
+    {{- include "vivace.servicePorts" (list $ . (without .clients "http-metrics")) | nindent 4 }}
 {{- end }}
 {{- end }}
 {{- end }}
 
-{{- /* Ports of a component by their names. The gateway has port 80 for HTTP, as it has in tempo-distributed. */}}
+{{- /* Ports of a component by their names. Usage: include "vivace.servicePorts" (list $ COMPONENT NAMES) */}}
 {{- define "vivace.servicePorts" -}}
-{{- $component := index . 0 }}
-{{- range index . 1 | sortAlpha }}
+{{- $root := index . 0 }}
+{{- $component := index . 1 }}
+{{- $tls := and (include "vivace.tlsSecret" $root) (or $component.stage (eq $component.name "gateway")) }}
+{{- /* Only by this does a Gateway know that a backend of an HTTPRoute speaks HTTP/2. */}}
+{{- $routed := and $component.clients (not $tls) (include "vivace.grpcByHttpRoute" $root) }}
+{{- range index . 2 | sortAlpha }}
 - name: {{ dig . "service" . $component.receivers }}
-  port: {{ ternary 80 (get $component.ports .) (eq . "http") }}
+  port: {{ ternary (include "vivace.gatewayPort" $root) (get $component.ports .) (eq . "http") }}
   targetPort: {{ . }}
   {{- if dig . "udp" false $component.receivers }}
   protocol: UDP
-  {{- end }}
-  {{- if and $component.appProtocol.grpc (hasPrefix "grpc" .) }}
-  appProtocol: {{ $component.appProtocol.grpc }}
+  {{- else if and (hasPrefix "grpc" .) (or $component.appProtocol.grpc $routed) }}
+  appProtocol: {{ $component.appProtocol.grpc | default "kubernetes.io/h2c" }}
+  {{- else if $tls }}
+  appProtocol: https
   {{- end }}
 {{- end }}
 {{- end }}

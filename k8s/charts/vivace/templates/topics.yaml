@@ -1,6 +1,6 @@
+{{- include "vivace.prepare" . }}
 {{- if eq .Values.topics.create "job" }}
-{{- $_ := required "\n\ntopics.create: job needs kafka.brokers.\n" (include "vivace.text" .Values.kafka.brokers) }}
-# Creates missing topics, and adds partitions with VIVACE_TOPICS_GROW. Without it, too few partitions make it fail.
+# Creates missing topics, and adds partitions. With `topics.grow: false`, too few partitions make it fail.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -11,13 +11,13 @@ metadata:
 spec:
   backoffLimit: 5
   template:
-    {{- $task := include "vivace.task" (list . "topics" (list "topics" "ensure") (dict "stage" true)) | fromYaml }}
+    {{- $size := (include "vivace.components" . | fromYaml).distributor.size }}
+    {{- $values := dict "stage" true "resources" (include "vivace.resources" (list .Values.defaults.resources $size) | fromYaml) }}
+    {{- $task := include "vivace.task" (list . "topics" (list "topics" "ensure") $values) | fromYaml }}
     {{- include "vivace.pod" (list . $task) | nindent 4 }}
 {{- else if eq .Values.topics.create "strimzi" }}
 {{- /* The topics of docs/formats/topics.md, with the settings of the stages. A test compares the names. */}}
-{{- $cluster := required "\n\nSet topics.strimzi.cluster, the name of the Kafka object.\n" .Values.topics.strimzi.cluster }}
-{{- $ingester := include "vivace.component" (list . "ingester") | fromYaml }}
-{{- $settings := include "vivace.settings" (list . $ingester) | fromYaml }}
+{{- $settings := include "vivace.settingsOf" (list . "ingester") | fromYaml }}
 {{- $many := dict "partitions" $settings.VIVACE_TOPICS_PARTITIONS "retention" $settings.VIVACE_TOPICS_RETENTION }}
 {{- $rejected := $settings.VIVACE_TOPICS_REJECTED_RETENTION | default "7d" }}
 {{- $replicas := int $settings.VIVACE_TOPICS_REPLICATION }}
@@ -32,9 +32,11 @@ spec:
 apiVersion: kafka.strimzi.io/{{ ternary "v1" "v1beta2" ($.Capabilities.APIVersions.Has "kafka.strimzi.io/v1") }}
 kind: KafkaTopic
 metadata:
-  {{- $label := dict "strimzi.io/cluster" $cluster }}
+  {{- $label := dict "strimzi.io/cluster" $.Values.topics.strimzi.cluster }}
+  {{- /* Strimzi deletes a topic with its object, and so the spans that are in no block yet. */}}
+  {{- $keep := dict "helm.sh/resource-policy" "keep" }}
   {{- $object := $name | lower | replace "_" "-" }}
-  {{- include "vivace.metadata" (list $ $object "" $label dict $.Values.topics.strimzi.namespace) | nindent 2 }}
+  {{- include "vivace.metadata" (list $ $object "" $label $keep $.Values.topics.strimzi.namespace) | nindent 2 }}
 spec:
   topicName: {{ $name }}
   partitions: {{ $of.partitions }}

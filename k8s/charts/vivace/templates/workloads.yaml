@@ -1,4 +1,4 @@
-{{- include "vivace.check" . }}
+{{- include "vivace.prepare" . }}
 {{- range (include "vivace.deployed" . | fromYaml).names }}
 {{- with include "vivace.component" (list $ .) | fromYaml }}
 ---
@@ -14,7 +14,7 @@ spec:
   minReadySeconds: {{ .minReadySeconds }}
   {{- if eq .kind "Deployment" }}
   strategy:
-    {{- toYaml .strategy | nindent 4 }}
+    {{- ternary (omit .strategy "rollingUpdate") .strategy (eq (toString .strategy.type) "Recreate") | toYaml | nindent 4 }}
   {{- else }}
   serviceName: {{ .fullname }}
   podManagementPolicy: Parallel
