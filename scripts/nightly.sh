@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The tests with services that `make test` leaves out, one after another: limits and scaling in their short forms, rolling
-# restarts, and the modules called `nightly`. The drill has a command of its own.
+# restarts, the modules called `nightly`, and the long tests on the cluster. The drill has a command of its own.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -9,3 +9,4 @@ scripts/test-tools.sh
 cargo build --workspace --bins --tests --locked
 .tools/nextest/bin/cargo-nextest nextest run --workspace --locked --profile services --run-ignored only --no-capture \
     --ignore-default-filter --filterset 'not default() and not test(/^drill::/)'
+scripts/cluster.sh nightly

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The one test command: installs what is missing, builds once, and runs the tests in seven lanes. It fails when any test
+# The one test command: installs what is missing, builds once, and runs the tests in eight lanes. It fails when any test
 # fails, and when a lane ran none: a skipped test is never reported as passed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -31,7 +31,8 @@ run_lane() {
 # tools is much waiting, so it runs beside.
 build_and_install() {
     local built=0 tools
-    { scripts/test-tools.sh && scripts/senders.sh && scripts/chart-tools.sh && scripts/collector.sh; } >"$logs/tools" 2>&1 &
+    { scripts/test-tools.sh && scripts/senders.sh && scripts/chart-tools.sh && scripts/collector.sh &&
+        scripts/cluster-tools.sh; } >"$logs/tools" 2>&1 &
     tools=$!
     cargo build --workspace --all-targets --locked || built=$?
     wait "$tools" || { cat "$logs/tools" >&2 && return 1; }
@@ -51,8 +52,11 @@ lane examples cargo test --workspace --doc --locked
 lane page scripts/web.sh unit
 lane browser scripts/web.sh browser
 
-# The Helm chart: rendered, installed on a server that keeps objects only, and its settings read by the binary.
-lane chart env VIVACE_BINARY="$binaries/vivace" .tools/chart/venv/bin/python -m pytest -q k8s/tests
+# The Helm chart: rendered, and its settings read by the binary.
+lane chart env VIVACE_BINARY="$binaries/vivace" .tools/chart/venv/bin/python -m pytest -q k8s/tests -m 'not cluster'
+
+# The same on a Kubernetes, with Kafka and MinIO, under load.
+lane cluster scripts/cluster.sh test
 
 # The container image, and with it the services of compose.yaml, whose programs run without containers.
 step "image" scripts/image.sh "$binaries/vivace"

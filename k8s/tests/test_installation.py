@@ -1,70 +1,59 @@
-"""Helm installs, upgrades, rolls back, tests and removes the chart."""
+"""Helm 3 and 4 install, change and remove the chart, and Kubernetes accepts all that the chart makes."""
 
-import os
+from pathlib import Path
 
 import pytest
 import yaml
 
-import fake_apiserver
-from chart import CHART, HELMS, example, helm, minimal
+from chart import CHART, EXAMPLES, HELMS, render
+from cluster import eventually
+from release import Release
+
+KINDS = "deployments,statefulsets,cronjobs,services,configmaps,serviceaccounts,poddisruptionbudgets,networkpolicies"
 
 
-@pytest.fixture(params=HELMS)
-def cluster(request, tmp_path):
-    """Runs helm against a server of its own; `cluster.objects` has what is there."""
-    server = fake_apiserver.start()
-    context = {"name": "test", "context": {"cluster": "test", "user": "test", "namespace": "tracing"}}
-    address = f"http://127.0.0.1:{server.server_port}"
-    config = tmp_path / "kubeconfig"
-    config.write_text(
-        yaml.safe_dump(
-            {
-                "apiVersion": "v1",
-                "kind": "Config",
-                "current-context": "test",
-                "contexts": [context],
-                "clusters": [{"name": "test", "cluster": {"server": address}}],
-                "users": [{"name": "test", "user": {}}],
-            }
-        )
-    )
-    environment = {**os.environ, "KUBECONFIG": str(config), "HOME": str(tmp_path)}
-
-    def run(*arguments, values=None, fails=False):
-        done = helm(*arguments, version=request.param, values=values, environment=environment)
-        assert (done.returncode != 0) == fails, done.stdout + done.stderr
-        return done.stdout + done.stderr
-
-    run.objects = server.objects
-    yield run
-    server.shutdown()
-    server.server_close()
+def installed(release: Release) -> set[str]:
+    """The release's objects, as `kind/name`."""
+    return set(release.kubectl("get", KINDS, "--selector=app.kubernetes.io/instance=x", "-o", "name").split())
 
 
-def installed(cluster):
-    """Names by plural, without Helm's own records."""
-    return {(plural, name) for _, plural, _, name in cluster.objects if not name.startswith("sh.helm.release")}
+@pytest.mark.parametrize("version", [HELMS[0], pytest.param(HELMS[1], marks=pytest.mark.nightly)])
+def test_a_release_from_installation_to_removal(release: Release, version: str) -> None:
+    release.helm_version = version
+    release.install(release.values())
+    first = installed(release)
+    assert "deployment.apps/x-vivace-ingester" in first
+
+    on = {"enabled": True}
+    release.upgrade(release.values(memcached=on, gateway=on, networkPolicy=on, topics={"create": "job"}))
+    assert "statefulset.apps/x-vivace-memcached" in installed(release)
+    assert release.kubectl("get", "jobs", "-o", "name") == "", "it is removed when it is done"
+    release.test()
+
+    release.roll_back()
+    assert installed(release) == first
+    release.helm("uninstall")
+    assert installed(release) == set()
+    eventually("all pods have ended", lambda: not release.cluster.pods(release.namespace))
+    assert release.warnings() == []
 
 
-def test_a_release_from_installation_to_removal(cluster):
-    cluster("install", "x", CHART, values=minimal())
-    first = installed(cluster)
-    assert ("deployments", "x-vivace-ingester") in first and ("pods", "x-vivace-test") not in first
-
-    # All that can be switched on, in place.
-    cluster("upgrade", "x", CHART, values=example("production"))
-    assert ("statefulsets", "x-vivace-memcached") in installed(cluster)
-    assert ("jobs", "x-vivace-topics") not in installed(cluster), "it is removed when it is done"
-
-    cluster("rollback", "x", "1")
-    assert installed(cluster) == first
-    assert "Succeeded" in cluster("test", "x")
-    cluster("uninstall", "x")
-    assert installed(cluster) == set()
+@pytest.mark.parametrize("file", EXAMPLES, ids=lambda file: file.stem)
+def test_kubernetes_accepts_the_examples(release: Release, file: Path) -> None:
+    """Also by the rules of Pod Security and of the operators. This cluster has neither Strimzi nor IPv6."""
+    objects = [
+        thing | {"metadata": thing["metadata"] | {"namespace": release.namespace}}
+        for (kind, _), thing in render(yaml.safe_load(file.read_text()), kube="1.34.0").items()
+        # A pod needs its account to exist; its template is that of the Deployments.
+        if kind not in ("KafkaTopic", "Pod") and "IPv6" not in thing.get("spec", {}).get("ipFamilies", [])
+    ]
+    strictly = ("--dry-run=server", "--validate=strict", "--warnings-as-errors")
+    said = release.cluster.kubectl("create", *strictly, "-f", "-", text=yaml.safe_dump_all(objects))
+    assert said.count("created") == len(objects)
 
 
-def test_upgrades_that_cannot_work_are_noticed(cluster):
+def test_upgrades_that_cannot_work_are_noticed(release: Release) -> None:
     """Selectors are immutable: this is what a change of names in the chart would do to users."""
-    cluster("install", "x", CHART, values=minimal(fullnameOverride="v"))
-    changed = minimal(fullnameOverride="v", nameOverride="other")
-    assert "field is immutable" in cluster("upgrade", "x", CHART, values=changed, fails=True)
+    values = release.values(fullnameOverride="v", defaults={"replicas": 0}, probe={"enabled": False})
+    release.helm("install", CHART, values=values)
+    assert "field is immutable" in release.helm("upgrade", CHART, values=values | {"nameOverride": "other"}, fails=True)
