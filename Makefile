@@ -3,7 +3,7 @@
 # Where rustup puts cargo, for shells that have not heard of it yet.
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
-.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart image chart-pages pages simulate fairness bench bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
+.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart cluster image chart-pages pages simulate fairness bench bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
@@ -48,7 +48,11 @@ check: ## format, spelling, dependencies, lints and documentation
 chart: setup ## tests of the Helm chart alone, about a minute
 	scripts/chart-tools.sh
 	cargo build --locked --package vivace
-	.tools/chart/venv/bin/python -m pytest -q k8s/tests
+	.tools/chart/venv/bin/python -m pytest -q k8s/tests -m "not cluster"
+
+cluster: setup ## tests of the Helm chart on a Kubernetes of their own, some minutes; as root
+	cargo build --locked --package vivace
+	scripts/cluster.sh test
 
 web: setup ## tests of the web page alone, some minutes
 	cargo build --locked --package vivace
