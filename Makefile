@@ -3,7 +3,7 @@
 # Where rustup puts cargo, for shells that have not heard of it yet.
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
-.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart cluster image chart-pages pages simulate fairness bench bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
+.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
@@ -68,6 +68,12 @@ image: setup ## the container image vivace:VERSION, made by podman, and its test
 	cargo build --profile dist --locked --package vivace
 	scripts/image.sh $${CARGO_TARGET_DIR:-target}/dist/vivace
 	.tools/chart/venv/bin/python -m pytest -q -c k8s/tests/pytest.ini compose/tests/test_image.py
+
+package: setup ## archives and Debian packages for any Linux in target/packages; ARCHITECTURES=amd64 for one of the two
+	packaging/package.sh $${ARCHITECTURES:-amd64 arm64}
+
+test-package: ## install those for this machine's processor on a bare Debian, and try them
+	scripts/test-packages.sh $${CARGO_TARGET_DIR:-target}/packages
 
 chart-pages: ## write the README of the chart and the manifests for kustomize anew
 	scripts/chart-tools.sh

@@ -1,0 +1,91 @@
+#!/usr/bin/env bash
+# Makes the archive, the Debian package and the SBOM of a binary, in a folder. A binary for another processor is one of
+# packaging/compile.sh. QUICK=1 hardly compresses.
+# Usage: packaging/pack.sh amd64|arm64 BINARY FOLDER
+set -euo pipefail
+binary="$(realpath "$2")"
+folder="$(realpath -m "$3")"
+cd "$(dirname "$0")/.."
+architecture="$1"
+source packaging/architecture.sh
+
+version="$(scripts/version.sh)"
+name="vivace-$version-linux-$architecture"
+work="$(mktemp -d)"
+trap 'rm -rf "$work"' EXIT
+umask 022
+# The same binary gives the same packages.
+SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}"
+export SOURCE_DATE_EPOCH
+
+vivace=("$binary")
+strip="strip"
+if [ "$(uname -m)" != "$processor" ]; then
+    scripts/debian-packages.sh "qemu-$processor:qemu-user"
+    vivace=("qemu-$processor" -L "$sysroot" -E "LD_LIBRARY_PATH=$sysroot/../lib" "$binary")
+    strip="$prefix-strip"
+fi
+
+# Usage: put FILE COMMAND...
+put() {
+    mkdir -p "$(dirname "$1")"
+    "${@:2}" >"$1"
+}
+
+# Usage: manual FOLDER [COMMAND]: its page, and those that it refers to.
+manual() {
+    local page="$1/vivace${2:+-$2}.1" command commands
+    put "$page" "${vivace[@]}" man ${2:+"$2"}
+    commands="$(sed -n 's/\\//g; /help(1)$/d; s/^vivace-\([a-z-]*\)(1)$/\1/p' "$page")"
+    for command in $commands; do
+        [ -n "${2:-}" ] || manual "$1" "$command"
+    done
+}
+
+# What both packages have, as it lies below /usr or /usr/local.
+common_files() {
+    mkdir -p "$1/bin"
+    # Names of functions stay, for backtraces and profiles.
+    "$strip" --strip-debug -o "$1/bin/vivace" "$binary"
+    put "$1/share/bash-completion/completions/vivace" "${vivace[@]}" completions bash
+    put "$1/share/zsh/site-functions/_vivace" "${vivace[@]}" completions zsh
+    put "$1/share/fish/vendor_completions.d/vivace.fish" "${vivace[@]}" completions fish
+    manual "$1/share/man/man1"
+    gzip -9n "$1"/share/man/man1/*
+    install -D -m 644 -t "$1/share/doc/vivace" LICENSE CHANGELOG.md packaging/vivace.env
+    put "$1/share/doc/vivace/THIRD-PARTY-LICENSES" packaging/contents.py licences "$binary"
+    put "$1/share/doc/vivace/vivace.cdx.json" packaging/contents.py sbom "$binary"
+}
+
+archive() {
+    put "$work/$name/lib/systemd/system/vivace.service" sed 's|=/usr/bin/|=/usr/local/bin/|' packaging/vivace.service
+    # Files only: unpacking must not change who owns /usr/local/bin.
+    (cd "$work" && find "$name" -type f | LC_ALL=C sort) |
+        tar --create --directory "$work" --files-from - --owner 0 --group 0 --numeric-owner --mtime "@$SOURCE_DATE_EPOCH" |
+        gzip -n ${QUICK:+--fast} >"$folder/$name.tar.gz"
+}
+
+debian_package() {
+    local root="$work/root" libraries
+    mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
+    mv "$root/usr/share/doc/vivace/LICENSE" "$root/usr/share/doc/vivace/copyright"
+    install -D -m 644 -t "$root/lib/systemd/system" packaging/vivace.service
+    # It may come to have passwords, and systemd reads it as root.
+    install -D -m 600 -t "$root/etc/vivace" packaging/vivace.env
+    install -D -t "$root/DEBIAN" packaging/debian/{postinst,prerm,postrm}
+    echo /etc/vivace/vivace.env >"$root/DEBIAN/conffiles"
+    (cd "$root" && find lib usr -type f | LC_ALL=C sort | xargs md5sum) >"$root/DEBIAN/md5sums"
+    libraries="$(packaging/needs.py "$binary")"
+    # For dpkg, 1.0.0~rc.1 is before 1.0.0.
+    sed "s/@VERSION@/${version/-/\~}/; s/@ARCHITECTURE@/$architecture/; s/@LIBRARIES@/$libraries/
+        s/@SIZE@/$(du -sk --apparent-size "$root" | cut -f 1)/" packaging/debian/control >"$root/DEBIAN/control"
+    # Older systems do not read zstd, which is Ubuntu's default.
+    dpkg-deb --build --root-owner-group -Zxz ${QUICK:+-Znone} "$root" "$folder/vivace_${version}_$architecture.deb" >&2
+}
+
+mkdir -p "$folder" "$work/root"
+common_files "$work/$name"
+cp -al "$work/$name" "$work/root/usr"
+cp "$work/$name/share/doc/vivace/vivace.cdx.json" "$folder/$name.cdx.json"
+archive
+debian_package

@@ -1,0 +1,43 @@
+"""The packages under test, and containers of a Debian with nothing but apt and systemd."""
+
+import os
+import subprocess
+from pathlib import Path
+
+from chart import ROOT
+from services import PATIENCE, RUN
+
+
+def output(*command: str | Path) -> str:
+    """What a command prints. It has to succeed."""
+    done = subprocess.run(command, capture_output=True, text=True, timeout=3 * PATIENCE)
+    assert done.returncode == 0, f"{command}:\n{done.stdout}{done.stderr}"
+    return done.stdout
+
+
+VERSION = output(ROOT / "scripts/version.sh").strip()
+ARCHITECTURE = output("dpkg", "--print-architecture").strip()
+PACKAGES = Path(os.environ["PACKAGES"])
+DEB = PACKAGES / f"vivace_{VERSION}_{ARCHITECTURE}.deb"
+ARCHIVE = PACKAGES / f"vivace-{VERSION}-linux-{ARCHITECTURE}.tar.gz"
+
+
+class Machine:
+    """A container in which systemd runs. It has a loopback of its own and no other network."""
+
+    def __init__(self, image: str) -> None:
+        # Without the capability, systemd would silently start services outside of their sandbox.
+        options = ["--detach", "--network=none", "--systemd=always", "--cap-add=SYS_ADMIN"]
+        options += ["--security-opt=apparmor=unconfined", f"--volume={PACKAGES}:/packages:ro"]
+        run = [word for word in RUN if not word.startswith(("--read-only", "--network"))]
+        self.id = output(*run, *options, image, "/lib/systemd/systemd").strip()
+
+    def __call__(self, script: str) -> str:
+        """What a script prints that root runs there."""
+        return output("podman", "exec", self.id, "bash", "-euo", "pipefail", "-c", script)
+
+    def close(self) -> None:
+        try:
+            print(self("journalctl --unit vivace --lines 40"))
+        finally:
+            output("podman", "rm", "--force", "--time=0", self.id)

@@ -1,0 +1,90 @@
+"""What a release has beside the binary, and the check that a binary runs on any Linux."""
+
+import gzip
+import json
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+from bare import ARCHITECTURE, PACKAGES, VERSION, output
+from chart import ROOT
+from needs import Needs
+from services import TOOLS
+
+IMAGE = "registry.example.com/team/vivace"
+
+
+def test_each_command_has_a_page_and_is_completed(unpacked: Path) -> None:
+    commands = set(re.findall(r"^  ([a-z][a-z-]*) ", output(unpacked / "bin/vivace", "--help"), re.MULTILINE)) - {"help"}
+    assert {"trace", "query-frontend"} <= commands
+    for command in commands:
+        page = gzip.decompress((unpacked / f"share/man/man1/vivace-{command}.1.gz").read_bytes()).decode()
+        assert f".TH vivace-{command} 1" in page
+    for script in ("bash-completion/completions/vivace", "zsh/site-functions/_vivace", "fish/vendor_completions.d/vivace.fish"):
+        assert "query-frontend" in (unpacked / "share" / script).read_text()
+
+
+def test_the_examples_of_settings_are_settings(unpacked: Path) -> None:
+    examples = re.findall(r"^#(VIVACE_\w+)=(.*)", (unpacked / "share/doc/vivace/vivace.env").read_text(), re.MULTILINE)
+    assert examples
+    settings = output("env", "-i", *map("=".join, examples), unpacked / "bin/vivace", "config")
+    assert all(f"\n{name}=" in settings for name, _ in examples)
+
+
+def test_all_that_is_linked_is_listed_with_its_licence(unpacked: Path) -> None:
+    components = json.loads((PACKAGES / f"vivace-{VERSION}-linux-{ARCHITECTURE}.cdx.json").read_text())["components"]
+    names = {component["name"] for component in components}
+    assert {"tokio", "parquet", "librdkafka", "jemalloc", "zstd", "rust-std", "solid-js"} <= names
+    assert not {"proptest", "protox", "serde_derive"} & names
+    purls = [component["purl"] for component in components]
+    assert len(set(purls)) == len(purls)
+    has_own_openssl = "libssl.so" not in output("readelf", "--dynamic", unpacked / "bin/vivace")
+    assert any(purl.startswith("pkg:generic/openssl@3.") for purl in purls) == has_own_openssl
+
+    licences = (unpacked / "share/doc/vivace/THIRD-PARTY-LICENSES").read_text()
+    for component in components:
+        assert component["purl"].startswith("pkg:npm/") or f"\n{component['name']} {component['version']} (" in licences
+    assert "Redistributions in binary form must reproduce" in licences
+
+
+@pytest.mark.parametrize(
+    ("line", "lacking"),
+    [
+        ("(NEEDED) Shared library: [libgcc_s.so.1]", []),
+        ("(NEEDED) Shared library: [ld-linux-aarch64.so.1]", []),
+        ("Name: GLIBC_2.3.4  Flags: none", []),
+        ("(NEEDED) Shared library: [libstdc++.so.6]", ["libstdc++.so.6"]),
+        ("(RPATH) Library rpath: [/build/lib]", ["the folder /build/lib"]),
+        ("Name: GLIBC_2.28  Flags: none", ["glibc 2.28"]),
+        ("Name: GCC_12.0.0  Flags: none", ["libgcc 12.0.0"]),
+    ],
+)
+def test_what_an_old_system_lacks(line: str, lacking: list[str]) -> None:
+    assert Needs(f"(NEEDED) Shared library: [libc.so.6]\nName: GLIBC_2.17\n{line}").beyond("2.17") == lacking
+
+
+def test_a_program_of_this_system_does_not_run_on_any() -> None:
+    done = subprocess.run((ROOT / "packaging/needs.py", "/bin/sh", "--glibc=2.17"), capture_output=True, text=True)
+    assert done.returncode == 1 and "it needs glibc 2." in done.stderr
+
+
+def test_the_released_chart_names_the_released_image(tmp_path: Path) -> None:
+    output(ROOT / "packaging/chart.sh", IMAGE, tmp_path)
+    chart = tmp_path / f"vivace-{VERSION}.tgz"
+    image = yaml.safe_load(output("tar", "-xOf", chart, "vivace/values.yaml"))["image"]
+    assert f"{image['registry']}/{image['repository']}" == IMAGE
+    assert yaml.safe_load(output("tar", "-xOf", chart, "vivace/Chart.yaml"))["appVersion"] == VERSION
+
+
+def test_the_released_compose_file_needs_no_sources(tmp_path: Path) -> None:
+    output(ROOT / "packaging/compose.sh", IMAGE, tmp_path)
+    output("tar", "--extract", "--file", tmp_path / f"vivace-{VERSION}-compose.tar.gz", "--directory", tmp_path)
+    files = [f"--file={tmp_path}/vivace-{VERSION}-compose/{name}.yaml" for name in ("compose", "compose/receivers")]
+    services = json.loads(output(TOOLS / "compose/bin/docker-compose", *files, "config", "--format=json"))["services"]
+    assert services["vivace"]["image"] == services["prober"]["image"] == f"{IMAGE}:{VERSION}"
+    assert not any("build" in service for service in services.values())
+    mounted = [it["source"] for service in services.values() for it in service.get("volumes", []) if it["type"] == "bind"]
+    assert mounted and all(Path(source).exists() for source in mounted)
