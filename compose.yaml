@@ -1,6 +1,8 @@
 # Vivace with all that surrounds it in production, on one machine, with the traces of a small shop coming in:
 #
-#   docker compose up        builds the image first, which takes a while
+#   docker compose up
+#
+# It takes the image that IMAGE_OF_VIVACE names, or the one below. Beside the sources, it builds one that it cannot pull.
 #
 # Then open Vivace at http://localhost:3200/ or Grafana at http://localhost:3000/explore, and send your own spans to the
 # collector on localhost:4317 (gRPC) or localhost:4318 (HTTP). compose/receivers.yaml publishes the ports of Zipkin and
@@ -9,7 +11,7 @@ name: vivace
 
 services:
   vivace:
-    image: vivace:0.1.0
+    image: ${IMAGE_OF_VIVACE:-vivace:0.1.0}
     build: {context: ., dockerfile: Containerfile}
     command: [demo]
     environment:
@@ -37,7 +39,7 @@ services:
 
   # Writes traces and reads them back, for the alerts.
   prober:
-    image: vivace:0.1.0
+    image: ${IMAGE_OF_VIVACE:-vivace:0.1.0}
     pull_policy: never
     command: [probe, "--endpoint=http://vivace:3200", "--otlp=http://vivace:4317", --rate=0.1, "--listen=0.0.0.0:3201"]
     read_only: true

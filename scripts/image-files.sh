@@ -5,7 +5,6 @@
 # Usage: scripts/image-files.sh BINARY FOLDER
 set -eu
 cd "$(dirname "$0")/.."
-PATH="$PWD/.tools/node/bin:$PATH"
 binary=$1
 folder=$2/root
 
@@ -35,25 +34,8 @@ for package in $packages ca-certificates; do
     cp "/usr/share/doc/$package/copyright" "$folder/usr/share/doc/$package/"
 done
 
-distribution=$(. /etc/os-release && echo "$ID")
-crates=$(cargo tree --locked --package vivace --edges normal --prefix none --format '{p}')
-# What the web page is made of, and with. Without Node this fails, as the binary then has no page.
-modules=$(node -e '
-    for (const [path, { version, dev, optional, devOptional }] of Object.entries(require(process.argv[1]).packages)) {
-        const name = path.split("node_modules/").pop();
-        if (name && !(dev || optional || devOptional)) {
-            console.log(name, version, "pkg:npm/" + name.replace("@", "%40") + "@" + version);
-        }
-    }' ./stages/web/app/package-lock.json)
-{
-    # shellcheck disable=SC2086  # a list of names
-    dpkg-query --show --showformat "\${Package} \${Version} pkg:deb/$distribution/\${Package}@\${Version}\n" \
-        $packages ca-certificates
-    echo "$crates" | sed -nE 's/^([^ ]+) v([^ ]+).*/\1 \2 pkg:cargo\/\1@\2/p' | sort -u
-    echo "$modules" | sort -u
-} | awk '
-    BEGIN { print "{\"bomFormat\": \"CycloneDX\", \"specVersion\": \"1.5\", \"version\": 1, \"components\": [" }
-    { gsub(/\+/, "%2B", $3) }
-    { printf "%s{\"type\": \"library\", \"name\": \"%s\", \"version\": \"%s\", \"purl\": \"%s\"}", comma, $1, $2, $3 }
-    { comma = ",\n" }
-    END { print "\n]}" }' >"$folder/usr/share/sbom/vivace.cdx.json"
+mkdir "$folder/usr/share/doc/vivace"
+cp LICENSE "$folder/usr/share/doc/vivace/"
+packaging/contents.py licences "$binary" >"$folder/usr/share/doc/vivace/THIRD-PARTY-LICENSES"
+# shellcheck disable=SC2086  # a list of names
+packaging/contents.py sbom "$binary" --debian $packages ca-certificates >"$folder/usr/share/sbom/vivace.cdx.json"

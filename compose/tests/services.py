@@ -16,7 +16,8 @@ import yaml
 from chart import ROOT
 
 TOOLS = ROOT / ".tools"
-COMPOSE = yaml.safe_load((ROOT / "compose.yaml").read_text())
+# With the defaults of its variables.
+COMPOSE = yaml.safe_load(re.sub(r"\$\{\w+:-(.*?)\}", r"\1", (ROOT / "compose.yaml").read_text()))
 SERVICES = COMPOSE["services"]
 IMAGE = SERVICES["vivace"]["image"]
 # Runs an image as compose.yaml does. Not every root may raise limits, and crun refuses machines with control groups of

@@ -40,9 +40,10 @@ def test_nothing_else_can_be_executed():
 
 
 def test_the_list_of_software():
-    listed = {part["name"] for part in json.loads((FILES / "usr/share/sbom/vivace.cdx.json").read_text())["components"]}
-    assert {"libc6", "libssl3", "tokio", "parquet", "rdkafka-sys"} <= {re.sub("t64$", "", name) for name in listed}
-    assert "solid-js" in listed
+    parts = json.loads((FILES / "usr/share/sbom/vivace.cdx.json").read_text())["components"]
+    assert {"libc6", "tokio", "parquet", "rdkafka-sys", "librdkafka", "solid-js"} <= {part["name"] for part in parts}
+    # The system's OpenSSL, or that in a released binary.
+    assert sum(bool(re.search("/libssl3|generic/openssl@", part["purl"])) for part in parts) == 1
 
 
 def test_a_span_goes_in_and_comes_out(tmp_path):
