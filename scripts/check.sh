@@ -7,6 +7,11 @@ PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
 source scripts/steps.sh
 trap print_steps EXIT
 
+check_scripts() {
+    PATH="$PWD/.tools/actionlint/bin:$PATH" actionlint .github/workflows/*.yml
+    .tools/actionlint/bin/shellcheck --external-sources packaging/*.sh packaging/debian/p*
+}
+
 step "build packages" scripts/setup.sh
 step "check tools" scripts/check-tools.sh
 tools=.tools/check/bin
@@ -14,6 +19,7 @@ step "format" cargo fmt --all --check
 step "spelling" "$tools/typos"
 step "licences, sources, duplicate versions" "$tools/cargo-deny" --locked check -D unmatched-skip licenses sources bans
 step "unused dependencies" "$tools/cargo-shear" --locked
+step "workflows and scripts that package" check_scripts
 step "format, lints and types of the web page" scripts/web.sh check
 if [ "${1:-all}" != quick ]; then
     step "lints" cargo clippy --workspace --all-targets --locked -- -D warnings

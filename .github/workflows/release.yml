@@ -1,0 +1,124 @@
+# For each tag vVERSION: packages, image and chart, tested, signed and published. docs/building.md#a-release
+name: Release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+concurrency: release-${{ github.ref }}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v4
+      - name: The tag is the version, and that is new
+        run: |
+          if [ "$GITHUB_REF_NAME" != "v$(scripts/version.sh)" ]; then
+            echo "::error::The tag is $GITHUB_REF_NAME, but Cargo.toml has $(scripts/version.sh)." && exit 1
+          fi
+          if gh release view "$GITHUB_REF_NAME" >/dev/null 2>&1; then
+            echo "::error::$GITHUB_REF_NAME is released. Nodes keep an image whose name they know: take a new version." && exit 1
+          fi
+        env:
+          GH_TOKEN: ${{ github.token }}
+
+  # Each on its own kind of processor, so that the tests run what is published. Nothing comes from a cache.
+  build:
+    needs: version
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    env:
+      ARCHITECTURES: ${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4 # for the web page
+        with:
+          node-version: 22
+      - run: make package
+      - run: make test-package
+      - name: The image, of the same binary
+        run: |
+          scripts/image.sh target/*-linux-gnu/dist/vivace
+          .tools/chart/venv/bin/python -m pytest -q -c k8s/tests/pytest.ini compose/tests/test_image.py
+          mkdir target/images
+          podman save --format oci-archive --output "target/images/$ARCHITECTURES.tar" "vivace:$(scripts/version.sh)"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.architecture }}
+          path: |
+            target/packages/vivace*
+            target/images
+          if-no-files-found: error
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+      id-token: write # Sigstore certifies that this workflow signed; there is no key to keep
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          path: target
+          merge-multiple: true
+      - name: Tools and names
+        run: |
+          scripts/chart-tools.sh
+          scripts/conda-packages.sh .tools/cosign cosign=3.0.4
+          printf '%s\n' "$PWD/.tools/cosign/bin" "$PWD/.tools/chart/helm3/bin" >>"$GITHUB_PATH"
+          {
+            echo "VERSION=$(scripts/version.sh)"
+            echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}"
+            echo "CHARTS=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
+          } >>"$GITHUB_ENV"
+      # podman, Helm and cosign all read what Docker keeps.
+      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+        env:
+          GH_TOKEN: ${{ github.token }}
+      - name: Image
+        run: |
+          podman manifest create release
+          for image in target/images/*.tar; do podman manifest add release "oci-archive:$image"; done
+          podman manifest push --all --digestfile target/digest release "docker://$IMAGE:$VERSION"
+          cosign sign --yes --recursive "$IMAGE@$(cat target/digest)"
+      - name: Chart
+        run: |
+          packaging/chart.sh "$IMAGE" target/packages
+          helm push "target/packages/vivace-$VERSION.tgz" "oci://$CHARTS" 2>&1 | tee target/pushed
+          cosign sign --yes "$CHARTS/vivace@$(sed -n 's/^Digest: //p' target/pushed)"
+      - name: Files
+        run: |
+          packaging/compose.sh "$IMAGE" target/packages
+          cd target/packages
+          sha256sum vivace* >SHA256SUMS
+          cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
+      - name: Release
+        run: |
+          cat >target/notes <<NOTES
+          [What changed]($PAGES/CHANGELOG.md), and [how to install and verify it]($PAGES/docs/installing.md).
+
+          - Image: \`$IMAGE:$VERSION\`, which is \`$(cat target/digest)\`
+          - Chart: \`oci://$CHARTS/vivace --version $VERSION\`
+          NOTES
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "Vivace $VERSION" --notes-file target/notes \
+            --prerelease="${{ contains(github.ref_name, '-') }}" target/packages/*
+        env:
+          GH_TOKEN: ${{ github.token }}
+          PAGES: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}
