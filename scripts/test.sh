@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The one test command: installs what is missing, builds once, and runs the tests in eight lanes. It fails when any test
+# The one test command: installs what is missing, builds once, and runs the tests in nine lanes. It fails when any test
 # fails, and when a lane ran none: a skipped test is never reported as passed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -61,6 +61,9 @@ lane cluster scripts/cluster.sh test
 # The container image, and with it the services of compose.yaml, whose programs run without containers.
 step "image" scripts/image.sh "$binaries/vivace"
 lane containers .tools/chart/venv/bin/python -m pytest -q -c k8s/tests/pytest.ini compose/tests
+
+# The archive and the Debian package, made of this binary and installed on a bare Debian.
+lane packages scripts/test-packages.sh "$binaries/vivace"
 
 # What needs Kafka, S3, Python or the binary. .config/nextest.toml says what is left to the night.
 lane services "$binaries/with-services" "${nextest[@]}" --profile services --run-ignored only
