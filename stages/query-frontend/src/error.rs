@@ -6,7 +6,7 @@ use vivace_ledger::LedgerError;
 use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, Partition, TenantError, WorkEnd, causes};
 use vivace_runtime::{Panicked, RefusalLog};
-use vivace_traceql::EvalError;
+use vivace_traceql::{EvalError, ParseError};
 
 static REFUSED: RefusalLog = RefusalLog::new("queries refused");
 
@@ -16,6 +16,14 @@ pub enum QueryError {
     /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
+    /// The text of the query is no valid TraceQL.
+    #[error("{problem}{}{advice}", if advice.is_empty() { "" } else { ". " })]
+    Unparsed {
+        /// What the parser says.
+        problem: String,
+        /// What to write instead; may be empty. It may have names and values of spans.
+        advice: String,
+    },
     /// The request names no tenant.
     #[error("{}", TenantError::Missing)]
     NoTenant,
@@ -82,6 +90,12 @@ pub enum QueryError {
     Stopped,
 }
 
+impl From<ParseError> for QueryError {
+    fn from(error: ParseError) -> Self {
+        Self::Unparsed { problem: error.to_string(), advice: String::new() }
+    }
+}
+
 impl QueryError {
     /// A querier sent results of another kind than requested.
     pub(crate) fn unexpected_answer() -> Self {
@@ -105,9 +119,12 @@ impl QueryError {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Invalid(_) | Self::NoTenant | Self::Tenant(_) | Self::Forbidden(_) | Self::TooLarge(_) => {
-                ErrorKind::Invalid
-            }
+            Self::Invalid(_)
+            | Self::Unparsed { .. }
+            | Self::NoTenant
+            | Self::Tenant(_)
+            | Self::Forbidden(_)
+            | Self::TooLarge(_) => ErrorKind::Invalid,
             Self::Ledger { source, .. } => source.kind(),
             Self::Memory(short) => short.kind(),
             Self::Damaged(_) => ErrorKind::Corrupt,

@@ -10,6 +10,7 @@ mod ends;
 mod fairness;
 mod faults;
 mod fixture;
+mod hints;
 mod jaeger;
 mod large;
 mod limits;

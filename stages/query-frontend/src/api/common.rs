@@ -1,10 +1,12 @@
-//! What all APIs have in common: tenants, masks, parameters, checked requests, summaries, and the bodies of answers.
+//! What all APIs have in common: tenants, masks, parameters, checked requests, summaries, hints, and the bodies of
+//! answers.
 //! Does not own: the paths and messages of an API, running queries (`query`).
 
 pub(super) mod apart;
 pub(super) mod costs;
 pub(super) mod duration;
 pub(super) mod encoded_body;
+pub(super) mod hints;
 pub(super) mod json;
 pub(super) mod lookup;
 pub(super) mod otlp_json;
@@ -56,16 +58,17 @@ impl Api {
         request: &TracesRequest,
         reports: Reports<TracesResult>,
     ) -> Result<TracesResult, QueryError> {
-        let (text, order) = (request.query.as_str(), request.order);
+        let (asking, order) = (tenants.clone(), request.order);
+        let asked = request.asked_by(&asking);
         let (request, config) = (request.clone(), self.queries.searcher.settings_for(&tenants));
-        let asking = tenants.clone();
         let query = async {
             let bytes = request.visible.compile_bytes(&request.query);
             let (query, limit, spans_max) =
                 compute_over(bytes, move || request.to_query(tenants, &config)).await?;
             self.queries.searcher.traces(&query, order, limit, spans_max, reports).await
         };
-        self.queries.limited(&asking, text, query).await
+        let found = self.queries.limited(&asking, asked.query, query).await;
+        self.with_advice(asked, found).await
     }
 
     /// Series of a metrics query.
@@ -75,15 +78,16 @@ impl Api {
         request: &SeriesRequest,
         reports: Reports<SeriesResult>,
     ) -> Result<SeriesResult, QueryError> {
-        let text = request.query.as_str();
-        let (request, config) = (request.clone(), self.queries.searcher.settings_for(&tenants));
         let asking = tenants.clone();
+        let asked = request.asked_by(&asking);
+        let (request, config) = (request.clone(), self.queries.searcher.settings_for(&tenants));
         let query = async {
             let bytes = request.visible.compile_bytes(&request.query);
             let query = compute_over(bytes, move || request.to_query(tenants, &config)).await?;
             self.queries.searcher.series(&query, reports).await
         };
-        self.queries.limited(&asking, text, query).await
+        let found = self.queries.limited(&asking, asked.query, query).await;
+        self.with_advice(asked, found).await
     }
 
     /// Names of attributes.

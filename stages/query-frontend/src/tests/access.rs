@@ -1,6 +1,7 @@
 //! Sends requests to every route and every stream of the API, and checks that nobody gets a byte that is not for them:
 //! nothing of other tenants, and nothing that a mask hides. A new route fails this test until it has an example.
 
+mod hints;
 mod jaeger;
 mod mcp_tools;
 mod required_messages;

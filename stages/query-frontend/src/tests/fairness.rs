@@ -99,10 +99,11 @@ async fn limits_of_tenants_take_the_place_of_the_settings() {
     let tenant: TenantId = "a".parse().unwrap();
     fixture.ingest_as(home(), PARTITIONS, &tenant, 1, &traces(vec![span("a", 50)])).await;
     fixture.refresh().await;
-    let metrics = "/api/metrics/query_range?q=%7B%7D%7Crate()&start=1000&end=5000";
+    let metrics = "/api/metrics/query_range?q=%7B%7D%7Crate()&start=1000&end=9000";
     for (path, status, name) in [
         (SEARCH, 422, "max_bytes_per_query"),
-        ("/api/search?q=%7B%7D&start=1000&end=5000", 400, "max_search_duration"),
+        ("/api/search?q=%7B%7D&start=1000&end=9000", 400, "max_search_duration"),
+        ("/api/search?q=%7B%7D&start=1000&end=8200", 504, "500ms"),
         (metrics, 400, "max_metrics_duration"),
         ("/api/search?q=%7B%7D&start=1000&end=2000", 504, "500ms"),
     ] {

@@ -29,11 +29,19 @@ const SPANS_DEFAULT: u32 = 3;
 const SPANS_MAX: u32 = 100;
 const EXEMPLARS_DEFAULT: u32 = 100;
 const EXEMPLARS_MAX: u32 = 10_000;
-/// Dashboards read their clock once for the start and once for the end, and round both outwards.
-const RANGE_TOLERANCE: Duration = Duration::from_secs(60);
-/// A day of the calendar is longer by this when clocks are set back.
-const CLOCK_CHANGE: Duration = Duration::from_secs(3600);
-const DAY: Duration = Duration::from_secs(24 * 3600);
+/// An hour for the day on which clocks are set back. A minute for dashboards, which read their clock once for the start
+/// and once for the end, and round both outwards.
+const RANGE_TOLERANCE: Duration = Duration::from_secs(3600 + 60);
+
+/// A query, and who asked it.
+#[derive(Clone, Debug)]
+pub(crate) struct Asked<'a> {
+    pub(crate) tenants: &'a [TenantId],
+    pub(crate) visible: &'a Visible,
+    pub(crate) query: &'a str,
+    /// None: all times.
+    pub(crate) range: Option<Range<UnixNanos>>,
+}
 
 /// The newest or the slowest traces that match.
 #[derive(Clone, Debug)]
@@ -48,6 +56,10 @@ pub(crate) struct TracesRequest {
 }
 
 impl TracesRequest {
+    pub(crate) fn asked_by<'a>(&'a self, tenants: &'a [TenantId]) -> Asked<'a> {
+        Asked { tenants, visible: &self.visible, query: &self.query, range: self.range.clone() }
+    }
+
     /// The query, with the number of traces and of spans in each spanset.
     pub(crate) fn to_query(
         &self,
@@ -104,6 +116,10 @@ pub(crate) struct SeriesRequest {
 }
 
 impl SeriesRequest {
+    pub(crate) fn asked_by<'a>(&'a self, tenants: &'a [TenantId]) -> Asked<'a> {
+        Asked { tenants, visible: &self.visible, query: &self.query, range: Some(self.range.clone()) }
+    }
+
     pub(crate) fn to_query(
         &self,
         tenants: Vec<TenantId>,
@@ -123,7 +139,7 @@ impl SeriesRequest {
         let (query, text) = self.visible.limit(parsed(&self.query)?, &self.query)?;
         if !matches!(query.body, Body::Metrics(_)) {
             return Err(invalid(
-                "the query is a search, not a metrics query: it has no function such as rate()",
+                "the query is a search, not a metrics query: it has no function; add one, such as | rate()",
             ));
         }
         let grid = self.grid(config)?;
@@ -183,7 +199,7 @@ fn parsed(query: &str) -> Result<Query, QueryError> {
             query.len()
         )));
     }
-    parse(query).map_err(|error| QueryError::Invalid(error.to_string()))
+    Ok(parse(query)?)
 }
 
 /// The search for this kind of result. Queriers get the query as text; here it is compiled only to learn whether it
@@ -223,8 +239,7 @@ fn check_range(range: Option<&Range<UnixNanos>>, config: &Config) -> Result<(), 
 
 /// Whether a time range is within a limit as people mean it: "last 7 days" is within 168 hours. A limit of 0 is none.
 fn is_allowed(length: Duration, most: Duration) -> bool {
-    let tolerance = if most >= DAY { RANGE_TOLERANCE + CLOCK_CHANGE } else { RANGE_TOLERANCE };
-    most.is_zero() || length <= most.saturating_add(tolerance)
+    most.is_zero() || length <= most.saturating_add(RANGE_TOLERANCE)
 }
 
 fn invalid(message: impl Into<String>) -> QueryError {

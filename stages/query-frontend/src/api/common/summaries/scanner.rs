@@ -25,7 +25,7 @@ use crate::api::common::Api;
 use crate::api::common::costs;
 use crate::api::common::encoded_body::encode_json;
 use crate::api::common::params::Params;
-use crate::api::common::requests::SeriesRequest;
+use crate::api::common::requests::{Asked, SeriesRequest};
 use crate::api::common::visible::Visible;
 use crate::compute::compute_over;
 use crate::query::{Reports, SeriesResult, Window};
@@ -112,7 +112,7 @@ impl Scanner {
     pub(crate) async fn spans(&self, query: &str) -> Result<VisibleSelection, QueryError> {
         let (text, visible) = (query.to_owned(), self.visible.clone());
         let limit = move || {
-            let query = parse(&text).map_err(|error| QueryError::Invalid(error.to_string()))?;
+            let query = parse(&text)?;
             match visible.limit(query, &text)?.0.body {
                 Body::Spans(pipeline) => Ok(VisibleSelection(pipeline.to_string())),
                 Body::Metrics(_) => {
@@ -120,7 +120,9 @@ impl Scanner {
                 }
             }
         };
-        compute_over(self.visible.compile_bytes(query), limit).await
+        let spans = compute_over(self.visible.compile_bytes(query), limit).await;
+        let asked = Asked { tenants: &self.tenants, visible: &self.visible, query, range: None };
+        self.api.with_advice(asked, spans).await
     }
 
     /// Runs a scan in one pass over the data. `finish` reads its counts, off the async threads.

@@ -9,12 +9,14 @@ use axum::response::Response;
 use prost::Message;
 use vivace_traceql::ast::Attribute;
 
+use self::wanted_hints::WantedHints;
 use super::accept::{Format, accepts_lines};
 use super::encoded_response::encode_response;
 use super::logfmt;
 use crate::QueryError;
 use crate::api::common::Api;
 use crate::api::common::costs;
+use crate::api::common::hints::Outcome;
 use crate::api::common::params::Params;
 use crate::api::common::requests::{
     LIMIT_DEFAULT, SeriesRequest, TagNamesRequest, TagValuesRequest, TracesRequest, query_of_tags,
@@ -22,19 +24,20 @@ use crate::api::common::requests::{
 };
 use crate::api::common::serving::Uncounted;
 use crate::api::common::visible::Visible;
-use crate::api::tempo::json::WriteJson;
+use crate::api::tempo::json::{Hinted, WriteJson};
 use crate::api::tempo::responses::{
     instant_response, names_v1, names_v2, range_response, search_response, values_v1, values_v2,
 };
-use crate::query::{Reports, TagsResult, Totals};
+use crate::query::{Reports, SeriesResult, TagsResult, Totals};
 use crate::view::damage::{self, DAMAGED_BLOCKS, Damaged};
 
 mod search_lines;
+mod wanted_hints;
 
 /// Marks truncated lists of tags, because the body has no field for that.
 const TRUNCATED: HeaderName = HeaderName::from_static("x-vivace-truncated");
 /// Known parameters of a search. Old clients send attributes as further parameters.
-const SEARCH_PARAMETERS: [&str; 12] = [
+const SEARCH_PARAMETERS: &[&str] = &[
     "q",
     "tags",
     "minDuration",
@@ -47,7 +50,10 @@ const SEARCH_PARAMETERS: [&str; 12] = [
     "spss",
     "mode",
     "skip_ast_transformations",
+    "hints",
 ];
+const SERIES_PARAMETERS: &[&str] =
+    &["q", "query", "start", "end", "since", "step", "exemplars", "maxSeries", "mode", "hints"];
 
 /// `/api/search`.
 pub(super) async fn traces(
@@ -67,12 +73,15 @@ pub(super) async fn traces(
         range: params.range_or_since(api.now())?,
         visible,
     };
+    let wanted = WantedHints::of(&params, &headers, SEARCH_PARAMETERS, others_are_tags(&params))?;
     if accepts_lines(&headers) {
-        return search_lines::respond(api, tenants, request, uncounted.take()).await;
+        return search_lines::respond(api, tenants, (request, wanted), uncounted.take()).await;
     }
-    let found = api.search(tenants, &request, Reports::none()).await?;
+    let found = api.search(tenants.clone(), &request, Reports::none()).await?;
+    let hints = wanted.find(&api, request.asked_by(&tenants), Outcome::Count(found.traces.len())).await;
     let description = description(&found.totals, &found.damaged);
-    let response = encode_response(Format::of(&headers), 0, move || search_response(found), &api).await?;
+    let response =
+        encode_response(Format::of(&headers), 0, move || Hinted(search_response(found), hints), &api).await?;
     Ok(with_headers(response, description))
 }
 
@@ -88,11 +97,16 @@ fn search_query(params: &Params) -> Result<String, QueryError> {
     let mut attributes = BTreeMap::new();
     if let Some(tags) = tags {
         attributes = logfmt::parse(tags).map_err(|error| QueryError::Invalid(format!("tags: {error}")))?;
-    } else if params.get("start").is_none() && params.get("end").is_none() {
-        let others = params.others(&SEARCH_PARAMETERS);
+    } else if others_are_tags(params) {
+        let others = params.others(SEARCH_PARAMETERS);
         attributes.extend(others.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
     query_of_tags(&attributes, least, most)
+}
+
+/// Whether unknown parameters are attributes to search for.
+fn others_are_tags(params: &Params) -> bool {
+    ["q", "tags", "start", "end"].iter().all(|name| params.get(name).is_none())
 }
 
 /// `/api/metrics/query_range`.
@@ -102,12 +116,15 @@ pub(super) async fn range(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, QueryError> {
-    let tenants = api.tenancy.tenants(&headers)?;
-    let request = series_request(&api, &Params::of(&uri)?, visible, false)?;
-    let found = api.series(tenants, &request, Reports::none()).await?;
+    let (found, hints) = series(&api, visible, (&uri, &headers), false).await?;
     let description = description(&found.totals, &found.damaged);
-    let response =
-        encode_response(Format::of(&headers), found.bytes(), move || range_response(found), &api).await?;
+    let response = encode_response(
+        Format::of(&headers),
+        found.bytes(),
+        move || Hinted(range_response(found), hints),
+        &api,
+    )
+    .await?;
     Ok(with_headers(response, description))
 }
 
@@ -118,13 +135,27 @@ pub(super) async fn instant(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, QueryError> {
-    let tenants = api.tenancy.tenants(&headers)?;
-    let request = series_request(&api, &Params::of(&uri)?, visible, true)?;
-    let found = api.series(tenants, &request, Reports::none()).await?;
+    let (found, hints) = series(&api, visible, (&uri, &headers), true).await?;
     let description = description(&found.totals, &found.damaged);
     let response =
-        encode_response(Format::Json, found.bytes(), move || instant_response(found), &api).await?;
+        encode_response(Format::Json, found.bytes(), move || Hinted(instant_response(found), hints), &api)
+            .await?;
     Ok(with_headers(response, description))
+}
+
+/// The series of a metrics query, and its hints.
+async fn series(
+    api: &Api,
+    visible: Visible,
+    (uri, headers): (&Uri, &HeaderMap),
+    instant: bool,
+) -> Result<(SeriesResult, Vec<String>), QueryError> {
+    let (tenants, params) = (api.tenancy.tenants(headers)?, Params::of(uri)?);
+    let request = series_request(api, &params, visible, instant)?;
+    let wanted = WantedHints::of(&params, headers, SERIES_PARAMETERS, false)?;
+    let found = api.series(tenants.clone(), &request, Reports::none()).await?;
+    let hints = wanted.find(api, request.asked_by(&tenants), Outcome::Series(&found.finished.series)).await;
+    Ok((found, hints))
 }
 
 fn series_request(
@@ -135,7 +166,9 @@ fn series_request(
 ) -> Result<SeriesRequest, QueryError> {
     let query = params.get("q").or_else(|| params.get("query"));
     Ok(SeriesRequest {
-        query: query.ok_or_else(|| QueryError::Invalid("q is missing".into()))?.to_owned(),
+        query: query
+            .ok_or_else(|| QueryError::Invalid("q is missing: a metrics query such as { } | rate()".into()))?
+            .to_owned(),
         range: params.range_or_last_hour(api.now())?,
         step: if instant { 0 } else { params.step()? },
         exemplars: params.number("exemplars")?.unwrap_or(0),

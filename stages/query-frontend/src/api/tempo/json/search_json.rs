@@ -1,5 +1,5 @@
 //! JSON of search answers. Clients of Tempo reject unknown fields, so none is added, except in the lines of a streamed
-//! answer. The main lists are written even if they are empty.
+//! answer, and hints. The main lists are written even if they are empty.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -21,28 +21,32 @@ pub(crate) trait WriteJson {
     fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()>;
 }
 
-impl WriteJson for SearchResponse {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
-        Object::write(out, |object| {
-            object.full_list("traces", &self.traces, |out, found| trace(out, found, None))?;
-            search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
-        })
+/// The answer of a search or of a metrics query: an object that may get more fields.
+pub(crate) trait WriteFields {
+    /// What follows the object.
+    const END: &[u8] = b"";
+
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()>;
+}
+
+impl WriteFields for SearchResponse {
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        object.full_list("traces", &self.traces, |out, found| trace(out, found, None))?;
+        search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
     }
 }
 
-impl WriteJson for SearchLine {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
+impl WriteFields for SearchLine {
+    const END: &[u8] = b"\n";
+
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
         let mut durations = self.durations.iter().copied();
-        Object::write(out, |object| {
-            object
-                .full_list("traces", &self.answer.traces, |out, found| trace(out, found, durations.next()))?;
-            search_metrics(object.field("metrics")?, &self.answer.metrics.unwrap_or_default())?;
-            if self.done {
-                object.field("done")?.write_all(b"true")?;
-            }
-            object.string("message", &self.message)
-        })?;
-        out.write_all(b"\n")
+        object.full_list("traces", &self.answer.traces, |out, found| trace(out, found, durations.next()))?;
+        search_metrics(object.field("metrics")?, &self.answer.metrics.unwrap_or_default())?;
+        if self.done {
+            object.field("done")?.write_all(b"true")?;
+        }
+        object.string("message", &self.message)
     }
 }
 
@@ -82,23 +86,19 @@ impl WriteJson for SearchTagValuesV2Response {
     }
 }
 
-impl WriteJson for QueryRangeResponse {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
-        Object::write(out, |object| {
-            object.full_list("series", &self.series, time_series)?;
-            search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())?;
-            partial(object, self.status, &self.message)
-        })
+impl WriteFields for QueryRangeResponse {
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        object.full_list("series", &self.series, time_series)?;
+        search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())?;
+        partial(object, self.status, &self.message)
     }
 }
 
-impl WriteJson for QueryInstantResponse {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
-        Object::write(out, |object| {
-            object.full_list("series", &self.series, instant_series)?;
-            search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())?;
-            partial(object, self.status, &self.message)
-        })
+impl WriteFields for QueryInstantResponse {
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        object.full_list("series", &self.series, instant_series)?;
+        search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())?;
+        partial(object, self.status, &self.message)
     }
 }
 

@@ -12,12 +12,15 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use vivace_model::TenantId;
 
+use super::wanted_hints::WantedHints;
 use crate::QueryError;
 use crate::api::common::Api;
 use crate::api::common::apart::run_apart;
+use crate::api::common::hints::Outcome;
 use crate::api::common::requests::TracesRequest;
 use crate::api::tempo::http::accept::{Format, JSON_LINES};
 use crate::api::tempo::http::encoded_response::encode_response;
+use crate::api::tempo::json::Hinted;
 use crate::api::tempo::responses::search_line;
 use crate::query::{Reports, TracesResult, flow_of};
 
@@ -31,17 +34,21 @@ const PROXY_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering")
 pub(super) async fn respond(
     api: Arc<Api>,
     tenants: Vec<TenantId>,
-    request: TracesRequest,
+    (request, wanted): (TracesRequest, WantedHints),
     ended: impl FnOnce(StatusCode) + Send + 'static,
 ) -> Result<Response, QueryError> {
     let (to, reports) = mpsc::channel(REPORTS_WAITING);
     let (flow, searching) = (flow_of(&tenants), Arc::clone(&api));
-    let search = async move { searching.search(tenants, &request, Reports::whole(to)).await };
+    let search = async move {
+        let found = searching.search(tenants.clone(), &request, Reports::whole(to)).await?;
+        let outcome = Outcome::Count(found.traces.len());
+        Ok((found, Some(wanted.find(&searching, request.asked_by(&tenants), outcome).await)))
+    };
     let answer = run_apart("/api/search", flow.clone().run(search), ended);
     // The reports end with the search.
-    let reports = ReceiverStream::new(reports).map(|found| Ok((found, false)));
-    let results = reports.chain(stream::once(answer).map_ok(|found| (found, true)));
-    let encode = move |(found, done)| flow.clone().run(line(Arc::clone(&api), found, done));
+    let reports = ReceiverStream::new(reports).map(|found| Ok((found, None)));
+    let results = reports.chain(stream::once(answer));
+    let encode = move |(found, hints)| flow.clone().run(line(Arc::clone(&api), found, hints));
     let mut lines = results.and_then(encode).boxed();
     let first = lines.try_next().await?.ok_or(QueryError::Stopped)?;
     let rest = stream::unfold(Some(lines), |lines| async move {
@@ -57,9 +64,10 @@ pub(super) async fn respond(
     Ok(([(header::CONTENT_TYPE, JSON_LINES), (PROXY_BUFFERING, "no")], body).into_response())
 }
 
-/// Each line has the limits of an answer, in size and in memory.
-async fn line(api: Arc<Api>, found: TracesResult, done: bool) -> Result<Body, QueryError> {
-    let response = encode_response(Format::Json, 0, move || search_line(found, done), &api).await?;
+/// Each line has the limits of an answer, in size and in memory. The last one has `hints`, also empty ones.
+async fn line(api: Arc<Api>, found: TracesResult, hints: Option<Vec<String>>) -> Result<Body, QueryError> {
+    let line = move || Hinted(search_line(found, hints.is_some()), hints.unwrap_or_default());
+    let response = encode_response(Format::Json, 0, line, &api).await?;
     Ok(response.into_body())
 }
 

@@ -1,0 +1,77 @@
+//! Advises on a text that is no TraceQL: the query that was meant, or an example that fits.
+
+use std::sync::Arc;
+
+use vivace_traceql::ast::Intrinsic;
+
+use super::conditions::{Condition, comparisons};
+use super::findings::{Findings, did_you_mean};
+use super::lookups::{Lookups, computed};
+use super::names::{Names, built_in, service};
+use super::repair::{Known, Repaired, repair};
+use super::{doubts, misspellings};
+
+/// Examples, each for texts that have one of the words.
+const EXAMPLES: [(&[&str], &str); 8] = [
+    (
+        &["quantile", "percentile", "p9"],
+        "{ } | quantile_over_time(duration, 0.95) by (resource.service.name)",
+    ),
+    (&["rate", "_over_time", "topk", "group"], "{ status = error } | rate() by (resource.service.name)"),
+    (&["compare"], "{ kind = server } | compare({ status = error })"),
+    (&["count", "avg", "sum(", "min(", "max("], "{ status = error } | count() > 2"),
+    (&["select("], "{ status = error } | select(statusMessage, resource.service.name)"),
+    (&[">>", "} >", "}>", "->"], "{ kind = server } >> { status = error }"),
+    (&["~", "like"], r#"{ name =~ "GET .*" }"#),
+    (&["duration"], "{ duration > 500ms }"),
+];
+const USUAL_EXAMPLE: &str = r#"{ resource.service.name = "checkout" && duration > 500ms }"#;
+
+/// The sentences that suggest the query that was meant.
+pub(super) async fn meant(lookups: &mut Lookups<'_>, text: String) -> Option<String> {
+    let found = lookups.names().await;
+    let known = Known {
+        names: found.clone().unwrap_or_else(|| Arc::new(Names::of(&[]))),
+        services: lookups.values(&service()).await.unwrap_or_default(),
+        operations: lookups.values(&built_in(Intrinsic::Name)).await.unwrap_or_default(),
+    };
+    let Repaired { query, has_left_out } = computed(move || repair(&text, &known)).await?;
+    // Otherwise the suggestion would be answered by the next hint.
+    let mut findings = Findings::new(query);
+    doubts::check(lookups, &mut findings).await;
+    for expr in comparisons(&mut findings.meant) {
+        let (Some(names), Some(condition)) = (&found, Condition::of(expr)) else { continue };
+        let finding = if names.has(&condition.attribute) {
+            misspellings::of_value(lookups, expr).await
+        } else {
+            Some(misspellings::of_name(lookups, Arc::clone(names), &condition).await)
+        };
+        if let Some(better) = finding.and_then(|finding| finding.better) {
+            *expr = better;
+        }
+    }
+    let left_out =
+        if has_left_out { "Order and limit are options of a search, not parts of its query. " } else { "" };
+    computed(move || Some(format!("{left_out}{}", did_you_mean(&findings.meant)?))).await
+}
+
+/// What follows the parser's message.
+pub(super) fn advice(text: &str, meant: Option<String>) -> String {
+    let start = text[..text.floor_char_boundary(super::QUERY_BYTES_MAX)].to_lowercase();
+    let fitting = EXAMPLES.iter().find(|(words, _)| words.iter().any(|word| start.contains(word)));
+    let example =
+        || format!("A query looks like `{}`.", fitting.map_or(USUAL_EXAMPLE, |(_, example)| example));
+    meant.unwrap_or_else(example) + super::SEE_DOCS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn examples_are_valid() {
+        for example in EXAMPLES.map(|(_, example)| example).into_iter().chain([USUAL_EXAMPLE]) {
+            assert!(vivace_traceql::parse(example).is_ok(), "{example}");
+        }
+    }
+}

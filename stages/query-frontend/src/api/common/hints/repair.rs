@@ -1,0 +1,186 @@
+//! Guesses the query that a text was meant to be: TraceQL with slips, SQL, PromQL, Lucene, or a few words.
+//! Does not own: answering it. A guess is only shown, so TraceQL stays what Tempo's clients know.
+
+mod filters;
+mod functions;
+mod tokens;
+
+use std::sync::Arc;
+
+use vivace_traceql::ast::{BinaryOp, FieldExpr, Literal, Query};
+use vivace_traceql::parse;
+
+use self::functions::{BY, function};
+use self::tokens::{Class, Token, bracketed, cut, find, source, tokens};
+use super::conditions::joined;
+use super::names::Names;
+use super::values::Values;
+
+/// Nobody types more, and each may be compared with all names.
+const TOKENS_MAX: usize = 120;
+/// The first words of what says how many results there are, and in which order.
+const ORDER_AND_LIMIT: [&str; 6] = ["order", "sort", "sort_desc", "limit", "head", "take"];
+
+/// What the spans of the caller have.
+#[derive(Debug)]
+pub(super) struct Known {
+    pub(super) names: Arc<Names>,
+    pub(super) services: Values,
+    pub(super) operations: Values,
+}
+
+/// A valid query.
+#[derive(Debug)]
+pub(super) struct Repaired {
+    pub(super) query: Query,
+    /// The text also had an order or a limit.
+    pub(super) has_left_out: bool,
+}
+
+pub(super) fn repair(text: &str, known: &Known) -> Option<Repaired> {
+    // Copied from JSON or from a shell.
+    let is_escaped = text.matches('"').count() == text.matches("\\\"").count();
+    let text = if is_escaped { text.replace("\\\"", "\"") } else { text.to_owned() };
+    let all = tokens(text.trim().trim_end_matches([';', '?']));
+    if let [only] = &all[..]
+        && only.class == Class::Quoted
+        && only.written.contains(['{', '='])
+    {
+        return repair(&only.text(), known);
+    }
+    let is_order = |at: usize, token: &Token<'_>| {
+        let is_followed = all.get(at + 1).is_some_and(|next| next.class == Class::Word || next.is(&["("]));
+        at > 0
+            && token.is(&ORDER_AND_LIMIT)
+            && is_followed
+            && (all[at - 1].class != Class::Symbol || all[at - 1].is(&["|", "}", ")"]))
+    };
+    let end = find(&all, is_order);
+    let kept = Some(&all[..end.unwrap_or(all.len())]).filter(|kept| kept.len() <= TOKENS_MAX)?;
+    let text = match kept {
+        [first, rest @ ..] if first.is(&["select"]) => known.sql(rest)?,
+        [first, second, ..] if function(first).is_some() && second.is(&["(", "by"]) => known.promql(kept)?,
+        _ => known.traceql(kept)?,
+    };
+    Some(Repaired { query: parse(&text).ok()?, has_left_out: end.is_some() })
+}
+
+impl Known {
+    /// What follows `select`.
+    fn sql(&self, tokens: &[Token<'_>]) -> Option<String> {
+        let (selection, by) = cut(tokens, &BY);
+        let (columns, condition) = cut(selection, &["where"]);
+        let filter = self.filter(condition.get(1..).unwrap_or_default())?;
+        let Some(call) = calls(columns).next() else { return Some(format!("{{ {filter} }}")) };
+        Some(format!(
+            "{{ {filter} }} | {} {}",
+            self.metrics(&call[0], bracketed(&call[1..])?.0)?,
+            self.grouping(by)?
+        ))
+    }
+
+    /// `sum by (a) (rate(metric{b="c"}[5m]))`. The name of the metric says nothing about spans.
+    fn promql(&self, tokens: &[Token<'_>]) -> Option<String> {
+        let group_after = |at: usize| bracketed(&tokens[at..]).map(|(inside, _)| inside);
+        let labels = tokens.iter().position(|token| token.is(&["{"])).and_then(group_after);
+        let filter = self.filter(labels.unwrap_or_default())?;
+        let quantile = calls(tokens).find(|call| function(&call[0]) == Some("quantile"));
+        let call = quantile.or_else(|| calls(tokens).last())?;
+        let metrics = self.metrics(&call[0], cut(bracketed(&call[1..])?.0, &["{", "("]).0)?;
+        let by = tokens
+            .iter()
+            .position(|token| token.is(&["by"]))
+            .map(|at| group_after(at + 1).unwrap_or(&tokens[at + 1..]));
+        let by: Vec<_> = by.unwrap_or_default().iter().filter(|token| !token.is(&["le"])).copied().collect();
+        let by = Some(self.attributes(&by)?).filter(|by| !by.is_empty()).map(|by| format!("by ({by})"));
+        Some(format!("{{ {filter} }} | {metrics} {}", by.unwrap_or_default()))
+    }
+
+    /// Filters in braces with operators between them, and stages.
+    fn traceql(&self, tokens: &[Token<'_>]) -> Option<String> {
+        let (mut text, mut rest) = (String::new(), tokens);
+        match tokens.iter().position(|token| !token.is(&["("])).map(|at| &tokens[at..])? {
+            [brace, ..] if brace.is(&["{"]) => {}
+            // `q={…}` of an address, or the name of a metric.
+            [_, equals, brace, ..] if equals.is(&["="]) && brace.is(&["{"]) => rest = &tokens[2..],
+            [_, brace, ..] if brace.is(&["{"]) => rest = tokens.get(1..)?,
+            _ => rest = self.braces(tokens, &mut text)?,
+        }
+        while let Some((first, after)) = rest.split_first() {
+            let next_is_filter = after.iter().find(|it| !it.is(&["("])).is_some_and(|it| it.is(&["{"]));
+            rest = match first.written.to_lowercase().as_str() {
+                "{" => self.braces(after, &mut text)?,
+                "}" => after,
+                "|" if after.is_empty() => after,
+                "|" if !next_is_filter => self.add_stage(after, &mut text)?,
+                _ if begins_stage(rest) => self.add_stage(rest, &mut text)?,
+                word => {
+                    let operator = match word {
+                        "and" | "&" | "," => "&&",
+                        "or" => "||",
+                        // With the `>` that follows: `->` for descendants.
+                        "-" if after.first().is_some_and(|next| next.is(&[">"])) => ">",
+                        _ => first.written,
+                    };
+                    text.extend([if first.spaced { " " } else { "" }, operator]);
+                    after
+                }
+            };
+        }
+        Some(text)
+    }
+
+    /// Adds the filter that the tokens begin with, and returns the rest. Its closing brace may be missing or early.
+    fn braces<'t, 'a>(&self, tokens: &'t [Token<'a>], text: &mut String) -> Option<&'t [Token<'a>]> {
+        let ends = |tokens: &[Token<'_>]| {
+            let is_end = |at: usize, token: &Token<'_>| {
+                token.is(&["}"]) || (token.is(&["|"]) && begins_stage(&tokens[at + 1..]))
+            };
+            // A brace also ends brackets that were left open.
+            let first_brace = tokens.iter().position(|token| token.is(&["{", "}"]));
+            first_brace.filter(|at| tokens[*at].is(&["}"])).into_iter().chain(find(tokens, is_end)).min()
+        };
+        let (inside, rest) = tokens.split_at(ends(tokens).unwrap_or(tokens.len()));
+        let mut filter = self.filter(inside)?;
+        let mut rest = if rest.first().is_some_and(|it| it.is(&["}"])) { &rest[1..] } else { rest };
+        if let [and, more @ ..] = rest
+            && and.is(&["and", "&&", "where"])
+            && more.first().is_some_and(|next| next.class == Class::Word)
+        {
+            let (more, after) = more.split_at(ends(more).unwrap_or(more.len()));
+            let both = [filter, self.filter(more)?]
+                .into_iter()
+                .filter(|it| *it != FieldExpr::Literal(Literal::Bool(true)));
+            (filter, rest) = (joined(BinaryOp::And, both)?, after);
+        }
+        text.push_str(&format!("{{ {filter} }}"));
+        Some(rest)
+    }
+
+    /// Adds the stage that the tokens begin with, and returns the rest.
+    fn add_stage<'t, 'a>(&self, tokens: &'t [Token<'a>], text: &mut String) -> Option<&'t [Token<'a>]> {
+        let (stage, rest) = cut(tokens, &["|", ")"]);
+        // The groups of series belong to their function.
+        let has_series = text.contains("rate()") || text.contains("_over_time(");
+        if has_series && stage.first()?.is(&BY) {
+            text.extend([" ", &self.grouping(stage)?]);
+        } else if has_series && parse(&format!("{{ }} | rate() | {}", source(stage))).is_ok() {
+            text.extend([" | ", &source(stage)]);
+        } else {
+            text.extend([" | ", &self.stage(stage)?]);
+        }
+        Some(rest)
+    }
+}
+
+fn begins_stage(tokens: &[Token<'_>]) -> bool {
+    tokens
+        .first()
+        .is_some_and(|first| first.is(&BY) || first.is(&["stats", "compare"]) || function(first).is_some())
+}
+
+/// The tokens from each call of a function on.
+fn calls<'t, 'a>(tokens: &'t [Token<'a>]) -> impl Iterator<Item = &'t [Token<'a>]> {
+    let starts = (0..tokens.len()).map(|at| &tokens[at..]);
+    starts.filter(|rest| matches!(rest, [name, open, ..] if open.is(&["("]) && function(name).is_some()))
+}
