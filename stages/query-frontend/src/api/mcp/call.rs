@@ -15,7 +15,9 @@ use super::measure::during;
 use super::times::parse_time;
 use crate::QueryError;
 use crate::api::common::Api;
+use crate::api::common::hints::Outcome;
 use crate::api::common::lookup::{Lookup, parse_id};
+use crate::api::common::requests::Asked;
 use crate::api::common::summaries::scanner::Scanner;
 use crate::api::common::visible::Visible;
 use crate::compute::compute_over;
@@ -70,17 +72,24 @@ impl Call {
 
     /// Any query; by default that for all spans. A condition may come without its braces.
     pub(super) async fn query(&self, parameter: Parameter) -> Result<Query, QueryError> {
-        let text = self.arguments.text(parameter).unwrap_or("{ }").to_owned();
-        let bytes = compile_bytes(&text);
+        let query = self.arguments.text(parameter).unwrap_or("{ }");
+        let text = query.to_owned();
         let read = move || {
-            parse(&text).or_else(|error| parse(&format!("{{ {text} }}")).map_err(|_| error)).map_err(|error| {
-                QueryError::Invalid(format!(
-                    "{}: {error}. A filter looks like {{ resource.service.name = \"cart\" && duration > 1s }}; the tool playbook with name=traceql has the rest",
-                    parameter.name
-                ))
-            })
+            let parsed = parse(&text).or_else(|error| parse(&format!("{{ {text} }}")).map_err(|_| error));
+            let problem = |error| format!("{}: {error}", parameter.name);
+            parsed.map_err(|error| QueryError::Unparsed { problem: problem(error), advice: String::new() })
         };
-        compute_over(bytes, read).await
+        let parsed = compute_over(compile_bytes(query), read).await;
+        self.api.with_advice(self.asked(query)?, parsed).await
+    }
+
+    /// Why a query has found nothing, or is suspicious.
+    pub(super) async fn hints(&self, query: &str, outcome: Outcome<'_>) -> Result<Vec<String>, QueryError> {
+        Ok(self.api.hints(self.asked(query)?, outcome).await)
+    }
+
+    fn asked<'a>(&'a self, query: &'a str) -> Result<Asked<'a>, QueryError> {
+        Ok(Asked { tenants: &self.tenants, visible: &self.visible, query, range: Some(self.range()?) })
     }
 
     /// A query that finds spans.

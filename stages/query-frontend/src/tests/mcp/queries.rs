@@ -53,6 +53,28 @@ async fn search_takes_arguments_as_models_write_them() {
     assert!(agent.call("search", json!({"start": "5m"})).await.starts_with("0 traces"));
 }
 
+#[tokio::test(start_paused = true)]
+async fn tools_give_hints_marked_as_data() {
+    let agent = Agent::of(order()).await;
+    let meant =
+        r#"Hint: «No span is of the service "paymnt". Did you mean `{ resource.service.name = "payment" }"#;
+    let filter = r#"{ resource.service.name = "paymnt" }"#;
+    for (tool, arguments) in [
+        ("search", json!({"query": filter})),
+        ("metrics", json!({"query": format!("{filter} | rate()")})),
+        ("services", json!({"service": "paymnt"})),
+        ("attribute_values", json!({"attribute": "name", "query": filter})),
+        ("compare", json!({"selection": filter})),
+    ] {
+        let answer = agent.call(tool, arguments).await;
+        assert!(answer.contains(meant), "{tool}: {answer}");
+    }
+    let values = agent.call("attribute_values", json!({"attribute": "resource.db.system"})).await;
+    assert!(values.contains("in another scope, as `span.db.system`"), "{values}");
+    let error = agent.try_call("search", json!({"query": "service = payment"})).await.unwrap_err();
+    assert!(error.contains("\nHint: «Did you mean `{ resource.service.name = \"payment\" }`?»\n"), "{error}");
+}
+
 #[tokio::test]
 async fn metrics_are_one_number_or_one_for_each_step() {
     let agent = Agent::of(order()).await;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use vivace_traceql::ast::Attribute;
 
 use crate::QueryError;
+use crate::api::common::hints::Outcome;
 use crate::api::common::requests::TagNamesRequest;
 use crate::api::common::summaries::facets::{Facet, FacetValue, Facets};
 use crate::api::mcp::answer::Answer;
@@ -92,6 +93,12 @@ async fn values(call: Call) -> Result<Answer, QueryError> {
     let Facets { spans, facets } = &found.summary;
     let title = format!("{} {}.", counted(*spans, "span"), during(&call.range()?));
     let mut answer = Answer::new(&title, found.message.clone());
+    answer.hints(&match &facets[..] {
+        [Facet { attribute, spans: 0, .. }] if *spans > 0 => {
+            call.hints(&format!("{{ {attribute} != nil }}"), Outcome::Count(0)).await?
+        }
+        _ => call.hints(&query, Outcome::Count(*spans as usize)).await?,
+    });
     let count = facets.iter().map(|facet| 1 + facet.values.len()).sum();
     answer.list(facets.iter().flat_map(lines), count, "lines; name one attribute, or narrow query");
     if facets.iter().any(|facet| facet.more) {
@@ -102,7 +109,7 @@ async fn values(call: Call) -> Result<Answer, QueryError> {
 
 fn lines(facet: &Facet) -> impl Iterator<Item = String> {
     let hint = match facet {
-        Facet { spans: 0, .. } => "; attribute_names lists those that exist",
+        Facet { spans: 0, .. } => ".",
         Facet { more: true, .. } => ", most often:",
         _ => ":",
     };

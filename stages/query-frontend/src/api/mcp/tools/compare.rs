@@ -8,6 +8,7 @@ use vivace_traceql::{Finished, instant};
 
 use super::metrics::series;
 use crate::QueryError;
+use crate::api::common::hints::Outcome;
 use crate::api::mcp::answer::Answer;
 use crate::api::mcp::arguments::Parameter;
 use crate::api::mcp::call::{Call, END, START};
@@ -83,10 +84,10 @@ async fn compare(call: Call) -> Result<Answer, QueryError> {
         }
     };
     let spans = Query { hints: Vec::new(), ..call.search(QUERY).await? };
-    let query =
-        format!("{spans} | compare({{ {} }}, {COUNTED_VALUES}{window})", call.filter(SELECTION).await?);
+    let selection = format!("{{ {} }}", call.filter(SELECTION).await?);
+    let query = format!("{spans} | compare({selection}, {COUNTED_VALUES}{window})");
     let (found, limit) = (series(&call, query, None).await?, call.arguments.number(LIMIT));
-    compute(move || {
+    let (mut answer, all) = compute(move || {
         let attributes = counts(&found.finished);
         let all = attributes.get(OF_ALL_SPANS).map(|counts| counts.total).unwrap_or_default();
         let title =
@@ -111,9 +112,12 @@ async fn compare(call: Call) -> Result<Answer, QueryError> {
         if found.finished.truncated {
             answer.leave_out("attributes beyond the limit of a query; narrow query");
         }
-        Ok(answer)
+        Ok((answer, all))
     })
-    .await
+    .await?;
+    let empty = if all.selected == 0 && all.others == 0 { spans.to_string() } else { selection };
+    answer.hints(&call.hints(&empty, Outcome::Count(all.selected as usize)).await?);
+    Ok(answer)
 }
 
 /// Reads the series of `compare()`.

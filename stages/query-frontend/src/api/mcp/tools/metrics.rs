@@ -9,6 +9,7 @@ use vivace_traceql::ast::Body;
 
 use crate::QueryError;
 use crate::api::common::duration::{go_duration, parse_duration};
+use crate::api::common::hints::Outcome;
 use crate::api::common::requests::SeriesRequest;
 use crate::api::mcp::answer::Answer;
 use crate::api::mcp::arguments::Parameter;
@@ -47,12 +48,14 @@ async fn metrics(call: Call) -> Result<Answer, QueryError> {
     }
     let step = call.arguments.text(STEP).map(|text| step(text, &range)).transpose()?;
     let found = series(&call, query.to_string(), step).await?;
+    let hints = call.hints(&query.to_string(), Outcome::Series(&found.finished.series)).await?;
     let limit = call.arguments.number(LIMIT);
     compute(move || {
         let (all, grid) = (&found.finished.series, found.grid);
         let title =
             format!("{} series {}. Rates are per second, durations in seconds.", all.len(), during(&range));
         let mut answer = Answer::new(&title, damage::message(&found.damaged));
+        answer.hints(&hints);
         if step.is_some() {
             let [first, last] =
                 [0, grid.intervals - 1].map(|interval| time(UnixNanos(grid.timestamp(interval))));

@@ -6,6 +6,7 @@ use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, Label, TraceSu
 use vivace_traceql::ast::{Kind, Literal, Status};
 
 use crate::QueryError;
+use crate::api::common::hints::Outcome;
 use crate::api::common::requests::{TracesRequest, trace_order};
 use crate::api::mcp::answer::Answer;
 use crate::api::mcp::arguments::Parameter;
@@ -52,10 +53,7 @@ async fn search(call: Call) -> Result<Answer, QueryError> {
     let traces = &found.traces[..found.traces.len().min(limit)];
     let title = format!("{} {}, the {order} first.", counted(traces.len(), "trace"), during(&range));
     let mut answer = Answer::new(&title, damage::message(&found.damaged));
-    if traces.is_empty() {
-        answer
-            .add("Try a longer range, or check names and values with attribute_names and attribute_values.");
-    }
+    answer.hints(&call.hints(&request.query, Outcome::Count(traces.len())).await?);
     answer.list(
         traces.iter().map(lines),
         traces.len(),

@@ -6,6 +6,7 @@ use vivace_traceql::SeriesMerger;
 use vivace_traceql::ast::Literal;
 
 use crate::QueryError;
+use crate::api::common::hints::Outcome;
 use crate::api::common::summaries::scanner::Scan;
 use crate::api::common::summaries::service_map::{Edge, ServiceMap};
 use crate::api::common::summaries::services::{self, Services};
@@ -45,7 +46,9 @@ async fn all_services(call: Call) -> Result<Answer, QueryError> {
     let services = &found.summary.services;
     let title = format!("{} {}; {ESTIMATES}.", counted(services.len(), "service"), during(&call.range()?));
     let line = |row: &services::Row| format!("{}: {}", data(&row.name), numbers(&row.numbers, "request"));
-    Ok(page(&call, Answer::new(&title, found.message.clone()), services, line))
+    let mut answer = Answer::new(&title, found.message.clone());
+    answer.hints(&call.hints("{ }", Outcome::Count(services.len())).await?);
+    Ok(page(&call, answer, services, line))
 }
 
 async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
@@ -66,13 +69,9 @@ async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
     };
     let found = scanner.summarize(&query, summary).await?;
     let (count, range) = (counted(found.summary.len(), "operation"), during(&call.range()?));
-    let hint = if found.summary.is_empty() {
-        "without service, this tool lists those that exist"
-    } else {
-        ESTIMATES
-    };
-    let answer =
-        Answer::new(&format!("{count} of {} {range}; {hint}.", data(&service)), found.message.clone());
+    let mut answer =
+        Answer::new(&format!("{count} of {} {range}; {ESTIMATES}.", data(&service)), found.message.clone());
+    answer.hints(&call.hints(&query, Outcome::Count(found.summary.len())).await?);
     Ok(page(&call, answer, &found.summary, |((name, kind), of)| {
         format!("{} {kind}: {}", data(name), numbers(of, "span"))
     }))
