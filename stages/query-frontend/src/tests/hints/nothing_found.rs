@@ -40,16 +40,16 @@ const TABLE: &str = r#"
 
 # Values
 { resource.service.name = "chekout" }
-    No span is of the service "chekout". Did you mean `{ resource.service.name = "checkout" }`?
+    No spans come from the service "chekout". Did you mean `{ resource.service.name = "checkout" }`?
 { resource.service.name = "Checkout" }
-    No span is of the service "Checkout". Did you mean `{ resource.service.name = "checkout" }`?
+    No spans come from the service "Checkout". Did you mean `{ resource.service.name = "checkout" }`?
 { resource.service.name = "checkout-service" }
-    No span is of the service "checkout-service". Did you mean `{ resource.service.name = "checkout" }`?
+    No spans come from the service "checkout-service". Did you mean `{ resource.service.name = "checkout" }`?
 { resource.service.name = "billing" }
-    No span is of the service "billing". Recent services are "cart", "checkout", "email", "frontend", "inventory", "payment", "recommendation", "shipping".
+    No spans come from the service "billing". Recent services are "cart", "checkout", "email", "frontend", "inventory", "payment", "recommendation", "shipping".
 { resource.service.name = "crat" || resource.service.name = "paymnt" }
-    No span is of the service "crat".
-    No span is of the service "paymnt". Did you mean `{ resource.service.name = "cart" || resource.service.name = "payment" }`?
+    No spans come from the service "crat".
+    No spans come from the service "paymnt". Did you mean `{ resource.service.name = "cart" || resource.service.name = "payment" }`?
 { name = "checkout" }
     No span matches `name = "checkout"`. Did you mean `{ name =~ ".*checkout.*" }`?
 { name = "GET*" }
@@ -87,7 +87,7 @@ const TABLE: &str = r#"
 { kind = server } | count() > 1000
     Spans match, but `count() > 1000` keeps none of them.
 { resource.service.name = "chekout" } | rate()
-    No span is of the service "chekout". Did you mean `{ resource.service.name = "checkout" } | rate()`?
+    No spans come from the service "chekout". Did you mean `{ resource.service.name = "checkout" } | rate()`?
 { } | avg_over_time(span.order.total)
     No span has `span.order.total`, but there is `span.shop.order.total`. Did you mean `{ true } | avg_over_time(span.shop.order.total)`?
 { } | max_over_time(span.http.route)

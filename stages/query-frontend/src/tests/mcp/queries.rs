@@ -56,8 +56,7 @@ async fn search_takes_arguments_as_models_write_them() {
 #[tokio::test(start_paused = true)]
 async fn tools_give_hints_marked_as_data() {
     let agent = Agent::of(order()).await;
-    let meant =
-        r#"Hint: «No span is of the service "paymnt". Did you mean `{ resource.service.name = "payment" }"#;
+    let meant = r#"Hint: «No spans come from the service "paymnt". Did you mean `{ resource.service.name = "payment" }"#;
     let filter = r#"{ resource.service.name = "paymnt" }"#;
     for (tool, arguments) in [
         ("search", json!({"query": filter})),

@@ -119,7 +119,7 @@ impl Values {
 pub(super) fn unmatched(expr: &FieldExpr) -> String {
     match Condition::of(expr) {
         Some(Condition { attribute, op: BinaryOp::Equal, value }) if key(&attribute) == "service.name" => {
-            format!("No span is of the service {value}.")
+            format!("No spans come from the service {value}.")
         }
         _ => format!("No span matches `{expr}`."),
     }
