@@ -123,6 +123,21 @@ history:
   url: ""
   # The time from which Vivace has all spans: `2026-03-01T12:00:00Z`. Tempo answers for times before it.
   until: ""
+  # The tenants that have history. Empty: all.
+  tenants: []
+  # Name for basic authentication there.
+  username: ""
+  # Existing Secret with its `password` or, without a name, with a bearer `token`.
+  existingSecret: ""
+  tls:
+    # Existing Secret with the certificate authority of Tempo, and with a client certificate if it asks for one.
+    existingSecret: ""
+    # Key of the certificate authority in the Secret. Empty: those of the system.
+    caKey: ca.crt
+    # Key of the client certificate in the Secret. Empty: none.
+    certificateKey: ""
+    # Key of the client certificate's private key in the Secret.
+    privateKeyKey: ""
 remoteWrite:
   # Where the metrics-generator writes metrics to, such as `http://prometheus:9090/api/v1/write`. Required if
   # `metricsGenerator.enabled`.

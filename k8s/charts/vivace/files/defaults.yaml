@@ -8,7 +8,7 @@ topics: {"create": "start", "partitions": 16, "grow": true, "replication": 3, "r
 storage: {"url": "", "region": "", "endpoint": "", "existingSecret": "", "virtualHostedStyle": false, "sse": {"type": "", "kmsKeyId": ""}, "accountName": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "insecureSkipVerify": false}}
 retention: ""
 queries: {"timeout": "", "searchRangeMax": "", "metricsRangeMax": "", "multiTenant": false}
-history: {"url": "", "until": ""}
+history: {"url": "", "until": "", "tenants": [], "username": "", "existingSecret": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}
 remoteWrite: {"url": "", "existingSecret": "", "authentication": "basic", "headers": {}, "externalLabels": {}, "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}
 log: {"level": "info", "format": "json"}
 config: {}

@@ -51,8 +51,9 @@
 {{- end }}
 {{- if and .history.url (not .history.until) }}
 - "history.url needs history.until: the time from which Vivace has all spans, such as 2026-03-01T12:00:00Z."
-{{- else if and .history.until (not .history.url) }}
-- "history.until needs history.url: the HTTP API of the Tempo that has the older traces."
+{{- end }}
+{{- if and .history.username (not .history.existingSecret) }}
+- history.username needs history.existingSecret, with the key password.
 {{- end }}
 {{- if and .storage.sse.kmsKeyId (ne .storage.sse.type "SSE-KMS") }}
 - "storage.sse.kmsKeyId needs storage.sse.type: SSE-KMS."

@@ -88,7 +88,7 @@ Usage: include "vivace.component" (list $ "ingester") | fromYaml
 {{- $_ := set $component.autoscaling "enabled" false }}
 {{- end }}
 {{- $shared := and $facts.stage $root.Values.defaults.resources }}
-{{- $resources := include "vivace.resources" (list $own.resources $shared $facts.size) | fromYaml }}
+{{- $resources := include "vivace.resources" (list (get $root.Values $facts.values).resources $shared $facts.size) | fromYaml }}
 {{- /* An autoscaler divides by the request. Where the values have neither request nor limit, it is the chart's. */}}
 {{- range $resource, $_ := ternary (include "vivace.targets" $component | fromYaml) dict $component.autoscaling.enabled }}
 {{- if not (or (dig "requests" $resource "" $resources) (dig "limits" $resource "" $resources)) }}

@@ -45,12 +45,25 @@ kafka.sasl: it needs kafka.securityProtocol sasl_ssl or sasl_plaintext
 kafka.tls: it needs kafka.securityProtocol ssl or sasl_ssl
 {{- end }}
 {{- end }}
-{{- range $section, $keys := dict "kafka.sasl" (list "usernameKey" "passwordKey") "kafka.tls" (list "caKey" "certificateKey" "privateKeyKey") "remoteWrite" (list "authentication") "remoteWrite.tls" (list "caKey" "certificateKey" "privateKeyKey") "storage.tls" (list "caKey") }}
+{{- $files := list "caKey" "certificateKey" "privateKeyKey" }}
+{{- $keysOfSecrets := dict "kafka.sasl" (list "usernameKey" "passwordKey") "remoteWrite" (list "authentication") }}
+{{- range list "kafka.tls" "remoteWrite.tls" "history.tls" "storage.tls" }}
+{{- $_ := set $keysOfSecrets . $files }}
+{{- end }}
+{{- range $section, $keys := $keysOfSecrets }}
 {{- if not (include "vivace.changed" (list $ (print $section ".existingSecret"))) }}
 {{- range $keys }}
 {{ $section }}.{{ . }}: it needs {{ $section }}.existingSecret
 {{- end }}
 {{- end }}
+{{- end }}
+{{- range $token := list "internalToken" "proberToken" "monitorToken" }}
+{{- if not (get $.Values.access $token).name }}
+access.{{ $token }}.key: it needs access.{{ $token }}.name
+{{- end }}
+{{- end }}
+{{- if not .history.url }}
+history: it needs history.url
 {{- end }}
 {{- if ne .topics.create "strimzi" }}
 topics.strimzi: it needs topics.create strimzi
@@ -152,8 +165,8 @@ service.externalTrafficPolicy: "{{ if eq .service.type "ClusterIP" }}it needs se
 {{- $sections := dict "DISTRIBUTOR" "distributor" "INGESTER" "ingester" "QUERIER" "querier" "QUERY_FRONTEND" "queryFrontend" "COMPACTOR" "compactor" "METRICS_GENERATOR" "metricsGenerator" }}
 {{- range $variable, $_ := (get (index . 0).Values $component.values).config }}
 {{- range $prefix, $section := $sections }}
-{{- /* All stages tell the retention of tenants. */}}
-{{- $shared := regexMatch "^VIVACE_COMPACTOR_(RETENTION|MATCHING|SLOW_MIN)" $variable }}
+{{- /* Other stages, or the commands of operators, read these, too. */}}
+{{- $shared := regexMatch "_COMPACTOR_(RETENTION|MATCHING|SLOW_MIN|GRACE)|_INGESTER_GROUP|_WITHOUT_LOG|_VIEW_REFRESH" $variable }}
 {{- if and $component.stage (hasPrefix (printf "VIVACE_%s_" $prefix) $variable) (ne $section $component.values) (not $shared) }}
 - "{{ $component.values }}.config.{{ $variable }} changes nothing: it belongs into {{ $section }}.config."
 {{- end }}

@@ -38,7 +38,7 @@ Callers need a credential ({{ replace "," ", " . }}): see docs/security.md.
 {{- end }}
 {{- with .Values.history.url }}
 
-Traces from before {{ $.Values.history.until }} come from {{ regexReplaceAll "//[^/]*@" . "//" }}.
+Traces from before {{ $.Values.history.until }} come from {{ . }}.
 {{- end }}
 {{- if include "vivace.testable" . }}
 

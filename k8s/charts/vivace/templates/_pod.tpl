@@ -249,6 +249,8 @@ follow changes of their ConfigMap or Secret.
 {{- $secrets := dict "kafka" .kafka.tls.existingSecret "storage" .storage.tls.existingSecret }}
 {{- if eq $component.name "metrics-generator" }}
 {{- $_ := set $secrets "remote-write" .remoteWrite.tls.existingSecret }}
+{{- else if eq $component.name "query-frontend" }}
+{{- $secrets = merge $secrets (dict "history" .history.existingSecret "history-tls" .history.tls.existingSecret) }}
 {{- end }}
 {{- range $name, $secret := merge $secrets .secretFiles }}
 {{- with $secret }}

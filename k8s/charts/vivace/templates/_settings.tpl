@@ -91,15 +91,7 @@ VIVACE_KAFKA_SASL_PASSWORD: {secretKeyRef: {name: {{ .existingSecret }}, key: {{
 VIVACE_KAFKA_SASL_USERNAME: {{ toJson . }}
 {{- end }}
 {{- end }}
-{{- with .kafka.tls }}
-{{- if .existingSecret }}
-{{- range $variable, $key := dict "CA" .caKey "CERTIFICATE" .certificateKey "KEY" .privateKeyKey }}
-{{- with $key }}
-VIVACE_KAFKA_SSL_{{ $variable }}_LOCATION: /etc/vivace/secrets/kafka/{{ . }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- end }}
+{{- include "vivace.certificateSettings" (list .kafka.tls "VIVACE_KAFKA_SSL_%s_LOCATION" "kafka") }}
 {{- if eq $component.name "distributor" }}
 VIVACE_DISTRIBUTOR_GRPC_LISTEN: "{{ $any }}:4317"
 VIVACE_DISTRIBUTOR_HTTP_LISTEN: "{{ $any }}:4318"
@@ -124,8 +116,15 @@ VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX: {{ toJson .queries.metricsRangeMax }}
 {{- if .queries.multiTenant }}
 VIVACE_QUERY_FRONTEND_MULTI_TENANT_QUERIES_ENABLED: true
 {{- end }}
-VIVACE_QUERY_FRONTEND_HISTORY_URL: {{ toJson .history.url }}
-VIVACE_QUERY_FRONTEND_HISTORY_UNTIL: {{ toJson .history.until }}
+{{- with .history }}
+{{- range $key, $value := pick . "url" "until" "tenants" "username" }}
+VIVACE_QUERY_FRONTEND_HISTORY_{{ upper $key }}: {{ toJson $value }}
+{{- end }}
+{{- if .existingSecret }}
+VIVACE_QUERY_FRONTEND_HISTORY_SECRET_FILE: /etc/vivace/secrets/history/{{ ternary "token" "password" (empty .username) }}
+{{- end }}
+{{- include "vivace.certificateSettings" (list .tls "VIVACE_QUERY_FRONTEND_HISTORY_%s_FILE" "history-tls") }}
+{{- end }}
 VIVACE_QUERY_FRONTEND_STATUS_SOURCES: {{ include "vivace.statusSources" $root | fromYamlArray | toJson }}
 {{- if ($component.mcp_server).enabled }}
 VIVACE_QUERY_FRONTEND_MCP_ENABLED: true
@@ -146,11 +145,7 @@ VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL: {{ toJson .remoteWrite.url }}
 {{- with .remoteWrite }}
 VIVACE_METRICS_GENERATOR_REMOTE_WRITE_HEADERS: {{ include "vivace.pairs" .headers }}
 VIVACE_METRICS_GENERATOR_EXTERNAL_LABELS: {{ include "vivace.pairs" .externalLabels }}
-{{- range $variable, $key := dict "CA" .tls.caKey "CERTIFICATE" .tls.certificateKey "KEY" .tls.privateKeyKey }}
-{{- if and $key $root.Values.remoteWrite.tls.existingSecret }}
-VIVACE_METRICS_GENERATOR_REMOTE_WRITE_{{ $variable }}_FILE: /etc/vivace/secrets/remote-write/{{ $key }}
-{{- end }}
-{{- end }}
+{{- include "vivace.certificateSettings" (list .tls "VIVACE_METRICS_GENERATOR_REMOTE_WRITE_%s_FILE" "remote-write") }}
 {{- if and .existingSecret (eq .authentication "bearer") }}
 VIVACE_METRICS_GENERATOR_REMOTE_WRITE_BEARER_TOKEN: {secretKeyRef: {name: {{ .existingSecret }}, key: token}}
 {{- else if .existingSecret }}
@@ -158,6 +153,16 @@ VIVACE_METRICS_GENERATOR_REMOTE_WRITE_USERNAME: {secretKeyRef: {name: {{ .existi
 VIVACE_METRICS_GENERATOR_REMOTE_WRITE_PASSWORD: {secretKeyRef: {name: {{ .existingSecret }}, key: password}}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The files by which a stage calls a server. Usage: (list TLS_VALUES PATTERN_OF_VARIABLES FOLDER) */}}
+{{- define "vivace.certificateSettings" }}
+{{- $tls := index . 0 }}
+{{- range $file, $key := dict "CA" $tls.caKey "CERTIFICATE" $tls.certificateKey "KEY" $tls.privateKeyKey }}
+{{- if and $key $tls.existingSecret }}
+{{ printf (index $ 1) $file }}: /etc/vivace/secrets/{{ index $ 2 }}/{{ $key }}
 {{- end }}
 {{- end }}
 {{- end }}
