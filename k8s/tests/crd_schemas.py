@@ -16,17 +16,30 @@ def _list(items):
 TEXT = {"type": "string"}
 BACKEND = _object(name=TEXT, port={"type": "integer"})
 PARENT = _object(name=TEXT, namespace=TEXT, sectionName=TEXT)
+REFERENCE = _object(group=TEXT, kind=TEXT, name=TEXT)
 
 
 def _route(match):
     """Of the Gateway API: gateway-api.sigs.k8s.io/reference/spec."""
-    rule = _object(matches=_list(match), backendRefs=_list(BACKEND))
+    rule = _object(matches=_list(match), backendRefs=_list(BACKEND), timeouts=_object(request=TEXT))
     return _object(parentRefs=_list(PARENT), hostnames=_list(TEXT), rules=_list(rule))
 
 
 BY_HAND = {
     "HTTPRoute": _route(_object(path=_object(type={"enum": ["PathPrefix", "Exact"]}, value={"pattern": "^/"}))),
     "GRPCRoute": _route(_object(method=_object(service=TEXT, method=TEXT))),
+    "BackendTLSPolicy": _object(
+        targetRefs=_list(REFERENCE), validation=_object(hostname=TEXT, caCertificateRefs=_list(REFERENCE))
+    ),
+    # Of cert-manager.
+    "Certificate": _object(
+        secretName=TEXT,
+        commonName={"type": "string", "maxLength": 64},
+        dnsNames=_list(TEXT),
+        usages=_list({"enum": ["digital signature", "server auth", "client auth"]}),
+        privateKey={"type": "object"},
+        issuerRef=REFERENCE,
+    ),
     # Of Strimzi.
     "KafkaTopic": _object(
         topicName=TEXT,

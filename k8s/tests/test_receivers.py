@@ -6,6 +6,7 @@ import pytest
 import yaml
 
 from chart import CHART, container, example, helm, minimal, pods, refusal, render, variables
+from trees import notes
 
 ON = {"enabled": True}
 LISTEN = "VIVACE_DISTRIBUTOR_ZIPKIN_LISTEN"
@@ -45,12 +46,6 @@ def distributor(**values: object) -> dict:
 
 def zipkin(**config: object) -> dict:
     return {"zipkin": {"enabled": True, "receiverConfig": config}}
-
-
-def notes(values: dict) -> str:
-    done = helm("install", "x", CHART, "--dry-run=client", "--namespace", "tracing", values=values)
-    assert done.returncode == 0, done.stderr
-    return done.stdout.split("NOTES:")[1]
 
 
 def ingress(values: dict, name: str = "") -> list[Rule]:

@@ -8,7 +8,7 @@ import crd_schemas
 import kubernetes_schemas
 from chart import CHART, EXAMPLES, HELMS, KUBES, example, helm, render
 
-OPERATORS = ("keda.sh", "monitoring.coreos.com", "gateway.networking.k8s.io", "kafka.strimzi.io")
+OPERATORS = ("keda.sh", "monitoring.coreos.com", "gateway.networking.k8s.io", "kafka.strimzi.io", "cert-manager.io")
 
 
 @pytest.mark.parametrize("version", HELMS)
@@ -51,6 +51,8 @@ def test_rendering_twice_gives_the_same():
 def test_the_examples_cover_all_kinds():
     kinds = set(itertools.chain(*([kind for kind, _ in render(example(path.stem))] for path in EXAMPLES)))
     assert kinds == {
+        "BackendTLSPolicy",
+        "Certificate",
         "ConfigMap",
         "CronJob",
         "Deployment",

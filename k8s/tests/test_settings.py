@@ -21,7 +21,7 @@ def environment_of(pod):
     found = {}
     for entry in container(pod).get("env", []):
         source = entry.get("valueFrom", {})
-        value = entry.get("value", OF_PODS.get(source.get("fieldRef", {}).get("fieldPath"), "from-a-secret"))
+        value = entry.get("value", OF_PODS.get(source.get("fieldRef", {}).get("fieldPath"), "from-a-secret-of-32-characters-or-more"))
         # References to variables that come later stay as they are, and are wrong.
         found[entry["name"]] = re.sub(r"\$\((\w+)\)", lambda name: found.get(name[1], name[0]), value)
     return found

@@ -51,13 +51,6 @@ def test_the_schema_has_every_default():
     jsonschema.Draft7Validator(SCHEMA).validate(yaml.safe_load((CHART / "values.yaml").read_text()))
 
 
-def test_null_means_none():
-    """Helm removes a default that is set to null."""
-    keys = ("config", "extraArgs", "extraEnv", "extraEnvFrom", "image", "podAnnotations", "podLabels", "tolerations")
-    nothing = dict.fromkeys(keys)
-    assert render(minimal(defaults=nothing)) == render(minimal())
-
-
 def test_settings_have_their_own_names():
     text = refusal(minimal(ingester={"config": {"max_block_duration": "5m"}}))
     assert "docs/settings.md" in text and "k8s/migrate.py" in text
@@ -124,5 +117,7 @@ def test_it_works_below_another_chart(tmp_path):
     querier = objects["Deployment", "querier"]
     assert querier["metadata"]["name"] == "x-tempo-querier"
     assert container(querier["spec"]["template"])["image"].startswith("mirror/vivace:")
+    assert "OTLP over gRPC:" in objects["ConfigMap", "notes"]["data"]["notes"]
+    assert render({"global": shared, "tempo": minimal(enabled=True, memcached=None, log=None)}, chart=tmp_path) == objects
     assert render({"tempo": {"enabled": False}}, chart=tmp_path) == {}
     assert "additional properties 'ingestr' not allowed" in refusal({"tempo": minimal(ingestr=1)}, chart=tmp_path)
