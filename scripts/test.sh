@@ -53,7 +53,7 @@ lane page scripts/web.sh unit
 lane browser scripts/web.sh browser
 
 # The Helm chart: rendered, and its settings read by the binary.
-lane chart env VIVACE_BINARY="$binaries/vivace" .tools/chart/venv/bin/python -m pytest -q k8s/tests -m 'not cluster'
+lane chart env VIVACE_BINARY="$binaries/vivace" .tools/chart/venv/bin/python -m pytest -q k8s/tests -m 'not cluster and not nightly'
 
 # The same on a Kubernetes, with Kafka and MinIO, under load.
 lane cluster scripts/cluster.sh test
