@@ -150,6 +150,9 @@ async fn streams_and_summaries_teach_too() {
     let mut stream = fixture.streaming.search(tonic::Request::new(request)).await.unwrap().into_inner();
     let status = stream.next().await.unwrap().unwrap_err();
     assert!(status.code() == Code::InvalidArgument && status.message().contains(expected), "{status}");
+    assert!(
+        status.message().starts_with("parse error at line 1, col 3: unknown name \"http.status_code\". Did")
+    );
     let facets = fixture.get("/api/search/facets?q=http.status_code%3D500", &[]).await.text();
     assert!(facets.contains(expected), "{facets}");
 }
@@ -171,6 +174,10 @@ async fn unknown_parameters_are_named_to_people() {
         (
             "metrics/query?q=%7B%7D%7Crate()&to=1",
             "The parameter `to` is unknown, and was ignored. Use `end`.",
+        ),
+        (
+            "search?q=%7B%7D&minDuration=1s",
+            "The parameter `minDuration` is ignored beside `q`. Compare `traceDuration` there.",
         ),
         ("search?service.name=checkout", ""),
     ] {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! no TraceQL ─► mistakes ─► repair: habits of other languages ─► misspellings: names and values that exist
-//! an answer  ─► doubts: what is valid but hardly meant ─► empty: which part matches nothing ─► misspellings
+//! an answer  ─► doubts: valid but hardly meant ─► empty: which part matches nothing ─► misspellings
 //! ```
 //!
 //! Owns: the sentences, and the queries that they suggest. Does not own: where an API shows them.
@@ -25,6 +25,7 @@ mod written;
 
 use std::time::Duration;
 
+use tokio::time::timeout;
 use tracing::error;
 use vivace_runtime::caught;
 use vivace_traceql::ast::Literal;
@@ -41,10 +42,12 @@ use crate::QueryError;
 pub(crate) const SEE_DOCS: &str = " See docs/traceql.md for examples.";
 /// Longer queries are written by programs, and are not examined.
 const QUERY_BYTES_MAX: usize = 2 << 10;
-/// How long an answer waits for its hints.
+/// How long the lookups for hints may take.
 const HINTS_WAIT: Duration = Duration::from_secs(3);
 /// How long an error waits for names and values. Nobody has asked for them.
 const ADVICE_WAIT: Duration = Duration::from_secs(1);
+/// How long either waits in all, also for a processor.
+const WORK_WAIT: Duration = Duration::from_secs(5);
 
 /// What a query has found.
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +104,7 @@ impl Api {
         let Err(QueryError::Unparsed { problem, .. }) = result else { return result };
         let (query, text) = (asked.query, examined(asked.query));
         let find = async { mistakes::meant(&mut Lookups::new(self, asked, ADVICE_WAIT), text?).await };
+        let problem = mistakes::problem(query, problem);
         Err(QueryError::Unparsed { problem, advice: mistakes::advice(query, harmless(find).await) })
     }
 }
@@ -109,14 +113,13 @@ fn examined(query: &str) -> Option<String> {
     (query.len() <= QUERY_BYTES_MAX).then(|| query.to_owned())
 }
 
-/// A defect here must not take the answer from the caller.
+/// Neither a defect nor busy processors may take the answer from the caller.
 fn harmless<T>(work: impl Future<Output = Option<T>>) -> impl Future<Output = Option<T>> {
     // Boxed: its state is large, and few queries need it.
-    let work = Box::pin(work);
+    let work = timeout(WORK_WAIT, Box::pin(work));
     async {
-        caught(work).await.unwrap_or_else(|panicked| {
-            error!(error = %panicked, "making hints panicked");
-            None
-        })
+        let done =
+            caught(work).await.inspect_err(|panicked| error!(error = %panicked, "making hints panicked"));
+        done.ok()?.ok()?
     }
 }

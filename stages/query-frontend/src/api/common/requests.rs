@@ -18,7 +18,7 @@ use crate::{Config, QueryError};
 mod legacy_search;
 mod tag_requests;
 
-pub(crate) use legacy_search::query_of_tags;
+pub(crate) use legacy_search::{containing, escaped, query_of_tags};
 pub(crate) use tag_requests::{TagLookup, TagNamesRequest, TagValuesRequest};
 
 /// Default number of traces.

@@ -97,38 +97,42 @@ slow checkout requests
     { duration > 1s && resource.service.name = "checkout" }
 checkout duration > 500ms
     { resource.service.name = "checkout" && duration > 500ms }
+errors in checkout
+    { status = error && resource.service.name = "checkout" }
 { error }
     { status = error }
 0af7651916cd43dd8448eb211c80319c
     { trace:id = "0af7651916cd43dd8448eb211c80319c" }
 *
-    { true }
+    { }
 
 # Stages
 { } | rate() by resource.service.name
-    { true } | rate() by(resource.service.name)
+    { } | rate() by(resource.service.name)
 { } | rate() by (service)
-    { true } | rate() by(resource.service.name)
+    { } | rate() by(resource.service.name)
 { } | rate() | by(name)
-    { true } | rate() by(name)
+    { } | rate() by(name)
 { status = error } rate()
     { status = error } | rate()
 { status = error | rate()
     { status = error } | rate()
 { } | rate(5m) by name | topk(3)
-    { true } | rate() by(name) | topk(3)
+    { } | rate() by(name) | topk(3)
 { } | count() by (name)
-    { true } | count_over_time() by(name)
+    { } | count_over_time() by(name)
+{ kind = server } | name = "GET /"
+    { kind = server } | { name = "GET /" }
 { } | count > 5
-    { true } | count() > 5
+    { } | count() > 5
 { } | p99(duration) by service
-    { true } | quantile_over_time(duration, 0.99) by(resource.service.name)
+    { } | quantile_over_time(duration, 0.99) by(resource.service.name)
 { } | quantile_over_time(95, duration)
-    { true } | quantile_over_time(duration, 0.95)
+    { } | quantile_over_time(duration, 0.95)
 { } | avg(duration) > 1 s
-    { true } | avg(duration) > 1s
+    { } | avg(duration) > 1s
 { } | select(http.route, service)
-    { true } | select(span.http.route, resource.service.name)
+    { } | select(span.http.route, resource.service.name)
 { status = error } | sort by duration | limit 10
     { status = error }
 
@@ -142,19 +146,21 @@ select count(*) from spans where status = 'error' group by service
 { resource.service.name in ("cart", "checkout") }
     { resource.service.name = "cart" || resource.service.name = "checkout" }
 { span.user.id is not null and duration between 1s and 2s }
-    { span.user.id != nil && (duration >= 1s && duration <= 2s) }
+    { span.user.id != nil && duration >= 1s && duration <= 2s }
 
 # PromQL, LogQL, Lucene and Jaeger's tags
 {service_name="checkout", status="error"}
     { resource.service.name = "checkout" && status = error }
 sum by (service) (rate(calls_total{status="error"}[5m]))
     { status = error } | rate() by(resource.service.name)
+histogram_quantile(0.99, sum(rate(latency_bucket{job="cart"}[5m])) by (le, name))
+    { resource.service.name = "cart" } | quantile_over_time(duration, 0.99) by(name)
 {app="checkout"} |= "error"
     { resource.service.name = "checkout" } | { status = error }
 service:checkout AND duration:>500ms
     { resource.service.name = "checkout" && duration > 500ms }
 service:checkout @http.status_code:5xx
-    { resource.service.name = "checkout" && (span.http.response.status_code >= 500 && span.http.response.status_code < 600) }
+    { resource.service.name = "checkout" && span.http.response.status_code >= 500 && span.http.response.status_code < 600 }
 name:GET* -status:error
     { name =~ "GET.*" && !(status = error) }
 http.status_code:[400 TO 499]
@@ -163,7 +169,7 @@ http.method=POST error=true
     { span.http.request.method = "POST" && status = error }
 
 # No guess
-what went wrong
+why is it broken
     like { resource.service.name = "checkout" && duration > 500ms }
 { duration > }
     like { duration > 500ms }

@@ -10,13 +10,13 @@ const TABLE: &str = r#"
 { traceDuration > 500 && kind = server }
     A duration without a unit is in nanoseconds: 500 means 500ns. Did you mean `{ traceDuration > 500ms && kind = server }`?
 { } | avg(duration) > 2
-    A duration without a unit is in nanoseconds: 2 means 2ns. Did you mean `{ true } | avg(duration) > 2s`?
+    A duration without a unit is in nanoseconds: 2 means 2ns. Did you mean `{ } | avg(duration) > 2s`?
 { status = 500 }
     `status` is error, ok or unset, not the code of an HTTP response. Did you mean `{ span.http.response.status_code = 500 }`?
 { status != 200 }
     `status` is error, ok or unset, not the code of an HTTP response. Did you mean `{ span.http.response.status_code != 200 }`?
 { } | rate() by (span.service.name)
-    No span has `span.service.name`; it is in another scope, as `resource.service.name`. Did you mean `{ true } | rate() by(resource.service.name)`?
+    No span has `span.service.name`; it is in another scope, as `resource.service.name`. Did you mean `{ } | rate() by(resource.service.name)`?
 
 # Names
 { .service = "checkout" }
@@ -83,15 +83,17 @@ const TABLE: &str = r#"
 { resource.service.name = "payment" } >> { resource.service.name = "frontend" }
     The spans are related the other way round. Did you mean `{ resource.service.name = "payment" } << { resource.service.name = "frontend" }`?
 { resource.service.name = "payment" } ~ { resource.service.name = "frontend" }
-    Each filter matches some spans, but no trace has them as `~` asks.
+    Spans match, but no trace has them as `~` asks.
 { kind = server } | count() > 1000
     Spans match, but `count() > 1000` keeps none of them.
 { resource.service.name = "chekout" } | rate()
     No spans come from the service "chekout". Did you mean `{ resource.service.name = "checkout" } | rate()`?
 { } | avg_over_time(span.order.total)
-    No span has `span.order.total`, but there is `span.shop.order.total`. Did you mean `{ true } | avg_over_time(span.shop.order.total)`?
+    No span has `span.order.total`, but there is `span.shop.order.total`. Did you mean `{ } | avg_over_time(span.shop.order.total)`?
 { } | max_over_time(span.http.route)
     `span.http.route` is a text, and max_over_time() needs a number.
+{ } | rate() > 1000
+    Spans match, but `> 1000` keeps no value of their series.
 
 # Nothing to say
 { duration > 1000000 }

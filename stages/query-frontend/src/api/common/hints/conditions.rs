@@ -34,9 +34,11 @@ pub(super) fn compared(attribute: &Attribute, op: BinaryOp, value: Literal) -> F
 }
 
 /// All of them with the operator between; none if there are none.
-pub(super) fn joined(op: BinaryOp, operands: impl IntoIterator<Item = FieldExpr>) -> Option<FieldExpr> {
+pub(super) fn joined(op: BinaryOp, parts: impl IntoIterator<Item = FieldExpr>) -> Option<FieldExpr> {
     let join = |left, right| FieldExpr::Binary { op, left: Box::new(left), right: Box::new(right) };
-    operands.into_iter().reduce(join)
+    // One chain needs no brackets.
+    let parts: Vec<_> = parts.into_iter().collect();
+    parts.iter().flat_map(|part| operands(op, part)).cloned().reduce(join)
 }
 
 /// The reverse of [`joined`].

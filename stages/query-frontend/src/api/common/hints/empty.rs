@@ -6,8 +6,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::{
-    BinaryOp, FieldExpr, Literal, MetricsExpr, MetricsFunction, Pipeline, Relation, SpansetExpr, SpansetOp,
-    Stage,
+    BinaryOp, Body, FieldExpr, Literal, MetricsExpr, MetricsFunction, Pipeline, Relation, SecondStage,
+    SpansetExpr, SpansetOp, Stage,
 };
 
 use super::conditions::{Condition, compared, filters, functions, operands, pipelines};
@@ -38,6 +38,12 @@ pub(super) async fn explain(lookups: &mut Lookups<'_>, findings: &mut Findings) 
     }
     if findings.is_empty() {
         check_functions(lookups, findings).await;
+    }
+    if findings.is_empty()
+        && let Body::Metrics(MetricsExpr::Stage { stage: SecondStage::Filter(op, value), .. }) =
+            findings.asked().body
+    {
+        findings.say(format!("Spans match, but `{op} {value}` keeps no value of their series."));
     }
     if !findings.has_changes() {
         check_other_times(lookups, findings).await?;
@@ -181,7 +187,7 @@ async fn unrelated(lookups: &mut Lookups<'_>, findings: &mut Findings, spansets:
             return findings.changed((*reason).to_owned());
         }
     }
-    findings.say(format!("Each filter matches some spans, but no trace has them as `{op}` asks."));
+    findings.say(format!("Spans match, but no trace has them as `{op}` asks."));
 }
 
 /// Replaces a whole stage of the query by another, if that finds something.

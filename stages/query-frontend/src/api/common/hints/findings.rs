@@ -82,6 +82,10 @@ impl Findings {
 
 /// The question that suggests a query, if that is valid. Clients find the query by these words.
 pub(super) fn did_you_mean(query: &Query) -> Option<String> {
-    let text = query.to_string();
-    parse(&text).is_ok().then(|| format!("Did you mean `{text}`?"))
+    let printed = query.to_string();
+    let valid = parse(&printed).ok()?;
+    // As people write it, unless this is within a text.
+    let short = printed.replace("{ true }", "{ }");
+    let is_same = short == printed || parse(&short) == Ok(valid);
+    Some(format!("Did you mean `{}`?", if is_same { short } else { printed }))
 }

@@ -55,6 +55,17 @@ pub(super) async fn meant(lookups: &mut Lookups<'_>, text: String) -> Option<Str
     computed(move || Some(format!("{left_out}{}", did_you_mean(&findings.meant)?))).await
 }
 
+/// The parser's message. Of an unknown name, the parser sees the part before the first dot, and can only guess at its
+/// scope; the advice knows better.
+pub(super) fn problem(text: &str, message: String) -> String {
+    const UNKNOWN: &str = "unknown name \"";
+    let Some((before, rest)) = message.split_once(UNKNOWN) else { return message };
+    let word = rest.split('"').next().unwrap_or(rest);
+    let mut names = text.split(|char: char| !char.is_alphanumeric() && !"._:".contains(char));
+    let name = names.find(|name| name.split('.').next() == Some(word)).unwrap_or(word);
+    format!("{before}{UNKNOWN}{name}\"")
+}
+
 /// What follows the parser's message.
 pub(super) fn advice(text: &str, meant: Option<String>) -> String {
     let start = text[..text.floor_char_boundary(super::QUERY_BYTES_MAX)].to_lowercase();

@@ -18,8 +18,6 @@ use super::values::Values;
 
 /// Nobody types more, and each may be compared with all names.
 const TOKENS_MAX: usize = 120;
-/// The first words of what says how many results there are, and in which order.
-const ORDER_AND_LIMIT: [&str; 6] = ["order", "sort", "sort_desc", "limit", "head", "take"];
 
 /// What the spans of the caller have.
 #[derive(Debug)]
@@ -38,6 +36,10 @@ pub(super) struct Repaired {
 }
 
 pub(super) fn repair(text: &str, known: &Known) -> Option<Repaired> {
+    // Guesses are parsed many times, and a pattern with counted repetitions may take long to compile.
+    if text.split('{').skip(1).any(|after| after.starts_with(|char: char| char.is_ascii_digit())) {
+        return None;
+    }
     // Copied from JSON or from a shell.
     let is_escaped = text.matches('"').count() == text.matches("\\\"").count();
     let text = if is_escaped { text.replace("\\\"", "\"") } else { text.to_owned() };
@@ -48,14 +50,7 @@ pub(super) fn repair(text: &str, known: &Known) -> Option<Repaired> {
     {
         return repair(&only.text(), known);
     }
-    let is_order = |at: usize, token: &Token<'_>| {
-        let is_followed = all.get(at + 1).is_some_and(|next| next.class == Class::Word || next.is(&["("]));
-        at > 0
-            && token.is(&ORDER_AND_LIMIT)
-            && is_followed
-            && (all[at - 1].class != Class::Symbol || all[at - 1].is(&["|", "}", ")"]))
-    };
-    let end = find(&all, is_order);
+    let end = find(&all, |at, _| at > 0 && is_order_or_limit(&all[at - 1..]));
     let kept = Some(&all[..end.unwrap_or(all.len())]).filter(|kept| kept.len() <= TOKENS_MAX)?;
     let text = match kept {
         [first, rest @ ..] if first.is(&["select"]) => known.sql(rest)?,
@@ -86,7 +81,7 @@ impl Known {
         let filter = self.filter(labels.unwrap_or_default())?;
         let quantile = calls(tokens).find(|call| function(&call[0]) == Some("quantile"));
         let call = quantile.or_else(|| calls(tokens).last())?;
-        let metrics = self.metrics(&call[0], cut(bracketed(&call[1..])?.0, &["{", "("]).0)?;
+        let metrics = self.metrics(&call[0], cut(bracketed(&call[1..])?.0, &[",", "{", "(", "["]).0)?;
         let by = tokens
             .iter()
             .position(|token| token.is(&["by"]))
@@ -171,6 +166,14 @@ impl Known {
         }
         Some(rest)
     }
+}
+
+/// Whether the tokens after the first say how many results there are, or in which order.
+fn is_order_or_limit(tokens: &[Token<'_>]) -> bool {
+    let [before, word, next, ..] = tokens else { return false };
+    (word.is(&["order", "sort"]) && next.is(&["by"]))
+        || (word.is(&["limit", "head", "take"]) && next.written.parse::<u32>().is_ok())
+        || (before.is(&["|"]) && word.is(&["sort", "sort_desc", "limit"]))
 }
 
 fn begins_stage(tokens: &[Token<'_>]) -> bool {

@@ -5,7 +5,8 @@ use vivace_traceql::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Literal, Ta
 use super::conditions::{Condition, compared};
 use super::findings::Finding;
 use super::names::{key, similar};
-use super::written::{constant, escaped, in_hundred, matching};
+use super::written::{constant, in_hundred, matching};
+use crate::api::common::requests::escaped;
 
 /// Values that a hint lists.
 const EXAMPLES_MAX: usize = 8;

@@ -6,6 +6,7 @@ use vivace_traceql::ast::{
 
 use super::conditions::{Condition, compared, joined, parse_filter};
 use super::names::{Names, built_in, similar};
+use crate::api::common::requests::escaped;
 
 /// A duration without a unit is in seconds up to this number, and in milliseconds above.
 const SECONDS_MAX: f64 = 10.0;
@@ -136,10 +137,4 @@ pub(super) fn matching(attribute: &Attribute, op: BinaryOp, text: &str, wildcard
     let op = if as_equality(op) == BinaryOp::Equal { BinaryOp::Matches } else { BinaryOp::NotMatches };
     let pattern = text.split(wildcard).map(escaped).collect::<Vec<_>>().join(".*");
     (!text.is_empty()).then(|| compared(attribute, op, Literal::Text(pattern.into())))
-}
-
-/// The pattern for this very text.
-pub(super) fn escaped(text: &str) -> String {
-    let escape = |char| r"\.+*?()|[]{}^$".contains(char).then_some('\\').into_iter().chain([char]);
-    text.chars().flat_map(escape).collect()
 }

@@ -44,15 +44,14 @@ fn condition(key: &str, value: &str) -> String {
 }
 
 /// The pattern for texts that contain this one, in upper or lower case.
-fn containing(text: &str) -> String {
-    let mut pattern = String::from("(?i).*");
-    for char in text.chars() {
-        if r"\.+*?()|[]{}^$".contains(char) {
-            pattern.push('\\');
-        }
-        pattern.push(char);
-    }
-    pattern + ".*"
+pub(crate) fn containing(text: &str) -> String {
+    format!("(?i).*{}.*", escaped(text))
+}
+
+/// The pattern for this very text.
+pub(crate) fn escaped(text: &str) -> String {
+    let escape = |char| r"\.+*?()|[]{}^$".contains(char).then_some('\\').into_iter().chain([char]);
+    text.chars().flat_map(escape).collect()
 }
 
 /// Whether TraceQL reads the text as a number or a truth value. Ids that look like `12e34` or have 30 digits are none.

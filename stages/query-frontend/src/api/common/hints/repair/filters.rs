@@ -9,7 +9,8 @@ use super::Known;
 use super::tokens::{Class, Token, bracketed, find, source, split};
 use crate::api::common::hints::conditions::{compared, joined, parse_filter};
 use crate::api::common::hints::names::{built_in, service, similar, without_scope};
-use crate::api::common::hints::written::{Written, duration, escaped, matching};
+use crate::api::common::hints::written::{Written, duration, matching};
+use crate::api::common::requests::containing;
 
 #[derive(Clone, Copy)]
 enum Operator {
@@ -44,9 +45,9 @@ const OPERATORS: [(&[&[&str]], Operator); 19] = [
 ];
 
 /// Words of a sentence that choose no spans.
-const FILLERS: [&str; 17] = [
-    "*", "all", "show", "find", "me", "the", "of", "for", "from", "with", "where", "trace", "traces", "span",
-    "spans", "request", "requests",
+const FILLERS: &[&str] = &[
+    "*", "all", "show", "find", "me", "the", "of", "for", "in", "from", "with", "where", "trace", "traces",
+    "span", "spans", "request", "requests",
 ];
 
 impl Known {
@@ -75,6 +76,13 @@ impl Known {
         let Some(at) = find(tokens, |at, _| at > 0 && operator(&tokens[at..]).is_some()) else {
             return self.words(tokens);
         };
+        // `errors in checkout`, `why is it slow`
+        if tokens[at].is(&["in", "is"]) && !first.written.contains('.') {
+            let words = self.words(tokens);
+            if words.is_some() || self.names.like(&source(&tokens[..at])).is_none() {
+                return words;
+            }
+        }
         let (before, (operator, after)) = (&tokens[..at], operator(&tokens[at..])?);
         let (value, next) = after.split_at(value_length(after));
         // `checkout duration > 1s`
@@ -131,7 +139,7 @@ impl Known {
 
     /// Words without an operator: `checkout`, `slow checkout requests`, the id of a trace.
     fn words(&self, tokens: &[Token<'_>]) -> Option<FieldExpr> {
-        let meaningful: Vec<_> = tokens.iter().filter(|token| !token.is(&FILLERS)).copied().collect();
+        let meaningful: Vec<_> = tokens.iter().filter(|token| !token.is(FILLERS)).copied().collect();
         if meaningful.is_empty() {
             return (!tokens.is_empty()).then_some(FieldExpr::Literal(Literal::Bool(true)));
         }
@@ -161,7 +169,7 @@ impl Known {
             _ => {}
         }
         let in_names = || {
-            let pattern = Literal::Text(format!("(?i).*{}.*", escaped(word)).into());
+            let pattern = Literal::Text(containing(word).into());
             let is_part =
                 word.len() > 2 && operations.iter().any(|name| name.to_lowercase().contains(&lower));
             is_part.then(|| compared(&name, Matches, pattern))

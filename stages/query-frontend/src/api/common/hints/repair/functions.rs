@@ -29,7 +29,8 @@ const COMPARISONS: [&str; 6] = [">", ">=", "<", "<=", "=", "!="];
 /// The function that a word stands for.
 pub(super) fn function(token: &Token<'_>) -> Option<&'static str> {
     let names: Vec<_> = FUNCTIONS.iter().flat_map(|(_, names)| *names).copied().collect();
-    let word = token.written.to_lowercase();
+    // `name` is no slip for `mean`.
+    let word = Some(token.written.to_lowercase()).filter(|word| Intrinsic::from_name(word).is_none())?;
     let name = if percent(&word).is_some() { "quantile" } else { similar(&word, &names)? };
     FUNCTIONS.iter().find(|(_, names)| names.contains(&name)).map(|(function, _)| *function)
 }

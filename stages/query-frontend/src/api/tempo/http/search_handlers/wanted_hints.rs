@@ -50,6 +50,11 @@ impl WantedHints {
         let unknown = params.others(known).take(NAMED_MAX).map(|(name, _)| unknown(name, known, as_tags));
         let mut of_parameters: Vec<_> = unknown.collect();
         of_parameters.dedup();
+        let of_old_search = ["minDuration", "maxDuration"].into_iter().filter(|name| known.contains(name));
+        let ignored = of_old_search.filter(|name| params.get(name).is_some() && params.get("q").is_some());
+        of_parameters.extend(ignored.map(|name| {
+            format!("The parameter `{name}` is ignored beside `q`. Compare `traceDuration` there.")
+        }));
         Ok(Self { of_query, of_parameters, as_tags })
     }
 
