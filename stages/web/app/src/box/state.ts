@@ -135,8 +135,8 @@ export const finding = createRoot(() => {
     }
     const { text, place } = explain(query(), message);
     const isSame = found && found.place.from === (place ?? found.place).from && found.place.to > found.place.from;
-    // With a name to offer, the server's general advice on names is only in the way.
-    const short = found ? text.replace(/: attributes are written .*/, "") : text;
+    // With a correction to click, the server's advice is only in the way.
+    const short = text.replace(found ? /\. (Order and limit|Did you mean `|A query looks like `).*/s : /\.$/, "");
     return { text: short, refused: true, place: isSame ? found.place : place, correction: found };
   });
 });
