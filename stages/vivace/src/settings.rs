@@ -131,6 +131,7 @@ impl Settings {
         environment.leave_out(crate::client::TOKEN_VARIABLE);
         RETIRED.iter().for_each(|(variable, _)| environment.leave_out(variable));
         listen_by_default(&mut environment);
+        any_range_on_one_machine(&mut environment);
         let settings = Self::read(&mut environment)?;
         settings
             .agree()
@@ -220,6 +221,14 @@ fn listen_by_default(environment: &mut Environment) {
         ("VIVACE_DISTRIBUTOR_HTTP_LISTEN", otlp.http_listen),
     ] {
         environment.set_default(variable, SocketAddr::new(ip, address.port()).to_string());
+    }
+}
+
+/// What one machine keeps, it can search, whatever the retention of each tenant is. The time limit of queries remains.
+fn any_range_on_one_machine(environment: &mut Environment) {
+    if environment.value("VIVACE_KAFKA_BROKERS").is_none_or(|brokers| brokers.trim().is_empty()) {
+        environment.set_default("VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX", "0s");
+        environment.set_default("VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX", "0s");
     }
 }
 

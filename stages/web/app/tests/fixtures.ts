@@ -31,7 +31,9 @@ export const test = base.extend<{ start: typeof Server.start }, { demo: Demo; pl
   demo: [
     // biome-ignore lint/correctness/noEmptyPattern: Playwright reads what a fixture needs from this pattern
     async ({}, use) => {
-      const server = await Server.start(["demo"]);
+      // The limits of an installation on Kafka: one machine has none.
+      const limits = { QUERY_FRONTEND_SEARCH_RANGE_MAX: "7d", QUERY_FRONTEND_METRICS_RANGE_MAX: "1d" };
+      const server = await Server.start(["demo"], limits);
       const end = Math.floor(Date.now() / 1000) - 10;
       await until(
         async () => (await server.api<{ traces: [] }>("search", { start: end + 5, end: end + 99 })).traces.length > 0,
