@@ -1,8 +1,10 @@
 # Values of the chart tempo-distributed that this chart does not have, or has elsewhere. All others mean the same as there.
-# The chart reads this table (templates/_check.tpl), and so does k8s/migrate.py. `*` stands for every component.
+# The chart reads this table (templates/_check.tpl). k8s/migrate.py reads `moved` and `ignored`, and has all keys of
+# Tempo's own configuration in k8s/migration/keys.yaml. `*` stands for every component.
 
 # Old key: new key. migrate.py moves the value. The chart refuses the old key and names the new one.
 moved:
+  "*.containerSecurityContext": "*.securityContext"
   "*.maxSurge": "*.strategy.rollingUpdate.maxSurge"
   "*.maxUnavailable": "*.podDisruptionBudget.maxUnavailable"
   "*.rollingUpdate": "*.strategy.rollingUpdate"
@@ -17,6 +19,7 @@ moved:
   global_overrides.defaults: overrides.defaults
   global_overrides.metrics_generator_processors: overrides.defaults.metrics_generator.processors
   metricsGenerator.config.processor: overrides.defaults.metrics_generator.processor
+  metricsGenerator.remoteWriteUrl: remoteWrite.url
   querier.config.search.query_timeout: queries.timeout
   queryFrontend.config.metrics.max_duration: queries.metricsRangeMax
   queryFrontend.config.search.max_duration: queries.searchRangeMax
@@ -32,10 +35,14 @@ moved:
 
 # Old key: what to do instead. The chart refuses it, as the installation would not do what the value says.
 refused:
+  "*.dnsConfigOverides.enabled": "*.dnsConfig"
+  "*.extraPorts": a Service of your own in extraObjects
   adminApi.enabled: nothing; there is no enterprise version
+  backendScheduler.enabled: retention; the compactor plans its merges itself
   compactor.autoscaling.hpa.enabled: compactor.autoscaling.enabled
   compactor.autoscaling.keda.enabled: "compactor.autoscaling.enabled with `type: keda`"
   enterprise.enabled: nothing; there is no enterprise version
+  distributor.shutdownDelay: distributor.config.VIVACE_DISTRIBUTOR_SHUTDOWN_DELAY
   externalConfigSecretName: defaults.extraEnvFrom
   gateway.basicAuth.enabled: basicAuth.existingSecret, a Secret with the file `.htpasswd`
   gateway.basicAuth.htpasswd: basicAuth.existingSecret, a Secret with the file `.htpasswd`
@@ -43,6 +50,7 @@ refused:
   gateway.basicAuth.username: basicAuth.existingSecret, a Secret with the file `.htpasswd`
   gateway.nginxConfig.httpSnippet: a proxy of your own
   gateway.nginxConfig.serverSnippet: a proxy of your own
+  ingest.kafka.address: kafka.brokers
   ingester.persistence.inMemory: nothing; ingesters have no volumes and lose no data
   memcached.host: config.VIVACE_CACHE_MEMCACHED_SERVERS
   metaMonitoring.grafanaAgent.enabled: metaMonitoring.serviceMonitor.enabled
@@ -65,8 +73,10 @@ refused:
 ignored:
   "*.persistence": there are no volumes
   "*.persistentVolumeClaimRetentionPolicy": there are no volumes
+  "*.ports": pods have fixed ports
   "*.statefulStrategy": there are no volumes
   "*.serviceDiscovery": every stage always has a headless Service
+  backendWorker: the compactor does its work
   cache: "`memcached.enabled` is enough"
   configStorageType: settings are environment variables of the pods
   enterpriseFederationFrontend: there is no enterprise version
@@ -90,10 +100,18 @@ ignored:
   server: ports and limits are settings, see docs/settings.md
   storage.admin: there is no enterprise version
   storage.trace: blocks need no options
+  streamOverHTTPEnabled: streaming is always on
+  tempo.dnsConfig: its place is defaults.dnsConfig
+  tempo.image.pullPolicy: its place is image.pullPolicy
   tempo.livenessProbe: pods are asked for /live; /ready fails while Kafka or the bucket is down, and they would restart
   tempo.memberlist: there is no gossip ring
+  tempo.revisionHistoryLimit: its place is defaults.revisionHistoryLimit
+  tests: "`helm test` always writes traces and reads them back"
   tokengenJob: there is no enterprise version
-  traces.otlp: OTLP over gRPC and HTTP is always on
+  traces.otlp: OTLP over gRPC and HTTP is always on, and takes requests of 64 MiB
+  traces.otlp.grpc.receiverConfig.tls: "`tls` protects all ports"
+  traces.otlp.http.receiverConfig.cors: browsers need distributor.config.VIVACE_DISTRIBUTOR_CORS_ORIGINS
+  traces.otlp.http.receiverConfig.tls: "`tls` protects all ports"
 
 # Old key: why migrate.py leaves it out, although the chart has a value of this name.
 different:

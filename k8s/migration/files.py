@@ -1,0 +1,185 @@
+"""Reads values as Helm does, from files as people have them. Knows no key of the chart but those that identify it."""
+
+import codecs
+import json
+import re
+import sys
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+Values = dict[str, Any]
+Key = tuple[str | int, ...]
+
+# Aliases can make a small file into any number of values.
+VALUES_MAX = 1_000_000
+# Numbers that Helm reads and writes, but PyYAML takes for text: 2e+07.
+EXPONENT = re.compile(r"^[-+]?\d+(\.\d*)?[eE][-+]?\d+$")
+# The first line of `helm get values`.
+TITLE = re.compile(r"\A\s*(USER-SUPPLIED|COMPUTED) VALUES:")
+# Sections by which values of tempo-distributed are recognised.
+SIGNS = {"compactor", "distributor", "ingester", "metricsGenerator", "querier", "queryFrontend", "storage", "traces"}
+SIGNS |= {"global_overrides", "multitenancyEnabled", "per_tenant_overrides"}
+# Where Flux and Argo CD have values.
+RELEASES = {"HelmRelease": ["spec.values"], "Application": ["spec.source.helm.values", "spec.source.helm.valuesObject"]}
+
+
+class Unreadable(Exception):
+    """Input that cannot be used. The text names it and says why."""
+
+
+class Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):
+    """Gives what Helm gets: keys and dates are text, and the last of two equal keys holds."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text)
+        self.repeated: list[tuple[int, str]] = []
+        self.merged: set[int] = set()
+
+    def flatten_mapping(self, node: yaml.MappingNode) -> None:
+        # Once `<<` is resolved, keys repeat on purpose.
+        if id(node) not in self.merged:
+            self.merged.add(id(node))
+            seen = set()
+            for key, _ in node.value:
+                if isinstance(key, yaml.ScalarNode) and key.value != "<<":
+                    key.tag = "tag:yaml.org,2002:str"
+                    if key.value in seen:
+                        self.repeated.append((key.start_mark.line + 1, key.value))
+                    seen.add(key.value)
+        super().flatten_mapping(node)
+
+
+Loader.add_implicit_resolver("tag:yaml.org,2002:float", EXPONENT, list("-+0123456789"))
+for tag in ("timestamp", "binary", "value"):
+    Loader.add_constructor(f"tag:yaml.org,2002:{tag}", Loader.construct_yaml_str)
+
+
+def read(names: list[str]) -> tuple[Values, list[str]]:
+    """The values of all files, later ones over earlier ones, and what is odd about the files."""
+    values: Values = {}
+    notes: list[str] = []
+    for name in names:
+        text = text_of(name)
+        if name == "-" and not text.strip():
+            raise Unreadable("standard input is empty: did the command before it fail?")
+        if text.startswith("COMPUTED VALUES:"):
+            notes.append("These values have all defaults of the old chart. `helm get values` without --all has yours.")
+        for document in documents(TITLE.sub("", text), name, notes):
+            for part in unwrapped(document, name, notes):
+                merge(values, part)
+    return values, notes
+
+
+def texts(assignments: list[str]) -> dict[str, str]:
+    """The texts of `--set-file KEY=FILE`."""
+    found = {}
+    for assignment in assignments:
+        key, _, name = assignment.partition("=")
+        if key not in ("config", "overrides") or not name:
+            raise Unreadable(f"--set-file {assignment}: write config=FILE or overrides=FILE")
+        found[key] = text_of(name)
+    return found
+
+
+def text_of(name: str) -> str:
+    try:
+        data = sys.stdin.buffer.read() if name == "-" else Path(name).read_bytes()
+        # PowerShell writes UTF-16 with `>`.
+        if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            return data.decode("utf-16")
+    except (OSError, UnicodeDecodeError) as problem:
+        raise Unreadable(f"{name} cannot be read: {getattr(problem, 'strerror', None) or problem}") from problem
+    try:
+        return data.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        return data.decode("cp1252", errors="replace")
+
+
+def documents(text: str, name: str, notes: list[str]) -> list[Values]:
+    """The maps in a text of YAML or JSON."""
+    try:
+        found = [plain(document, [VALUES_MAX]) for document in parsed(text, name, notes) if document is not None]
+    except yaml.MarkedYAMLError as problem:
+        # Without the line itself, which may have a password.
+        mark = problem.problem_mark
+        where = f"line {mark.line + 1}, column {mark.column + 1}"
+        raise Unreadable(f"{name} cannot be read: {where}: {problem.problem}") from problem
+    except (yaml.YAMLError, ValueError) as problem:
+        raise Unreadable(f"{name} cannot be read: {problem}") from problem
+    except RecursionError as problem:
+        raise Unreadable(f"{name} cannot be read: a value contains itself, or is nested too deeply") from problem
+    if not all(isinstance(document, dict) for document in found):
+        raise Unreadable(f"{name} has no values: it must be a map, as the values file of tempo-distributed is")
+    return found
+
+
+def parsed(text: str, name: str, notes: list[str]) -> list[Any]:
+    try:
+        # JSON may be indented by tabs, YAML not.
+        return [json.loads(text)]
+    except ValueError:
+        loader, found = Loader(text), []
+    while loader.check_data():
+        found.append(loader.get_data())
+        loader.merged.clear()
+    for line, key in sorted(loader.repeated):
+        notes.append(f"{name}, line {line}: `{key}` is there twice. As in Helm, all of the first one is ignored.")
+    return found
+
+
+def plain(value: Any, left: list[int]) -> Any:
+    """A copy in which nothing is shared, and whole numbers are integers."""
+    left[0] -= 1
+    if left[0] < 0:
+        raise ValueError(f"it has more than {VALUES_MAX} values")
+    if isinstance(value, dict):
+        return {str(key): plain(inner, left) for key, inner in value.items()}
+    if isinstance(value, (list, tuple, set)):
+        return [plain(inner, left) for inner in value]
+    return int(value) if isinstance(value, float) and value.is_integer() else value
+
+
+def unwrapped(document: Values, name: str, notes: list[str]) -> list[Values]:
+    """The values in a document, which may be an object of Flux or Argo CD."""
+    if not ("apiVersion" in document and "kind" in document):
+        return [document]
+    kind = str(document["kind"])
+    found = [inner for key in RELEASES.get(kind, []) if (inner := find(document, key.split(".")))]
+    if not found:
+        notes.append(f"{name} has an object of the kind {kind} without values. It was not read.")
+    if find(document, ["spec", "valuesFrom"]) or find(document, ["spec", "source", "helm", "valueFiles"]):
+        notes.append(f"The {kind} in {name} takes more values from elsewhere. Name these files before it.")
+    texts = [inner if isinstance(inner, str) else json.dumps(inner) for inner in found]
+    return [part for text in texts for part in documents(text, f"the values in {name}", notes)]
+
+
+def merge(into: Values, values: Values) -> None:
+    for key, value in values.items():
+        if isinstance(value, dict) and isinstance(into.get(key), dict):
+            merge(into[key], value)
+        else:
+            into[key] = value
+
+
+def find(values: Any, key: Key | list[str]) -> Any:
+    for name in key:
+        values = values.get(name) if isinstance(values, dict) else None
+    return values
+
+
+def place(values: Values, key: str | None) -> Key:
+    """Where the chart's values are: at the top, or below a key of a parent chart."""
+    if key is not None:
+        if not isinstance(find(values, key.split(".")), dict):
+            raise Unreadable(f"--key {key}: the values have no such section")
+        return tuple(key.split("."))
+    if SIGNS & values.keys():
+        return ()
+    signed = [name for name, inner in values.items() if isinstance(inner, dict) and SIGNS & inner.keys()]
+    # Loki and Mimir have such sections, too.
+    found = [name for name in signed if "tempo" in name.lower()]
+    if signed and len(found) != 1:
+        raise Unreadable(f"Say which section has the values of tempo-distributed: --key {' or --key '.join(signed)}")
+    return tuple(found)

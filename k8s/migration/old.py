@@ -1,0 +1,213 @@
+"""The old values as a list of leaves, each of which gets one fate.
+
+A setting of Tempo can be written in several places: a value of the chart, the text in `config`,
+`tempo.structuredConfig`, an argument. All get one key here, below `config`, so that each step knows one spelling.
+Limits of tenants are below `limits.TENANT`, and their defaults below the tenant with an empty name.
+Guarantee: no leaf leaves the list, except for its parts, and no fate is changed.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from enum import Enum
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from migration import templates
+from migration.files import Key, Values, find
+
+TABLE = yaml.safe_load((Path(__file__).parent / "keys.yaml").read_text())
+STAGES = ["distributor", "ingester", "querier", "queryFrontend", "compactor", "metricsGenerator"]
+COMPONENTS = [*STAGES, "memcached", "gateway", "defaults"]
+# Lists whose items have fates of their own.
+ITEMS = {"extraArgs", "extraEnv", "extraVolumes", "extraVolumeMounts", "initContainers", "extraContainers"}
+EMPTY = "they are empty"
+
+
+def key_of(key: str | Key) -> Key:
+    return tuple(key.split(".")) if isinstance(key, str) else key
+
+
+ALIASES = {key_of(old): key_of(new) for old, new in TABLE["aliases"].items()}
+# The flat keys of Tempo's old overrides have underscores for dots, or lack their group.
+FLAT = {name: key_of(key) for key in TABLE["limits"] for name in (key.replace(".", "_"), key.split(".", 1)[-1])}
+
+
+class Fate(Enum):
+    CARRIED = "carried over"
+    REPLACED = "replaced"
+    UNUSED = "not needed"
+    MANUAL = "to check"
+
+
+@dataclass(eq=False)
+class Leaf:
+    """A value that is no map, or an item of a list."""
+
+    source: Key
+    key: Key
+    value: Any
+    # Where two leaves have one key, Tempo uses that of the higher rank.
+    rank: int = 0
+    # What the indexes in `source` are called in the report.
+    labels: dict[int, str] = field(default_factory=dict)
+    fate: Fate | None = None
+    why: str = ""
+    # Where the new values have it, if they do.
+    target: Key = ()
+    parts: list["Leaf"] = field(default_factory=list)
+
+    @property
+    def is_empty(self) -> bool:
+        return self.value in (None, "", [], {})
+
+    def name(self, length: int | None = None) -> str:
+        """Its place in the old values, or the beginning of that."""
+        steps = enumerate(self.source[:length])
+        parts = (f"[{self.labels.get(at, step)}]" if isinstance(step, int) else f".{step}" for at, step in steps)
+        return "".join(character if character.isprintable() else "?" for character in "".join(parts)[1:])
+
+    def settle(self, fate: Fate, why: str, target: Key = ()) -> None:
+        assert self.fate is None and not self.parts, f"{self.name()} has a fate already"
+        self.fate, self.why, self.target = fate, " ".join(why.split()), target
+
+
+class Old:
+    def __init__(self, values: Values, place: Key, texts: dict[str, str], notes: list[str]) -> None:
+        self.place = place
+        self.roots: list[Leaf] = []
+        self.by_section: dict[str | int, list[Leaf]] = defaultdict(list)
+        self.by_key: dict[Key, Leaf] = {}
+        own = find(values, place)
+        for source, value in flattened(values, ()):
+            if source[: len(place)] != place and source[0] != "global":
+                self.roots.append(Leaf(source, source, value, fate=Fate.UNUSED, why="they are for other charts"))
+                continue
+            key = source[len(place) :] if source[: len(place)] == place else source
+            if len(key) == 1 and key[0] in texts:
+                self.roots.append(Leaf(source, key, value, fate=Fate.UNUSED, why="--set-file takes their place"))
+            else:
+                self.add(source, key, value, own, notes)
+        for name, text in texts.items():
+            self.add((name,), (name,), text, own, notes)
+        self.choose()
+
+    def add(self, source: Key, key: Key, value: Any, own: Values, notes: list[str]) -> None:
+        if key in (("config",), ("overrides",), ("per_tenant_overrides",)) and isinstance(value, str):
+            inner = [pair for part in templates.read(value, key[0], own, notes) for pair in flattened(part, ())]
+            leaves = [Leaf(source + below, key + below, value) for below, value in inner]
+            self.roots += leaves or [Leaf(source, key, None)]
+        elif len(key) == 2 and key[1] in ITEMS and isinstance(value, list) and value:
+            self.roots += items(Leaf(source, key, value))
+        else:
+            self.roots.append(Leaf(source, key, value))
+
+    def choose(self) -> None:
+        """Gives each leaf its common key. Of those with one key, that which Tempo uses stays open."""
+        candidates = [leaf for leaf in self.roots if leaf.fate is None]
+        for leaf in candidates:
+            rename(leaf)
+        for leaf in sorted(candidates, key=lambda leaf: (leaf.is_empty, -leaf.rank)):
+            winner = self.by_key.setdefault(leaf.key, leaf)
+            if winner is not leaf:
+                leaf.settle(Fate.UNUSED, EMPTY if leaf.is_empty else f"Tempo takes {winner.name()} instead")
+        for leaf in candidates:
+            self.by_section[leaf.key[0] if leaf.key else ""].append(leaf)
+
+    def leaves(self) -> list[Leaf]:
+        return list(with_parts(self.roots))
+
+    def all_below(self, key: str | Key) -> list[Leaf]:
+        """The leaves at a key and below it, with a fate or without."""
+        key = key_of(key)
+        return [leaf for leaf in with_parts(self.by_section[key[0]]) if leaf.key[: len(key)] == key]
+
+    def below(self, *keys: str | Key) -> list[Leaf]:
+        """The leaves at these keys and below them that say something and have no fate yet."""
+        return [leaf for key in keys for leaf in self.all_below(key) if not (leaf.fate or leaf.is_empty)]
+
+    def at(self, key: str | Key) -> Leaf | None:
+        """The leaf at a key, if it says something and has no fate yet."""
+        leaf = self.by_key.get(key_of(key))
+        return leaf if leaf and not (leaf.fate or leaf.is_empty or leaf.parts) else None
+
+    def value(self, key: str | Key, default: Any = None) -> Any:
+        leaf = self.by_key.get(key_of(key))
+        return default if leaf is None or leaf.is_empty else leaf.value
+
+    def split(self, leaf: Leaf | None) -> list[Leaf]:
+        """Replaces a list by its items, or a map by its leaves. Others have no parts."""
+        if leaf and isinstance(leaf.value, list):
+            leaf.parts = items(leaf)
+        elif leaf and isinstance(leaf.value, dict):
+            inner = flattened(leaf.value, ())
+            leaf.parts = [Leaf(leaf.source + at, leaf.key + at, value, labels=leaf.labels) for at, value in inner]
+        parts = leaf.parts if leaf else []
+        self.by_key.update((part.key, part) for part in parts)
+        return [part for part in parts if not part.is_empty]
+
+
+def with_parts(leaves: list[Leaf]) -> Iterator[Leaf]:
+    for leaf in leaves:
+        yield from with_parts(leaf.parts) if leaf.parts else [leaf]
+
+
+def flattened(values: Values, above: Key) -> Iterator[tuple[Key, Any]]:
+    for name, value in values.items():
+        if isinstance(value, dict) and value:
+            yield from flattened(value, (*above, name))
+        else:
+            yield (*above, name), value
+
+
+def items(leaf: Leaf) -> list[Leaf]:
+    """The items of a list. They are called by their names, and arguments by their flags: values may be secret."""
+    found, taken = [], set()
+    for index, value in enumerate(leaf.value):
+        label = value.get("name") or value.get("host") if isinstance(value, dict) else None
+        if isinstance(value, str) and leaf.key[-1] in ("extraArgs", "processors"):
+            flag = re.match(r"-[\w.-]+" if leaf.key[-1] == "extraArgs" else r"[\w-]+", value)
+            label = flag and flag[0]
+        labels = leaf.labels | ({len(leaf.source): str(label)} if label and str(label) not in taken else {})
+        taken.add(str(label))
+        found.append(Leaf((*leaf.source, index), (*leaf.key, index), value, labels=labels))
+    return found
+
+
+def rename(leaf: Leaf) -> None:
+    """Gives a leaf the key that all spellings of its setting share."""
+    written = leaf.key
+    leaf.rank = 2 if written[:2] == ("tempo", "structuredConfig") else 1 if written[:1] == ("config",) else 0
+    if len(written) == 3 and written[0] in [*STAGES, "global", "defaults"] and written[1] == "extraArgs":
+        flag, _, value = str(leaf.value).lstrip("-").partition("=")
+        # The level of one component is not that of all.
+        if value and flag in TABLE["flags"] and (flag != "log.level" or written[0] not in STAGES):
+            leaf.key, leaf.rank = key_of(TABLE["flags"][flag]), 3
+            leaf.value = {"true": True, "false": False}.get(value, value)
+        return
+    for _ in ("into the configuration", "within it"):
+        length = next((length for length in range(len(leaf.key), 0, -1) if leaf.key[:length] in ALIASES), 0)
+        if length:
+            leaf.key = ALIASES[leaf.key[:length]] + leaf.key[length:]
+    if written[:1] == ("traces",):
+        leaf.key = tuple(step for step in leaf.key if step != "receiverConfig")
+    if leaf.key[:2] == ("config", "overrides") and len(leaf.key) > 2:
+        leaf.key = limit(leaf.key[2:], has_tenants=written[0] == "overrides") or leaf.key
+
+
+def limit(key: Key, has_tenants: bool) -> Key | None:
+    """The common key of something in `overrides`. In early charts, the value of that name had the tenants."""
+    if key[0] in TABLE["noLimits"]:
+        return None
+    if key[0] == "overrides":
+        tenant, rest = (key[1], key[2:]) if len(key) > 1 else ("", ())
+    elif key[0] == "defaults":
+        tenant, rest = "", key[1:]
+    elif has_tenants and len(key) > 1 and key[0] not in FLAT:
+        tenant, rest = key[0], key[1:]
+    else:
+        tenant, rest = "", key
+    return ("limits", tenant, *(FLAT.get(rest[0], rest[:1]) if rest else ()), *rest[1:])

@@ -1,0 +1,135 @@
+"""The ports at which spans come in, the topics that others fill, and the Kafka of Tempo itself."""
+
+import re
+
+from migration.move import Move
+from migration.new import fits
+from migration.old import Leaf, key_of
+
+OLD = "config.distributor.receivers"
+# Their keys in Tempo's configuration, and below `traces`.
+RECEIVERS = {
+    "zipkin": "zipkin",
+    "jaeger.protocols.grpc": "jaeger.grpc",
+    "jaeger.protocols.thrift_http": "jaeger.thriftHttp",
+    "jaeger.protocols.thrift_compact": "jaeger.thriftCompact",
+    "jaeger.protocols.thrift_binary": "jaeger.thriftBinary",
+}
+OTLP = {"otlp.protocols.grpc": "4317", "otlp.protocols.http": "4318"}
+# The default of VIVACE_DISTRIBUTOR_REQUEST_BYTES_MAX.
+REQUEST_BYTES = 64 * 2**20
+SIZES = {"max_recv_msg_size_mib": 2**20, "max_request_body_size": 1}
+
+
+def convert(move: Move) -> None:
+    on = [name for name in [*OTLP, *RECEIVERS, "opencensus"] if is_on(move, f"{OLD}.{name}")]
+    for name in on:
+        key = f"{OLD}.{name}"
+        switches = [leaf for leaf in move.old.all_below(key) if is_switch(leaf, key) and not leaf.fate]
+        if name in OTLP:
+            move.unused(switches, "OTLP over gRPC and HTTP is always on")
+            otlp_port(move, key, OTLP[name])
+        elif name in RECEIVERS:
+            receiver(move, key, f"traces.{RECEIVERS[name]}", switches)
+        else:
+            move.manual([*switches], "instead: an OpenTelemetry Collector that sends OTLP")
+    options(move, [f"{OLD}.{name}" for name in on])
+    topics(move)
+    own_kafka(move)
+
+
+def is_switch(leaf: Leaf, key: str) -> bool:
+    """`enabled`, or the section itself: `zipkin: true` in early charts, and without a value in the configuration."""
+    return leaf.key[len(key_of(key)) :] in ((), ("enabled",))
+
+
+def is_on(move: Move, key: str) -> bool:
+    leaves = move.old.all_below(key)
+    if any(leaf.rank > 0 or (is_switch(leaf, key) and leaf.value is True) for leaf in leaves):
+        return True
+    move.unused(move.old.below(key), "they were switched off")
+    return False
+
+
+def receiver(move: Move, key: str, target: str, switches: list[Leaf]) -> None:
+    if target.endswith(("Compact", "Binary")) and move.new.get("multitenancyEnabled"):
+        advice = f"a UDP packet names no tenant: set {target}.enabled with traces.jaeger.udpTenant"
+        move.manual({*switches, *move.old.below(key)}, advice)
+        return
+    for switch in switches:
+        move.put(switch, f"{target}.enabled", True)
+    move.new.set(f"{target}.enabled", True)
+    if endpoint := move.old.at(f"{key}.endpoint"):
+        if port := re.search(r":(\d+)$", str(endpoint.value)):
+            move.put(endpoint, f"{target}.receiverConfig.endpoint", f"0.0.0.0:{port[1]}")
+        else:
+            move.manual([endpoint], "it names no port, so the receiver has the usual one")
+
+
+def otlp_port(move: Move, key: str, port: str) -> None:
+    for leaf in move.old.below(f"{key}.endpoint", f"{key}.port"):
+        if str(leaf.value).rsplit(":", 1)[-1] == port:
+            move.unused([leaf], "OTLP has its usual ports")
+        else:
+            move.manual([leaf], f"the port is {port} here: change it at the senders")
+
+
+def options(move: Move, keys: list[str]) -> None:
+    """Options of single receivers, which hold for all ports here."""
+
+    def named(name: str) -> list[Leaf]:
+        return move.old.below(*(f"{key}.{name}" for key in keys))
+
+    origins = [leaf for leaf in named("cors.allowed_origins") if isinstance(leaf.value, list)]
+    every = list(dict.fromkeys(str(origin) for leaf in origins for origin in leaf.value))
+    for leaf in origins:
+        move.put(leaf, "distributor.config.VIVACE_DISTRIBUTOR_CORS_ORIGINS", every)
+    move.unused(named("cors.allowed_headers") + named("cors.max_age"), "the allowed origins may send any header")
+
+    sizes = {leaf: leaf.value * unit for name, unit in SIZES.items() for leaf in named(name) if type(leaf.value) is int}
+    for leaf, size in sizes.items():
+        if size > REQUEST_BYTES:
+            move.put(leaf, "distributor.config.VIVACE_DISTRIBUTOR_REQUEST_BYTES_MAX", max(sizes.values()))
+        else:
+            move.unused([leaf], "requests may have 64 MiB (VIVACE_DISTRIBUTOR_REQUEST_BYTES_MAX)")
+    move.unused(named("include_metadata"), "the header of the tenant is always read")
+    move.unused(named("keepalive"), "connections are kept alive, and renewed every five minutes")
+    move.manual(named("parse_string_tags"), "the tags of Zipkin stay strings")
+    if protections := named("tls") + named("auth"):
+        move.manual(protections, "instead: `tls` and `access`, for all ports (docs/security.md)")
+        move.before.append("Set `tls` or `access`. Tempo's receivers were protected; with these values, no port is.")
+
+
+def topics(move: Move) -> None:
+    """The receiver for topics that others fill."""
+    key = f"{OLD}.kafka"
+    leaves = [leaf for leaf in move.old.all_below(key) if not leaf.fate and (leaf.rank > 0 or not leaf.is_empty)]
+    if not leaves:
+        return
+    encoding = move.old.value(f"{key}.traces.encoding") or move.old.value(f"{key}.encoding", "")
+    names = [move.old.value(f"{key}.{name}") for name in ("traces.topics", "traces.topic", "topic")]
+    if not fits(("traces", "kafka", "encoding"), encoding):
+        move.manual(leaves, "records in this encoding cannot be read (docs/kafka.md)")
+        return
+    if "'^" in str(names):
+        move.manual(leaves, "patterns are not matched: name each topic in traces.kafka.traces.topics")
+        return
+    for name in ("brokers", "topic", "encoding", "traces.topic", "traces.topics", "traces.encoding"):
+        if leaf := move.old.at(f"{key}.{name}"):
+            value = [move.expanded(str(item)) for item in leaf.value] if isinstance(leaf.value, list) else leaf.value
+            move.setting(leaf, f"traces.kafka.{name}", value)
+    if not any(names):
+        move.new.set("traces.kafka.topic", "otlp_spans")
+    move.replaced([leaf for leaf in leaves if leaf.key == key_of(key)], "traces.kafka.topic")
+    move.replaced([move.old.at(f"{key}.group_id")], "the group vivace-distributor: in one group, each would get a part")
+    move.notes.append("The new group begins at the oldest record of traces.kafka. These spans need no second exporter.")
+
+
+def own_kafka(move: Move) -> None:
+    """If Tempo has a Kafka, Vivace can use it, too, with its own topics and groups."""
+    key = "config.ingest.kafka"
+    move.setting(move.old.at(f"{key}.address"), "kafka.brokers")
+    if move.setting(move.old.at(f"{key}.sasl_username"), "kafka.sasl.username"):
+        move.new.set("kafka.securityProtocol", "sasl_plaintext")
+        move.before.append("Let Tempo's user of Kafka use the topics vivace.* (docs/formats/topics.md).")
+    move.secret(move.old.at(f"{key}.sasl_password"), "VIVACE_KAFKA_SASL_PASSWORD")

@@ -1,0 +1,69 @@
+"""Tenants and their limits, which keep the keys of Tempo's overrides."""
+
+from migration.files import Key
+from migration.move import VARIABLE, Move, duration, is_zero
+from migration.old import TABLE, Leaf, key_of
+
+LIMITS = {key_of(key): why for key, why in TABLE["limits"].items()}
+PROCESSORS = ("metrics_generator", "processors")
+# Settings of processes that are defaults of tenants here. Those of the overrides come first.
+DEFAULTS = {
+    "config.distributor.max_attribute_bytes": "ingestion.max_attribute_bytes",
+    "config.distributor.max_span_attr_byte": "ingestion.max_attribute_bytes",
+    "config.distributor.usage.cost_attribution.max_cardinality": "cost_attribution.max_cardinality",
+    "config.metrics_generator.registry.collection_interval": "metrics_generator.collection_interval",
+    "config.metrics_generator.processor": "metrics_generator.processor",
+}
+
+
+def convert(move: Move) -> None:
+    for leaf in move.old.all_below("limits"):
+        # An empty list of processors says that there are none.
+        if not leaf.fate and (not leaf.is_empty or (leaf.key[2:], leaf.value) == (PROCESSORS, [])):
+            limit(move, leaf, leaf.key[1], leaf.key[2:])
+    for old, new in DEFAULTS.items():
+        for leaf in move.old.below(old):
+            limit(move, leaf, "", key_of(new) + leaf.key[len(key_of(old)) :])
+    if move.new.get("per_tenant_overrides") and move.new.get("overrides.defaults"):
+        move.notes.append("What a tenant's entry leaves out comes from overrides.defaults. In Tempo it is zero.")
+    several(move)
+
+
+def limit(move: Move, leaf: Leaf, tenant: str, key: Key) -> None:
+    known = next((key[:length] for length in range(len(key), 0, -1) if key[:length] in LIMITS), None)
+    scope = ("per_tenant_overrides", tenant) if tenant else ("overrides", "defaults")
+    by = "per_tenant_overrides" if tenant else "overrides.defaults"
+    why = LIMITS.get(known)
+    if known is None or (why is None and key != known and known[-1] not in TABLE["limitMaps"]):
+        move.manual([leaf], "not known: docs/tenants.md has all limits")
+    elif isinstance(why, dict):
+        move.manual([leaf], why["instead"])
+    elif why:
+        move.unused([leaf], why)
+    elif VARIABLE.search(str(leaf.value)):
+        move.manual([leaf], f"limits cannot have variables: write the value into {by}")
+    elif key == ("compaction", "block_retention") and is_zero(leaf.value):
+        move.unused([leaf], "0 means the default retention in Tempo, but for ever here")
+    elif key == PROCESSORS and isinstance(leaf.value, list) and "local-blocks" in leaf.value:
+        move.new.set(scope + key, [])
+        for item in move.old.split(leaf):
+            if item.value == "local-blocks":
+                move.unused([item], "TraceQL metrics need no processor")
+            else:
+                move.put(item, (*scope, *key, item.key[-1]), why=by)
+    else:
+        is_duration = known[-1].endswith(("duration", "interval", "retention", "wait"))
+        move.put(leaf, scope + key, duration(leaf.value) if is_duration else leaf.value, why=by)
+
+
+def several(move: Move) -> None:
+    """Tempo trusts the header that names the tenant, and lets it name several."""
+    move.put(move.old.at("config.multitenancy_enabled"), "multitenancyEnabled")
+    together = move.old.at("config.query_frontend.multi_tenant_queries_enabled")
+    if move.new.get("multitenancyEnabled") is not True:
+        move.unused([together], "there is one tenant")
+        return
+    move.put(together, "queries.multiTenant")
+    move.new.set("queries.multiTenant", True)
+    trust = "As in Tempo, whoever reaches a port may name any tenant. docs/security.md has access control."
+    move.new.set("access.tenantHeaderTrusted", True, trust)

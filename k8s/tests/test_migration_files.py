@@ -1,0 +1,126 @@
+"""migrate.py gives the same values for a file in any form in which people have it, and names what it cannot read."""
+
+import json
+import subprocess
+import sys
+import textwrap
+from pathlib import Path
+
+import pytest
+import yaml
+
+from chart import ROOT
+from migration import files
+from migration.convert import convert
+
+TEXT = (ROOT / "k8s/tests/old-values-1.yaml").read_text()
+VALUES = yaml.safe_load(TEXT)
+NEW = convert(files.plain(VALUES, [10_000])).new.values
+FIRST = {key: VALUES[key] for key in list(VALUES)[:9]} | {"ingester": {"replicas": 9}}
+SECOND = {key: VALUES[key] for key in list(VALUES)[9:]}
+NESTED = textwrap.indent(TEXT, "    ")
+FORMS = {
+    "Windows": b"\xef\xbb\xbf" + TEXT.replace("\n", "\r\n").encode(),
+    "PowerShell": TEXT.encode("utf-16"),
+    "Latin-1": f"# für alle\n{TEXT}".encode("latin-1"),
+    "helm get values": "USER-SUPPLIED VALUES:\n" + yaml.safe_dump(VALUES).replace(": 20000000\n", ": 2e+07\n"),
+    "JSON": json.dumps(VALUES, indent="\t"),
+    "documents": "---\n# nothing\n---\n" + yaml.safe_dump_all([FIRST, SECOND]) + "---\n",
+    "parent chart": f"loki:\n  ingester: {{replicas: 1}}\ntempo-distributed:\n{NESTED}",
+    "alias": yaml.safe_dump({"global": VALUES["global"], "tempo": {**VALUES, "global": None}}),
+    "Flux": f"apiVersion: v1\nkind: Namespace\n---\napiVersion: v2\nkind: HelmRelease\nspec:\n  values:\n{NESTED}",
+    "Argo CD": f"apiVersion: v1\nkind: Application\nspec:\n source:\n  helm:\n   values: |\n{NESTED}",
+}
+
+
+def run(*arguments: str | Path, given: str = "") -> subprocess.CompletedProcess[str]:
+    command = [sys.executable, ROOT / "k8s/migrate.py", *arguments]
+    return subprocess.run(command, input=given, capture_output=True, text=True)
+
+
+def saved(folder: Path, content: str | bytes, name: str = "values.yaml") -> str:
+    (folder / name).write_bytes(content if isinstance(content, bytes) else content.encode())
+    return str(folder / name)
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_each_form_gives_the_same_values(form: str, tmp_path: Path) -> None:
+    assert convert(files.read([saved(tmp_path, FORMS[form])])[0]).new.values == NEW
+
+
+def test_later_files_count_more(tmp_path: Path) -> None:
+    first, second = saved(tmp_path, yaml.safe_dump(FIRST), "a"), saved(tmp_path, yaml.safe_dump(SECOND), "b")
+    for done in (run(first, second), run("-f", first, "-f", second), run(first, "-", given=yaml.safe_dump(SECOND))):
+        assert yaml.safe_load(done.stdout) == NEW, done.stderr
+
+
+def test_a_repeated_key_is_named(tmp_path: Path) -> None:
+    values, notes = files.read([saved(tmp_path, "a: &a {b: 1}\ningester: {replicas: 5}\ningester: {<<: *a, b: 2}")])
+    assert values["ingester"] == {"b": 2}
+    assert len(notes) == 1 and "line 3: `ingester` is there twice" in notes[0]
+
+
+def test_a_section_that_is_not_found_is_asked_for() -> None:
+    parent = "loki: {ingester: {replicas: 1}}\ntracing: {ingester: {replicas: 5}}"
+    assert run("-", given=parent).stderr.endswith("--key loki or --key tracing\n")
+    assert yaml.safe_load(run("-", "--key", "tracing", given=parent).stdout)["ingester"] == {"replicas": 5}
+
+
+def test_files_of_tempo_that_are_not_in_the_values(tmp_path: Path) -> None:
+    assert "--set-file config=tempo.yaml" in run("-", given="useExternalConfig: true").stderr
+    config = saved(tmp_path, "compactor: {compaction: {block_retention: 99h}}", "tempo.yaml")
+    limits = saved(tmp_path, "overrides: {7: {block_retention: 5h}}", "overrides.yaml")
+    done = run("-", "--set-file", f"config={config}", f"--set-file=overrides={limits}", given="useExternalConfig: true")
+    new = yaml.safe_load(done.stdout)
+    assert new["retention"] == "99h" and new["per_tenant_overrides"] == {"7": {"compaction": {"block_retention": "5h"}}}
+    assert "--set-file" not in done.stderr
+
+
+def test_a_configuration_with_templates() -> None:
+    config = """
+    multitenancy_enabled: {{ .Values.multitenancyEnabled }}
+    {{- /* Ours. */}}
+    compactor:
+      compaction:
+        block_retention: {{ .Values.days }}
+        compaction_cycle: {{ .Values.compactor.config.compaction.compaction_cycle }}
+    distributor:
+      receivers:
+        {{- if and .Values.jaeger (not (eq .Values.mode "small")) }}
+        jaeger: {protocols: {grpc: }}
+        {{- else }}
+        zipkin:
+        {{- end }}
+    storage:
+      {{- toYaml .Values.storage | nindent 2 }}
+    http_api_prefix: /{{ include "tempo.fullname" . }}
+    {{- if semverCompare ">1" .Chart.Version }}
+    shutdown_delay: 5s
+    {{- end }}
+    """
+    move = convert({"config": textwrap.dedent(config), "days": "72h", "mode": "small", "jaeger": True, "traces": None})
+    assert move.new.get("retention") == "72h" and move.new.get("traces") == {"zipkin": {"enabled": True}}
+    assert "has a template" in next(leaf.why for leaf in move.old.leaves() if leaf.name() == "config.http_api_prefix")
+    assert "depend on templates, and were not read: 19." in move.notes[0]
+
+
+@pytest.mark.parametrize(
+    "content, problem",
+    [
+        ("", "standard input is empty"),
+        ("- a", "has no values"),
+        ("a: b\n\tpassword: hush", "cannot be read: line 2"),
+        ("a: &a [*a]", "a value contains itself"),
+        ("a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 9}]\n" for n in range(9)), "more than 1000000"),
+        ("overrides: 'a: [hush'", "the text in `overrides` cannot be read"),
+    ],
+    ids=["empty", "list", "tab", "circle", "aliases", "text"],
+)
+def test_what_cannot_be_read_is_named(content: str, problem: str) -> None:
+    done = run("-", given=content)
+    assert (done.returncode, done.stdout) == (1, "")
+    assert problem in done.stderr and "Traceback" not in done.stderr and "hush" not in done.stderr
+
+
+def test_a_missing_file_is_named(tmp_path: Path) -> None:
+    assert run(tmp_path / "none").stderr == f"{tmp_path}/none cannot be read: No such file or directory\n"
