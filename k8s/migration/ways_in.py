@@ -32,6 +32,8 @@ def convert(move: Move) -> None:
         move.unused(move.old.below(*((component, "service", name) for name in idle)), f"the Service is a {kind}")
         move.manual(move.old.below(*((component, "service", name) for name in names)), HELD)
     users(move)
+    if move.old.value("gateway.enabled"):
+        move.notes.append("The gateway takes OTLP at /v1/traces, but not at /otlp/v1/traces.")
     if any("tls" in str(leaf.key[2:3]) for leaf in move.old.below("config.server")):
         monitor = move.old.below("metaMonitoring.serviceMonitor.scheme", "metaMonitoring.serviceMonitor.tlsConfig")
         move.unused(monitor, "monitors follow `tls`")
