@@ -22,7 +22,7 @@ NESTED = textwrap.indent(TEXT, "    ")
 FORMS = {
     "Windows": b"\xef\xbb\xbf" + TEXT.replace("\n", "\r\n").encode(),
     "PowerShell": TEXT.encode("utf-16"),
-    "Latin-1": f"# für alle\n{TEXT}".encode("latin-1"),
+    "Latin-1": f"# Zürich\n{TEXT}".encode("latin-1"),
     "helm get values": "USER-SUPPLIED VALUES:\n" + yaml.safe_dump(VALUES).replace(": 20000000\n", ": 2e+07\n"),
     "JSON": json.dumps(VALUES, indent="\t"),
     "documents": "---\n# nothing\n---\n" + yaml.safe_dump_all([FIRST, SECOND]) + "---\n",
