@@ -73,7 +73,6 @@ refused:
 ignored:
   "*.persistence": there are no volumes
   "*.persistentVolumeClaimRetentionPolicy": there are no volumes
-  "*.ports": pods have fixed ports
   "*.statefulStrategy": there are no volumes
   "*.serviceDiscovery": every stage always has a headless Service
   backendWorker: the compactor does its work
