@@ -9,7 +9,7 @@ const LAYERS: [&[&str]; 10] = [
     &["vivace-memory", "vivace-otlp"],
     &["vivace-storage"],
     &["vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
-    &["vivace-build", "vivace-access"],
+    &["vivace-build", "vivace-access", "vivace-human"],
     &[
         "vivace-distributor",
         "vivace-ingester",
