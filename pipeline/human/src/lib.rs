@@ -1,0 +1,23 @@
+//! What people type and read, the same in the terminal, in all APIs and for agents.
+//! Owns: the spellings of times, durations and ids; searches without TraceQL; which spans of a trace matter.
+//! Does not own: the clock and the time zone, which are arguments; how anything is laid out.
+//!
+//! The web page has twins of the readers of times and ids. `cases.json` tests both.
+
+mod duration;
+pub mod folding;
+mod id;
+mod simple_search;
+mod time;
+
+pub use self::duration::{read_duration, read_seconds_or_duration};
+pub use self::id::{PastedError, PastedTrace, PrefixError, read_span_id};
+pub use self::simple_search::{SimpleSearch, SimpleSearchError};
+pub use self::time::{TimeError, read_time, time_of_number};
+
+/// A section of `cases.json`.
+#[cfg(test)]
+fn cases(section: &str) -> serde_json::Value {
+    let mut all: serde_json::Value = serde_json::from_str(include_str!("../cases.json")).unwrap();
+    all[section].take()
+}

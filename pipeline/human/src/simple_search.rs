@@ -1,0 +1,134 @@
+//! Searches without TraceQL: by service, operation, duration and errors.
+//! Guarantee: names stay text, whatever characters they have.
+
+use std::mem;
+use std::time::Duration;
+
+use vivace_traceql::ast::{BinaryOp, Body, FieldExpr, Literal, MetricsExpr, Query, SpansetExpr, Stage};
+use vivace_traceql::parse;
+
+/// Conditions that one span has to meet.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SimpleSearch {
+    /// The whole name of its service.
+    pub service: Option<String>,
+    /// Its whole name.
+    pub operation: Option<String>,
+    /// It took longer than this.
+    pub slower_than: Option<Duration>,
+    /// It failed.
+    pub errors: bool,
+}
+
+/// Why the conditions do not go with a query.
+#[derive(Debug, thiserror::Error)]
+pub enum SimpleSearchError {
+    /// The query is wrong by itself.
+    #[error("{0}")]
+    Query(String),
+    /// It has no single place for them.
+    #[error("the query does not begin with a single filter, so write the conditions into it: {0}")]
+    NoFilter(String),
+}
+
+impl SimpleSearch {
+    /// Whether there is no condition.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The query, with the conditions added to the filter that it begins with. Without conditions it stays as it is.
+    ///
+    /// # Errors
+    /// If the query is wrong, or begins with something else.
+    pub fn narrow(&self, query: &str) -> Result<String, SimpleSearchError> {
+        if self.is_empty() {
+            return Ok(query.to_owned());
+        }
+        let parsed = |text: &str| parse(text).map_err(|error| SimpleSearchError::Query(error.to_string()));
+        let conditions = self.conditions();
+        let (mut query, mut own) = (parsed(query)?, parsed(&format!("{{ {conditions} }}"))?);
+        let (Some(filter), Some(own)) = (first_filter(&mut query), first_filter(&mut own)) else {
+            return Err(SimpleSearchError::NoFilter(conditions));
+        };
+        let all = FieldExpr::Literal(Literal::Bool(true));
+        *filter = match mem::replace(filter, all.clone()) {
+            given if given == all => own.clone(),
+            given => FieldExpr::Binary { op: BinaryOp::And, left: own.clone().into(), right: given.into() },
+        };
+        Ok(query.to_string())
+    }
+
+    fn conditions(&self) -> String {
+        let text = |text: &str| FieldExpr::Literal(Literal::Text(text.into()));
+        let nanos = |duration: Duration| i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX);
+        let conditions = [
+            self.service.as_deref().map(|name| format!("resource.service.name = {}", text(name))),
+            self.operation.as_deref().map(|name| format!("name = {}", text(name))),
+            self.slower_than.map(|least| format!("duration > {}", Literal::Duration(nanos(least)))),
+            self.errors.then(|| "status = error".to_owned()),
+        ];
+        conditions.into_iter().flatten().collect::<Vec<_>>().join(" && ")
+    }
+}
+
+fn first_filter(query: &mut Query) -> Option<&mut FieldExpr> {
+    let spans = match &mut query.body {
+        Body::Spans(spans) => spans,
+        Body::Metrics(series) => {
+            let mut series = series;
+            loop {
+                match series {
+                    MetricsExpr::Pipeline { spans, .. } => break spans,
+                    MetricsExpr::Stage { input, .. } => series = input,
+                    MetricsExpr::Number(_) | MetricsExpr::Binary { .. } => return None,
+                }
+            }
+        }
+    };
+    match spans.stages.first_mut()? {
+        Stage::Spansets(SpansetExpr::Filter(filter)) => Some(filter),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_conditions_are_of_one_span() {
+        let search = SimpleSearch {
+            service: Some("checkout".into()),
+            operation: Some("POST /pay".into()),
+            slower_than: Some(Duration::from_millis(500)),
+            errors: true,
+        };
+        assert_eq!(
+            search.narrow("{}").unwrap(),
+            r#"{ resource.service.name = "checkout" && name = "POST /pay" && duration > 500ms && status = error }"#
+        );
+    }
+
+    #[test]
+    fn names_stay_text() {
+        let name = "a\" } || { \\ \n\x1b[2J`";
+        let query = SimpleSearch { operation: Some(name.into()), ..SimpleSearch::default() }.narrow("{}");
+        let mut query = parse(&query.unwrap()).unwrap();
+        let Some(FieldExpr::Binary { op: BinaryOp::Equal, right, .. }) = first_filter(&mut query) else {
+            panic!("one comparison");
+        };
+        assert_eq!(**right, FieldExpr::Literal(Literal::Text(name.into())));
+    }
+
+    #[test]
+    fn a_query_is_narrowed_at_its_first_filter() {
+        let narrowed = |query| SimpleSearch { errors: true, ..SimpleSearch::default() }.narrow(query);
+        assert_eq!(narrowed("{ .a = 1 || .b = 2 }").unwrap(), "{ status = error && (.a = 1 || .b = 2) }");
+        assert_eq!(narrowed("{} | rate() | topk(3)").unwrap(), "{ status = error } | rate() | topk(3)");
+        assert!(narrowed("{} >> {}").unwrap_err().to_string().ends_with("into it: status = error"));
+        assert!(matches!(narrowed("{"), Err(SimpleSearchError::Query(_))));
+        assert_eq!(SimpleSearch::default().narrow("{}>>{}").unwrap(), "{}>>{}");
+    }
+}
