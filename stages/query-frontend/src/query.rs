@@ -50,7 +50,7 @@ pub(crate) use trace_by_id::{TraceByIdResult, TraceFinder};
 pub(crate) use trace_events::TraceEvents;
 pub(crate) use trace_filter::{Hierarchy, TraceFilter};
 pub(crate) use trace_job_planner::TraceQuery;
-pub(crate) use trace_outline::Outline;
+pub(crate) use trace_outline::{Labels, Outline};
 
 use job_planner::PlannedJob;
 use result_cache::BlockJob;

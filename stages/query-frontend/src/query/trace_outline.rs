@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use vivace_block::{OutlineFlags, service_of};
+use vivace_human::folding::Labelled;
 use vivace_model::span_tree::{Section, SpanTree, TreeSpan};
 use vivace_proto::internal::OutlineColumns;
 use vivace_proto::otlp::trace::span::SpanKind;
@@ -42,6 +43,16 @@ pub(crate) struct Labels {
     pub(crate) service: u32,
     pub(crate) name: u32,
     flags: u8,
+}
+
+impl Labelled for Labels {
+    fn label(&self) -> (u32, u32) {
+        (self.service, self.name)
+    }
+
+    fn failed(&self) -> bool {
+        self.flags & OutlineFlags::ERROR != 0
+    }
 }
 
 impl Outline {

@@ -7,8 +7,9 @@ use anyhow::{Context, Result};
 use vivace_model::{Partition, UnixNanos};
 use vivace_operate::{BlockFilter, duckdb, files, live_blocks};
 
-use super::{ago, bucket, bytes, print, shown, tenant, time};
+use super::{ago, bucket, bytes, print, shown, tenant};
 use crate::settings::Settings;
+use crate::typed;
 
 /// Arguments of the list.
 #[derive(clap::Args, Clone, Debug)]
@@ -20,14 +21,14 @@ pub(crate) struct Arguments {
     #[arg(long)]
     partition: Option<u32>,
     /// Only blocks that may have spans of this last period, such as `2h`.
-    #[arg(long, value_parser = humantime::parse_duration, conflicts_with_all = ["start", "end"])]
+    #[arg(long, value_parser = typed::period, conflicts_with_all = ["start", "end"])]
     since: Option<Duration>,
-    /// Start of the period: seconds since the epoch, or RFC 3339.
-    #[arg(long)]
-    start: Option<String>,
+    /// Start of the period, such as `now-1h`, `yesterday 14:05` or a Unix time.
+    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    start: Option<UnixNanos>,
     /// End of the period.
-    #[arg(long)]
-    end: Option<String>,
+    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    end: Option<UnixNanos>,
     /// Print the ledger's metadata of the blocks, as JSON.
     #[arg(long, conflicts_with_all = ["files", "duckdb"])]
     json: bool,
@@ -40,11 +41,7 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()> {
-    let start = match (&arguments.since, &arguments.start) {
-        (Some(since), _) => Some(ago(*since)),
-        (None, start) => start.as_deref().map(time).transpose()?,
-    };
-    let end = arguments.end.as_deref().map(time).transpose()?;
+    let (start, end) = (arguments.since.map(ago).or(arguments.start), arguments.end);
     let range = (start.is_some() || end.is_some())
         .then(|| start.unwrap_or(UnixNanos(0))..end.unwrap_or(UnixNanos(u64::MAX)));
     let filter = BlockFilter { tenant: tenant(arguments.tenant.as_ref())?, range };

@@ -14,6 +14,7 @@ use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
+use vivace_human::time_of_number;
 use vivace_memory::Part;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::PartStream;
@@ -70,7 +71,7 @@ impl StreamingApi {
     /// The time range of a metrics query; the last hour if none is given.
     fn time(&self, start: u64, end: u64) -> Range<UnixNanos> {
         if (start, end) != (0, 0) {
-            return UnixNanos(start)..UnixNanos(end);
+            return time_of_number(start)..time_of_number(end);
         }
         let now = self.0.now();
         UnixNanos(now.0.saturating_sub(UnixNanos::from_secs(DEFAULT_LOOKBACK_SECONDS).0))..now

@@ -10,7 +10,6 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use vivace_block::Excerpt;
-use vivace_model::SpanId;
 
 use self::outline_format::OutlineAnswer;
 use super::joined;
@@ -18,7 +17,7 @@ use super::trace_handlers::v2_response;
 use crate::QueryError;
 use crate::api::common::Api;
 use crate::api::common::json::{self, Object};
-use crate::api::common::lookup::{Lookup, description_headers, parse_id};
+use crate::api::common::lookup::{Lookup, description_headers, span_id};
 use crate::api::common::otlp_json::key_value;
 use crate::api::common::params::Params;
 use crate::api::common::serving::{OUTLINE, Route};
@@ -76,12 +75,12 @@ async fn outline(
 
 async fn span(
     State(api): State<Arc<Api>>,
-    Path((id, span_id)): Path<(String, String)>,
+    Path((id, span)): Path<(String, String)>,
     visible: Visible,
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, QueryError> {
-    let (lookup, span_id) = (uncropped(&api, &id, &uri, &headers)?, parse_id::<SpanId>(&span_id)?);
+    let (lookup, span_id) = (uncropped(&api, &id, &uri, &headers)?, span_id(&span)?);
     let found = lookup.find(&api, &visible, Excerpt::Span(span_id)).await?;
     if found.spans == 0 {
         return absent(&api, found, format!("there is no span {span_id} in trace {}", lookup.trace_id));

@@ -42,6 +42,10 @@ const SEARCH_PARAMETERS: &[&str] = &[
     "tags",
     "minDuration",
     "maxDuration",
+    "service",
+    "operation",
+    "slowerThan",
+    "errors",
     "order",
     "limit",
     "start",
@@ -66,7 +70,7 @@ pub(super) async fn traces(
     let tenants = api.tenancy.tenants(&headers)?;
     let params = Params::of(&uri)?;
     let request = TracesRequest {
-        query: search_query(&params)?,
+        query: params.narrowed(search_query(&params)?).await?,
         order: trace_order(params.get("order").unwrap_or_default())?,
         limit: params.number("limit")?.unwrap_or(LIMIT_DEFAULT),
         spans_max: params.number("spss")?.unwrap_or(0),

@@ -12,10 +12,9 @@ use vivace_model::{TraceId, WorkBudget};
 use vivace_proto::tempopb::{PartialStatus, Trace, TraceByIdMetrics, TraceByIdResponse};
 
 use super::accept::Format;
-use super::not_found;
 use crate::QueryError;
 use crate::api::common::Api;
-use crate::api::common::lookup::{Lookup, description_headers};
+use crate::api::common::lookup::{Lookup, TRACE_NOT_FOUND, description_headers};
 use crate::api::common::params::Params;
 use crate::api::common::streamed_body::{SPANS_INLINE_MAX, written};
 use crate::api::common::visible::Visible;
@@ -45,7 +44,7 @@ pub(super) async fn v1(
     }
     let description_headers = description_headers(&api, &found);
     let mut response = if found.spans == 0 {
-        not_found()
+        (StatusCode::NOT_FOUND, TRACE_NOT_FOUND).into_response()
     } else {
         let (format, spans, permit) = (Format::of(&headers), found.spans, found.permit);
         let trace = Trace { resource_spans: found.trace.resource_spans };
@@ -92,7 +91,7 @@ pub(super) async fn v2_response(
         trace: Some(Trace { resource_spans: found.trace.resource_spans }),
         metrics: Some(TraceByIdMetrics { inspected_bytes: found.totals.bytes_inspected }),
         status: status.into(),
-        message: message.unwrap_or_default(),
+        message: message.unwrap_or_else(|| if found.spans == 0 { TRACE_NOT_FOUND } else { "" }.to_owned()),
     };
     let mut response = match Format::of(headers) {
         Format::Protobuf => protobuf(answer, found.spans, found.permit).await?,
