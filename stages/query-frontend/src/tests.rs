@@ -29,3 +29,4 @@ mod streaming;
 mod summaries;
 mod tag_lookups;
 mod tag_searches;
+mod typed;

@@ -15,7 +15,6 @@ mod data;
 mod measure;
 mod playbooks;
 mod protocol;
-mod times;
 mod tool;
 mod tools;
 

@@ -86,9 +86,10 @@ async fn a_trace_that_is_not_there() {
     let fixture = Fixture::new(Options::default()).await;
     for id in ["abc", TRACE_HEX, "0"] {
         let first = fixture.get(&format!("/api/traces/{id}"), &[]).await;
-        assert_eq!((first.status.as_u16(), first.body.len()), (404, 0), "{id}");
+        assert_eq!(first.status, 404, "{id}");
         let second = fixture.get(&format!("/api/v2/traces/{id}"), &[]).await;
-        assert_eq!((second.status.as_u16(), second.text().as_str()), (200, r#"{"trace":{},"metrics":{}}"#));
+        let empty = format!(r#"{{"trace":{{}},"metrics":{{}},"message":"{}"}}"#, first.text());
+        assert_eq!((second.status.as_u16(), second.text()), (200, empty));
         let headers = [("accept", "application/protobuf")];
         let second = fixture.get(&format!("/api/v2/traces/{id}"), &headers).await;
         assert!(second.body.starts_with(&[0x0a, 0]), "the field is there, empty: {:?}", second.body);

@@ -207,7 +207,7 @@ async fn no_message_is_larger_than_1_mib() {
     check(api.search_tag_values(values()).await, |message| message.tag_values.len()).await;
     check(api.search_tag_values_v2(values()).await, |message| message.tag_values.len()).await;
     let query = "{} | rate() by(span.url)".to_owned();
-    let range = QueryRangeRequest { query, start: 1_000_000_000, end: 9_000_000_000, ..Default::default() };
+    let range = QueryRangeRequest { query, start: 1, end: 9, ..Default::default() };
     check(api.metrics_query_range(Request::new(range)).await, |message| message.series.len()).await;
     let mut request = search("{} | select(span.blob)");
     request.get_mut().spans_per_span_set = 100;
@@ -222,7 +222,7 @@ async fn the_last_message_of_an_instant_query_takes_4_mib() {
     let querier = Scripted::new(|job| Ok(too_much(job)));
     let fixture = querier.fixture(config()).await;
     let query = "{} | rate() by(span.url)".to_owned();
-    let instant = QueryInstantRequest { query, start: 1_000_000_000, end: 9_000_000_000 };
+    let instant = QueryInstantRequest { query, start: 1, end: 9 };
     let stream = api(&fixture).metrics_query_instant(Request::new(instant)).await.unwrap().into_inner();
     let messages: Vec<_> = stream.try_collect().await.unwrap();
     assert!(messages.iter().all(|message| message.encoded_len() <= 4 << 20));
@@ -249,8 +249,8 @@ async fn tags_and_series_are_told_too() {
     const S: u64 = 1_000_000_000;
     let range = QueryRangeRequest {
         query: "{} | rate()".into(),
-        start: 1_000 * S,
-        end: 2_800 * S,
+        start: 1_000,
+        end: 2_800,
         ..QueryRangeRequest::default()
     };
     let range = api.metrics_query_range(Request::new(range)).await.unwrap().into_inner();
@@ -260,7 +260,7 @@ async fn tags_and_series_are_told_too() {
         panic!()
     };
     assert_eq!(kind.step, 5 * S, "the default step");
-    let instant = QueryInstantRequest { query: "{} | rate()".into(), start: S, end: 2 * S };
+    let instant = QueryInstantRequest { query: "{} | rate()".into(), start: 1, end: 2 };
     let instant = api.metrics_query_instant(Request::new(instant)).await.unwrap().into_inner();
     assert!(instant.try_collect::<Vec<_>>().await.unwrap()[0].metrics.is_some());
 }

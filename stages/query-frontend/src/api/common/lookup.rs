@@ -1,11 +1,11 @@
 //! Looks up one trace as its caller may see it, and says in headers how complete it is.
 
 use std::ops::Range;
-use std::str::FromStr;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use vivace_block::Excerpt;
-use vivace_model::{IdError, TenantId, TraceId, UnixNanos};
+use vivace_human::{PastedTrace, read_span_id};
+use vivace_model::{SpanId, TenantId, TraceId, UnixNanos};
 
 use super::params::Params;
 use super::visible::Visible;
@@ -22,6 +22,10 @@ const BYTES_READ: HeaderName = HeaderName::from_static("x-vivace-bytes-read");
 /// A longer header is left out: proxies and clients refuse it.
 const HEADER_BYTES_MAX: usize = 4 << 10;
 
+/// What an answer without a trace says. Grafana knows such a text by its first words.
+pub(crate) const TRACE_NOT_FOUND: &str = "trace not found: check that the id has all its digits, and the tenant. \
+    The trace may also not have been sampled, still be on its way, or have expired";
+
 /// The trace that a request names.
 pub(crate) struct Lookup {
     pub(crate) tenants: Vec<TenantId>,
@@ -32,9 +36,9 @@ pub(crate) struct Lookup {
 
 impl Lookup {
     pub(crate) fn of(api: &Api, id: &str, uri: &Uri, headers: &HeaderMap) -> Result<Self, QueryError> {
-        let (tenants, trace_id) = (api.tenancy.tenants(headers)?, parse_id(id)?);
+        let (tenants, trace_id) = (api.tenancy.tenants(headers)?, pasted_trace(id)?.id());
         let params = Params::of(uri)?;
-        let (range, crop) = (params.range()?, params.flag("crop")?);
+        let (range, crop) = (params.range(api.now())?, params.flag("crop")?);
         if crop && range.is_none() {
             return Err(QueryError::Invalid("crop needs start and end".into()));
         }
@@ -82,8 +86,12 @@ impl Lookup {
     }
 }
 
-pub(crate) fn parse_id<I: FromStr<Err = IdError>>(text: &str) -> Result<I, QueryError> {
-    text.parse().map_err(|error: IdError| QueryError::Invalid(error.to_string()))
+pub(crate) fn pasted_trace(text: &str) -> Result<PastedTrace, QueryError> {
+    PastedTrace::read(text).map_err(|error| QueryError::Invalid(error.to_string()))
+}
+
+pub(crate) fn span_id(text: &str) -> Result<SpanId, QueryError> {
+    read_span_id(text).map_err(|error| QueryError::Invalid(error.to_string()))
 }
 
 /// Response headers with the metrics and the completeness of an answer.

@@ -5,10 +5,13 @@ use std::time::Duration;
 
 use axum::extract::Query;
 use axum::http::Uri;
+use jiff::tz::TimeZone;
+use vivace_human::{SimpleSearch, read_duration, read_seconds_or_duration, read_time};
 use vivace_model::UnixNanos;
+use vivace_traceql::compile_bytes;
 
 use crate::QueryError;
-use crate::api::common::duration::parse_duration;
+use crate::compute::compute_over;
 
 /// Time range of a metrics query without one.
 const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3600);
@@ -45,9 +48,9 @@ impl Params {
     }
 
     /// `start` and `end`: both or none. Some clients send zeros for none.
-    pub(crate) fn range(&self) -> Result<Option<Range<UnixNanos>>, QueryError> {
+    pub(crate) fn range(&self, now: UnixNanos) -> Result<Option<Range<UnixNanos>>, QueryError> {
         let invalid = |text: &str| Err(QueryError::Invalid(text.into()));
-        match (self.time("start")?, self.time("end")?) {
+        match (self.time("start", now)?, self.time("end", now)?) {
             (None, None) | (Some(UnixNanos(0)), Some(UnixNanos(0))) => Ok(None),
             (Some(_), None) | (None, Some(_)) => invalid("start and end must be given together"),
             (Some(start), Some(end)) if start >= end => invalid("start must be before end"),
@@ -57,7 +60,11 @@ impl Params {
 
     /// `start` and `end`, or `since` before now; none if none of them is given.
     pub(crate) fn range_or_since(&self, now: UnixNanos) -> Result<Option<Range<UnixNanos>>, QueryError> {
-        match (self.range()?, self.duration("since")?) {
+        // `start=now-1h` needs no end. A number does, as in Tempo.
+        if self.get("end").is_none() && self.get("start").is_some_and(|start| start.parse::<f64>().is_err()) {
+            return self.range_or_last_hour(now).map(Some);
+        }
+        match (self.range(now)?, self.since()?) {
             (Some(range), _) => Ok(Some(range)),
             (None, Some(since)) => Ok(Some(now.before(since)..now)),
             (None, None) => Ok(None),
@@ -67,9 +74,9 @@ impl Params {
     /// `start` and `end`. Defaults: `end` is now, `start` is `since` before `end`, `since` is an hour.
     pub(crate) fn range_or_last_hour(&self, now: UnixNanos) -> Result<Range<UnixNanos>, QueryError> {
         let given = |time: &UnixNanos| time.0 > 0;
-        let end = self.time("end")?.filter(given).unwrap_or(now);
-        let since = self.duration("since")?.unwrap_or(DEFAULT_LOOKBACK);
-        let start = self.time("start")?.filter(given).unwrap_or_else(|| end.before(since));
+        let end = self.time("end", now)?.filter(given).unwrap_or(now);
+        let since = self.since()?.unwrap_or(DEFAULT_LOOKBACK);
+        let start = self.time("start", now)?.filter(given).unwrap_or_else(|| end.before(since));
         if start >= end {
             return Err(QueryError::Invalid("start must be before end".into()));
         }
@@ -93,10 +100,10 @@ impl Params {
         }
     }
 
-    /// A duration in Go's format.
+    /// A duration with its unit.
     pub(crate) fn duration(&self, name: &str) -> Result<Option<Duration>, QueryError> {
         let parse = |text: &str| {
-            parse_duration(text).ok_or_else(|| {
+            read_duration(text).ok_or_else(|| {
                 QueryError::Invalid(format!("{name} must be a duration such as 1h30m or 250ms, not {text:?}"))
             })
         };
@@ -108,12 +115,29 @@ impl Params {
         let Some(text) = self.get("step") else {
             return Ok(0);
         };
-        let seconds = text.parse::<f64>().ok().filter(|seconds| (0.0..1e9).contains(seconds));
-        let step = seconds.map(Duration::from_secs_f64).or_else(|| parse_duration(text));
+        let step = read_seconds_or_duration(text);
         let nanoseconds = step.and_then(|step| u64::try_from(step.as_nanos()).ok());
         nanoseconds.filter(|step| *step > 0).ok_or_else(|| {
             QueryError::Invalid(format!("step must be seconds or a duration such as 30s, not {text:?}"))
         })
+    }
+
+    /// The query, with the conditions of `service`, `operation`, `slowerThan` and `errors`.
+    pub(crate) async fn narrowed(&self, query: String) -> Result<String, QueryError> {
+        let search = SimpleSearch {
+            service: self.get("service").map(str::to_owned),
+            operation: self.get("operation").map(str::to_owned),
+            slower_than: self.duration("slowerThan")?,
+            errors: self.flag("errors")?,
+        };
+        if search.is_empty() {
+            return Ok(query);
+        }
+        let bytes = compile_bytes(&query);
+        compute_over(bytes, move || {
+            search.narrow(&query).map_err(|error| QueryError::Invalid(error.to_string()))
+        })
+        .await
     }
 
     /// All parameters with other names.
@@ -122,28 +146,20 @@ impl Params {
         self.0.iter().filter(other).map(|(key, value)| (key.as_str(), value.as_str()))
     }
 
-    fn time(&self, name: &str) -> Result<Option<UnixNanos>, QueryError> {
-        let Some(text) = self.get(name) else {
-            return Ok(None);
-        };
-        parse_time(text).map(Some).ok_or_else(|| {
-            QueryError::Invalid(format!("{name} must be a time in seconds since the epoch, not {text:?}"))
-        })
+    fn time(&self, name: &str, now: UnixNanos) -> Result<Option<UnixNanos>, QueryError> {
+        self.get(name).map(|text| time(name, text, now)).transpose()
+    }
+
+    fn since(&self) -> Result<Option<Duration>, QueryError> {
+        let seconds = self.get("since").and_then(read_seconds_or_duration);
+        seconds.map_or_else(|| self.duration("since"), |since| Ok(Some(since)))
     }
 }
 
-/// Seconds, also with a fraction; integers of more than ten digits are nanoseconds. Or a time as in RFC 3339.
-fn parse_time(text: &str) -> Option<UnixNanos> {
-    const DIGITS_OF_SECONDS_MAX: usize = 10;
-    if let Ok(number) = text.parse::<u64>() {
-        let seconds = text.len() <= DIGITS_OF_SECONDS_MAX;
-        return Some(if seconds { UnixNanos::from_secs(number) } else { UnixNanos(number) });
-    }
-    if let Ok(seconds) = text.parse::<f64>() {
-        return (0.0..1e10).contains(&seconds).then_some(UnixNanos((seconds * 1e9) as u64));
-    }
-    let time = text.parse::<jiff::Timestamp>().ok()?;
-    u64::try_from(time.as_nanosecond()).ok().map(UnixNanos)
+/// The time of a parameter. Without an offset it is in UTC: the caller's zone is unknown, and all servers must agree.
+pub(crate) fn time(name: &str, text: &str, now: UnixNanos) -> Result<UnixNanos, QueryError> {
+    read_time(text, now, &TimeZone::UTC)
+        .map_err(|error| QueryError::Invalid(format!("{name} {error}, not {text:?}")))
 }
 
 #[cfg(test)]
@@ -155,7 +171,7 @@ mod tests {
     }
 
     fn range(query: &str) -> Result<Option<(u64, u64)>, String> {
-        let range = params(query).range().map_err(|error| {
+        let range = params(query).range(UnixNanos::from_secs(100)).map_err(|error| {
             assert_eq!(error.status(), 400);
             error.to_string()
         })?;
@@ -177,7 +193,7 @@ mod tests {
         for wrong in ["?start=10", "?end=10", "?start=10&end=10", "?start=20&end=10"] {
             assert!(range(wrong).is_err(), "{wrong}");
         }
-        for wrong in ["x", "-1", "NaN", "inf", "1e300", "10s"] {
+        for wrong in ["x", "-1", "NaN", "inf", "1e300", "10x"] {
             let error = range(&format!("?start={wrong}&end=20")).unwrap_err();
             assert!(error.starts_with("start must be a time"), "{wrong}: {error}");
         }
@@ -196,6 +212,10 @@ mod tests {
         assert_eq!(range("?start=9000"), Ok((9000, 10_000)));
         assert_eq!(range("?end=5000"), Ok((1400, 5000)));
         assert_eq!(range("?start=2&end=1"), Err(400));
+        assert_eq!(range("?since=600"), Ok((9400, 10_000)));
+        assert_eq!(range("?start=01:00&end=now-1m"), Ok((3600, 9940)));
+        assert_eq!(range("?start=1780000000000&end=1780000060000000"), Ok((1_780_000_000, 1_780_000_060)));
+        assert_eq!(params("?start=now-1000s").range_or_since(now).unwrap(), Some(UnixNanos(9000 * S)..now));
         let since = params("?since=1000s").range_or_since(now).unwrap();
         assert_eq!(since, Some(UnixNanos::from_secs(9000)..now));
         assert_eq!(params("").range_or_since(now).unwrap(), None);

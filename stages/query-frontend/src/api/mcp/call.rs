@@ -5,30 +5,33 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use vivace_block::Excerpt;
+use vivace_human::PastedTrace;
 use vivace_memory::{Part, Permit};
-use vivace_model::{IdError, TenantId, UnixNanos};
+use vivace_model::{SpanId, TenantId, TraceId, UnixNanos};
 use vivace_traceql::ast::{Body, FieldExpr, Query, SpansetExpr, Stage};
-use vivace_traceql::{compile_bytes, parse};
+use vivace_traceql::{TraceOrder, compile_bytes, parse};
 
 use super::arguments::{Arguments, Parameter};
 use super::measure::during;
-use super::times::parse_time;
 use crate::QueryError;
 use crate::api::common::Api;
 use crate::api::common::hints::Outcome;
-use crate::api::common::lookup::{Lookup, parse_id};
-use crate::api::common::requests::Asked;
+use crate::api::common::lookup::{Lookup, pasted_trace, span_id};
+use crate::api::common::params;
+use crate::api::common::requests::{Asked, TracesRequest};
 use crate::api::common::summaries::scanner::Scanner;
 use crate::api::common::visible::Visible;
 use crate::compute::compute_over;
-use crate::query::{Outline, TraceByIdResult};
+use crate::query::{Outline, Reports, TraceByIdResult};
 
 pub(super) const START: Parameter =
     Parameter::text("start", "now-15m, 2d or 2026-01-31T12:00:00Z. Default: an hour before end");
 pub(super) const END: Parameter = Parameter::text("end", "As start. Default: now");
-pub(super) const TRACE_ID: Parameter = Parameter::text("trace_id", "The trace's id in hex").required();
+pub(super) const TRACE_ID: Parameter = Parameter::text("trace_id", "The trace's id, or its start").required();
 
 const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3600);
+/// Smaller numbers are not taken for times.
+const UNIX_TIME_MIN: u32 = 100_000_000;
 
 /// A call of a tool.
 pub(super) struct Call {
@@ -42,15 +45,14 @@ pub(super) struct Call {
 
 impl Call {
     pub(super) fn time(&self, parameter: Parameter) -> Result<Option<UnixNanos>, QueryError> {
-        let parse = |text| {
-            parse_time(text, self.now).ok_or_else(|| {
-                let name = parameter.name;
-                QueryError::Invalid(format!(
-                    "{name} must be like now, now-15m, 2d or 2026-01-31T12:00:00Z, not {text:?}"
-                ))
-            })
+        let read = |text: &str| match text.parse::<u32>() {
+            // More likely minutes or a year than a time in 1970.
+            Ok(number @ ..UNIX_TIME_MIN) => {
+                Err(QueryError::Invalid(format!("{} needs a unit, as in {number}m", parameter.name)))
+            }
+            _ => params::time(parameter.name, text, self.now),
         };
-        self.arguments.text(parameter).map(parse).transpose()
+        self.arguments.text(parameter).map(read).transpose()
     }
 
     /// From [`START`] to [`END`].
@@ -117,17 +119,38 @@ impl Call {
         )))
     }
 
-    pub(super) fn id<I: std::str::FromStr<Err = IdError>>(
-        &self,
-        parameter: Parameter,
-    ) -> Result<I, QueryError> {
-        let text = self.arguments.text(parameter).unwrap_or_default();
-        parse_id(&text.trim_start_matches("0x").replace('-', ""))
+    pub(super) fn span_id(&self, parameter: Parameter) -> Result<SpanId, QueryError> {
+        span_id(self.arguments.text(parameter).unwrap_or_default())
     }
 
-    /// The trace of [`TRACE_ID`].
-    pub(super) fn lookup(&self) -> Result<Lookup, QueryError> {
-        Ok(Lookup { tenants: self.tenants.clone(), trace_id: self.id(TRACE_ID)?, range: None, crop: false })
+    /// The trace of [`TRACE_ID`]. A short id that no trace has is the start of an id of the last hour.
+    pub(super) async fn lookup(&self) -> Result<Lookup, QueryError> {
+        let pasted = pasted_trace(self.arguments.text(TRACE_ID).unwrap_or_default())?;
+        let lookup =
+            Lookup { tenants: self.tenants.clone(), trace_id: pasted.id(), range: None, crop: false };
+        let Some(query) = pasted.prefix_query() else { return Ok(lookup) };
+        let (exact, _) = self.find_outline(&lookup).await?;
+        if exact.spans > 0 || exact.message().is_some() {
+            return Ok(lookup);
+        }
+        let request = TracesRequest {
+            query,
+            order: TraceOrder::Newest,
+            limit: PastedTrace::PREFIX_LIMIT,
+            spans_max: 1,
+            range: Some(self.now.before(DEFAULT_LOOKBACK)..self.now),
+            visible: self.visible.clone(),
+        };
+        let found = Box::pin(self.api.search(self.tenants.clone(), &request, Reports::none())).await?;
+        let ids: Vec<_> =
+            found.traces.iter().filter_map(|trace| TraceId::new(&trace.trace_id).ok()).collect();
+        let trace_id = pasted.only_of(&ids).map_err(|error| QueryError::Invalid(error.to_string()))?;
+        Ok(Lookup { trace_id, ..lookup })
+    }
+
+    async fn find_outline(&self, lookup: &Lookup) -> Result<(TraceByIdResult, Outline), QueryError> {
+        let query = self.api.queries.finder.outline(lookup.queries(Excerpt::Outline), self.visible.filter());
+        lookup.limited(&self.api, Box::pin(query)).await
     }
 
     /// The outline of a trace that has spans, and `row_bytes` of memory for each of them.
@@ -136,8 +159,7 @@ impl Call {
         lookup: &Lookup,
         row_bytes: usize,
     ) -> Result<(TraceByIdResult, Outline, Permit), QueryError> {
-        let query = self.api.queries.finder.outline(lookup.queries(Excerpt::Outline), self.visible.filter());
-        let (found, outline) = lookup.limited(&self.api, Box::pin(query)).await?;
+        let (found, outline) = self.find_outline(lookup).await?;
         if found.spans == 0 {
             return Err(absent(
                 &found,

@@ -114,7 +114,7 @@ async fn wrong_requests_are_told_why() {
         ("metrics/calls", "service is missing"),
         ("metrics/latencies?service=a", "quantile is missing"),
         ("metrics/latencies?service=a&quantile=95", "quantile must be from 0 to 1"),
-        ("v3/traces?query.startTimeMin=today", "query.startTimeMin must be a time"),
+        ("v3/traces?query.startTimeMin=soon", "query.startTimeMin must be a time"),
         ("v3/trace-summaries?query.filter=%7B%7D", "not supported"),
         ("v3/trace-summaries?query.attributes%5Bk%5D=v", "is no parameter"),
         ("v3/traces?serviceName=a", "filter by query.serviceName"),

@@ -34,6 +34,15 @@ async fn a_small_trace_is_shown_whole() {
 }
 
 #[tokio::test]
+async fn a_trace_is_found_by_what_people_paste_and_by_the_start_of_its_id() {
+    let agent = Agent::of(order()).await;
+    for id in [&format!("00-{TRACE_HEX}-0000000000000005-01"), &TRACE_HEX[..12]] {
+        let details = agent.call("span_details", json!({"trace_id": id, "span_id": "0x05"})).await;
+        assert!(details.contains(&format!("span 0000000000000005 of trace {TRACE_HEX}")), "{details}");
+    }
+}
+
+#[tokio::test]
 async fn the_critical_path_is_added_up_by_operation() {
     let path =
         Agent::of(order()).await.call("critical_path", json!({"trace_id": TRACE_HEX, "limit": 2})).await;

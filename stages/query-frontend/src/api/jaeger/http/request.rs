@@ -7,11 +7,11 @@ use axum::extract::{Path, State};
 use axum::http::request::Parts;
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
+use vivace_human::read_duration;
 use vivace_model::UnixNanos;
 
 use crate::QueryError;
 use crate::api::common::Api;
-use crate::api::common::duration::parse_duration;
 use crate::api::common::params::Params;
 use crate::api::jaeger::caller::Caller;
 use crate::api::jaeger::failure::{ErrorBody, Failure, invalid};
@@ -61,7 +61,7 @@ impl Request {
 
     pub(super) fn time(&self, name: &str) -> Result<Option<UnixNanos>, QueryError> {
         let text = self.text(name);
-        if text.is_empty() { Ok(None) } else { inputs::time(name, text) }
+        if text.is_empty() { Ok(None) } else { inputs::time(name, text, self.caller.api.now()) }
     }
 
     /// A time, or now.
@@ -71,13 +71,12 @@ impl Request {
 
     /// A duration in Go's format; 0 if it is not given.
     pub(super) fn duration(&self, name: &str) -> Result<Duration, QueryError> {
-        Ok(self.parsed(name, "a duration such as 1.2s, 100ms or 500us", parse_duration)?.unwrap_or_default())
+        Ok(self.parsed(name, "a duration such as 1.2s, 100ms or 500us", read_duration)?.unwrap_or_default())
     }
 
     /// Milliseconds, or a duration in Go's format.
     pub(super) fn millis(&self, name: &str) -> Result<Option<Duration>, QueryError> {
-        let parse =
-            |text: &str| text.parse().ok().map(Duration::from_millis).or_else(|| parse_duration(text));
+        let parse = |text: &str| text.parse().ok().map(Duration::from_millis).or_else(|| read_duration(text));
         self.parsed(name, "milliseconds", parse)
     }
 

@@ -1,10 +1,8 @@
 //! The tool `critical_path`.
-//! Owns: adding up the path by operation. Does not own: the path (vivace-model), which is that of page and terminal.
-
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
+//! Owns: its lines. Does not own: the path (vivace-model) and its shares (vivace-human), which the terminal has, too.
 
 use vivace_block::OutlineFlags;
+use vivace_human::folding::{Share, shares};
 
 use super::outline::{operation, title};
 use crate::QueryError;
@@ -32,27 +30,15 @@ pub(super) const CRITICAL_PATH: Tool = Tool {
     run: |call| Box::pin(critical_path(call)),
 };
 
-/// The time of some spans on the path.
-#[derive(Clone, Copy, Default)]
-struct Share {
-    nanos: u64,
-    spans: usize,
-    /// Time and row of the span with most.
-    most: (u64, usize),
-}
-
 async fn critical_path(call: Call) -> Result<Answer, QueryError> {
-    let (lookup, limit) = (call.lookup()?, call.arguments.number(LIMIT));
+    let (lookup, limit) = (call.lookup().await?, call.arguments.number(LIMIT));
     let (found, outline, memory) = call.outline(&lookup, ROW_BYTES).await?;
     compute(move || {
         let (found, _memory, spans) = (found, memory, outline.tree.spans());
-        let mut times = vec![0; spans.len()];
-        for section in &outline.critical_path {
-            times[section.row as usize] += section.end - section.start;
-        }
-        let all: u64 = times.iter().sum();
+        let path = &outline.critical_path;
+        let all: u64 = path.iter().map(|section| section.end - section.start).sum();
         let mut answer = Answer::new(&title(lookup.trace_id, &outline), found.message());
-        let services = shares(&times, |row| spans[row].data.service);
+        let services = shares(path, |row| spans[row].data.service);
         let named = services.iter().take(SERVICES_MAX).map(|share| {
             let name = &outline.services[spans[share.most.1].data.service as usize];
             format!(", {} {}", data(name), percent(share.nanos, all))
@@ -66,7 +52,7 @@ async fn critical_path(call: Call) -> Result<Answer, QueryError> {
                 duration(beyond)
             ));
         }
-        let operations = shares(&times, |row| (spans[row].data.service, spans[row].data.name));
+        let operations = shares(path, |row| (spans[row].data.service, spans[row].data.name));
         let shown = answer.add_all(operations.iter().take(limit).map(|share| line(&outline, share, all)));
         if let rest @ [_, ..] = &operations[shown..] {
             let share = percent(rest.iter().map(|share| share.nanos).sum(), all);
@@ -79,19 +65,6 @@ async fn critical_path(call: Call) -> Result<Answer, QueryError> {
         Ok(answer)
     })
     .await
-}
-
-/// The times of rows by a key, the largest first.
-fn shares<K: Ord>(times: &[u64], key: impl Fn(usize) -> K) -> Vec<Share> {
-    let mut shares: BTreeMap<K, Share> = BTreeMap::new();
-    for (row, &nanos) in times.iter().enumerate().filter(|(_, nanos)| **nanos > 0) {
-        let share = shares.entry(key(row)).or_default();
-        *share =
-            Share { nanos: share.nanos + nanos, spans: share.spans + 1, most: share.most.max((nanos, row)) };
-    }
-    let mut shares: Vec<_> = shares.into_values().collect();
-    shares.sort_by_key(|share| Reverse(share.nanos));
-    shares
 }
 
 fn line(outline: &Outline, &Share { nanos, spans, most: (most, row) }: &Share, all: u64) -> String {

@@ -8,7 +8,7 @@ use vivace_traceql::Series;
 use vivace_traceql::ast::Body;
 
 use crate::QueryError;
-use crate::api::common::duration::{go_duration, parse_duration};
+use crate::api::common::duration::go_duration;
 use crate::api::common::hints::Outcome;
 use crate::api::common::requests::SeriesRequest;
 use crate::api::mcp::answer::Answer;
@@ -104,7 +104,7 @@ pub(super) async fn series(
 /// Nanoseconds. A plain number is seconds.
 fn step(text: &str, range: &Range<UnixNanos>) -> Result<u64, QueryError> {
     let least = range.end.since(range.start) / POINTS_MAX;
-    let step = parse_duration(text).or_else(|| parse_duration(&format!("{text}s")));
+    let step = vivace_human::read_seconds_or_duration(text);
     let step = step.filter(|step| *step >= least && !step.is_zero());
     step.and_then(|step| u64::try_from(step.as_nanos()).ok()).ok_or_else(|| {
         let least = go_duration(Duration::from_secs(least.as_secs_f64().ceil() as u64));

@@ -1,17 +1,15 @@
 //! The tool `trace_outline`.
-//! Owns: its lines. Does not own: which spans matter (`folding`).
+//! Owns: its lines. Does not own: which spans matter (vivace-human).
 //! Guarantee: every span of a trace can be reached, by `span_id` and `offset`.
-
-mod folding;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
 use vivace_block::OutlineFlags;
+use vivace_human::folding::{self, Line};
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_traceql::ast::Kind;
 
-use self::folding::{Folding, Line};
 use crate::QueryError;
 use crate::api::mcp::answer::Answer;
 use crate::api::mcp::arguments::Parameter;
@@ -20,7 +18,9 @@ use crate::api::mcp::data::data;
 use crate::api::mcp::measure::{counted, duration, time};
 use crate::api::mcp::tool::Tool;
 use crate::compute::compute_over;
-use crate::query::Outline;
+use crate::query::{Labels, Outline};
+
+type Folding<'a> = folding::Folding<'a, Labels>;
 
 const SPAN_ID: Parameter = Parameter::text("span_id", "Only this span and those below it");
 const OFFSET: Parameter = Parameter::position(
@@ -44,8 +44,8 @@ pub(super) const OUTLINE: Tool = Tool {
 };
 
 async fn outline(call: Call) -> Result<Answer, QueryError> {
-    let lookup = call.lookup()?;
-    let span_id = call.arguments.text(SPAN_ID).map(|_| call.id::<SpanId>(SPAN_ID)).transpose()?;
+    let lookup = call.lookup().await?;
+    let span_id = call.arguments.text(SPAN_ID).map(|_| call.span_id(SPAN_ID)).transpose()?;
     let (found, outline, memory) = call.outline(&lookup, ROW_BYTES).await?;
     let write = move || {
         let (found, _memory) = (found, memory);
@@ -53,14 +53,14 @@ async fn outline(call: Call) -> Result<Answer, QueryError> {
             let row = outline.tree.spans().iter().position(|span| span.id.to_be_bytes() == *id.as_bytes());
             row.ok_or_else(|| absent(&found, format!("there is no span {id} in trace {}", lookup.trace_id)))
         };
-        let folding = Folding::new(&outline, span_id.map(row_of).transpose()?);
+        let folding = Folding::new(&outline.tree, &outline.critical_path, span_id.map(row_of).transpose()?);
         let mut answer = Answer::new(&title(lookup.trace_id, &outline), found.message());
         let limit = call.arguments.number(LIMIT);
         if call.arguments.text(OFFSET).is_some() {
-            children(&mut answer, &folding, call.arguments.number(OFFSET), limit);
+            children(&mut answer, &outline, &folding, call.arguments.number(OFFSET), limit);
         } else {
-            origins(&mut answer, &folding);
-            tree(&mut answer, &folding, limit);
+            origins(&mut answer, &outline, &folding);
+            tree(&mut answer, &outline, &folding, limit);
         }
         Ok(answer)
     };
@@ -97,8 +97,7 @@ fn name(outline: &Outline, row: usize) -> String {
 }
 
 /// Adds the operations whose spans failed by themselves. Those whose error reached most callers come first.
-fn origins(answer: &mut Answer, folding: &Folding<'_>) {
-    let outline = folding.outline;
+fn origins(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>) {
     let mut operations: BTreeMap<_, (Reverse<u32>, usize, usize)> = BTreeMap::new();
     for (row, callers) in folding.origins() {
         let (most, example, spans) =
@@ -120,13 +119,15 @@ fn origins(answer: &mut Answer, folding: &Folding<'_>) {
 }
 
 /// Adds as many of the spans that matter as there is room for.
-fn tree(answer: &mut Answer, folding: &Folding<'_>, limit: usize) {
+fn tree(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>, limit: usize) {
     answer.add(LEGEND);
     let mut chosen = folding.choose(limit);
     loop {
         let lines = folding.lines(&chosen.iter().copied().collect::<HashSet<_>>());
-        let lines: Vec<_> =
-            lines.into_iter().map(|(depth, it)| "  ".repeat(depth) + &line(folding, depth, &it)).collect();
+        let lines: Vec<_> = lines
+            .into_iter()
+            .map(|(depth, it)| "  ".repeat(depth) + &line(outline, folding, depth, &it))
+            .collect();
         // One span and its folds always fit.
         if answer.add(&lines.join("\n")) || chosen.len() == 1 {
             break;
@@ -143,22 +144,24 @@ fn tree(answer: &mut Answer, folding: &Folding<'_>, limit: usize) {
 }
 
 /// Adds children by their start, whether they matter or not.
-fn children(answer: &mut Answer, folding: &Folding<'_>, offset: usize, limit: usize) {
+fn children(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>, offset: usize, limit: usize) {
     let rows = folding.children(folding.top);
-    let whose = folding
-        .top
-        .map_or("Roots".to_owned(), |row| format!("Children of {}", operation(folding.outline, row)));
+    let whose =
+        folding.top.map_or("Roots".to_owned(), |row| format!("Children of {}", operation(outline, row)));
     answer.add(&format!("{whose}: {}, here from offset {offset}.\n{LEGEND}", rows.len()));
-    let lines =
-        rows.iter().skip(offset).take(limit).map(|&row| line(folding, 0, &Line::Span { row, closed: true }));
+    let lines = rows
+        .iter()
+        .skip(offset)
+        .take(limit)
+        .map(|&row| line(outline, folding, 0, &Line::Span { row, closed: true }));
     let next = offset + answer.add_all(lines);
     if next < rows.len() {
         answer.leave_out(format!("{} later ones; go on with offset={next}", rows.len() - next));
     }
 }
 
-fn line(folding: &Folding<'_>, depth: usize, line: &Line) -> String {
-    let (outline, spans) = (folding.outline, folding.outline.tree.spans());
+fn line(outline: &Outline, folding: &Folding<'_>, depth: usize, line: &Line) -> String {
+    let spans = outline.tree.spans();
     let failed = |errors: u32| if errors == 0 { String::new() } else { format!(", {errors} failed") };
     match *line {
         Line::Span { row, closed } => {

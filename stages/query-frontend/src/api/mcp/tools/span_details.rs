@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use prost::Message;
 use vivace_block::Excerpt;
 use vivace_memory::Part;
-use vivace_model::{SpanId, UnixNanos};
+use vivace_model::UnixNanos;
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
@@ -53,7 +53,7 @@ enum Entry<'a> {
 }
 
 async fn span_details(call: Call) -> Result<Answer, QueryError> {
-    let (lookup, id) = (call.lookup()?, call.id::<SpanId>(SPAN_ID)?);
+    let (lookup, id) = (call.lookup().await?, call.span_id(SPAN_ID)?);
     let found = lookup.find(&call.api, &call.visible, Excerpt::Span(id)).await?;
     if found.spans == 0 {
         return Err(absent(
