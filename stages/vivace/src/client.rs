@@ -16,8 +16,6 @@ mod tags;
 mod terminal;
 mod trace;
 
-use std::time::Duration;
-
 use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
@@ -61,7 +59,10 @@ impl Options {
 /// Commands of the client.
 #[derive(Clone, Debug, clap::Subcommand)]
 pub(crate) enum ClientCommand {
-    /// Runs a TraceQL query: lists the traces found, or draws the series of a metrics query.
+    /// Finds traces by options or by a TraceQL query, or draws the series of a metrics query.
+    ///
+    /// For example: `vivace query --service checkout --slower-than 500ms --errors --slowest`. The TraceQL that options
+    /// make goes to standard error.
     ///
     /// Of `compare()`, it lists the attributes that differ most. Charts end a few seconds ago, as later spans may still
     /// arrive, and leave out series without any value.
@@ -69,39 +70,19 @@ pub(crate) enum ClientCommand {
     /// Lines are cut at the width of the terminal, but not in pipes and files. The address of the same query on the
     /// web page goes to standard error.
     Query {
-        /// The query, such as `{ status = error } | select(resource.service.name)` or `{ } | rate() by (name)`.
-        traceql: String,
         #[command(flatten)]
-        period: Period,
-        /// Most traces, series or differences to show.
-        #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
-        limit: u32,
-        /// List the slowest traces of the period, by default the last hour, not the newest.
-        #[arg(long)]
-        slowest: bool,
-        /// Most spans to show per trace.
-        #[arg(long, default_value_t = 3)]
-        spans: u32,
-        /// Interval of a metrics query, such as `30s`; by default it fits the period.
-        #[arg(long, value_parser = humantime::parse_duration)]
-        step: Option<Duration>,
+        query: query::QueryOptions,
         #[command(flatten)]
         options: Options,
     },
-    /// Shows a trace as a tree with times and errors.
+    /// Shows a trace as a tree with times, errors and the attributes that matter.
     ///
-    /// Self time is the time of a span during which none of its children ran. A line marks the critical path: the
-    /// spans that the trace waited for.
+    /// Self time is the time of a span during which none of its children ran. A bar is thick where the span is on the
+    /// critical path: there the trace waited for it alone.
     ///
-    /// Lines are cut at the width of the terminal, but not in pipes and files. The address of the trace's web page goes
-    /// to standard error.
-    Trace {
-        /// Trace id in hex, the URL of a trace such as `http://localhost:3200/trace/…`, or the first digits of an id
-        /// of the last hour.
-        id: String,
-        #[command(flatten)]
-        options: Options,
-    },
+    /// In a terminal, a large trace is folded to its slow and failed spans, and lines are cut; in pipes and files they
+    /// are not. The address of the trace's web page goes to standard error.
+    Trace(trace::TraceOptions),
     /// Lists the names of attributes, or the values of one.
     Tags {
         /// An attribute, such as `resource.service.name` or `status`.
@@ -120,11 +101,10 @@ pub(crate) enum ClientCommand {
 pub(crate) async fn run(command: ClientCommand) -> Result<()> {
     let terminal = Terminal::of_stdout();
     let (shown, page) = match command {
-        ClientCommand::Query { traceql, period, limit, slowest, spans, step, options } => {
-            let query = query::QueryOptions { traceql, period, limit, slowest, spans, step };
+        ClientCommand::Query { query, options } => {
             query::run(&Api::new(QUERY_API, &options)?, &query, terminal).await?
         }
-        ClientCommand::Trace { id, options } => trace::run(&id, options, terminal).await?,
+        ClientCommand::Trace(options) => trace::run(options, terminal).await?,
         ClientCommand::Tags { name, query, period, options } => {
             let api = Api::new(QUERY_API, &options)?;
             (tags::run(&api, name.as_deref(), &query, &period, terminal).await?, None)

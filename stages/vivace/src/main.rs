@@ -28,6 +28,7 @@ mod status;
 mod store_check;
 mod tls;
 mod topics;
+mod typed;
 mod version;
 
 use std::error::Error;

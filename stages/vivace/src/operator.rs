@@ -23,6 +23,7 @@ use vivace_operate::Bucket;
 pub(crate) use self::audit::CODE_UNKNOWN;
 use crate::print;
 use crate::settings::Settings;
+use crate::typed::shown;
 
 /// The operator's commands.
 #[derive(Clone, Debug, Subcommand)]
@@ -82,21 +83,6 @@ fn log(settings: &Settings) -> Result<SharedLog> {
     if config.is_kafka() { opened.context("failed to reach Kafka") } else { Ok(opened?) }
 }
 
-/// Parses a time: seconds since the epoch, or RFC 3339.
-pub(crate) fn time(text: &str) -> Result<UnixNanos> {
-    if let Ok(seconds) = text.parse::<u64>() {
-        return Ok(UnixNanos(seconds.saturating_mul(1_000_000_000)));
-    }
-    let at: jiff::Timestamp =
-        text.parse().with_context(|| format!("{text} is neither seconds since the epoch nor RFC 3339"))?;
-    Ok(UnixNanos(u64::try_from(at.as_nanosecond()).context("times begin in 1970")?))
-}
-
-fn shown(at: UnixNanos) -> String {
-    let seconds = i64::try_from(at.as_secs()).unwrap_or(i64::MAX);
-    jiff::Timestamp::from_second(seconds).map_or_else(|_| at.0.to_string(), |at| at.to_string())
-}
-
 fn ago(since: std::time::Duration) -> UnixNanos {
     let nanos = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
     UnixNanos(SystemClock.now().0.saturating_sub(nanos))
@@ -118,13 +104,6 @@ fn bytes(bytes: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn times_are_taken_as_people_give_them() {
-        assert_eq!(time("1780000000").unwrap(), UnixNanos::from_secs(1_780_000_000));
-        assert_eq!(time("2026-05-28T20:26:40Z").unwrap(), UnixNanos::from_secs(1_780_000_000));
-        assert!(time("yesterday").unwrap_err().to_string().contains("yesterday"));
-    }
 
     #[test]
     fn sizes_have_a_unit() {

@@ -95,6 +95,17 @@ impl Api {
         serde_json::from_slice(&body).context("the server's answer is no JSON")
     }
 
+    /// The last of the lines of JSON that a search sends while it runs.
+    pub(super) async fn last_line(&self, path: &[&str], parameters: &Parameters) -> Result<Value> {
+        let body = self.get(path, parameters, "application/x-ndjson, application/json").await?;
+        let line = body.trim_ascii_end().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+        let answer: Value = serde_json::from_slice(line).context("the server's answer is no JSON")?;
+        if let Some(message) = answer["error"]["message"].as_str() {
+            bail!("{}", printable(message));
+        }
+        Ok(answer)
+    }
+
     /// An answer of any type. The path is given by its segments, so that any of them may hold a slash.
     pub(super) async fn get(&self, path: &[&str], parameters: &Parameters, accept: &str) -> Result<Vec<u8>> {
         let mut request = self.client.get(self.url(path, parameters)).header(header::ACCEPT, accept);

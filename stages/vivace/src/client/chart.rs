@@ -4,8 +4,9 @@
 use vivace_model::UnixNanos;
 use vivace_traceql::Grid;
 
-use super::measure::{Unit, duration, time};
+use super::measure::{Unit, duration};
 use super::terminal::{Line, Style, Terminal};
+use crate::typed::shown;
 
 /// Bars of 0 to 8 eighths of a character.
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
@@ -93,7 +94,7 @@ impl Axis {
         let of_column = self.grid.step.saturating_mul(share);
         let first = self.grid.timestamp(0);
         let last = first.saturating_add(of_column.saturating_mul(columns as u64 - 1));
-        let [start, end] = [first, last].map(|nanos| time(UnixNanos(nanos)));
+        let [start, end] = [first, last].map(|nanos| shown(UnixNanos(nanos)));
         let between = columns.saturating_sub(start.len()).max(end.len() + 2);
         for line in [
             format!("{:margin$} └{}", "", "─".repeat(columns)),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::slice;
 
 use serde_json::Value;
+use vivace_traceql::ast::{FieldExpr, Intrinsic, Target};
 
 use super::list;
 use super::response::{attributes, number};
@@ -23,11 +24,12 @@ struct Comparison {
     values: BTreeMap<String, [f64; 2]>,
 }
 
-/// Lists at most `limit` values: what share of the selection and of the baseline has them.
-pub(super) fn table(response: &Value, limit: usize, terminal: Terminal) -> String {
-    let Comparison { spans, values } = Comparison::of(response);
+/// Lists at most `limit` values: what share of the selection and of the baseline has them. What the selection is
+/// made by differs for certain, and is left out.
+pub(super) fn table(response: &Value, selection: &FieldExpr, limit: usize, terminal: Terminal) -> String {
+    let Comparison { spans, values } = Comparison::of(response, selection);
     let [selected, others] = spans;
-    if values.is_empty() {
+    if spans == [0.0; 2] {
         return "no data\n".to_owned();
     }
     if selected == 0.0 || others == 0.0 {
@@ -56,9 +58,30 @@ pub(super) fn table(response: &Value, limit: usize, terminal: Terminal) -> Strin
     out
 }
 
+/// Whether the selection names the attribute of this label. To have no status message goes with the status.
+fn is_implied(label: &Value, selection: &FieldExpr) -> bool {
+    match selection {
+        FieldExpr::Literal(_) => false,
+        FieldExpr::Not(inner) | FieldExpr::Negate(inner) => is_implied(label, inner),
+        FieldExpr::Binary { left, right, .. } => is_implied(label, left) || is_implied(label, right),
+        FieldExpr::Attribute(attribute) => {
+            let key = label["key"].as_str().unwrap_or_default();
+            match &attribute.target {
+                _ if attribute.parent => false,
+                Target::Intrinsic(Intrinsic::Status) if key == "statusMessage" => {
+                    label["value"]["stringValue"] == ""
+                }
+                Target::Intrinsic(intrinsic) => Intrinsic::from_name(key) == Some(*intrinsic),
+                Target::Unscoped(name) => key.split_once('.').is_some_and(|(_, rest)| rest == &**name),
+                scoped => scoped.to_string() == key,
+            }
+        }
+    }
+}
+
 impl Comparison {
     /// Reads the response to an instant query.
-    fn of(response: &Value) -> Self {
+    fn of(response: &Value, selection: &FieldExpr) -> Self {
         let mut all = Self::default();
         for series in list(response, "series") {
             let labels = list(series, "labels");
@@ -68,7 +91,7 @@ impl Comparison {
             let Some(attribute) = labels.iter().find(|label| !key(label).starts_with("__")) else { continue };
             let count = number(&series["value"]).unwrap_or_default();
             for (side, (of_value, of_any)) in SIDES.into_iter().enumerate() {
-                if kind == of_value {
+                if kind == of_value && !is_implied(attribute, selection) {
                     let value = attributes(slice::from_ref(attribute));
                     all.values.entry(value).or_default()[side] += count;
                 } else if kind == of_any {
@@ -85,7 +108,11 @@ impl Comparison {
 mod tests {
     use serde_json::json;
 
+    use vivace_traceql::ast::Literal;
+
     use super::*;
+
+    const ALL: FieldExpr = FieldExpr::Literal(Literal::Bool(true));
 
     fn series(kind: &str, key: &str, value: &Value, count: f64) -> Value {
         let kind = json!({"key": META_TYPE, "value": {"stringValue": kind}});
@@ -123,9 +150,22 @@ mod tests {
             "    50.0%      0.0%  span.code=503",
             "… and 100 values that differ less: --limit 103 lists all",
         ];
-        assert_eq!(table(&response(), 3, Terminal::default()).lines().collect::<Vec<_>>(), lines);
-        let all = table(&response(), 103, Terminal::default());
+        assert_eq!(table(&response(), &ALL, 3, Terminal::default()).lines().collect::<Vec<_>>(), lines);
+        let all = table(&response(), &ALL, 103, Terminal::default());
         assert_eq!(all.lines().count(), 2 + 103, "{all}");
+    }
+
+    #[test]
+    fn what_was_asked_for_is_no_finding() {
+        let selection =
+            vivace_traceql::parse_lenient_filter("{ status = error && .code = 503 && span.a = 1 }");
+        let selection = selection.unwrap();
+        let implied =
+            |key, value| is_implied(&json!({"key": key, "value": {"stringValue": value}}), &selection);
+        assert!(implied("status", "unset") && implied("statusMessage", "") && implied("span.code", "503"));
+        assert!(
+            implied("span.a", "1") && !implied("resource.a", "1") && !implied("statusMessage", "timeout")
+        );
     }
 
     #[test]
@@ -135,8 +175,8 @@ mod tests {
             series("baseline", "name", &all, 7.0),
             series("baseline_total", "name", &json!({}), 7.0),
         ]});
-        let shown = table(&response, 20, Terminal::default());
+        let shown = table(&response, &ALL, 20, Terminal::default());
         assert_eq!(shown, "nothing to compare: 0 spans are selected, 7 are not\n");
-        assert_eq!(table(&json!({}), 20, Terminal::default()), "no data\n");
+        assert_eq!(table(&json!({}), &ALL, 20, Terminal::default()), "no data\n");
     }
 }

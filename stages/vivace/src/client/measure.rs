@@ -1,6 +1,5 @@
-//! Times, durations and values of series as people read them.
+//! Durations, counts and values of series as people read them.
 
-use vivace_model::UnixNanos;
 use vivace_traceql::ast::{BinaryOp, Body, MetricsExpr, MetricsFunction, Query};
 
 const SECOND: u64 = 1_000_000_000;
@@ -35,10 +34,9 @@ pub(super) fn rounded_duration(nanos: u64) -> String {
     duration(nanos.saturating_add(step / 2) / step * step)
 }
 
-/// A time in UTC, to the second.
-pub(super) fn time(at: UnixNanos) -> String {
-    let seconds = i64::try_from(at.as_secs()).unwrap_or(i64::MAX);
-    jiff::Timestamp::from_second(seconds).map_or_else(|_| "?".into(), |time| time.to_string())
+/// `1 span`, `2 spans`.
+pub(super) fn counted(count: usize, thing: &str) -> String {
+    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
 }
 
 /// A number of a unit that is a power of ten, exactly.
@@ -100,6 +98,7 @@ impl Unit {
     pub(super) fn show(self, value: f64) -> String {
         match self {
             Self::Number => rounded(value),
+            Self::Spans if value == 1.0 => counted(1, "span"),
             Self::Spans => format!("{} spans", rounded(value)),
             Self::SpansPerSecond => format!("{} spans/s", rounded(value)),
             Self::Seconds => {

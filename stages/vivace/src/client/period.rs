@@ -8,7 +8,7 @@ use clap::Args;
 use vivace_model::UnixNanos;
 
 use super::api::Parameters;
-use crate::operator::time;
+use crate::typed::{self, shown};
 
 /// Default length of a period.
 const HOUR: Duration = Duration::from_secs(3600);
@@ -17,13 +17,14 @@ const HOUR: Duration = Duration::from_secs(3600);
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Period {
     /// Length, such as `15m` or `2h`: up to now, from --start on, or up to --end.
-    #[arg(long, value_parser = humantime::parse_duration)]
+    #[arg(long, value_parser = typed::period)]
     since: Option<Duration>,
-    /// Start: seconds since the epoch, or RFC 3339. The end is now by default.
-    #[arg(long, value_parser = time)]
+    /// Start, such as `now-1h`, `14:05`, `yesterday 14:05`, `2026-01-31` or a Unix time. Times are local unless they have an
+    /// offset. The end is now by default.
+    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
     start: Option<UnixNanos>,
     /// End. The start is an hour before by default.
-    #[arg(long, value_parser = time)]
+    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
     end: Option<UnixNanos>,
 }
 
@@ -40,7 +41,11 @@ impl Period {
             (since, None, end) => up_to(end.unwrap_or(after(now)), since.unwrap_or(HOUR)),
         };
         if range.start >= range.end {
-            bail!("the time must begin before it ends");
+            bail!(
+                "the time must begin before it ends, but it is from {} to {}",
+                shown(range.start),
+                shown(range.end)
+            );
         }
         Ok(Some(range))
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use serde_json::Value;
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{Body, MetricsExpr, MetricsFunction, Query};
+use vivace_traceql::ast::{Body, FieldExpr, MetricsExpr, MetricsFunction, Query};
 use vivace_traceql::{Grid, default_step};
 
 use super::api::Api;
@@ -52,10 +52,10 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let MetricsQuery { text, query, range, now, limit, .. } = asked;
     let mut parameters = parameters(Some(range));
     parameters.push(("q", (*text).to_owned()));
-    if is_comparison(query) && !api.json {
+    if let Some(selection) = selection(query).filter(|_| !api.json) {
         // One count for the period: a chart for each value of each attribute would take thousands of lines.
         let response = api.json(&["api", "metrics", "query"], &parameters).await?;
-        return Ok(compare::table(&response, *limit, terminal) + &partial(&response, terminal));
+        return Ok(compare::table(&response, selection, *limit, terminal) + &partial(&response, terminal));
     }
     let step = asked.step.and_then(|step| u64::try_from(step.as_nanos()).ok());
     let step = step.unwrap_or_else(|| default_step(range.end.0 - range.start.0));
@@ -69,13 +69,18 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     Ok(charts(&response, view, terminal) + &partial(&response, terminal))
 }
 
-const fn is_comparison(query: &Query) -> bool {
-    let Body::Metrics(MetricsExpr::Pipeline { function, .. }) = &query.body else { return false };
-    matches!(function, MetricsFunction::Compare { .. })
+/// The spans that `compare()` selects, if the query is one.
+const fn selection(query: &Query) -> Option<&FieldExpr> {
+    match &query.body {
+        Body::Metrics(MetricsExpr::Pipeline {
+            function: MetricsFunction::Compare { selection, .. }, ..
+        }) => Some(selection),
+        _ => None,
+    }
 }
 
 /// The line that says why a response is not complete; empty if it is.
-fn partial(response: &Value, terminal: Terminal) -> String {
+pub(super) fn partial(response: &Value, terminal: Terminal) -> String {
     let mut out = String::new();
     if let Some(message) = response["message"].as_str().filter(|message| !message.is_empty()) {
         Line::new("partial: ").add(Style::Plain, message).end(terminal, &mut out);

@@ -11,7 +11,9 @@ use vivace_runtime::has_colors;
 /// Columns of a terminal that does not say how many it has.
 const COLUMNS_DEFAULT: usize = 80;
 /// Replaces the rest of a line that is cut.
-const MORE: char = '…';
+const MORE: &str = "…";
+/// Codes of the colours that tell services apart. Red is for errors.
+const COLORS: [&str; 9] = ["36", "33", "35", "32", "94", "96", "93", "95", "92"];
 
 /// Where output goes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,6 +31,11 @@ impl Terminal {
         let columns = stdout.is_terminal().then(|| size().unwrap_or(COLUMNS_DEFAULT));
         Self { colors: has_colors(&stdout), columns }
     }
+
+    /// The same, for lines that must be whole: the terminal wraps them.
+    pub(super) const fn uncut(self) -> Self {
+        Self { columns: None, ..self }
+    }
 }
 
 /// How a part of a line looks.
@@ -36,7 +43,22 @@ impl Terminal {
 pub(super) enum Style {
     Plain,
     Dim,
+    Bold,
     Red,
+    /// One of several colours, by a number.
+    Color(usize),
+}
+
+impl Style {
+    const fn code(self) -> Option<&'static str> {
+        match self {
+            Self::Plain => None,
+            Self::Dim => Some("2"),
+            Self::Bold => Some("1"),
+            Self::Red => Some("31"),
+            Self::Color(number) => Some(COLORS[number % COLORS.len()]),
+        }
+    }
 }
 
 /// A line that consists of parts.
@@ -46,7 +68,12 @@ pub(super) struct Line(Vec<(Style, String)>);
 impl Line {
     /// A line that begins with this text.
     pub(super) fn new(text: &str) -> Self {
-        Self::default().add(Style::Plain, text)
+        Self::styled(Style::Plain, text)
+    }
+
+    /// The same in a style.
+    pub(super) fn styled(style: Style, text: &str) -> Self {
+        Self::default().add(style, text)
     }
 
     /// Adds text of any origin; control characters are escaped.
@@ -55,34 +82,79 @@ impl Line {
         self
     }
 
+    /// Adds the parts of another line.
+    pub(super) fn append(mut self, other: Self) -> Self {
+        self.0.extend(other.0);
+        self
+    }
+
+    /// How wide it is.
+    pub(super) fn columns(&self) -> usize {
+        self.0.iter().map(|(_, text)| width(text)).sum()
+    }
+
+    /// Fills it with blanks up to this width.
+    pub(super) fn pad(self, columns: usize) -> Self {
+        let blanks = " ".repeat(columns.saturating_sub(self.columns()));
+        self.add(Style::Plain, &blanks)
+    }
+
+    /// Cuts it at this width.
+    pub(super) fn cut(mut self, columns: usize) -> Self {
+        if self.columns() <= columns {
+            return self;
+        }
+        let mut left = columns.saturating_sub(1);
+        for (_, text) in &mut self.0 {
+            *text = fitting(text.chars(), &mut left).collect();
+        }
+        self.add(Style::Plain, MORE)
+    }
+
     /// Writes the line, cut at the width of the terminal.
     pub(super) fn end(self, terminal: Terminal, out: &mut String) {
-        let columns: usize = self.0.iter().flat_map(|(_, text)| text.chars()).map(columns_of).sum();
-        let room = terminal.columns.filter(|room| columns > *room).map(|room| room.saturating_sub(1));
-        let mut left = room.unwrap_or(usize::MAX);
-        for (style, text) in &self.0 {
-            let fits = |c: &char| {
-                let after = left.checked_sub(columns_of(*c));
-                left = after.unwrap_or(0);
-                after.is_some()
-            };
-            let shown: String = text.chars().take_while(fits).collect();
-            let code = match style {
-                _ if !terminal.colors || shown.is_empty() => None,
-                Style::Plain => None,
-                Style::Dim => Some("\x1b[2m"),
-                Style::Red => Some("\x1b[31m"),
-            };
-            match code {
-                Some(code) => out.extend([code, shown.as_str(), "\x1b[0m"]),
-                None => out.push_str(&shown),
+        let line = if let Some(columns) = terminal.columns { self.cut(columns) } else { self };
+        for (style, text) in &line.0 {
+            match style.code().filter(|_| terminal.colors && !text.is_empty()) {
+                Some(code) => out.extend(["\x1b[", code, "m", text, "\x1b[0m"]),
+                None => out.push_str(text),
             }
-        }
-        if room.is_some() {
-            out.push(MORE);
         }
         out.push('\n');
     }
+}
+
+/// A name in so many columns. One like `shop.v1.CartService/GetCart` loses its start, as its end says most; others
+/// lose their end.
+pub(super) fn shortened(name: &str, columns: usize) -> String {
+    let name = printable(name);
+    let mut left = columns.saturating_sub(1);
+    if width(&name) <= columns {
+        return name.into_owned();
+    }
+    if name.contains(' ') || !name.contains('.') {
+        return fitting(name.chars(), &mut left).collect::<String>() + MORE;
+    }
+    let without_package =
+        name.split_once('/').and_then(|(service, _)| service.rfind('.')).map(|dot| &name[dot + 1..]);
+    if let Some(method) = without_package.filter(|method| width(method) <= columns) {
+        return method.to_owned();
+    }
+    let end: Vec<_> = fitting(name.chars().rev(), &mut left).collect();
+    MORE.chars().chain(end.into_iter().rev()).collect()
+}
+
+/// The first characters that fit into the columns that are left, which they take.
+fn fitting(chars: impl Iterator<Item = char>, left: &mut usize) -> impl Iterator<Item = char> {
+    chars.take_while(move |c| {
+        let after = left.checked_sub(columns_of(*c));
+        *left = after.unwrap_or(0);
+        after.is_some()
+    })
+}
+
+fn width(text: &str) -> usize {
+    text.chars().map(columns_of).sum()
 }
 
 /// The text with escapes for all that affects a terminal: control characters, and marks that change the direction of
@@ -121,6 +193,16 @@ mod tests {
         assert_eq!(printable("GET /größe"), "GET /größe");
         assert_eq!(printable("a\x1b[2Jb\nc\u{9b}d\u{202e}e"), "a\\u{1b}[2Jb\\nc\\u{9b}d\\u{202e}e");
         assert_eq!(shown(Line::new("a\rb"), false, None), "a\\rb\n");
+    }
+
+    #[test]
+    fn long_names_keep_what_says_most() {
+        let method = |columns| shortened("shop.v1.CartService/GetCart", columns);
+        assert_eq!(
+            [27, 26, 12].map(method),
+            ["shop.v1.CartService/GetCart", "CartService/GetCart", "…ice/GetCart"]
+        );
+        assert_eq!(shortened("SELECT shop.stock", 12), "SELECT shop…");
     }
 
     #[test]

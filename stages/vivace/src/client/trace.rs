@@ -1,100 +1,107 @@
 //! `vivace trace`: finds and prints a trace.
-//! Owns: parsing ids, prefixes of ids and URLs. Does not own: rendering (`tree`).
+//! Owns: which server is asked, and for which id. Does not own: spellings of ids (vivace-human), drawing (`tree`).
 
+mod bar;
+mod details;
+mod node;
 mod tree;
 
 use anyhow::{Context, Result, bail};
+use clap::Args;
 use prost::Message;
 use reqwest::Url;
-use vivace_model::{Clock, SystemClock};
+use vivace_human::{PastedTrace, read_span_id};
+use vivace_model::{Clock, SpanId, SystemClock, TraceId};
+use vivace_proto::otlp::trace::ResourceSpans;
 use vivace_proto::tempopb::TraceByIdResponse;
 
-use self::tree::{Node, Tree};
+use self::tree::{Tree, View};
 use super::api::{Api, QUERY_API};
 use super::period::{Period, parameters};
-use super::terminal::{Line, Style, Terminal};
+use super::terminal::{Line, Style, Terminal, printable};
 use super::{Options, list};
 
-/// Hex digits of an id.
-const DIGITS: usize = 32;
-/// Most traces to name if a prefix is ambiguous.
-const NAMED_MAX: usize = 5;
-
-/// Fetches a trace and draws it; also returns the address of its web page.
-pub(super) async fn run(input: &str, options: Options, terminal: Terminal) -> Result<(String, Option<Url>)> {
-    let (endpoint, id) = parse(input)?;
-    let api = Api::new(QUERY_API, &Options { endpoint: endpoint.or(options.endpoint), ..options })?;
-    let id = if id.len() < DIGITS { complete_id(&api, id).await? } else { id };
-    if api.json {
-        return Ok((format!("{:#}\n", api.json(&["api", "v2", "traces", &id], &Vec::new()).await?), None));
-    }
-    let answer = fetch(&api, &id).await?;
-    let nodes = nodes(&answer);
-    if nodes.is_empty() {
-        bail!("there is no trace {id}");
-    }
-    let mut shown = Tree::new(nodes, terminal).draw(&id);
-    if !answer.message.is_empty() {
-        Line::new("partial: ").add(Style::Plain, &answer.message).end(terminal, &mut shown);
-    }
-    Ok((shown, api.page(&["trace", &format!("{id:0>DIGITS$}")], &Vec::new())))
+/// Arguments of `vivace trace`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct TraceOptions {
+    /// The trace's id in any spelling, a text that has it, such as its address or a `traceparent`, or the first digits
+    /// of an id of the last hour.
+    id: String,
+    /// Show all attributes, events and links of all spans.
+    #[arg(long)]
+    attributes: bool,
+    /// Show all spans of a large trace, as in pipes and files.
+    #[arg(long)]
+    all: bool,
+    /// Only this span and those below it.
+    #[arg(long, value_name = "ID", value_parser = read_span_id)]
+    span: Option<SpanId>,
+    #[command(flatten)]
+    options: Options,
 }
 
-/// The server, if a URL was given, and the id or its prefix in lower case.
-fn parse(input: &str) -> Result<(Option<String>, String)> {
-    let input = input.trim();
-    let path = input.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
-    let of_address = path.rsplit_once('/').and_then(|(before, id)| {
-        let endpoint = before.strip_suffix("/trace").or_else(|| Some(before.rsplit_once("/api/")?.0))?;
-        Some((Some(endpoint.to_owned()), id))
-    });
-    let (endpoint, id) = of_address.unwrap_or((None, input));
-    if id.is_empty() || id.len() > DIGITS || !id.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+/// Fetches a trace and draws it; also returns the address of its web page.
+pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(String, Option<Url>)> {
+    let TraceOptions { id: input, attributes, all, span, options } = asked;
+    let pasted = PastedTrace::read(&input).with_context(|| format!("{input:?} is no trace"))?;
+    let api = Api::new(QUERY_API, &Options { endpoint: server_of(&input).or(options.endpoint), ..options })?;
+    let (id, fetched) = complete_id(&api, &pasted).await?;
+    if api.json {
+        let answer = api.json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?;
+        return Ok((format!("{answer:#}\n"), None));
+    }
+    let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };
+    if !has_spans(&answer) {
+        let why = answer.message.trim_start_matches("trace not found");
         bail!(
-            "{input:?} is no trace: give its id of {DIGITS} hex digits, the start of it, or its address such as \
-             http://localhost:3200/trace/ID"
+            "there is no trace {id}{}{}",
+            if why.is_empty() || why.starts_with(':') { "" } else { ": " },
+            printable(why)
         );
     }
-    Ok((endpoint, id.to_ascii_lowercase()))
+    let resources: Vec<ResourceSpans> = answer.trace.map(|trace| trace.resource_spans).unwrap_or_default();
+    let view = View { terminal, attributes, all: all || attributes || terminal.columns.is_none(), span };
+    let mut shown = Tree::new(&resources).draw(id, view)?;
+    if !answer.message.is_empty() {
+        Line::new("partial: ").add(Style::Plain, &answer.message).end(terminal.uncut(), &mut shown);
+    }
+    Ok((shown, api.page(&["trace", &id.to_string()], &Vec::new())))
+}
+
+/// The server, if this is the address of a trace on its web page or in one of its APIs.
+fn server_of(input: &str) -> Option<String> {
+    let address = input.trim().trim_matches(['"', '\'', '<', '>', ',']);
+    let (before, id) = address.split(['?', '#']).next()?.trim_end_matches('/').rsplit_once('/')?;
+    let server = before.strip_suffix("/trace").or_else(|| Some(before.rsplit_once("/api/")?.0))?;
+    let is_address = !server.is_empty() && !server.contains(char::is_whitespace);
+    (is_address && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        .then(|| server.trim_end_matches("/jaeger").to_owned())
 }
 
 /// The id itself if such a trace exists, as leading zeros may be missing; otherwise the only trace with this prefix.
-async fn complete_id(api: &Api, start: String) -> Result<String> {
-    if !nodes(&fetch(api, &start).await?).is_empty() {
-        return Ok(start);
+/// Also the trace, if it had to be fetched for that.
+async fn complete_id(api: &Api, pasted: &PastedTrace) -> Result<(TraceId, Option<TraceByIdResponse>)> {
+    let Some(query) = pasted.prefix_query() else { return Ok((pasted.id(), None)) };
+    let exact = fetch(api, pasted.id()).await?;
+    if has_spans(&exact) {
+        return Ok((pasted.id(), Some(exact)));
     }
-    let hour = Period::default().range_or_hour(SystemClock.now())?;
-    let mut parameters = parameters(Some(&hour));
-    parameters.push(("q", format!(r#"{{ trace:id =~ "{start}.*" }}"#)));
-    parameters.push(("limit", (NAMED_MAX + 1).to_string()));
+    let mut parameters = parameters(Some(&Period::default().range_or_hour(SystemClock.now())?));
+    parameters.extend([("q", query), ("limit", PastedTrace::PREFIX_LIMIT.to_string())]);
     let answer = api.json(&["api", "search"], &parameters).await?;
-    // Answers to searches leave out leading zeros.
-    let id = |id: &str| format!("{id:0>DIGITS$}");
-    let ids: Vec<_> =
-        list(&answer, "traces").iter().filter_map(|trace| trace["traceID"].as_str()).map(id).collect();
-    only(ids, &start)
+    let ids = list(&answer, "traces").iter().filter_map(|trace| trace["traceID"].as_str()?.parse().ok());
+    Ok((pasted.only_of(&ids.collect::<Vec<_>>())?, None))
 }
 
-fn only(mut ids: Vec<String>, start: &str) -> Result<String> {
-    match ids.len() {
-        0 => bail!("there is no trace {start}, and none of the last hour whose id starts like that"),
-        1 => Ok(ids.remove(0)),
-        count => {
-            let more = if count > NAMED_MAX { ", …" } else { "" };
-            ids.truncate(NAMED_MAX);
-            bail!("several traces start with {start}: {}{more}. Give more of the id.", ids.join(", "))
-        }
-    }
-}
-
-async fn fetch(api: &Api, id: &str) -> Result<TraceByIdResponse> {
-    let body = api.get(&["api", "v2", "traces", id], &Vec::new(), "application/protobuf").await?;
+async fn fetch(api: &Api, id: TraceId) -> Result<TraceByIdResponse> {
+    let body =
+        api.get(&["api", "v2", "traces", &id.to_string()], &Vec::new(), "application/protobuf").await?;
     TraceByIdResponse::decode(body.as_slice()).context("the server's answer is no trace")
 }
 
-fn nodes(answer: &TraceByIdResponse) -> Vec<Node> {
+fn has_spans(answer: &TraceByIdResponse) -> bool {
     let resources = answer.trace.iter().flat_map(|trace| &trace.resource_spans);
-    resources.flat_map(Node::of_resource).collect()
+    resources.flat_map(|resource| &resource.scope_spans).any(|scope| !scope.spans.is_empty())
 }
 
 #[cfg(test)]
@@ -102,30 +109,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_are_taken_as_people_paste_them() {
+    fn the_address_of_a_trace_names_its_server() {
         const ID: &str = "59fd4727add96d414b22ceec91762d51";
-        let parsed = |text: &str| parse(text).unwrap();
-        assert_eq!(parsed(&format!(" {} ", ID.to_uppercase())), (None, ID.into()));
-        assert_eq!(parsed("59fd"), (None, "59fd".into()));
-        let address = format!("http://localhost:3200/api/v2/traces/{ID}");
-        assert_eq!(parsed(&address), (Some("http://localhost:3200".into()), ID.into()));
-        let address = format!("https://a.example/tempo/api/traces/{ID}/?start=1");
-        assert_eq!(parsed(&address), (Some("https://a.example/tempo".into()), ID.into()));
-        for server in ["http://localhost:3200", "https://a.example/api/proxy/trace"] {
-            let address = format!("{server}/trace/{ID}?span=00f067aa0ba902b7&from=/api/x#top");
-            assert_eq!(parsed(&address), (Some(server.into()), ID.into()));
+        for (server, rest) in [
+            ("http://localhost:3200", format!("/api/v2/traces/{ID}")),
+            ("https://a.example/tempo", format!("/api/traces/{ID}/?start=1")),
+            (
+                "https://a.example/api/proxy/trace",
+                format!("/trace/{ID}?span=00f067aa0ba902b7&from=/api/x#top"),
+            ),
+            ("localhost:3200", format!("/jaeger/trace/{ID}")),
+        ] {
+            assert_eq!(server_of(&format!("{server}{rest}")).as_deref(), Some(server));
         }
-        for wrong in ["", "xyz", "http://localhost:3200/", &format!("{ID}0"), "http://localhost/api/search"] {
-            assert!(parse(wrong).unwrap_err().to_string().contains("32 hex digits"), "{wrong}");
+        for other in ["", "http://localhost:3000/explore?traceId=", "GET /api/traces/", "/trace/"] {
+            assert_eq!(server_of(&format!("{other}{ID}")), None, "{other}");
         }
-    }
-
-    #[test]
-    fn the_start_of_an_id_has_to_be_of_one_trace() {
-        let of = |count: usize| only((0..count).map(|number| format!("a{number}")).collect(), "a");
-        assert_eq!(of(1).unwrap(), "a0");
-        assert!(of(0).unwrap_err().to_string().contains("none of the last hour"));
-        assert!(of(2).unwrap_err().to_string().contains("start with a: a0, a1. Give more"));
-        assert!(of(6).unwrap_err().to_string().contains("a4, …. Give more"));
     }
 }

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use tokio::time::sleep;
+use vivace_human::PastedTrace;
 use vivace_model::{Clock, SystemClock, TraceId, UnixNanos};
 use vivace_operate::{RedactLimits, Redaction, Redactor, Target};
 
@@ -19,7 +20,7 @@ const GRACE: Duration = Duration::from_secs(60);
 /// Arguments of a redaction.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Arguments {
-    /// Id of a trace, in hex; can be repeated.
+    /// The whole id of a trace, its `traceparent` or its address; can be repeated.
     #[arg(long, required_unless_present = "query", conflicts_with = "query")]
     trace_id: Vec<String>,
     /// All traces with a span in a block that this TraceQL filter selects, such as `{ span.user.id = "17" }`.
@@ -39,7 +40,7 @@ pub(crate) struct Arguments {
     reason: String,
     /// Delay before the old files are deleted, for running queries. By default a minute, or until every query-frontend
     /// must have read the ledger if that is later.
-    #[arg(long, value_parser = humantime::parse_duration)]
+    #[arg(long, value_parser = crate::typed::duration)]
     grace: Option<Duration>,
     /// Most traces to remove.
     #[arg(long, default_value_t = 100_000)]
@@ -106,8 +107,21 @@ fn visibility(readers: Readers, lag: Duration, now: UnixNanos) -> String {
     }
 }
 
+/// Each text is one id, never the start of one. What is more than its digits has to be certain, and is echoed.
 fn ids(given: &[String]) -> Result<BTreeSet<TraceId>> {
-    given.iter().map(|id| id.parse().with_context(|| format!("--trace-id {id}"))).collect()
+    let read = |text: &String| {
+        if let Ok(id) = text.parse() {
+            return Ok(id);
+        }
+        let pasted = PastedTrace::read(text).with_context(|| format!("--trace-id {text:?}"))?;
+        ensure!(
+            pasted.is_certain(),
+            "--trace-id {text:?} may not mean a trace: give all digits of the id alone"
+        );
+        print(&format!("{text:?} is trace {}\n", pasted.id()))?;
+        Ok(pasted.id())
+    };
+    given.iter().map(read).collect()
 }
 
 fn describe(redaction: &Redaction, what: &str) -> String {
@@ -155,6 +169,19 @@ fn outside(settings: &Settings) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_guess_chooses_what_is_removed() {
+        const ID: &str = "59fd4727add96d414b22ceec91762d51";
+        let read = |text: &str| ids(&[text.to_owned()]).ok().map(|ids| ids.first().unwrap().to_string());
+        for sure in [format!("0x{ID},"), format!("00-{ID}-00f067aa0ba902b7-01")] {
+            assert_eq!(read(&sure).as_deref(), Some(ID), "{sure}");
+        }
+        assert_eq!(read("59fd"), Some(format!("{:0>32}", "59fd")), "not the start of an id");
+        for unsure in ["59fd…".to_owned(), format!("user={ID}"), format!("{ID},{}", "1".repeat(32))] {
+            assert_eq!(read(&unsure), None, "{unsure}");
+        }
+    }
 
     #[test]
     fn it_is_done_only_when_no_query_frontend_can_lag() {

@@ -9,10 +9,11 @@ use vivace_build::{Dependencies, Metrics};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Random, UnixNanos};
 use vivace_operate::{Bucket, ReplayLimits, ReplayPlan, ReplayRequest, Replayer, Salvaged};
 
-use super::{ago, bucket, bytes, log, print, time};
+use super::{ago, bucket, bytes, log, print};
 use crate::memory;
 use crate::settings::Settings;
 use crate::stages::INGESTER;
+use crate::typed;
 
 /// Arguments of a replay.
 #[derive(clap::Args, Clone, Debug)]
@@ -27,14 +28,14 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with = "until")]
     to_offset: Option<u64>,
     /// Records of this last period, such as `2h`, by the log's timestamps.
-    #[arg(long, value_parser = humantime::parse_duration, conflicts_with = "start")]
+    #[arg(long, value_parser = typed::period, conflicts_with = "start")]
     since: Option<Duration>,
-    /// Records from this time on: seconds since the epoch, or RFC 3339.
-    #[arg(long)]
-    start: Option<String>,
+    /// Records from this time on, such as `now-1h`, `yesterday 14:05` or a Unix time.
+    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    start: Option<UnixNanos>,
     /// Records before this time.
-    #[arg(long)]
-    until: Option<String>,
+    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    until: Option<UnixNanos>,
     /// Only show what would be replaced.
     #[arg(long)]
     dry_run: bool,
@@ -197,11 +198,7 @@ async fn new_topic(replayer: &Replayer, partition: Partition, arguments: &Argume
 }
 
 async fn replay(replayer: &Replayer, partition: Partition, arguments: &Arguments) -> Result<()> {
-    let start = match (&arguments.since, arguments.start.as_deref()) {
-        (Some(since), _) => Some(ago(*since)),
-        (None, start) => start.map(time).transpose()?,
-    };
-    let until = arguments.until.as_deref().map(time).transpose()?;
+    let (start, until) = (arguments.since.map(ago).or(arguments.start), arguments.until);
     let from = offset(replayer, partition, arguments.from_offset, start).await?.unwrap_or(Offset::ZERO);
     let to = offset(replayer, partition, arguments.to_offset, until).await?.unwrap_or(Offset(u64::MAX));
     if from >= to {

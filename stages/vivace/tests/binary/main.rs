@@ -11,4 +11,5 @@ mod releases;
 mod running;
 mod start;
 mod status;
+mod terminal;
 mod unread_log;

@@ -1,262 +1,343 @@
-//! A trace as a tree with times, errors and the critical path.
-
-use std::borrow::Cow;
-use std::collections::HashSet;
-use std::ops::Range;
-
-use prost::Message;
-use vivace_model::span_tree::{SpanTree, TreeSpan};
-use vivace_otlp::value::{AnyValue, ValueError};
-use vivace_proto::otlp::common::KeyValue;
-use vivace_proto::otlp::trace::span::SpanKind;
-use vivace_proto::otlp::trace::status::StatusCode;
-use vivace_proto::otlp::trace::{ResourceSpans, Span};
-
-use super::super::measure::{duration, rounded_duration};
-use super::super::terminal::{Line, Style, Terminal};
-
-/// Levels below this one are not indented further: a cycle or a very deep trace must not fill the screen.
-const INDENT_MAX: usize = 40;
-/// At most one in this many columns of the terminal is used for indentation, so that names and times fit.
-const LEVEL_COLUMNS: usize = 6;
-/// Columns of times: as many as nanoseconds below a minute take.
-const TIME_COLUMNS: usize = 14;
-/// Columns of self time, which is rounded.
-const SELF_COLUMNS: usize = 8;
-/// Beside the spans on the critical path.
-const CRITICAL: &str = "│";
-
-/// A span and the service that sent it.
-pub(super) struct Node {
-    service: String,
-    span: Span,
-}
-
-impl Node {
-    /// The spans of a resource.
-    pub(super) fn of_resource(resource: &ResourceSpans) -> Vec<Self> {
-        let attributes =
-            resource.resource.as_ref().map_or(&[][..], |resource| resource.attributes.as_slice());
-        let service = text_of(attributes, "service.name").unwrap_or_else(|| "unknown service".into());
-        let spans = resource.scope_spans.iter().flat_map(|scope| &scope.spans);
-        spans.map(|span| Self { service: service.clone(), span: span.clone() }).collect()
-    }
-
-    fn placed(self) -> TreeSpan<Self> {
-        let number = |id: &[u8]| id.try_into().map_or(0, u64::from_be_bytes);
-        let Span { span_id, parent_span_id, start_time_unix_nano, end_time_unix_nano, kind, .. } = &self.span;
-        TreeSpan {
-            id: number(span_id),
-            parent_id: number(parent_span_id),
-            start: *start_time_unix_nano,
-            end: *end_time_unix_nano,
-            kind: u8::try_from(*kind).unwrap_or(0),
-            data: self,
-        }
-    }
-
-    fn error(&self) -> Option<&str> {
-        let status = self.span.status.as_ref()?;
-        (status.code == StatusCode::Error as i32).then_some(status.message.as_str())
-    }
-
-    /// Why the span failed: its status message and its exceptions.
-    fn failures(&self) -> Vec<String> {
-        let mut all: Vec<String> =
-            self.error().filter(|message| !message.is_empty()).map(str::to_owned).into_iter().collect();
-        for event in self.span.events.iter().filter(|event| event.name == "exception") {
-            let part = |key| text_of(&event.attributes, key).unwrap_or_default();
-            let text = format!("{}: {}", part("exception.type"), part("exception.message"));
-            if !all.contains(&text) {
-                all.push(text);
-            }
-        }
-        all
-    }
-}
-
-pub(super) struct Tree {
-    tree: SpanTree<Node>,
-    /// For each row: whether the trace waited for the span, or for one below it.
-    critical: Vec<bool>,
-    time: Range<u64>,
-    terminal: Terminal,
-}
-
-impl Tree {
-    pub(super) fn new(nodes: Vec<Node>, terminal: Terminal) -> Self {
-        let tree = SpanTree::new(nodes.into_iter().map(Node::placed).collect());
-        let mut critical = vec![false; tree.spans().len()];
-        tree.critical_path().iter().for_each(|section| critical[section.row as usize] = true);
-        for row in (0..critical.len()).rev() {
-            if let Some(parent) = tree.parent(row) {
-                critical[parent] |= critical[row];
-            }
-        }
-        Self { time: tree.time_range(), tree, critical, terminal }
-    }
-
-    pub(super) fn draw(&self, id: &str) -> String {
-        let nodes = || self.tree.spans().iter().map(|span| &span.data);
-        let services: HashSet<_> = nodes().map(|node| &node.service).collect();
-        let began = jiff::Timestamp::from_nanosecond(self.time.start.into()).map(|time| time.to_string());
-        let mut out = String::new();
-        let summary = format!(
-            "trace {id}: {}, {}, {}, {} from {}",
-            counted(nodes().len(), "span"),
-            counted(services.len(), "service"),
-            counted(nodes().filter(|node| node.error().is_some()).count(), "error"),
-            duration(self.time.end - self.time.start),
-            began.unwrap_or_else(|_| "?".into()),
-        );
-        Line::new(&summary).end(self.terminal, &mut out);
-        // In pipes, all lines after the first are of spans.
-        if self.terminal.columns.is_some() {
-            let heading = format!(
-                "{:>TIME_COLUMNS$} {:>TIME_COLUMNS$} {:>SELF_COLUMNS$} {CRITICAL} on the critical path",
-                "start", "duration", "self"
-            );
-            Line::default().add(Style::Dim, &heading).end(self.terminal, &mut out);
-        }
-        let mut depths: Vec<usize> = Vec::with_capacity(nodes().len());
-        for row in 0..nodes().len() {
-            depths.push(self.tree.parent(row).map_or(0, |parent| depths[parent] + 1));
-            self.line(row, depths[row], &mut out);
-        }
-        out
-    }
-
-    fn line(&self, row: usize, depth: usize, out: &mut String) {
-        let placed = &self.tree.spans()[row];
-        let node = &placed.data;
-        let after = duration(placed.start - self.time.start);
-        let levels =
-            self.terminal.columns.map_or(INDENT_MAX, |columns| INDENT_MAX.min(columns / LEVEL_COLUMNS));
-        let indent = "  ".repeat(depth.min(levels));
-        let kind = match node.span.kind() {
-            SpanKind::Unspecified | SpanKind::Internal => "",
-            SpanKind::Server => " server",
-            SpanKind::Client => " client",
-            SpanKind::Producer => " producer",
-            SpanKind::Consumer => " consumer",
-        };
-        let orphan = if self.tree.is_orphan(row) { " (its parent is missing)" } else { "" };
-        let (mark, style) = if node.error().is_some() { (" ✗", Style::Red) } else { ("", Style::Plain) };
-        let (took, own) = (duration(placed.duration()), rounded_duration(self.tree.self_time(row)));
-        let critical = if self.critical[row] { CRITICAL } else { " " };
-        // Spans that a mask hides have none.
-        let name = if node.span.name.is_empty() { "(no name)" } else { &node.span.name };
-        Line::default()
-            .add(Style::Dim, &format!("{:>TIME_COLUMNS$}", format!("+{after}")))
-            .add(Style::Plain, &format!(" {took:>TIME_COLUMNS$}"))
-            .add(Style::Dim, &format!(" {own:>SELF_COLUMNS$} {critical} {indent}"))
-            .add(style, &format!("{name}{mark}"))
-            .add(Style::Dim, &format!("  {}{kind}{orphan}", node.service))
-            .end(self.terminal, out);
-        for what in node.failures() {
-            let before = format!(
-                "{:columns$} {critical} {indent}  ",
-                "",
-                columns = 2 * TIME_COLUMNS + SELF_COLUMNS + 2
-            );
-            Line::default().add(Style::Dim, &before).add(Style::Red, &what).end(self.terminal, out);
-        }
-    }
-}
-
-fn counted(count: usize, thing: &str) -> String {
-    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
-}
-
-/// The value of an attribute of any type, as searches show it.
-fn text_of(attributes: &[KeyValue], key: &str) -> Option<String> {
-    let found = attributes.iter().find(|attribute| attribute.key == key)?;
-    let message = found.value.as_ref()?.encode_to_vec();
-    let text = AnyValue::parse(&message).map_err(ValueError::from).and_then(AnyValue::text);
-    text.map_or_else(|error| Some(format!("({error})")), |text| text.map(Cow::into_owned))
-}
+//! A trace as a tree with times, bars, errors and the critical path.
+//! Owns: the layout. Does not own: which spans matter (vivace-human), which attributes (`details`).
+//! Guarantee: time and output grow with the spans, however deep they are.
 
 #[cfg(test)]
-mod tests {
-    use vivace_proto::otlp::common::any_value::Value;
-    use vivace_proto::otlp::common::{AnyValue as Any, KeyValueList};
-    use vivace_proto::otlp::trace::Status;
-    use vivace_proto::otlp::trace::span::Event;
+mod tests;
 
-    use super::*;
+use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 
-    fn node(id: u8, parent: u8, start: u64, name: &str) -> Node {
-        let bytes = |id: u8| if id == 0 { Vec::new() } else { vec![0, 0, 0, 0, 0, 0, 0, id] };
-        let span = Span {
-            span_id: bytes(id),
-            parent_span_id: bytes(parent),
-            name: name.into(),
-            start_time_unix_nano: start,
-            end_time_unix_nano: start + 1_000_000,
-            ..Span::default()
+use anyhow::{Context, Result};
+use prost::Message;
+use vivace_human::folding::{self, Fold, Folding, Labelled, shares};
+use vivace_model::span_tree::{Section, SpanTree};
+use vivace_model::{SpanId, TraceId, UnixNanos};
+use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::trace::ResourceSpans;
+
+use super::super::measure::{counted, rounded_duration};
+use super::super::terminal::{Line, Style, Terminal, shortened};
+use super::bar::{Axis, CRITICAL};
+use super::details;
+use super::node::{Node, tree_of};
+use crate::typed::shown;
+
+/// Spans of a folded trace.
+const SPANS_MAX: usize = 40;
+/// Columns to lay out for if the output is not a terminal.
+const COLUMNS_DEFAULT: usize = 160;
+/// From this width on there is room for the start and the id of each span.
+const WIDE: usize = 140;
+/// A time, with the gap before it.
+const TIME_COLUMNS: usize = 9;
+const ID_COLUMNS: usize = 18;
+const BAR_COLUMNS_MAX: usize = 60;
+/// Bars get at least one in this many columns; and there is a level of indentation for so many columns of names.
+const BAR_ONE_IN: usize = 5;
+const LEVEL_ONE_IN: usize = 5;
+/// A span that has this part of the critical path shows the application's own attributes, too.
+const NOTABLE_ONE_IN: u64 = 10;
+/// Operations that are named below the tree.
+const SHARES_MAX: usize = 3;
+
+/// What is drawn of a trace, and where.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct View {
+    pub(super) terminal: Terminal,
+    /// Everything that spans have.
+    pub(super) attributes: bool,
+    /// Nothing is folded.
+    pub(super) all: bool,
+    /// Only this span and those below it.
+    pub(super) span: Option<SpanId>,
+}
+
+pub(super) struct Tree<'a> {
+    tree: SpanTree<Node<'a>>,
+    path: Vec<Section>,
+    /// For each row: its parts of that path.
+    critical: Vec<Vec<Range<u64>>>,
+    /// The colour of each service, by its number.
+    colors: HashMap<u32, Style>,
+    time: Range<u64>,
+}
+
+/// The lines of a tree with their depth.
+type Rows = Vec<(usize, folding::Line)>;
+
+/// The columns of all lines.
+struct Layout {
+    view: View,
+    names: usize,
+    /// Deeper spans are indented no further.
+    levels: usize,
+    is_wide: bool,
+    axis: Axis,
+}
+
+impl<'a> Tree<'a> {
+    pub(super) fn new(resources: &'a [ResourceSpans]) -> Self {
+        let tree = tree_of(resources);
+        let path = tree.critical_path();
+        let mut critical = vec![Vec::new(); tree.spans().len()];
+        path.iter().for_each(|section| critical[section.row as usize].push(section.start..section.end));
+        let mut colors = HashMap::new();
+        for span in tree.spans() {
+            let next = Style::Color(colors.len());
+            colors.entry(span.data.label().0).or_insert(next);
+        }
+        Self { time: tree.time_range(), tree, path, critical, colors }
+    }
+
+    pub(super) fn draw(&self, id: TraceId, view: View) -> Result<String> {
+        let row_of = |span: SpanId| {
+            let row = self.tree.spans().iter().position(|it| it.id.to_be_bytes() == *span.as_bytes());
+            row.with_context(|| format!("there is no span {span} in trace {id}"))
         };
-        Node { service: "shop".into(), span }
+        let folding = Folding::new(&self.tree, &self.path, view.span.map(row_of).transpose()?);
+        let rows = self.rows(&folding, view.all);
+        let layout = self.layout(&folding, &rows, view);
+        let mut out = String::new();
+        self.head(id, &layout, &mut out);
+        let mut resources = HashSet::new();
+        for (position, ((depth, line), (guide, below))) in
+            rows.iter().zip(guides(&rows, layout.levels)).enumerate()
+        {
+            let guide = Line::styled(Style::Dim, &guide);
+            match *line {
+                folding::Line::Fold(ref fold) => self.fold(guide, fold, &layout).end(view.terminal, &mut out),
+                folding::Line::Span { row, closed } => {
+                    let hidden = if closed { folding.sums(row).spans - 1 } else { 0 };
+                    self.span(guide, row, (*depth == 0, hidden), &layout).end(view.terminal, &mut out);
+                    let has_children = rows.get(position + 1).is_some_and(|(next, _)| next > depth);
+                    let below = below + if has_children { "│ " } else { "  " };
+                    let terminal = if view.attributes { view.terminal.uncut() } else { view.terminal };
+                    for line in self.details(row, closed, view, &mut resources) {
+                        Line::styled(Style::Dim, &below).append(line).end(terminal, &mut out);
+                    }
+                }
+            }
+        }
+        let drawn = rows.iter().filter(|(_, line)| matches!(line, folding::Line::Span { .. })).count();
+        self.foot(&folding, folding.rows().len() - drawn, view.terminal, &mut out);
+        Ok(out)
     }
 
-    #[test]
-    fn children_stand_below_their_parents_with_errors_told() {
-        let mut failed = node(3, 2, 2_500_000, "c");
-        failed.span.status = Some(Status { code: StatusCode::Error as i32, message: "out of stock".into() });
-        failed.span.end_time_unix_nano = 2_900_000;
-        let mut root = node(1, 0, 1_000_000, "a");
-        root.span.end_time_unix_nano = 3_500_000;
-        let beside = node(4, 1, 1_500_000, "d");
-        let nodes = vec![failed, node(2, 1, 2_000_000, "b"), root, beside, node(5, 9, 3_000_000, "e")];
-        let drawn = Tree::new(nodes, Terminal::default()).draw("7");
-        let lines: Vec<_> = drawn.lines().map(str::trim_end).collect();
-        assert_eq!(
-            lines,
-            [
-                "trace 7: 5 spans, 1 service, 1 error, 3 ms from 1970-01-01T00:00:00.001Z",
-                "         +0 ns         2.5 ms     1 ms │ a  shop",
-                "       +500 µs           1 ms     1 ms     d  shop",
-                "         +1 ms           1 ms   600 µs │   b  shop",
-                "       +1.5 ms         400 µs   400 µs │     c ✗  shop",
-                "                                       │       out of stock",
-                "         +2 ms           1 ms     1 ms   e  shop (its parent is missing)",
-            ]
-        );
+    fn rows(&self, folding: &Folding<'_, Node<'a>>, all: bool) -> Rows {
+        if !all {
+            return folding.lines(&folding.choose(SPANS_MAX).into_iter().collect());
+        }
+        let (mut rows, first) = (Rows::new(), folding.rows().start);
+        for row in folding.rows() {
+            let parent = self.tree.parent(row).and_then(|parent| parent.checked_sub(first));
+            rows.push((
+                parent.map_or(0, |parent| rows[parent].0 + 1),
+                folding::Line::Span { row, closed: false },
+            ));
+        }
+        rows
     }
 
-    #[test]
-    fn names_cannot_act_on_the_terminal() {
-        let nodes = vec![node(1, 0, 1, "\x1b[2Jgone")];
-        let drawn = Tree::new(nodes, Terminal { colors: false, columns: Some(50) }).draw("7");
-        assert_eq!(drawn.lines().next(), Some("trace 7: 1 span, 1 service, 0 errors, 1 ms from 1…"));
-        assert_eq!(drawn.lines().nth(2), Some("         +0 ns           1 ms     1 ms │ \\u{1b}[2…"));
+    fn layout(&self, folding: &Folding<'_, Node<'a>>, rows: &Rows, view: View) -> Layout {
+        let columns = view.terminal.columns.unwrap_or(COLUMNS_DEFAULT);
+        let is_wide = columns >= WIDE;
+        let numbers = 2 * TIME_COLUMNS + 2 + if is_wide { TIME_COLUMNS + ID_COLUMNS } else { 0 };
+        let room = columns.saturating_sub(numbers);
+        let most = room.saturating_sub(columns / BAR_ONE_IN).max(2 * TIME_COLUMNS);
+        let needed = rows.iter().map(|(depth, line)| match *line {
+            folding::Line::Span { row, closed: false } => {
+                2 * depth + self.title(row, *depth == 0, usize::MAX).columns()
+            }
+            folding::Line::Span { row, .. } if folding.sums(row).spans == 1 => {
+                2 * depth + self.title(row, *depth == 0, usize::MAX).columns()
+            }
+            _ => most,
+        });
+        let names = needed.max().unwrap_or(0).min(most);
+        let spans = &self.tree.spans()[folding.rows()];
+        let start = spans.iter().map(|span| span.start).min().unwrap_or(0);
+        let time = start..spans.iter().map(|span| span.end).max().unwrap_or(0);
+        let axis = Axis { time, columns: room.saturating_sub(names).clamp(1, BAR_COLUMNS_MAX) };
+        Layout { view, names, levels: most / LEVEL_ONE_IN, is_wide, axis }
     }
 
-    #[test]
-    fn a_map_is_shown_as_json_that_cannot_act_on_the_terminal() {
-        let attribute = |key: &str, value| KeyValue {
-            key: key.into(),
-            value: Some(Any { value: Some(value) }),
-            ..KeyValue::default()
-        };
-        let values = vec![attribute("why", Value::StringValue("\x1b[2J\u{9b}".into()))];
-        let attributes = vec![
-            attribute("exception.type", Value::IntValue(7)),
-            attribute("exception.message", Value::KvlistValue(KeyValueList { values })),
+    fn head(&self, id: TraceId, layout: &Layout, out: &mut String) {
+        let (spans, terminal) = (self.tree.spans(), layout.view.terminal);
+        let began = format!("  {}", shown(UnixNanos(self.time.start)));
+        Line::new("trace ")
+            .add(Style::Bold, &id.to_string())
+            .add(Style::Dim, &began)
+            .end(terminal.uncut(), out);
+        let errors = spans.iter().filter(|span| span.data.failed()).count();
+        Line::styled(Style::Bold, &rounded_duration(self.time.end - self.time.start))
+            .add(
+                Style::Plain,
+                &format!(", {}, {}, ", counted(spans.len(), "span"), counted(self.colors.len(), "service")),
+            )
+            .add(if errors > 0 { Style::Red } else { Style::Plain }, &counted(errors, "error"))
+            .end(terminal, out);
+        out.push('\n');
+        let legend = Line::styled(Style::Dim, &format!("{CRITICAL} critical path"));
+        let times =
+            [(Style::Dim, "start".into()), (Style::Dim, "duration".into()), (Style::Dim, "self".into())];
+        layout.line(Line::default(), times, legend.cut(layout.axis.columns), "span").end(terminal, out);
+    }
+
+    /// The service, where it is another than the parent's, and the name in so many columns.
+    fn title(&self, row: usize, is_top: bool, columns: usize) -> Line {
+        let node = &self.tree.spans()[row].data;
+        let parent = self.tree.parent(row).filter(|_| !is_top).map(|parent| &self.tree.spans()[parent].data);
+        let mut line = Line::styled(Style::Red, if node.failed() { "✗ " } else { "" });
+        if parent.is_none_or(|parent| parent.label().0 != node.label().0) {
+            line = line.add(self.color(row), &shortened(node.service, columns / 2)).add(Style::Plain, " ");
+        }
+        let name = shortened(node.name(), columns.saturating_sub(line.columns()));
+        line.add(Style::Plain, &name)
+    }
+
+    fn color(&self, row: usize) -> Style {
+        self.colors[&self.tree.spans()[row].data.label().0]
+    }
+
+    /// `hidden` spans below it have no line.
+    fn span(&self, guide: Line, row: usize, (is_top, hidden): (bool, u32), layout: &Layout) -> Line {
+        let span = &self.tree.spans()[row];
+        let more = if hidden > 0 { format!(" +{hidden}") } else { String::new() };
+        let room = layout.view.terminal.columns.map_or(usize::MAX, |_| layout.names);
+        let title = self.title(row, is_top, room.saturating_sub(guide.columns() + more.len()));
+        let times = [
+            (Style::Dim, format!("+{}", rounded_duration(span.start - self.time.start))),
+            (Style::Plain, rounded_duration(span.duration())),
+            (
+                if self.is_notable(row) { Style::Bold } else { Style::Dim },
+                rounded_duration(self.tree.self_time(row)),
+            ),
         ];
-        let mut failed = node(1, 0, 1, "a");
-        failed.span.events = vec![Event { name: "exception".into(), attributes, ..Event::default() }];
-        let drawn = Tree::new(vec![failed], Terminal::default()).draw("7");
-        assert_eq!(drawn.lines().nth(2).map(str::trim), Some(r#"│   7: {"why":"\u001b[2J\u{9b}"}"#));
+        let style = if span.data.failed() { Style::Red } else { self.color(row) };
+        let bar = layout.axis.bar(&(span.start..span.end), &self.critical[row], style);
+        layout.line(guide.append(title).add(Style::Dim, &more), times, bar, &format!("{:016x}", span.id))
     }
 
-    #[test]
-    fn cycles_and_depth_end() {
-        let cycle = vec![node(1, 2, 1, "a"), node(2, 1, 2, "b"), node(3, 3, 3, "self")];
-        assert_eq!(Tree::new(cycle, Terminal::default()).draw("1").lines().count(), 4);
-        let deep = (1..=250).map(|id| node(id, id - 1, u64::from(id), "s")).collect();
-        assert_eq!(
-            Tree::new(deep, Terminal { colors: true, columns: Some(80) }).draw("1").lines().count(),
-            252
-        );
+    fn fold(&self, guide: Line, fold: &Fold, layout: &Layout) -> Line {
+        let failed = if fold.sums.errors > 0 { format!(" {} ✗", fold.sums.errors) } else { String::new() };
+        let line = guide.add(Style::Dim, &format!("{} more ", fold.siblings));
+        let room = layout.names.saturating_sub(line.columns() + failed.chars().count());
+        let what = if fold.alike { self.tree.spans()[fold.longest].data.name() } else { "of other names" };
+        let line = line.add(Style::Dim, &shortened(what, room)).add(Style::Red, &failed);
+        let times = [
+            (Style::Dim, format!("+{}", rounded_duration(fold.time.start - self.time.start))),
+            (Style::Dim, format!("Σ{}", rounded_duration(fold.duration))),
+            (Style::Dim, String::new()),
+        ];
+        let is_critical = fold.sums.critical > (fold.time.end - fold.time.start) / 2;
+        let critical: Vec<_> = is_critical.then(|| fold.time.clone()).into_iter().collect();
+        layout.line(line, times, layout.axis.bar(&fold.time, &critical, Style::Dim), "")
     }
+
+    /// Whether the trace waited long for this very span.
+    fn is_notable(&self, row: usize) -> bool {
+        let waited: u64 = self.critical[row].iter().map(|part| part.end - part.start).sum();
+        waited > (self.time.end - self.time.start) / NOTABLE_ONE_IN
+    }
+
+    /// The lines below a span. `resources` are those that were shown.
+    fn details(&self, row: usize, closed: bool, view: View, resources: &mut Resources) -> Vec<Line> {
+        let node = &self.tree.spans()[row].data;
+        let orphan = self.tree.is_orphan(row).then(|| Line::styled(Style::Dim, "its parent is missing"));
+        if view.attributes {
+            let is_new = resources.insert(Resource::Place(node.resource.as_ptr()))
+                && resources.insert(Resource::Content(
+                    node.resource.iter().flat_map(KeyValue::encode_to_vec).collect(),
+                ));
+            return orphan.into_iter().chain(details::everything(node, self.time.start, is_new)).collect();
+        }
+        let mut failures = details::failures(node);
+        if !closed && !failures.is_empty() {
+            // An error that is passed upwards is told where it began.
+            for child in self.tree.children(row) {
+                let told = details::failures(&self.tree.spans()[child].data);
+                failures.retain(|text| !told.iter().any(|it| it.ends_with(text)));
+            }
+        }
+        let with_own = self.tree.parent(row).is_none() || self.is_notable(row) || !failures.is_empty();
+        let summary = details::summary(node.span, with_own);
+        let summary = (!summary.is_empty()).then(|| Line::styled(Style::Dim, &summary.join("  ")));
+        let failures = failures.iter().map(|text| Line::styled(Style::Red, text));
+        orphan.into_iter().chain(summary).chain(failures).collect()
+    }
+
+    /// The operations that the trace waited for longest, and how to see more.
+    fn foot(&self, folding: &Folding<'_, Node<'a>>, folded: usize, terminal: Terminal, out: &mut String) {
+        let shares = shares(&self.path, |row| folding.label(row));
+        let all = shares.iter().map(|share| share.nanos as f64).sum::<f64>();
+        if shares.len() > 1 && folding.top.is_none() {
+            out.push('\n');
+            Line::styled(Style::Dim, "The trace waited longest for").end(terminal, out);
+            for share in shares.iter().take(SHARES_MAX) {
+                let times = if share.spans > 1 { format!(" ×{}", share.spans) } else { String::new() };
+                let (percent, took) = (share.nanos as f64 * 100.0 / all, rounded_duration(share.nanos));
+                let line = Line::styled(Style::Bold, &format!("{percent:>3.0}%"))
+                    .add(Style::Plain, &format!("{took:>TIME_COLUMNS$}  "));
+                let room =
+                    terminal.columns.unwrap_or(usize::MAX).saturating_sub(line.columns() + times.len());
+                line.append(self.title(share.most.1, true, room)).add(Style::Dim, &times).end(terminal, out);
+            }
+        }
+        if folded > 0 {
+            out.push('\n');
+            let note = format!(
+                "{} folded: --all shows them, --attributes all that they have",
+                counted(folded, "span")
+            );
+            Line::styled(Style::Dim, &note).end(terminal, out);
+        }
+    }
+}
+
+/// Resources by their place in the answer, which is quick, and by their content, as equal ones may come apart.
+type Resources = HashSet<Resource>;
+
+#[derive(PartialEq, Eq, Hash)]
+enum Resource {
+    Place(*const KeyValue),
+    Content(Vec<u8>),
+}
+
+impl Layout {
+    /// A name; start, duration and self time; a bar; an id.
+    fn line(&self, name: Line, times: [(Style, String); 3], bar: Line, id: &str) -> Line {
+        let name = if self.view.terminal.columns.is_some() { name.cut(self.names) } else { name };
+        let times = times.into_iter().skip(usize::from(!self.is_wide));
+        let line = times.fold(name.pad(self.names), |line, (style, time)| {
+            line.add(style, &format!(" {time:>width$}", width = TIME_COLUMNS - 1))
+        });
+        let line = line.add(Style::Plain, "  ");
+        if self.is_wide && !id.is_empty() {
+            return line.append(bar.pad(self.axis.columns)).add(Style::Dim, &format!("  {id}"));
+        }
+        line.append(bar)
+    }
+}
+
+/// For each row: the guides before it, and those before the lines below it. Beyond `levels`, a number tells the depth.
+fn guides(rows: &Rows, levels: usize) -> impl Iterator<Item = (String, String)> {
+    let (mut has_next, mut later) = (vec![false; rows.len()], Vec::new());
+    for (position, (depth, _)) in rows.iter().enumerate().rev() {
+        later.resize(depth + 1, false);
+        has_next[position] = std::mem::replace(&mut later[*depth], true);
+    }
+    let mut open = Vec::new();
+    rows.iter().zip(has_next).map(move |(&(depth, _), has_next)| {
+        open.truncate(depth.saturating_sub(1));
+        let above = open.iter().take(levels.saturating_sub(1));
+        let above: String = above.map(|goes_on| if *goes_on { "│ " } else { "  " }).collect();
+        open.extend((depth > 0).then_some(has_next));
+        match (depth, has_next) {
+            (0, _) => (String::new(), String::new()),
+            _ if depth > levels => (format!("{above}┊{depth} "), above + "┊ "),
+            (_, true) => (format!("{above}├ "), above + "│ "),
+            (_, false) => (format!("{above}└ "), above + "  "),
+        }
+    })
 }

@@ -1,0 +1,155 @@
+//! What is said of a span besides its name and times: the attributes that matter, why it failed, or everything.
+
+use std::borrow::Cow;
+
+use prost::Message;
+use vivace_human::folding::Labelled;
+use vivace_otlp::value::{AnyValue, ValueError};
+use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::trace::Span;
+use vivace_traceql::ast::Kind;
+
+use super::super::measure::{duration, rounded_duration};
+use super::super::terminal::{Line, Style};
+use super::node::Node;
+
+/// What tells one request from another: the text before the value, and its keys in OpenTelemetry's conventions, old
+/// and new.
+const TELLING: [(&str, &[&str]); 11] = [
+    ("HTTP ", &["http.response.status_code", "http.status_code"]),
+    ("gRPC ", &["rpc.grpc.status_code"]),
+    ("", &["url.full", "http.url", "http.target", "url.path"]),
+    ("?", &["url.query"]),
+    ("", &["db.query.text", "db.statement"]),
+    ("", &["messaging.destination.name", "messaging.destination"]),
+    ("", &["gen_ai.response.model", "gen_ai.request.model"]),
+    ("", &["gen_ai.tool.name"]),
+    ("tokens in ", &["gen_ai.usage.input_tokens"]),
+    ("out ", &["gen_ai.usage.output_tokens"]),
+    ("user ", &["user.id", "enduser.id"]),
+];
+/// Values of these that say only that all is as usual.
+const USUAL: [&str; 1] = ["gRPC 0"];
+/// How the keys of the conventions begin. Other attributes are the application's own.
+const CONVENTIONS: [&str; 22] = [
+    "client",
+    "code",
+    "db",
+    "enduser",
+    "error",
+    "exception",
+    "gen_ai",
+    "http",
+    "messaging",
+    "net",
+    "network",
+    "otel",
+    "peer",
+    "rpc",
+    "server",
+    "session",
+    "span",
+    "thread",
+    "tls",
+    "url",
+    "user",
+    "user_agent",
+];
+/// Characters of a value in a summary.
+const VALUE_CHARS_MAX: usize = 200;
+/// Attributes of the application's own in a summary.
+const OWN_MAX: usize = 4;
+/// Values of longer keys do not line up.
+const KEY_COLUMNS_MAX: usize = 32;
+
+/// The attributes that matter, unless the name has their value. `with_own` adds the first of the application's own.
+pub(super) fn summary(span: &Span, with_own: bool) -> Vec<String> {
+    let short = |text: String| match text.char_indices().nth(VALUE_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    };
+    let telling = TELLING.iter().filter_map(|(before, keys)| {
+        let value = keys.iter().find_map(|key| text_of(&span.attributes, key))?;
+        let is_new =
+            !value.is_empty() && !span.name.split(' ').any(|word| word == value) && span.name != value;
+        // Statements often have several lines.
+        is_new.then(|| format!("{before}{}", short(value).split_whitespace().collect::<Vec<_>>().join(" ")))
+    });
+    let is_own =
+        |attribute: &&KeyValue| !CONVENTIONS.contains(&attribute.key.split('.').next().unwrap_or_default());
+    let own = span.attributes.iter().filter(is_own).take(if with_own { OWN_MAX } else { 0 });
+    let own = own.map(|attribute| format!("{}={}", attribute.key, short(text(attribute))));
+    telling.filter(|part| !USUAL.contains(&part.as_str())).chain(own).collect()
+}
+
+/// Why the span failed: its last exception, and its status message unless that is the same.
+pub(super) fn failures(node: &Node<'_>) -> Vec<String> {
+    let exception = node.span.events.iter().rfind(|event| event.name == "exception").map(|event| {
+        let parts = ["exception.type", "exception.message"].map(|key| text_of(&event.attributes, key));
+        parts.into_iter().flatten().collect::<Vec<_>>().join(": ")
+    });
+    let message = node.span.status.as_ref().filter(|_| node.failed()).map(|status| status.message.clone());
+    let message = message.filter(|message| !exception.as_ref().is_some_and(|it| it.ends_with(message)));
+    message.into_iter().chain(exception).filter(|text| !text.is_empty()).collect()
+}
+
+/// All that a span has, uncut. `start` is that of the trace.
+pub(super) fn everything(node: &Node<'_>, start: u64, with_resource: bool) -> Vec<Line> {
+    let span = node.span;
+    let id = |id: &[u8]| id.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let about = format!(
+        "span {}, {}, at +{} for {}",
+        id(&span.span_id),
+        Kind::from_number(span.kind).name(),
+        duration(span.start_time_unix_nano.saturating_sub(start)),
+        duration(span.end_time_unix_nano.saturating_sub(span.start_time_unix_nano)),
+    );
+    let mut lines = vec![Line::styled(Style::Dim, &about)];
+    let message = span.status.as_ref().map(|status| &status.message).filter(|message| !message.is_empty());
+    lines.extend(message.map(|message| Line::styled(Style::Red, message)));
+    table(&span.attributes, "", &mut lines);
+    let mut part = |title: String, attributes| {
+        lines.push(Line::styled(Style::Bold, &title));
+        table(attributes, "  ", &mut lines);
+    };
+    for event in &span.events {
+        let after = rounded_duration(event.time_unix_nano.saturating_sub(start));
+        part(format!("event {} at +{after}", event.name), &event.attributes);
+    }
+    for link in &span.links {
+        part(format!("link to span {} of trace {}", id(&link.span_id), id(&link.trace_id)), &link.attributes);
+    }
+    if with_resource && !node.resource.is_empty() {
+        part("resource".to_owned(), node.resource);
+    }
+    lines
+}
+
+/// A line for each attribute. A value of several lines, such as a stack trace, stands below its key.
+fn table(attributes: &[KeyValue], indent: &str, lines: &mut Vec<Line>) {
+    let lengths = attributes.iter().map(|attribute| attribute.key.chars().count());
+    let width = lengths.filter(|length| *length <= KEY_COLUMNS_MAX).max().unwrap_or(0);
+    for attribute in attributes {
+        let value = text(attribute);
+        if value.contains('\n') {
+            lines.push(Line::styled(Style::Dim, &format!("{indent}{}", attribute.key)));
+            lines.extend(
+                value.lines().map(|line| Line::new(&format!("{indent}  {}", line.replace('\t', "  ")))),
+            );
+        } else {
+            let key = Line::styled(Style::Dim, &format!("{indent}{:width$}  ", attribute.key));
+            lines.push(key.add(Style::Plain, &value));
+        }
+    }
+}
+
+fn text_of(attributes: &[KeyValue], key: &str) -> Option<String> {
+    attributes.iter().find(|attribute| attribute.key == key).map(text)
+}
+
+/// The value of an attribute of any type, as searches show it.
+fn text(attribute: &KeyValue) -> String {
+    let message = attribute.value.as_ref().map(Message::encode_to_vec).unwrap_or_default();
+    let text = AnyValue::parse(&message).map_err(ValueError::from).and_then(AnyValue::text);
+    text.map_or_else(|error| format!("({error})"), |text| text.map(Cow::into_owned).unwrap_or_default())
+}

@@ -1,0 +1,75 @@
+//! Times and durations in the arguments and the output of commands.
+//! Owns: the time zone of the terminal, which is that of `TZ` or of the system. Does not own: spellings (vivace-human).
+
+use std::env;
+use std::sync::LazyLock;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
+use vivace_human::{read_duration, read_seconds_or_duration, read_time};
+use vivace_model::{Clock, SystemClock, UnixNanos};
+
+/// Read once, so that `--start now-1h --end now` is an hour.
+static NOW: LazyLock<UnixNanos> = LazyLock::new(|| SystemClock.now());
+static ZONE: LazyLock<TimeZone> = LazyLock::new(|| match TimeZone::try_system() {
+    // What unit tests expect must not depend on the machine.
+    _ if cfg!(test) => TimeZone::UTC,
+    Ok(zone) => zone,
+    // Local times are refused then, and times are shown in UTC.
+    Err(_) if env::var("TZ").is_ok_and(|name| !["", "UTC", "Etc/UTC"].contains(&name.as_str())) => {
+        TimeZone::unknown()
+    }
+    Err(_) => TimeZone::UTC,
+});
+
+/// A time; without an offset it is local.
+pub(crate) fn time(text: &str) -> Result<UnixNanos> {
+    read_time(text, *NOW, &ZONE).map_err(|error| anyhow!("it {error}"))
+}
+
+/// A duration with its unit.
+pub(crate) fn duration(text: &str) -> Result<Duration> {
+    // As in settings, a year has 365.25 days here.
+    let duration = humantime::parse_duration(text).ok().or_else(|| read_duration(text));
+    duration.context("it must be a duration with its unit, such as 500ms, 1.5s, 15m or 2h30m")
+}
+
+/// A period or a step: a duration, or seconds.
+pub(crate) fn period(text: &str) -> Result<Duration> {
+    duration(text).or_else(|error| read_seconds_or_duration(text).ok_or(error))
+}
+
+/// A time in the zone of the terminal.
+pub(crate) fn local(at: UnixNanos) -> ZonedDateTime {
+    Timestamp::from_nanosecond(at.0.into())
+        .expect("64 bits of nanoseconds end in 2554")
+        .to_zoned_datetime(ZONE.clone())
+}
+
+/// Local time to the second, as in RFC 3339.
+pub(crate) fn shown(at: UnixNanos) -> String {
+    let at = local(at);
+    let format = if at.offset().is_zero() { "%Y-%m-%dT%H:%M:%SZ" } else { "%Y-%m-%dT%H:%M:%S%:z" };
+    at.strftime(format).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_shown_can_be_typed() {
+        let at = UnixNanos::from_secs(1_780_000_000);
+        assert_eq!((shown(at).as_str(), time(&shown(at)).unwrap()), ("2026-05-28T20:26:40Z", at));
+        assert_eq!(time("now").unwrap().since(time("now-1h").unwrap()), Duration::from_secs(3600));
+        assert!(time("soon").unwrap_err().to_string().contains("such as now-1h"));
+    }
+
+    #[test]
+    fn only_periods_need_no_unit() {
+        assert_eq!(period("3600").unwrap(), duration("1 hour").unwrap());
+        assert!(duration("500").unwrap_err().to_string().contains("with its unit"));
+    }
+}

@@ -1,0 +1,75 @@
+//! `vivace query` and `vivace trace` against a running process, with what people type.
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::timeout;
+use vivace_model::{Clock, SystemClock};
+
+use crate::running::{Running, vivace};
+
+const SLOW: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
+const QUICK: &str = "0af7651916cd43dd8448eb211c80319c";
+/// Five and a half hours ahead of UTC.
+const ZONE: &str = "IST-5:30";
+const LIMIT: Duration = Duration::from_secs(240);
+
+/// Sends two failed requests that began at this second.
+async fn send(process: &Running, second: u64) {
+    let span = |trace: &str, millis: u64| {
+        json!({"traceId": trace, "spanId": "0000000000000001", "name": "POST /pay", "status": {"code": 2},
+            "attributes": [{"key": "http.response.status_code", "value": {"intValue": "503"}}],
+            "startTimeUnixNano": format!("{second}000000000"), "endTimeUnixNano": format!("{second}{millis:03}900000")})
+    };
+    let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": "the \"shop\""}}]});
+    let spans = json!([{"spans": [span(SLOW, 700), span(QUICK, 1)]}]);
+    let body = json!({"resourceSpans": [{"resource": resource, "scopeSpans": spans}]});
+    let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
+    assert_eq!(reqwest::Client::new().post(url).json(&body).send().await.unwrap().status(), 200);
+}
+
+#[tokio::test]
+async fn a_slow_request_is_found_and_shown_without_traceql() {
+    let check = async {
+        let (data, second) = (tempfile::tempdir().unwrap(), SystemClock.now().as_secs() - 120);
+        let process = Running::start(&mut vivace(data.path())).await;
+        send(&process, second).await;
+        let run = |arguments: &[&str]| {
+            let mut command = vivace(data.path());
+            command.env("TZ", ZONE).env("VIVACE_ENDPOINT", &process.ports()["http"].address);
+            let output = command.args(arguments).output().unwrap();
+            [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap())
+        };
+        let options =
+            ["query", "--service", "the \"shop\"", "--slower-than", "500ms", "--errors", "--slowest"];
+        let [found, told] = run(&options);
+        let traceql = r#"{ resource.service.name = "the \"shop\"" && duration > 500ms && status = error }"#;
+        assert_eq!(told.lines().next(), Some(traceql));
+        let local = jiff::Timestamp::from_second(second.cast_signed() + 19_800).unwrap().strftime("%FT%T");
+        assert!(
+            found.starts_with(&format!("{SLOW}  {local}+05:30    701 ms  the \"shop\": POST /pay ✗\n")),
+            "{found}"
+        );
+        assert!(!found.contains(QUICK), "{found}");
+        let answer: Value = serde_json::from_str(&run(&[&options[..], &["--json"]].concat())[0]).unwrap();
+        assert_eq!(
+            (&answer["traces"][0]["traceID"], &answer["traces"][0]["durationMs"]),
+            (&json!(SLOW), &json!(700))
+        );
+
+        for start in [local.to_string(), format!("{second}000"), "-1h".into(), "yesterday 14:05".into()] {
+            let [found, told] = run(&["query", "--start", &start]);
+            assert!(found.contains(QUICK) && found.contains("1.9 ms"), "{start}: {found}{told}");
+        }
+        for id in [format!("00-{SLOW}-0000000000000001-01"), format!("trace_id={SLOW},"), SLOW[..8].into()] {
+            let [drawn, told] = run(&["trace", &id]);
+            assert!(
+                drawn.contains(SLOW) && drawn.contains("HTTP 503") && !drawn.contains('\x1b'),
+                "{drawn}{told}"
+            );
+        }
+        assert!(run(&["trace", SLOW, "--attributes"])[0].contains("http.response.status_code  503"));
+        assert!(run(&["trace", &"1".repeat(32)])[1].contains("1111: check that the id has all its digits"));
+    };
+    timeout(LIMIT, check).await.unwrap();
+}
