@@ -3,6 +3,7 @@
 // the range is "the last 15 minutes" is known only to the tab in which it was chosen.
 
 import { createMemo, createRoot, createSignal } from "solid-js";
+import { readTime } from "./time";
 
 /** Unix milliseconds, `[from, to)`. */
 export interface Range {
@@ -19,7 +20,7 @@ const UNITS: Record<string, number> = { m: MINUTE, h: 60 * MINUTE, d: 1440 * MIN
 /** Views whose addresses always have their times. */
 const TIMED = ["search", "compare", "services"];
 /** The latest time that the API takes. */
-const TIME_MAX = 2 ** 32 * 1000;
+export const TIME_MAX = 2 ** 32 * 1000;
 
 /** Where the page is served, with any prefix. The `base` of the document is relative, so it is read once. */
 export const BASE = new URL(".", document.baseURI);
@@ -38,7 +39,10 @@ function ending(last: number): Range {
 }
 
 function absolute(params: URLSearchParams): Range | undefined {
-  const [from, to] = [Number(params.get("from")), Number(params.get("to"))];
+  const now = Date.now();
+  const [from = 0, to = 0] = [params.get("from") ?? "", params.get("to") ?? "now"].map((text) =>
+    Number(readTime(text, now)),
+  );
   return from > 0 && to > from && to < TIME_MAX ? { from, to } : undefined;
 }
 

@@ -70,11 +70,16 @@ test("an address has absolute times, which are shown in the person's zone", asyn
   await page.goto(`${demo.server.url}/search?last=1h`);
   await expect(page.locator(".range")).toHaveText("Last hour");
   expect(Number(asked(page, "to")) - Number(asked(page, "from"))).toBe(3_600_000);
+  await page.goto(`${demo.server.url}/search?from=now-2h`);
+  expect(Number(asked(page, "to")) - Number(asked(page, "from"))).toBe(7_200_000);
   await page.goto(`${demo.server.url}/search?from=${Date.UTC(2026, 0, 2, 10)}&to=${Date.UTC(2026, 0, 2, 11)}`);
   await expect(page.locator(".range")).toHaveText("Jan 2, 15:30:00 to 16:30:00");
   await expect(page.locator(".range")).toHaveAttribute("title", /10:00:00.000 UTC/);
   await page.locator(".range").click();
-  await page.getByLabel("From").fill("2026-01-02T15:00");
+  await page.getByLabel("From").fill("soon");
+  await page.getByLabel("From").press("Enter");
+  await expect(page.locator("#ranges [role=alert]")).toContainText("must be a time");
+  await page.getByLabel("From").fill("2026-01-02 3pm");
   await page.getByRole("button", { name: "Show this time" }).click();
   expect(Number(asked(page, "from"))).toBe(Date.UTC(2026, 0, 2, 9, 30));
   await expect(page.locator("[data-state=empty]")).toContainText("No trace matches in this time");

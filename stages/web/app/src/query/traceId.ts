@@ -1,4 +1,5 @@
 // Finds a trace id in what somebody pasted: the id in any spelling, a header, a line of a log, or a URL.
+// It is the twin of `pipeline/human/src/id.rs`. Both are tested by its `cases.json`.
 
 import { hexOfBase64 } from "../api/values";
 
@@ -17,7 +18,7 @@ const HEADERS = [
   /^(?:b3:\s*)?([\da-f]{32}|[\da-f]{16})-([\da-f]{16})(?:-[01d](?:-[\da-f]{16})?)?$/i,
 ];
 const X_RAY = /(?:^|Root=)1-([\da-f]{8})-([\da-f]{24})\b/i;
-const LABELLED = /trace[_. -]?id\\?["']?\s*[=:]\s*\\?["']?([\w+/]+=*)/i;
+const LABELLED = /trace[_. -]?id\\?["']?\s*[=:]\s*\\?["']?([\w+/-]+=*)/gi;
 const SPAN = /(?:span[_. -]?id\\?["']?\s*[=:]\s*\\?["']?|[?&](?:span|uiFind)=)(?:0x)?([\da-f]{1,16})\b/i;
 const IN_URL = [/\/traces?\/([\da-f]{1,32})(?:$|[/?#])/i, /"query":\s*"([\da-f]{15,32})"/i];
 
@@ -38,8 +39,26 @@ function decoded(url: string): string {
   return url.replace(/%([0-7][\da-f])/gi, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)));
 }
 
+const bare = (pasted: string): string => pasted.trim().replace(/^["'`“‘<[]+|["'`”’>\],;.…]+$/g, "");
+
+/** None if they differ. */
+function only(ids: (string | undefined)[]): string | undefined {
+  const distinct = new Set(ids.flatMap((id) => id?.toLowerCase().padStart(32, "0") ?? []));
+  return distinct.size === 1 ? [...distinct][0] : undefined;
+}
+
+/** Where nothing but an id is asked for: it may be short, or be the only 32 digits of a text. */
+export function traceIdOf(pasted: string): string | undefined {
+  const anywhere =
+    decoded(pasted)
+      .replace(UUID, "$1$2$3$4$5")
+      .match(/\b[\da-f]{32}\b/gi) ?? [];
+  return traceIdIn(pasted)?.traceId ?? only([digitsOf(bare(pasted), 1)]) ?? only(anywhere);
+}
+
+/** Where words and TraceQL may stand, too. */
 export function traceIdIn(pasted: string): TraceId | undefined {
-  const trimmed = pasted.trim().replace(/^["'`<[]+|["'`>\],;.]+$/g, "");
+  const trimmed = bare(pasted);
   // TraceQL may name an id, and stays a query. A line of JSON begins with a key.
   if (/^[({]/.test(trimmed) && !/^\{\s*"[^"]*"\s*:/.test(trimmed)) return undefined;
   const isUrl = /^(https?:\/\/|\/)\S+$/i.test(trimmed);
@@ -51,6 +70,6 @@ export function traceIdIn(pasted: string): TraceId | undefined {
   const inUrl = isUrl ? IN_URL.map((pattern) => pattern.exec(text)?.[1]).find(Boolean) : undefined;
   // Shorter digits may be a word or a number. Ids of 64 bits have 16, or fewer without their leading zeros.
   const alone = digitsOf(text, /^0x|\d[a-f]|[a-f]\d/i.test(text) ? 13 : 16);
-  const labelled = digitsOf(LABELLED.exec(text)?.[1] ?? "", 1);
+  const labelled = only([...text.matchAll(LABELLED)].map(([, id = ""]) => digitsOf(id, 1)));
   return found(alone ?? inUrl ?? labelled ?? X_RAY.exec(text)?.slice(1).join(""), SPAN.exec(text)?.[1]);
 }

@@ -1,30 +1,48 @@
 // Chooses the time range.
 
 import { createSignal, For, type JSX, Show } from "solid-js";
-import { last, MINUTE, range, setRange } from "../address";
+import { last, MINUTE, range, setRange, TIME_MAX } from "../address";
 import { lasting, period, utc } from "../format";
+import { beforeNow, type NoTime, readTime } from "../time";
 
 const MINUTES = [5, 15, 60, 3 * 60, 12 * 60, 24 * 60, 7 * 24 * 60];
+/** In an address, fewer milliseconds would be read as seconds. */
+const TIME_MIN = Date.UTC(1974, 0);
+const PROBLEMS: Record<NoTime, string> = {
+  unknown: "must be a time, such as now-2h, 14:05, yesterday 9am or 2026-01-31 14:05.",
+  early: "must be after 1970.",
+  skipped: "was skipped by a change of clocks. Add an offset, such as +01:00.",
+  repeated: "was repeated by a change of clocks. Add an offset, such as +01:00.",
+};
 
-/** As an input of the type `datetime-local` wants it. */
 function local(millis: number): string {
-  return new Date(millis - new Date(millis).getTimezoneOffset() * MINUTE).toISOString().slice(0, 19);
+  return new Date(millis - new Date(millis).getTimezoneOffset() * MINUTE).toISOString().slice(0, 19).replace("T", " ");
 }
 
 export function RangePicker(): JSX.Element {
   let panel: HTMLDivElement | undefined;
-  const [wrong, setWrong] = createSignal(false);
+  const [wrong, setWrong] = createSignal("");
   const choose = (to: Parameters<typeof setRange>[0]): void => {
+    setWrong("");
     setRange(to);
     panel?.hidePopover();
   };
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
     const form = new FormData(event.target as HTMLFormElement);
-    const [from = 0, to = 0] = ["from", "to"].map((name) => new Date(String(form.get(name))).getTime());
-    if (!setWrong(!(from < to))) choose({ from, to });
+    const [start, end, now] = [String(form.get("from")), String(form.get("to")).trim() || "now", Date.now()];
+    const [from, to] = [start, end].map((text, at) => {
+      // What was not changed has its meaning, also in an hour that a change of clocks repeats.
+      const shown = at === 0 ? range().from : range().to;
+      return text === local(shown) ? shown : readTime(text, now);
+    }) as [number | NoTime, number | NoTime];
+    if (typeof from === "string") setWrong(`“From” ${PROBLEMS[from]}`);
+    else if (typeof to === "string") setWrong(`“To” ${PROBLEMS[to]}`);
+    else if (from >= to) setWrong("The end must be after the start.");
+    else if (from < TIME_MIN || to >= TIME_MAX) setWrong("Times must be from 1974 to 2105.");
+    else choose(to === now && beforeNow(start) && (to - from) % MINUTE === 0 ? to - from : { from, to });
   };
-  const limits = { step: 1, required: true, min: "1971-01-01T00:00", max: "2100-01-01T00:00" };
+  const field = { class: "field", required: true, autocomplete: "off", spellcheck: false };
   return (
     <>
       <button
@@ -47,14 +65,14 @@ export function RangePicker(): JSX.Element {
         </div>
         <form onSubmit={submit}>
           <label>
-            From <input class="field" type="datetime-local" name="from" value={local(range().from)} {...limits} />
+            From <input name="from" value={local(range().from)} {...field} />
           </label>
           <label>
-            To <input class="field" type="datetime-local" name="to" value={local(range().to)} {...limits} />
+            To <input name="to" value={local(range().to)} placeholder="now" {...field} required={false} />
           </label>
-          <Show when={wrong()}>
+          <Show when={wrong()} fallback={<p class="soft">Also: now-2h, 14:05, yesterday 9am, a Unix time.</p>}>
             <p class="error" role="alert">
-              The end must be after the start.
+              {wrong()}
             </p>
           </Show>
           <button type="submit" class="button">

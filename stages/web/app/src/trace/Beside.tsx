@@ -6,7 +6,7 @@ import { countOf, durationOf, search, startOf } from "../api/search";
 import { count, counted, duration, shortName } from "../format";
 import { createLoad } from "../load";
 import { quote } from "../query/conditions";
-import { traceIdIn } from "../query/traceId";
+import { traceIdOf } from "../query/traceId";
 import { Failed, Service, Time } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 import { fetchTrace } from "./fetchTrace";
@@ -36,8 +36,8 @@ function Choose(props: { trace: Trace }): JSX.Element {
   );
   const submit = (event: SubmitEvent): void => {
     event.preventDefault();
-    const found = traceIdIn(String(new FormData(event.target as HTMLFormElement).get("id")));
-    if (!setWrong(!found)) go(hrefWith({ with: found?.traceId }));
+    const found = traceIdOf(String(new FormData(event.target as HTMLFormElement).get("id")));
+    if (!setWrong(!found)) go(hrefWith({ with: found }));
   };
   return (
     <section class="sheet choose">

@@ -2,11 +2,11 @@
 
 import { path } from "../address";
 import { ApiError, apiHeaders, request } from "../api/http";
-import { traceIdIn } from "../query/traceId";
+import { traceIdOf } from "../query/traceId";
 import type { Layout, Trace } from "./layout";
 import { readOutline } from "./outline";
 
-const hexOf = (id: string): string | undefined => (/^[\da-f]{1,32}$/i.test(id) ? id : traceIdIn(id)?.traceId);
+const hexOf = (id: string): string | undefined => (/^[\da-f]{1,32}$/i.test(id) ? id : traceIdOf(id));
 export const isTraceId = (id: string): boolean => hexOf(id) !== undefined;
 
 export const idInAddress = (): string => decodeURIComponent(path().slice("trace/".length));

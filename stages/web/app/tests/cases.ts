@@ -1,0 +1,12 @@
+// What people type, and what it means: the table that also tests the readers of the server and the terminal.
+
+import { readFileSync } from "node:fs";
+
+interface Cases {
+  times: { zone: string; now: string; meanings: Record<string, string[]> };
+  ids: Record<"traceId" | "spanId", string> & Record<"traces" | "spans" | "guesses" | "several" | "none", string[]>;
+}
+
+export const CASES: Cases = JSON.parse(
+  readFileSync(new URL("../../../../pipeline/human/cases.json", import.meta.url), "utf8"),
+);
