@@ -29,6 +29,7 @@ export interface Found {
   done?: boolean;
   /** Why it is partial. */
   message?: string;
+  hints?: string[];
   error?: { status: number; message: string };
 }
 
@@ -37,6 +38,7 @@ export interface Search {
   range: Range;
   order: "newest" | "slowest";
   limit: number;
+  hints?: "true";
 }
 
 async function* lines(response: Response): AsyncGenerator<string> {

@@ -50,6 +50,7 @@ export interface Peers extends Answer {
 }
 
 export interface OverTime extends Answer {
+  hints?: string[];
   series: { labels: KeyValue[]; samples: { timestampMs: string; value: number | string }[] }[];
 }
 

@@ -11,6 +11,7 @@ import { conditionsOf, isMetrics, withStage } from "../query/conditions";
 import { problem, setProblem } from "../query/problem";
 import { isWords } from "../query/words";
 import { createNewest, Earlier } from "../ui/Earlier";
+import { Hints } from "../ui/Hints";
 import { Choices, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial, Waiting } from "../ui/states";
 import { Facets } from "./Facets";
@@ -69,12 +70,13 @@ function Invalid(): JSX.Element {
   );
 }
 
-function Nothing(): JSX.Element {
+function Nothing(props: { hints: string[] | undefined }): JSX.Element {
   const newest = createNewest(query);
   return (
     <Empty title="No trace matches in this time">
+      <Hints hints={props.hints} />
       <Earlier start={newest.value()?.start} />
-      <Show when={newest.value() && !newest.value()?.start}>
+      <Show when={!props.hints?.length && newest.value() && !newest.value()?.start}>
         <p>
           None does in the last 7 days. Leave out a condition, or{" "}
           <a class="link" href={href("search")}>
@@ -92,7 +94,7 @@ function Traces(): JSX.Element {
   createEffect(on(query, () => setStep(0)));
   const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
   const found = createLoad<Asked, Found>(
-    () => ({ q: withMessages(query()), order: order(), range: range(), limit: limit() }),
+    () => ({ q: withMessages(query()), order: order(), range: range(), limit: limit(), hints: "true" }),
     search,
   );
   const summary = createLoad(
@@ -112,13 +114,14 @@ function Traces(): JSX.Element {
             fallback={
               <>
                 <Partial message={answer().message} />
-                <Nothing />
+                <Nothing hints={answer().hints} />
               </>
             }
           >
             <div class="search">
               <section>
                 <Partial message={answer().message} />
+                <Hints hints={answer().hints} notice />
                 <Show
                   when={isCounted()}
                   fallback={

@@ -8,6 +8,7 @@ import { colorIndex } from "../colors";
 import { counted, digits } from "../format";
 import { createLoad, type Load } from "../load";
 import { paint } from "../theme";
+import { Hints } from "../ui/Hints";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { Plot, stepFor } from "./Plot";
 
@@ -18,7 +19,8 @@ const ROWS_MAX = 200;
 export function createSeries(query: () => string): Load<OverTime> {
   return createLoad(
     () => ({ q: query(), range: range() }),
-    ({ q, range }, signal) => overTime(range, { q, step: `${stepFor(range, 120) / 1000}s`, exemplars: 1 }, signal),
+    ({ q, range }, signal) =>
+      overTime(range, { q, step: `${stepFor(range, 120) / 1000}s`, exemplars: 1, hints: "true" }, signal),
   );
 }
 
@@ -99,9 +101,14 @@ export function Series(props: { load: Load<OverTime> }): JSX.Element {
           <Show
             when={answer().series.length}
             fallback={
-              <Empty title="No span matches in this time">Choose a longer time, or leave out a condition.</Empty>
+              <Empty title="No span matches in this time">
+                <Show when={answer().hints?.length} fallback="Choose a longer time, or leave out a condition.">
+                  <Hints hints={answer().hints} />
+                </Show>
+              </Empty>
             }
           >
+            <Hints hints={answer().hints} notice />
             <Lines answer={answer()} />
           </Show>
         </>
