@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
-use vivace_model::{ByteSize, settings};
+use vivace_model::{ByteSize, TenantId, UnixNanos, has_credentials, settings};
 use vivace_runtime::is_origin;
 
 settings! {
@@ -110,6 +111,31 @@ settings! {
         llm_file: PathBuf = PathBuf::new(),
         /// Memory for cached search results of single blocks; 0: no cache.
         result_cache_bytes: ByteSize = ByteSize::mib(64),
+        /// The HTTP API of the Tempo that Vivace replaces, such as `http://tempo-query-frontend:3200`. Queries ask it
+        /// for times before `HISTORY_UNTIL`. Empty: none.
+        history_url: String = String::new(),
+        /// The time of the switch, such as `2026-03-01T00:00:00Z`: Vivace has all spans that began since then.
+        history_until: String = String::new(),
+        /// The tenants that have history; empty: all. Without multi-tenancy: the tenants of Tempo that are read.
+        history_tenants: Vec<String> = Vec::new(),
+        /// How long a query waits for Tempo, at most two thirds of its time. Then its answer is partial.
+        history_timeout: Duration = Duration::from_secs(20),
+        /// Longest time range of a search in Tempo. Longer ones are divided.
+        history_search_range_max: Duration = Duration::from_secs(168 * 3600),
+        /// Longest time range of a metrics query in Tempo. Longer ones are divided.
+        history_metrics_range_max: Duration = Duration::from_secs(3 * 3600),
+        /// Name for basic authentication at Tempo.
+        history_username: String = String::new(),
+        /// File with the password of that name or, without a name, with a bearer token.
+        history_secret_file: PathBuf = PathBuf::new(),
+        /// File (PEM) with the authorities that sign Tempo's certificate. Empty: those of the system.
+        history_ca_file: PathBuf = PathBuf::new(),
+        /// File (PEM) with a certificate to show to Tempo.
+        history_certificate_file: PathBuf = PathBuf::new(),
+        /// File (PEM) with its key (PKCS #8).
+        history_key_file: PathBuf = PathBuf::new(),
+        /// Ask Tempo although `vivace redact` has removed traces. Set it once they are removed from Tempo, too.
+        history_despite_redactions: bool = false,
     }
 }
 
@@ -180,7 +206,42 @@ impl Config {
             self.bytes_in_flight_max >= self.trace_bytes_max,
             "BYTES_IN_FLIGHT_MAX",
             "must not be less than TRACE_BYTES_MAX",
-        )
+        )?;
+        self.validate_history(check)
+    }
+
+    fn validate_history(&self, check: impl Fn(bool, &str, &str) -> Result<(), String>) -> Result<(), String> {
+        if self.history_url.is_empty() {
+            return Ok(());
+        }
+        let rule = "must have no password: put that into HISTORY_SECRET_FILE";
+        check(!has_credentials(&self.history_url), "HISTORY_URL", rule)?;
+        let rule = "must be an address such as http://tempo-query-frontend:3200";
+        check(self.history_address().is_some(), "HISTORY_URL", rule)?;
+        let rule = "must be the time of the switch, such as 2026-03-01T00:00:00Z";
+        check(self.history_end().is_some(), "HISTORY_UNTIL", rule)?;
+        let tenants = self.history_tenants.iter().all(|name| name.parse::<TenantId>().is_ok());
+        check(tenants, "HISTORY_TENANTS", "must be names of tenants, with commas between several")?;
+        check(!self.history_timeout.is_zero(), "HISTORY_TIMEOUT", "must be more than 0")?;
+        let rule = "must be at least 1m";
+        check(self.history_search_range_max.as_secs() >= 60, "HISTORY_SEARCH_RANGE_MAX", rule)?;
+        check(self.history_metrics_range_max.as_secs() >= 60, "HISTORY_METRICS_RANGE_MAX", rule)?;
+        let is_set = |path: &PathBuf| !path.as_os_str().is_empty();
+        let has_password = self.history_username.is_empty() || is_set(&self.history_secret_file);
+        check(has_password, "HISTORY_USERNAME", "needs a password in HISTORY_SECRET_FILE")?;
+        let both = is_set(&self.history_certificate_file) == is_set(&self.history_key_file);
+        check(both, "HISTORY_CERTIFICATE_FILE", "and HISTORY_KEY_FILE must be set together")
+    }
+
+    /// [`Self::history_url`], if it is valid.
+    pub(crate) fn history_address(&self) -> Option<Url> {
+        Url::parse(&self.history_url).ok().filter(|url| ["http", "https"].contains(&url.scheme()))
+    }
+
+    /// [`Self::history_until`], if it is valid.
+    pub(crate) fn history_end(&self) -> Option<UnixNanos> {
+        let time: jiff::Timestamp = self.history_until.trim().parse().ok()?;
+        u64::try_from(time.as_nanosecond()).ok().map(UnixNanos)
     }
 }
 
@@ -191,6 +252,26 @@ mod tests {
     #[test]
     fn the_default_is_valid() {
         assert_eq!(Config::default().validate(), Ok(()));
+    }
+
+    #[test]
+    fn history_needs_an_address_without_a_password_and_a_time_with_its_zone() {
+        let of = |url: &str, until: &str| Config {
+            history_url: url.into(),
+            history_until: until.into(),
+            ..Config::default()
+        };
+        let right = of("https://a/tempo", "1970-01-01T02:00:01+02:00");
+        assert_eq!((right.validate(), right.history_end()), (Ok(()), Some(UnixNanos::from_secs(1))));
+        for (url, until, named) in [
+            ("tempo:3200", "2026-03-01T00:00:00Z", "HISTORY_URL must be"),
+            ("http://me:secret@a", "2026-03-01T00:00:00Z", "HISTORY_URL must have no password"),
+            ("http://a", "", "HISTORY_UNTIL"),
+            ("http://a", "2026-03-01T00:00:00", "HISTORY_UNTIL"),
+        ] {
+            let message = of(url, until).validate().unwrap_err();
+            assert!(message.contains(named), "{message}");
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::middleware;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use vivace_access::Routes;
@@ -18,6 +19,7 @@ use vivace_runtime::{BuildInfo, GrpcClient, ReadinessCheck, Watched};
 
 use crate::api::common::{Api, Tenancy};
 use crate::api::{jaeger, mcp, tempo};
+use crate::history::{self, History};
 use crate::memory_budget::MemoryBudget;
 use crate::queriers::{Dispatcher, Queriers};
 use crate::query::{QueryRunner, ResultCache, Searcher, TraceFinder};
@@ -93,7 +95,11 @@ impl QueryFrontend {
             dependencies.metrics.clone(),
         ));
         let damage = Arc::new(Damage::new(config.damaged_blocks, dependencies.metrics.clone()));
+        let (multitenancy, memory) = (dependencies.multitenancy_enabled, &dependencies.memory);
+        let history =
+            History::new(&config, multitenancy, &views, memory, &dependencies.metrics).map(Arc::new);
         let searcher = Searcher {
+            history: history.clone(),
             config: config.clone(),
             limits: dependencies.limits,
             views: Arc::clone(&views),
@@ -103,7 +109,7 @@ impl QueryFrontend {
             clock: dependencies.clock,
             memory: Arc::clone(&dependencies.memory),
         };
-        let finder = TraceFinder { config: config.clone(), views, dispatcher, damage };
+        let finder = TraceFinder { config: config.clone(), views, dispatcher, damage, history };
         let metrics = dependencies.metrics;
         let queries = Arc::new(QueryRunner::new(&config, finder, searcher, metrics.clone()));
         Self(Arc::new(Inner {
@@ -131,7 +137,11 @@ impl QueryFrontend {
     /// The routes of the API, and of its streams over gRPC.
     pub fn routes(&self) -> Routes {
         let api = &self.0.api;
-        tempo::routes(api).merge(jaeger::routes(api)).merge(mcp::routes(api))
+        let routes = tempo::routes(api).merge(jaeger::routes(api)).merge(mcp::routes(api));
+        match api.queries.searcher.history {
+            Some(_) => routes.layered(|router| router.layer(middleware::from_fn(history::unless_off))),
+            None => routes,
+        }
     }
 
     /// The streams of the API as a gRPC service.

@@ -13,6 +13,8 @@
 //!            queriers::dispatch: sends a job, and tries again elsewhere ─► SearchJob, on in vivace-querier
 //! ```
 //!
+//! For times before the switch from a Tempo, `query::with_history` adds what `history` gets from that.
+//!
 //! Owns: the View, the planning, dispatching and retrying of jobs, the parameters, formats and errors of the API.
 //! Does not own: finding spans (querier), the ledger (vivace-ledger), what counts as a duplicate (vivace-block),
 //! listening on ports (vivace).
@@ -24,6 +26,7 @@ mod compute;
 mod config;
 mod error;
 mod frontend;
+mod history;
 mod llm_mapping;
 mod memory_budget;
 mod metrics;
@@ -37,5 +40,6 @@ pub use api::{JaegerApi, StreamingApi, web_pages};
 pub use config::{Config, DamagedBlocks};
 pub use error::QueryError;
 pub use frontend::{Dependencies, QueryFrontend};
+pub use history::{HISTORY_HEADER, check_history_files};
 pub use llm_mapping::LlmMapping;
 pub use metrics::Metrics;

@@ -43,6 +43,22 @@ pub(crate) struct TenantLabels {
     pub(crate) tenant: String,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct HistoryLabels {
+    pub(crate) kind: &'static str,
+    pub(crate) status_code: u16,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct HistoryKindLabels {
+    pub(crate) kind: &'static str,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct GapLabels {
+    pub(crate) cause: &'static str,
+}
+
 metrics! {
     /// The metrics.
     pub struct Metrics: "vivace_query_frontend_" {
@@ -80,6 +96,14 @@ metrics! {
         pub(crate) cache_misses as "result_cache_misses": Counter,
         /// Bytes of cached answers of jobs.
         pub(crate) cache_bytes as "result_cache_bytes": Gauge,
+        /// Requests to the old Tempo; status 0: no complete answer.
+        pub(crate) history_requests: Family<HistoryLabels, Counter>,
+        // From 2 ms to 32 s.
+        /// Time of requests to the old Tempo.
+        pub(crate) history_seconds as "history_request_duration_seconds": Family<HistoryKindLabels, Histogram> =
+            Family::new_with_constructor(|| histogram(0.002, 15)),
+        /// Times that the part of the old Tempo was missing in an answer, or was not complete.
+        pub(crate) history_gaps: Family<GapLabels, Counter>,
     }
 }
 

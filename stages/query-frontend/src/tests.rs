@@ -11,6 +11,7 @@ mod fairness;
 mod faults;
 mod fixture;
 mod hints;
+mod history;
 mod jaeger;
 mod large;
 mod limits;

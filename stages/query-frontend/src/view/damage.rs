@@ -18,7 +18,9 @@ use crate::queriers::UnreadableBlock;
 use crate::{Metrics, QueryError};
 
 /// Header that names the files missing in an answer.
-pub(crate) const DAMAGED_BLOCKS: HeaderName = HeaderName::from_static("x-vivace-damaged-blocks");
+const DAMAGED_BLOCKS: HeaderName = HeaderName::from_static("x-vivace-damaged-blocks");
+/// Header that says why an answer lacks spans of the old Tempo.
+const HISTORY_GAP: HeaderName = HeaderName::from_static("x-vivace-history-gap");
 
 /// A query with more damaged blocks in one partition fails: something larger is broken.
 const DAMAGED_MAX: usize = 64;
@@ -41,16 +43,25 @@ pub(crate) fn ledger_problem(error: &LedgerError) -> String {
     }
 }
 
-/// A file that is missing in an answer.
+/// A file that is missing in an answer, or the part of the old Tempo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Damaged {
-    /// The file that cannot be read.
+    /// The file that cannot be read; empty for Tempo.
     pub(crate) path: String,
     /// How to repair it.
     advice: String,
 }
 
 impl Damaged {
+    /// Tempo's part, with a sentence that says why.
+    pub(crate) const fn history(note: String) -> Self {
+        Self { path: String::new(), advice: note }
+    }
+
+    const fn is_file(&self) -> bool {
+        !self.path.is_empty()
+    }
+
     fn block(block: &BlockMeta, state: &PartitionState) -> Self {
         let OffsetRange { start, end } = block.offsets;
         let replay = format!("vivace replay --partition {}", block.partition);
@@ -79,7 +90,7 @@ impl Damaged {
 
 impl fmt::Display for Damaged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.path, self.advice)
+        if self.is_file() { write!(f, "{} ({})", self.path, self.advice) } else { f.write_str(&self.advice) }
     }
 }
 
@@ -156,8 +167,29 @@ impl Damage {
     }
 }
 
-/// Names the files missing in an answer; none if it is complete.
+/// Says what is missing in an answer; none if it is complete.
 pub(crate) fn message(damaged: &[Arc<Damaged>]) -> Option<String> {
+    let (files, history): (Vec<_>, Vec<_>) = damaged.iter().partition(|it| it.is_file());
+    let history = history.first().map(ToString::to_string);
+    files_message(&files).into_iter().chain(history).reduce(|a, b| format!("{a}; {b}"))
+}
+
+/// The same as an error, for a trace that was not found: it is not known to be missing.
+pub(crate) fn error(damaged: &[Arc<Damaged>]) -> Option<QueryError> {
+    let has_files = damaged.iter().any(|it| it.is_file());
+    message(damaged).map(if has_files { QueryError::Damaged } else { QueryError::History })
+}
+
+/// The same as headers.
+pub(crate) fn headers(damaged: &[Arc<Damaged>]) -> impl Iterator<Item = (HeaderName, HeaderValue)> + use<> {
+    let ascii = |c: char| if c.is_ascii_graphic() { c } else { ' ' };
+    let note =
+        damaged.iter().find(|it| !it.is_file()).map(|it| it.advice.chars().map(ascii).collect::<String>());
+    let note = note.and_then(|note| HeaderValue::from_str(&note).ok()).map(|note| (HISTORY_GAP, note));
+    paths(damaged).map(|paths| (DAMAGED_BLOCKS, paths)).into_iter().chain(note)
+}
+
+fn files_message(damaged: &[&Arc<Damaged>]) -> Option<String> {
     if damaged.is_empty() {
         return None;
     }
@@ -169,10 +201,10 @@ pub(crate) fn message(damaged: &[Arc<Damaged>]) -> Option<String> {
     Some(format!("spans are missing because these files are damaged: {}{more}", named.join(", ")))
 }
 
-/// The same as a header value: comma-separated paths, as many as fit.
-pub(crate) fn header(damaged: &[Arc<Damaged>]) -> Option<HeaderValue> {
+/// Comma-separated, as many as fit into a header.
+fn paths(damaged: &[Arc<Damaged>]) -> Option<HeaderValue> {
     let mut value = String::new();
-    for block in damaged {
+    for block in damaged.iter().filter(|it| it.is_file()) {
         if value.len() + block.path.len() >= HEADER_BYTES_MAX {
             break;
         }

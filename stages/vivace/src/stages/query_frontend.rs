@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use vivace_ledger::ViewKeeper;
 use vivace_memory::{Claim, Demand, Part};
-use vivace_query_frontend::{Dependencies, Metrics, QueryFrontend};
+use vivace_query_frontend::{Dependencies, Metrics, QueryFrontend, check_history_files};
 use vivace_runtime::serve_on_runtime;
 
 use super::{GROUPS, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, names, scale_all};
@@ -57,6 +57,7 @@ fn demands(settings: &Settings) -> Vec<Demand> {
 
 fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     let Settings { query_frontend, topics, process, .. } = wiring.settings.clone();
+    check_history_files(&query_frontend).map_err(anyhow::Error::msg)?;
     let stages = wiring.stages;
     let store = Arc::clone(&wiring.queries_store);
     let views = ViewKeeper::new(store, &topics.spans, topics.partitions, Arc::clone(&wiring.clock));

@@ -140,9 +140,9 @@ fn uncropped(api: &Api, id: &str, uri: &Uri, headers: &HeaderMap) -> Result<Look
 /// 404, unless what was asked for may be in a part of the trace that is missing.
 fn absent(api: &Api, found: TraceByIdResult, text: String) -> Result<Response, QueryError> {
     let description = description_headers(api, &found);
-    match (found.truncated, damage::message(&found.damaged)) {
+    match (found.truncated, damage::error(&found.damaged)) {
         (Some(message), _) => Err(QueryError::TooLarge(message)),
-        (None, Some(message)) => Err(QueryError::Damaged(message)),
+        (None, Some(error)) => Err(error),
         (None, None) => Ok((StatusCode::NOT_FOUND, description, text).into_response()),
     }
 }

@@ -37,10 +37,10 @@ pub(super) async fn v1(
         return Err(QueryError::TooLarge(message));
     }
     if found.spans == 0
-        && let Some(message) = damage::message(&found.damaged)
+        && let Some(error) = damage::error(&found.damaged)
     {
-        // The trace may be in a damaged block, so 404 would be wrong.
-        return Err(QueryError::Damaged(message));
+        // The trace may be in a damaged block or in Tempo, so 404 would be wrong.
+        return Err(error);
     }
     let description_headers = description_headers(&api, &found);
     let mut response = if found.spans == 0 {

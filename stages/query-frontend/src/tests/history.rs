@@ -1,0 +1,256 @@
+//! A query-frontend with history must answer as one that has all spans. Here the old system is another query-frontend;
+//! `tempo` has one that answers as Tempo does.
+
+mod guards;
+mod tempo;
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::Request;
+use axum::http::request::Parts;
+use axum::middleware::{self, Next};
+use futures::TryStreamExt;
+use parking_lot::Mutex;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value as Json;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use vivace_model::{Partition, TenantId, partition_of};
+use vivace_proto::otlp::common::any_value::Value;
+use vivace_proto::otlp::common::{AnyValue, KeyValue};
+use vivace_proto::otlp::trace::{Span, Status};
+use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
+use vivace_proto::tempopb::{QueryRangeRequest, SearchRequest};
+
+use super::fixture::{Fixture, Options, PARTITIONS, traces};
+use crate::Config;
+
+const S: u64 = 1_000_000_000;
+/// Seconds. Span `n` starts `10 n` seconds later, and four in a row are a trace.
+const FIRST: u64 = 1_779_990_000;
+const ALL: Range<u64> = 0..600;
+/// Both have the spans from 302 to 449: Vivace begins within a trace.
+const OLD: Range<u64> = 0..450;
+const NEW: Range<u64> = 302..600;
+/// The start of span 402: within a trace, and at the end of a step of a minute.
+const UNTIL: u64 = FIRST + 4020;
+
+fn span(number: u64) -> Span {
+    let start = (FIRST + 10 * number) * S;
+    let size = Some(AnyValue { value: Some(Value::IntValue((number % 11).cast_signed() - 2)) });
+    let key = if number < 100 { "ancient" } else { "size" };
+    Span {
+        trace_id: u128::from(number / 4 + 1).to_be_bytes().to_vec(),
+        span_id: (number + 1).to_be_bytes().to_vec(),
+        parent_span_id: if number.is_multiple_of(4) { Vec::new() } else { number.to_be_bytes().to_vec() },
+        name: format!("step-{}", number / 100),
+        kind: 2,
+        start_time_unix_nano: start,
+        end_time_unix_nano: start + (1 + number % 7) * S / 4,
+        attributes: vec![KeyValue { key: key.into(), value: size, ..KeyValue::default() }],
+        status: Some(Status { code: if number.is_multiple_of(5) { 2 } else { 0 }, ..Status::default() }),
+        ..Span::default()
+    }
+}
+
+fn trace_of(number: u64) -> String {
+    hex::encode(span(number).trace_id)
+}
+
+async fn filled(numbers: Range<u64>, options: Options) -> Fixture {
+    let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
+    let tenant = if options.multitenancy { "one".parse().unwrap() } else { TenantId::default() };
+    let fixture = Fixture::new(Options { querier, ..options }).await;
+    for partition in (0..PARTITIONS).map(Partition) {
+        let is_here =
+            |span: &Span| partition_of(&span.trace_id[..].try_into().unwrap(), PARTITIONS) == partition;
+        let spans = traces(numbers.clone().map(span).filter(is_here).collect());
+        fixture.ingest_as(partition, PARTITIONS, &tenant, 1, &spans).await;
+    }
+    fixture.refresh().await;
+    fixture
+}
+
+/// The old system, on a port of its own.
+struct Old {
+    url: String,
+    requests: Arc<Mutex<Vec<Parts>>>,
+    _server: JoinSet<()>,
+}
+
+impl Old {
+    async fn serve(router: Router) -> Self {
+        let requests: Arc<Mutex<Vec<Parts>>> = Arc::default();
+        let noted = Arc::clone(&requests);
+        let router = router.layer(middleware::from_fn(move |request: Request, next: Next| {
+            let (head, body) = request.into_parts();
+            noted.lock().push(head.clone());
+            next.run(Request::from_parts(head, body))
+        }));
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (url, mut server) = (format!("http://{}", listener.local_addr().unwrap()), JoinSet::new());
+        server.spawn(async move { axum::serve(listener, router).await.unwrap() });
+        Self { url, requests, _server: server }
+    }
+
+    fn config(&self, until: u64) -> Config {
+        let history_until = jiff::Timestamp::from_second(until.cast_signed()).unwrap().to_string();
+        let history_metrics_range_max = Duration::from_secs(1800);
+        Config {
+            history_url: self.url.clone(),
+            history_until,
+            history_metrics_range_max,
+            ..Config::default()
+        }
+    }
+
+    async fn successor(&self, until: u64) -> Fixture {
+        filled(NEW, Options { config: self.config(until), ..Options::default() }).await
+    }
+}
+
+/// A path with a query, and a time in seconds after the first span.
+fn path(route: &str, query: &str, time: Range<i64>) -> String {
+    let [start, end] = [time.start, time.end].map(|seconds| FIRST.saturating_add_signed(seconds));
+    let and = if route.contains('?') { '&' } else { '?' };
+    format!("{route}{and}start={start}&end={end}&q={}", utf8_percent_encode(query, NON_ALPHANUMERIC))
+}
+
+/// The answer without what depends on who has read the spans, and without the last digits of sums.
+async fn answer(fixture: &Fixture, path: &str) -> Json {
+    fn clean(json: &mut Json) {
+        match json {
+            Json::Object(fields) => {
+                fields.retain(|name, _| !["metrics", "exemplars"].contains(&name.as_str()));
+                fields.values_mut().for_each(clean);
+            }
+            Json::Array(items) => items.iter_mut().for_each(clean),
+            Json::Number(number) if number.is_f64() => {
+                *json = format!("{:.7}", number.as_f64().unwrap()).into()
+            }
+            _ => {}
+        }
+    }
+    let answer = fixture.get(path, &[]).await;
+    assert_eq!(
+        (answer.status.as_u16(), answer.header("x-vivace-history-gap")),
+        (200, ""),
+        "{path}: {}",
+        answer.text()
+    );
+    let mut json = serde_json::from_slice(&answer.body).unwrap_or_else(|_| hex::encode(&answer.body).into());
+    clean(&mut json);
+    json
+}
+
+#[tokio::test]
+async fn metrics_count_each_span_once_wherever_the_switch_is() {
+    let (all, old) = (filled(ALL, Options::default()).await, filled(OLD, Options::default()).await);
+    let server = Old::serve(old.router.clone()).await;
+    let queries = [
+        "{ } | rate()",
+        "{ } | count_over_time() by(status, span.size, span:kind)",
+        "{ } | avg_over_time(span.size) by(name)",
+        "{ status = error } | max_over_time(duration)",
+        "({ } | sum_over_time(duration)) / ({ } | min_over_time(duration))",
+        "{ } | histogram_over_time(duration)",
+        r#"{ } | quantile_over_time(duration, 0.5, 0.9) with(buckets="tempo")"#,
+        "{ } | count_over_time() by(duration) | topk(2)",
+    ];
+    for until in [UNTIL, UNTIL + 17] {
+        let new = server.successor(until).await;
+        for route in
+            ["/api/metrics/query_range?step=60s", "/api/metrics/query_range?step=1000s", "/api/metrics/query"]
+        {
+            for (query, time) in queries.iter().flat_map(|query| [(query, 5..6000), (query, 1000..2000)]) {
+                let path = path(route, query, time);
+                assert_eq!(answer(&new, &path).await, answer(&all, &path).await, "{query}: {path}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn searches_traces_and_tags_are_those_of_all_spans() {
+    let (all, old) = (filled(ALL, Options::default()).await, filled(OLD, Options::default()).await);
+    let server = Old::serve(old.router.clone()).await;
+    let config = Config { history_search_range_max: Duration::from_secs(1500), ..server.config(UNTIL) };
+    let new = filled(NEW, Options { config, ..Options::default() }).await;
+    let mut paths = vec![
+        path("/api/search?limit=500", "{ nestedSetParent < 0 } | select(span.size)", 0..6000),
+        path("/api/search?limit=90", "{ status = error }", 0..6000),
+        path("/api/search?limit=5&order=slowest", "{ nestedSetParent < 0 }", 0..6000),
+        path("/api/search", "{ span.ancient > 3 }", 0..1000),
+        path("/api/v2/search/tags", "", 0..6000),
+        path("/api/v2/search/tag/name/values", "{ status = error }", 0..6000),
+        path("/api/v2/search/tag/.ancient/values", "", 0..6000),
+        path("/api/metrics/query", "{ } | compare({ status = error })", 0..1000),
+    ];
+    // In Tempo alone, partly in Vivace, in both, across the switch, after it, and nowhere.
+    for id in [0, 302, 350, 402, 500, 900].map(trace_of) {
+        paths.push(format!("/api/v2/traces/{id}"));
+    }
+    for (number, id) in [0, 302].map(|number| (number, trace_of(number))) {
+        paths.push(format!("/api/traces/{id}/spans/{}", hex::encode(span(number / 4 * 4).span_id)));
+        paths.extend([format!("/jaeger/api/traces/{id}"), format!("/api/traces/{id}/outline")]);
+    }
+    for path in paths {
+        assert_eq!(answer(&new, &path).await, answer(&all, &path).await, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn summaries_and_streams_have_history() {
+    let (all, old) = (filled(ALL, Options::default()).await, filled(OLD, Options::default()).await);
+    let server = Old::serve(old.router.clone()).await;
+    let new = server.successor(UNTIL).await;
+    let services = path("/api/metrics/services", "", 0..6000);
+    let [found, expected] = [answer(&new, &services).await, answer(&all, &services).await];
+    assert_eq!(found["services"][0]["requests"], expected["services"][0]["requests"], "{found}");
+    assert_eq!(found["services"][0]["requests"], 600, "{found}");
+
+    let (start, end) = (FIRST, FIRST + 6000);
+    let request = SearchRequest {
+        query: "{ }".into(),
+        start: start as u32,
+        end: end as u32,
+        limit: 500,
+        ..Default::default()
+    };
+    let stream = new.streaming.search(tonic::Request::new(request)).await.unwrap().into_inner();
+    let messages: Vec<_> = stream.try_collect().await.unwrap();
+    assert_eq!(messages.last().unwrap().traces.len(), 150);
+    let query = "{ } | count_over_time()".into();
+    let request = QueryRangeRequest { query, start: start * S, end: end * S, ..Default::default() };
+    let stream = new.streaming.metrics_query_range(tonic::Request::new(request)).await.unwrap().into_inner();
+    let messages: Vec<_> = stream.try_collect().await.unwrap();
+    let series = &messages.last().unwrap().series[0];
+    assert_eq!(series.samples.iter().map(|sample| sample.value).sum::<f64>(), 600.0);
+    assert!(
+        series.exemplars.iter().any(|exemplar| exemplar.timestamp_ms < ((FIRST + 3000) * 1000).cast_signed())
+    );
+}
+
+#[tokio::test]
+async fn what_needs_no_history_sends_no_request() {
+    let server = Old::serve(Router::new()).await;
+    let new = server.successor(UNTIL).await;
+    for path in [
+        path("/api/search?limit=500", "{ }", 4020..6000),
+        // The newest twenty are all after the switch.
+        path("/api/search", "{ }", 0..6000),
+        "/api/search".to_owned(),
+        "/api/v2/search/tags".to_owned(),
+        path("/api/metrics/query", "{ } | rate()", 4020..6000),
+        format!("/api/v2/traces/{}", trace_of(404)),
+        format!("/api/traces/{}/outline", trace_of(404)),
+    ] {
+        answer(&new, &path).await;
+    }
+    let alone = new.get(&path("/api/search?limit=500", "{ }", 0..6000), &[("x-vivace-history", "off")]).await;
+    assert_eq!(alone.json()["traces"].as_array().unwrap().len(), 75);
+    assert_eq!(server.requests.lock().len(), 0);
+}
