@@ -76,6 +76,9 @@ pub enum QueryError {
     /// A block is damaged, and an answer without it is useless or not allowed.
     #[error("{0}")]
     Damaged(String),
+    /// The answer would come from the old Tempo alone, and that has failed.
+    #[error("{0}")]
+    History(String),
     /// A job failed on all queriers that were tried.
     #[error("job failed: {}", .0.message())]
     Job(Status),
@@ -141,6 +144,7 @@ impl QueryError {
             | Self::TenantBusy { .. }
             | Self::Starting
             | Self::Stale { .. }
+            | Self::History(_)
             | Self::Job(_)
             | Self::Timeout(_)
             | Self::Stopped => ErrorKind::Unavailable,

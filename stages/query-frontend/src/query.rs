@@ -13,6 +13,7 @@ use vivace_proto::internal::{JobCosts, SearchJob};
 use vivace_runtime::Watched;
 use vivace_traceql::GroupLimit;
 
+use crate::history::History;
 use crate::queriers::{Dispatcher, JobFailure, SearchJobAnswer};
 use crate::view::Views;
 use crate::view::damage::Damage;
@@ -38,6 +39,7 @@ mod trace_job_planner;
 mod trace_locations;
 mod trace_mask;
 mod trace_outline;
+mod with_history;
 
 pub(crate) use job_planner::{SearchQuery, Window};
 pub(crate) use progress_reports::Reports;
@@ -104,6 +106,7 @@ pub(crate) struct Searcher {
     pub(crate) cache: ResultCache,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) memory: Arc<Governor>,
+    pub(crate) history: Option<Arc<History>>,
 }
 
 impl Searcher {

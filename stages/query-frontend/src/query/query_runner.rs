@@ -11,7 +11,7 @@ use vivace_model::TenantId;
 use vivace_runtime::shortened;
 
 use super::{Searcher, TraceFinder};
-use crate::{Config, Metrics, QueryError};
+use crate::{Config, Metrics, QueryError, history};
 
 /// How long a query waits for its turn.
 const QUERY_WAIT_MAX: Duration = Duration::from_secs(10);
@@ -51,7 +51,8 @@ impl QueryRunner {
         // The planner knows the rest.
         let text = shortened(text);
         let span = info_span!("query", text, jobs = Empty, blocks = Empty, bytes = Empty);
-        flow_of(tenants).run(timeout(limit, run.instrument(span))).await.map_err(late)?
+        let run = history::within(limit, run.instrument(span));
+        flow_of(tenants).run(timeout(limit, run)).await.map_err(late)?
     }
 
     /// Waits for the turn of a query whose tenant may run `concurrent_max`.

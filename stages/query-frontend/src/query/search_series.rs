@@ -96,7 +96,8 @@ impl Searcher {
         };
         let mut memory = self.memory.empty(Part::Groups);
         let mut merger = SeriesMerger::new(body, *grid, options);
-        let mut run = JobRunner::new(self, search, 0, self.config.query_jobs_max)?;
+        let (earlier, search) = self.earlier_series(search, (body, *grid, *exemplars_max)).await;
+        let mut run = JobRunner::new(self, &search, 0, self.config.query_jobs_max)?;
         let mut pending: Vec<_> = (0..run.shards()).map(|_| Pending::default()).collect();
         loop {
             let step = tokio::select! {
@@ -120,7 +121,11 @@ impl Searcher {
                 None => break,
             }
         }
-        let (totals, damaged) = (run.totals(), run.damaged());
+        let (totals, damaged) = (run.totals(), run.damaged().into_iter().chain(earlier.gap).collect());
+        if !earlier.found.is_empty() {
+            (merger, memory) =
+                merged(merger, memory, Pending { found: earlier.found, ..Pending::default() }).await?;
+        }
         memory.grow(merger.finished_bytes())?;
         let (finished, memory) = compute(move || Ok((finish(&merger)?, memory))).await?;
         Ok(SeriesResult { grid: *grid, finished, totals, damaged, memory: Some(Arc::new(memory)) })

@@ -56,6 +56,12 @@ impl Searcher {
                 memory.resize(merger.bytes())?;
             }
         }
-        Ok(TagsResult { tags: merger.finish(), totals: run.totals(), damaged: run.damaged() })
+        let earlier = self.earlier_tags(query, tags_max).await;
+        for tags in earlier.found {
+            merger.add(tags).map_err(QueryError::of_evaluation)?;
+            memory.resize(merger.bytes())?;
+        }
+        let damaged = run.damaged().into_iter().chain(earlier.gap).collect();
+        Ok(TagsResult { tags: merger.finish(), totals: run.totals(), damaged })
     }
 }

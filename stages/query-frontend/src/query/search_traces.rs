@@ -118,7 +118,8 @@ impl Searcher {
                 best.update_top();
             }
         }
-        Ok(TracesResult { traces: best.so_far(), totals: run.totals(), damaged: run.damaged() })
+        let found = TracesResult { traces: best.so_far(), totals: run.totals(), damaged: run.damaged() };
+        self.with_earlier_traces(query, (ranking, limit, spans_max), found).await
     }
 }
 

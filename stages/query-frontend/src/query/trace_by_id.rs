@@ -19,8 +19,10 @@ use vivace_proto::internal::{JobMetrics, TraceJob};
 use vivace_proto::otlp::trace::{Span, TracesData};
 
 use super::trace_job_planner::TraceQuery;
+use super::with_history::{Added, earlier_spans};
 use super::{Totals, span_ids};
 use crate::compute::compute_over;
+use crate::history::History;
 use crate::memory_budget::MemoryPermit;
 use crate::queriers::{Dispatcher, JobFailure, TraceJobAnswer};
 use crate::view::damage::{self, Damage, Damaged};
@@ -71,6 +73,7 @@ pub(crate) struct TraceFinder {
     pub(crate) views: Arc<Views>,
     pub(crate) dispatcher: Arc<Dispatcher>,
     pub(crate) damage: Arc<Damage>,
+    pub(crate) history: Option<Arc<History>>,
 }
 
 impl TraceFinder {
@@ -121,7 +124,18 @@ impl TraceFinder {
         if answers.iter().flat_map(|answer| &answer.answers).all(|answer| answer.metrics.spans == 0) {
             answers.extend(run(others).await?);
         }
-        Ok(self.within_limit(answers))
+        let (mut found, mut parts) = self.within_limit(answers);
+        if found.truncated.is_none() {
+            let Added { found: part, gap, memory: _memory } =
+                earlier_spans(self.history.as_deref(), &queries, &parts).await;
+            if let Some(part) = part {
+                self.dispatcher.budget.reserve(&mut found.permit, part.len(), 1)?;
+                found.exists = true;
+                parts.push(part);
+            }
+            found.damaged.extend(gap);
+        }
+        Ok((found, parts))
     }
 
     /// The partitions that the trace hashes to.

@@ -12,7 +12,7 @@ use super::visible::Visible;
 use super::{Api, costs};
 use crate::QueryError;
 use crate::query::{TraceByIdResult, TraceQuery};
-use crate::view::damage::{self, DAMAGED_BLOCKS};
+use crate::view::damage;
 
 /// Names the offset of each partition below which the answer is complete.
 const COMPLETE_THROUGH: HeaderName = HeaderName::from_static("x-vivace-complete-through");
@@ -109,6 +109,6 @@ pub(crate) fn description_headers(api: &Api, found: &TraceByIdResult) -> HeaderM
     headers.insert(BLOCKS_SKIPPED, found.blocks_skipped.into());
     headers.insert(BYTES_READ, found.totals.bytes_inspected.into());
     headers.extend(costs::header(found.totals.costs).map(|costs| (costs::SERVER_TIMING, costs)));
-    headers.extend(damage::header(&found.damaged).map(|damaged| (DAMAGED_BLOCKS, damaged)));
+    headers.extend(damage::headers(&found.damaged));
     headers
 }

@@ -178,8 +178,8 @@ async fn look_up_one(
     let mut found = lookup.masked(&caller.api, &caller.visible, found).await?;
     if found.spans == 0 {
         // The trace may be in a damaged block, or its first part too large: it is not known to be missing.
-        if let Some(message) = damage::message(&found.damaged) {
-            return Err(QueryError::Damaged(message));
+        if let Some(error) = damage::error(&found.damaged) {
+            return Err(error);
         }
         if let Some(message) = found.truncated.take() {
             return Err(QueryError::TooLarge(message));

@@ -29,7 +29,7 @@ use crate::api::common::requests::{Asked, SeriesRequest};
 use crate::api::common::visible::Visible;
 use crate::compute::compute_over;
 use crate::query::{Reports, SeriesResult, Window};
-use crate::view::damage::{self, DAMAGED_BLOCKS, Damaged};
+use crate::view::damage::{self, Damaged};
 
 /// One interval for all times. The range of the search still chooses the spans, and the cached result of a block serves
 /// every range that contains it.
@@ -208,7 +208,7 @@ impl Scanner {
         let mut response = encode_json(Answer { summary, message }, &self.api).await?;
         let headers = response.headers_mut();
         headers.extend(costs::header(costs).map(|costs| (costs::SERVER_TIMING, costs)));
-        headers.extend(damage::header(&damaged).map(|damaged| (DAMAGED_BLOCKS, damaged)));
+        headers.extend(damage::headers(&damaged));
         Ok(response)
     }
 }

@@ -29,7 +29,7 @@ use crate::api::tempo::responses::{
     instant_response, names_v1, names_v2, range_response, search_response, values_v1, values_v2,
 };
 use crate::query::{Reports, SeriesResult, TagsResult, Totals};
-use crate::view::damage::{self, DAMAGED_BLOCKS, Damaged};
+use crate::view::damage::{self, Damaged};
 
 mod search_lines;
 mod wanted_hints;
@@ -298,7 +298,7 @@ fn with_truncated_header(mut response: Response, truncated: bool) -> Response {
 /// Response headers that say what the answer cost, and which files are missing in it.
 fn description(totals: &Totals, damaged: &[Arc<Damaged>]) -> HeaderMap {
     let costs = costs::header(totals.costs).map(|costs| (costs::SERVER_TIMING, costs));
-    costs.into_iter().chain(damage::header(damaged).map(|damaged| (DAMAGED_BLOCKS, damaged))).collect()
+    costs.into_iter().chain(damage::headers(damaged)).collect()
 }
 
 fn with_headers(mut response: Response, headers: HeaderMap) -> Response {

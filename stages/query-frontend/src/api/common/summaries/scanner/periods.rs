@@ -117,7 +117,10 @@ impl Scanner {
             spans
         };
         // The day before the range must not make the request fail. A fault that lasts shows in the scan of the range.
-        match timeout(self.api.config.query_timeout / 3, self.merged(scan, finish)).await {
+        // What the old Tempo has does not change, so it is not counted.
+        match timeout(self.api.config.query_timeout / 3, crate::history::without(self.merged(scan, finish)))
+            .await
+        {
             Ok(Ok(found)) => found.damaged.is_empty().then_some(found.finished),
             Ok(Err(error)) => {
                 debug!(%error, "spans were not counted, so no period is cached");
