@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test ends by it")]
 
 mod access;
+mod history;
 mod large_spans;
 mod layout;
 mod receivers;
