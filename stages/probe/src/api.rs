@@ -183,6 +183,8 @@ impl Api {
             url.query_pairs_mut().extend_pairs(parameters);
         }
         let mut request = self.client.get(url).timeout(self.timeout).header(header::ACCEPT, accept);
+        // A trace that has not arrived yet must not be looked for in the old Tempo.
+        request = request.header("x-vivace-history", "off");
         if let Some(tenant) = &self.tenant {
             request = request.header(TenantId::HEADER, tenant);
         }

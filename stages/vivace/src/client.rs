@@ -13,6 +13,7 @@ mod query;
 mod response;
 mod series;
 mod tags;
+pub(crate) mod tempo_comparison;
 mod terminal;
 mod trace;
 
@@ -145,6 +146,6 @@ mod tests {
         let mut found = Vec::new();
         list(&crate::Arguments::command(), &mut found);
         found.sort();
-        assert_eq!(found, ["probe", "query", "tags", "trace"]);
+        assert_eq!(found, ["compare-with-tempo", "probe", "query", "tags", "trace"]);
     }
 }

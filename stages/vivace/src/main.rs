@@ -45,7 +45,7 @@ use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry, render};
 use vivace_storage::lasting_problem;
 
 use crate::access::AccessCommand;
-use crate::client::ClientCommand;
+use crate::client::{ClientCommand, tempo_comparison};
 use crate::operator::OperatorCommand;
 use crate::process::Process;
 use crate::settings::Settings;
@@ -98,6 +98,11 @@ enum Command {
     },
     /// Writes traces at a low rate, and reads them back by id, by search and by exact counts.
     Probe(probe::Arguments),
+    /// Asks Vivace and a Tempo that gets the same spans, and says where their answers differ.
+    ///
+    /// It compares spans by service, some searches, traces by id, and your queries. The time ends a minute ago, unless
+    /// you give an end. Exit code 0: all are the same; 1: some differ; 2: some could not be compared.
+    CompareWithTempo(tempo_comparison::Arguments),
     #[command(flatten)]
     Operate(OperatorCommand),
     #[command(flatten)]
@@ -109,6 +114,7 @@ impl Command {
     fn failure(&self) -> ExitCode {
         match self {
             Self::Operate(OperatorCommand::Audit(_)) => ExitCode::from(operator::CODE_UNKNOWN),
+            Self::CompareWithTempo(_) => ExitCode::from(tempo_comparison::CODE_NOT_COMPARED),
             _ => ExitCode::FAILURE,
         }
     }
@@ -159,6 +165,7 @@ pub(crate) fn print(text: &str) -> Result<()> {
 fn start(command: Command, log: &LogWriter) -> Result<ExitCode> {
     match command {
         Command::Ask(command) => ask(client::run(command)),
+        Command::CompareWithTempo(arguments) => block_on(tempo_comparison::run(arguments)),
         Command::Stage(StageCommand { status: Some(options), .. }) => ask(client::show_status(options)),
         Command::Config { check_overrides: Some(file) } => {
             print(&overrides::check_file(&file)?).map(|()| ExitCode::SUCCESS)
@@ -182,8 +189,12 @@ fn own_traces(command: &Command, settings: &Settings) -> Option<OwnTraces> {
 
 /// Runs a command that only asks a server.
 fn ask(command: impl Future<Output = Result<()>>) -> Result<ExitCode> {
+    block_on(command).map(|()| ExitCode::SUCCESS)
+}
+
+fn block_on<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("failed to start the async runtime")?.block_on(command).map(|()| ExitCode::SUCCESS)
+    runtime.context("failed to start the async runtime")?.block_on(command)
 }
 
 fn start_with_settings(command: Command, log: &LogWriter) -> Result<ExitCode> {

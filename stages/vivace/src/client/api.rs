@@ -7,6 +7,7 @@ use anyhow::{Context, Result, anyhow, bail};
 use reqwest::{Client, StatusCode, Url, header};
 use serde_json::Value;
 use vivace_model::TenantId;
+use vivace_query_frontend::HISTORY_HEADER;
 
 use super::certificates::TOKEN_VARIABLE;
 use super::terminal::printable;
@@ -17,6 +18,8 @@ const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
 
 /// Header that names the files that a response lacks.
 const DAMAGED_BLOCKS: &str = "x-vivace-damaged-blocks";
+/// Header that says why a response lacks spans of the old Tempo.
+const HISTORY_GAP: &str = "x-vivace-history-gap";
 /// How a server begins its answer to a request without a tenant.
 const NO_TENANT: &str = "no org id";
 
@@ -50,6 +53,8 @@ pub(super) struct Api {
     endpoint: Endpoint,
     address: Url,
     tenant: Option<String>,
+    /// Whether answers may have parts of the old Tempo.
+    history: bool,
     /// Whether answers are to be printed as they are.
     pub(super) json: bool,
 }
@@ -62,7 +67,19 @@ impl Api {
         let address = endpoint.address(options.endpoint.as_deref().unwrap_or_default())?;
         let client = options.certificates.for_http(Client::builder().timeout(TIMEOUT))?;
         let client = client.build().context("failed to set up HTTP")?;
-        Ok(Self { client, endpoint, address, tenant: options.tenant.clone(), json: options.json })
+        Ok(Self {
+            client,
+            endpoint,
+            address,
+            tenant: options.tenant.clone(),
+            history: true,
+            json: options.json,
+        })
+    }
+
+    /// Makes the server answer with its own spans alone.
+    pub(super) fn without_history(self) -> Self {
+        Self { history: false, ..self }
     }
 
     /// The server's name in error messages.
@@ -112,6 +129,9 @@ impl Api {
         if let Some(tenant) = &self.tenant {
             request = request.header(TenantId::HEADER, tenant);
         }
+        if !self.history {
+            request = request.header(HISTORY_HEADER, "off");
+        }
         let answer = request.send().await.map_err(|error| self.unreached(&error))?;
         let status = answer.status();
         if let Some(files) = answer.headers().get(DAMAGED_BLOCKS) {
@@ -120,6 +140,9 @@ impl Api {
                 "vivace: the answer is partial, these files are damaged: {}",
                 printable(&files)
             ));
+        }
+        if let Some(gap) = answer.headers().get(HISTORY_GAP).and_then(|gap| gap.to_str().ok()) {
+            crate::print_error(&format!("vivace: {gap}"));
         }
         let body = answer.bytes().await.map_err(|error| self.unreached(&error))?;
         if status != StatusCode::OK {

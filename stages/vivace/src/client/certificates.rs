@@ -49,6 +49,11 @@ impl Certificates {
         Self { ca: path(ca_file), certificate: path(certificate_file), key: path(key_file), token: None }
     }
 
+    /// For a server that is no Vivace.
+    pub(super) fn of_other(ca: Option<String>, token: Option<Secret>) -> Self {
+        Self { ca, token, ..Self::default() }
+    }
+
     /// The secret, unless it is empty.
     pub(crate) fn token(&self) -> Option<&Secret> {
         self.token.as_ref().filter(|token| !token.is_empty())

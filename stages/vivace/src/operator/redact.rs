@@ -152,6 +152,13 @@ fn outside(settings: &Settings) -> String {
     let kept = humantime::format_duration(settings.topics.retention);
     let rejected = humantime::format_duration(settings.topics.rejected_retention);
     let age = humantime::format_duration(settings.ingester.block_age_max);
+    let history = match settings.query_frontend.history_url.as_str() {
+        "" => String::new(),
+        url => format!(
+            "- the old Tempo at {url}: remove the traces there, too. After a redaction, queries ask it only with \
+             VIVACE_QUERY_FRONTEND_HISTORY_DESPITE_REDACTIONS=true\n"
+        ),
+    };
     format!(
         "not reached:\n\
          - spans of the last minutes, which are not in blocks yet: queries return them until you run it again, \
@@ -161,7 +168,7 @@ fn outside(settings: &Settings) -> String {
          - rejected records in {}, for about {rejected}\n\
          - replaced blocks, until a compactor deletes their files\n\
          - deleted files that the bucket keeps by versioning, soft delete, object lock or replication: see docs/buckets.md\n\
-         - parts of blocks in caches on disk and in memcached, until they are evicted\n",
+         - parts of blocks in caches on disk and in memcached, until they are evicted\n{history}",
         settings.topics.spans, settings.topics.rejected
     )
 }
