@@ -158,7 +158,8 @@ mod tests {
         draw(&[series], Unit::SpansPerSecond, grid, Terminal::default(), &mut out);
         let lines: Vec<_> = out.lines().map(str::trim_end).collect();
         let line = "─".repeat(grid.intervals as usize);
-        let [first, last] = [0, grid.intervals - 1].map(|interval| time(UnixNanos(grid.timestamp(interval))));
+        let [first, last] =
+            [0, grid.intervals - 1].map(|interval| shown(UnixNanos(grid.timestamp(interval))));
         assert_eq!(
             lines,
             [
