@@ -1,0 +1,103 @@
+//! Shows why a query failed or found nothing. The server knows that, as it knows the spans.
+
+use std::ops::Range;
+
+use anyhow::{Result, bail};
+use serde_json::Value;
+use vivace_model::UnixNanos;
+
+use super::api::Api;
+use super::list;
+use super::terminal::{Line, Style, Terminal, printable};
+use crate::typed::shown;
+
+/// How the server's sentences bring a query.
+const BEFORE_QUERY: [(&str, &str, &str); 2] =
+    [("Did you mean `", "`?", "Did you mean:"), ("A query looks like `", "`.", "A query looks like this:")];
+
+/// The parameter that asks for hints.
+pub(super) fn wanted() -> (&'static str, String) {
+    ("hints", "true".to_owned())
+}
+
+/// Checks a query. The error is the server's, with its advice; if it has none to give, that of our own parser.
+pub(super) async fn check(api: &Api, text: &str) -> Result<()> {
+    let Err(own) = vivace_traceql::parse(text) else { return Ok(()) };
+    let asked = api.json(&["api", "search"], &vec![("q", text.to_owned())]).await;
+    let is_about_query =
+        |error: &String| ["parse error", "invalid query"].iter().any(|start| error.starts_with(start));
+    match asked.err().map(|error| error.to_string()).filter(is_about_query) {
+        Some(error) => bail!("{}", laid_out(&error, Terminal::default()).trim_end()),
+        None => bail!("{own}. See docs/traceql.md for examples."),
+    }
+}
+
+/// The line that says what an empty answer is the answer to.
+pub(super) fn searched(
+    api: &Api,
+    query: &str,
+    range: Option<&Range<UnixNanos>>,
+    terminal: Terminal,
+) -> String {
+    let during = range.map(|range| format!("from {} to {}", shown(range.start), shown(range.end)));
+    let tenant = api.tenant.as_ref().map(|tenant| format!(" in the tenant {tenant}"));
+    let line = format!(
+        "searched {query} {}{}",
+        during.as_deref().unwrap_or("at any time"),
+        tenant.unwrap_or_default()
+    );
+    let mut out = String::new();
+    Line::styled(Style::Dim, &line).end(terminal.uncut(), &mut out);
+    out
+}
+
+/// The attribute that was meant by a name without values, if the server knows one.
+pub(super) async fn attribute_meant(api: &Api, name: &str) -> Option<String> {
+    let parameters = vec![("q", format!("{{ {name} != nil }}")), ("limit", "1".to_owned()), wanted()];
+    let text = match api.json(&["api", "search"], &parameters).await {
+        Ok(answer) => list(&answer, "hints").first()?.as_str()?.to_owned(),
+        Err(error) => error.to_string(),
+    };
+    let (meant, _) = text.split_once("Did you mean `{ ")?.1.split_once(" != nil }`?")?;
+    // Without a scope, it is only the name made valid.
+    (!meant.starts_with('.')).then(|| printable(meant).into_owned())
+}
+
+/// The hints of an answer, to follow its results.
+pub(super) fn of(answer: &Value, terminal: Terminal) -> String {
+    list(answer, "hints").iter().filter_map(Value::as_str).map(|hint| laid_out(hint, terminal)).collect()
+}
+
+/// A query that the text suggests gets a line of its own, to be copied. No line is cut.
+fn laid_out(text: &str, terminal: Terminal) -> String {
+    let with_query = BEFORE_QUERY.iter().find_map(|(start, end, heading)| {
+        let (before, rest) = text.split_once(start)?;
+        let (query, after) = rest.rsplit_once(end)?;
+        let query = Line::new("    ").add(Style::Bold, query);
+        Some(vec![Line::new(before.trim_end()), Line::new(heading), query, Line::new(after.trim_start())])
+    });
+    let mut out = String::new();
+    for line in
+        with_query.unwrap_or_else(|| vec![Line::new(text)]).into_iter().filter(|line| line.columns() > 0)
+    {
+        line.end(terminal.uncut(), &mut out);
+    }
+    out
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_suggested_query_has_its_own_line_and_text_of_spans_does_not_act() {
+        let answer = json!({"hints": ["Recent names are \"\x1b[2J\".", "No such name. Did you mean `{ name = \"`?\" }`?"]});
+        assert_eq!(
+            of(&answer, Terminal { colors: false, columns: Some(10) }),
+            "Recent names are \"\\u{1b}[2J\".\nNo such name.\nDid you mean:\n    { name = \"`?\" }\n"
+        );
+        assert_eq!(of(&json!({}), Terminal::default()), "");
+    }
+}
