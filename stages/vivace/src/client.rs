@@ -7,6 +7,7 @@ mod certificates;
 mod chart;
 mod compare;
 mod generator_status;
+mod hints;
 mod measure;
 mod period;
 mod query;

@@ -52,7 +52,7 @@ pub(super) struct Api {
     client: Client,
     endpoint: Endpoint,
     address: Url,
-    tenant: Option<String>,
+    pub(super) tenant: Option<String>,
     /// Whether answers may have parts of the old Tempo.
     history: bool,
     /// Whether answers are to be printed as they are.

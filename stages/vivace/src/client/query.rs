@@ -15,12 +15,12 @@ use vivace_traceql::ast::Body;
 
 use self::table::Table;
 use super::api::{Api, Parameters};
-use super::list;
 use super::period::{Period, parameters};
 use super::response::{integer, json};
 use super::series::{self, MetricsQuery};
 use super::terminal::{Line, Style, Terminal, printable};
-use crate::typed::{self, shown};
+use super::{hints, list};
+use crate::typed;
 
 /// Spans of each trace that a query in TraceQL shows.
 const SPANS_DEFAULT: u32 = 3;
@@ -67,12 +67,14 @@ pub(super) async fn run(
 ) -> Result<(String, Option<Url>)> {
     let QueryOptions { service, operation, slower_than, errors, .. } = options.clone();
     let simple = SimpleSearch { service, operation, slower_than, errors };
-    let traceql = simple.narrow(options.traceql.as_deref().unwrap_or("{ }"))?;
+    let written = options.traceql.as_deref().unwrap_or("{ }");
+    hints::check(api, written).await?;
+    let traceql = simple.narrow(written)?;
     if !simple.is_empty() {
         // Not among the results, which scripts read.
         crate::print_error(&printable(&traceql));
     }
-    // Checked here first: an error then costs no request, and tells which of the two kinds of answer to ask for.
+    // It tells which of the two kinds of answer to ask for.
     let query = vivace_traceql::parse(&traceql)?;
     let now = SystemClock.now();
     if let Body::Metrics(_) = query.body {
@@ -94,13 +96,14 @@ pub(super) async fn run(
     if api.json {
         return Ok((json(&api.json(&["api", "search"], &parameters).await?), None));
     }
+    parameters.push(hints::wanted());
     // Only this form has exact durations.
     let answer = api.last_line(&["api", "search"], &parameters).await?;
     let is_written = options.traceql.is_some();
     let spans =
         options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(!simple.is_empty()) });
     let table = Table { terminal, spans: spans as usize, attributes: is_written, now };
-    let shown = traces(&answer, options, range.as_ref(), table);
+    let shown = traces(&answer, options, &hints::searched(api, &traceql, range.as_ref(), terminal), table);
     let range = range.unwrap_or(with_traces(options.period.range_or_hour(now)?, &answer));
     Ok((shown, api.page(&["search"], &page_parameters(&traceql, options, &range))))
 }
@@ -124,18 +127,17 @@ fn page_parameters(traceql: &str, options: &QueryOptions, range: &Range<UnixNano
 }
 
 /// The traces, and what is missing.
-fn traces(answer: &Value, options: &QueryOptions, range: Option<&Range<UnixNanos>>, table: Table) -> String {
+fn traces(answer: &Value, options: &QueryOptions, searched: &str, table: Table) -> String {
     let (mut out, traces) = (String::new(), list(answer, "traces"));
     table.draw(traces, &mut out);
     if traces.is_empty() {
-        let during = range.map(|range| format!(" from {} to {}", shown(range.start), shown(range.end)));
-        out = format!("no traces found{}\n", during.unwrap_or_default());
+        out = format!("no traces found\n{searched}");
     } else if traces.len() >= options.limit as usize {
         let order = if options.slowest { "slowest" } else { "newest" };
         let line = format!("these are the {order} {}: --limit lists more", options.limit);
         Line::styled(Style::Dim, &line).end(table.terminal, &mut out);
     }
-    out + &series::partial(answer, table.terminal)
+    out + &series::partial(answer, table.terminal) + &hints::of(answer, table.terminal)
 }
 
 #[cfg(test)]
@@ -148,11 +150,11 @@ mod tests {
     fn a_list_says_what_it_lacks() {
         let table = Table { terminal: Terminal::default(), spans: 0, attributes: false, now: UnixNanos(0) };
         let options = QueryOptions { limit: 1, slowest: true, ..QueryOptions::default() };
-        let none = traces(&json!({}), &options, Some(&(UnixNanos(0)..UnixNanos::from_secs(60))), table);
-        assert_eq!(none, "no traces found from 1970-01-01T00:00:00Z to 1970-01-01T00:01:00Z\n");
+        let none = traces(&json!({}), &options, "searched { }\n", table);
+        assert_eq!(none, "no traces found\nsearched { }\n");
         let answer =
             json!({"traces": [{"rootServiceName": "<root span not yet received>"}], "message": "damage"});
-        let cut = traces(&answer, &options, None, table);
+        let cut = traces(&answer, &options, "", table);
         assert!(
             cut.ends_with("(no root span)\nthese are the slowest 1: --limit lists more\npartial: damage\n"),
             "{cut}"

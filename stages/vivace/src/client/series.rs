@@ -16,7 +16,7 @@ use super::measure::Unit;
 use super::period::parameters;
 use super::response::{attributes, integer, json, number};
 use super::terminal::{Line, Style, Terminal};
-use super::{compare, list};
+use super::{compare, hints, list};
 
 /// SDKs send spans every 5 s by default, so an interval lacks some until this long after its end.
 const ARRIVAL_NANOS: u64 = 5_000_000_000;
@@ -52,10 +52,18 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let MetricsQuery { text, query, range, now, limit, .. } = asked;
     let mut parameters = parameters(Some(range));
     parameters.push(("q", (*text).to_owned()));
+    parameters.extend((!api.json).then(hints::wanted));
+    let notes = |response: &Value| {
+        let mut samples =
+            list(response, "series").iter().flat_map(|series| list(series, "samples").iter().chain([series]));
+        let is_empty = samples.all(|sample| number(&sample["value"]).is_none_or(|value| value == 0.0));
+        let searched = is_empty.then(|| hints::searched(api, text, Some(range), terminal));
+        searched.unwrap_or_default() + &partial(response, terminal) + &hints::of(response, terminal)
+    };
     if let Some(selection) = selection(query).filter(|_| !api.json) {
         // One count for the period: a chart for each value of each attribute would take thousands of lines.
         let response = api.json(&["api", "metrics", "query"], &parameters).await?;
-        return Ok(compare::table(&response, selection, *limit, terminal) + &partial(&response, terminal));
+        return Ok(compare::table(&response, selection, *limit, terminal) + &notes(&response));
     }
     let step = asked.step.and_then(|step| u64::try_from(step.as_nanos()).ok());
     let step = step.unwrap_or_else(|| default_step(range.end.0 - range.start.0));
@@ -66,7 +74,7 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     }
     let grid = Grid::range(range.start.0, range.end.0, step);
     let view = View { unit: Unit::of(query), grid, now: *now, limit: *limit };
-    Ok(charts(&response, view, terminal) + &partial(&response, terminal))
+    Ok(charts(&response, view, terminal) + &notes(&response))
 }
 
 /// The spans that `compare()` selects, if the query is one.

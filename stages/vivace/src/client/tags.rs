@@ -5,11 +5,12 @@ use std::collections::HashSet;
 use anyhow::{Result, ensure};
 use serde_json::Value;
 use vivace_model::{Clock, SystemClock};
+use vivace_traceql::ast::Attribute;
 
 use super::api::Api;
-use super::list;
 use super::period::{Period, parameters};
 use super::terminal::{Line, Terminal};
+use super::{hints, list};
 
 /// Names of attributes by scope, or the values of one.
 pub(super) async fn run(
@@ -30,7 +31,18 @@ pub(super) async fn run(
     }
     let answer = match name {
         None => api.json(&["api", "v2", "search", "tags"], &parameters).await?,
-        Some(name) => api.json(&["api", "v2", "search", "tag", name, "values"], &parameters).await?,
+        Some(name) => {
+            let answer = api.json(&["api", "v2", "search", "tag", name, "values"], &parameters).await;
+            let has_none = answer
+                .as_ref()
+                .map_or_else(|_| Attribute::parse(name).is_err(), |it| list(it, "tagValues").is_empty());
+            if has_none && let Some(meant) = hints::attribute_meant(api, name).await {
+                let advice = format!("no span has {name}. Did you mean `vivace tags {meant}`?");
+                ensure!(answer.is_ok(), advice);
+                crate::print_error(&advice);
+            }
+            answer?
+        }
     };
     if api.json {
         return Ok(format!("{answer:#}\n"));

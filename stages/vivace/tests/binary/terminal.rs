@@ -68,6 +68,14 @@ async fn a_slow_request_is_found_and_shown_without_traceql() {
                 "{drawn}{told}"
             );
         }
+        let [none, _] = run(&["query", "{ duration < 1 }", "--since", "30d"]);
+        assert!(none.starts_with("no traces found\nsearched { duration < 1 } from 20"), "{none}");
+        assert!(none.ends_with("1 means 1ns.\nDid you mean:\n    { duration < 1s }\n"), "{none}");
+        let [_, refused] = run(&["query", "status == 'error'", "--errors"]);
+        assert!(
+            refused.contains("\nDid you mean:\n    { status = error }\nSee docs/traceql.md"),
+            "{refused}"
+        );
         assert!(run(&["trace", SLOW, "--attributes"])[0].contains("http.response.status_code  503"));
         assert!(run(&["trace", &"1".repeat(32)])[1].contains("1111: check that the id has all its digits"));
     };

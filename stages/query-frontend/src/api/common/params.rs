@@ -6,9 +6,9 @@ use std::time::Duration;
 use axum::extract::Query;
 use axum::http::Uri;
 use jiff::tz::TimeZone;
-use vivace_human::{SimpleSearch, read_duration, read_seconds_or_duration, read_time};
+use vivace_human::{SimpleSearch, SimpleSearchError, read_duration, read_seconds_or_duration, read_time};
 use vivace_model::UnixNanos;
-use vivace_traceql::compile_bytes;
+use vivace_traceql::{compile_bytes, parse};
 
 use crate::QueryError;
 use crate::compute::compute_over;
@@ -134,8 +134,10 @@ impl Params {
             return Ok(query);
         }
         let bytes = compile_bytes(&query);
-        compute_over(bytes, move || {
-            search.narrow(&query).map_err(|error| QueryError::Invalid(error.to_string()))
+        compute_over(bytes, move || match search.narrow(&query) {
+            // The search refuses it, with advice.
+            Err(SimpleSearchError::Query(_)) if parse(&query).is_err() => Ok(query),
+            narrowed => narrowed.map_err(|error| QueryError::Invalid(error.to_string())),
         })
         .await
     }
