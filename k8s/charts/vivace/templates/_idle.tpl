@@ -97,8 +97,17 @@ tls.existingClientSecret: it needs tls.clientCertificate optional or required
 {{- if not .tls.issuerRef }}
 tls.dnsNames: the names of tls.existingSecret are in its certificate
 {{- end }}
+{{- $types := list }}
+{{- range $name, $_ := include "vivace.components" $ | fromYaml }}
+{{- $types = append $types (include "vivace.component" (list $ $name) | fromYaml).autoscaling.type }}
+{{- end }}
 {{- if not .keda.prometheus.serverAddress }}
 keda.prometheus: it needs keda.prometheus.serverAddress
+{{- else if not (has "keda" $types) }}
+keda.prometheus: no stage has autoscaling.type keda
+{{- end }}
+{{- if and .route.enabled (not (include "vivace.tlsSecret" $)) }}
+route.caCertificateRefs: it needs tls.existingSecret or tls.issuerRef
 {{- end }}
 {{- $byName := merge (dict) .config .secretConfig }}
 {{- range $key, $variable := include "vivace.variablesOfValues" . | fromYaml }}
