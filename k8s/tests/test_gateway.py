@@ -55,6 +55,7 @@ def secure(release: Release, folder: Path) -> dict[str, str]:
 def test_tls_and_tokens_through_the_gateway(release: Release, tmp_path: Path) -> None:
     tokens = secure(release, tmp_path)
     release.install(release.values(**merged(SECURITY, GATEWAY, {"metaMonitoring": TENANTS["metaMonitoring"]})))
+    release.test()
     url, gateway = f"https://x-vivace-gateway.{release.namespace}.svc.cluster.local", release.address("gateway")
     trusting = ("--cacert", str(tmp_path / "ca.crt"))
     shop, bank = ((*trusting, "-u", f"{name}:{tokens[f'{name}-token']}") for name in ("shop", "bank"))
