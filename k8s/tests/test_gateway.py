@@ -20,7 +20,20 @@ GATEWAY = {"gateway": {"enabled": True}, "compactor": {"enabled": False}, "probe
 
 def curl(url: str, address: str, *options: str, body: bytes | None = None) -> tuple[int, bytes]:
     """Status and body of the answer. The host of the URL is at `address`."""
-    command = ["curl", "-sS", "-m", "60", "--noproxy", "*", "-w", "%{http_code}", "--connect-to", f"::{address}:", *options, url]
+    command = [
+        "curl",
+        "-sS",
+        "-m",
+        "60",
+        "--noproxy",
+        "*",
+        "-w",
+        "%{http_code}",
+        "--connect-to",
+        f"::{address}:",
+        *options,
+        url,
+    ]
     done = subprocess.run(command + ["--data-binary", "@-"] * (body is not None), input=body, capture_output=True)
     assert done.returncode == 0, done.stderr
     return int(done.stdout[-3:]), done.stdout[:-3]
@@ -38,7 +51,11 @@ def streams_the_trace(url: str, address: str, *options: str) -> bool:
     """Searches as Grafana does: by gRPC, at the address of the data source."""
     # A frame of gRPC with a SearchRequest, whose field 8 is the query.
     request = b"\0\0\0\0\4" + b"\x42\2{}"
-    headers = ("--http2-prior-knowledge" if url.startswith("http:") else "--http2", "-H", "Content-Type: application/grpc")
+    headers = (
+        "--http2-prior-knowledge" if url.startswith("http:") else "--http2",
+        "-H",
+        "Content-Type: application/grpc",
+    )
     status, answer = curl(url + STREAM, address, *headers, "-H", "TE: trailers", *options, body=request)
     assert status == 200
     return TRACE.encode() in answer
@@ -73,7 +90,9 @@ def test_tls_and_tokens_through_the_gateway(release: Release, tmp_path: Path) ->
     assert curl(metrics, querier, *trusting)[0] == 401 and curl(metrics, querier, *trusting, *token)[0] == 200
 
     release.set_secret("vivace-tls", credentials.certificate(tmp_path, ["vivace", "renewed.example.com"]))
-    eventually("the gateway has the new certificate", lambda: streams_the_trace("https://renewed.example.com", gateway, *shop))
+    eventually(
+        "the gateway has the new certificate", lambda: streams_the_trace("https://renewed.example.com", gateway, *shop)
+    )
     assert release.warnings() == []
 
 
@@ -92,7 +111,9 @@ def test_client_certificates_are_required_at_the_gateway_too(release: Release, t
     tls = {"existingSecret": "vivace-tls", "clientCertificate": "required", "existingClientSecret": "client"}
     callers = {"prober": {"certificates": ["client"], "tenants": "all", "verbs": ["write", "read"]}}
     release.set_secret("callers", {"credentials.yaml": json.dumps(callers)})
-    release.install(release.values(tls=tls, access={"modes": ["mtls", "tokens"], "existingSecret": "callers"}, **GATEWAY))
+    release.install(
+        release.values(tls=tls, access={"modes": ["mtls", "tokens"], "existingSecret": "callers"}, **GATEWAY)
+    )
     release.test()
 
     url, gateway = "https://vivace", release.address("gateway")

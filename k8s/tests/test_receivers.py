@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from chart import CHART, container, example, helm, minimal, pods, refusal, render, variables
+from chart import container, example, minimal, pods, refusal, render, variables
 from trees import notes
 
 ON = {"enabled": True}

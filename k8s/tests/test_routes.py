@@ -28,7 +28,9 @@ def test_with_a_place_of_its_own_it_has_a_grpc_route(own: Values) -> None:
     assert sorted(found) == [("GRPCRoute", ""), ("HTTPRoute", "")] and own.items() <= found["GRPCRoute", ""].items()
 
 
-@pytest.mark.parametrize(("http", "grpc"), [(["a.example.com"], "a.example.com"), (["*.example.com"], "a.example.com"), ([], "a")])
+@pytest.mark.parametrize(
+    ("http", "grpc"), [(["a.example.com"], "a.example.com"), (["*.example.com"], "a.example.com"), ([], "a")]
+)
 def test_routes_that_exclude_each_other_are_refused(http: list[str], grpc: str) -> None:
     assert "may accept only one" in refusal(having(ROUTE, {"route.hostnames": http, "route.grpc.hostnames": [grpc]}))
 

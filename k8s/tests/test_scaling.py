@@ -34,8 +34,15 @@ def test_an_autoscaler_always_has_a_request_to_divide_by() -> None:
 
 def test_every_stage_and_the_gateway_can_be_scaled_both_ways() -> None:
     for scaler, kind in (("hpa", "HorizontalPodAutoscaler"), ("keda", "ScaledObject")):
-        changes = {"defaults.autoscaling": {"enabled": True, "type": scaler}, "gateway.enabled": True, "memcached.enabled": True}
-        assert {name for found, name in render(having(example("operators"), changes)) if found == kind} == {*STAGES, "gateway"}
+        changes = {
+            "defaults.autoscaling": {"enabled": True, "type": scaler},
+            "gateway.enabled": True,
+            "memcached.enabled": True,
+        }
+        assert {name for found, name in render(having(example("operators"), changes)) if found == kind} == {
+            *STAGES,
+            "gateway",
+        }
 
 
 def test_what_would_never_scale_is_refused_or_noted() -> None:
@@ -87,7 +94,10 @@ def test_queries_count_once_what_waits_and_tell_idle_from_unseen(tmp_path: Path)
     assert any(name.startswith("vivace_build_info{") for name in RECORDED)
 
     def series(metric: str, pod: str, value: int, labels: str = "") -> Values:
-        return {"series": f'{metric}{{cluster="eu-1",namespace="tracing",pod="{pod}",{labels}}}', "values": f"{value}x3"}
+        return {
+            "series": f'{metric}{{cluster="eu-1",namespace="tracing",pod="{pod}",{labels}}}',
+            "values": f"{value}x3",
+        }
 
     lag = "vivace_ingester_lag_records"
     given = [

@@ -10,7 +10,12 @@ from trees import Values, having, notes
 
 TENANTS = yaml.safe_load((ROOT / "k8s/tests/values/tenants-tls.yaml").read_text())
 TLS = {"tls.existingSecret": "certificate"}
-TOKENS = {"access.modes": ["tokens"], "access.existingSecret": "a", "access.internalToken.name": "a", "access.proberToken.name": "a"}
+TOKENS = {
+    "access.modes": ["tokens"],
+    "access.existingSecret": "a",
+    "access.internalToken.name": "a",
+    "access.proberToken.name": "a",
+}
 
 
 def secrets_of(pod: Values) -> dict[str, list[str] | None]:
@@ -21,7 +26,9 @@ def secrets_of(pod: Values) -> dict[str, list[str] | None]:
 
 def test_every_setting_of_security_has_a_value() -> None:
     page = (ROOT / "docs/settings.md").read_text()
-    offered = {line.split("`")[1] for line in page.splitlines() if line.startswith(("| `VIVACE_TLS_", "| `VIVACE_ACCESS_"))}
+    offered = {
+        line.split("`")[1] for line in page.splitlines() if line.startswith(("| `VIVACE_TLS_", "| `VIVACE_ACCESS_"))
+    }
     changes = {"access.jwt.algorithms": ["ES256"], "access.jwt.tenantsClaim": "teams", "access.internalToken.name": "a"}
     made = set()
     for values in (having(example("secure"), changes), example("production")):
@@ -33,10 +40,17 @@ def test_probes_speak_as_their_container_does() -> None:
     def schemes(values: Values) -> dict[str, set[str]]:
         found = {name: container(pod) for (kind, name), pod in pods(render(values)).items() if kind == "Deployment"}
         kinds = ("startupProbe", "livenessProbe", "readinessProbe")
-        return {name: {found[name][kind]["httpGet"]["scheme"] for kind in kinds} for name in ("querier", "gateway", "prober")}
+        return {
+            name: {found[name][kind]["httpGet"]["scheme"] for kind in kinds}
+            for name in ("querier", "gateway", "prober")
+        }
 
     assert schemes(example("secure")) == {"querier": {"HTTPS"}, "gateway": {"HTTPS"}, "prober": {"HTTP"}}
-    by_hand = {"config.VIVACE_TLS_CERTIFICATE_FILE": "/a", "defaults.livenessProbe.httpGet.scheme": "HTTPS", "gateway.enabled": True}
+    by_hand = {
+        "config.VIVACE_TLS_CERTIFICATE_FILE": "/a",
+        "defaults.livenessProbe.httpGet.scheme": "HTTPS",
+        "gateway.enabled": True,
+    }
     assert schemes(having(minimal(), by_hand)) == {"querier": {"HTTPS"}, "gateway": {"HTTP"}, "prober": {"HTTP"}}
     assert "only if these are set by the values `tls` and `access`" in notes(having(minimal(), by_hand))
 
@@ -45,7 +59,9 @@ def test_each_pod_gets_only_its_own_secrets() -> None:
     found = pods(render(having(TENANTS, {"probe.schedule": "0 * * * *"})))
     assert secrets_of(found["Deployment", "querier"]) == {"vivace-tls": None, "vivace-access": ["credentials.yaml"]}
     for name in (("Deployment", "prober"), ("CronJob", "probe"), ("Pod", "test")):
-        assert secrets_of(found[name]) == {"vivace-tls": ["ca.crt"]} and list(variables(found[name])) == ["VIVACE_TOKEN"]
+        assert secrets_of(found[name]) == {"vivace-tls": ["ca.crt"]} and list(variables(found[name])) == [
+            "VIVACE_TOKEN"
+        ]
         assert [argument[:8] for argument in container(found[name])["args"] if "://" in argument] == ["https://"] * 2
     job = found["Job", "topics"]
     assert secrets_of(job) == {} and not [name for name in variables(job) if "ACCESS" in name or "TLS" in name]
@@ -54,7 +70,10 @@ def test_each_pod_gets_only_its_own_secrets() -> None:
 def test_every_file_of_a_setting_is_mounted() -> None:
     both = {"existingSecret": "a", "certificateKey": "tls.crt", "privateKeyKey": "tls.key"}
     changes = {"history.username": "a", "history.existingSecret": "a", "kafka.securityProtocol": "ssl"}
-    changes |= {"storage.tls.existingSecret": "a", **dict.fromkeys(["history.tls", "kafka.tls", "remoteWrite.tls"], both)}
+    changes |= {
+        "storage.tls.existingSecret": "a",
+        **dict.fromkeys(["history.tls", "kafka.tls", "remoteWrite.tls"], both),
+    }
     files = set()
     for name, pod in pods(render(having(example("secure"), changes))).items():
         own = set(re.findall(r"/etc/vivace/[\w/.-]+", f"{variables(pod)} {container(pod).get('args')}"))
@@ -70,7 +89,9 @@ def test_monitors_get_in() -> None:
     assert stages["authorization"]["credentials"] == {"name": "vivace-access", "key": "monitor-token"}
     assert not {"scheme", "tlsConfig", "authorization"} & set(prober)
     basic = {"username": {"name": "a", "key": "b"}}
-    own = render(having(TENANTS, {"metaMonitoring.serviceMonitor.basicAuth": basic}))["ServiceMonitor", ""]["spec"]["endpoints"][0]
+    own = render(having(TENANTS, {"metaMonitoring.serviceMonitor.basicAuth": basic}))["ServiceMonitor", ""]["spec"][
+        "endpoints"
+    ][0]
     assert own["basicAuth"] == basic and "authorization" not in own
     shown = render(example("secure"))["PodMonitor", ""]["spec"]["podMetricsEndpoints"][0]["tlsConfig"]
     assert shown["keySecret"]["name"] == "x-vivace-client-tls"
@@ -86,7 +107,9 @@ def test_cert_manager_gets_every_name_and_clients_none_of_a_stage() -> None:
 
 
 def test_credentials_change_without_a_restart() -> None:
-    more = having(example("secure"), {"access.credentials.grafana": {"secrets": ["sha256:" + "0" * 64], "verbs": ["read"]}})
+    more = having(
+        example("secure"), {"access.credentials.grafana": {"secrets": ["sha256:" + "0" * 64], "verbs": ["read"]}}
+    )
     assert pods(render(more)) == pods(render(example("secure")))
     assert "grafana" in yaml.safe_load(render(more)["ConfigMap", "access"]["data"]["credentials.yaml"])
 
@@ -94,7 +117,10 @@ def test_credentials_change_without_a_restart() -> None:
 def test_ways_in_speak_tls_to_their_backends() -> None:
     objects = render(TENANTS)
     protocol = "nginx.ingress.kubernetes.io/backend-protocol"
-    assert [objects["Ingress", name]["metadata"]["annotations"][protocol] for name in ("", "grpc")] == ["HTTPS", "GRPCS"]
+    assert [objects["Ingress", name]["metadata"]["annotations"][protocol] for name in ("", "grpc")] == [
+        "HTTPS",
+        "GRPCS",
+    ]
     objects = render(example("secure"))
     assert objects["BackendTLSPolicy", "gateway"]["spec"]["validation"]["hostname"] == "vivace"
     assert objects["HTTPRoute", ""]["spec"]["rules"][0]["backendRefs"] == [{"name": "x-vivace-gateway", "port": 443}]
@@ -146,7 +172,9 @@ def test_policies_let_stages_reach_the_old_tempo_and_the_keys(url: str, allowed:
 
     def added(name: str) -> list[str | int]:
         rules = objects["NetworkPolicy", name]["spec"]["egress"][2:-1]
-        labels = [rule["to"][0]["namespaceSelector"]["matchLabels"] if "to" in rule else rule["ports"][0] for rule in rules]
+        labels = [
+            rule["to"][0]["namespaceSelector"]["matchLabels"] if "to" in rule else rule["ports"][0] for rule in rules
+        ]
         return [value for one in labels for value in one.values()]
 
     assert (added("query-frontend"), added("querier"), added("gateway")) == ([443, *allowed], [443], [])

@@ -12,7 +12,16 @@ from chart import CHART, HELMS, ROOT, container, example, helm, minimal, pods, r
 from trees import DEFAULTS, Values, having, notes, walk
 
 RELEASE = "7d3ece8"
-COMPONENTS = ["distributor", "ingester", "querier", "queryFrontend", "compactor", "metricsGenerator", "memcached", "gateway"]
+COMPONENTS = [
+    "distributor",
+    "ingester",
+    "querier",
+    "queryFrontend",
+    "compactor",
+    "metricsGenerator",
+    "memcached",
+    "gateway",
+]
 # Within these, null removes a default, as they go into objects of Kubernetes.
 VERBATIM = ("Probe.", "ecurityContext.", "strategy.", "behavior.", "paths.")
 SECTIONS = [
@@ -44,7 +53,9 @@ def test_empty_sections_that_are_required_are_named() -> None:
 
 @pytest.mark.parametrize("version", HELMS)
 def test_empty_sections_within_what_is_switched_on(version: str) -> None:
-    keys = SECTIONS + [key.replace("defaults", name) for name in COMPONENTS for key in SECTIONS if "defaults." in key[:9]]
+    keys = SECTIONS + [
+        key.replace("defaults", name) for name in COMPONENTS for key in SECTIONS if "defaults." in key[:9]
+    ]
     used = dict(walk(EVERYTHING))
     empty = [key for key in keys if key not in used and (key.rpartition(".")[0] in used or "." not in key)]
     assert len(empty) > 200
@@ -52,7 +63,11 @@ def test_empty_sections_within_what_is_switched_on(version: str) -> None:
 
 
 def test_null_removes_a_default_of_kubernetes_for_one_component() -> None:
-    own = {"podSecurityContext": {"runAsUser": None}, "startupProbe": {"enabled": False}, "strategy": {"type": "Recreate"}}
+    own = {
+        "podSecurityContext": {"runAsUser": None},
+        "startupProbe": {"enabled": False},
+        "strategy": {"type": "Recreate"},
+    }
     objects = render(minimal(querier=own))
     querier, ingester = (objects["Deployment", name]["spec"] for name in ("querier", "ingester"))
     assert "runAsUser" not in querier["template"]["spec"]["securityContext"]
@@ -136,7 +151,11 @@ BESIDE = {
 
 
 def test_values_that_change_nothing_are_refused() -> None:
-    said = [line.split()[1] for line in refusal(having(minimal(), IDLE | BESIDE)).splitlines() if " changes nothing: " in line]
+    said = [
+        line.split()[1]
+        for line in refusal(having(minimal(), IDLE | BESIDE)).splitlines()
+        if " changes nothing: " in line
+    ]
     assert sorted(said) == sorted(IDLE)
 
 
@@ -199,7 +218,9 @@ def test_every_value_changes_something_or_is_refused() -> None:
 
 
 def released(path: str) -> Values:
-    shown = subprocess.run(["git", "show", f"{RELEASE}:k8s/charts/vivace/{path}"], cwd=ROOT, capture_output=True, check=True)
+    shown = subprocess.run(
+        ["git", "show", f"{RELEASE}:k8s/charts/vivace/{path}"], cwd=ROOT, capture_output=True, check=True
+    )
     return yaml.safe_load(shown.stdout)
 
 
