@@ -254,7 +254,7 @@ mod tests {
         for (query, expected) in
             [("{ } | compare({ status = error })", true), ("{ } | rate()", false), ("{ }", false)]
         {
-            assert_eq!(is_comparison(&vivace_traceql::parse(query).unwrap()), expected, "{query}");
+            assert_eq!(selection(&vivace_traceql::parse(query).unwrap()).is_some(), expected, "{query}");
         }
     }
 }
