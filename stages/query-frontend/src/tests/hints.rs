@@ -98,6 +98,17 @@ async fn an_empty_server_and_an_empty_tenant_say_so() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_part_of_a_value_is_found_that_is_too_long_for_lookups() {
+    let fixture = Fixture::new(options()).await;
+    let name = format!("SELECT {} FROM orders", "a, ".repeat(300));
+    fixture.append(home(), &[TracesData::default()]).await;
+    fixture.ingest(home(), 1, &traces(vec![span(&name, NOW.as_secs() - 10)])).await;
+    fixture.refresh().await;
+    let said = hints(&fixture, "{ name = \"orders\" }", "").await;
+    assert_eq!(said, "`=` compares the whole text. Did you mean `{ name =~ \".*orders.*\" }`?");
+}
+
+#[tokio::test(start_paused = true)]
 async fn hints_are_in_json_and_in_the_last_line() {
     let (fixture, path) = (shop().await, path("{ duration > 1 }") + "&hints=true");
     let lines = fixture.get(&path, &[("accept", "application/x-ndjson")]).await.text();
@@ -155,6 +166,8 @@ async fn streams_and_summaries_teach_too() {
     );
     let facets = fixture.get("/api/search/facets?q=http.status_code%3D500", &[]).await.text();
     assert!(facets.contains(expected), "{facets}");
+    let narrowed = fixture.get("/api/search?q=http.status_code%3D500&service=cart", &[]).await.text();
+    assert!(narrowed.contains(expected), "{narrowed}");
 }
 
 #[tokio::test(start_paused = true)]

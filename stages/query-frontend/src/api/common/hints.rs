@@ -45,7 +45,7 @@ const QUERY_BYTES_MAX: usize = 2 << 10;
 /// How long the lookups for hints may take.
 const HINTS_WAIT: Duration = Duration::from_secs(3);
 /// How long an error waits for names and values. Nobody has asked for them.
-const ADVICE_WAIT: Duration = Duration::from_secs(1);
+const ADVICE_WAIT: Duration = Duration::from_secs(2);
 /// How long either waits in all, also for a processor.
 const WORK_WAIT: Duration = Duration::from_secs(5);
 

@@ -59,6 +59,18 @@ status = error
     { name =~ ".*checkout.*" }
 { span.server.address =~ "shop\.example.*" }
     { span.server.address =~ "shop\\.example.*" }
+{ name ~ "checkout" }
+    { name =~ ".*checkout.*" }
+{ name =~ /checkout/ }
+    { name =~ ".*checkout.*" }
+{ name = GET /product/{id} }
+    { name = "GET /product/{id}" }
+{ not status = error }
+    { !(status = error) }
+{ span.error.type exists }
+    { span.error.type != nil }
+{ has(error.type) }
+    { span.error.type != nil }
 q={ status = error }
     { status = error }
 
@@ -123,6 +135,10 @@ errors in checkout
     { } | count_over_time() by(name)
 { kind = server } | name = "GET /"
     { kind = server } | { name = "GET /" }
+{ } | sum(rate()) by (name)
+    { } | rate() by(name)
+{ } | compare(status = error)
+    { } | compare({ status = error }, 10)
 { } | count > 5
     { } | count() > 5
 { } | p99(duration) by service

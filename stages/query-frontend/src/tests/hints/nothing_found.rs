@@ -68,6 +68,8 @@ const TABLE: &str = r#"
     `span.shop.order.coupon_used` is true or false, not a text. Did you mean `{ span.shop.order.coupon_used = true }`?
 { resource.service.version = 2 }
     `resource.service.version` is a text, so its value needs quotes. Did you mean `{ resource.service.version = "2" }`?
+{ span.error.type }
+    `span.error.type` alone asks whether its value is true. Did you mean `{ span.error.type != nil }`?
 { duration > 1h }
     No span matches `duration > 1h`.
 

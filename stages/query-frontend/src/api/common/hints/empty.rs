@@ -14,7 +14,8 @@ use super::conditions::{Condition, compared, filters, functions, operands, pipel
 use super::findings::{Finding, Findings};
 use super::lookups::Lookups;
 use super::misspellings::{names_without, of_name, of_value, put_name_right};
-use super::values::unmatched;
+use super::values::{PART_BYTES_MIN, unmatched};
+use super::written::matching;
 
 /// How far back a query is tried again.
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -98,6 +99,11 @@ async fn check_conditions(lookups: &mut Lookups<'_>, findings: &mut Findings) ->
 }
 
 async fn why_unmatched(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<Finding> {
+    if let FieldExpr::Attribute(attribute) = expr {
+        let better = compared(attribute, BinaryOp::NotEqual, Literal::Nil);
+        let reason = format!("`{attribute}` alone asks whether its value is true.");
+        return lookups.matches(&better).await?.then_some(Finding { reason, better: Some(better) });
+    }
     let condition = Condition::of(expr)?;
     if let Some(names) = names_without(lookups, &condition.attribute).await {
         return Some(of_name(lookups, names, &condition).await);
@@ -115,7 +121,17 @@ async fn why_unmatched(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<Fi
             }
         }
     }
-    of_value(lookups, expr).await
+    let finding = of_value(lookups, expr).await;
+    // There may be more values than a lookup returns, or longer ones.
+    if let (BinaryOp::Equal, Literal::Text(text)) = (condition.op, &condition.value)
+        && text.len() >= PART_BYTES_MIN
+        && finding.as_ref().is_none_or(|finding| finding.better.is_none())
+        && let Some(better) = matching(&condition.attribute, BinaryOp::Equal, &format!("*{text}*"), '*')
+        && lookups.matches(&better).await == Some(true)
+    {
+        return Some(Finding { reason: "`=` compares the whole text.".to_owned(), better: Some(better) });
+    }
+    finding
 }
 
 /// Conditions that each match, but never on one span.

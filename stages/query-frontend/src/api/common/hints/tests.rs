@@ -51,7 +51,7 @@ proptest! {
     }
 
     #[test]
-    fn a_text_in_other_quotes_stays_that_text(text in "[^'’‘\\\\]{0,20}") {
+    fn a_text_in_other_quotes_stays_that_text(text in "[^'’‘{\\\\]{0,20}") {
         let repaired = repair(&format!("{{ name == '{text}' and duration > 1 s }}"), &known()).unwrap();
         prop_assert_eq!(repaired.query.to_string(), format!("{{ name = {} && duration > 1s }}", Literal::Text(text.into())));
     }

@@ -13,7 +13,7 @@ const EXAMPLES_MAX: usize = 8;
 /// Longer texts are no examples.
 const EXAMPLE_BYTES_MAX: usize = 60;
 /// Shorter texts are in too many others.
-const PART_BYTES_MIN: usize = 3;
+pub(super) const PART_BYTES_MIN: usize = 3;
 
 /// Values that an attribute has in a sample of the spans.
 #[derive(Debug, Default)]

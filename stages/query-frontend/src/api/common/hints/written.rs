@@ -51,6 +51,13 @@ impl Written {
                 return Some(compared(attribute, as_equality(op), Literal::Kind(Kind::from_name(name)?)));
             }
             _ if is_pattern => {
+                let slashed =
+                    text.strip_prefix('/').and_then(|it| it.strip_suffix('/')).filter(|_| !self.quoted);
+                let text = slashed.unwrap_or(text);
+                // Who wants the whole text to be this writes `=`.
+                if !text.is_empty() && escaped(text) == text {
+                    return matching(attribute, op, &format!("*{text}*"), '*');
+                }
                 let as_it_is = compared(attribute, op, Literal::Text(text.into()));
                 return parse_filter(&as_it_is.to_string()).or_else(|| matching(attribute, op, text, '*'));
             }

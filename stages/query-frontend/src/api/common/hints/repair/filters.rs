@@ -73,6 +73,14 @@ impl Known {
         if let Some(valid) = parse_filter(&source(tokens)) {
             return Some(valid);
         }
+        let tested = match tokens {
+            [name, word] if word.is(&["exists"]) => Some(name),
+            [word, open, name, _] if word.is(&["has", "exists"]) && open.is(&["("]) => Some(name),
+            _ => None,
+        };
+        if let Some(name) = tested {
+            return Some(compared(&self.attribute(&[*name])?, NotEqual, Literal::Nil));
+        }
         let Some(at) = find(tokens, |at, _| at > 0 && operator(&tokens[at..]).is_some()) else {
             return self.words(tokens);
         };

@@ -54,6 +54,9 @@ impl Known {
         if first.is(&["stats"]) {
             return self.stage(rest);
         }
+        if first.is(&["compare"]) {
+            return Some(format!("compare({{ {} }})", self.filter(rest)?));
+        }
         let Some(function) = function(first) else {
             // `| where …`, and LogQL's `|= "error"`.
             let condition = if first.is(&["where", "filter", "=", "~"]) { rest } else { tokens };
@@ -80,6 +83,13 @@ impl Known {
 
     /// The function that makes series.
     pub(super) fn metrics(&self, name: &Token<'_>, arguments: &[Token<'_>]) -> Option<String> {
+        // Series are summed already: `sum(rate())`.
+        if let [inner, rest @ ..] = arguments
+            && function(inner).is_some()
+            && let Some((arguments, _)) = bracketed(rest)
+        {
+            return self.metrics(inner, arguments);
+        }
         let of = self.measured(arguments);
         Some(match function(name)? {
             "rate" => "rate()".to_owned(),
