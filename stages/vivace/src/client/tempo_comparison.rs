@@ -139,7 +139,7 @@ fn table(title: &str, rows: &[Row], terminal: Terminal) -> String {
             );
         }
         // Not cut: its end says what to do.
-        problem.iter().for_each(|problem| detail("", "", problem, Terminal { columns: None, ..terminal }));
+        problem.iter().for_each(|problem| detail("", "", problem, terminal.uncut()));
     }
     out
 }
