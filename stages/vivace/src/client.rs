@@ -26,7 +26,7 @@ use self::api::{Api, OPERATORS};
 pub(crate) use self::api::{QUERY_API, parse_address};
 pub(crate) use self::certificates::{Certificates, TOKEN_VARIABLE};
 use self::period::Period;
-use self::terminal::Terminal;
+use self::terminal::{Line, Style, Terminal};
 
 /// Environment variable with the address of the query API, for all commands that ask it and no others.
 pub(crate) const ENDPOINT_VARIABLE: &str = "VIVACE_ENDPOINT";
@@ -114,7 +114,11 @@ pub(crate) async fn run(command: ClientCommand) -> Result<()> {
     };
     crate::print(&shown)?;
     // Not among the results, which scripts read.
-    page.inspect(|page| crate::print_error(page.as_str()));
+    if let Some(page) = page {
+        let mut note = String::new();
+        Line::styled(Style::Dim, page.as_str()).end(Terminal::of_stderr(), &mut note);
+        crate::print_error(note.trim_end());
+    }
     Ok(())
 }
 

@@ -19,8 +19,8 @@ pub(crate) struct Period {
     /// Length, such as `15m` or `2h`: up to now, from --start on, or up to --end.
     #[arg(long, value_parser = typed::period)]
     since: Option<Duration>,
-    /// Start, such as `now-1h`, `14:05`, `yesterday 14:05`, `2026-01-31` or a Unix time. Times are local unless they have an
-    /// offset. The end is now by default.
+    /// Start, such as `now-1h`, `14:05`, `yesterday 14:05`, `2026-01-31` or a Unix time. Times are local unless they
+    /// have an offset. The end is now by default.
     #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
     start: Option<UnixNanos>,
     /// End. The start is an hour before by default.

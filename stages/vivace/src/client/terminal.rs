@@ -32,6 +32,11 @@ impl Terminal {
         Self { colors: has_colors(&stdout), columns }
     }
 
+    /// For notes beside the results. They are not cut.
+    pub(super) fn of_stderr() -> Self {
+        Self { colors: has_colors(&io::stderr()), columns: None }
+    }
+
     /// The same, for lines that must be whole: the terminal wraps them.
     pub(super) const fn uncut(self) -> Self {
         Self { columns: None, ..self }
@@ -108,7 +113,7 @@ impl Line {
         for (_, text) in &mut self.0 {
             *text = fitting(text.chars(), &mut left).collect();
         }
-        self.add(Style::Plain, MORE)
+        self.add(Style::Dim, MORE)
     }
 
     /// Writes the line, cut at the width of the terminal.
@@ -135,13 +140,19 @@ pub(super) fn shortened(name: &str, columns: usize) -> String {
     if name.contains(' ') || !name.contains('.') {
         return fitting(name.chars(), &mut left).collect::<String>() + MORE;
     }
-    let without_package =
-        name.split_once('/').and_then(|(service, _)| service.rfind('.')).map(|dot| &name[dot + 1..]);
-    if let Some(method) = without_package.filter(|method| width(method) <= columns) {
-        return method.to_owned();
+    if width(without_package(&name)) <= columns {
+        return without_package(&name).to_owned();
     }
     let end: Vec<_> = fitting(name.chars().rev(), &mut left).collect();
     MORE.chars().chain(end.into_iter().rev()).collect()
+}
+
+/// `CartService/GetCart` of `shop.v1.CartService/GetCart`. Other names stay as they are.
+pub(super) fn without_package(name: &str) -> &str {
+    let is_word =
+        |word: &str| word.starts_with(char::is_uppercase) && word.chars().all(char::is_alphanumeric);
+    let method = name.rsplit_once('.').filter(|_| !name.contains(' ')).map(|(_, method)| method);
+    method.filter(|method| method.contains('/') && method.split('/').all(is_word)).unwrap_or(name)
 }
 
 /// The first characters that fit into the columns that are left, which they take.
@@ -211,7 +222,7 @@ mod tests {
         assert_eq!(shown(line(), false, None), "0123456789\n");
         assert_eq!(shown(line(), false, Some(10)), "0123456789\n");
         assert_eq!(shown(line(), false, Some(7)), "012345…\n");
-        assert_eq!(shown(line(), true, Some(7)), "0123\x1b[31m45\x1b[0m…\n");
+        assert_eq!(shown(line(), true, Some(7)), "0123\x1b[31m45\x1b[0m\x1b[2m…\x1b[0m\n");
         assert_eq!(
             shown(Line::new("注文サービス"), false, Some(8)),
             "注文サ…\n",

@@ -3,6 +3,7 @@
 
 mod bar;
 mod details;
+mod layout;
 mod node;
 mod tree;
 

@@ -4,9 +4,11 @@ use std::ops::Range;
 
 use super::super::terminal::{Line, Style};
 
-/// A column in which the span mostly is on the critical path, and one in which it is not.
+/// A column in which the span mostly is on the critical path; the same if that takes a small part of the column.
 pub(super) const CRITICAL: &str = "■";
+const BRIEFLY_CRITICAL: &str = "▪";
 const RUNNING: &str = "─";
+const BRIEF_ONE_IN: u128 = 4;
 
 /// The time that all bars are parts of.
 pub(super) struct Axis {
@@ -21,12 +23,19 @@ impl Axis {
         for part in critical {
             self.cells(part).for_each(|cell| on_path[cell] += self.within(cell, part));
         }
-        let is_critical = |cell: usize| on_path[cell] > 0 && 2 * on_path[cell] >= self.within(cell, time);
-        let cells: Vec<_> = self.cells(time).map(is_critical).collect();
-        let before = Line::new(&" ".repeat(self.cells(time).start));
-        cells.chunk_by(|a, b| a == b).fold(before, |line, run| {
-            line.add(style, &if run[0] { CRITICAL } else { RUNNING }.repeat(run.len()))
-        })
+        let sign = |cell: usize| match on_path[cell] {
+            time_on_path if time_on_path == 0 || 2 * time_on_path < self.within(cell, time) => RUNNING,
+            time_on_path if time_on_path < self.step() / BRIEF_ONE_IN => BRIEFLY_CRITICAL,
+            _ => CRITICAL,
+        };
+        let mut cells = self.cells(time);
+        if self.place(time.end) - self.place(time.start) < self.step() {
+            // It is drawn where most of it is.
+            let middle = time.start.midpoint(time.end);
+            cells = self.cells(&(middle..middle));
+            cells.end = cells.start + 1;
+        }
+        Line::new(&" ".repeat(cells.start)).add(style, &cells.map(sign).collect::<String>())
     }
 
     /// The width of a column, in the units of [`Self::place`].

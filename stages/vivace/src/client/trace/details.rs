@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use prost::Message;
+use tonic::Code;
 use vivace_human::folding::Labelled;
 use vivace_otlp::value::{AnyValue, ValueError};
 use vivace_proto::otlp::common::KeyValue;
@@ -15,9 +16,8 @@ use super::node::Node;
 
 /// What tells one request from another: the text before the value, and its keys in OpenTelemetry's conventions, old
 /// and new.
-const TELLING: [(&str, &[&str]); 11] = [
+const TELLING: [(&str, &[&str]); 9] = [
     ("HTTP ", &["http.response.status_code", "http.status_code"]),
-    ("gRPC ", &["rpc.grpc.status_code"]),
     ("", &["url.full", "http.url", "http.target", "url.path"]),
     ("?", &["url.query"]),
     ("", &["db.query.text", "db.statement"]),
@@ -26,10 +26,9 @@ const TELLING: [(&str, &[&str]); 11] = [
     ("", &["gen_ai.tool.name"]),
     ("tokens in ", &["gen_ai.usage.input_tokens"]),
     ("out ", &["gen_ai.usage.output_tokens"]),
-    ("user ", &["user.id", "enduser.id"]),
 ];
-/// Values of these that say only that all is as usual.
-const USUAL: [&str; 1] = ["gRPC 0"];
+/// Who asked. Many spans of a trace repeat it.
+const USER: [&str; 2] = ["user.id", "enduser.id"];
 /// How the keys of the conventions begin. Other attributes are the application's own.
 const CONVENTIONS: [&str; 22] = [
     "client",
@@ -62,7 +61,8 @@ const OWN_MAX: usize = 4;
 /// Values of longer keys do not line up.
 const KEY_COLUMNS_MAX: usize = 32;
 
-/// The attributes that matter, unless the name has their value. `with_own` adds the first of the application's own.
+/// The attributes that matter, unless the name has their value. `with_own` adds the code of gRPC, and the first
+/// attributes of the application's own.
 pub(super) fn summary(span: &Span, with_own: bool) -> Vec<String> {
     let short = |text: String| match text.char_indices().nth(VALUE_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
@@ -79,7 +79,15 @@ pub(super) fn summary(span: &Span, with_own: bool) -> Vec<String> {
         |attribute: &&KeyValue| !CONVENTIONS.contains(&attribute.key.split('.').next().unwrap_or_default());
     let own = span.attributes.iter().filter(is_own).take(if with_own { OWN_MAX } else { 0 });
     let own = own.map(|attribute| format!("{}={}", attribute.key, short(text(attribute))));
-    telling.filter(|part| !USUAL.contains(&part.as_str())).chain(own).collect()
+    let code = text_of(&span.attributes, "rpc.grpc.status_code").and_then(|code| code.parse().ok());
+    let code =
+        code.filter(|code| with_own && *code != 0).map(|code| format!("gRPC {:?}", Code::from_i32(code)));
+    code.into_iter().chain(telling).chain(own).collect()
+}
+
+/// The user that a span names.
+pub(super) fn user(span: &Span) -> Option<String> {
+    USER.iter().find_map(|key| text_of(&span.attributes, key))
 }
 
 /// Why the span failed: its last exception, and its status message unless that is the same.

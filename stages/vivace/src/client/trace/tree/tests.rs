@@ -55,6 +55,7 @@ fn order() -> [ResourceSpans; 2] {
         text("url.path", "/order"),
         text("thread.name", "main"),
         text("order.id", "17"),
+        text("user.id", "ada"),
     ];
     let root = failed(Span { attributes, ..span(1, 0, "POST /order", 0, 160) });
     let query = Span {
@@ -69,19 +70,19 @@ fn order() -> [ResourceSpans; 2] {
 fn a_trace_shows_what_was_asked_what_failed_and_what_it_waited_for() {
     let expected = "\
 trace 00000000000000000000000000000007  1970-01-01T00:00:00Z
-160 ms, 4 spans, 2 services, 2 errors
+160 ms, 4 spans, 2 services, 2 errors, user ada
 
-                                             duration     self  ■ critical path
-✗ shop POST /order                             160 ms    30 ms  ■────■─────────■
+                                   duration     self  ■ critical path
+✗ shop POST /order                   160 ms    30 ms  ■■──────■■──────────────■■
 │ HTTP 500  order.id=17
-├ SELECT                                        40 ms    40 ms   ■■■■
+├ SELECT                              40 ms    40 ms   ■■■■■■■▪
 │   SELECT 1 FROM stock
-├ log                                           10 ms    10 ms    ─
-└ ✗ stock InventoryService/Reserve              90 ms    90 ms        ■■■■■■■■■
+├ log                                 10 ms    10 ms     ──
+└ ✗ stock InventoryService/Reserve    90 ms    90 ms           ■■■■■■■■■■■■■■■■
     out of stock
 
 The trace waited longest for
- 56%    90 ms  ✗ stock shop.inventory.v1.InventoryService/Reserve
+ 56%    90 ms  ✗ stock InventoryService/Reserve
  25%    40 ms  shop SELECT
  19%    30 ms  ✗ shop POST /order
 ";
@@ -146,6 +147,17 @@ fn of_100_000_spans_the_slow_and_the_failed_one_are_shown() {
         assert!(drawn.contains(part), "{part}: {drawn}");
     }
     assert!(drawn.lines().count() < 20, "{drawn}");
+}
+
+#[test]
+fn what_is_short_and_went_well_is_closed() {
+    let mut spans = vec![span(1, 0, "job", 0, 1000), span(2, 1, "setup", 0, 9), span(3, 1, "send", 10, 11)];
+    spans.push(span(4, 3, "consume", 20, 900));
+    spans.extend((5..25).map(|id| span(id, 2, "step", 1, 2)));
+    let resources = [service("batch", spans)];
+    let drawn = draw(&resources, at(80));
+    assert!(drawn.contains("setup +20") && drawn.contains("consume") && !drawn.contains("step"), "{drawn}");
+    assert_eq!(draw(&resources, View { all: true, ..at(80) }).matches(" step ").count(), 20);
 }
 
 #[test]
