@@ -98,6 +98,17 @@ test("the slowest traces lead to those in which the match was slow, and errors h
   await expect(page.locator(".results")).toContainText("lock timeout");
 });
 
+test("an empty answer says why, and links to the query that was meant", async ({ page, demo }) => {
+  for (const [stage, shown] of [
+    ["", "[data-row]"],
+    [" | rate()", ".series canvas"],
+  ] as const) {
+    await page.goto(`${demo.server.url}/search?${demo.times}&q={ resource.service.name = "chekout" }${stage}`);
+    await page.locator("[data-hint]").getByRole("link", { name: '"checkout"' }).click();
+    await expect(page.locator(shown).first()).toBeVisible();
+  }
+});
+
 test("a metrics query is drawn", async ({ page, demo }) => {
   await page.goto(`${demo.server.url}/search?${demo.times}&q={ } | rate() by (resource.service.name)`);
   await expect(page.locator(".series tbody")).toContainText("checkout");
