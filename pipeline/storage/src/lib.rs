@@ -1,7 +1,7 @@
 //! Object stores: opening the one that the settings name, and decorators of [`ObjectStore`](object_store::ObjectStore).
 //! Owns: `open`, which reads the URL and the clouds' variables; `CachedStore`, which keeps what is read of block files
 //! on disk and in memcached; `MonitoredStore`, which reports to `StoreHealth`;
-//! `StoreRequests`, which counts what providers bill;
+//! `StoreRequests`, which counts what providers bill; `TaggedStore`, which gives files a storage class and tags;
 //! `ExplainedStore`, whose errors are short, and `lasting_problem`, which says what to change if one can never work;
 //! [`FaultyStore`], which fails for tests; and [`ReadCosts`], by which a decorator says where bytes came from.
 //! Does not own: what is stored, and caches in memory (`vivace_block`).
@@ -28,6 +28,8 @@ mod open;
 mod read_costs;
 #[cfg(feature = "process")]
 mod requests;
+#[cfg(feature = "process")]
+mod tagged;
 
 #[cfg(feature = "process")]
 pub use address::is_local;

@@ -19,6 +19,7 @@ use vivace_model::has_credentials;
 use crate::address::{LOCAL_FOLDER, folder_of, local, variables_of};
 use crate::explained::ExplainedStore;
 use crate::requests::{CountingConnector, StoreRequests};
+use crate::tagged::TaggedStore;
 
 /// How often a request is repeated before its error comes out, and for how long. Stages try again by themselves, for
 /// ever; a request that took minutes to fail would keep them from noticing that the store is down, and from stopping.
@@ -146,7 +147,10 @@ fn cloud(
             let variables = of("aws_");
             check_aws(&variables)?;
             check_addresses(&variables)?;
-            built!(AmazonS3Builder, url, variables, requests)
+            match built!(AmazonS3Builder, url, variables, requests) {
+                Ok(store) => Ok(TaggedStore::around(store, &variables).map_err(StorageError::Settings)?),
+                failed => failed,
+            }
         }
         ObjectStoreScheme::GoogleCloudStorage => {
             built!(GoogleCloudStorageBuilder, url, of("google_"), requests)
@@ -292,6 +296,10 @@ fn folder(path: &Path) -> Result<Arc<dyn ObjectStore>> {
 
 #[cfg(test)]
 mod tests {
+    use object_store::ObjectStoreExt;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
     use super::*;
 
     #[test]
@@ -354,6 +362,43 @@ mod tests {
         for url in ["file:///root/x", "file://localhost/root/x"] {
             assert_eq!(check_url(url), Ok(()));
             assert_eq!(local(url, Path::new("")), Some("/root/x".into()));
+        }
+    }
+
+    #[tokio::test]
+    async fn files_are_written_with_class_tags_and_encryption() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let variables = [
+            ("AWS_ENDPOINT", &*format!("http://{}", listener.local_addr().unwrap())),
+            ("AWS_ALLOW_HTTP", "true"),
+            ("AWS_SKIP_SIGNATURE", "true"),
+            ("AWS_STORAGE_CLASS", "INTELLIGENT_TIERING"),
+            ("AWS_OBJECT_TAGS", "owner=traces, path=a/b"),
+            ("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms"),
+            ("AWS_SSE_KMS_KEY_ID", "mine"),
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let store = cloud(&ObjectStoreScheme::AmazonS3, "s3://bucket", &variables, &StoreRequests::default());
+        let (store, path) = (store.unwrap(), "a".into());
+        let refuse = async || {
+            let (mut connection, _) = listener.accept().await.unwrap();
+            let mut head = Vec::new();
+            while !head.ends_with(b"\r\n\r\n") {
+                head.push(connection.read_u8().await.unwrap());
+            }
+            let answer = b"HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+            connection.write_all(answer).await.unwrap();
+            String::from_utf8(head).unwrap()
+        };
+        let small = tokio::join!(store.put(&path, "".into()), refuse()).1;
+        let large = tokio::join!(store.put_multipart(&path), refuse()).1;
+        for header in [
+            "x-amz-storage-class: INTELLIGENT_TIERING\r",
+            "x-amz-tagging: owner=traces&path=a%2Fb\r",
+            "x-amz-server-side-encryption: aws:kms\r",
+            "x-amz-server-side-encryption-aws-kms-key-id: mine\r",
+        ] {
+            assert!(small.contains(header) && large.contains(header), "{header}\n{small}\n{large}");
         }
     }
 
