@@ -63,9 +63,9 @@ pub enum ConfigError {
 fn expectation(default: &str, unit: &str) -> String {
     match (default, unit) {
         ("", "") => String::new(),
-        ("", unit) => format!(" (expected {unit})"),
-        (default, "") => format!(" (expected something like {default})"),
-        (default, unit) => format!(" (expected {unit}, something like {default})"),
+        ("", unit) => format!(" (in {unit})"),
+        (default, "") => format!(" (the default is {default})"),
+        (default, unit) => format!(" (the default is {default} {unit})"),
     }
 }
 
@@ -132,6 +132,15 @@ impl Environment {
     /// Replaces the default of a setting that is read later: for defaults that depend on other settings.
     pub fn set_default(&mut self, variable: impl Into<String>, value: impl Into<String>) {
         self.defaults.insert(variable.into(), value.into());
+    }
+
+    /// Replaces the values for which `rewrite`, given name and value, has another spelling.
+    pub fn rewrite(&mut self, rewrite: impl Fn(&str, &str) -> Option<String>) {
+        for (variable, value) in &mut self.given {
+            if let Some(other) = rewrite(variable, value) {
+                *value = other;
+            }
+        }
     }
 
     /// Ignores a variable that has our prefix but is not a setting: it is the argument of a command.
@@ -215,9 +224,9 @@ impl Environment {
         let known: Vec<&str> = self.settings.iter().map(|setting| setting.variable.as_str()).collect();
         let unknown = self.given.keys().filter(|name| !known.contains(&name.as_str()));
         let names: Vec<_> = unknown
-            .map(|name| match nearest(name, &known) {
-                Some(meant) => format!("{name} (did you mean {meant}?)"),
-                None => name.clone(),
+            .map(|name| match meant(name, &known).as_slice() {
+                [] => name.clone(),
+                meant => format!("{name} (did you mean {}?)", meant.join(" or ")),
             })
             .collect();
         if names.is_empty() { Ok(self.settings) } else { Err(ConfigError::Unknown { names }) }
@@ -256,6 +265,10 @@ fn read<T: DeserializeOwned>(pairs: &[(String, String)]) -> Result<T, String> {
                 "invalid digit found in string" => "expected a whole number".to_owned(),
                 "invalid float literal" => "expected a number".to_owned(),
                 "provided string was not `true` or `false`" => "expected true or false".to_owned(),
+                "invalid socket address syntax" => "expected a port, or IP:port".to_owned(),
+                text if text.ends_with("expected a duration") => {
+                    "expected a duration with its unit, such as 30s, 2h or 14days".to_owned()
+                }
                 text => text.to_owned(),
             }
         }
@@ -294,6 +307,18 @@ fn is_service_link(name: &str, value: &str) -> bool {
         || name.contains("_SERVICE_PORT")
         || (name.ends_with("_PORT") && address)
         || port_part
+}
+
+/// The settings that an unknown variable may stand for: the shortest that end as it does, or else one that is spelled
+/// nearly so.
+fn meant<'k>(name: &str, known: &[&'k str]) -> Vec<&'k str> {
+    const NAMED_MAX: usize = 2;
+    let ending = format!("_{}", name.trim_start_matches(PREFIX));
+    let ending = ending.strip_suffix("_PORT").map_or_else(|| ending.clone(), |port| format!("{port}_LISTEN"));
+    let mut alike: Vec<_> = known.iter().copied().filter(|known| known.ends_with(&ending)).collect();
+    alike.sort_by_key(|known| known.len());
+    alike.truncate(NAMED_MAX);
+    if alike.is_empty() { nearest(name, known).into_iter().collect() } else { alike }
 }
 
 /// The one of `known` that `name` was probably meant to be: the fewest letters to change, and at most a quarter of

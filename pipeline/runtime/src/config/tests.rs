@@ -87,24 +87,27 @@ fn a_wrong_value_is_named_with_what_was_expected() {
         (
             "VIVACE_TEST_BLOCK_ROWS_MAX",
             "many",
-            r#"VIVACE_TEST_BLOCK_ROWS_MAX="many" is wrong: expected a whole number (expected spans, something like 500000)"#,
+            r#"VIVACE_TEST_BLOCK_ROWS_MAX="many" is wrong: expected a whole number (the default is 500000 spans)"#,
         ),
         (
             "VIVACE_TEST_STRICT",
             "yes",
-            r#"VIVACE_TEST_STRICT="yes" is wrong: expected true or false (expected something like true)"#,
+            r#"VIVACE_TEST_STRICT="yes" is wrong: expected true or false (the default is true)"#,
         ),
         (
             "VIVACE_TEST_BACKEND",
             "rabbit",
-            r#"VIVACE_TEST_BACKEND="rabbit" is wrong: unknown variant `rabbit`, expected `local` or `kafka` (expected something like local)"#,
+            r#"VIVACE_TEST_BACKEND="rabbit" is wrong: unknown variant `rabbit`, expected `local` or `kafka` (the default is local)"#,
         ),
     ] {
         assert_eq!(load(&[("VIVACE_TEST_USER", "me"), (variable, value)]).unwrap_err().to_string(), message);
     }
     let soon = load(&[("VIVACE_TEST_BLOCK_AGE_MAX", "soon")]).unwrap_err().to_string();
     assert!(soon.starts_with(r#"VIVACE_TEST_BLOCK_AGE_MAX="soon" is wrong: "#), "{soon}");
-    assert!(soon.ends_with("(expected something like 2m)") && !soon.contains('\n'), "{soon}");
+    assert!(
+        soon.ends_with("such as 30s, 2h or 14days (the default is 2m)") && !soon.contains('\n'),
+        "{soon}"
+    );
 }
 
 #[test]

@@ -110,7 +110,7 @@ impl Connection {
         let Settings { name, builder, timeouts, metrics, .. } = &*settings;
         let service =
             Requests { settings: Arc::clone(&settings), activity: Arc::clone(&activity), client, peer };
-        let io = TokioIo::new(Socket { stream, activity: Arc::clone(&activity) });
+        let io = TokioIo::new(Socket { stream, activity: Arc::clone(&activity), unread_port: Some(name) });
         let mut connection = pin!(builder.serve_connection(io, service));
         let old = settings.age_max.map(|age| Instant::now() + jittered(age, number));
         // Once the connection is being closed: the deadline for that.
@@ -261,7 +261,16 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
 struct Socket {
     stream: Stream,
     activity: Arc<Activity>,
+    /// The name of the port, until the first read.
+    unread_port: Option<&'static str>,
 }
+
+/// How a record of a TLS handshake begins. No request of HTTP does.
+const TLS_HANDSHAKE: [u8; 2] = [0x16, 3];
+
+static UNEXPECTED_TLS: RefusalLog = RefusalLog::new(
+    "clients speak TLS at a port without it: give them http:// or insecure, or set VIVACE_TLS_CERTIFICATE_FILE",
+);
 
 impl AsyncRead for Socket {
     fn poll_read(
@@ -271,7 +280,11 @@ impl AsyncRead for Socket {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(cx, buffer))?;
-        self.activity.received(&buffer.filled()[before..]);
+        let received = &buffer.filled()[before..];
+        if let Some(port) = self.unread_port.take().filter(|_| received.starts_with(&TLS_HANDSHAKE)) {
+            UNEXPECTED_TLS.warn(&format!("at the port {port}"));
+        }
+        self.activity.received(received);
         Poll::Ready(Ok(()))
     }
 }

@@ -6,6 +6,13 @@ use std::time::Duration;
 use axum::http::Method;
 use tower_http::cors::{AllowHeaders, AllowOrigin, Any, CorsLayer};
 
+use crate::RefusalLog;
+
+static REFUSED: RefusalLog = RefusalLog::new(
+    "web pages refused: VIVACE_DISTRIBUTOR_CORS_ORIGINS lists those that may send, \
+     VIVACE_QUERY_FRONTEND_CORS_ORIGINS those that may ask",
+);
+
 /// How long a browser may cache the response.
 const AGE_MAX: Duration = Duration::from_secs(3600);
 
@@ -41,7 +48,13 @@ impl WebPages {
     pub(super) fn layer(&self) -> CorsLayer {
         let pages = self.clone();
         let allowed = AllowOrigin::predicate(move |origin, request| {
-            pages.may_use(origin.as_bytes(), request.uri.path())
+            let may_use = pages.may_use(origin.as_bytes(), request.uri.path());
+            // Browsers tell a page nothing of the reason.
+            if !may_use && request.method == Method::OPTIONS {
+                let (origin, path) = (String::from_utf8_lossy(origin.as_bytes()), request.uri.path());
+                REFUSED.warn(&format!("{origin:.200} at {path:.200}"));
+            }
+            may_use
         });
         let cors = CorsLayer::new().allow_origin(allowed).allow_methods([Method::GET, Method::POST]);
         cors.allow_headers(AllowHeaders::mirror_request()).expose_headers(Any).max_age(AGE_MAX)
