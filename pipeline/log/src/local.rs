@@ -150,7 +150,7 @@ impl LocalLog {
     /// Runs the housekeeping as if it were that time.
     #[cfg(test)]
     fn keep_at(&self, now: tokio::time::Instant) {
-        assert!(keeper::keep(&self.inner.topics, now));
+        assert!(keeper::keep(&self.inner.topics, now, false));
     }
 }
 

@@ -48,6 +48,7 @@ impl Signal {
 
 /// The thread's loop.
 pub(super) fn run(signal: &Signal, topics: &Topics) {
+    let mut done = true;
     loop {
         let stop = {
             let mut state = signal.state.lock();
@@ -57,7 +58,7 @@ pub(super) fn run(signal: &Signal, topics: &Topics) {
             state.work = false;
             state.stop
         };
-        let done = keep(topics, Instant::now());
+        done = keep(topics, Instant::now(), !done);
         if stop {
             return;
         }
@@ -67,14 +68,16 @@ pub(super) fn run(signal: &Signal, topics: &Topics) {
     }
 }
 
-/// Does the housekeeping; returns false if something must be retried.
-pub(super) fn keep(topics: &Topics, now: Instant) -> bool {
+/// Does the housekeeping; returns false if something must be retried. A retry that fails is not logged again.
+pub(super) fn keep(topics: &Topics, now: Instant, is_retry: bool) -> bool {
     let topics: Vec<_> = topics.read().values().cloned().collect();
     let mut done = true;
     for topic in topics.iter().filter(|topic| topic.has_folder()) {
         topic.remove_abandoned_groups(now);
         if let Err(error) = topic.groups.save() {
-            warn!(topic = topic.name, %error, "failed to save commits");
+            if !is_retry {
+                warn!(topic = topic.name, %error, "failed to save commits, trying again each second");
+            }
             done = false;
         }
         if let Err(error) = topic.truncate() {

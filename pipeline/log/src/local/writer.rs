@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tracing::{debug, error, warn};
+use tracing::{debug, error};
 use vivace_model::{Clock, Offset, Partition, UnixNanos};
 
 use super::disk::{Disk, is_gone, write_all};
@@ -206,7 +206,8 @@ impl Writer {
         }
         let action =
             format!("failed to write to {}", segment::path(&self.topic.dir, self.sequence).display());
-        warn!(topic = self.topic.name, %error, "{action}");
+        // Callers get the error. A warning for each append would fill what is left of a full disk.
+        debug!(topic = self.topic.name, %error, "{action}");
         Err(CommitError::new(action, &error))
     }
 
