@@ -77,7 +77,7 @@ pub(crate) enum RequestError {
     Rejected(String),
     /// It is not traces, or came to the wrong port.
     #[error("{0}")]
-    Misdirected(&'static str),
+    Misdirected(String),
     #[error("request body ended early")]
     Disconnected(#[source] axum::Error),
     #[error("request did not arrive within {}s", .0.as_secs_f64())]

@@ -12,6 +12,7 @@ use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use tokio::time::timeout;
+use tracing::warn;
 use vivace_runtime::{Anonymous, is_health_probe};
 
 use crate::body::{self, Framing};
@@ -96,6 +97,15 @@ async fn discard(version: Version, body: &mut Body) {
 
 async fn answer(intake: &Intake, endpoint: &Endpoint, head: &Parts, body: &mut Body) -> Response {
     let headers = &head.headers;
+    // With a list of origins, the server has answered this question of a browser before it gets here.
+    if let Some(origin) = headers.get(header::ORIGIN).filter(|_| head.method == Method::OPTIONS)
+        && intake.warnings.is_due("web pages")
+    {
+        warn!(
+            ?origin,
+            "a web page may not send spans: put its origin into VIVACE_DISTRIBUTOR_CORS_ORIGINS; this is logged once an hour"
+        );
+    }
     if head.method != Method::POST {
         let allow = [(header::ALLOW, HeaderValue::from_static("POST"))];
         return (StatusCode::METHOD_NOT_ALLOWED, allow, "405 method not allowed, supported: [POST]\n")

@@ -441,8 +441,9 @@ impl Intake {
     pub(crate) fn misdirected(&self, method: &Method, path: &str) -> RequestError {
         let what = Misdirected::of(path);
         self.metrics.misdirected.get_or_create(&MisdirectedLabels { what }).inc();
-        let advice = what.advice();
-        if method == Method::POST && self.warnings.is_due(advice) {
+        let [grpc, http] = [self.config.grpc_listen, self.config.http_listen].map(|at| at.port().to_string());
+        let advice = what.advice().replace("{grpc}", &grpc).replace("{http}", &http);
+        if method == Method::POST && self.warnings.is_due(what.advice()) {
             warn!(path, "{advice}");
         }
         RequestError::Misdirected(advice)

@@ -165,10 +165,18 @@ impl Distributor {
     /// # Errors
     /// [`DistributorError::Config`] if a setting is wrong, [`DistributorError::Listen`] if a port cannot be opened.
     pub async fn bind(self) -> Result<BoundDistributor, DistributorError> {
-        let Self { intake, connections, process, exchange, auto, source } = self;
+        let Self { mut intake, connections, process, exchange, auto, source } = self;
         intake.config.validate().map_err(DistributorError::Config)?;
         let topics = intake.config.foreign_topics().map_err(DistributorError::Config)?;
         let ports = ports::open(&intake.config, auto).await?;
+        // Advice to senders names the ports, which the system may have chosen.
+        for port in &ports {
+            match port.receiver {
+                Receiver::OtlpGrpc => intake.config.grpc_listen = port.address,
+                Receiver::OtlpHttp => intake.config.http_listen = port.address,
+                _ => {}
+            }
+        }
         let largest = intake.config.largest_request();
         if largest < intake.config.request_bytes_max {
             info!(

@@ -21,7 +21,7 @@ impl Misdirected {
         }
     }
 
-    /// What the sender should do instead.
+    /// What the sender should do instead. `{grpc}` and `{http}` stand for the ports of OTLP.
     pub(crate) const fn advice(self) -> &'static str {
         match self {
             Self::Metrics => {
@@ -32,20 +32,16 @@ impl Misdirected {
             }
             Self::Profiles => "Vivace takes traces, not profiles: send profiles elsewhere",
             Self::Zipkin => {
-                "this port does not take Zipkin's formats: send them to that of OTLP over HTTP, 4318 unless \
-                 VIVACE_DISTRIBUTOR_HTTP_LISTEN is set, or to that of VIVACE_DISTRIBUTOR_ZIPKIN_LISTEN"
+                "this port does not take Zipkin's formats: send them to that of OTLP over HTTP ({http}), or to \
+                 that of VIVACE_DISTRIBUTOR_ZIPKIN_LISTEN"
             }
             Self::Jaeger => {
-                "this port does not take that protocol of Jaeger: send gRPC to the port of OTLP over gRPC (4317) or of \
-                 VIVACE_DISTRIBUTOR_JAEGER_GRPC_LISTEN, and thrift to that of OTLP over HTTP (4318) or of \
+                "this port does not take that protocol of Jaeger: send gRPC to the port of OTLP over gRPC ({grpc}) or of \
+                 VIVACE_DISTRIBUTOR_JAEGER_GRPC_LISTEN, and thrift to that of OTLP over HTTP ({http}) or of \
                  VIVACE_DISTRIBUTOR_JAEGER_HTTP_LISTEN"
             }
-            Self::Http => {
-                "this is the gRPC port: OTLP over HTTP is taken on another one, 4318 unless VIVACE_DISTRIBUTOR_HTTP_LISTEN is set"
-            }
-            Self::Grpc => {
-                "this is the HTTP port: OTLP over gRPC is taken on another one, 4317 unless VIVACE_DISTRIBUTOR_GRPC_LISTEN is set"
-            }
+            Self::Http => "this is the gRPC port: OTLP over HTTP is taken on port {http}",
+            Self::Grpc => "this is the HTTP port: OTLP over gRPC is taken on port {grpc}",
             Self::Other => {
                 "there is nothing at this path: OTLP traces are taken at /v1/traces over HTTP, and by the TraceService over gRPC; \
                  Zipkin's at /api/v2/spans, and Jaeger's at /api/traces"
