@@ -264,9 +264,10 @@ async fn start_stages(
             demo::run(otlp.grpc, page, clock, say, shutdown)
         });
     }
+    let otlp = offers.otlp.map(|otlp| [otlp.grpc.port(), otlp.http.port()]);
     if let Some(listener) = grpc {
         let options = settings.process.server(ports.guarded(Port::Grpc));
-        let router = servers::grpc_router(offers.grpc).await;
+        let router = servers::with_advice_for_senders(servers::grpc_router(offers.grpc).await, otlp);
         let server = Server::new("grpc", listener, router, options, ports.metrics);
         // Only queries come here.
         let serve = |shutdown| servers::serve(server, shutdown);
@@ -275,7 +276,7 @@ async fn start_stages(
     let api = offers.api.map(|api| api.route(&receivers, Need::READ, get(Json(otlp_ports))));
     let elsewhere = (StatusCode::NOT_FOUND, no_such_path(&settings, api.is_some()));
     let all = api.unwrap_or_default().layered(traced).merge(offers.pages);
-    routes.http.set(ports.access.serve(all).fallback(elsewhere));
+    routes.http.set(servers::with_advice_for_senders(ports.access.serve(all).fallback(elsewhere), otlp));
     routes.admin.set(offers.admin);
     Ok(supervisor)
 }

@@ -222,6 +222,17 @@ fn listen_by_default(environment: &mut Environment) {
     ] {
         environment.set_default(variable, SocketAddr::new(ip, address.port()).to_string());
     }
+    // `3200` and `:3200` change only the port.
+    environment.rewrite(|variable, value| {
+        let (host, port) = value.trim().split_once(':').unwrap_or(("", value.trim()));
+        let ip = match host {
+            _ if !variable.ends_with("_LISTEN") => return None,
+            "" if variable != "VIVACE_ADMIN_LISTEN" => ip,
+            "" | "localhost" => Ipv4Addr::LOCALHOST.into(),
+            _ => return None,
+        };
+        Some(SocketAddr::new(ip, port.parse().ok()?).to_string())
+    });
 }
 
 /// What one machine keeps, it can search, whatever the retention of each tenant is. The time limit of queries remains.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use axum::Router;
-use axum::http::header;
+use axum::http::{StatusCode, header};
 use axum::routing::get;
 use futures::FutureExt;
 use vivace_memory::{Claim, Demand, Part};
@@ -19,6 +19,7 @@ use crate::store_check::open_for_dry_run;
 
 /// Some 100,000 series, and what is known of the spans of five minutes, at 5,000 a second.
 const SERIES: ByteSize = ByteSize::mib(160);
+const STATUS_PATH: &str = "/status/metrics-generator";
 
 pub(super) static METRICS_GENERATOR: StageSpec = StageSpec {
     name: "metrics-generator",
@@ -55,6 +56,9 @@ fn demands(settings: &Settings) -> Vec<Demand> {
 fn start(wiring: &mut Wiring) -> Result<()> {
     let Settings { metrics_generator: config, topics, process, .. } = wiring.settings.clone();
     if !config.is_on() && wiring.stages.len() > 1 {
+        let off = "the metrics-generator is off: set VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL\n";
+        let pages = std::mem::take(&mut wiring.offers.admin);
+        wiring.offers.admin = pages.route(STATUS_PATH, get((StatusCode::CONFLICT, off)));
         return Ok(());
     }
     // Where it is one stage of many, the others go on without it.
@@ -81,7 +85,7 @@ fn start(wiring: &mut Wiring) -> Result<()> {
 /// Shows which tenants and labels take the series.
 fn status_page(status: impl Fn() -> String + Clone + Send + Sync + 'static) -> Router {
     let show = move || ready(([(header::CONTENT_TYPE, "application/json")], status()));
-    Router::new().route("/status/metrics-generator", get(show))
+    Router::new().route(STATUS_PATH, get(show))
 }
 
 /// The series of the newest spans, as Prometheus shows them.

@@ -44,7 +44,7 @@ fn wrong_settings_stop_the_start_with_one_line() {
         ("VIVACE_LISTEN_IP", "everywhere", "VIVACE_LISTEN_IP"),
         ("VIVACE_TLS_KEY_FILE", "a.key", "VIVACE_TLS_CERTIFICATE_FILE and VIVACE_TLS_KEY_FILE go together"),
         ("VIVACE_DISTRIBUTOR_RECORD_BYTES_MAX", "32MiB", "VIVACE_LOG_RECORD_BYTES_MAX"),
-        ("VIVACE_DISTRIBUTOR_ZIPKIN_LISTEN", "9411", "neither IP:port, nor off"),
+        ("VIVACE_DISTRIBUTOR_ZIPKIN_LISTEN", "on", "neither IP:port, nor off"),
         ("VIVACE_DISTRIBUTOR_TOPICS", "otlp_spans", "needs VIVACE_DISTRIBUTOR_TOPICS_BROKERS"),
         ("VIVACE_DISTRIBUTOR_TOPICS", "vivace.spans", "which Vivace writes itself"),
         ("VIVACE_SHUTDOWN_GRACE", "1s", "VIVACE_SHUTDOWN_GRACE"),
