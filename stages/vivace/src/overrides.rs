@@ -7,6 +7,7 @@ mod api;
 mod config;
 mod keys;
 mod stored;
+pub(crate) mod understood;
 mod user_overrides;
 
 use std::collections::BTreeSet;
@@ -24,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use vivace_compactor::Retention;
 use vivace_model::{Limits, Overrides, QueryLimits, RetentionLimits, TenantLimits, TenantOverrides};
-use vivace_runtime::{Readiness, Watched, from_yaml};
+use vivace_runtime::{Environment, Readiness, Watched, from_yaml};
 
 pub(crate) use self::api::routes;
 pub(crate) use self::config::LimitsConfig;
@@ -228,7 +229,13 @@ pub(crate) fn check_file(path: &Path) -> Result<String> {
     let file = OverridesFile::parse(&text).map_err(|problem| anyhow!("{}: {problem}", path.display()))?;
     let unused: String = file.unused.iter().map(|key| format!("ignored: {key}\n")).collect();
     let zero = file.zero_retention().map(|warning| format!("warning: {warning}\n")).unwrap_or_default();
-    Ok(format!("{unused}{zero}{} is valid, with {} tenants\n", path.display(), file.overrides.tenants.len()))
+    let (settings, _) = Settings::load(Environment::new(Vec::new()))?;
+    let changes = understood::changes(&defaults(&settings), &file.overrides);
+    let tenants = match file.overrides.tenants.len() {
+        1 => "1 tenant".to_owned(),
+        count => format!("{count} tenants"),
+    };
+    Ok(format!("{changes}{unused}{zero}{} is valid, with {tenants}\n", path.display()))
 }
 
 #[cfg(test)]

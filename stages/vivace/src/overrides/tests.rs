@@ -9,7 +9,6 @@ use object_store::memory::InMemory;
 use serde_json::json;
 use tower::ServiceExt;
 use vivace_model::{ByteSize, Processor, TenantId};
-use vivace_runtime::Environment;
 
 use super::*;
 
@@ -320,4 +319,20 @@ async fn what_users_set_is_in_force_everywhere_for_their_tenant() {
     assert_eq!(fixture.ask(0, "PATCH", None, json!({"ingestion": {}})).await.0, 400);
     let large = json!({"cost_attribution": {"dimensions": {"a": "b".repeat(100_000)}}});
     assert_eq!(fixture.ask(0, "PATCH", None, large).await.0, 413);
+}
+
+#[test]
+fn a_check_says_what_it_understood_but_no_secret() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let text = "
+defaults: { compaction: { block_retention: 5m } }
+tenants:
+  shop:
+    ingestion: { rate_limit_bytes: 5m }
+    metrics_generator: { remote_write_headers: { authorization: secret } }
+";
+    fs::write(&file, text).unwrap();
+    let understood = "defaults: retention.keep = 5m\nshop: ingestion.rate_limit_bytes = 5000000\n";
+    let expected = format!("{understood}{} is valid, with 1 tenant\n", file.path().display());
+    assert_eq!(check_file(file.path()).unwrap(), expected);
 }

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use vivace_model::{Key, TenantOverrides};
 use vivace_runtime::Environment;
 
@@ -30,15 +30,7 @@ const OWN: [&str; 12] = [
 /// What holds without overrides, in the form of a file.
 fn defaults() -> Value {
     let (settings, _) = Settings::load(Environment::new(Vec::new())).unwrap();
-    let defaults = overrides::defaults(&settings);
-    json!({
-        "shard_size": defaults.shard_size,
-        "ingestion": defaults.ingestion,
-        "read": defaults.queries,
-        "retention": defaults.retention,
-        "cost_attribution": &*defaults.cost_attribution,
-        "metrics_generator": &*defaults.metrics_generator,
-    })
+    overrides::understood::as_file(&overrides::defaults(&settings))
 }
 
 /// What a value looks like, by its type in Rust.

@@ -1,0 +1,45 @@
+//! Says how an overrides file was understood: `5m` is five minutes under one key, and five megabytes under another.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use vivace_model::{Limits, Overrides, TenantId, TenantLimits, TenantOverrides};
+
+/// The limits in the form of a file, without the headers of remote write, which may be secrets.
+pub(crate) fn as_file(limits: &TenantLimits) -> Value {
+    json!({
+        "shard_size": limits.shard_size,
+        "ingestion": limits.ingestion,
+        "read": limits.queries,
+        "retention": limits.retention,
+        "cost_attribution": &*limits.cost_attribution,
+        "metrics_generator": &*limits.metrics_generator,
+    })
+}
+
+/// A line for each limit that `defaults` changes of the settings, and that a tenant changes of these.
+pub(super) fn changes(settings: &TenantLimits, overrides: &Overrides) -> String {
+    let in_force = |own: &TenantOverrides| {
+        let (defaults, others) = (overrides.defaults.clone(), own.clone());
+        let limits = Limits::new(settings, Overrides { defaults, others, tenants: BTreeMap::new() });
+        as_file(limits.of(&TenantId::default()))
+    };
+    let (defaults, mut lines) = (in_force(&TenantOverrides::default()), String::new());
+    add_differences(&mut lines, "defaults: ", &as_file(settings), &defaults);
+    let tenants = overrides.tenants.iter().map(|(name, own)| (name.as_str(), own));
+    for (name, own) in tenants.chain([("*", &overrides.others)]) {
+        add_differences(&mut lines, &format!("{name}: "), &defaults, &in_force(own));
+    }
+    lines
+}
+
+fn add_differences(lines: &mut String, above: &str, before: &Value, after: &Value) {
+    for (key, value) in after.as_object().into_iter().flatten().filter(|(key, value)| before[key] != **value)
+    {
+        match value {
+            Value::Object(_) => add_differences(lines, &format!("{above}{key}."), &before[key], value),
+            Value::String(text) => lines.push_str(&format!("{above}{key} = {text}\n")),
+            other => lines.push_str(&format!("{above}{key} = {other}\n")),
+        }
+    }
+}
