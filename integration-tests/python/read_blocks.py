@@ -2,8 +2,8 @@
 
 Usage: read_blocks.py FOLDER PAGE
 
-FOLDER has spans.sql and blocks.txt, as `vivace blocks --duckdb` and `--files` print them. PAGE is a Markdown file: its
-examples have to run, and it has to name all columns.
+FOLDER has spans.sql and blocks.txt, as `vivace blocks --duckdb` and `--files` print them, and no_spans.sql, the first
+without blocks. PAGE is a Markdown file: its examples have to run, and it has to name all columns.
 
 Prints JSON, {"duckdb": COUNTS, …}, COUNTS being {"spans": n, "traces": n, "services": {"name": n}, "calls": n,
 "slowest": [n, …], "keys": {"key": n}}: "calls" are spans with a parent in another service, "keys" spans with an attribute.
@@ -165,6 +165,22 @@ def check_functions():
         assert found == [(None,)], found
 
 
+def check_views() -> None:
+    """Ids are text as tools show them, and the view without blocks has the columns of one with blocks."""
+    full, empty = duckdb.connect(), duckdb.connect()
+    for connection, name in [(full, "spans.sql"), (empty, "no_spans.sql")]:
+        with open(name, encoding="utf-8") as statements:
+            connection.sql(statements.read())
+    ((trace, span, *texts),) = full.sql("SELECT trace_id, span_id, trace_id_hex, span_id_hex FROM spans LIMIT 1").fetchall()
+    assert texts == [trace.hex(), span.hex()], texts
+    columns = [
+        {name: kind for name, kind, *_ in view.sql("DESCRIBE spans").fetchall() if "." not in name or name == SERVICE}
+        for view in (full, empty)
+    ]
+    assert columns[0] == columns[1], columns[0].items() ^ columns[1].items()
+    assert empty.sql("SELECT count(*) FROM spans_with('span.code')").fetchall() == [(0,)]
+
+
 def check_page(page):
     """Runs the page's SQL and Python; what they print is of no interest, errors are."""
     with open(page, encoding="utf-8") as file:
@@ -200,6 +216,7 @@ def main():
     assert 0 < len(lacking) < len(files), "some of the files lack a column that the page's examples read"
     print(json.dumps({name: count(files) for name, count in readers.items()}))
     check_functions()
+    check_views()
     check_page(page)
 
 

@@ -132,8 +132,13 @@ async fn readers_of_parquet_find_the_spans_of_the_blocks() {
 
         let folder = vivace.storage_folder();
         assert!(folder.join("blocks/README.txt").is_file(), "a text says how to read the folder");
-        for (how, file) in [("--duckdb", "spans.sql"), ("--files", "blocks.txt")] {
-            let output = vivace.operate(&["blocks", how]).await.expect("it runs");
+        let lists = [
+            ("blocks --duckdb", "spans.sql"),
+            ("blocks --duckdb --tenant nobody", "no_spans.sql"),
+            ("blocks --files", "blocks.txt"),
+        ];
+        for (command, file) in lists {
+            let output = vivace.operate(&command.split(' ').collect::<Vec<_>>()).await.expect("it runs");
             assert!(output.status.success());
             std::fs::write(folder.join(file), output.stdout).expect("there is room");
         }

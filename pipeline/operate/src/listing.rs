@@ -35,14 +35,20 @@ pub fn files<'a>(base: &'a str, blocks: &'a [Arc<BlockMeta>]) -> impl Iterator<I
 /// The functions `attribute(…)` and `spans_with(…)` for DuckDB.
 const ATTRIBUTE_MACROS: &str = include_str!("attributes.sql");
 
-/// Statements that create the view `spans` of these blocks in DuckDB, and functions for attributes. `None` without
-/// blocks, because DuckDB refuses an empty list.
+/// The columns that every block has, without rows: DuckDB refuses an empty list of files.
+const NO_SPANS: &str = include_str!("no_spans.sql");
+
+/// Statements that create the view `spans` of these blocks in DuckDB, and functions for attributes.
 #[must_use]
-pub fn duckdb(base: &str, blocks: &[Arc<BlockMeta>]) -> Option<String> {
+pub fn duckdb(base: &str, blocks: &[Arc<BlockMeta>]) -> String {
     let quoted: Vec<_> = files(base, blocks).map(|file| format!("'{}'", file.replace('\'', "''"))).collect();
-    let files = quoted.join(", ");
-    (!quoted.is_empty()).then(|| {
-        let view = "CREATE OR REPLACE VIEW spans AS SELECT * FROM read_parquet";
-        format!("{view}([{files}], union_by_name = true);\n\n{}", ATTRIBUTE_MACROS.trim_end())
-    })
+    let rows = match quoted.is_empty() {
+        true => NO_SPANS.trim_end().to_owned(),
+        false => format!("read_parquet([{}], union_by_name = true)", quoted.join(", ")),
+    };
+    let columns = "*, lower(hex(trace_id)) AS trace_id_hex, lower(hex(span_id)) AS span_id_hex";
+    format!(
+        "CREATE OR REPLACE VIEW spans AS SELECT {columns} FROM {rows};\n\n{}",
+        ATTRIBUTE_MACROS.trim_end()
+    )
 }

@@ -302,11 +302,11 @@ async fn what_is_live_is_listed() {
     assert_eq!(ids(&BlockFilter { range: Some(range), tenant: None }), [blocks[0].id]);
     assert!(ids(&BlockFilter { tenant: Some("other".parse().unwrap()), range: None }).is_empty());
     let live = live_blocks(&states, &BlockFilter::default());
-    let sql = duckdb("s3://bucket/it's/", &live).unwrap();
+    let sql = duckdb("s3://bucket/it's/", &live);
     let path = blocks[1].path();
-    let view = "CREATE OR REPLACE VIEW spans AS SELECT * FROM read_parquet";
-    assert!(sql.starts_with(&format!("{view}(['s3://bucket/it''s/{path}', 's3://")), "{sql}");
-    assert!(sql.contains("'], union_by_name = true);\n") && duckdb("x", &[]).is_none());
+    let view = "FROM read_parquet";
+    assert!(sql.contains(&format!("{view}(['s3://bucket/it''s/{path}', 's3://")), "{sql}");
+    assert!(sql.contains("'], union_by_name = true);\n") && !duckdb("x", &[]).contains(view));
 }
 
 #[tokio::test(start_paused = true)]

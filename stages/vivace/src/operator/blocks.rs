@@ -3,11 +3,12 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Result, anyhow};
 use vivace_model::{Partition, UnixNanos};
 use vivace_operate::{BlockFilter, duckdb, files, live_blocks};
 
 use super::{ago, bucket, bytes, print, shown, tenant};
+use crate::print_error;
 use crate::settings::Settings;
 use crate::typed;
 
@@ -45,9 +46,24 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
     let range = (start.is_some() || end.is_some())
         .then(|| start.unwrap_or(UnixNanos(0))..end.unwrap_or(UnixNanos(u64::MAX)));
     let filter = BlockFilter { tenant: tenant(arguments.tenant.as_ref())?, range };
-    let states = bucket(settings)?.states(arguments.partition.map(Partition)).await?;
+    let bucket = bucket(settings).map_err(|error| match settings.process.storage_url.is_empty() {
+        true => anyhow!(
+            "{error:#}: run this where Vivace runs, or with its VIVACE_DATA_DIR or VIVACE_STORAGE_URL"
+        ),
+        false => error,
+    })?;
+    let states = bucket.states(arguments.partition.map(Partition)).await?;
     let blocks = live_blocks(&states, &filter);
     let base = vivace_storage::base(&settings.process.storage_url, &settings.process.data_dir)?;
+    if blocks.is_empty() {
+        let age = humantime::format_duration(settings.ingester.block_age_max);
+        print_error(&match live_blocks(&states, &BlockFilter::default()).len() {
+            0 => format!(
+                "vivace: there is no block yet: the first comes {age} after the first span, or at shutdown"
+            ),
+            _ => "vivace: there are blocks, but none of this tenant or time".to_owned(),
+        });
+    }
     if arguments.json {
         let blocks: Vec<_> = blocks.iter().map(AsRef::as_ref).collect();
         return print(&format!("{}\n", serde_json::to_string_pretty(&blocks)?));
@@ -56,8 +72,7 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
         return print(&files(&base, &blocks).map(|file| format!("{file}\n")).collect::<String>());
     }
     if arguments.duckdb {
-        let sql = duckdb(&base, &blocks).context("no block is live there")?;
-        return print(&format!("{sql}\n"));
+        return print(&format!("{}\n", duckdb(&base, &blocks)));
     }
     let mut out = String::new();
     let (mut rows, mut size) = (0, 0);
