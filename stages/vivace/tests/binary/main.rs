@@ -3,9 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "a test ends by it")]
 
 mod access;
+mod advice;
 mod history;
 mod large_spans;
 mod layout;
+mod manual;
 mod receivers;
 mod redact;
 mod releases;

@@ -1,0 +1,33 @@
+//! The commands that need more than one process and some seconds, and who runs their like.
+
+/// How a command begins, or one of its words; and the test or script that has what it needs.
+pub(super) const ELSEWHERE: &[(&str, &str)] = &[
+    // Kafka
+    ("vivace distributor", "integration-tests/tests/services/cluster.rs"),
+    ("vivace ingester", "integration-tests/tests/services/cluster.rs"),
+    ("vivace querier", "integration-tests/tests/services/cluster.rs"),
+    ("vivace query-frontend", "integration-tests/tests/services/cluster.rs"),
+    ("vivace topics", "integration-tests/tests/services/topics.rs"),
+    ("--new-topic", "stages/ingester/src/tests/replay.rs"),
+    ("--salvage", "integration-tests/tests/services/recovery/bucket.rs"),
+    // Prometheus
+    ("prometheus", "integration-tests/tests/services/prometheus.rs"),
+    ("vivace metrics-generator", "integration-tests/tests/services/prometheus.rs"),
+    // Minutes
+    ("vivace probe", "integration-tests/src/prober.rs"),
+    ("vivace-bench", "bench/tests/commands.rs"),
+    // Root, and packages
+    ("sudo", "packaging/tests/test_installed.py"),
+    ("tar", "packaging/tests/test_installed.py"),
+    // A cluster, or containers
+    ("kubectl", "k8s/tests"),
+    ("helm", "k8s/tests"),
+    ("docker", "compose/tests"),
+];
+
+/// Programs that take long, or need an account or a release. No test runs them with these arguments.
+pub(super) const NOT_RUN: &[&str] = &["aws", "cargo", "cosign", "kafka-configs.sh", "make", "sha256sum"];
+
+/// Programs that do nothing but print, or write into the current folder.
+pub(super) const HARMLESS: &[&str] =
+    &[":", "curl", "date", "grep", "head", "jq", "openssl", "printf", "source", "vivace"];
