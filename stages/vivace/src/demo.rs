@@ -38,8 +38,8 @@ struct Traffic {
     next: u64,
 }
 
-/// Sends traces until shutdown. Refused ones are logged and dropped. Prints what to look at after the first failed
-/// trace was sent.
+/// Sends traces until shutdown. Refused ones are dropped, and the first of a series is logged. Prints what to look at
+/// after the first failed trace was sent.
 pub(crate) async fn run(
     target: SocketAddr,
     server: String,
@@ -54,7 +54,7 @@ pub(crate) async fn run(
     let mut traffic = Traffic::new(clock.now());
     let mut pace = tokio::time::interval(PACE);
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut printed = false;
+    let (mut printed, mut is_refused) = (false, false);
     loop {
         tokio::select! {
             biased;
@@ -65,9 +65,12 @@ pub(crate) async fn run(
             let failed = traces.iter().find_map(failed);
             let resource_spans = traces.into_iter().flat_map(|trace| trace.resource_spans).collect();
             if let Err(status) = client.export(ExportTraceServiceRequest { resource_spans }).await {
-                warn!(%status, "the demo's spans were refused");
+                if !std::mem::replace(&mut is_refused, true) {
+                    warn!(%status, "the demo's spans are refused");
+                }
                 break;
             }
+            is_refused = false;
             if let Some(id) = failed.filter(|_| !printed) {
                 let program = std::env::args_os().next().unwrap_or_else(|| "vivace".into());
                 say.print(&guide(&program.to_string_lossy(), &server, id));
