@@ -13,6 +13,8 @@ pub(super) const ELSEWHERE: &[(&str, &str)] = &[
     // Prometheus
     ("prometheus", "integration-tests/tests/services/prometheus.rs"),
     ("vivace metrics-generator", "integration-tests/tests/services/prometheus.rs"),
+    // A stand-in for Tempo
+    ("vivace compare-with-tempo", "stages/vivace/tests/binary/history.rs"),
     // Minutes
     ("vivace probe", "integration-tests/src/prober.rs"),
     ("vivace-bench", "bench/tests/commands.rs"),
