@@ -49,7 +49,8 @@ async fn each_command_works() {
     first.stop().await;
     succeed(Command::new("cp").arg("-R").arg(data.path().join(".")).arg(stored.path())).unwrap();
     let trace_id = shop::hex(&traces[0].resource_spans[0].scope_spans[0].spans[0].trace_id);
-    let manual = Manual { shop: Running::start(&mut vivace(data.path())).await, stored, trace_id };
+    let shop = with_open_ports(Running::start(&mut vivace(data.path())).await).await.unwrap();
+    let manual = Manual { shop, stored, trace_id };
 
     let (mut failures, mut run) = (Vec::new(), 0);
     for block in blocks("README.md").iter().chain(&blocks("docs")) {
@@ -131,14 +132,8 @@ impl Session<'_> {
         match programs.last().map(|words| words.iter().map(String::as_str).collect::<Vec<_>>()).as_deref() {
             Some([]) => self.variables += &text,
             Some(["vivace"] | ["vivace", "demo" | "all"]) => {
-                let mut started = Running::launch(&mut self.bash("exec", &text), "127.0.0.1:0");
-                let start = async {
-                    while !started.log().contains("by Jaeger") || !started.ports().contains_key("http") {
-                        started.wait_a_moment().await;
-                    }
-                };
-                timeout(Duration::from_secs(60), start).await?;
-                self.started = Some(started);
+                let started = Running::launch(&mut self.bash("exec", &text), "127.0.0.1:0");
+                self.started = Some(with_open_ports(started).await?);
             }
             _ => match succeed(self.bash("", &text).env("VIVACE_ENDPOINT", endpoint)) {
                 // A comment may announce a status of HTTP.
@@ -201,6 +196,22 @@ impl Session<'_> {
         bash.args(["-e", "-o", "pipefail", "-c", &script]).current_dir(&self.folder).stdout(Stdio::null());
         bash
     }
+}
+
+/// Waits until the process serves, with or without TLS.
+async fn with_open_ports(mut process: Running) -> Result<Running> {
+    let is_open = |process: &Running| {
+        let ports = process.ports();
+        let has = |name: &str| ports.get(name).is_some_and(|port| !port.address.is_empty());
+        PORTS.iter().all(|(_, name)| has(name)) && process.log().contains("look at traces")
+    };
+    let start = async {
+        while !is_open(&process) {
+            process.wait_a_moment().await;
+        }
+    };
+    timeout(Duration::from_secs(120), start).await.context("the process does not start")?;
+    Ok(process)
 }
 
 fn succeed(command: &mut Command) -> Result<()> {
