@@ -63,7 +63,12 @@ Usage: include "vivace.settings" (list $ COMPONENT) | fromYaml
 {{- with $root.Values }}
 VIVACE_HTTP_LISTEN: "{{ $any }}:3200"
 VIVACE_GRPC_LISTEN: "{{ $any }}:9095"
-VIVACE_SHUTDOWN_GRACE: {{ div (mul $component.terminationGracePeriodSeconds 3) 4 }}s
+{{- $grace := div (mul $component.terminationGracePeriodSeconds 3) 4 }}
+VIVACE_SHUTDOWN_GRACE: {{ $grace }}s
+{{- /* No stage starts with less than the distributor's requests may take, by default 20 s. */}}
+{{- if lt $grace 20 }}
+VIVACE_DISTRIBUTOR_SHUTDOWN_GRACE: {{ $grace }}s
+{{- end }}
 VIVACE_LOG_LEVEL: {{ toJson .log.level }}
 VIVACE_LOG_FORMAT: {{ toJson .log.format }}
 {{- if ne $component.name "topics" }}
