@@ -76,7 +76,7 @@ class Cluster(contextlib.ExitStack):
         self.apply(namespace, {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data})
 
     def define_operators(self) -> None:
-        """Adds the kinds of the Gateway API, KEDA and the Prometheus operator. They are checked; nothing acts on them."""
+        """Adds the kinds of the Gateway API, KEDA and the Prometheus operator. Nothing acts on their objects."""
         self.kubectl("apply", "--server-side", "-f", DEFINITIONS)
         self.kubectl("wait", "--for=condition=Established", f"--timeout={PATIENCE}s", "crd", "--all")
 

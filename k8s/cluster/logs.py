@@ -1,4 +1,4 @@
-"""Serves the logs of containers to the API server, for `kubectl logs` and `helm test --logs`. It does not follow them."""
+"""Serves the logs of containers to the API server, for `kubectl logs` and `helm test --logs`, but does not follow."""
 
 import ssl
 import urllib.parse

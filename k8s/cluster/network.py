@@ -1,4 +1,4 @@
-"""The network of pods: each has a namespace and an address, and a link to one router, which is this process's namespace.
+"""The network of pods: each has a namespace, an address, and a link to the router, which is this namespace.
 
 Packets for a pod that is gone get no answer, not even a refusal. That is the worst that real networks do.
 """

@@ -75,7 +75,9 @@ class Node:
                 continue
             ready = {"type": "Ready", "status": "True", "reason": "KubeletReady", "lastHeartbeatTime": now()}
             try:
-                self.objects.api.request("PATCH", f"/api/v1/nodes/{self.name}/status", {"status": {"conditions": [ready]}})
+                self.objects.api.request(
+                    "PATCH", f"/api/v1/nodes/{self.name}/status", {"status": {"conditions": [ready]}}
+                )
             except OSError as error:
                 logging.warning("no heartbeat of node %s: %s", self.name, error)
             time.sleep(HEARTBEAT_SECONDS)

@@ -55,7 +55,9 @@ class Process:
     def execute(self, command: list[str], seconds: float) -> bool:
         """Whether a command succeeds in the container."""
         try:
-            return not subprocess.run(["runc", "exec", self.name, *command], capture_output=True, timeout=seconds).returncode
+            return not subprocess.run(
+                ["runc", "exec", self.name, *command], capture_output=True, timeout=seconds
+            ).returncode
         except subprocess.TimeoutExpired:
             return False
 
@@ -103,7 +105,9 @@ def _mounts(sandbox: Sandbox, container: Object, image: Image) -> list[Object]:
     scratch = {volume["name"] for volume in sandbox.sources.pod["spec"].get("volumes", []) if "emptyDir" in volume}
     for mount in container.get("volumeMounts", []):
         source = sandbox.folder / "volumes" / mount["name"] / mount.get("subPath", "")
-        mounts.append((mount["mountPath"], source, "rw" if mount["name"] in scratch and not mount.get("readOnly") else "ro"))
+        mounts.append(
+            (mount["mountPath"], source, "rw" if mount["name"] in scratch and not mount.get("readOnly") else "ro")
+        )
     # A folder comes before what is mounted in it.
     return [
         {"destination": target, "type": "bind", "source": str(source.resolve()), "options": ["bind", access]}

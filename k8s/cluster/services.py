@@ -2,11 +2,10 @@
 
 import base64
 import secrets
-import socket
 
 from cluster.certificates import Authority
 from cluster.handle import Cluster
-from cluster.waiting import eventually
+from cluster.waiting import eventually_connects
 
 NAMESPACE = "services"
 KAFKA_HOST = "kafka.services.svc.cluster.local"
@@ -90,5 +89,4 @@ def wait_for(cluster: Cluster, name: str) -> None:
     """Waits until a Service of `launch` takes connections."""
     path = f"/api/v1/namespaces/{NAMESPACE}/services/{name}"
     spec = cluster.api.request("GET", path)["spec"]
-    address = (spec["clusterIP"], spec["ports"][0]["port"])
-    eventually(f"{name} answers; see {cluster.folder}/pods", lambda: socket.create_connection(address, 2).close() or True)
+    eventually_connects(spec["clusterIP"], spec["ports"][0]["port"])

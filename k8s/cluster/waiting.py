@@ -1,5 +1,6 @@
 """Waits for what happens in its own time."""
 
+import socket
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -21,3 +22,13 @@ def eventually(what: str, check: Callable[[], Result]) -> Result:
             problem = f": {error}"
         time.sleep(0.3)
     raise AssertionError(f"waited {PATIENCE} s in vain until {what}{problem}")
+
+
+def eventually_connects(address: str, port: int) -> None:
+    """Waits until something takes connections there."""
+
+    def connects() -> bool:
+        with socket.create_connection((address, port), 2):
+            return True
+
+    eventually(f"{address}:{port} takes connections", connects)

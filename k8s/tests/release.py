@@ -8,9 +8,11 @@ from typing import Any
 from chart import CHART, helm
 from cluster import Cluster, eventually, services
 from cluster.api import Object
-from cluster.waiting import PATIENCE
+from cluster.waiting import PATIENCE, eventually_connects
 
 Values = dict[str, Any]
+# Where clients come to.
+PORTS = {"distributor": 4318, "query-frontend": 3200, "gateway": 80}
 WAIT = ("--wait", f"--timeout={PATIENCE}s")
 
 
@@ -55,7 +57,11 @@ class Release:
 
     def values(self, **more: Any) -> Values:
         """The least values that work on this cluster, and these."""
-        storage = {"url": f"s3://{services.BUCKET}/{self.namespace}", "endpoint": services.S3, "existingSecret": "bucket"}
+        storage = {
+            "url": f"s3://{services.BUCKET}/{self.namespace}",
+            "endpoint": services.S3,
+            "existingSecret": "bucket",
+        }
         least = {"kafka": {"brokers": services.KAFKA}, "storage": storage, "probe": {"duration": "3s"}}
         return merged(self.own_topics(), least, more)
 
@@ -93,7 +99,9 @@ class Release:
 
         def is_settled() -> bool:
             for kind in ("deployments", "statefulsets"):
-                for one in self.cluster.api.request("GET", f"/apis/apps/v1/namespaces/{self.namespace}/{kind}")["items"]:
+                for one in self.cluster.api.request("GET", f"/apis/apps/v1/namespaces/{self.namespace}/{kind}")[
+                    "items"
+                ]:
                     status, name = one["status"], one["metadata"]["name"]
                     assert status.get("observedGeneration") == one["metadata"]["generation"], name
                     counts = {status.get(key, 0) for key in ("replicas", "updatedReplicas", "readyReplicas")}
@@ -101,6 +109,10 @@ class Release:
             return not any("deletionTimestamp" in pod["metadata"] for pod in self.cluster.pods(self.namespace))
 
         eventually("the release has settled", is_settled)
+        # kube-proxy follows a moment later.
+        for component, port in PORTS.items():
+            if self.pods(component):
+                eventually_connects(self.address(component), port)
 
     def kubectl(self, *arguments: str | Path) -> str:
         """What kubectl prints in the namespace."""

@@ -45,7 +45,8 @@ def test_kubernetes_accepts_the_examples(release: Release, file: Path) -> None:
         thing | {"metadata": thing["metadata"] | {"namespace": release.namespace}}
         for (kind, _), thing in render(yaml.safe_load(file.read_text()), kube="1.34.0").items()
         # A pod needs its account to exist; its template is that of the Deployments.
-        if kind not in ("KafkaTopic", "Certificate", "BackendTLSPolicy", "Pod") and "IPv6" not in thing.get("spec", {}).get("ipFamilies", [])
+        if kind not in ("KafkaTopic", "Certificate", "BackendTLSPolicy", "Pod")
+        and "IPv6" not in thing.get("spec", {}).get("ipFamilies", [])
     ]
     strictly = ("--dry-run=server", "--validate=strict", "--warnings-as-errors")
     said = release.cluster.kubectl("create", *strictly, "-f", "-", text=yaml.safe_dump_all(objects))
