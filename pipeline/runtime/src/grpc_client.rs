@@ -1,14 +1,17 @@
 //! Connects to other stages over gRPC.
-//! Owns: timeouts, probes and windows of the connection. Does not own: the messages, retries, certificates (`tls`).
+//! Owns: probes and windows of the connection.
+//! Does not own: connecting (`dialer`), the messages, retries, certificates (`tls`).
 
+mod dialer;
+
+use std::error::Error as _;
 use std::fmt::Display;
-use std::io;
 use std::time::Duration;
 
-use axum::http::Uri;
+use futures::TryFutureExt;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
-use tokio_rustls::client::TlsStream;
+use tokio::time::timeout;
 use tonic::metadata::errors::InvalidMetadataValue;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
@@ -17,13 +20,14 @@ use tonic::transport::{Channel, Endpoint, Error};
 use tonic::{Request, Status};
 use tower::service_fn;
 
+use self::dialer::{CONNECT_TIMEOUT, Dialer};
 use crate::Tls;
 use crate::own_traces::add_current;
 
-/// Timeout of a new connection; within a cluster it takes a millisecond.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// How often a connection is probed, so that one to a lost machine fails soon.
-const KEEP_ALIVE: Duration = Duration::from_secs(5);
+/// How often a connection is probed while it waits for an answer, so that one to a lost machine fails soon.
+const PROBE_EVERY: Duration = Duration::from_secs(1);
+/// How long a process may take to answer a probe.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
 /// HTTP/2 windows of one answer and of one connection: two messages, so that a large trace does not wait for a round
 /// trip every 64 KiB.
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
@@ -80,25 +84,31 @@ impl GrpcClient {
     /// If the address is not valid.
     pub fn channel(&self, address: impl Display) -> Result<StageChannel, Error> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .http2_keep_alive_interval(KEEP_ALIVE)
-            .keep_alive_timeout(KEEP_ALIVE)
+            .http2_keep_alive_interval(PROBE_EVERY)
+            .keep_alive_timeout(PROBE_TIMEOUT)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-        let channel = if self.tls.is_on() {
+        let (dialer, tls) = (Dialer::default(), self.tls.clone());
+        let channel = if tls.is_on() {
             // Tonic's own TLS would keep the certificates of the first connection.
-            let tls = self.tls.clone();
-            endpoint.connect_with_connector_lazy(service_fn(move |address| connect(tls.clone(), address)))
+            let connect = move |address| dialer.clone().secure(address, tls.clone()).map_ok(TokioIo::new);
+            endpoint.connect_with_connector_lazy(service_fn(connect))
         } else {
-            endpoint.connect_lazy()
+            let connect = move |address| dialer.clone().plain(address).map_ok(TokioIo::new);
+            endpoint.connect_with_connector_lazy(service_fn(connect))
         };
         Ok(InterceptedService::new(channel, self.headers.clone()))
     }
-}
 
-async fn connect(tls: Tls, address: Uri) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
-    let address = address.authority().map(ToString::to_string).unwrap_or_default();
-    let stream = TcpStream::connect(address).await?;
-    stream.set_nodelay(true)?;
-    tls.connect(stream).await.map(TokioIo::new)
+    /// Whether something takes connections at `host:port`.
+    pub async fn reaches(address: &str) -> bool {
+        matches!(timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await, Ok(Ok(_)))
+    }
+
+    /// Whether a call failed for lack of a connection, and not by an answer of the other stage.
+    #[must_use]
+    pub fn is_disconnected(status: &Status) -> bool {
+        // Only a status that was made in this process has a cause.
+        status.source().is_some()
+    }
 }
