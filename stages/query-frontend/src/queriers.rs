@@ -1,59 +1,37 @@
 //! The queriers that run jobs.
-//! Owns: resolving their names regularly, and choosing the one with the fewest jobs.
+//! Owns: resolving their names regularly, choosing the one with the fewest jobs, and avoiding those that are gone.
 //! Does not own: retries (`dispatch`).
+//! Guarantee: once a querier is known to be gone, no job goes there while another one can be reached.
 
 mod dispatch;
+mod member;
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use futures::future::join_all;
 use parking_lot::RwLock;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
+use tokio::time::{sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
-use tonic::{Request, Response, Status};
 use tracing::{info, warn};
-use vivace_proto::internal::querier_client::QuerierClient;
-use vivace_proto::internal::querier_server;
-use vivace_proto::internal::{
-    MESSAGE_BYTES_MAX, PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart,
-};
-use vivace_runtime::{GrpcClient, StageChannel};
+use vivace_proto::internal::QuerierService;
+use vivace_runtime::GrpcClient;
 
 pub(crate) use self::dispatch::{Dispatcher, JobFailure, SearchJobAnswer, TraceJobAnswer, UnreadableBlock};
+use self::member::{LoadGuard, Member};
 
 /// How often names are resolved.
 const RESOLVE_EVERY: Duration = Duration::from_secs(10);
-/// How often while no querier is known.
+/// How often while no querier is known, or one is gone.
 const RESOLVE_PAUSE: Duration = Duration::from_secs(1);
-
-/// One querier.
-pub(crate) struct Member {
-    pub(crate) address: String,
-    pub(crate) service: QuerierService,
-    /// Jobs that it runs for this process.
-    load: AtomicUsize,
-}
-
-/// Counts a job at a querier until it is dropped.
-#[derive(Debug)]
-pub(crate) struct LoadGuard(Arc<Member>);
-
-impl LoadGuard {
-    pub(crate) fn new(member: &Arc<Member>) -> Self {
-        member.load.fetch_add(1, Ordering::Relaxed);
-        Self(Arc::clone(member))
-    }
-}
-
-impl Drop for LoadGuard {
-    fn drop(&mut self) {
-        self.0.load.fetch_sub(1, Ordering::Relaxed);
-    }
-}
+/// How often at most, however many connections fail.
+const RESOLVE_PAUSE_MIN: Duration = Duration::from_millis(100);
+/// For how long after the last querier has gone jobs wait for another one. Name servers keep answers for some seconds.
+const REPLACEMENT_WAIT: Duration = Duration::from_secs(6);
 
 /// All known queriers.
 #[derive(Debug)]
@@ -62,32 +40,60 @@ pub(crate) struct Queriers {
     client: GrpcClient,
     members: RwLock<Vec<Arc<Member>>>,
     turn: AtomicUsize,
+    /// Sent each time that the names were resolved.
     known: watch::Sender<usize>,
+    /// Notified when a querier is gone.
+    losses: Notify,
 }
 
 impl Queriers {
     /// A fixed list: the querier of this process.
     pub(crate) fn fixed(services: Vec<QuerierService>) -> Self {
         let queriers = Self::remote(Vec::new(), GrpcClient::default());
-        let member = |service| Arc::new(Member { address: "local".into(), service, load: 0.into() });
+        let member = |service| Member::new("local".into(), service);
         queriers.set(services.into_iter().map(member).collect());
         queriers
     }
 
     /// Queriers by `host:port`; none until [`Queriers::follow`] has resolved the names.
     pub(crate) fn remote(names: Vec<String>, client: GrpcClient) -> Self {
-        Self { names, client, members: RwLock::default(), turn: 0.into(), known: watch::Sender::new(0) }
+        let (known, losses) = (watch::Sender::new(0), Notify::new());
+        Self { names, client, members: RwLock::default(), turn: 0.into(), known, losses }
     }
 
-    /// The querier with the fewest jobs that is not among `tried`; if all were tried, of all.
-    pub(crate) fn choose(&self, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
+    /// The querier with the fewest jobs that is not among `tried`; if all were tried, of all. If all are gone, it waits
+    /// a while for another one.
+    async fn choose(&self, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
+        let best = self.best(tried)?;
+        if !best.is_gone() {
+            return Some(best);
+        }
+        let last_loss = self.members.read().iter().filter_map(|member| member.gone_since()).max();
+        if let Some(last_loss) = last_loss {
+            let mut known = self.known();
+            let other = known.wait_for(|_| self.members.read().iter().any(|member| !member.is_gone()));
+            // Without one, the attempt says what is wrong.
+            drop(timeout_at(last_loss + REPLACEMENT_WAIT, other).await);
+        }
+        self.best(tried)
+    }
+
+    /// Notes that the connection to a querier has failed.
+    fn lost(&self, member: &Member) {
+        if !member.is_gone() {
+            member.set_reached(false);
+            self.losses.notify_one();
+        }
+    }
+
+    fn best(&self, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
         let members = self.members.read();
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         // Queriers with equally few jobs take turns.
         let from = turn.checked_rem(members.len())?;
         let (before, after) = members.split_at(from);
         let is_tried = |member: &Arc<Member>| tried.iter().any(|tried| Arc::ptr_eq(tried, member));
-        let key = |member: &&Arc<Member>| (is_tried(member), member.load.load(Ordering::Relaxed));
+        let key = |member: &&Arc<Member>| (member.is_gone(), is_tried(member), member.load());
         after.iter().chain(before).min_by_key(key).cloned()
     }
 
@@ -101,15 +107,33 @@ impl Queriers {
         if self.names.is_empty() {
             return shutdown.cancelled().await;
         }
-        loop {
-            self.resolve().await;
-            let pause = if self.members.read().is_empty() { RESOLVE_PAUSE } else { RESOLVE_EVERY };
-            tokio::select! {
-                biased;
-                () = shutdown.cancelled() => return,
-                () = tokio::time::sleep(pause) => {}
+        let follow = async {
+            loop {
+                self.resolve().await;
+                let pause = if self.probe().await { RESOLVE_EVERY } else { RESOLVE_PAUSE };
+                sleep(RESOLVE_PAUSE_MIN).await;
+                tokio::select! {
+                    biased;
+                    () = self.losses.notified() => {}
+                    () = sleep(pause) => {}
+                }
             }
+        };
+        shutdown.run_until_cancelled(follow).await;
+    }
+
+    /// If one querier is gone, tries all, so that no job has to: a lost node takes several, and its addresses stay in
+    /// the names for a minute. True if there are queriers, and all can be reached.
+    async fn probe(&self) -> bool {
+        let members = self.members.read().clone();
+        if members.iter().any(|member| member.is_gone()) {
+            let probes = members.iter().map(|member| async move {
+                member.set_reached(GrpcClient::reaches(&member.address).await);
+                self.known.send_modify(|_| {});
+            });
+            join_all(probes).await;
         }
+        !members.is_empty() && !members.iter().any(|member| member.is_gone())
     }
 
     async fn resolve(&self) {
@@ -131,7 +155,7 @@ impl Queriers {
         };
         let members: Vec<_> = addresses
             .iter()
-            .map(|address| known(address).unwrap_or_else(|| connect(&self.client, *address)))
+            .map(|address| known(address).unwrap_or_else(|| Member::remote(&self.client, *address)))
             .collect();
         if members.len() != old.len()
             || members.iter().any(|member| !old.iter().any(|old| Arc::ptr_eq(old, member)))
@@ -148,36 +172,5 @@ impl Queriers {
     }
 }
 
-fn connect(client: &GrpcClient, address: SocketAddr) -> Arc<Member> {
-    let channel = client.channel(address).expect("an IP address and port make a URL");
-    let client = QuerierClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    Arc::new(Member { address: address.to_string(), service: Arc::new(Remote(client)), load: 0.into() })
-}
-
-impl fmt::Debug for Member {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Member")
-            .field("address", &self.address)
-            .field("load", &self.load)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A querier in another process.
-struct Remote(QuerierClient<StageChannel>);
-
-#[tonic::async_trait]
-impl querier_server::Querier for Remote {
-    type TraceStream = PartStream<TraceJobPart>;
-    type SearchStream = PartStream<SearchJobPart>;
-
-    async fn search(&self, request: Request<SearchJob>) -> Result<Response<Self::SearchStream>, Status> {
-        let response = self.0.clone().search(request).await?;
-        Ok(response.map(|stream| Box::pin(stream) as Self::SearchStream))
-    }
-
-    async fn trace(&self, request: Request<TraceJob>) -> Result<Response<Self::TraceStream>, Status> {
-        let response = self.0.clone().trace(request).await?;
-        Ok(response.map(|stream| Box::pin(stream) as Self::TraceStream))
-    }
-}
+#[cfg(test)]
+mod tests;

@@ -10,6 +10,7 @@ use tracing::field::Empty;
 use tracing::{Instrument, debug, info_span};
 use vivace_compute::Turns;
 use vivace_proto::internal::BLOCK_METADATA;
+use vivace_runtime::GrpcClient;
 
 use super::{LoadGuard, Queriers};
 use crate::QueryError;
@@ -98,7 +99,7 @@ impl Dispatcher {
     async fn try_members<J: Job>(&self, job: &J) -> Result<J::Answer, JobFailure> {
         let mut tried = Vec::new();
         loop {
-            let Some(member) = self.queriers.choose(&tried) else {
+            let Some(member) = self.queriers.choose(&tried).await else {
                 return Err(JobFailure::Query(QueryError::Job(Status::unavailable("no querier is known"))));
             };
             if tried.iter().any(|tried| Arc::ptr_eq(tried, &member)) {
@@ -127,6 +128,10 @@ impl Dispatcher {
             if let Some(block) = UnreadableBlock::of(&status) {
                 return Err(JobFailure::Block(block));
             }
+            let is_disconnected = GrpcClient::is_disconnected(&status);
+            if is_disconnected {
+                self.queriers.lost(&member);
+            }
             match status.code() {
                 Code::FailedPrecondition => return Err(JobFailure::Stale(status.message().to_owned())),
                 // The job exceeds a limit of queriers, so it would fail everywhere.
@@ -138,7 +143,7 @@ impl Dispatcher {
                     return Err(JobFailure::Query(QueryError::Job(status)));
                 }
                 // It panicked, most likely on data that makes others panic, too.
-                Code::Internal if !tried.is_empty() => {
+                Code::Internal if !is_disconnected && !tried.is_empty() => {
                     return Err(JobFailure::Query(QueryError::Job(status)));
                 }
                 // Also if the querier is too old for the job or a block (`Unimplemented`): another one may be newer.
