@@ -5,16 +5,15 @@
 //! Guarantee: an answer has every record from the requested offset up to its `through`, each once. `through` is not
 //! below the end of the log when the job began, unless the settings allow answers without that end.
 
+mod outages;
 mod owners;
 mod services;
 mod trace;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use parking_lot::Mutex;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Code, Status};
@@ -23,7 +22,9 @@ use vivace_build::{Follower, RecentCounters, RecentData, RecentStore};
 use vivace_log::SharedLog;
 use vivace_model::{ErrorKind, Offset, Partition, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentService, RecentSource};
+use vivace_runtime::GrpcClient;
 
+pub(crate) use self::outages::Outages;
 pub(crate) use self::owners::Owners;
 pub use self::services::RecentServices;
 pub(crate) use self::trace::RecentTraceQuery;
@@ -168,7 +169,8 @@ impl RecentSources {
         loop {
             let announced = self.owners.get(from.partition);
             let version = announced.as_ref().map(|it| it.version);
-            if let Some(owner) = announced.and_then(|it| it.owner) {
+            let owner = announced.and_then(|it| it.owner);
+            if let Some(owner) = owner.filter(|_| !self.outages.is_gone(from.partition, version)) {
                 let service = self.services.get(&owner.address, || self.owners.addresses());
                 let result = match service {
                     Ok(service) => self.query_owner(&service, query, from, end).await,
@@ -199,6 +201,9 @@ impl RecentSources {
                     Err(status) if status.code() == Code::Unimplemented => return Ok(None),
                     Err(status) => {
                         self.metrics.owner_failures.inc();
+                        if GrpcClient::is_disconnected(&status) {
+                            self.outages.gone(from.partition, version);
+                        }
                         warn!(partition = %from.partition, address = owner.address, code = ?status.code(),
                             message = status.message(), "owner of the partition does not answer");
                     }
@@ -341,25 +346,4 @@ async fn collect<Q: RecentQuery>(
         next = rest.try_next().await?;
     }
     Ok(RecentAnswer { answer, through, is_done: !more })
-}
-
-/// Since when a partition has had no owner that answers, so that only the first queries wait for a new one.
-#[derive(Debug, Default)]
-pub(crate) struct Outages(Mutex<HashMap<Partition, (Option<Offset>, Instant)>>);
-
-impl Outages {
-    /// When the owner of this announcement first failed to answer.
-    fn since(&self, partition: Partition, version: Option<Offset>) -> Instant {
-        let mut outages = self.0.lock();
-        let now = Instant::now();
-        let outage = outages.entry(partition).or_insert((version, now));
-        if outage.0 != version {
-            *outage = (version, now);
-        }
-        outage.1
-    }
-
-    fn ended(&self, partition: Partition) {
-        self.0.lock().remove(&partition);
-    }
 }

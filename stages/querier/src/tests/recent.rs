@@ -89,6 +89,27 @@ async fn an_owner_that_does_not_answer_is_replaced_by_the_log() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_owner_that_is_gone_is_not_waited_for_again() {
+    let silent = || Status::from_error(std::io::Error::from(std::io::ErrorKind::TimedOut).into());
+    let ingester = FakeIngester::new(move |_, _| Err(silent()));
+    let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
+    fixture.announce(Some("local")).await;
+    fixture.append(&[&[(7, "a")]]).await;
+    let requests_after_queries = async || {
+        for _ in 0..3 {
+            assert_eq!(fixture.recent(0).await.unwrap().names, ["a"]);
+        }
+        ingester.request_count()
+    };
+    assert_eq!(requests_after_queries().await, 1);
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    assert_eq!(requests_after_queries().await, 2, "the network may be back");
+    fixture.announce(Some("local")).await;
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(requests_after_queries().await, 3, "it has announced itself again");
+}
+
 /// An invalid query is no reason to read the data elsewhere.
 #[tokio::test(start_paused = true)]
 async fn an_owner_that_rejects_the_query_is_not_replaced_by_the_log() {
