@@ -1,5 +1,6 @@
 """The name server of pods: IPv4 addresses of Services, and of the pods of those that are headless (RFC 1035)."""
 
+import contextlib
 import socket
 import struct
 
@@ -43,7 +44,9 @@ def serve(objects: Objects) -> None:
         server.bind((GATEWAY, 53))
         while True:
             query, client = server.recvfrom(512)
-            server.sendto(_answer(objects, query), client)
+            # The pod that asked may be gone.
+            with contextlib.suppress(OSError):
+                server.sendto(_answer(objects, query), client)
 
 
 def _answer(objects: Objects, query: bytes) -> bytes:
