@@ -22,6 +22,12 @@ pub struct Query {
 }
 
 impl Query {
+    /// Whether it has the hint `buckets="tempo"`: quantiles from buckets between powers of two.
+    #[must_use]
+    pub fn wants_tempo_quantiles(&self) -> bool {
+        self.hints.iter().any(|(name, value)| name == "buckets" && value.plain() == "tempo")
+    }
+
     /// The query for all spans that meet the filter; none: for all spans.
     #[must_use]
     pub fn of_filter(filter: Option<FieldExpr>) -> Self {

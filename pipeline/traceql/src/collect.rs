@@ -199,9 +199,11 @@ impl CollectorKind {
             PlanKind::Traces { order, limit, spans_max, attributes } => {
                 Self::Traces(TracesCollector::new(*order, *limit, *spans_max, attributes, plan.selectors()))
             }
-            PlanKind::Series { pipelines, grid, exemplars_max, series_max } => {
+            PlanKind::Series { pipelines, grid, exemplars_max, series_max, sketches } => {
                 let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max);
-                Self::Series(series.of(plan.selectors()).for_facets(plan.hints().facets))
+                Self::Series(
+                    series.of(plan.selectors()).for_facets(plan.hints().facets).with_sketches(*sketches),
+                )
             }
             PlanKind::TagNames { scope, names_max } => {
                 Self::Tags(TagsCollector::names(scope.as_deref(), *names_max))

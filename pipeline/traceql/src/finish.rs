@@ -7,6 +7,7 @@ mod compare;
 mod functions;
 mod math;
 mod merged_pipeline;
+mod sketches;
 mod stages;
 mod steps;
 mod tallies;
@@ -21,6 +22,7 @@ use vivace_proto::internal::{Exemplar, FoundSeries};
 use self::merged_pipeline::MergedPipeline;
 use crate::ast::{Literal, MetricsExpr, MetricsFunction};
 use crate::collect::labels::LabelKey;
+use crate::collect::series::BUCKET;
 use crate::limits::SeriesMemory;
 use crate::{EvalError, Grid, GroupLimit};
 
@@ -38,6 +40,8 @@ pub struct FinishOptions {
     pub exemplars_max: usize,
     /// Memory limit while series are added up and finished.
     pub groups: GroupLimit,
+    /// Whether quantiles are those of sketches, not those that Tempo gives.
+    pub sketches: bool,
 }
 
 /// The series of a query.
@@ -47,6 +51,8 @@ pub struct Finished {
     pub series: Vec<Series>,
     /// Whether series were dropped, here or by a job.
     pub truncated: bool,
+    /// See [`SeriesMerger::is_rough`].
+    pub rough: bool,
 }
 
 /// One series.
@@ -62,6 +68,16 @@ pub struct Series {
 
 /// The labels of a series. Series are matched and sorted by them.
 type Labels = Vec<(Arc<str>, LabelKey)>;
+
+/// Labels without that of the bucket, and the bucket's upper edge.
+fn split_bucket(labels: &Labels) -> (Labels, f64) {
+    let (buckets, others): (Labels, Labels) = labels
+        .iter()
+        .cloned()
+        .partition(|(name, value)| &**name == BUCKET && matches!(value, LabelKey::Float(_)));
+    let edge = buckets.first().map(|(_, value)| value.literal());
+    (others, if let Some(Literal::Float(edge)) = edge { edge } else { f64::NAN })
+}
 
 /// A series while it is evaluated.
 #[derive(Clone, Debug)]
@@ -102,9 +118,9 @@ impl SeriesMerger {
             most if is_compare => most.max(COMPARE_SERIES_MAX),
             most => most,
         };
-        let pipelines = functions.into_iter().map(|(function, by)| {
-            MergedPipeline::new(function.clone(), by.is_empty(), grid, options.exemplars_max)
-        });
+        let pipelines = functions
+            .into_iter()
+            .map(|(function, by)| MergedPipeline::new(function.clone(), by.is_empty(), grid, &options));
         let (pipelines, groups) = (pipelines.collect(), options.groups);
         Self { body: body.clone(), series_max, groups, pipelines, truncated: false }
     }
@@ -143,6 +159,18 @@ impl SeriesMerger {
         self.pipelines.iter().map(of_pipeline).fold(0, usize::saturating_add).min(self.groups.bytes_max)
     }
 
+    /// Whether quantiles are only within a factor of 1.5, because a job counted by powers of two.
+    #[must_use]
+    pub fn is_rough(&self) -> bool {
+        self.pipelines.iter().any(|merged| merged.rough)
+    }
+
+    /// Whether any pipeline has sketches.
+    #[must_use]
+    pub fn has_sketches(&self) -> bool {
+        self.pipelines.iter().any(|merged| merged.sketched)
+    }
+
     /// The series so far.
     ///
     /// # Errors
@@ -162,7 +190,11 @@ impl SeriesMerger {
         lines.sort_by(|a, b| a.labels.cmp(&b.labels));
         let truncated = self.truncated || lines.len() > self.series_max;
         lines.truncate(self.series_max);
-        Ok(Finished { series: lines.into_iter().map(Line::finish).collect(), truncated })
+        Ok(Finished {
+            series: lines.into_iter().map(Line::finish).collect(),
+            truncated,
+            rough: self.is_rough(),
+        })
     }
 }
 

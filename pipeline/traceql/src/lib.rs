@@ -45,8 +45,8 @@ mod testing;
 mod validate;
 mod visible_spans;
 
-pub use collect::series::buckets::quantile;
 pub use collect::series::compare::FACET_VALUES_MAX;
+pub use collect::series::sketch::quantile;
 pub use collect::{Batch, Collector, NeededRows, SpanTimes};
 pub use error::EvalError;
 pub use extensions::{mark_extended, unmark_extended};

@@ -77,6 +77,8 @@ pub enum PlanKind {
         exemplars_max: usize,
         /// Series at most.
         series_max: usize,
+        /// Whether quantiles are collected as sketches, not by powers of two.
+        sketches: bool,
     },
     /// Names of attributes.
     TagNames {

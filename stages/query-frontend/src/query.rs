@@ -45,7 +45,7 @@ pub(crate) use job_planner::{SearchQuery, Window};
 pub(crate) use progress_reports::Reports;
 pub(crate) use query_runner::{QueryRunner, flow_of};
 pub(crate) use result_cache::ResultCache;
-pub(crate) use search_series::{SeriesQuery, SeriesResult};
+pub(crate) use search_series::{ROUGH, SeriesQuery, SeriesResult};
 pub(crate) use search_tags::TagsResult;
 pub(crate) use search_traces::TracesResult;
 pub(crate) use trace_by_id::{TraceByIdResult, TraceFinder};

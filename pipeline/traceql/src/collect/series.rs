@@ -1,6 +1,6 @@
 //! Collects the partial series of a metrics query for one job.
-//! Owns: a form in which the series of several jobs add up exactly: counts, sums, minima, maxima and, for quantiles and
-//! histograms, counts by powers of two. Times are nanoseconds here.
+//! Owns: a form in which the series of several jobs add up exactly: counts, sums, minima, maxima, sketches for
+//! quantiles, and counts by powers of two for histograms. Times are nanoseconds here.
 //! Does not own: making final series of them (`finish`).
 
 pub(crate) mod buckets;
@@ -13,6 +13,7 @@ pub(crate) mod measure;
 mod measured_values;
 mod overflow_list;
 mod series_ids;
+pub(crate) mod sketch;
 
 #[cfg(test)]
 mod tests;
@@ -88,6 +89,16 @@ impl SeriesCollector {
         for pipeline in &mut self.pipelines {
             if let PipelineCollector::Compared(compare) = pipeline {
                 compare.facets = facets;
+            }
+        }
+        self
+    }
+
+    /// Whether quantiles are collected as sketches.
+    pub(crate) fn with_sketches(mut self, sketches: bool) -> Self {
+        for pipeline in &mut self.pipelines {
+            if let (PipelineCollector::Counted(counter), true) = (pipeline, sketches) {
+                counter.sketch_quantiles();
             }
         }
         self

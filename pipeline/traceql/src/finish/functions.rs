@@ -6,9 +6,9 @@ use std::sync::Arc;
 use vivace_proto::internal::Exemplar;
 
 use super::merged_pipeline::{MergedPipeline, Partial};
-use super::{Labels, Line, compare};
+use super::{Labels, Line, compare, split_bucket};
 use crate::EvalError;
-use crate::ast::{Literal, MetricsFunction};
+use crate::ast::MetricsFunction;
 use crate::collect::labels::LabelKey;
 use crate::collect::series::measure::Measure;
 use crate::collect::series::{BUCKET, buckets};
@@ -39,6 +39,10 @@ pub(super) fn lines(
         | MetricsFunction::SumOverTime(_) => each(&|partial| merged.samples(partial, f64::NAN, value)),
         MetricsFunction::AvgOverTime(_) => {
             each(&|partial| merged.samples(partial, f64::NAN, |count, sum| value(count, sum) / count as f64))
+        }
+        MetricsFunction::QuantileOverTime(_, quantiles) if merged.sketched => {
+            memory.reserve(merged.partials.len().saturating_mul(quantiles.len()), merged.grid.intervals)?;
+            Ok(sketch_lines(merged, quantiles, divisor))
         }
         MetricsFunction::QuantileOverTime(_, quantiles) => quantile_lines(merged, quantiles, divisor, memory),
         MetricsFunction::HistogramOverTime(_) => {
@@ -86,16 +90,6 @@ fn exemplars(merged: &MergedPipeline) -> Vec<Vec<(u32, Exemplar)>> {
     exemplars
 }
 
-/// Labels without that of the bucket, and the bucket's upper edge.
-pub(super) fn split_bucket(labels: &Labels) -> (Labels, f64) {
-    let (buckets, others): (Labels, Labels) = labels
-        .iter()
-        .cloned()
-        .partition(|(name, value)| &**name == BUCKET && matches!(value, LabelKey::Float(_)));
-    let edge = buckets.first().map(|(_, value)| value.literal());
-    (others, if let Some(Literal::Float(edge)) = edge { edge } else { f64::NAN })
-}
-
 fn histogram_lines(merged: &MergedPipeline, divisor: f64) -> Vec<Line> {
     let bucket: Arc<str> = BUCKET.into();
     let lines = merged.partials.iter().zip(exemplars(merged)).map(|(partial, exemplars)| {
@@ -106,6 +100,26 @@ fn histogram_lines(merged: &MergedPipeline, divisor: f64) -> Vec<Line> {
     lines.collect()
 }
 
+fn sketch_lines(merged: &MergedPipeline, quantiles: &[f64], divisor: f64) -> Vec<Line> {
+    let name: Arc<str> = QUANTILE.into();
+    let mut lines = Vec::with_capacity(merged.partials.len() * quantiles.len());
+    for (partial, exemplars) in merged.partials.iter().zip(exemplars(merged)) {
+        let Some(sketches) = &partial.sketches else { continue };
+        let start = lines.len();
+        lines.extend(quantiles.iter().map(|quantile| {
+            let mut labels = partial.labels.clone();
+            labels.push((Arc::clone(&name), LabelKey::float(*quantile)));
+            let samples =
+                sketches.quantiles(*quantile, &merged.grid).into_iter().map(|value| value / divisor);
+            Line { labels, samples: samples.collect(), exemplars: Vec::new() }
+        }));
+        for (interval, exemplar) in exemplars {
+            place(&mut lines[start..], interval, exemplar);
+        }
+    }
+    lines
+}
+
 /// Buckets of one series, by upper edge, and exemplars of all of them.
 #[derive(Default)]
 struct Buckets<'a> {
@@ -113,6 +127,7 @@ struct Buckets<'a> {
     exemplars: Vec<(u32, Exemplar)>,
 }
 
+/// The quantiles that Tempo gives, from buckets between powers of two.
 fn quantile_lines(
     merged: &MergedPipeline,
     quantiles: &[f64],

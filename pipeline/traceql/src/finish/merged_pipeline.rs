@@ -1,5 +1,6 @@
 //! Adds up the partial series of one metrics pipeline.
 
+use std::f64::consts::FRAC_1_SQRT_2;
 use std::sync::Arc;
 
 use ahash::RandomState;
@@ -7,14 +8,15 @@ use hashbrown::hash_table::Entry;
 use hashbrown::{HashSet, HashTable};
 use vivace_proto::internal::{Exemplar, Label, PartialSeries};
 
-use super::Labels;
+use super::sketches::Sketches;
 use super::steps::Steps;
+use super::{Labels, split_bucket};
 use crate::ast::MetricsFunction;
 use crate::collect::labels::LabelKey;
 use crate::collect::series::exemplars::Exemplars;
 use crate::collect::series::interval_table::Fold;
 use crate::collect::series::measure::Measure;
-use crate::{EvalError, Grid};
+use crate::{EvalError, FinishOptions, Grid};
 
 /// Bytes of a series besides its labels and steps: its table entry, and rounding by the allocator.
 const SERIES_OVERHEAD: usize = 80;
@@ -26,6 +28,10 @@ pub(super) struct MergedPipeline {
     /// Whether there are no labels, so only one series.
     pub(super) single: bool,
     pub(super) grid: Grid,
+    /// Whether its series have sketches in place of steps.
+    pub(super) sketched: bool,
+    /// Whether a job gave counts by powers of two for them.
+    pub(super) rough: bool,
     pub(super) partials: Vec<Partial>,
     exemplars: Exemplars,
     /// Indexes of the partial series, each with the hash of its labels, so that growing reads no labels.
@@ -41,15 +47,28 @@ pub(super) struct MergedPipeline {
 pub(super) struct Partial {
     pub(super) labels: Labels,
     pub(super) steps: Steps,
+    pub(super) sketches: Option<Box<Sketches>>,
 }
 
 impl MergedPipeline {
-    pub(super) fn new(function: MetricsFunction, single: bool, grid: Grid, exemplars_max: usize) -> Self {
-        let exemplars = Exemplars::new(grid.intervals, exemplars_max);
+    pub(super) fn new(function: MetricsFunction, single: bool, grid: Grid, options: &FinishOptions) -> Self {
+        let exemplars = Exemplars::new(grid.intervals, options.exemplars_max);
+        let sketched = options.sketches && matches!(function, MetricsFunction::QuantileOverTime(..));
         let counts = matches!(function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
         let (partials, numbers, hasher, names) = Default::default();
-        let mut merged =
-            Self { function, single, grid, partials, exemplars, numbers, hasher, names, bytes: 0 };
+        let mut merged = Self {
+            function,
+            single,
+            grid,
+            sketched,
+            rough: false,
+            partials,
+            exemplars,
+            numbers,
+            hasher,
+            names,
+            bytes: 0,
+        };
         if single && counts {
             // Without spans the result is 0, not empty: an alert on an error rate needs it.
             merged.number(Labels::new()).expect("there is room for the first series");
@@ -62,24 +81,48 @@ impl MergedPipeline {
         self.bytes + self.partials.capacity() * size_of::<Partial>()
     }
 
-    pub(super) fn add(&mut self, series: PartialSeries) -> Result<(), EvalError> {
-        let fold = Measure::of(&self.function).fold;
-        self.check(&series, fold)?;
-        if series.intervals.is_empty() {
+    pub(super) fn add(&mut self, mut series: PartialSeries) -> Result<(), EvalError> {
+        if series.intervals.is_empty() && series.counts.is_empty() {
             return Ok(());
         }
-        let labels: Labels = series.labels.into_iter().map(|label| self.label(label)).collect();
-        let number = self.number(labels)?;
-        let steps = &mut self.partials[number as usize].steps;
-        let before = steps.bytes();
-        steps.add(&series.intervals, &series.counts, &series.values, fold);
-        self.bytes += steps.bytes() - before;
+        let labels = std::mem::take(&mut series.labels).into_iter().map(|label| self.label(label)).collect();
+        let add = if self.sketched { Self::add_sketches } else { Self::add_steps };
+        let number = add(self, labels, &mut series)?;
         for exemplar in series.exemplars {
             if let Some(interval) = self.grid.interval(exemplar.time) {
                 self.exemplars.offer(number, interval, exemplar);
             }
         }
         Ok(())
+    }
+
+    /// Returns the index of the series.
+    fn add_steps(&mut self, labels: Labels, series: &mut PartialSeries) -> Result<u32, EvalError> {
+        let fold = Measure::of(&self.function).fold;
+        self.check(series, fold)?;
+        let number = self.number(labels)?;
+        let steps = &mut self.partials[number as usize].steps;
+        let before = steps.bytes();
+        steps.add(&series.intervals, &series.counts, &series.values, fold);
+        self.bytes += steps.bytes() - before;
+        Ok(number)
+    }
+
+    /// Returns the index of the series. A bucket between powers of two counts as the value in its middle.
+    fn add_sketches(&mut self, mut labels: Labels, series: &mut PartialSeries) -> Result<u32, EvalError> {
+        if series.values.is_empty() {
+            let edge;
+            (labels, edge) = split_bucket(&labels);
+            series.values = vec![edge * FRAC_1_SQRT_2; series.intervals.len()];
+            self.rough = true;
+        }
+        let number = self.number(labels)?;
+        let sketches = &mut self.partials[number as usize].sketches;
+        let before = sketches.as_deref().map_or(0, Sketches::bytes);
+        let sketches = sketches.get_or_insert_default();
+        sketches.add(series, &self.grid)?;
+        self.bytes += sketches.bytes() - before;
+        Ok(number)
     }
 
     /// The index of the series with these labels.
@@ -97,7 +140,7 @@ impl MergedPipeline {
         vacant.insert((hash, number));
         *bytes += SERIES_OVERHEAD + labels.capacity() * size_of::<(Arc<str>, LabelKey)>();
         *bytes += labels.iter().map(|(_, value)| value.bytes()).sum::<usize>();
-        partials.push(Partial { labels, steps: Steps::default() });
+        partials.push(Partial { labels, steps: Steps::default(), sketches: None });
         Ok(number)
     }
 

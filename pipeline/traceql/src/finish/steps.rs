@@ -3,25 +3,25 @@
 
 use crate::collect::series::interval_table::Fold;
 
-/// Counts and combined values by interval, ascending.
+/// Counts and combined values by interval, or by a part of one, ascending.
 #[derive(Debug, Default)]
-pub(super) struct Steps {
-    intervals: Vec<u32>,
+pub(super) struct Steps<K = u32> {
+    intervals: Vec<K>,
     counts: Vec<u64>,
     /// Empty if spans are only counted.
     values: Vec<f64>,
 }
 
-impl Steps {
+impl<K: Copy + Default + Ord> Steps<K> {
     /// Bytes of memory.
     pub(super) const fn bytes(&self) -> usize {
-        self.intervals.capacity() * size_of::<u32>()
+        self.intervals.capacity() * size_of::<K>()
             + self.counts.capacity() * size_of::<u64>()
             + self.values.capacity() * size_of::<f64>()
     }
 
     /// Adds counts and values of ascending intervals. `values` is ignored if spans are only counted.
-    pub(super) fn add(&mut self, intervals: &[u32], counts: &[u64], values: &[f64], fold: Fold) {
+    pub(super) fn add(&mut self, intervals: &[K], counts: &[u64], values: &[f64], fold: Fold) {
         let new = self.make_room(intervals, fold);
         let (mut from, mut to, mut more) =
             (self.intervals.len() - new, self.intervals.len(), intervals.len());
@@ -56,10 +56,10 @@ impl Steps {
     }
 
     /// Makes room for intervals that are not here yet. Returns their number.
-    fn make_room(&mut self, intervals: &[u32], fold: Fold) -> usize {
+    fn make_room(&mut self, intervals: &[K], fold: Fold) -> usize {
         let start = intervals.first().map_or(0, |first| self.intervals.partition_point(|old| old < first));
         let mut known = self.intervals[start..].iter().peekable();
-        let missing = |interval: &&u32| {
+        let missing = |interval: &&K| {
             while known.next_if(|old| old < interval).is_some() {}
             known.next_if(|old| old == interval).is_none()
         };
@@ -71,7 +71,7 @@ impl Steps {
             self.values.reserve_exact(if fold == Fold::Count { 0 } else { new });
         }
         let len = self.intervals.len() + new;
-        self.intervals.resize(len, 0);
+        self.intervals.resize(len, K::default());
         self.counts.resize(len, 0);
         if fold != Fold::Count {
             self.values.resize(len, fold.start());
@@ -80,10 +80,15 @@ impl Steps {
     }
 
     /// Intervals with their count and, if there is one, their combined value.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (u32, u64, Option<f64>)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (K, u64, Option<f64>)> {
         let steps = self.intervals.iter().zip(&self.counts).enumerate();
         let steps = steps.filter(|(_, (_, count))| **count > 0);
         steps.map(|(at, (interval, count))| (*interval, *count, self.values.get(at).copied()))
+    }
+
+    /// Intervals, and their counts.
+    pub(super) fn counts(&self) -> (&[K], &[u64]) {
+        (&self.intervals, &self.counts)
     }
 
     /// Count of all intervals.

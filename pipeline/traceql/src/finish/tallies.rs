@@ -4,9 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::SeriesMerger;
-use super::functions::split_bucket;
 use super::merged_pipeline::Partial;
+use super::{SeriesMerger, split_bucket};
 use crate::ast::Literal;
 use crate::collect::labels::LabelKey;
 use crate::collect::series::compare::META_ERROR;
@@ -19,6 +18,7 @@ pub struct Tally {
     /// Upper edge of the bucket; NaN if the function has none. Times are nanoseconds.
     pub bucket: f64,
     /// Intervals that have spans, ascending: each with its count, and its minimum, maximum or sum if there is one.
+    /// For quantiles, an interval comes once for each rounded value, ascending.
     pub steps: Vec<(u32, u64, Option<f64>)>,
 }
 
@@ -43,7 +43,8 @@ impl Tally {
     fn of(partial: &Partial) -> Self {
         let (labels, bucket) = split_bucket(&partial.labels);
         let labels = labels.iter().map(|(_, value)| value.literal()).collect();
-        Self { labels, bucket, steps: partial.steps.iter().collect() }
+        let cells = partial.sketches.iter().flat_map(|sketches| sketches.iter());
+        Self { labels, bucket, steps: partial.steps.iter().chain(cells).collect() }
     }
 }
 

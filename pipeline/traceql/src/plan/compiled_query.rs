@@ -151,6 +151,7 @@ impl CompiledQuery {
             grid,
             exemplars_max: kind.exemplars_max as usize,
             series_max: kind.series_max as usize,
+            sketches: kind.sketches,
         };
         Ok(Self {
             kind,

@@ -195,8 +195,7 @@ fn grid() -> impl Strategy<Value = SeriesKind> {
         step: moment(step) - moment(0),
         grid_start: moment(start),
         intervals,
-        exemplars_max: 0,
-        series_max: 0,
+        ..SeriesKind::default()
     })
 }
 

@@ -39,8 +39,7 @@ fn search(query: &str, kind: Kind) -> RecentColumnsRequest {
 }
 
 fn series(query: &str) -> RecentColumnsRequest {
-    let kind =
-        SeriesKind { step: 1_000_000, grid_start: START - 1, intervals: 2, exemplars_max: 0, series_max: 0 };
+    let kind = SeriesKind { step: 1_000_000, grid_start: START - 1, intervals: 2, ..SeriesKind::default() };
     search(query, Kind::Series(kind))
 }
 

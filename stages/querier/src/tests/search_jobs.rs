@@ -143,8 +143,7 @@ pub(super) fn series(query: &str) -> Search {
         step: 1_000_000 * SECOND,
         grid_start: START - SECOND,
         intervals: 2,
-        exemplars_max: 0,
-        series_max: 0,
+        ..SeriesKind::default()
     };
     search(query, Kind::Series(kind))
 }

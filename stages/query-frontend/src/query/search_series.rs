@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use vivace_memory::{Part, Permit};
 use vivace_proto::internal::FoundSeries;
+use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_traceql::ast::{Attribute, Body, Query};
 use vivace_traceql::{FinishOptions, Finished, Grid, Series, SeriesMerger};
@@ -16,6 +17,10 @@ use crate::QueryError;
 use crate::compute::compute;
 use crate::memory_budget::MemoryPermit;
 use crate::view::damage::Damaged;
+
+/// What an answer says if its quantiles [are rough](SeriesMerger::is_rough).
+pub(crate) const ROUGH: &str = "quantiles are within a factor of 1.5, not within 2 %: there are too many series and steps \
+                                for their memory, or Tempo or an older querier has counted some";
 
 /// A valid metrics query.
 #[derive(Debug)]
@@ -52,6 +57,14 @@ impl<T> SeriesResult<T> {
     }
 }
 
+/// The results of all jobs.
+struct Counted {
+    merger: SeriesMerger,
+    memory: Permit,
+    totals: Totals,
+    damaged: Vec<Arc<Damaged>>,
+}
+
 /// Results of a shard that is not complete yet.
 #[derive(Default)]
 struct Pending {
@@ -85,26 +98,53 @@ impl Searcher {
         mut reports: Reports<SeriesResult>,
         finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<SeriesResult<T>, QueryError> {
-        let SeriesQuery { search, query, grid, exemplars_max, series_max } = query;
-        let Body::Metrics(body) = &query.body else {
+        let Body::Metrics(body) = &query.query.body else {
             return Err(QueryError::Invalid("the query is no metrics query".into()));
         };
         let options = FinishOptions {
-            series_max: *series_max,
-            exemplars_max: *exemplars_max as usize,
+            series_max: query.series_max,
+            exemplars_max: query.exemplars_max as usize,
             groups: self.groups(),
+            sketches: matches!(&query.search.search.kind, Some(Kind::Series(kind)) if kind.sketches),
         };
+        let (grid, empty) = (query.grid, || SeriesMerger::new(body, query.grid, options));
+        let (earlier, search) = self.earlier_series(&query.search, (body, grid, query.exemplars_max)).await;
+        let counted = match self.count(&search, grid, empty(), &mut reports).await {
+            // Sketches take up to twenty times the memory of buckets. A rough answer is better than none.
+            Err(QueryError::TooLarge(_) | QueryError::Memory(_)) if empty().has_sketches() => {
+                let mut search = SearchQuery::clone(&search);
+                if let Some(Kind::Series(kind)) = &mut search.search.kind {
+                    kind.sketches = false;
+                }
+                self.count(&search, grid, empty(), &mut reports).await
+            }
+            counted => counted,
+        };
+        let Counted { merger, memory, totals, mut damaged } = counted?;
+        damaged.extend(earlier.gap);
+        let earlier = Pending { found: earlier.found, ..Pending::default() };
+        let (merger, mut memory) = merged(merger, memory, earlier).await?;
+        memory.grow(merger.finished_bytes())?;
+        let (finished, memory) = compute(move || Ok((finish(&merger)?, memory))).await?;
+        Ok(SeriesResult { grid, finished, totals, damaged, memory: Some(Arc::new(memory)) })
+    }
+
+    async fn count(
+        &self,
+        search: &SearchQuery,
+        grid: Grid,
+        mut merger: SeriesMerger,
+        reports: &mut Reports<SeriesResult>,
+    ) -> Result<Counted, QueryError> {
         let mut memory = self.memory.empty(Part::Groups);
-        let mut merger = SeriesMerger::new(body, *grid, options);
-        let (earlier, search) = self.earlier_series(search, (body, *grid, *exemplars_max)).await;
-        let mut run = JobRunner::new(self, &search, 0, self.config.query_jobs_max)?;
+        let mut run = JobRunner::new(self, search, 0, self.config.query_jobs_max)?;
         let mut pending: Vec<_> = (0..run.shards()).map(|_| Pending::default()).collect();
         loop {
             let step = tokio::select! {
                 biased;
                 () = reports.due() => {
                     let (finished, totals, damaged) = (Finished::default(), run.totals(), run.damaged());
-                    reports.send(SeriesResult { grid: *grid, finished, totals, damaged, memory: None });
+                    reports.send(SeriesResult { grid, finished, totals, damaged, memory: None });
                     continue;
                 }
                 step = run.next(|_| true) => step?,
@@ -121,14 +161,7 @@ impl Searcher {
                 None => break,
             }
         }
-        let (totals, damaged) = (run.totals(), run.damaged().into_iter().chain(earlier.gap).collect());
-        if !earlier.found.is_empty() {
-            (merger, memory) =
-                merged(merger, memory, Pending { found: earlier.found, ..Pending::default() }).await?;
-        }
-        memory.grow(merger.finished_bytes())?;
-        let (finished, memory) = compute(move || Ok((finish(&merger)?, memory))).await?;
-        Ok(SeriesResult { grid: *grid, finished, totals, damaged, memory: Some(Arc::new(memory)) })
+        Ok(Counted { merger, memory, totals: run.totals(), damaged: run.damaged() })
     }
 }
 

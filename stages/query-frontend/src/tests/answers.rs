@@ -144,6 +144,20 @@ async fn histograms_and_quantiles_count_zero_and_one() {
 }
 
 #[tokio::test]
+async fn quantiles_are_within_two_percent_unless_those_of_tempo_are_asked_for() {
+    let sized = |(size, at): (i64, u64)| Span {
+        attributes: vec![attribute("size", Value::IntValue(size))],
+        ..span("a", at)
+    };
+    let data = traces([3, 3, 70, 74, 1001].into_iter().zip(10..).map(sized).collect());
+    let quantiles = "{ } | quantile_over_time(span.size, 0.4, 0.8, 1)";
+    let of_tempo = format!(r#"{quantiles} with(buckets="tempo")"#);
+    let metrics: [(&str, (u64, u64), &[f64]); 2] =
+        [(quantiles, (0, 100), &[3.0, 74.0, 1008.0]), (&of_tempo, (0, 100), &[4.0, 128.0, 1024.0])];
+    check(&data, &[], &metrics).await;
+}
+
+#[tokio::test]
 async fn times_hold_their_start_and_not_their_end() {
     let data = traces(vec![span("edge", 60)]);
     let count = "{ } | count_over_time()";

@@ -1,6 +1,8 @@
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FoundSeries, PartialSeries, SearchJob, SeriesKind};
+use vivace_proto::internal::{
+    FoundSeries, Label, LabelValue, PartialSeries, SearchJob, SeriesKind, label_value,
+};
 
 use super::fixture::NOW;
 use super::scripted::{Scripted, block_at, paths};
@@ -51,6 +53,26 @@ async fn series_have_the_format_of_tempo() {
         let search = job.search.as_ref().unwrap();
         assert!(search.start <= 1000 * S && search.end >= 1060 * S || (search.start, search.end) == (0, 0));
     }
+}
+
+/// Also what an older querier does, which returns buckets whatever it is asked for.
+#[tokio::test]
+async fn quantiles_whose_sketches_are_too_large_come_from_buckets_and_say_so() {
+    let querier = Scripted::new(|job| {
+        if kind(job).sketches {
+            return Err(tonic::Status::out_of_range("the groups need too much"));
+        }
+        let edge = LabelValue { value: Some(label_value::Value::Float(1024.0)) };
+        let labels = vec![Label { name: "__bucket".into(), value: Some(edge) }];
+        let series =
+            PartialSeries { labels, intervals: vec![0], counts: vec![1], ..PartialSeries::default() };
+        Ok(Found::Series(FoundSeries { series: vec![series], truncated: false }))
+    });
+    let fixture = querier.fixture(config()).await;
+    let path = "/api/metrics/query?q=%7B%7D%7Cquantile_over_time(.size,.5)&start=1000&end=1060";
+    let json = fixture.get(path, &[]).await.json();
+    assert_eq!(json["series"][0]["value"], 720.0, "{json}");
+    assert!(json["message"].as_str().unwrap().contains("within a factor of 1.5"), "{json}");
 }
 
 #[tokio::test]

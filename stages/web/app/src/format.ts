@@ -84,4 +84,4 @@ export function lasting(millis: number): string {
 }
 
 /** What the heading of a quantile says on hover. */
-export const ESTIMATED = "Estimated from buckets that end at powers of two";
+export const ESTIMATED = "Within 2 % of the exact value";

@@ -1,4 +1,4 @@
-//! Buckets between powers of two, for quantiles and histograms.
+//! Buckets between powers of two, for histograms and for the quantiles that Tempo gives.
 
 /// A duration of zero counts as one nanosecond, so that buckets cover all spans.
 pub(crate) const TIME_MIN: f64 = 1.0;
@@ -36,8 +36,7 @@ pub(crate) fn upper_edge(code: u32) -> f64 {
 
 /// The quantile of counts by upper edge, ascending. Values within a bucket are assumed to be distributed evenly on a
 /// logarithmic scale. At least one value lies at or below the result.
-#[must_use]
-pub fn quantile(q: f64, buckets: &[(f64, u64)]) -> f64 {
+pub(crate) fn quantile(q: f64, buckets: &[(f64, u64)]) -> f64 {
     let total: u64 = buckets.iter().map(|(_, count)| count).sum();
     if total == 0 {
         return f64::NAN;

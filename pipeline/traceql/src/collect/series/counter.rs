@@ -8,6 +8,7 @@ use super::exemplars::Exemplars;
 use super::interval_table::IntervalTable;
 use super::measure::Measure;
 use super::series_ids::{PairIds, SeriesIds};
+use super::sketch::SketchTable;
 use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values, partial};
 use crate::ast::{Attribute, MetricsFunction};
 use crate::collect::labels::LabelKey;
@@ -23,12 +24,15 @@ pub(crate) struct Counter {
     measured: Option<Attribute>,
     /// Whether `measured` is in nanoseconds.
     is_time: bool,
+    is_quantile: bool,
     by: Vec<Attribute>,
     intervals: Intervals,
     series_ids: SeriesIds,
     /// Numbers the pairs of series and bucket, if there are buckets.
     buckets: Option<PairIds>,
     table: IntervalTable,
+    /// In place of the buckets and the table.
+    sketches: Option<SketchTable>,
     pub(super) exemplars: Exemplars,
     scratch: Scratch,
 }
@@ -65,13 +69,22 @@ impl Counter {
         Self {
             measured: measure.attribute.cloned(),
             is_time: measure.is_time(),
+            is_quantile: matches!(function, MetricsFunction::QuantileOverTime(..)),
             by: by.to_vec(),
             intervals: Intervals::new(&grid),
             series_ids: SeriesIds::new(by.len(), series_max),
             buckets: measure.bucketed.then(|| PairIds::new(series_max.saturating_mul(buckets::BUCKETS_MAX))),
             table: IntervalTable::new(measure.fold, grid.intervals, CELLS_MAX),
+            sketches: None,
             exemplars: Exemplars::new(grid.intervals, exemplars_max),
             scratch: Scratch::default(),
+        }
+    }
+
+    /// Makes it count the values of quantiles in sketches.
+    pub(crate) fn sketch_quantiles(&mut self) {
+        if self.is_quantile {
+            (self.buckets, self.sketches) = (None, Some(SketchTable::default()));
         }
     }
 
@@ -97,14 +110,14 @@ impl Counter {
     }
 
     fn add_chunk(&mut self, columns: &mut BatchColumns<'_>, rows: &[u32]) -> Result<(), EvalError> {
-        let Self { is_time, intervals, series_ids, buckets, table, exemplars, scratch, .. } = self;
+        let Self { is_time, intervals, series_ids, buckets, table, sketches, exemplars, scratch, .. } = self;
         let starts = columns.starts;
         let grid = *intervals;
         scratch.intervals.clear();
         scratch.intervals.extend(rows.iter().map(move |row| grid.of(starts[*row as usize])));
         if let Some(numbers) = &columns.numbers {
             measured_values::fill(numbers, rows, &mut scratch.values);
-            if buckets.is_some() {
+            if buckets.is_some() || sketches.is_some() {
                 let zero = if *is_time { buckets::TIME_MIN } else { 0.0 };
                 for value in scratch.values.iter_mut().filter(|value| **value <= 0.0) {
                     *value = if *value < 0.0 { f64::NAN } else { zero };
@@ -120,7 +133,9 @@ impl Counter {
                 *slot = buckets::code(*value).map_or(DROPPED, |bucket| pairs.number(*slot, bucket));
             }
         }
-        if table.has_values() {
+        if let Some(sketches) = sketches {
+            sketches.count(slots, intervals, values);
+        } else if table.has_values() {
             table.fold(slots, intervals, values);
         } else {
             table.count(slots, intervals);
@@ -140,16 +155,21 @@ impl Counter {
     /// Estimated bytes of memory; `usize::MAX` if something was left out for lack of memory.
     pub(crate) fn bytes(&self) -> usize {
         let pairs = self.buckets.as_ref().map_or(0, PairIds::bytes);
-        self.table.bytes().saturating_add(pairs + self.series_ids.bytes())
+        self.sketches
+            .as_ref()
+            .map_or(self.table.bytes(), SketchTable::bytes)
+            .saturating_add(pairs + self.series_ids.bytes())
     }
 
     /// Adds the partial series.
     pub(crate) fn finish(self, pipeline: u32, found: &mut FoundSeries) {
-        found.truncated |= self.table.full;
+        found.truncated |= self.sketches.as_ref().map_or(self.table.full, |sketches| sketches.full);
         let mut exemplars: Vec<_> = self.exemplars.iter().collect();
         exemplars.sort_by_key(|kept| kept.slot);
-        for slot in 0..self.table.slots() {
-            let Some(mut series) = partial(pipeline, Vec::new(), &self.table, slot) else { continue };
+        let counted = (0..self.table.slots())
+            .filter_map(|slot| Some((slot, partial(pipeline, Vec::new(), &self.table, slot)?)));
+        for (slot, mut series) in counted.chain(self.sketches.into_iter().flat_map(SketchTable::finish)) {
+            series.pipeline = pipeline;
             let (tuple, bucket) = match &self.buckets {
                 Some(pairs) => {
                     let (tuple, bucket) = pairs.halves(slot);

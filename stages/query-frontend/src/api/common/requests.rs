@@ -150,6 +150,7 @@ impl SeriesRequest {
             exemplars_max: self.exemplars_max(&query),
             // Which series are in the answer is known only after all jobs, so jobs return more.
             series_max: u32::try_from(config.series_max.saturating_mul(2)).unwrap_or(u32::MAX),
+            sketches: !query.wants_tempo_quantiles(),
         };
         let range = UnixNanos(grid.start)..UnixNanos(grid.timestamp(grid.intervals.saturating_sub(1)));
         let series_max = match self.series_max as usize {

@@ -72,7 +72,7 @@ impl Monitor {
         let function = match measure {
             Measure::Calls => format!("count_over_time() by({by})"),
             Measure::Errors => format!("count_over_time() by({by}, status)"),
-            Measure::Latency(_) => format!("histogram_over_time(duration) by({by})"),
+            Measure::Latency(_) => format!("quantile_over_time(duration, 0.5) by({by})"),
         };
         let mut encoded = Encoded::new(&caller.api.memory, caller.api.config.answer_bytes_max);
         let scanner = caller.scanner(range);
@@ -103,7 +103,7 @@ impl Monitor {
     }
 }
 
-/// The tallies of each series, by its labels; each keeps its other labels. Buckets ascend.
+/// The tallies of each series, by its labels; each keeps its other labels.
 fn grouped(tallies: impl Iterator<Item = Tally>, by_operation: bool) -> Vec<(Vec<String>, Vec<Tally>)> {
     let mut series: BTreeMap<Vec<String>, Vec<Tally>> = BTreeMap::new();
     for mut tally in tallies {
@@ -111,7 +111,6 @@ fn grouped(tallies: impl Iterator<Item = Tally>, by_operation: bool) -> Vec<(Vec
         let labels = tally.labels.drain(..own).map(|label| label.plain().into_owned()).collect();
         series.entry(labels).or_default().push(tally);
     }
-    series.values_mut().for_each(|tallies| tallies.sort_by(|a, b| a.bucket.total_cmp(&b.bucket)));
     series.into_iter().collect()
 }
 
@@ -159,31 +158,40 @@ impl Points {
     /// Time and value of each point of a series. Without spans there is no share and no quantile, and so no point:
     /// Jaeger UI would count NaN as 0 in its averages.
     fn values(self, measure: Measure, tallies: &[Tally]) -> Vec<(u64, f64)> {
-        let mut counts: Vec<(f64, u64)> = tallies.iter().map(|tally| (tally.bucket, 0)).collect();
+        // Of each tally, the spans in the window by their rounded duration; by 0 if they are only counted.
+        let mut counts = vec![BTreeMap::<u64, u64>::new(); tallies.len()];
         // Of each tally, the steps that are in the window.
         let mut inside = vec![0..0; tallies.len()];
         let mut values = Vec::new();
         for last in self.window - 1..self.grid.intervals {
             let first = last + 1 - self.window;
-            for ((tally, inside), (_, count)) in tallies.iter().zip(&mut inside).zip(&mut counts) {
-                while let Some((_, spans, _)) = tally.steps.get(inside.end).filter(|step| step.0 <= last) {
-                    (*count, inside.end) = (*count + spans, inside.end + 1);
+            for ((tally, inside), counts) in tallies.iter().zip(&mut inside).zip(&mut counts) {
+                while let Some((_, spans, value)) = tally.steps.get(inside.end).filter(|step| step.0 <= last)
+                {
+                    *counts.entry(value.unwrap_or_default() as u64).or_default() += spans;
+                    inside.end += 1;
                 }
-                while let Some((_, spans, _)) = tally.steps.get(inside.start).filter(|step| step.0 < first) {
-                    (*count, inside.start) = (*count - spans, inside.start + 1);
+                while let Some((_, spans, value)) =
+                    tally.steps.get(inside.start).filter(|step| step.0 < first)
+                {
+                    *counts.entry(value.unwrap_or_default() as u64).or_default() -= spans;
+                    inside.start += 1;
                 }
             }
             let time = self.grid.timestamp(last).min(self.end);
             let seconds = (time - (self.grid.start + u64::from(first) * self.grid.step)) as f64 / 1e9;
-            let all = counts.iter().map(|(_, count)| count).sum::<u64>() as f64;
+            let all = counts.iter().flat_map(BTreeMap::values).sum::<u64>() as f64;
             let value = match measure {
                 Measure::Calls => all / seconds,
                 Measure::Errors => {
                     let has_failed = |tally: &Tally| tally.labels == [Literal::Status(Status::Error)];
                     let failed = tallies.iter().zip(&counts).filter(|(tally, _)| has_failed(tally));
-                    failed.map(|(_, (_, count))| count).sum::<u64>() as f64 / all
+                    failed.flat_map(|(_, counts)| counts.values()).sum::<u64>() as f64 / all
                 }
-                Measure::Latency(q) => quantile(q, &counts) / 1e6,
+                // Latencies have no other labels, so a series is one tally.
+                Measure::Latency(q) => {
+                    quantile(q, counts.iter().flatten().map(|(nanos, spans)| (*nanos as f64, *spans))) / 1e6
+                }
             };
             values.extend((!value.is_nan()).then_some((time, value)));
         }

@@ -12,7 +12,7 @@ async fn services_their_operations_and_their_map() {
     let agent = Agent::of(order()).await;
     assert_eq!(
         agent.call("services", json!({"start": "now-15m"})).await,
-        "2 services from 2026-05-28T20:11:40Z to 2026-05-28T20:26:40Z; p50 and p95 are estimates, within a factor of two.
+        "2 services from 2026-05-28T20:11:40Z to 2026-05-28T20:26:40Z; p50 and p95 are within 2 %.
 «payment»: 1 request, 1 failed (100.0%), p50 700ms, p95 700ms
 «shop»: 1 request, 1 failed (100.0%), p50 1s, p95 1s
 --

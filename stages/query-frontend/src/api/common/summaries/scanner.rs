@@ -28,7 +28,7 @@ use crate::api::common::params::Params;
 use crate::api::common::requests::{Asked, SeriesRequest};
 use crate::api::common::visible::Visible;
 use crate::compute::compute_over;
-use crate::query::{Reports, SeriesResult, Window};
+use crate::query::{ROUGH, Reports, SeriesResult, Window};
 use crate::view::damage::{self, Damaged};
 
 /// One interval for all times. The range of the search still chooses the spans, and the cached result of a block serves
@@ -52,6 +52,7 @@ struct Notes {
     costs: Option<JobCosts>,
     damaged: Vec<Arc<Damaged>>,
     truncated: bool,
+    rough: bool,
     /// Of their results.
     memory: Vec<Arc<Permit>>,
 }
@@ -131,13 +132,15 @@ impl Scanner {
         scan: Scan,
         finish: impl FnOnce(&SeriesMerger) -> T + Send + 'static,
     ) -> Result<T, QueryError> {
-        let found = self.merged(scan, |merger| (finish(merger), merger.is_truncated())).await?;
+        let found =
+            self.merged(scan, |merger| (finish(merger), merger.is_truncated(), merger.is_rough())).await?;
         let mut notes = self.notes.lock();
         // Scans meet the same files.
         let known: HashSet<_> = notes.damaged.iter().map(ToString::to_string).collect();
         notes.damaged.extend(found.damaged.iter().filter(|it| !known.contains(&it.to_string())).cloned());
-        let ((result, truncated), memory) = found.into_parts();
+        let ((result, truncated, rough), memory) = found.into_parts();
         notes.truncated |= truncated;
+        notes.rough |= rough;
         notes.memory.extend(memory);
         Ok(result)
     }
@@ -191,9 +194,10 @@ impl Scanner {
         summary: impl Future<Output = Result<T, QueryError>>,
     ) -> Result<Summarized<T>, QueryError> {
         let summary = self.api.queries.limited(&self.tenants, text, Box::pin(summary)).await?;
-        let Notes { costs, damaged, truncated, memory } = std::mem::take(&mut *self.notes.lock());
+        let Notes { costs, damaged, truncated, rough, memory } = std::mem::take(&mut *self.notes.lock());
         let limit = truncated.then(|| "there are too many values to count all; some are missing".to_owned());
-        let message = limit.into_iter().chain(damage::message(&damaged)).reduce(|a, b| format!("{a}; {b}"));
+        let reasons = limit.into_iter().chain(rough.then(|| ROUGH.to_owned()));
+        let message = reasons.chain(damage::message(&damaged)).reduce(|a, b| format!("{a}; {b}"));
         Ok(Summarized { summary, message, costs, damaged, _memory: memory })
     }
 

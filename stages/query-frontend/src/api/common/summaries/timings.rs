@@ -13,7 +13,7 @@ use super::scanner::{Scan, VisibleSelection};
 /// The pipelines that time some spans.
 #[derive(Clone, Copy)]
 pub(crate) struct Timer {
-    histogram: usize,
+    sketch: usize,
     shortest: usize,
     longest: usize,
 }
@@ -23,8 +23,8 @@ pub(crate) struct Timer {
 pub(crate) struct Timings {
     spans: u64,
     errors: u64,
-    /// Spans by the upper edge of their bucket.
-    buckets: BTreeMap<u64, u64>,
+    /// Spans by their rounded duration.
+    sketch: BTreeMap<u64, u64>,
     shortest: Option<u64>,
     longest: u64,
 }
@@ -45,7 +45,7 @@ impl Timer {
             |by: &[&str]| if by.is_empty() { String::new() } else { format!(" by({})", by.join(", ")) };
         let (with_status, by) = (group(&[by, &["status"]].concat()), group(by));
         Self {
-            histogram: scan.add(spans, &format!("histogram_over_time(duration){by}")),
+            sketch: scan.add(spans, &format!("quantile_over_time(duration, 0.5){by}")),
             shortest: scan.add(spans, &format!("min_over_time(duration){with_status}")),
             longest: scan.add(spans, &format!("max_over_time(duration){by}")),
         }
@@ -68,8 +68,8 @@ impl Timer {
         mut group_of: impl FnMut(&[Literal]) -> Option<K>,
     ) -> BTreeMap<K, BTreeMap<u32, Timings>> {
         let mut groups: BTreeMap<K, BTreeMap<u32, Timings>> = BTreeMap::new();
-        for pipeline in [self.histogram, self.shortest, self.longest] {
-            for Tally { mut labels, bucket, steps } in merger.tallies(pipeline) {
+        for pipeline in [self.sketch, self.shortest, self.longest] {
+            for Tally { mut labels, steps, .. } in merger.tallies(pipeline) {
                 let failed =
                     pipeline == self.shortest && labels.pop() == Some(Literal::Status(Status::Error));
                 let Some(group) = group_of(&labels) else { continue };
@@ -77,8 +77,8 @@ impl Timer {
                 for (interval, spans, value) in steps {
                     let (timings, duration) =
                         (intervals.entry(interval).or_default(), value.map(|it| it as u64));
-                    if pipeline == self.histogram {
-                        *timings.buckets.entry(bucket as u64).or_default() += spans;
+                    if pipeline == self.sketch {
+                        *timings.sketch.entry(duration.unwrap_or_default()).or_default() += spans;
                     } else if pipeline == self.shortest {
                         let errors = if failed { spans } else { 0 };
                         timings.add(&Timings { spans, errors, shortest: duration, ..Timings::default() });
@@ -100,15 +100,15 @@ impl Timings {
     pub(crate) fn add(&mut self, other: &Self) {
         self.spans += other.spans;
         self.errors += other.errors;
-        other.buckets.iter().for_each(|(edge, spans)| *self.buckets.entry(*edge).or_default() += spans);
+        other.sketch.iter().for_each(|(duration, spans)| *self.sketch.entry(*duration).or_default() += spans);
         self.shortest = self.shortest.into_iter().chain(other.shortest).min();
         self.longest = self.longest.max(other.longest);
     }
 
     pub(crate) fn numbers(&self) -> Numbers {
-        let buckets: Vec<_> = self.buckets.iter().map(|(edge, count)| (*edge as f64, *count)).collect();
+        let sketch = self.sketch.iter().map(|(duration, count)| (*duration as f64, *count));
         let shortest = self.shortest.unwrap_or_default();
-        let of = |q: f64| (quantile(q, &buckets).round() as u64).min(self.longest).max(shortest);
+        let of = |q: f64| (quantile(q, sketch.clone()).round() as u64).min(self.longest).max(shortest);
         Numbers { requests: self.spans, errors: self.errors, p50: of(0.5), p95: of(0.95) }
     }
 }

@@ -21,7 +21,7 @@ use crate::api::mcp::tool::Tool;
 const SERVICE: Parameter = Parameter::text("service", "List the operations of this service");
 const AROUND: Parameter = Parameter::text("service", "Only calls from and to this service");
 const OFFSET: Parameter = Parameter::position("offset", "Skip this many rows");
-const ESTIMATES: &str = "p50 and p95 are estimates, within a factor of two";
+const ESTIMATES: &str = "p50 and p95 are within 2 %";
 
 pub(super) const SERVICES: Tool = Tool {
     name: "services",
