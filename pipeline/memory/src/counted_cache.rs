@@ -5,10 +5,13 @@ use std::fmt;
 use std::hash::Hash;
 use std::sync::Arc;
 
+use ahash::RandomState;
 use futures::FutureExt;
-use moka::future::Cache;
 
 use crate::{CacheAccount, Governor, Registration};
+
+/// A lookup by id hashes hundreds of keys, several times each: the standard hasher took a tenth of its time.
+type Cache<K, V> = moka::future::Cache<K, V, RandomState>;
 
 /// Upper bound of the steps in which the cache evicts its entries.
 const STEPS_MAX: usize = 10_000;
@@ -38,11 +41,11 @@ where
     pub fn new(memory: &Arc<Governor>, bytes_max: u64, weigh: fn(&K, &V) -> usize) -> Self {
         let account = memory.cache_account();
         let evicted = account.clone();
-        let cache: Cache<K, V> = Cache::builder()
+        let cache: Cache<K, V> = moka::future::Cache::builder()
             .max_capacity(bytes_max)
             .weigher(move |key, value| u32::try_from(weigh(key, value)).unwrap_or(u32::MAX))
             .eviction_listener(move |key, value, _| evicted.remove(weigh(&key, &value)))
-            .build();
+            .build_with_hasher(RandomState::new());
         let (own, held) = (cache.clone(), account.clone());
         let registration = memory.register_cache(&account, move || evict_all(&own, &held));
         Self { cache, weigh, account, _registration: registration }

@@ -114,34 +114,39 @@ impl LeafRows {
         let (defs, rest) = prefixed(rest)?;
         let (reps, defs) = (levels.get(reps, self.max_rep, count)?, levels.get(defs, self.max_def, count)?);
         let mut values = PageValues::new(encoding, rest)?;
-        let element = LEVELS * i32::from(self.max_rep);
+        let (max_def, element) = (self.max_def, u8::try_from(LEVELS * i32::from(self.max_rep)).ok()?);
         let mut starts = RowStarts { reps: &reps, rows: rows.bits.len(), row: 0, at: 0 };
         let mut at = 0;
         for range in &rows.ranges {
             let (start, end) = (starts.of(range.start)?, starts.of(range.end)?);
-            let count = |defs: &[u8]| defs.iter().map(|def| usize::from(*def == self.max_def)).sum();
             let selected = &defs[start..end];
-            let values_there = count(selected);
-            values.skip(count(&defs[at..start]))?;
+            let values_there = count_of(selected, |def| def == max_def);
+            values.skip(count_of(&defs[at..start], |def| def == max_def))?;
             values.take(values_there, &mut self.decoded)?;
             self.reps.extend_from_slice(&reps[start..end]);
             self.defs.extend_from_slice(selected);
-            let mut elements = self.valid.len();
-            if i32::from(self.max_def) == element {
-                self.valid.resize(elements + values_there, true);
-            } else {
+            let (before, elements) = (self.valid.len(), count_of(selected, |def| def >= element));
+            // One more, which rows without a list write to.
+            self.valid.resize(before + elements + 1, values_there > 0);
+            if (1..elements).contains(&values_there) {
                 // Without branches: rows with and without a list alternate unpredictably.
-                self.valid.resize(elements + selected.len(), false);
+                let (valid, mut next) = (&mut self.valid[before..], 0);
                 for def in selected {
-                    self.valid[elements] = *def == self.max_def;
-                    elements += usize::from(i32::from(*def) >= element);
+                    valid[next] = *def == max_def;
+                    next += usize::from(*def >= element);
                 }
-                self.valid.truncate(elements);
             }
+            self.valid.pop();
             at = end;
         }
         Some(())
     }
+}
+
+/// How many levels meet a test. Sums in bytes take an eighth of the vector instructions of sums in words.
+fn count_of(levels: &[u8], test: impl Fn(u8) -> bool) -> usize {
+    let of_chunk = |chunk: &[u8]| chunk.iter().fold(0_u8, |sum, level| sum.wrapping_add(test(*level).into()));
+    levels.chunks(2 * STEP).map(|chunk| usize::from(of_chunk(chunk))).sum()
 }
 
 /// Finds where rows start among the levels of a page: at each repetition level of 0.
@@ -168,7 +173,7 @@ impl RowStarts<'_> {
         while left > STEP
             && let Some(reps) = self.reps.get(next..next + STEP)
         {
-            left -= reps.iter().map(|rep| usize::from(*rep == 0)).sum::<usize>();
+            left -= count_of(reps, |rep| rep == 0);
             next += STEP;
         }
         for _ in 0..left {

@@ -212,8 +212,8 @@ fn unpack<N: DecodedNumber>(bytes: &[u8], width: usize, indices: Range<usize>, o
     match width {
         0 => out.resize(out.len() + rest - aligned, N::of(0)),
         1..=8 => groups.for_each(|first| {
-            let word = word(bytes, first * width / 8);
-            out.extend_from_slice(&from_fn::<N, GROUP, _>(|index| number(word, index * width, width)));
+            let numbers = spread(word(bytes, first * width / 8), width);
+            out.extend_from_slice(&numbers.map(|number| N::of(number.into())));
         }),
         9..=16 => groups.for_each(|first| {
             let (byte, half) = (first * width / 8, GROUP / 2 * width);
@@ -225,6 +225,16 @@ fn unpack<N: DecodedNumber>(bytes: &[u8], width: usize, indices: Range<usize>, o
         _ => out.extend((aligned..rest).map(single)),
     }
     out.extend((rest..indices.end).map(single));
+}
+
+/// The first eight numbers of a word, of up to eight bits each. They are moved apart in halves, then in quarters and
+/// eighths.
+const fn spread(word: u64, width: usize) -> [u8; GROUP] {
+    let (four, two, one) = ((1 << (4 * width)) - 1, (1 << (2 * width)) - 1, (1 << width) - 1);
+    let (two, one) = (two * 0x1_0000_0001, one * 0x1_0001_0001_0001);
+    let halves = word & four | (word >> (4 * width) & four) << 32;
+    let quarters = halves & two | (halves >> (2 * width) & two) << 16;
+    (quarters & one | (quarters >> width & one) << 8).to_le_bytes()
 }
 
 /// The packed number at an index.
