@@ -42,6 +42,11 @@ fn common(config: &KafkaConfig) -> ClientConfig {
             .set("sasl.username", &config.sasl_username)
             .set("sasl.password", config.sasl_password.reveal());
     }
+    // The OpenSSL in a released binary does not know where this system keeps its authorities. librdkafka can look
+    // for them, but would then ignore the variables by which people name others.
+    if ["SSL_CERT_FILE", "SSL_CERT_DIR"].iter().all(|name| std::env::var_os(name).is_none()) {
+        client.set("ssl.ca.location", "probe");
+    }
     let files = [
         ("ssl.ca.location", &config.ssl_ca_location),
         ("ssl.certificate.location", &config.ssl_certificate_location),
