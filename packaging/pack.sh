@@ -38,7 +38,7 @@ manual() {
     put "$page" "${vivace[@]}" man ${2:+"$2"}
     commands="$(sed -n 's/\\//g; /help(1)$/d; s/^vivace-\([a-z-]*\)(1)$/\1/p' "$page")"
     for command in $commands; do
-        [ -n "${2:-}" ] || manual "$1" "$command"
+        manual "$1" "$command"
     done
 }
 

@@ -16,9 +16,10 @@ PLACES = {
     "Red Hat": "/etc/pki/tls/certs/ca-bundle.crt",
     "SUSE": "/etc/ssl/ca-bundle.pem",
 }
-# Settings and arguments by which each of the TLS libraries in the binary connects to an address.
+# Settings and arguments by which the binary connects to an address. Each client looks for authorities by itself.
 CLIENTS = {
     "HTTP": "vivace tags --endpoint=https://{address}",
+    "Kafka": "VIVACE_KAFKA_BROKERS={address} VIVACE_KAFKA_SECURITY_PROTOCOL=ssl vivace topics ensure",
 }
 
 
