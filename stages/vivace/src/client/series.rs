@@ -74,7 +74,27 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     }
     let grid = Grid::range(range.start.0, range.end.0, step);
     let view = View { unit: Unit::of(query), grid, now: *now, limit: *limit };
-    Ok(charts(&response, view, terminal) + &notes(&response))
+    Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes(&response))
+}
+
+/// The line that says how exact quantiles are; empty if there are none, or the response says it itself.
+fn exactness(query: &Query, response: &Value, terminal: Terminal) -> String {
+    let mut out = String::new();
+    let is_drawn = !list(response, "series").is_empty() && partial(response, terminal).is_empty();
+    if is_drawn && matches!(&query.body, Body::Metrics(series) if has_quantiles(series)) {
+        let within = if query.wants_tempo_quantiles() { "a factor of two" } else { "2 %" };
+        Line::default().add(Style::Dim, &format!("quantiles are within {within}")).end(terminal, &mut out);
+    }
+    out
+}
+
+fn has_quantiles(series: &MetricsExpr) -> bool {
+    match series {
+        MetricsExpr::Pipeline { function, .. } => matches!(function, MetricsFunction::QuantileOverTime(..)),
+        MetricsExpr::Stage { input, .. } => has_quantiles(input),
+        MetricsExpr::Number(_) => false,
+        MetricsExpr::Binary { left, right, .. } => has_quantiles(left) || has_quantiles(right),
+    }
 }
 
 /// The spans that `compare()` selects, if the query is one.
