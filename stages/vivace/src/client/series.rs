@@ -216,6 +216,20 @@ mod tests {
     }
 
     #[test]
+    fn quantiles_say_how_exact_they_are() {
+        let response = json!({"series": [one("a", &[(100, 1.0)])]});
+        let of =
+            |query: &str| exactness(&vivace_traceql::parse(query).unwrap(), &response, Terminal::default());
+        let quantile = "{ } | quantile_over_time(duration, .9) | topk(1)";
+        assert_eq!(of(quantile), "quantiles are within 2 %\n");
+        assert_eq!(
+            of(&format!(r#"{quantile} with(buckets="tempo")"#)),
+            "quantiles are within a factor of two\n"
+        );
+        assert_eq!(of("{ } | rate()"), "");
+    }
+
+    #[test]
     fn series_have_their_labels_and_no_values_where_there_are_none() {
         let series = json!({
             "labels": [{"key": "name", "value": {"stringValue": "x"}}],
