@@ -40,6 +40,8 @@ impl Sender {
             Some(_) => endpoint,
         };
         let endpoint = endpoint.timeout(*timeout).connect_timeout(*timeout);
+        // Without pings, a connection to a lost node would stay in use for a quarter of an hour.
+        let endpoint = endpoint.http2_keep_alive_interval(*timeout).keep_alive_timeout(*timeout);
         let tenant = tenant.as_deref().map(str::parse).transpose().map_err(|_| ApiError::Tenant)?;
         let token = Some(&config.otlp_token).filter(|token| !token.is_empty());
         let authorization = token.map(|token| format!("Bearer {}", token.reveal()).parse());

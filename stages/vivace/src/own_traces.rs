@@ -94,6 +94,8 @@ impl OwnTracesConfig {
 /// Vivace.
 fn connect(endpoint: &str, certificates: &Certificates) -> Result<Channel> {
     let mut endpoint = Endpoint::from_shared(endpoint.to_owned())?.connect_timeout(CONNECT_WAIT);
+    // Pings end a connection to a lost node.
+    endpoint = endpoint.http2_keep_alive_interval(CONNECT_WAIT);
     if endpoint.uri().scheme_str() == Some("https") {
         let tls = certificates.for_grpc()?.with_enabled_roots();
         endpoint = endpoint.tls_config(tls).context("VIVACE_TLS_* files cannot be used for own traces")?;

@@ -15,7 +15,7 @@ use crate::running::Running;
 /// The range of all queries.
 const SECONDS: f64 = 3600.0;
 /// As the page states it.
-const QUANTILE_ERROR: f64 = 1.0;
+const QUANTILE_ERROR: f64 = 0.02;
 
 /// Matching spans by trace id, or values by the labels of their series.
 type Answer = BTreeMap<String, f64>;
