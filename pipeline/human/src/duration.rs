@@ -18,11 +18,13 @@ const UNITS: [(&str, f64); 11] = [
 ];
 /// Longer durations do not fit into 64 bits of nanoseconds.
 const NANOS_MAX: f64 = 1e19;
+/// humantime can panic at 2^64 seconds. So many digits stay below that, even if they count years.
+const DIGITS_MAX: usize = 11;
 
 /// Numbers with units, one after the other. Only 0 needs no unit. `M` is a month; other units may have either case.
 #[must_use]
 pub fn read_duration(text: &str) -> Option<Duration> {
-    let read = |text: &str| with_short_units(text).or_else(|| humantime::parse_duration(text).ok());
+    let read = |text: &str| with_short_units(text).or_else(|| with_words(text));
     let text = text.trim();
     // `1H30M` might mean minutes or months.
     let may_be_month = text.split(|char: char| !char.is_alphabetic()).any(|unit| unit == "M");
@@ -35,6 +37,13 @@ pub fn read_duration(text: &str) -> Option<Duration> {
 pub fn read_seconds_or_duration(text: &str) -> Option<Duration> {
     let seconds = text.trim().parse::<f64>().ok().filter(|seconds| (0.0..NANOS_MAX / 1e9).contains(seconds));
     seconds.map(|seconds| Duration::from_secs_f64(seconds.abs())).or_else(|| read_duration(text))
+}
+
+fn with_words(text: &str) -> Option<Duration> {
+    if text.bytes().filter(u8::is_ascii_digit).count() > DIGITS_MAX {
+        return None;
+    }
+    humantime::parse_duration(text).ok()
 }
 
 fn with_short_units(mut rest: &str) -> Option<Duration> {
@@ -76,7 +85,9 @@ mod tests {
         ] {
             assert_eq!(read_duration(text), Some(Duration::from_nanos(nanoseconds)), "{text}");
         }
-        for wrong in ["", "1", "s", "1x", "-1s", "1..s", "9999999y", "1H30M"] {
+        for wrong in
+            ["", "1", "s", "1x", "-1s", "1..s", "9999999y", "1H30M", "18446744073709551615s1000000000ns"]
+        {
             assert_eq!(read_duration(wrong), None, "{wrong}");
         }
     }
