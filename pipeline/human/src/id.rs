@@ -47,7 +47,7 @@ fn pattern(text: &str) -> Regex {
 pub struct PastedTrace {
     /// 1 to 32, in lower case.
     digits: String,
-    /// Nothing in the text says that they are a trace id.
+    /// Nothing in the text says that they are a trace id, or it has another id beside them.
     is_guess: bool,
 }
 
@@ -94,10 +94,12 @@ impl PastedTrace {
         for (patterns, is_guess) in [(sure, false), (anywhere, true)] {
             let mut all = patterns.iter().flat_map(|pattern| pattern.captures_iter(&text)).map(joined);
             let Some(digits): Option<String> = all.next() else { continue };
-            return match all.find(|other| other.trim_start_matches('0') != digits.trim_start_matches('0')) {
-                Some(other) => Err(PastedError::Several(digits, other)),
-                None => Ok(Self { digits, is_guess }),
-            };
+            let differs = |other: &str| other.trim_start_matches('0') != digits.trim_start_matches('0');
+            if let Some(other) = all.find(|other| differs(other)) {
+                return Err(PastedError::Several(digits, other));
+            }
+            let is_guess = is_guess || anywhere[0].find_iter(&text).any(|other| differs(other.as_str()));
+            return Ok(Self { digits, is_guess });
         }
         Err(PastedError::None)
     }
@@ -108,7 +110,7 @@ impl PastedTrace {
         self.digits.parse().expect("there are 1 to 32 hexadecimal digits")
     }
 
-    /// Whether the text surely means this id: it calls it a trace, and has all digits of 128 or 64 bits.
+    /// Whether the text surely means this id: it calls it a trace, has all digits of 128 or 64 bits, and no other id.
     #[must_use]
     pub fn is_certain(&self) -> bool {
         !self.is_guess && [DIGITS, DIGITS / 2].contains(&self.digits.len())
@@ -211,6 +213,9 @@ mod tests {
         assert!(texts("spans").iter().all(|text| is_certain(text)));
         assert!(!texts("guesses").iter().any(|text| is_certain(text)));
         assert!(!is_certain("0bf92f35…") && !is_certain("trace_id=17"));
+        let other = "5b8efff798038103d269b633813fc60c";
+        assert!(!is_certain(&format!("trace_id={ID},{other}")));
+        assert!(!is_certain(&format!("[shop,{ID}] GET /api/traces/{other}")));
     }
 
     #[test]
