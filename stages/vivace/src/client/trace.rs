@@ -75,8 +75,9 @@ fn server_of(input: &str) -> Option<String> {
     let (before, id) = address.split(['?', '#']).next()?.trim_end_matches('/').rsplit_once('/')?;
     let server = before.strip_suffix("/trace").or_else(|| Some(before.rsplit_once("/api/")?.0))?;
     let is_address = !server.is_empty() && !server.contains(char::is_whitespace);
-    (is_address && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
-        .then(|| server.trim_end_matches("/jaeger").to_owned())
+    // In `http://jaeger` it is the host.
+    let server = server.strip_suffix("/jaeger").filter(|rest| !rest.ends_with('/')).unwrap_or(server);
+    (is_address && id.bytes().all(|byte| byte.is_ascii_hexdigit())).then(|| server.to_owned())
 }
 
 /// The id itself if such a trace exists, as leading zeros may be missing; otherwise the only trace with this prefix.
@@ -120,6 +121,7 @@ mod tests {
                 format!("/trace/{ID}?span=00f067aa0ba902b7&from=/api/x#top"),
             ),
             ("localhost:3200", format!("/jaeger/trace/{ID}")),
+            ("http://jaeger", format!("/api/traces/{ID}")),
         ] {
             assert_eq!(server_of(&format!("{server}{rest}")).as_deref(), Some(server));
         }
