@@ -132,7 +132,7 @@ impl Scanner {
 
     fn is_complete(&self) -> bool {
         let notes = self.notes.lock();
-        notes.damaged.is_empty() && !notes.truncated
+        notes.damaged.is_empty() && !notes.truncated && !notes.rough
     }
 }
 
