@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 use tonic::Status;
 use tracing::debug;
+use vivace_model::UnixNanos;
 use vivace_traceql::{Grid, SeriesMerger};
 
 use super::{Scan, Scanner, VisibleSelection};
@@ -96,9 +97,12 @@ impl Scanner {
         };
         let tenants: Vec<_> = self.tenants.iter().map(|tenant| tenant.as_str()).collect();
         let name = format!("{}\n{}\n", tenants.join("|"), scan.query());
+        let history = self.api.queries.searcher.history.as_deref();
         let key = |(period, around): (u64, &[u64])| {
             let numbers = around.iter().chain([&period]).flat_map(|number| number.to_le_bytes());
-            (period, name.bytes().chain(numbers).collect())
+            // A request may turn history off.
+            let is_earlier = history.is_some_and(|it| it.covers(&self.tenants, UnixNanos(period * PERIOD)));
+            (period, name.bytes().chain(numbers).chain(is_earlier.then_some(1)).collect())
         };
         (first..end).zip(spans.windows((BEFORE + 1 + AFTER) as usize)).map(key).collect()
     }
