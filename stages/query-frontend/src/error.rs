@@ -173,7 +173,9 @@ impl QueryError {
     /// The HTTP status and the text for the client. Also logs the error.
     pub(crate) fn refusal(&self) -> (StatusCode, String) {
         let (status, text) = (self.status(), self.text());
-        REFUSED.note(status.as_u16(), &text);
+        // Advice may have values of spans, which are not for those who read the log.
+        let logged = if let Self::Unparsed { problem, .. } = self { problem } else { &text };
+        REFUSED.note(status.as_u16(), logged);
         (status, text)
     }
 
