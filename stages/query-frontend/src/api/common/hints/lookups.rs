@@ -96,10 +96,11 @@ impl<'a> Lookups<'a> {
         let (api, tenants, visible) = (self.api, self.asked.tenants.to_vec(), self.asked.visible.clone());
         let (tag, range) = (attribute.to_string(), self.sample.clone());
         let request = TagValuesRequest { tag, filter: String::new(), range, limit: TAGS_MAX, visible };
-        let found = self.bounded(api.tag_values(tenants, &request, Reports::none())).await?.tags;
+        let found = self.bounded(api.tag_values(tenants, &request, Reports::none())).await?;
+        let (is_whole, found) = (found.damaged.is_empty(), found.tags);
         let count = found.values.len();
         let all: Vec<_> = found.values.into_iter().filter_map(|value| literal(value.value?)).collect();
-        Some(Values { complete: !found.truncated && all.len() == count, all })
+        Some(Values { complete: is_whole && !found.truncated && all.len() == count, all })
     }
 
     fn bounded<T>(
