@@ -171,7 +171,9 @@ impl History {
             Gap::new(Cause::Unanswered, reason)
         };
         if began.elapsed() >= time {
-            return Err(late());
+            let reason = "the query has left no time to ask Tempo; choose a shorter time range \
+                          (VIVACE_QUERY_FRONTEND_HISTORY_TIMEOUT)";
+            return Err(Gap::new(Cause::Unanswered, reason));
         }
         let silent = |_| Gap::new(Cause::Unanswered, "Tempo has not answered the last queries");
         let is_silent = self.unanswered.load(Ordering::Relaxed) >= UNANSWERED_MAX;
