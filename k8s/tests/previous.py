@@ -24,9 +24,14 @@ def _read(name: str) -> bytes:
         return archive.extractfile(f"vivace/{name}").read()
 
 
+def values_in(name: str) -> Values:
+    """A file of that chart, such as `ci/minimal.yaml`."""
+    return yaml.safe_load(_read(name))
+
+
 def known_part(values: Values) -> Values:
     """The values without the keys that came later."""
-    sections = yaml.safe_load(_read("values.yaml"))
+    sections = values_in("values.yaml")
     known = copy.deepcopy({key: value for key, value in values.items() if key in sections and value is not None})
     for error in list(jsonschema.Draft7Validator(json.loads(_read("values.schema.json"))).iter_errors(known)):
         if error.validator == "additionalProperties":

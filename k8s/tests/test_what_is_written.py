@@ -1,17 +1,15 @@
 """What the values say holds: resources as a whole, empty sections as defaults, and nothing without an effect."""
 
 import json
-import subprocess
 from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
-from chart import CHART, HELMS, ROOT, container, example, helm, minimal, pods, refusal, render
+import previous
+from chart import CHART, HELMS, container, example, helm, minimal, pods, refusal, render
 from trees import DEFAULTS, Values, having, notes, walk
 
-RELEASE = "7d3ece8"
 COMPONENTS = [
     "distributor",
     "ingester",
@@ -217,21 +215,14 @@ def test_every_value_changes_something_or_is_refused() -> None:
     assert [key for key in keys if outcome(having(values, {key: another(key, leaves[key])})) == usual] == []
 
 
-def released(path: str) -> Values:
-    shown = subprocess.run(
-        ["git", "show", f"{RELEASE}:k8s/charts/vivace/{path}"], cwd=ROOT, capture_output=True, check=True
-    )
-    return yaml.safe_load(shown.stdout)
-
-
 @pytest.mark.parametrize("name", ["minimal", "production", "operators", "ipv6"])
 def test_values_of_the_previous_release_work(name: str) -> None:
-    assert ("Deployment", "ingester") in render(released(f"ci/{name}.yaml"))
+    assert ("Deployment", "ingester") in render(previous.values_in(f"ci/{name}.yaml"))
 
 
 def test_so_does_a_copy_of_all_its_values() -> None:
     given = {key: value for key, value in walk(example("minimal")) if "." in key}
-    assert render(having(released("values.yaml"), given)) == render(minimal())
+    assert render(having(previous.values_in("values.yaml"), given)) == render(minimal())
 
 
 def test_partitions_are_added_by_whoever_creates_topics() -> None:
