@@ -32,7 +32,7 @@ run_lane() {
 build_and_install() {
     local built=0 tools
     { scripts/test-tools.sh && scripts/senders.sh && scripts/chart-tools.sh && scripts/collector.sh &&
-        scripts/cluster-tools.sh; } >"$logs/tools" 2>&1 &
+        scripts/cluster-tools.sh && scripts/debian-packages.sh curl jq openssl; } >"$logs/tools" 2>&1 &
     tools=$!
     cargo build --workspace --all-targets --locked || built=$?
     wait "$tools" || { cat "$logs/tools" >&2 && return 1; }
