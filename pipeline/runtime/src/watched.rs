@@ -305,6 +305,17 @@ pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
             let key = key.as_ref().map(|key| format!(" `{key}`")).unwrap_or_default();
             format!("duplicate key{key}, again in line {}: remove one", location.line())
         }
+        // And of Rust's types there.
+        serde_saphyr::Error::InvalidScalar { ty, location } => {
+            let expected = match ty.as_bytes().first() {
+                Some(b'u') => "a whole number from 0 on",
+                Some(b'i') => "a whole number",
+                Some(b'f') => "a number",
+                Some(b'b') => "true or false",
+                _ => return error.to_string(),
+            };
+            format!("expected {expected} at line {}, column {}", location.line(), location.column())
+        }
         _ => error.to_string(),
     })
 }
@@ -319,6 +330,12 @@ mod tests {
 
     use super::*;
     use crate::Readiness;
+
+    #[test]
+    fn a_wrong_scalar_is_named_in_plain_words() {
+        let error = from_yaml::<BTreeMap<String, u32>>("a: 1\nb: many\n").unwrap_err();
+        assert_eq!(error, "expected a whole number from 0 on at line 2, column 4");
+    }
 
     #[derive(Debug, PartialEq, serde::Deserialize)]
     #[serde(deny_unknown_fields)]
