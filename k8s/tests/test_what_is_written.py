@@ -148,21 +148,26 @@ BESIDE = {
 }
 
 
-def test_values_that_change_nothing_are_refused() -> None:
+def test_defaults_and_new_values_that_change_nothing_are_refused() -> None:
     said = [
         line.split()[1]
         for line in refusal(having(minimal(), IDLE | BESIDE)).splitlines()
         if " changes nothing: " in line
     ]
-    assert sorted(said) == sorted(IDLE)
+    assert sorted(said) == sorted(key for key in IDLE if key.startswith(("defaults.", "keda.")))
 
 
-def test_they_do_not_stop_an_upgrade(tmp_path: Path) -> None:
+@pytest.fixture
+def stack(tmp_path: Path) -> Path:
     """Only below another chart does `helm template` show the notes."""
     (tmp_path / "charts").mkdir()
     (tmp_path / "charts/vivace").symlink_to(CHART)
     (tmp_path / "Chart.yaml").write_text("{apiVersion: v2, name: stack, version: 1.0.0}")
-    done = helm("template", "x", tmp_path, "--is-upgrade", values={"vivace": having(minimal(), IDLE | BESIDE)})
+    return tmp_path
+
+
+def test_in_an_upgrade_all_that_change_nothing_are_notes(stack: Path) -> None:
+    done = helm("template", "x", stack, "--is-upgrade", values={"vivace": having(minimal(), IDLE | BESIDE)})
     assert done.returncode == 0, done.stderr
     assert [key for key in IDLE if f"NOTE: {key} changes nothing: " not in done.stdout] == []
 
@@ -201,9 +206,9 @@ def another(key: str, default: Any) -> Any:
 
 
 @pytest.mark.nightly
-def test_every_value_changes_something_or_is_refused() -> None:
+def test_every_value_changes_something_or_is_named(stack: Path) -> None:
     def outcome(values: Values) -> str:
-        done = helm("template", "x", CHART, "--kube-version", "1.37.0", values=values)
+        done = helm("template", "x", stack, "--kube-version", "1.37.0", values={"vivace": values})
         assert "specifications of the schema" not in done.stderr
         return done.stdout + done.stderr
 

@@ -13,9 +13,11 @@
 {{- $problems = concat $problems (include "vivace.resourceProblems" $component | fromYamlArray) }}
 {{- $problems = concat $problems (include "vivace.scalingProblems" (list $ $component) | fromYamlArray) }}
 {{- end }}
-{{- /* A release that runs with such values must not be kept from an upgrade: there they are notes. */}}
-{{- if not .Release.IsUpgrade }}
-{{- $problems = concat $problems (include "vivace.idleValues" . | fromYamlArray) }}
+{{- /* Others are notes, and in an upgrade all are: a file that installed once must not hold up Helm or Argo CD. */}}
+{{- range include "vivace.idleValues" . | fromYamlArray }}
+{{- if and (not $.Release.IsUpgrade) (regexMatch "^(defaults|tls|access|history|keda)[. ]" .) }}
+{{- $problems = append $problems . }}
+{{- end }}
 {{- end }}
 {{- with $problems }}
 {{- fail (printf "\n\n- %s\n" (join "\n- " .)) }}
