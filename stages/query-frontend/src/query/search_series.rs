@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use vivace_memory::{Part, Permit};
+use vivace_model::ErrorKind;
 use vivace_proto::internal::FoundSeries;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
@@ -111,7 +112,7 @@ impl Searcher {
         let (earlier, search) = self.earlier_series(&query.search, (body, grid, query.exemplars_max)).await;
         let counted = match self.count(&search, grid, empty(), &mut reports).await {
             // Sketches take up to twenty times the memory of buckets. A rough answer is better than none.
-            Err(QueryError::TooLarge(_) | QueryError::Memory(_)) if empty().has_sketches() => {
+            Err(error) if is_too_large(&error) && empty().has_sketches() => {
                 let mut search = SearchQuery::clone(&search);
                 if let Some(Kind::Series(kind)) = &mut search.search.kind {
                     kind.sketches = false;
@@ -163,6 +164,11 @@ impl Searcher {
         }
         Ok(Counted { merger, memory, totals: run.totals(), damaged: run.damaged() })
     }
+}
+
+/// Whether the query would fail again. A passing shortage of memory is no reason to do more work.
+fn is_too_large(error: &QueryError) -> bool {
+    matches!(error, QueryError::TooLarge(_) | QueryError::Memory(_)) && error.kind() == ErrorKind::Invalid
 }
 
 fn reveals_other_spans(series: &Series) -> bool {

@@ -3,11 +3,12 @@
 use futures::TryStreamExt;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tonic::Request;
+use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{Span, Status};
 use vivace_proto::tempopb::QueryInstantRequest;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
 
-use super::fixture::{Fixture, NOW, Options, TRACE_HEX, home, span, traces};
+use super::fixture::{Fixture, NOW, Options, TRACE_HEX, attribute, home, span, traces};
 
 /// A trace of ten minutes ago: `pay` took two seconds and failed, `list` did neither.
 async fn fixture() -> Fixture {
@@ -63,6 +64,23 @@ async fn a_search_needs_no_traceql() {
     }
     let without_unit = fixture.get("/api/search?slowerThan=500", &[]).await;
     assert!(without_unit.text().starts_with("slowerThan must be a duration"), "{}", without_unit.text());
+}
+
+#[tokio::test]
+async fn parameters_that_were_attributes_still_find_those() {
+    let querier = vivace_querier::Config { owner_wait: std::time::Duration::ZERO, ..Default::default() };
+    let fixture = Fixture::new(Options { querier, ..Options::default() }).await;
+    let attributes = vec![
+        attribute("operation", Value::StringValue("refund".into())),
+        attribute("errors", Value::IntValue(5)),
+    ];
+    let spans = traces(vec![Span { attributes, ..span("pay", NOW.as_secs() - 600) }]);
+    fixture.append(home(), &[spans]).await;
+    for (parameters, spans) in
+        [("operation=refund", 1), ("operation=pay", 1), ("errors=5", 1), ("errors=6", 0)]
+    {
+        assert_eq!(matched(&fixture, parameters).await, spans, "{parameters}");
+    }
 }
 
 #[tokio::test]

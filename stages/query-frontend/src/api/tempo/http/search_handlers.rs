@@ -56,6 +56,7 @@ const SEARCH_PARAMETERS: &[&str] = &[
     "skip_ast_transformations",
     "hints",
 ];
+const ALSO_TAGS: [&str; 3] = ["service", "operation", "errors"];
 const SERIES_PARAMETERS: &[&str] =
     &["q", "query", "start", "end", "since", "step", "exemplars", "maxSeries", "mode", "hints"];
 
@@ -70,7 +71,7 @@ pub(super) async fn traces(
     let tenants = api.tenancy.tenants(&headers)?;
     let params = Params::of(&uri)?;
     let request = TracesRequest {
-        query: params.narrowed(search_query(&params)?).await?,
+        query: query_of(&params).await?,
         order: trace_order(params.get("order").unwrap_or_default())?,
         limit: params.number("limit")?.unwrap_or(LIMIT_DEFAULT),
         spans_max: params.number("spss")?.unwrap_or(0),
@@ -89,7 +90,23 @@ pub(super) async fn traces(
     Ok(with_headers(response, description))
 }
 
-fn search_query(params: &Params) -> Result<String, QueryError> {
+/// Where other parameters are attributes to search for, so were `service`, `operation` and `errors` in earlier
+/// releases. Such a request finds the spans of both meanings.
+async fn query_of(params: &Params) -> Result<String, QueryError> {
+    let plain = search_query(params, SEARCH_PARAMETERS)?;
+    let known: Vec<&str> =
+        SEARCH_PARAMETERS.iter().copied().filter(|name| !ALSO_TAGS.contains(name)).collect();
+    let of_tags = search_query(params, &known)?;
+    if of_tags == plain {
+        return params.narrowed(plain).await;
+    }
+    if params.flag("errors").is_err() {
+        return Ok(of_tags);
+    }
+    Ok(format!("{} || {of_tags}", params.narrowed(plain).await?))
+}
+
+fn search_query(params: &Params, known: &[&str]) -> Result<String, QueryError> {
     let (query, tags) = (params.get("q"), params.get("tags"));
     if query.is_some() && tags.is_some() {
         return Err(QueryError::Invalid("q and tags exclude each other".into()));
@@ -102,7 +119,7 @@ fn search_query(params: &Params) -> Result<String, QueryError> {
     if let Some(tags) = tags {
         attributes = logfmt::parse(tags).map_err(|error| QueryError::Invalid(format!("tags: {error}")))?;
     } else if others_are_tags(params) {
-        let others = params.others(SEARCH_PARAMETERS);
+        let others = params.others(known);
         attributes.extend(others.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
     query_of_tags(&attributes, least, most)
