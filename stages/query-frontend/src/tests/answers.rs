@@ -12,7 +12,7 @@ use vivace_proto::otlp::trace::span::{Event, Link, SpanKind};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use vivace_proto::tempopb::TraceByIdResponse;
 
-use super::fixture::{Fixture, Options, TRACE_HEX, home, span, traces};
+use super::fixture::{Fixture, Options, TRACE_HEX, attribute, home, span, traces};
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -91,10 +91,6 @@ async fn check(data: &TracesData, searches: &[(&str, &str, &str)], metrics: &[(&
             assert_eq!(values(&fixture, query, *range).await, *expected, "{query} of {range:?} in {place:?}");
         }
     }
-}
-
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }
 
 fn text(key: &str, value: &str) -> KeyValue {

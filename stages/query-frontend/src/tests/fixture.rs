@@ -385,3 +385,7 @@ pub(super) fn names(trace: &Trace) -> Vec<String> {
 pub(super) fn part(spans: Vec<Span>, through_offset: u64) -> RecentTracePart {
     RecentTracePart { traces_data: traces(spans).encode_to_vec().into(), through_offset, spans: 0 }
 }
+
+pub(super) fn attribute(key: &str, value: Value) -> KeyValue {
+    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
+}

@@ -19,7 +19,7 @@ use vivace_proto::otlp::trace::span::{Event, SpanKind};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 
 pub(super) use self::grpc::{examples as grpc_examples, grpc_request};
-use super::fixture::{Fixture, NOW, Options, PARTITIONS};
+use super::fixture::{Fixture, NOW, Options, PARTITIONS, attribute};
 use crate::Config;
 
 const MS: u64 = 1_000_000;
@@ -33,10 +33,6 @@ const CART_HEX: &str = "00000000000000c2";
 
 fn any(value: Value) -> AnyValue {
     AnyValue { value: Some(value) }
-}
-
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(any(value)), ..KeyValue::default() }
 }
 
 fn text(key: &str, value: &str) -> KeyValue {

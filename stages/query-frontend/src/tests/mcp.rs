@@ -11,12 +11,12 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value as Json, json};
 use tower::ServiceExt;
+use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 
-use super::fixture::{Answer, Fixture, NOW, Options, TRACE, home};
+use super::fixture::{Answer, Fixture, NOW, Options, TRACE, attribute, home};
 use crate::Config;
 use crate::api::mcp::{ANSWER_BYTES_MAX, PATH};
 
@@ -90,10 +90,6 @@ fn lines(answer: &str) -> Vec<&str> {
 fn next_offset(answer: &str) -> Option<usize> {
     let (_, notes) = answer.split_once("\n--\n").unwrap();
     Some(notes.split_once("go on with offset=")?.1.split('.').next().unwrap().parse().unwrap())
-}
-
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }
 
 fn text(key: &str, value: &str) -> KeyValue {

@@ -15,14 +15,14 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value as Json;
 use tower::ServiceExt;
 use vivace_access::Mask;
-use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
+use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
 use vivace_sample::Shop;
 use vivace_traceql::VisibleSpans;
 
-use super::fixture::{Fixture, NOW, Options, TRACE, home};
+use super::fixture::{Fixture, NOW, Options, TRACE, attribute, home};
 use crate::Config;
 
 const S: u64 = 1_000_000_000;
@@ -131,10 +131,6 @@ fn list<'a>(of: &'a Json, name: &str) -> &'a [Json] {
 
 fn texts<'a>(of: &'a [Json], name: &str) -> Vec<&'a str> {
     of.iter().map(|item| item[name].as_str().unwrap()).collect()
-}
-
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }
 
 fn text(key: &str, value: &str) -> KeyValue {
