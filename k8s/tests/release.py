@@ -112,7 +112,9 @@ class Release:
         # kube-proxy follows a moment later.
         for component, port in PORTS.items():
             if self.pods(component):
-                eventually_connects(self.address(component), port)
+                # With TLS, the gateway has the port of HTTPS.
+                offered = {one["port"] for one in self.service(component)["spec"]["ports"]}
+                eventually_connects(self.address(component), port if port in offered else 443)
 
     def kubectl(self, *arguments: str | Path) -> str:
         """What kubectl prints in the namespace."""

@@ -92,9 +92,10 @@ test("values are laid out, never cut, and always text", async ({ page, plain, co
     "Link to",
     "Resource",
   ]);
+  // Until its reader has loaded, Markdown is one of the plain texts.
+  await expect(panel(page).locator(".markdown b")).toHaveText(["Order", "now"]);
   expect(await texts.nth(1).textContent()).toBe("SELECT total\nFROM orders\nWHERE id = $1\n  AND state = 'from here'");
   expect(await texts.nth(2).textContent()).toContain('{\n  "id": 12345678901234567890,\n');
-  await expect(panel(page).locator(".markdown b")).toHaveText(["Order", "now"]);
   await expect(panel(page).locator(".markdown")).toContainText(MARKUP);
   await expect(page.locator("main img")).toHaveCount(0);
   await panel(page).getByRole("button", { name: "Show all" }).click();

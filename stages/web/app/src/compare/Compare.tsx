@@ -13,7 +13,7 @@ import { Choices, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { type Compared, Differences } from "./Differences";
 import { rank } from "./ranking";
-import { FAILED, type Selection, SLOWEST, selectionOf, selectionsOf, slowerThan } from "./selection";
+import { FAILED, type Selection, SLOWEST, selectionOf, selectionsOf, slowestOf } from "./selection";
 import "./compare.css";
 
 /** Values of each attribute that the server returns: those with the largest share on either side. */
@@ -26,8 +26,9 @@ interface Question {
 }
 
 async function slowest(population: string, range: Range, signal: AbortSignal): Promise<string> {
-  const { series } = await instant(range, { q: withStage(population, "quantile_over_time(duration, 0.95)") }, signal);
-  return slowerThan(series[0]?.value ?? 0);
+  const q = withStage(population, "quantile_over_time(duration, 0.5, 0.95)");
+  const { series } = await instant(range, { q }, signal);
+  return slowestOf(series[0]?.value ?? 0, series[1]?.value ?? 0);
 }
 
 async function compare({ query, selection, range }: Question, signal: AbortSignal): Promise<Compared> {

@@ -1,7 +1,7 @@
 // The choices that a query offers.
 
 import { expect, test } from "vitest";
-import { selectionOf, selectionsOf, slowerThan } from "./selection";
+import { selectionOf, selectionsOf, slowerThan, slowestOf } from "./selection";
 
 test("a condition that selects is no part of the population", () => {
   expect(selectionsOf('{ name = "a" && status=error }').map(({ by, population }) => [by, population])).toEqual([
@@ -37,4 +37,8 @@ test("a threshold has three digits", () => {
     "413us",
     "0us",
   ]);
+});
+
+test("the slowest spans include those that ran into one timeout, and not those that take the usual time", () => {
+  expect([slowestOf(0.01, 30), slowestOf(0.01, 0.01)]).toEqual(["duration > 29.4s", "duration > 10.2ms"]);
 });

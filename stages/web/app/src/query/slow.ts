@@ -2,6 +2,9 @@
 
 import { withCondition } from "./conditions";
 
+/** How far a quantile may be from the exact value, as a share of it. */
+export const QUANTILE_ERROR = 0.02;
+
 /** A duration in TraceQL, rounded down to two digits. */
 function literal(nanos: number): string {
   const step = 10 ** Math.max(Math.floor(Math.log10(nanos)) - 1, 0);

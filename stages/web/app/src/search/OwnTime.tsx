@@ -5,7 +5,7 @@ import { hrefWith, range } from "../address";
 import { instant } from "../api/summaries";
 import { createLoad } from "../load";
 import { conditionsOf, withStage } from "../query/conditions";
-import { slowerThan } from "../query/slow";
+import { QUANTILE_ERROR, slowerThan } from "../query/slow";
 
 export function OwnTime(props: { query: string }): JSX.Element {
   const isOffered = (): boolean =>
@@ -13,7 +13,8 @@ export function OwnTime(props: { query: string }): JSX.Element {
   const load = createLoad(
     () =>
       isOffered() ? { q: withStage(props.query, "quantile_over_time(duration, 0.95)"), range: range() } : undefined,
-    async ({ q, range }, signal) => ((await instant(range, { q }, signal)).series[0]?.value ?? 0) * 1e9,
+    async ({ q, range }, signal) =>
+      ((await instant(range, { q }, signal)).series[0]?.value ?? 0) * 1e9 * (1 - QUANTILE_ERROR),
   );
   return (
     <p class="soft own-time">
