@@ -83,6 +83,23 @@ async fn an_empty_range_tells_where_spans_are() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_span_from_the_future_does_not_hide_the_others() {
+    let fixture = shop().await;
+    fixture.append(home(), &[TracesData::default()]).await;
+    fixture.ingest(home(), 1, &traces(vec![span("early", NOW.as_secs() + 7200)])).await;
+    fixture.refresh().await;
+    let said = hints(&fixture, r#"{ resource.service.name = "chekout" }"#, "").await;
+    assert!(said.contains(r#"`{ resource.service.name = "checkout" }`"#), "{said}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_word_in_with_gets_its_quotes() {
+    let answer =
+        shop().await.get(&path("{ } | quantile_over_time(duration, .5) with(buckets=tempo)"), &[]).await;
+    assert!(answer.text().contains(r#""tempo")`?"#), "{}", answer.text());
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_empty_server_and_an_empty_tenant_say_so() {
     let said = hints(&Fixture::new(options()).await, "{ } | rate()", "").await;
     assert_eq!(said, "Vivace has no spans yet: docs/getting-data-in.md shows how to send some.");

@@ -121,10 +121,10 @@ fn charts(response: &Value, view: View, terminal: Terminal) -> String {
     let found: Vec<_> = list(response, "series").iter().map(one_series).collect();
     let mut grid = complete(all, now);
     let mut series = with_values(&found, grid, unit);
-    if series.is_empty() {
-        // Whoever has just sent the first spans wants to see them.
-        grid = all;
-        series = with_values(&found, grid, unit);
+    let with_open = with_values(&found, all, unit);
+    // An interval that lacks spans would look like a drop. But one that is the highest already is what people look for.
+    if series.is_empty() || peak(&with_open) > peak(&series) {
+        (grid, series) = (all, with_open);
     }
     if series.is_empty() {
         let zero = found.iter().any(|series| !series.samples.is_empty());
@@ -142,6 +142,10 @@ fn charts(response: &Value, view: View, terminal: Terminal) -> String {
         note(&format!("… and {more} series with lower means: --limit {count} draws all"));
     }
     out
+}
+
+fn peak(series: &[Series]) -> f64 {
+    series.iter().flat_map(|series| &series.samples).map(|(_, value)| *value).fold(f64::MIN, f64::max)
 }
 
 /// The intervals that ended long enough ago to have all their spans.
@@ -269,6 +273,9 @@ mod tests {
             assert!(drawn.starts_with(&format!("name=x  mean {mean} spans\n")), "{now}: {drawn}");
             assert_eq!(drawn.contains("later spans are left out"), note, "{now}: {drawn}");
         }
+        let rising =
+            shown(&[one("x", &[(140, 2.0), (150, 90.0)])], View { now: UnixNanos::from_secs(146), ..view() });
+        assert!(rising.contains("90 spans ┤"), "{rising}");
         let first = at(141);
         assert!(first.starts_with("name=x  mean 4.75 spans\n"), "the first spans are shown at once: {first}");
     }

@@ -24,8 +24,8 @@ const TRACES_PER_SEARCH: usize = 5;
 const PROTOBUF: &str = "application/protobuf";
 /// The client's advice is for Vivace.
 const ADVICE: [(&str, &str); 5] = [
-    ("--endpoint or VIVACE_ENDPOINT", "TEMPO_URL"),
-    ("--endpoint", "TEMPO_URL"),
+    ("--endpoint or VIVACE_ENDPOINT", "the first argument"),
+    ("--endpoint", "the first argument"),
     ("VIVACE_TOKEN", "TEMPO_TOKEN"),
     ("--ca", "--tempo-ca"),
     ("Vivace", "Tempo"),

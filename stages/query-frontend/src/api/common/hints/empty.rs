@@ -19,6 +19,8 @@ use super::written::matching;
 
 /// How far back a query is tried again.
 const DAY: Duration = Duration::from_secs(24 * 3600);
+/// A span that starts more than this after now is from the future.
+const CLOCKS_APART: Duration = Duration::from_secs(60);
 const ANY_SPAN: &str = "{ }";
 
 pub(super) async fn explain(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Option<()> {
@@ -26,7 +28,14 @@ pub(super) async fn explain(lookups: &mut Lookups<'_>, findings: &mut Findings) 
         findings.say(no_spans(lookups).await);
         return Some(());
     };
-    lookups.sample_at(newest);
+    let present = lookups.api.now().after(CLOCKS_APART);
+    let start = lookups.asked.range.as_ref().map_or(UnixNanos(0), |range| range.start);
+    // One span of a sender whose clock is wrong says nothing about the others.
+    let usual = match start < present && present < newest {
+        true => lookups.newest(ANY_SPAN.to_owned(), Some(present.before(DAY).max(start)..present)).await,
+        false => None,
+    };
+    lookups.sample_at(usual.flatten().unwrap_or(newest));
     if findings.has_changes() {
         return Some(());
     }

@@ -40,6 +40,9 @@ pub(super) fn repair(text: &str, known: &Known) -> Option<Repaired> {
     if text.split('{').skip(1).any(|after| after.starts_with(|char: char| char.is_ascii_digit())) {
         return None;
     }
+    if let Some(query) = with_quoted_hints(text) {
+        return Some(Repaired { query, has_left_out: false });
+    }
     // Copied from JSON or from a shell.
     let is_escaped = text.matches('"').count() == text.matches("\\\"").count();
     let text = if is_escaped { text.replace("\\\"", "\"") } else { text.to_owned() };
@@ -58,6 +61,14 @@ pub(super) fn repair(text: &str, known: &Known) -> Option<Repaired> {
         _ => known.traceql(kept)?,
     };
     Some(Repaired { query: parse(&text).ok()?, has_left_out: end.is_some() })
+}
+
+/// The query, if all that it lacks are the quotes of a word in `with(…)`.
+fn with_quoted_hints(text: &str) -> Option<Query> {
+    let (before, word) = text.trim_end().strip_suffix(')')?.rsplit_once('=')?;
+    let query = parse(&format!("{before}=\"{}\")", word.trim())).ok()?;
+    let is_word = word.trim().chars().all(char::is_alphabetic);
+    (is_word && !query.hints.is_empty()).then_some(query)
 }
 
 impl Known {
