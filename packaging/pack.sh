@@ -22,7 +22,8 @@ vivace=("$binary")
 strip="strip"
 if [ "$(uname -m)" != "$processor" ]; then
     scripts/debian-packages.sh "qemu-$processor:qemu-user"
-    vivace=("qemu-$processor" -L "$sysroot" -E "LD_LIBRARY_PATH=$sysroot/../lib" "$binary")
+    libgcc="$("$prefix-gcc" -print-file-name=libgcc_s.so.1)"
+    vivace=("qemu-$processor" -L "$sysroot" -E "LD_LIBRARY_PATH=${libgcc%/*}" "$binary")
     strip="$prefix-strip"
 fi
 
