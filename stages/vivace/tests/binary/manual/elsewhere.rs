@@ -24,7 +24,7 @@ pub(super) const ELSEWHERE: &[(&str, &str)] = &[
     // A cluster, or containers
     ("kubectl", "k8s/tests"),
     ("helm", "k8s/tests"),
-    ("scripts/cluster.sh", "scripts/test.sh"),
+    ("cluster.sh", "scripts/test.sh"),
     ("python3 k8s/migrate.py", "k8s/tests/test_migration.py"),
     ("docker", "compose/tests"),
 ];
