@@ -1,5 +1,5 @@
 //! Opens the connections of one channel.
-//! Owns: how soon a peer that is gone is noticed. Packets to a deleted pod or a lost machine often get no answer at all.
+//! Owns: how soon a peer that is gone is noticed. Packets to a deleted pod or a lost machine often get no answer.
 //! Guarantee: requests that wait for the same connection wait for one timeout together. A channel would connect for
 //! each in turn, so that the thirtieth waited for thirty.
 
