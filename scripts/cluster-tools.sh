@@ -7,17 +7,7 @@ PATH="$PATH:/usr/sbin:/sbin"
 
 scripts/conda-packages.sh .tools/chart/kubernetes kubernetes-server=1.34.3 etcd=3.4.16
 scripts/conda-packages.sh .tools/chart/nginx nginx=1.31.1
-
-packages=()
-for program in ip:iproute2 iptables:iptables runc:runc openssl:openssl curl:curl; do
-    command -v "${program%:*}" >/dev/null || packages+=("${program#*:}")
-done
-if [ "${#packages[@]}" -gt 0 ]; then
-    sudo=()
-    [ "$(id -u)" -eq 0 ] || sudo=(sudo)
-    "${sudo[@]}" apt-get update -q >&2
-    "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends "${packages[@]}" >&2
-fi
+scripts/debian-packages.sh ip:iproute2 iptables runc openssl curl
 
 # Go modules, and their files with the kinds that the chart makes.
 definitions=(
