@@ -7,6 +7,7 @@ use std::str::FromStr;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
+use vivace_human::read_duration;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{Label, LabelValue};
 use vivace_traceql::ast::{Attribute, IntrinsicType, Kind, Status, Target};
@@ -101,11 +102,23 @@ pub(super) fn typed(attribute: &Attribute, value: Value) -> Value {
 
 /// Reads a duration as Go writes it.
 pub(super) fn duration(text: &str) -> Option<Value> {
-    i64::try_from(humantime::parse_duration(text).ok()?.as_nanos()).ok().map(Value::Duration)
+    i64::try_from(read_duration(text)?.as_nanos()).ok().map(Value::Duration)
 }
 
 /// The bytes of an id, whose leading zeros Tempo may leave out.
 pub(super) fn id(text: &str, bytes: usize) -> Result<Vec<u8>, Gap> {
     let id = hex::decode(format!("{text:0>digits$}", digits = 2 * bytes)).ok().filter(|id| id.len() == bytes);
     id.ok_or_else(|| Gap::unreadable(format_args!("{text:?} is no id")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_of_go_are_exact_and_an_impossible_one_is_none() {
+        let read = ["0s", "1.5µs", "1.234567891s", "2h3m4.000000005s"].map(duration);
+        assert_eq!(read, [0, 1500, 1_234_567_891, 7_384_000_000_005].map(|it| Some(Value::Duration(it))));
+        assert_eq!(duration("18446744073709551615s1000000000ns"), None);
+    }
 }
