@@ -121,10 +121,12 @@ impl Searcher {
             }
             counted => counted,
         };
-        let Counted { merger, memory, totals, mut damaged } = counted?;
+        let Counted { mut merger, mut memory, totals, mut damaged } = counted?;
         damaged.extend(earlier.gap);
-        let earlier = Pending { found: earlier.found, ..Pending::default() };
-        let (merger, mut memory) = merged(merger, memory, earlier).await?;
+        if !earlier.found.is_empty() {
+            let earlier = Pending { found: earlier.found, ..Pending::default() };
+            (merger, memory) = merged(merger, memory, earlier).await?;
+        }
         memory.grow(merger.finished_bytes())?;
         let (finished, memory) = compute(move || Ok((finish(&merger)?, memory))).await?;
         Ok(SeriesResult { grid, finished, totals, damaged, memory: Some(Arc::new(memory)) })
