@@ -2,6 +2,7 @@
 
 use std::io::IoSlice;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::task::Poll;
 
 use super::*;
 
@@ -159,8 +160,8 @@ async fn what_was_accepted_is_written_before_the_log_closes() {
     let appends = (0..100).map(|number| append(&log, record(0, number, 1000)));
     let mut appends: Vec<_> = appends.map(Box::pin).collect();
     for append in &mut appends {
-        // Polled once: queued, not answered; dropped then.
-        assert!(futures::poll!(append).is_pending());
+        // Polled once, which queues it. The writer is a thread of its own, and may answer before the poll ends.
+        assert!(!matches!(futures::poll!(append), Poll::Ready(Err(_))));
     }
     drop(appends);
     drop(log);
