@@ -1,5 +1,6 @@
 //! Detects spans that a client sent again while the original is in an open or retained block.
 
+use std::collections::VecDeque;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 use std::sync::Arc;
 
@@ -9,6 +10,8 @@ use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_secret};
 
 /// The length of the hash's own default secret.
 const SECRET_BYTES: usize = 192;
+/// Spans that are looked up together.
+const AHEAD: usize = 32;
 
 /// Identifies a span: a keyed 128-bit hash over its bytes, its resource, scope and tenant. With a trillion spans and a
 /// million remembered ones, the chance of one false match is 10^-20.
@@ -131,6 +134,32 @@ impl DuplicateFilter {
     /// Forgets a span that was not stored after all.
     pub(crate) fn remove(&mut self, fingerprint: Fingerprint) {
         self.seen.remove(&fingerprint);
+    }
+}
+
+/// Gives the spans of a scope with their fingerprints. Nearly each lookup of one waits for memory. Several in a row
+/// wait together, and leave in the processor's cache what [`DuplicateFilter::insert`] needs.
+pub(crate) struct LookAhead<'a, S> {
+    scope: Context,
+    spans: S,
+    ahead: VecDeque<(&'a [u8], Fingerprint, bool)>,
+}
+
+impl<'a, S: Iterator<Item = &'a [u8]>> LookAhead<'a, S> {
+    pub(crate) fn new(scope: Context, spans: S) -> Self {
+        Self { scope, spans, ahead: VecDeque::with_capacity(AHEAD) }
+    }
+
+    /// The next span, its fingerprint, and whether that was known some spans ago.
+    pub(crate) fn next(&mut self, filter: &DuplicateFilter) -> Option<(&'a [u8], Fingerprint, bool)> {
+        if self.ahead.is_empty() {
+            let spans = self.spans.by_ref().take(AHEAD);
+            self.ahead.extend(spans.map(|span| (span, filter.fingerprint(self.scope, span), false)));
+            for (_, fingerprint, is_known) in &mut self.ahead {
+                *is_known = filter.seen.contains_key(fingerprint);
+            }
+        }
+        self.ahead.pop_front()
     }
 }
 

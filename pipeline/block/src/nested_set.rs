@@ -26,7 +26,7 @@ const CLIENT: i32 = 3;
 /// An id that several spans have.
 #[derive(Debug)]
 struct SharedId {
-    id: [u8; 8],
+    id: u64,
     /// The first client span.
     client: Option<u32>,
     /// The parent of spans that name the id: the first server span below a client span, else the first span.
@@ -37,7 +37,7 @@ struct SharedId {
 #[derive(Debug, Default)]
 pub(crate) struct Numbering {
     /// Id, position and kind.
-    by_id: Vec<([u8; 8], u32, i32)>,
+    by_id: Vec<(u64, u32, i32)>,
     /// Ascending. Each is looked at once, as any number of spans may have it.
     shared: Vec<SharedId>,
     parent: Vec<u32>,
@@ -47,12 +47,17 @@ pub(crate) struct Numbering {
 }
 
 impl SharedId {
-    fn new(same: &[([u8; 8], u32, i32)]) -> Self {
+    fn new(same: &[(u64, u32, i32)]) -> Self {
         let first = |of: i32| same.iter().find(|(.., kind)| *kind == of).map(|(_, position, _)| *position);
         let client = first(CLIENT);
         let parent = client.and_then(|_| first(SERVER)).unwrap_or(same[0].1);
         Self { id: same[0].0, client, parent }
     }
+}
+
+/// An id as a number, which is quicker to compare.
+const fn key(id: [u8; 8]) -> u64 {
+    u64::from_ne_bytes(id)
 }
 
 const NONE: u32 = u32::MAX;
@@ -102,7 +107,8 @@ impl Numbering {
     fn link(&mut self, nodes: impl ExactSizeIterator<Item = Node> + Clone) {
         let count = nodes.len();
         self.by_id.clear();
-        self.by_id.extend(nodes.clone().zip(0_u32..).map(|(node, position)| (node.id, position, node.kind)));
+        self.by_id
+            .extend(nodes.clone().zip(0_u32..).map(|(node, position)| (key(node.id), position, node.kind)));
         self.by_id.sort_unstable();
         for list in [&mut self.parent, &mut self.first_child, &mut self.next_sibling] {
             list.clear();
@@ -112,8 +118,8 @@ impl Numbering {
         let same_id = self.by_id.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
         self.shared.extend(same_id.map(SharedId::new));
         for (position, node) in nodes.enumerate() {
-            let client = if node.kind == SERVER { self.client(node.id) } else { None };
-            let named = || node.parent.filter(|id| *id != node.id).and_then(|id| self.parent_named(id));
+            let client = if node.kind == SERVER { self.client(key(node.id)) } else { None };
+            let named = || node.parent.filter(|id| *id != node.id).and_then(|id| self.parent_named(key(id)));
             if let Some(parent) = client.or_else(named) {
                 self.parent[position] = parent;
             }
@@ -127,18 +133,18 @@ impl Numbering {
         }
     }
 
-    fn shared(&self, id: [u8; 8]) -> Option<&SharedId> {
+    fn shared(&self, id: u64) -> Option<&SharedId> {
         let place = self.shared.binary_search_by(|shared| shared.id.cmp(&id)).ok()?;
         Some(&self.shared[place])
     }
 
     /// The first client span that shares this id.
-    fn client(&self, id: [u8; 8]) -> Option<u32> {
+    fn client(&self, id: u64) -> Option<u32> {
         self.shared(id)?.client
     }
 
     /// The parent of spans that have this parent id.
-    fn parent_named(&self, id: [u8; 8]) -> Option<u32> {
+    fn parent_named(&self, id: u64) -> Option<u32> {
         if let Some(shared) = self.shared(id) {
             return Some(shared.parent);
         }

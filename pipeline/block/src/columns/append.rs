@@ -10,7 +10,7 @@ use vivace_proto::otlp::trace::TracesData;
 use super::decode_error::DecodeError;
 use super::origins::Origins;
 use super::{Appended, OpenBlock, RejectedSpans};
-use crate::duplicates::{Context, DuplicateFilter};
+use crate::duplicates::{Context, DuplicateFilter, LookAhead};
 
 /// Numbers of a span's resource and scope.
 #[derive(Clone, Copy)]
@@ -99,9 +99,9 @@ impl OpenBlock {
         let context = seen.within(parent.context, group.header());
         let origin = SpanOrigin { resource: parent.number, scope };
         let (mut mendable, mut first_error) = (Vec::new(), None);
-        for span in group.members() {
-            let fingerprint = seen.fingerprint(context, span);
-            if !seen.insert(fingerprint) {
+        let mut spans = LookAhead::new(context, group.members());
+        while let Some((span, fingerprint, was_known)) = spans.next(seen) {
+            if was_known || !seen.insert(fingerprint) {
                 appended.duplicates += 1;
                 continue;
             }
