@@ -5,9 +5,9 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use parquet::file::metadata::ParquetMetaDataReader;
-use parquet::schema::types::SchemaDescriptor;
-use vivace_parquet::{Chunk, Decoded, Extension, FooterRowGroup, footer_within, gather_filters, walk_footer};
+use vivace_parquet::{
+    Chunk, Decoded, Extension, FooterRowGroup, flat_leaf, footer_within, gather_filters, walk_footer,
+};
 
 use crate::schema::{DURATION_NANOS, START_TIME, TRACE_ID};
 
@@ -51,8 +51,8 @@ pub(crate) struct Entry {
 /// Makes a file that was just written quick to open: moves its filters of trace ids together, and appends its directory
 /// if it has many row groups. `tail` has at least its filters, page indexes and footer.
 pub(crate) fn arrange_tail(tail: &mut Vec<u8>) -> Decoded<()> {
-    let schema = ParquetMetaDataReader::decode_schema(&tail[footer_within(tail)?])?;
-    gather_filters(tail, leaf(&schema, TRACE_ID).ok_or("it has no column of trace ids")?)?;
+    let ids = flat_leaf(&tail[footer_within(tail)?], TRACE_ID).ok_or("it has no column of trace ids")?;
+    gather_filters(tail, ids)?;
     let directory = Directory::of_footer(&Bytes::copy_from_slice(&tail[footer_within(tail)?]))?;
     if directory.entries.len() > WALKED_ROW_GROUPS_MAX {
         EXTENSION.append(tail, &directory.encode())?;
@@ -60,18 +60,13 @@ pub(crate) fn arrange_tail(tail: &mut Vec<u8>) -> Decoded<()> {
     Ok(())
 }
 
-/// The number of a flat column's leaf.
-pub(crate) fn leaf(schema: &SchemaDescriptor, name: &str) -> Option<usize> {
-    schema.columns().iter().position(|column| column.path().parts() == [name])
-}
-
 impl Directory {
     /// Walks over a footer.
     pub(crate) fn of_footer(footer: &Bytes) -> Decoded<Self> {
-        let schema = ParquetMetaDataReader::decode_schema(footer)?;
-        let leaves = [TRACE_ID, START_TIME, DURATION_NANOS].map(|name| leaf(&schema, name));
+        let leaves = [TRACE_ID, START_TIME, DURATION_NANOS].map(|name| flat_leaf(footer, name));
         let mut entries = Vec::new();
-        let head = walk_footer(footer, |group| entries.push(Entry::new(&group, leaves)))?;
+        let described = |leaf| leaves.contains(&Some(leaf));
+        let head = walk_footer(footer, described, |group| entries.push(Entry::new(&group, leaves)))?;
         Ok(Self { entries, head })
     }
 

@@ -14,17 +14,18 @@ use vivace_model::{Offset, OffsetRange, Partition, Sharding, TooNew, UnixNanos};
 use crate::BlockError;
 use crate::write::FORMAT_VERSION;
 
+/// How the keys begin.
+pub(crate) const PREFIX: &str = "vivace.";
 const VERSION: &str = "vivace.version";
 
 /// Reads the metadata of a file.
 ///
 /// # Errors
 /// Names the first value that is missing or wrong.
-pub(crate) fn parse(pairs: Option<&Vec<KeyValue>>) -> Result<(Description, BlockStats), String> {
+pub(crate) fn parse(pairs: &[KeyValue]) -> Result<(Description, BlockStats), String> {
     let pairs: HashMap<&str, &str> = pairs
-        .into_iter()
-        .flatten()
-        .filter_map(|pair| Some((pair.key.strip_prefix("vivace.")?, pair.value.as_deref()?)))
+        .iter()
+        .filter_map(|pair| Some((pair.key.strip_prefix(PREFIX)?, pair.value.as_deref()?)))
         .collect();
     let values = Metadata(pairs);
     let (start, end) = (values.get("offset_start")?, values.get("offset_end")?);
@@ -49,19 +50,21 @@ pub(crate) fn parse(pairs: Option<&Vec<KeyValue>>) -> Result<(Description, Block
 }
 
 /// The version of the file format, if the metadata has a valid one.
-pub(crate) fn version(pairs: Option<&Vec<KeyValue>>) -> Option<u32> {
-    let text = pairs?.iter().find(|pair| pair.key == VERSION)?.value.as_ref()?;
+fn version(pairs: &[KeyValue]) -> Option<u32> {
+    let text = pairs.iter().find(|pair| pair.key == VERSION)?.value.as_ref()?;
     text.parse().ok().filter(|version| *version > 0)
 }
 
-/// Refuses a file that cannot be read because of its version. Its columns may mean something else.
+/// The version of a file. Refuses one that cannot be read because of it: its columns may mean something else.
 ///
 /// # Errors
 /// [`BlockError::TooNew`]; [`BlockError::Corrupt`] if the file has no version.
-pub(crate) fn check_version(path: &Path, pairs: Option<&Vec<KeyValue>>) -> Result<(), BlockError> {
+pub(crate) fn check_version(path: &Path, pairs: &[KeyValue]) -> Result<u32, BlockError> {
     let missing = || BlockError::corrupt(path, format!("its metadata has no valid {VERSION}"));
     let version = version(pairs).ok_or_else(missing)?;
-    TooNew::check(version, FORMAT_VERSION).map_err(|source| BlockError::TooNew { path: path.clone(), source })
+    TooNew::check(version, FORMAT_VERSION)
+        .map_err(|source| BlockError::TooNew { path: path.clone(), source })?;
+    Ok(version)
 }
 
 /// For tests: the file as a newer version would write it.
@@ -106,11 +109,11 @@ mod tests {
         };
         let stats = BlockStats { rows: 8, traces: 2, start_min: UnixNanos(1), end_max: UnixNanos(6) };
         let mut pairs = key_values(crate::BlockLayout::ByTime, &description, &stats);
-        assert_eq!(parse(Some(&pairs)), Ok((description, stats)));
-        assert_eq!((version(Some(&pairs)), version(None)), (Some(FORMAT_VERSION), None));
+        assert_eq!(parse(&pairs), Ok((description, stats)));
+        assert_eq!((version(&pairs), version(&[])), (Some(FORMAT_VERSION), None));
         pairs[5].value = Some("x".into());
-        assert!(parse(Some(&pairs)).unwrap_err().contains("offset_start"));
-        assert!(parse(None).unwrap_err().contains("vivace.offset_start"));
+        assert!(parse(&pairs).unwrap_err().contains("offset_start"));
+        assert!(parse(&[]).unwrap_err().contains("vivace.offset_start"));
     }
 
     #[test]
@@ -118,7 +121,7 @@ mod tests {
         let path = Path::from("a.parquet");
         let check = |version: &str| {
             let pair = KeyValue::new(VERSION.to_owned(), version.to_owned());
-            check_version(&path, Some(&vec![pair]))
+            check_version(&path, &[pair])
         };
         assert!(check("1").is_ok() && check(&FORMAT_VERSION.to_string()).is_ok());
         let error = check("4").unwrap_err();
@@ -126,7 +129,7 @@ mod tests {
             matches!(error, BlockError::TooNew { source: TooNew { found: 4, known: 3 }, .. }),
             "{error:?}"
         );
-        for damaged in [check("0"), check("x"), check_version(&path, None)] {
+        for damaged in [check("0"), check("x"), check_version(&path, &[])] {
             assert!(matches!(damaged, Err(BlockError::Corrupt { .. })), "{damaged:?}");
         }
     }

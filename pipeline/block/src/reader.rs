@@ -3,6 +3,7 @@
 //! Does not own: which blocks to read, how many concurrently, what happens to the rows.
 //! Guarantee: a lookup returns all rows of the trace in the block, or an error.
 
+mod block_schema;
 mod config;
 mod description_cache;
 mod file_source;
@@ -11,6 +12,7 @@ mod index;
 mod scan;
 mod small_files;
 mod trace_rows;
+mod trace_runs;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -197,7 +199,8 @@ impl BlockReader {
         let neighbours = self.cache.neighbours(source, file, number).await?;
         let row_group = file.index.row_group(&neighbours, number);
         let row_group = row_group.ok_or_else(|| source.corrupt("it has more filters than row groups"))?;
-        let group = LookupGroup { index: Arc::clone(&file.index), row_group: Arc::new(row_group), lookup };
+        let (index, metrics) = (Arc::clone(&file.index), self.metrics.clone());
+        let group = LookupGroup { index, row_group: Arc::new(row_group), lookup, metrics };
         let candidates = caught(source.path, || group.candidates())?;
         if candidates.is_empty() {
             return Ok(None);

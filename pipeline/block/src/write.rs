@@ -34,6 +34,11 @@ use crate::{BlockConfig, BlockError};
 pub(crate) const FORMAT_VERSION: u32 = version_of(BlockLayout::ByTime);
 /// False-positive rate for strings.
 const TEXT_FALSE_POSITIVES: f64 = 0.05;
+/// Columns that hardly compress. They are half of a file, and every trace that is found needs a page of each. A lookup
+/// reads the rows of one page of trace ids.
+const WIDE_COLUMNS: [&str; 5] = [TRACE_ID, SPAN_ID, PARENT_SPAN_ID, START_TIME, DURATION_NANOS];
+/// So their pages have this many times fewer rows, which makes them no larger.
+const WIDE_PAGES_PER_PAGE: usize = 4;
 
 /// The version of the files that are written with a layout, in their key-value metadata.
 pub(crate) const fn version_of(layout: BlockLayout) -> u32 {
@@ -165,8 +170,18 @@ fn properties(shape: &FileShape, config: &BlockConfig) -> Result<WriterPropertie
         .set_column_index_truncate_length(Some(BOUND_LENGTH_MAX))
         .set_dictionary_page_size_limit(DICTIONARY_BYTES_MAX)
         .set_bloom_filter_position(BloomFilterPosition::End);
-    for name in [TRACE_ID, SPAN_ID, PARENT_SPAN_ID] {
+    for name in [SPAN_ID, PARENT_SPAN_ID] {
         builder = builder.set_column_dictionary_enabled(path(name), false);
+    }
+    match shape.layout {
+        // As earlier versions write them, and read them fastest.
+        BlockLayout::ById => builder = builder.set_column_dictionary_enabled(path(TRACE_ID), false),
+        BlockLayout::ByTime => {
+            for name in WIDE_COLUMNS {
+                let rows = config.page_rows_max.div_ceil(WIDE_PAGES_PER_PAGE);
+                builder = builder.set_column_data_page_row_count_limit(path(name), rows);
+            }
+        }
     }
     for name in [START_TIME, DURATION_NANOS] {
         builder = builder

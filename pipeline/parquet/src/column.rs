@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, DictionaryArray, Int32Array};
+use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Int32Array, UInt32Array};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::compute::take;
 use arrow::datatypes::{DataType, Int32Type};
@@ -63,7 +63,15 @@ impl Column {
     pub fn into_array(self) -> Result<ArrayRef, ArrowError> {
         match self {
             Self::Array(array) => Ok(array),
-            Self::Encoded(encoded) => encoded.into_array(),
+            Self::Encoded(encoded) => encoded.into_array(None),
+        }
+    }
+
+    /// Some rows as an Arrow array. The values of the others are not copied.
+    pub(crate) fn take(self, rows: &UInt32Array) -> Result<ArrayRef, ArrowError> {
+        match self {
+            Self::Array(array) => take(&array, rows, None),
+            Self::Encoded(encoded) => encoded.into_array(Some(rows)),
         }
     }
 }
@@ -174,9 +182,13 @@ impl EncodedColumn {
         }
     }
 
-    fn into_array(self) -> Result<ArrayRef, ArrowError> {
+    /// These rows, or all.
+    fn into_array(self, rows: Option<&UInt32Array>) -> Result<ArrayRef, ArrowError> {
         let numbers = scatter(self.numbers, self.nulls.as_ref());
-        let numbers = Int32Array::try_new(numbers.into(), self.nulls)?;
+        let mut numbers = Int32Array::try_new(numbers.into(), self.nulls)?;
+        if let Some(rows) = rows {
+            numbers = take(&numbers, rows, None)?.as_primitive().clone();
+        }
         if self.keyed {
             return Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(numbers, self.values)?));
         }
@@ -252,11 +264,11 @@ mod tests {
             encoded.each(|row, number| found[row] = number);
             prop_assert_eq!(&found, &rows);
             let expected: Int64Array = rows.iter().map(|row| (*row != NULL).then_some(i64::from(*row) + 10)).collect();
-            prop_assert_eq!(&encoded.into_array().unwrap(), &(Arc::new(expected) as ArrayRef));
+            prop_assert_eq!(&encoded.into_array(None).unwrap(), &(Arc::new(expected) as ArrayRef));
 
             let texts: ArrayRef = Arc::new(StringArray::from(vec!["a", "b", "c", "d"]));
-            let array = EncodedColumn::from_rows(rows, texts, true).unwrap().into_array().unwrap();
-            let again = EncodedColumn::from_dictionary(array.as_dictionary()).unwrap().into_array().unwrap();
+            let array = EncodedColumn::from_rows(rows, texts, true).unwrap().into_array(None).unwrap();
+            let again = EncodedColumn::from_dictionary(array.as_dictionary()).unwrap().into_array(None).unwrap();
             prop_assert_eq!(&array, &again);
         }
     }

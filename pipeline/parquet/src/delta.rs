@@ -21,6 +21,7 @@ pub(crate) struct DeltaDecoder<'a> {
     min: i64,
     /// Bit widths of the remaining miniblocks.
     widths: &'a [u8],
+    /// The current miniblock. The bytes go on behind it, so that whole words can be read.
     packed: &'a [u8],
     width: usize,
     /// Differences of the current miniblock that were consumed.
@@ -86,14 +87,15 @@ impl<'a> DeltaDecoder<'a> {
         // Some writers leave out the end of the last miniblock.
         let needed = self.length.min(self.left).checked_mul(self.width)?.div_ceil(8);
         let at = bytes.min(self.rest.len());
-        (self.packed, self.rest) =
-            self.rest.split_at_checked(at).filter(|(packed, _)| packed.len() >= needed.min(bytes))?;
+        (at >= needed.min(bytes)).then_some(())?;
+        (self.packed, self.rest) = (self.rest, &self.rest[at..]);
         self.taken = 0;
         Some(())
     }
 }
 
 /// The number at an index, lowest bits first; zeros beyond the end.
+#[inline]
 fn unpack(bytes: &[u8], width: usize, index: usize) -> u64 {
     let (byte, shift) = (index * width / 8, index * width % 8);
     if let Some(word) = bytes.get(byte..).and_then(<[u8]>::first_chunk::<8>)
@@ -102,7 +104,12 @@ fn unpack(bytes: &[u8], width: usize, index: usize) -> u64 {
         let mask = if width == 64 { u64::MAX } else { (1 << width) - 1 };
         return u64::from_le_bytes(*word) >> shift & mask;
     }
-    let rest = bytes.get(byte..).unwrap_or_default();
+    unpack_slowly(bytes.get(byte..).unwrap_or_default(), width, shift)
+}
+
+/// For numbers that lie in nine bytes, or at the end.
+#[cold]
+fn unpack_slowly(rest: &[u8], width: usize, shift: usize) -> u64 {
     let rest = &rest[..rest.len().min(16)];
     let mut word = [0; 16];
     word[..rest.len()].copy_from_slice(rest);

@@ -5,6 +5,7 @@
 mod chunk;
 mod extension;
 mod gather_filters;
+mod head;
 #[cfg(test)]
 mod tests;
 
@@ -15,6 +16,7 @@ use bytes::Bytes;
 pub use self::chunk::Chunk;
 pub use self::extension::Extension;
 pub use self::gather_filters::gather_filters;
+pub use self::head::{flat_leaf, key_values, schema_footer};
 use crate::decoded::Decoded;
 use crate::thrift::{Kind, STOP, Thrift};
 
@@ -53,17 +55,22 @@ pub fn footer_range(tail: &[u8], file_bytes: u64) -> Decoded<Range<u64>> {
 }
 
 /// Calls `each` with each row group of a footer. Returns the footer without row groups and extension: it has the schema
-/// and the key-value metadata.
+/// and the key-value metadata. Of leaves that are not `described`, chunks tell only where their page indexes are.
 ///
 /// # Errors
 /// If the footer is damaged.
-pub fn walk_footer(footer: &Bytes, mut each: impl FnMut(FooterRowGroup<'_>)) -> Decoded<Vec<u8>> {
+pub fn walk_footer(
+    footer: &Bytes,
+    described: impl Fn(usize) -> bool,
+    mut each: impl FnMut(FooterRowGroup<'_>),
+) -> Decoded<Vec<u8>> {
     let (mut list, mut end, mut chunks) = (None, 0, Vec::new());
     let mut group = |thrift: &mut Thrift<'_>, kind| {
         let start = thrift.position();
         chunks.clear();
-        let chunk =
-            |thrift: &mut Thrift<'_>, kind| Chunk::read(thrift, kind, footer).map(|it| chunks.push(it));
+        let chunk = |thrift: &mut Thrift<'_>, kind| {
+            Chunk::read(thrift, kind, described(chunks.len()).then_some(footer)).map(|it| chunks.push(it))
+        };
         let rows = row_group(thrift, kind, chunk)?;
         each(FooterRowGroup { range: start..thrift.position(), rows, chunks: &chunks });
         Some(())

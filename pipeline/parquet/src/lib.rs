@@ -18,10 +18,11 @@ mod write;
 pub use bloom_filter::{BloomFilter, BloomKey};
 pub use column::{Column, EncodedColumn, NULL, nulls_by, packed};
 pub use footer::{
-    Chunk, Extension, FooterRowGroup, TRAILER_BYTES, footer_range, footer_within, gather_filters, walk_footer,
+    Chunk, Extension, FooterRowGroup, TRAILER_BYTES, flat_leaf, footer_range, footer_within, gather_filters,
+    key_values, schema_footer, walk_footer,
 };
 pub use read::{
     ColumnDecoder, Decoded, DecodedColumn, EncodedRowGroup, Fetched, FileColumns, LeafCache, LeafIndex,
-    Pages, RowGroup, Unsupported, check_leaf, dictionary_strings,
+    RowGroup, TextTest, Unsupported, check_leaf, dictionary_strings,
 };
 pub use write::{BOUND_LENGTH_MAX, DICTIONARY_BYTES_MAX, FileWriter, RowGroupWriter, StoredRowGroup};

@@ -13,6 +13,7 @@ pub(crate) fn put_varint(out: &mut Vec<u8>, mut number: u64) {
 }
 
 /// Takes an unsigned integer from the start. None if it is truncated or too long.
+#[inline]
 pub(crate) fn take_varint(rest: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for index in 0..BYTES_MAX {

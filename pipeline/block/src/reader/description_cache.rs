@@ -9,7 +9,8 @@ use vivace_memory::{CountedCache, Governor};
 use vivace_parquet::Fetched;
 
 use super::ReaderConfig;
-use super::file_source::FileSource;
+use super::block_schema::{BlockSchema, EncodedSchema};
+use super::file_source::{FileSource, PANICKED, blocking};
 use super::filter::BlockFilter;
 use super::index::{BlockIndex, NEIGHBOURS, Neighbours, OpenFile};
 use crate::metrics::CacheLabel;
@@ -27,13 +28,19 @@ pub(super) struct DescriptionCache {
     metrics: Metrics,
 }
 
-/// A file, and the first of the neighbours; none for the index of the block.
-type IndexKey = (Path, Option<usize>);
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+enum IndexKey {
+    Block(Path),
+    /// By the first of them.
+    Neighbours(Path, usize),
+    Schema(EncodedSchema),
+}
 
 #[derive(Clone, Debug)]
 enum Index {
     Block(Arc<BlockIndex>),
     Neighbours(Neighbours),
+    Schema(BlockSchema),
 }
 
 impl DescriptionCache {
@@ -48,8 +55,12 @@ impl DescriptionCache {
                 let bytes = match index {
                     Index::Block(index) => index.memory_bytes,
                     Index::Neighbours(neighbours) => neighbours.memory_bytes(),
+                    Index::Schema(schema) => schema.memory_bytes,
                 };
-                key.0.as_ref().len() + bytes
+                match key {
+                    IndexKey::Block(path) | IndexKey::Neighbours(path, _) => path.as_ref().len() + bytes,
+                    IndexKey::Schema(encoded) => encoded.footer.len() + bytes,
+                }
             }),
             footer_read_bytes: config.footer_read_bytes.as_u64(),
             metrics,
@@ -80,13 +91,33 @@ impl DescriptionCache {
     pub(super) async fn open(&self, source: &FileSource<'_>) -> Result<OpenFile, BlockError> {
         let mut tail = Fetched::default();
         let load = async {
-            let file = OpenFile::load(source, self.footer_read_bytes).await?;
+            let file = OpenFile::load(source, self.footer_read_bytes, |encoded| self.schema(source, encoded))
+                .await?;
             tail = file.tail;
             Ok(Index::Block(file.index))
         };
-        match self.index((source.path.clone(), None), Box::pin(load)).await? {
+        match self.index(IndexKey::Block(source.path.clone()), Box::pin(load)).await? {
             Index::Block(index) => Ok(OpenFile { index, tail }),
-            Index::Neighbours(_) => unreachable!("the key has the kind"),
+            _ => unreachable!("the key has the kind"),
+        }
+    }
+
+    /// The columns of a file, which it shares with other files.
+    async fn schema(
+        &self,
+        source: &FileSource<'_>,
+        encoded: EncodedSchema,
+    ) -> Result<BlockSchema, BlockError> {
+        let (key, bytes) = (IndexKey::Schema(encoded.clone()), encoded.footer.len());
+        // Other files may wait for this load, so its error must not name this one.
+        let decode = move || Ok(encoded.decode().map_err(|reason| reason.to_string()));
+        let load = async {
+            let decoded = blocking(source, bytes, decode).await;
+            decoded.unwrap_or_else(|_| Err(PANICKED.to_owned())).map(Index::Schema)
+        };
+        match self.indexes.load(&key, load).await.map_err(|reason| source.corrupt(reason))? {
+            Index::Schema(schema) => Ok(schema),
+            _ => unreachable!("the key has the kind"),
         }
     }
 
@@ -99,9 +130,9 @@ impl DescriptionCache {
     ) -> Result<Neighbours, BlockError> {
         let first = group - group % NEIGHBOURS;
         let load = async { Neighbours::load(source, file, first).await.map(Index::Neighbours) };
-        match self.index((source.path.clone(), Some(first)), Box::pin(load)).await? {
+        match self.index(IndexKey::Neighbours(source.path.clone(), first), Box::pin(load)).await? {
             Index::Neighbours(neighbours) => Ok(neighbours),
-            Index::Block(_) => unreachable!("the key has the kind"),
+            _ => unreachable!("the key has the kind"),
         }
     }
 

@@ -28,6 +28,8 @@ const GAPS_BYTES_MAX: u64 = 4 << 20;
 const COMPRESSION: usize = 4;
 /// Concurrent requests for one file.
 const REQUESTS_MAX: usize = 8;
+/// What is said of a file on which the Parquet library panicked.
+pub(super) const PANICKED: &str = "decoding it panicked";
 
 /// A file to read ranges of.
 #[derive(Debug)]
@@ -183,7 +185,7 @@ pub(crate) fn caught<T>(
     path: &Path,
     work: impl FnOnce() -> Result<T, Box<dyn std::error::Error + Send + Sync>>,
 ) -> Result<T, BlockError> {
-    let result = catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err("decoding it panicked".into()));
+    let result = catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|_| Err(PANICKED.into()));
     result.map_err(|error| BlockError::corrupt(path, error))
 }
 

@@ -7,18 +7,21 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
-use parquet::arrow::parquet_to_arrow_schema;
-use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
-use vivace_parquet::{Decoded, EncodedRowGroup, Fetched, FileColumns, RowGroup, TRAILER_BYTES, footer_range};
+use parquet::file::metadata::KeyValue;
+use vivace_parquet::{
+    EncodedRowGroup, Fetched, FileColumns, RowGroup, TRAILER_BYTES, footer_range, key_values, schema_footer,
+};
+use xxhash_rust::xxh3::xxh3_64;
 
+use super::block_schema::{BlockSchema, EncodedSchema};
 use super::file_source::{FileSource, blocking};
-use crate::directory::{self, Directory, EXTENSION, Entry};
-use crate::file_schema::{in_memory, is_derived, named_as_in_memory};
-use crate::schema::TRACE_ID;
+use crate::directory::{Directory, EXTENSION, Entry};
 use crate::{BlockError, file_metadata};
 
 /// Row groups whose metadata and page indexes are read and cached together. They take about 500 KiB.
 pub(super) const NEIGHBOURS: usize = 8;
+/// Bytes of a key and its value in memory, about.
+const PAIR_BYTES: usize = 96;
 
 /// What is known of a file before any row group is used.
 #[derive(Debug)]
@@ -27,7 +30,11 @@ pub(super) struct BlockIndex {
     pub(super) entries: Vec<Entry>,
     /// Where the footer is in the file.
     pub(super) footer: Range<u64>,
-    /// The columns with the file's names, which the Parquet library needs, and the key-value metadata.
+    /// A hash of the footer without row groups.
+    pub(super) head_hash: u64,
+    /// Vivace's part of the key-value metadata.
+    pub(super) key_values: Vec<KeyValue>,
+    /// The columns with the file's names, which the Parquet library needs.
     pub(super) columns: Arc<FileColumns>,
     /// Schema in memory.
     pub(super) schema: SchemaRef,
@@ -53,8 +60,12 @@ pub(super) struct Neighbours {
 
 impl OpenFile {
     /// Reads the last `read_bytes` of the file, and more if needed. Every access to a block begins here, so this
-    /// refuses files of newer versions.
-    pub(super) async fn load(source: &FileSource<'_>, read_bytes: u64) -> Result<Self, BlockError> {
+    /// refuses files of newer versions. `decode` gives the columns of the file.
+    pub(super) async fn load<F: Future<Output = Result<BlockSchema, BlockError>>>(
+        source: &FileSource<'_>,
+        read_bytes: u64,
+        decode: impl FnOnce(EncodedSchema) -> F,
+    ) -> Result<Self, BlockError> {
         let file_bytes = source.file_bytes;
         if file_bytes < TRAILER_BYTES as u64 {
             return Err(source.corrupt("it is too short for a Parquet file"));
@@ -75,15 +86,24 @@ impl OpenFile {
             }
         };
         let Directory { entries, head } = directory;
-        let (path, bytes) = (source.path.clone(), head.len());
-        let decode = move || {
-            let metadata = ParquetMetaDataReader::decode_metadata(&head)?;
-            match file_metadata::check_version(&path, metadata.file_metadata().key_value_metadata()) {
-                Ok(()) => BlockIndex::new(entries, footer, metadata).map(Ok),
-                Err(refused) => Ok(Err(refused)),
-            }
-        };
-        let index = Arc::new(blocking(source, bytes, decode).await??);
+        let key_values = key_values(&head, file_metadata::PREFIX).map_err(|reason| source.corrupt(reason))?;
+        let version = file_metadata::check_version(source.path, &key_values)?;
+        let schema = schema_footer(&head).map_err(|reason| source.corrupt(reason))?;
+        let BlockSchema { columns, schema, trace_id_leaf, memory_bytes } =
+            decode(EncodedSchema { version, footer: schema.into() }).await?;
+        // The schema counts for each block: any of them may be the last that keeps it.
+        let memory_bytes = memory_bytes + size_of_val(entries.as_slice()) + key_values.len() * PAIR_BYTES;
+        let index = Arc::new(BlockIndex {
+            entries,
+            footer,
+            head_hash: xxh3_64(&head),
+            key_values,
+            columns,
+            schema,
+            version,
+            trace_id_leaf,
+            memory_bytes,
+        });
         Ok(Self { index, tail: Fetched::new(file_bytes, vec![(file_bytes - tail.len() as u64, tail)]) })
     }
 }
@@ -98,25 +118,6 @@ async fn extended(source: &FileSource<'_>, tail: Bytes, start: u64) -> Result<By
 }
 
 impl BlockIndex {
-    fn new(entries: Vec<Entry>, footer: Range<u64>, metadata: ParquetMetaData) -> Decoded<Self> {
-        let file = metadata.file_metadata();
-        let version = file_metadata::version(file.key_value_metadata()).ok_or("it has no version")?;
-        let trace_id_leaf =
-            directory::leaf(file.schema_descr(), TRACE_ID).ok_or("it has no column of trace ids")?;
-        let file_schema =
-            in_memory(&parquet_to_arrow_schema(file.schema_descr(), file.key_value_metadata())?);
-        // In version 1, column names did not have types.
-        let schema =
-            Arc::new(if version == 1 { file_schema.clone() } else { named_as_in_memory(&file_schema) });
-        let memory_bytes = size_of_val(entries.as_slice())
-            + metadata.memory_size()
-            + schema.fields().size()
-            + file_schema.fields().size();
-        let columns = FileColumns::new(metadata, file_schema.fields, is_derived);
-        let columns = Arc::new(columns.ok_or("its two schemas differ")?);
-        Ok(Self { entries, footer, columns, schema, version, trace_id_leaf, memory_bytes })
-    }
-
     /// The row group, if it is among these.
     pub(super) fn row_group(&self, neighbours: &Neighbours, group: usize) -> Option<RowGroup> {
         let encoded = neighbours.groups.get(group.checked_sub(neighbours.first)?)?;

@@ -10,10 +10,13 @@ mod elements;
 mod facts;
 mod group;
 mod loaded_row_group;
+mod page_bounds;
 mod projection;
+mod row_ranges;
 mod scan_cache;
 mod stored_row_group;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -33,14 +36,14 @@ use vivace_parquet::Fetched;
 use vivace_storage::ReadCosts;
 
 use self::elements::{Unneeded, lacks_large};
-use self::group::Group;
+use self::group::{Group, LastUsed};
 pub(crate) use self::loaded_row_group::{LoadedGroup, LoadedRows};
 pub(super) use self::scan_cache::ScanCache;
 use super::BlockReader;
 use super::description_cache::DescriptionCache;
 use super::file_source::{Counters, FileSource, blocking};
 use super::filter::BlockFilter;
-use super::index::{Neighbours, OpenFile};
+use super::index::OpenFile;
 use super::small_files::SmallFiles;
 use crate::columns::{any_folded, unfolded};
 use crate::extents::extents_by;
@@ -69,8 +72,7 @@ struct Block {
     small_files: Arc<SmallFiles>,
     cache: Arc<ScanCache>,
     file: OpenFile,
-    /// The row groups that were used last. They are not read again even if no cache keeps them.
-    neighbours: Mutex<Option<Neighbours>>,
+    last_used: Mutex<LastUsed>,
 }
 
 impl BlockScan {
@@ -93,7 +95,7 @@ impl BlockScan {
             small_files: Arc::clone(small_files),
             cache: Arc::clone(&reader.scan_cache),
             file,
-            neighbours: Mutex::default(),
+            last_used: Mutex::default(),
         };
         Ok(Self { block: Arc::new(block) })
     }
@@ -155,8 +157,7 @@ impl BlockScan {
     /// # Errors
     /// [`BlockError::Corrupt`] if they are incomplete.
     pub fn describe(&self) -> Result<(Description, BlockStats), BlockError> {
-        let metadata = self.block.file.index.columns.metadata.file_metadata();
-        file_metadata::parse(metadata.key_value_metadata())
+        file_metadata::parse(&self.block.file.index.key_values)
             .map_err(|reason| BlockError::corrupt(&self.block.path, reason))
     }
 
@@ -229,10 +230,23 @@ impl BlockScan {
         {
             return Ok(false);
         }
+        Ok(self.candidate_rows(group, condition).await?.is_none_or(|rows| !rows.is_empty()))
+    }
+
+    /// Ascending ranges that include all rows that match the condition; none if any row may.
+    ///
+    /// # Errors
+    /// See [`Self::may_contain`].
+    pub async fn candidate_rows(
+        &self,
+        group: usize,
+        condition: &Condition,
+    ) -> Result<Option<Vec<Range<usize>>>, BlockError> {
         if matches!(condition, Condition::Always) {
-            return Ok(true);
+            return Ok(None);
         }
-        condition::may_match(&Group::load(&self.block, group).await?, condition).await
+        let rows = condition::candidate_rows(&Group::load(&self.block, group).await?, condition).await?;
+        Ok(rows.filter(|rows| rows.first() != Some(&(0..self.rows(group)))))
     }
 
     /// The traces of the row group and their rows in it.
@@ -315,11 +329,11 @@ impl BlockScan {
         let columns = projection::needed_columns(&group, projection, &rows).await?;
         let Unneeded { leaves, large } = elements::unneeded(&group, projection).await?;
         let left_out = [leaves.as_slice(), &large].concat();
-        let mut batch = self.read(&group, &columns, &rows, left_out).await?;
-        if !large.is_empty() && projection.element_keys.as_ref().is_some_and(|keys| lacks_large(&batch, keys))
-        {
+        let keys = projection.element_keys.as_ref();
+        let mut batch = self.read(&group, &columns, &rows, left_out, keys).await?;
+        if !large.is_empty() && keys.is_some_and(|keys| lacks_large(&batch, keys)) {
             drop(batch);
-            batch = self.read(&group, &columns, &rows, leaves).await?;
+            batch = self.read(&group, &columns, &rows, leaves, keys).await?;
         }
         let folded = |scope: &AttributeScope| batch.column_by_name(scope.overflow()).is_some_and(any_folded);
         if !AttributeScope::ALL.iter().any(folded) {
@@ -335,7 +349,7 @@ impl BlockScan {
     /// See [`Self::may_contain`].
     pub async fn all_columns(&self, group: usize, rows: Range<usize>) -> Result<RecordBatch, BlockError> {
         let columns: Vec<usize> = (0..self.block.fields().len()).collect();
-        self.read(&Group::load(&self.block, group).await?, &columns, &[rows], Vec::new()).await
+        self.read(&Group::load(&self.block, group).await?, &columns, &[rows], Vec::new(), None).await
     }
 
     /// Reads columns without the leaves `left_out`.
@@ -345,13 +359,16 @@ impl BlockScan {
         columns: &[usize],
         rows: &[Range<usize>],
         left_out: Vec<usize>,
+        element_keys: Option<&BTreeSet<String>>,
     ) -> Result<RecordBatch, BlockError> {
         let leaves = columns.iter().flat_map(|&column| self.block.leaves(column));
         let leaves: Vec<usize> = leaves.filter(|leaf| !left_out.contains(leaf)).collect();
         let fetched = group.fetch(leaves, rows).await?;
         let bytes = decoded_bytes(&fetched, rows, columns.len());
         let (group, columns, rows) = (Arc::clone(group), columns.to_vec(), rows.to_vec());
-        let work = move || column_decoder::columns(&group, &columns, &left_out, rows, &fetched);
+        let keys = element_keys.cloned();
+        let work =
+            move || column_decoder::columns(&group, &columns, &left_out, keys.as_ref(), rows, &fetched);
         blocking(&self.block.source(), bytes, work).await
     }
 }

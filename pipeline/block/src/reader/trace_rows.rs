@@ -3,20 +3,24 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{AsArray, FixedSizeBinaryArray, RecordBatch};
-use arrow::datatypes::{Field, FieldRef, Fields, Schema};
-use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, RowGroups, RowSelection};
-use parquet::arrow::{ProjectionMask, parquet_to_arrow_field_levels};
+use arrow::array::RecordBatch;
+use arrow::datatypes::{DataType, Field, Schema};
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use vivace_model::TraceId;
-use vivace_parquet::{Decoded, Fetched, Pages, RowGroup};
+use vivace_parquet::{Column, ColumnDecoder, Decoded, Fetched, RowGroup};
 
 use super::index::BlockIndex;
-use crate::Excerpt;
+use super::trace_runs::{ids, trace_runs};
+use crate::complete::complete;
 use crate::schema::{RESOURCE_ATTRIBUTES, SPAN_ID, TRACE_ID};
+use crate::{Excerpt, Metrics};
 
 /// Maximum rows of a batch, so that the strings of a column stay below 2 GiB.
 const BATCH_ROWS_MAX: usize = 16_384;
+/// A lookup needs some hundred small ranges. Caching each takes longer than reading a gap of this size with them.
+const GAP_BYTES_MAX: u64 = 8 << 10;
+/// Ranges are joined up to this size: large ones are not cached.
+const JOINED_BYTES_MAX: u64 = 256 << 10;
 
 /// What is read of a block.
 #[derive(Clone, Copy, Debug)]
@@ -39,6 +43,7 @@ pub(super) struct LookupGroup {
     pub(super) index: Arc<BlockIndex>,
     pub(super) row_group: Arc<RowGroup>,
     pub(super) lookup: Lookup,
+    pub(super) metrics: Metrics,
 }
 
 impl LookupGroup {
@@ -70,7 +75,7 @@ impl LookupGroup {
         include: impl Fn(usize) -> bool,
         rows: &[Range<usize>],
     ) -> Decoded<Vec<Range<u64>>> {
-        Ok(self.row_group.ranges(self.leaves().filter(|leaf| include(*leaf)), rows)?)
+        Ok(joined(self.row_group.ranges(self.leaves().filter(|leaf| include(*leaf)), rows)?))
     }
 
     /// Rows of the pages that may contain the trace.
@@ -101,25 +106,18 @@ impl LookupGroup {
         fetched: &Arc<Fetched>,
         candidates: &[Range<usize>],
     ) -> Decoded<Vec<Range<usize>>> {
-        let mut pages = Pages::new(&self.row_group);
-        let leaves: Vec<usize> = self.leaves().filter(|leaf| self.finds_by(*leaf)).collect();
-        for leaf in &leaves {
-            pages.add(fetched, *leaf, candidates, None)?;
-        }
         let mut found: Vec<Range<usize>> = Vec::new();
-        let mut rows = candidates.iter().cloned().flatten();
-        for batch in self.read(&pages, &leaves, candidates)? {
-            let span = match self.lookup.excerpt {
-                Excerpt::Span(id) => Some((id, ids(&batch, SPAN_ID)?)),
-                Excerpt::Full | Excerpt::Outline | Excerpt::Events { .. } => None,
+        for candidate in candidates {
+            let runs = trace_runs(&self.ids(fetched, TRACE_ID, candidate)?)?;
+            let Some(trace) = runs.find(self.lookup.id.as_bytes()) else { continue };
+            let own = runs.rows_of(trace);
+            let rows = candidate.start + own.start..candidate.start + own.end;
+            let Excerpt::Span(span) = self.lookup.excerpt else {
+                found.push(rows);
+                continue;
             };
-            for (position, read) in ids(&batch, TRACE_ID)?.iter().enumerate() {
-                let row = rows.next().ok_or("more rows than selected")?;
-                if read != Some(self.lookup.id.as_bytes())
-                    || span.is_some_and(|(id, ids)| ids.value(position) != id.as_bytes())
-                {
-                    continue;
-                }
+            let spans = self.ids(fetched, SPAN_ID, &rows)?.into_array()?;
+            for (row, _) in rows.zip(ids(&spans)?).filter(|(_, id)| *id == span.as_bytes()) {
                 match found.last_mut() {
                     Some(last) if last.end == row => last.end += 1,
                     _ => found.push(row..row + 1),
@@ -129,72 +127,78 @@ impl LookupGroup {
         Ok(found)
     }
 
+    /// A column of ids, by its name.
+    fn ids(&self, fetched: &Arc<Fetched>, name: &str, rows: &Range<usize>) -> Decoded<Column> {
+        let mut decoder = ColumnDecoder::new(&self.row_group, fetched, vec![rows.clone()], None);
+        Ok(self.column(&mut decoder, self.index.schema.index_of(name)?)?.ok_or("it has no ids")?)
+    }
+
     /// Decodes the columns of the lookup that have a value in these rows.
     pub(super) fn rows(&self, fetched: &Arc<Fetched>, rows: &[Range<usize>]) -> Decoded<Vec<RecordBatch>> {
-        if rows.is_empty() {
-            return Ok(Vec::new());
-        }
-        let mut pages = Pages::new(&self.row_group);
-        let mut leaves = Vec::new();
-        for leaf in self.leaves() {
-            if self.reads(leaf) && pages.add(fetched, leaf, rows, None)? {
-                leaves.push(leaf);
-            }
-        }
-        let mut batches = self.read(&pages, &leaves, rows)?;
-        for batch in &mut batches {
-            if ids(batch, TRACE_ID)?.iter().any(|read| read != Some(self.lookup.id.as_bytes())) {
-                return Err("rows of another trace were read".into());
-            }
-            // A quarter of the memory of an outline.
-            if self.lookup.excerpt == Excerpt::Outline {
-                batch.remove_column(batch.schema_ref().index_of(TRACE_ID)?);
-            }
-        }
-        Ok(batches)
+        // The ids would be a quarter of the memory of an outline.
+        let is_unused = |leaf| self.lookup.excerpt == Excerpt::Outline && leaf == self.index.trace_id_leaf;
+        let left_out: Vec<usize> =
+            self.leaves().filter(|leaf| !self.reads(*leaf) || is_unused(*leaf)).collect();
+        let batch =
+            |rows| self.batch(ColumnDecoder::new(&self.row_group, fetched, rows, None).without(&left_out));
+        in_batches(rows).into_iter().map(batch).collect()
     }
 
-    fn read(&self, pages: &Pages<'_>, leaves: &[usize], rows: &[Range<usize>]) -> Decoded<Vec<RecordBatch>> {
-        let schema = self.index.columns.schema();
-        let mask = ProjectionMask::leaves(schema, leaves.iter().copied());
-        let levels = parquet_to_arrow_field_levels(schema, mask, Some(&self.index.columns.fields))?;
-        let expected: usize = rows.iter().map(Range::len).sum();
-        let selection = RowSelection::from_consecutive_ranges(rows.iter().cloned(), pages.num_rows());
-        let size = expected.clamp(1, BATCH_ROWS_MAX);
-        let reader =
-            ParquetRecordBatchReader::try_new_with_row_groups(&levels, pages, size, Some(selection))?;
-        let batches: Vec<RecordBatch> = reader.collect::<Result<_, _>>()?;
-        if batches.iter().map(RecordBatch::num_rows).sum::<usize>() != expected {
-            return Err("fewer rows than selected".into());
-        }
-        self.named(batches, leaves)
-    }
-
-    /// Renames the columns of batches with these leaves to their names in memory.
-    fn named(&self, batches: Vec<RecordBatch>, leaves: &[usize]) -> Decoded<Vec<RecordBatch>> {
-        let Some(first) = batches.first() else { return Ok(batches) };
-        let descriptor = self.index.columns.schema();
-        let mut columns: Vec<usize> =
-            leaves.iter().map(|leaf| descriptor.get_column_root_idx(*leaf)).collect();
-        columns.dedup();
-        let named = |(field, column): (&FieldRef, &usize)| {
-            let name = self.index.schema.field(*column).name();
-            if field.name() == name {
+    fn batch(&self, mut decoder: ColumnDecoder<'_>) -> Decoded<RecordBatch> {
+        let (mut fields, mut arrays) = (Vec::new(), Vec::new());
+        for (number, field) in self.index.schema.fields().iter().enumerate() {
+            let Some(column) = self.column(&mut decoder, number)? else { continue };
+            let mut array = column.into_array()?;
+            if matches!(field.data_type(), DataType::Dictionary(..)) {
+                array = complete(&array, field.data_type())?;
+            }
+            // Lists lack the members that have no value.
+            fields.push(if array.data_type() == field.data_type() {
                 Arc::clone(field)
             } else {
-                Arc::new(Field::clone(field).with_name(name))
-            }
-        };
-        let fields: Fields = first.schema_ref().fields().iter().zip(&columns).map(named).collect();
-        let schema = Arc::new(Schema::new(fields));
-        let named = |batch: RecordBatch| -> Decoded<RecordBatch> {
-            Ok(RecordBatch::try_new(Arc::clone(&schema), batch.columns().to_vec())?)
-        };
-        batches.into_iter().map(named).collect()
+                Arc::new(Field::clone(field).with_data_type(array.data_type().clone()))
+            });
+            arrays.push(array);
+        }
+        Ok(RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)?)
+    }
+
+    fn column(&self, decoder: &mut ColumnDecoder<'_>, number: usize) -> Decoded<Option<Column>> {
+        let Some(found) = decoder.column(number)? else { return Ok(None) };
+        if let Some(reason) = found.unsupported {
+            self.metrics.count_unsupported(reason);
+        }
+        Ok(Some(found.column))
     }
 }
 
-fn ids<'a>(batch: &'a RecordBatch, name: &str) -> Decoded<&'a FixedSizeBinaryArray> {
-    let column = batch.column_by_name(name).and_then(|column| column.as_fixed_size_binary_opt());
-    Ok(column.ok_or("ids are of another type")?)
+/// Joins ranges of a file that are near to each other.
+fn joined(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
+    ranges.retain(|range| !range.is_empty());
+    ranges.sort_unstable_by_key(|range| range.start);
+    ranges.dedup_by(|next, last| {
+        let joins = next.start <= last.end + GAP_BYTES_MAX && next.end - last.start <= JOINED_BYTES_MAX;
+        if joins {
+            last.end = last.end.max(next.end);
+        }
+        joins
+    });
+    ranges
+}
+
+/// Divides ranges of rows among batches.
+fn in_batches(rows: &[Range<usize>]) -> Vec<Vec<Range<usize>>> {
+    let (mut batches, mut room) = (Vec::new(), 0);
+    for mut rest in rows.iter().cloned() {
+        while !rest.is_empty() {
+            if room == 0 {
+                batches.push(Vec::new());
+                room = BATCH_ROWS_MAX;
+            }
+            let part = rest.start..rest.end.min(rest.start + room);
+            (rest.start, room) = (part.end, room - part.len());
+            batches.last_mut().expect("one was pushed").push(part);
+        }
+    }
+    batches
 }

@@ -106,7 +106,7 @@ async fn attributes_and_large_values_are_read_only_for_their_keys() {
     let scan = scan(&[("type", text("Timeout")), ("stack", text(&stack()))]).await;
     let complete = Projection { fixed: [EVENTS, LINKS].into(), ..Projection::default() };
     let schema = scan.columns(0, &complete, None).await.unwrap().schema();
-    for (key, items, large) in [("other", 0, 0), ("type", 2, 0), ("stack", 2, 1)] {
+    for (key, items, large) in [("other", 0, 0), ("type", 1, 0), ("stack", 1, 1)] {
         let projection = Projection { element_keys: Some([key.to_owned()].into()), ..complete.clone() };
         let before = scan.bytes_read();
         let batch = scan.columns(0, &projection, None).await.unwrap();

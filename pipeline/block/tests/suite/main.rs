@@ -11,6 +11,7 @@ mod excerpts;
 mod file_schema;
 mod merge;
 mod open_block;
+mod pages;
 mod reader;
 mod round_trip;
 mod scan;

@@ -255,6 +255,12 @@ proptest! {
                     let may = scan.may_match(group, &condition, range.as_ref()).await.unwrap();
                     prop_assert!(may || !matters, "{condition:?} in {rows:?}");
                 }
+                if let Some(ranges) = scan.candidate_rows(group, &condition).await.unwrap() {
+                    prop_assert!(ranges.windows(2).all(|pair| pair[0].end < pair[1].start), "{ranges:?}");
+                    for (number, row) in rows.iter().enumerate().filter(|(_, row)| meets(row, &condition)) {
+                        prop_assert!(ranges.iter().any(|range| range.contains(&number)), "{condition:?} in {row:?}");
+                    }
+                }
             }
             Ok(())
         })?;

@@ -51,12 +51,13 @@ impl Integers {
 }
 
 impl Chunk {
-    /// Reads a `ColumnChunk` of `footer`; none if it is damaged.
-    pub(crate) fn read(thrift: &mut Thrift<'_>, kind: Kind, footer: &Bytes) -> Option<Self> {
-        let (mut chunk, mut integers) = (None, Integers::default());
-        thrift.fields(kind, |thrift, id, kind| match id {
-            3 => Self::of_metadata(thrift, kind, footer).map(|found| chunk = Some(found)),
-            4..=7 => integers.read(thrift, id, kind),
+    /// Reads a `ColumnChunk` of `footer`; none if it is damaged. Without the footer, only the places of its page
+    /// indexes are read.
+    pub(crate) fn read(thrift: &mut Thrift<'_>, kind: Kind, footer: Option<&Bytes>) -> Option<Self> {
+        let (mut chunk, mut integers) = (footer.is_none().then(Self::default), Integers::default());
+        thrift.fields(kind, |thrift, id, kind| match (id, footer) {
+            (3, Some(footer)) => Self::of_metadata(thrift, kind, footer).map(|found| chunk = Some(found)),
+            (4..=7, _) => integers.read(thrift, id, kind),
             _ => thrift.skip(kind),
         })?;
         let (offset_index, column_index) = (integers.range(4, 5), integers.range(6, 7));

@@ -29,13 +29,21 @@ pub fn gather_filters(tail: &mut Vec<u8>, leaf: usize) -> Decoded<()> {
     let footer = Bytes::copy_from_slice(&tail[range.clone()]);
     // The footer follows the last offset index.
     let (mut filters, mut footer_start) = (Vec::new(), 0);
-    walk_footer(&footer, |group| {
-        for (number, chunk) in group.chunks.iter().enumerate() {
-            footer_start = footer_start.max(chunk.offset_index.end);
-            let (range, field) = (chunk.filter.clone(), chunk.filter_field.clone());
-            filters.extend((!range.is_empty()).then_some(Filter { gathered: number == leaf, range, field }));
-        }
-    })?;
+    walk_footer(
+        &footer,
+        |_| true,
+        |group| {
+            for (number, chunk) in group.chunks.iter().enumerate() {
+                footer_start = footer_start.max(chunk.offset_index.end);
+                let (range, field) = (chunk.filter.clone(), chunk.filter_field.clone());
+                filters.extend((!range.is_empty()).then_some(Filter {
+                    gathered: number == leaf,
+                    range,
+                    field,
+                }));
+            }
+        },
+    )?;
     let (Some(first), Some(last)) = (filters.first(), filters.last()) else { return Ok(()) };
     let all = first.range.start..last.range.end;
     let in_a_row = filters.windows(2).all(|pair| pair[0].range.end == pair[1].range.start);

@@ -9,7 +9,9 @@ use parquet::file::metadata::{
 };
 use parquet::file::properties::{BloomFilterPosition, WriterPropertiesBuilder};
 
-use super::{Chunk, Extension, footer_within, gather_filters, walk_footer};
+use super::{
+    Chunk, Extension, flat_leaf, footer_within, gather_filters, key_values, schema_footer, walk_footer,
+};
 use crate::read::{EncodedRowGroup, Fetched, FileColumns, RowGroup};
 use crate::write::FileWriter;
 use crate::write::tests::{batch, properties};
@@ -43,7 +45,7 @@ fn by_library(file: &[u8], as_mask: bool) -> ParquetMetaData {
 /// The footer without row groups, and the chunks of each row group.
 fn walk(file: &[u8]) -> (Vec<u8>, Vec<Vec<Chunk>>) {
     let (footer, mut groups) = (Bytes::copy_from_slice(&file[footer_within(file).unwrap()]), Vec::new());
-    (walk_footer(&footer, |group| groups.push(group.chunks.to_vec())).unwrap(), groups)
+    (walk_footer(&footer, |_| true, |group| groups.push(group.chunks.to_vec())).unwrap(), groups)
 }
 
 #[test]
@@ -71,13 +73,49 @@ fn a_walk_finds_what_the_library_finds() {
 }
 
 #[test]
+fn chunks_that_are_not_described_have_their_page_indexes() {
+    let file = file();
+    let (footer, mut chunks) = (Bytes::copy_from_slice(&file[footer_within(&file).unwrap()]), Vec::new());
+    walk_footer(&footer, |_| false, |group| chunks.extend_from_slice(group.chunks)).unwrap();
+    let indexes = |chunks: Vec<Chunk>| -> Vec<_> {
+        chunks.into_iter().map(|chunk| (chunk.column_index, chunk.offset_index)).collect()
+    };
+    assert_eq!(indexes(chunks), indexes(walk(&file).1.concat()));
+}
+
+#[test]
+fn schema_and_key_values_are_those_that_the_library_finds() {
+    let file = file();
+    let (footer, expected) = (&file[footer_within(&file).unwrap()], by_library(&file, true));
+    let alone = schema_footer(footer).unwrap();
+    assert_eq!(alone, schema_footer(&walk(&file).0).unwrap());
+    let schema = expected.file_metadata().schema_descr();
+    assert_eq!(
+        ParquetMetaDataReader::decode_metadata(&alone).unwrap().file_metadata().schema_descr(),
+        schema
+    );
+    assert_eq!(Some(&key_values(footer, "").unwrap()), expected.file_metadata().key_value_metadata());
+    assert_eq!(key_values(footer, "k").unwrap(), [KeyValue::new("key".into(), "value".to_owned())]);
+    // "list" and "time" are in the schema, but are no flat columns.
+    let leaves = ["trace", "bool", "double", "list", "time", "absent"].map(|name| flat_leaf(footer, name));
+    assert_eq!(leaves, [Some(0), Some(6), Some(7), None, None, None]);
+    for end in 0..alone.len() {
+        assert!(schema_footer(&alone[..end]).is_err() && key_values(&alone[..end], "").is_err(), "{end}");
+    }
+}
+
+#[test]
 fn a_row_group_has_the_metadata_and_page_indexes_that_the_library_reads() {
     let file = Bytes::from(file());
     let (footer, expected) = (file.slice(footer_within(&file).unwrap()), by_library(&file, false));
     let (fetched, mut encoded) = (Fetched::new(file.len() as u64, vec![(0, file)]), Vec::new());
-    let head = walk_footer(&footer, |group| {
-        encoded.push(EncodedRowGroup::new(group.rows, footer.slice(group.range), fetched.clone()));
-    });
+    let head = walk_footer(
+        &footer,
+        |_| true,
+        |group| {
+            encoded.push(EncodedRowGroup::new(group.rows, footer.slice(group.range), fetched.clone()));
+        },
+    );
     let head = ParquetMetaDataReader::decode_metadata(&head.unwrap()).unwrap();
     let fields = batch(&[(None, None, 0)], 0).schema_ref().fields().clone();
     let columns = Arc::new(FileColumns::new(head, fields, |_| false).unwrap());

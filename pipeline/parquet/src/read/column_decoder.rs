@@ -2,6 +2,7 @@
 //! Owns: the decision who decodes a column, and calling the Parquet library.
 
 use std::collections::BTreeMap;
+use std::mem::replace;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -13,6 +14,7 @@ use parquet::arrow::{ProjectionMask, parquet_to_arrow_field_levels};
 use parquet::basic::Type;
 
 use super::fetched::Fetched;
+use super::kept_elements::{ElementFilter, TextTest};
 use super::lists::KnownLevels;
 use super::pages::{LeafCache, Pages};
 use super::row_group::RowGroup;
@@ -36,6 +38,7 @@ pub struct ColumnDecoder<'a> {
     kept: Option<&'a [LeafCache]>,
     /// Leaves that are not decoded.
     left_out: &'a [usize],
+    filter: Option<ElementFilter<'a>>,
     pub(super) pages: Pages<'a>,
 }
 
@@ -66,13 +69,19 @@ impl<'a> ColumnDecoder<'a> {
         kept: Option<&'a [LeafCache]>,
     ) -> Self {
         let count = rows.iter().map(Range::len).sum();
-        Self { group, fetched, rows, count, kept, left_out: &[], pages: Pages::new(group) }
+        Self { group, fetched, rows, count, kept, left_out: &[], filter: None, pages: Pages::new(group) }
     }
 
     /// Leaves out these leaves, as if they had no value.
     #[must_use]
     pub fn without(self, left_out: &'a [usize]) -> Self {
         Self { left_out, ..self }
+    }
+
+    /// Lets the lists that have one of these leaves as a member lack the elements whose text there fails the test.
+    #[must_use]
+    pub fn keeping(self, leaves: &'a [usize], test: TextTest<'a>) -> Self {
+        Self { filter: Some(ElementFilter { leaves, test }), ..self }
     }
 
     /// Number of selected rows.
@@ -154,10 +163,17 @@ impl<'a> ColumnDecoder<'a> {
             Plan::Flat(leaf) => return flat::column(leaf, self.count),
             Plan::Lists(leaves) => leaves,
         };
-        let mut levels = KnownLevels::default();
-        let decoded = leaves.iter().map(|(number, leaf)| Ok((*number, lists::leaf(leaf, &mut levels)?)));
-        let decoded: BTreeMap<_, _> = decoded.collect::<Decoded<_>>()?;
-        lists::column(&self.group.file().fields[column], &decoded, self.count).map(Column::Array)
+        let (mut levels, mut decoded, mut previous_list) = (KnownLevels::default(), BTreeMap::new(), None);
+        for (number, leaf) in leaves {
+            let list = leaf.column.path().parts().split_last().map(|(_, list)| list);
+            let mut found = lists::leaf(leaf, &mut levels, replace(&mut previous_list, list) != list)?;
+            let in_file = self.group.file().leaves[column].start + number;
+            if let Some(filter) = self.filter.filter(|filter| filter.leaves.contains(&in_file)) {
+                found.kept = Some(filter.passing(&found.values)?);
+            }
+            decoded.insert(*number, found);
+        }
+        lists::column(&self.group.file().fields[column], decoded, self.count).map(Column::Array)
     }
 
     fn decode_by_library(&mut self, present: &[usize]) -> Decoded<ArrayRef> {

@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{ArrayRef, BinaryViewBuilder, GenericByteArray, PrimitiveArray, StringArray};
+use arrow::array::{
+    ArrayRef, BinaryViewBuilder, FixedSizeBinaryArray, GenericByteArray, PrimitiveArray, StringArray,
+};
 use arrow::buffer::{Buffer, OffsetBuffer, ScalarBuffer};
 use arrow::datatypes::{
     ArrowPrimitiveType, BinaryType, ByteArrayType, DataType, Float64Type, Int8Type, Int32Type, Int64Type,
@@ -58,6 +60,7 @@ pub(super) fn dictionary_values(
         DataType::Timestamp(..) => integers::<TimestampNanosecondType, 8>(plain, count, i64::from_le_bytes)?,
         DataType::Float64 => integers::<Float64Type, 8>(plain, count, f64::from_le_bytes)?,
         DataType::Binary => Arc::new(strings::<BinaryType>(plain, count)?),
+        DataType::FixedSizeBinary(size) => ids(plain, count, *size)?,
         DataType::BinaryView => shared(page.buffer(), count)?,
         _ => Arc::new(strings::<Utf8Type>(plain, count)?),
     };
@@ -83,6 +86,14 @@ fn shared(plain: &Bytes, count: usize) -> Decoded<ArrayRef> {
         return Err("a dictionary has more than its values".into());
     }
     Ok(Arc::new(builder.finish()))
+}
+
+/// Decodes ids of `size` bytes.
+fn ids(plain: &[u8], count: usize, size: i32) -> Decoded<ArrayRef> {
+    if count.checked_mul(usize::try_from(size)?) != Some(plain.len()) {
+        return Err("a dictionary is cut off".into());
+    }
+    Ok(Arc::new(FixedSizeBinaryArray::try_new(size, Buffer::from(plain), None)?))
 }
 
 /// Decodes plain numbers of a fixed size.

@@ -41,25 +41,25 @@ impl FlatRows {
     /// Adds the selected rows of a page. None if the page is truncated.
     fn page(&mut self, page: &Page, encoding: PageEncoding, rows: &PageRows) -> Option<()> {
         let mut rest = &page.buffer()[..];
-        let mut levels = None;
+        let mut present = None;
         if self.valid.is_some() {
-            let (own, after) = prefixed(rest)?;
-            levels = Some(RleDecoder::new(own, 1)?);
+            let (levels, after) = prefixed(rest)?;
+            present = Some(RleDecoder::new(levels, 1)?.bits(rows.bits.len())?);
             rest = after;
         }
         let mut values = PageValues::new(encoding, rest)?;
         if rows.is_scattered() {
-            let present = levels.map(|mut levels| levels.bits(rows.bits.len()));
-            let present = present.unwrap_or_else(|| Some(BooleanBuffer::new_set(rows.bits.len())))?;
+            let present = present.unwrap_or_else(|| BooleanBuffer::new_set(rows.bits.len()));
             return self.scattered(rows, &present, values);
         }
         let mut at = 0;
         for range in &rows.ranges {
-            let (skipped, count) = (range.start - at, range.len());
-            let (skipped, count) = match (&mut levels, &mut self.valid) {
-                (Some(levels), Some(valid)) => (levels.skip_bits(skipped)?, levels.put_bits(count, valid)?),
-                _ => (skipped, count),
-            };
+            let (mut skipped, mut count) = (range.start - at, range.len());
+            if let (Some(present), Some(valid)) = (&present, &mut self.valid) {
+                let selected = present.slice(range.start, count);
+                valid.append_buffer(&selected);
+                (skipped, count) = (present.slice(at, skipped).count_set_bits(), selected.count_set_bits());
+            }
             values.skip(skipped)?;
             values.take(count, &mut self.decoded)?;
             at = range.end;

@@ -35,7 +35,7 @@ pub(super) fn has_value(page: &Page, max_rep: i16, max_def: i16, rows: &PageRows
     if max_def == 0 {
         return true;
     }
-    let Some((reps, mut defs)) = levels(page, max_rep, max_def) else {
+    let Some((reps, defs)) = levels(page, max_rep, max_def) else {
         return true;
     };
     if max_rep == 0 && max_def == 1 {

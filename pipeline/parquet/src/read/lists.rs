@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, ListArray, StructArray};
+use arrow::array::{ArrayRef, ListArray, StructArray, UInt32Array};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields};
 use hashbrown::HashMap;
@@ -15,10 +15,11 @@ use hashbrown::hash_map::Entry;
 use parquet::column::page::Page;
 
 use super::Decoded;
+use super::kept_elements::renumber;
 use super::page_rows::PageRows;
 use super::page_values::{DecodedValues, PageValues};
 use super::support::{PageEncoding, SupportedLeaf};
-use crate::column::packed;
+use crate::column::{Column, packed};
 use crate::rle::{RleDecoder, bit_width, prefixed};
 
 /// Definition levels per list: null, empty, with an element.
@@ -49,16 +50,23 @@ impl<'a> KnownLevels<'a> {
 /// The selected rows of a leaf.
 #[derive(Debug)]
 pub(super) struct DecodedLeaf {
-    /// Repetition and definition levels, of equal number.
+    /// Repetition and definition levels, of equal number. Only the first leaf of a list needs them.
     reps: Vec<u8>,
     defs: Vec<u8>,
     /// One entry per element of the innermost list around the leaf.
-    values: ArrayRef,
+    pub(super) values: Column,
+    /// The elements of that list that are kept, if this leaf decides.
+    pub(super) kept: Option<UInt32Array>,
 }
 
 /// Decodes the selected rows of a leaf.
-pub(super) fn leaf<'a>(leaf: &SupportedLeaf<'a>, levels: &mut KnownLevels<'a>) -> Decoded<DecodedLeaf> {
+pub(super) fn leaf<'a>(
+    leaf: &SupportedLeaf<'a>,
+    levels: &mut KnownLevels<'a>,
+    keeps_levels: bool,
+) -> Decoded<DecodedLeaf> {
     let mut found = LeafRows {
+        keeps_levels,
         max_rep: u8::try_from(leaf.column.max_rep_level())?,
         max_def: u8::try_from(leaf.column.max_def_level())?,
         reps: Vec::new(),
@@ -70,18 +78,18 @@ pub(super) fn leaf<'a>(leaf: &SupportedLeaf<'a>, levels: &mut KnownLevels<'a>) -
         found.page(page, leaf.encoding, rows, levels).ok_or("a page is cut off")?;
     }
     let LeafRows { reps, defs, valid, decoded, .. } = found;
-    let values = decoded.into_column(leaf, Some(packed(&valid, |valid| valid)))?.into_array()?;
-    Ok(DecodedLeaf { reps, defs, values })
+    let values = decoded.into_column(leaf, Some(packed(&valid, |valid| valid)))?;
+    Ok(DecodedLeaf { reps, defs, values, kept: None })
 }
 
 /// Assembles a column with `rows` rows from its leaves with values, given by their numbers in the column.
 pub(super) fn column(
     column: &Field,
-    leaves: &BTreeMap<usize, DecodedLeaf>,
+    mut leaves: BTreeMap<usize, DecodedLeaf>,
     rows: usize,
 ) -> Decoded<ArrayRef> {
     let DataType::List(item) = column.data_type() else { return Err("a column is no list".into()) };
-    let array = list(item, 1, &mut 0, leaves)?.ok_or("a list has no leaf")?;
+    let array = list(item, 1, &mut 0, &mut leaves)?.ok_or("a list has no leaf")?;
     if array.len() != rows {
         return Err("fewer rows than selected".into());
     }
@@ -91,6 +99,7 @@ pub(super) fn column(
 /// The selected rows of a leaf that were decoded so far.
 #[derive(Debug)]
 struct LeafRows {
+    keeps_levels: bool,
     max_rep: u8,
     max_def: u8,
     reps: Vec<u8>,
@@ -123,8 +132,10 @@ impl LeafRows {
             let values_there = count_of(selected, |def| def == max_def);
             values.skip(count_of(&defs[at..start], |def| def == max_def))?;
             values.take(values_there, &mut self.decoded)?;
-            self.reps.extend_from_slice(&reps[start..end]);
-            self.defs.extend_from_slice(selected);
+            if self.keeps_levels {
+                self.reps.extend_from_slice(&reps[start..end]);
+                self.defs.extend_from_slice(selected);
+            }
             let (before, elements) = (self.valid.len(), count_of(selected, |def| def >= element));
             // One more, which rows without a list write to.
             self.valid.resize(before + elements + 1, values_there > 0);
@@ -192,33 +203,45 @@ fn list(
     of: &FieldRef,
     depth: i32,
     next: &mut usize,
-    leaves: &BTreeMap<usize, DecodedLeaf>,
+    leaves: &mut BTreeMap<usize, DecodedLeaf>,
 ) -> Decoded<Option<ArrayRef>> {
     let DataType::Struct(fields) = of.data_type() else { return Err("a list is not of structs".into()) };
-    let start = *next;
-    let mut members: Vec<(FieldRef, ArrayRef)> = Vec::with_capacity(fields.len());
+    // If the list has no leaf with values, this is one of a later list, and is not used.
+    let lists = leaves.range(*next..).next().map(|(_, first)| first.lists(depth));
+    let (mut members, mut kept) = (Vec::with_capacity(fields.len()), None);
     for field in fields {
-        let member = match field.data_type() {
-            DataType::List(of) => list(of, depth + 1, next, leaves)?,
-            _ => {
-                *next += 1;
-                leaves.get(&(*next - 1)).map(|leaf| Arc::clone(&leaf.values))
-            }
-        };
-        if let Some(member) = member {
-            let field = field.as_ref().clone().with_data_type(member.data_type().clone());
-            members.push((Arc::new(field), member));
+        if let DataType::List(of) = field.data_type() {
+            members.extend(list(of, depth + 1, next, leaves)?.map(|member| (field, Column::Array(member))));
+            continue;
         }
+        if let Some(leaf) = leaves.remove(next) {
+            members.push((field, leaf.values));
+            kept = kept.or(leaf.kept);
+        }
+        *next += 1;
     }
-    let Some((_, first)) = leaves.range(start..*next).next() else { return Ok(None) };
-    let (offsets, lists) = first.lists(depth).ok_or("levels are none of lists")?;
-    let elements = offsets.last().map_or(0, |end| *end as usize);
-    if members.iter().any(|(_, member)| member.len() != elements) {
+    if members.is_empty() {
+        return Ok(None);
+    }
+    let (mut offsets, lists) = lists.flatten().ok_or("levels are none of lists")?;
+    let elements = |offsets: &[i32]| offsets.last().map_or(0, |end| *end as usize);
+    if members.iter().any(|(_, member)| member.rows() != elements(&offsets)) {
         return Err("leaves of a list have different elements".into());
     }
-    let (fields, members): (Vec<FieldRef>, Vec<ArrayRef>) = members.into_iter().unzip();
+    if let Some(kept) = &kept {
+        renumber(&mut offsets, kept);
+    }
+    let (mut fields, mut arrays) = (Vec::with_capacity(members.len()), Vec::with_capacity(members.len()));
+    for (field, member) in members {
+        let array = match &kept {
+            Some(kept) => member.take(kept)?,
+            None => member.into_array()?,
+        };
+        fields.push(field.as_ref().clone().with_data_type(array.data_type().clone()));
+        arrays.push(array);
+    }
     let fields = Fields::from(fields);
-    let elements = StructArray::try_new_with_length(fields.clone(), members, None, elements)?;
+    let elements = StructArray::try_new_with_length(fields.clone(), arrays, None, elements(&offsets))?;
     let offsets = OffsetBuffer::new(offsets.into());
     let nulls = Some(lists).filter(|lists| lists.null_count() > 0);
     let item = Field::new("element", DataType::Struct(fields), false);

@@ -1,4 +1,4 @@
-//! The selected rows of a page. Pages of all columns have the same rows, so this is computed once.
+//! The selected rows of a page. Pages of most columns have the same rows, so this is computed once.
 
 use std::ops::Range;
 

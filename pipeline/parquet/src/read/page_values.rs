@@ -178,7 +178,13 @@ impl<'a> PageValues<'a> {
     pub(super) fn take(&mut self, count: usize, decoded: &mut DecodedValues) -> Option<()> {
         let DecodedValues { numbers, bytes, offsets, integers, large, .. } = decoded;
         match self {
-            Self::Deltas(deltas) => deltas.take(count, |integer| integers.push(integer)),
+            Self::Deltas(deltas) => {
+                let start = integers.len();
+                integers.resize(start + count, 0);
+                let mut places = integers[start..].iter_mut();
+                deltas
+                    .take(count, move |integer| places.next().into_iter().for_each(|place| *place = integer))
+            }
             Self::Ids(rest, size) => {
                 let (ids, after) = rest.split_at_checked(count.checked_mul(*size)?)?;
                 bytes.extend_from_slice(ids);

@@ -25,7 +25,7 @@ use super::wrong;
 
 /// The needed pages of a row group's leaf columns.
 #[derive(Debug)]
-pub struct Pages<'a> {
+pub(super) struct Pages<'a> {
     group: &'a RowGroup,
     leaves: HashMap<usize, LeafPages>,
     /// Selected rows, by the row range of a page.
@@ -87,17 +87,14 @@ impl LeafCache {
 
 impl<'a> Pages<'a> {
     /// No pages of a row group yet.
-    pub fn new(group: &'a RowGroup) -> Self {
+    pub(super) fn new(group: &'a RowGroup) -> Self {
         let (leaves, rows, absent) = Default::default();
         Self { group, leaves, rows, absent }
     }
 
     /// Reads the pages of a leaf for ascending row ranges, unless they are in `kept`. Returns false, and leaves the
     /// leaf out, if it has no value in these rows.
-    ///
-    /// # Errors
-    /// If they were not fetched, or are damaged.
-    pub fn add(
+    pub(super) fn add(
         &mut self,
         fetched: &Arc<Fetched>,
         leaf: usize,

@@ -34,7 +34,7 @@ pub struct RowGroup {
 /// What all row groups of a file have in common.
 #[derive(Debug)]
 pub struct FileColumns {
-    /// The footer without row groups.
+    /// A footer with their schema.
     pub metadata: ParquetMetaData,
     /// The columns, in the types to decode them into.
     pub fields: Fields,
@@ -140,7 +140,7 @@ impl RowGroup {
         let starts = self.encoded.chunks().filter(|starts| starts.len() == self.leaves.len());
         let start = starts.ok_or_else(|| wrong("a row group does not fit the schema"))?[leaf];
         let metadata = &self.encoded.metadata;
-        let chunk = Chunk::read(&mut Thrift::new(metadata, start), Kind::STRUCT, metadata);
+        let chunk = Chunk::read(&mut Thrift::new(metadata, start), Kind::STRUCT, Some(metadata));
         chunk.ok_or_else(|| wrong("the metadata of a column are damaged"))
     }
 

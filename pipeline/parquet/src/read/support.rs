@@ -86,9 +86,7 @@ fn is_supported(column: &ColumnDescriptor, data_type: &DataType) -> bool {
 
 fn encoding(physical: Type, data_type: &DataType, page: &Page) -> Option<PageEncoding> {
     match page {
-        Page::DataPage { encoding: Encoding::RLE_DICTIONARY | Encoding::PLAIN_DICTIONARY, .. }
-            if physical != Type::FIXED_LEN_BYTE_ARRAY =>
-        {
+        Page::DataPage { encoding: Encoding::RLE_DICTIONARY | Encoding::PLAIN_DICTIONARY, .. } => {
             Some(PageEncoding::Numbers)
         }
         Page::DataPage { encoding: Encoding::PLAIN, .. } if physical == Type::BYTE_ARRAY => {

@@ -52,9 +52,13 @@ impl File {
         let footer = bytes.slice(footer_within(&bytes).unwrap());
         let fetched = Fetched::new(bytes.len() as u64, vec![(0, bytes)]);
         let mut encoded = None;
-        let head = walk_footer(&footer, |group| {
-            encoded = Some(EncodedRowGroup::new(group.rows, footer.slice(group.range), fetched.clone()));
-        });
+        let head = walk_footer(
+            &footer,
+            |_| true,
+            |group| {
+                encoded = Some(EncodedRowGroup::new(group.rows, footer.slice(group.range), fetched.clone()));
+            },
+        );
         let metadata = ParquetMetaDataReader::decode_metadata(&head.unwrap()).unwrap();
         let columns = FileColumns::new(metadata, batch.schema_ref().fields().clone(), |_| false).unwrap();
         let group = RowGroup::new(Arc::new(columns), Arc::new(encoded.unwrap()));

@@ -3,9 +3,7 @@
 use std::array::from_fn;
 use std::ops::Range;
 
-use arrow::array::BooleanBufferBuilder;
-use arrow::buffer::BooleanBuffer;
-use arrow::util::bit_chunk_iterator::UnalignedBitChunk;
+use arrow::buffer::{BooleanBuffer, Buffer};
 
 use super::GROUP;
 use crate::varint::take_varint;
@@ -45,7 +43,7 @@ pub(crate) struct RleDecoder<'a> {
 enum CurrentRun<'a> {
     /// A repeated number.
     Repeat(u32),
-    /// Bytes of packed numbers, and how many were consumed.
+    /// Packed numbers, and how many were consumed. The bytes go on behind the run, so that whole words can be read.
     Packed(&'a [u8], usize),
 }
 
@@ -74,15 +72,20 @@ impl<'a> RleDecoder<'a> {
     }
 
     /// Appends the next numbers.
-    pub(crate) fn take<N: DecodedNumber>(&mut self, mut count: usize, out: &mut Vec<N>) -> Option<()> {
-        while count > 0 {
-            let step = self.step(count)?;
+    pub(crate) fn take<N: DecodedNumber>(&mut self, count: usize, out: &mut Vec<N>) -> Option<()> {
+        let start = out.len();
+        out.resize(start + count, N::of(0));
+        let mut rest = &mut out[start..];
+        while !rest.is_empty() {
+            let step = self.step(rest.len())?;
+            let (here, later) = rest.split_at_mut(step);
             match self.run {
-                CurrentRun::Repeat(number) => out.resize(out.len() + step, N::of(number)),
-                CurrentRun::Packed(bytes, read) => unpack(bytes, self.width, read..read + step, out),
+                CurrentRun::Repeat(0) => {}
+                CurrentRun::Repeat(number) => here.fill(N::of(number)),
+                CurrentRun::Packed(bytes, read) => unpack(bytes, self.width, read, here),
             }
             self.advance(step);
-            count -= step;
+            rest = later;
         }
         Some(())
     }
@@ -107,55 +110,31 @@ impl<'a> RleDecoder<'a> {
     }
 
     /// The next numbers, of one bit each.
-    pub(crate) fn bits(&mut self, count: usize) -> Option<BooleanBuffer> {
-        let mut bits = BooleanBufferBuilder::new(count);
-        self.put_bits(count, &mut bits)?;
-        Some(bits.finish())
-    }
-
-    /// Appends the next numbers, of one bit each, and returns how many are set.
-    pub(crate) fn put_bits(&mut self, mut count: usize, out: &mut BooleanBufferBuilder) -> Option<usize> {
-        let mut set = 0;
-        while count > 0 {
-            let step = self.step(count)?;
+    pub(crate) fn bits(mut self, count: usize) -> Option<BooleanBuffer> {
+        let (mut bits, mut done) = (vec![0; count.div_ceil(8)], 0);
+        while done < count {
+            let step = self.step(count - done)?;
             match self.run {
-                CurrentRun::Repeat(number) => out.append_n(step, number == 1),
-                CurrentRun::Packed(bytes, read) => out.append_packed_range(read..read + step, bytes),
-            }
-            set += self.set(step);
-            self.advance(step);
-            count -= step;
-        }
-        Some(set)
-    }
-
-    /// Skips numbers of one bit each, and returns how many are set.
-    pub(crate) fn skip_bits(&mut self, mut count: usize) -> Option<usize> {
-        let mut set = 0;
-        while count > 0 {
-            let step = self.step(count)?;
-            set += self.set(step);
-            self.advance(step);
-            count -= step;
-        }
-        Some(set)
-    }
-
-    /// How many of the next numbers of the current run, of one bit each, are set.
-    fn set(&self, count: usize) -> usize {
-        match self.run {
-            CurrentRun::Repeat(number) => {
-                if number == 1 {
-                    count
-                } else {
-                    0
+                CurrentRun::Repeat(1) => set_all(&mut bits, done..done + step),
+                CurrentRun::Repeat(_) => {}
+                // So are all runs of our encoder.
+                CurrentRun::Packed(bytes, 0) if done % 8 == 0 => {
+                    let length = step.div_ceil(8);
+                    bits[done / 8..][..length].copy_from_slice(bytes.get(..length)?);
+                }
+                CurrentRun::Packed(bytes, read) => {
+                    let set = (0..step).filter(|index| single::<u8>(bytes, 1, read + index) == 1);
+                    set.for_each(|index| set_bit(&mut bits, done + index));
                 }
             }
-            CurrentRun::Packed(bytes, read) => UnalignedBitChunk::new(bytes, read, count).count_ones(),
+            self.advance(step);
+            done += step;
         }
+        Some(BooleanBuffer::new(Buffer::from_vec(bits), 0, count))
     }
 
     /// How many of the next `count` numbers are in the current run.
+    #[inline]
     fn step(&mut self, count: usize) -> Option<usize> {
         while self.left == 0 {
             self.next_run()?;
@@ -170,13 +149,13 @@ impl<'a> RleDecoder<'a> {
         }
     }
 
+    #[inline]
     fn next_run(&mut self) -> Option<()> {
         let header = take_varint(&mut self.rest)?;
         let count = usize::try_from(header >> 1).ok()?;
         if header & 1 == 1 {
-            let (bytes, rest) = self.rest.split_at_checked(count.checked_mul(self.width)?)?;
-            self.rest = rest;
-            (self.left, self.run) = (count.checked_mul(GROUP)?, CurrentRun::Packed(bytes, 0));
+            (self.left, self.run) = (count.checked_mul(GROUP)?, CurrentRun::Packed(self.rest, 0));
+            self.rest = self.rest.get(count.checked_mul(self.width)?..)?;
         } else {
             let (bytes, rest) = self.rest.split_at_checked(self.width.div_ceil(8))?;
             self.rest = rest;
@@ -188,6 +167,7 @@ impl<'a> RleDecoder<'a> {
 }
 
 /// Eight bytes, with zeros beyond the end.
+#[inline]
 fn word(bytes: &[u8], at: usize) -> u64 {
     match bytes.get(at..).and_then(<[u8]>::first_chunk::<8>) {
         Some(word) => u64::from_le_bytes(*word),
@@ -200,31 +180,42 @@ fn word(bytes: &[u8], at: usize) -> u64 {
     }
 }
 
-/// Appends packed numbers by their indices, lowest bits first.
-fn unpack<N: DecodedNumber>(bytes: &[u8], width: usize, indices: Range<usize>, out: &mut Vec<N>) {
-    out.reserve(indices.len());
-    let single = |index: usize| single::<N>(bytes, width, index);
-    // Each group of eight numbers starts at a byte.
-    let aligned = indices.start.next_multiple_of(GROUP).min(indices.end);
-    let groups = (aligned..indices.end).step_by(GROUP).take((indices.end - aligned) / GROUP);
-    let rest = aligned + groups.len() * GROUP;
-    out.extend((indices.start..aligned).map(single));
-    match width {
-        0 => out.resize(out.len() + rest - aligned, N::of(0)),
-        1..=8 => groups.for_each(|first| {
-            let numbers = spread(word(bytes, first * width / 8), width);
-            out.extend_from_slice(&numbers.map(|number| N::of(number.into())));
-        }),
-        9..=16 => groups.for_each(|first| {
-            let (byte, half) = (first * width / 8, GROUP / 2 * width);
-            let words = [word(bytes, byte), word(bytes, byte + half / 8) >> (half % 8)];
-            out.extend_from_slice(&from_fn::<N, GROUP, _>(|index| {
-                number(words[index / (GROUP / 2)], index % (GROUP / 2) * width, width)
-            }));
-        }),
-        _ => out.extend((aligned..rest).map(single)),
+fn set_bit(bits: &mut [u8], bit: usize) {
+    bits[bit / 8] |= 1 << (bit % 8);
+}
+
+/// Sets a range of bits.
+fn set_all(bits: &mut [u8], range: Range<usize>) {
+    let first = range.start.next_multiple_of(8).min(range.end);
+    let last = first.max(range.end - range.end % 8);
+    bits[first / 8..last / 8].fill(u8::MAX);
+    (range.start..first).chain(last..range.end).for_each(|bit| set_bit(bits, bit));
+}
+
+/// Fills `out` with the packed numbers from an index on, lowest bits first.
+#[inline]
+fn unpack<N: DecodedNumber>(bytes: &[u8], width: usize, first: usize, out: &mut [N]) {
+    let singly = |out: &mut [N], first: usize| {
+        out.iter_mut().zip(first..).for_each(|(number, index)| *number = single(bytes, width, index));
+    };
+    if width > 16 {
+        return singly(out, first);
     }
-    out.extend((rest..indices.end).map(single));
+    // Each group of eight numbers starts at a byte.
+    let aligned = first.next_multiple_of(GROUP);
+    let (before, out) = out.split_at_mut((aligned - first).min(out.len()));
+    let (groups, after) = out.as_chunks_mut::<GROUP>();
+    singly(before, first);
+    singly(after, aligned + groups.len() * GROUP);
+    for (group, number_of_group) in groups.iter_mut().zip(aligned / GROUP..) {
+        let (byte, half) = (number_of_group * width, GROUP / 2 * width);
+        *group = if width <= 8 {
+            spread(word(bytes, byte), width).map(|number| N::of(number.into()))
+        } else {
+            let words = [word(bytes, byte), word(bytes, byte + half / 8) >> (half % 8)];
+            from_fn(|index| number(words[index / (GROUP / 2)], index % (GROUP / 2) * width, width))
+        };
+    }
 }
 
 /// The first eight numbers of a word, of up to eight bits each. They are moved apart in halves, then in quarters and

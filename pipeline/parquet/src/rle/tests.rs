@@ -1,6 +1,5 @@
 //! Compares encoder and decoder with plain ones, and with each other.
 
-use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
 use proptest::prelude::*;
 
@@ -134,25 +133,17 @@ proptest! {
     }
 
     #[test]
-    fn bits_are_read_by_position(
+    fn bits_are_read_wherever_runs_begin(
         runs in prop::collection::vec((any::<bool>(), 1_usize..30), 1..40),
-        steps in prop::collection::vec((0_usize..30, 0_usize..30), 1..20),
+        bounds: [prop::sample::Index; 2],
     ) {
         let bits: Vec<bool> = runs.iter().flat_map(|(bit, run)| vec![*bit; *run]).collect();
         let bytes = encode(&bits.iter().map(|bit| u32::from(*bit)).collect::<Vec<_>>(), 1);
-        let mut decoder = RleDecoder::new(&bytes, 1).unwrap();
-        let mut rest = &bits[..];
-        for (skipped, taken) in steps {
-            if skipped + taken > rest.len() {
-                break;
-            }
-            let set = |bits: &[bool]| bits.iter().filter(|bit| **bit).count();
-            prop_assert_eq!(decoder.skip_bits(skipped), Some(set(&rest[..skipped])));
-            let mut found = BooleanBufferBuilder::new(0);
-            let expected = &rest[skipped..skipped + taken];
-            prop_assert_eq!(decoder.put_bits(taken, &mut found), Some(set(expected)));
-            prop_assert_eq!(found.finish().iter().collect::<Vec<_>>(), expected);
-            rest = &rest[skipped + taken..];
+        let end = bounds[0].index(bits.len() + 1);
+        for start in [0, bounds[1].index(end + 1)] {
+            let mut decoder = RleDecoder::new(&bytes, 1).unwrap();
+            decoder.skip(start).unwrap();
+            prop_assert_eq!(decoder.bits(end - start).unwrap().iter().collect::<Vec<_>>(), &bits[start..end]);
         }
     }
 

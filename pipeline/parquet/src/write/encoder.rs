@@ -31,6 +31,8 @@ const SHARED_BYTES_MAX: usize = 1 << 30;
 const SMALL: usize = 1 << 10;
 /// A bloom filter starts with room for at most this many times its values, and is then folded to fit them.
 const FILTER_ROOM: u64 = 4;
+/// Ids get a dictionary if they repeat this often on average. It would make others a tenth larger.
+const ID_RUN_MIN: usize = 3;
 const NONE: u32 = u32::MAX;
 
 /// Why a column was not encoded here.
@@ -114,7 +116,7 @@ impl Encoder {
         &self.properties
     }
 
-    /// Rows of a page.
+    /// Rows of a page of a list.
     pub(super) const fn page_rows_max(&self) -> usize {
         self.page_rows_max
     }
@@ -132,8 +134,8 @@ impl Encoder {
                 let bits = array.as_boolean();
                 self.bits(leaf, |place| bits.value(place), cells)
             }
-            DataType::FixedSizeBinary(8) if !dictionary => self.ids::<8>(leaf, array, cells),
-            DataType::FixedSizeBinary(16) if !dictionary => self.ids::<16>(leaf, array, cells),
+            DataType::FixedSizeBinary(8) => self.ids::<8>(leaf, array, cells, dictionary),
+            DataType::FixedSizeBinary(16) => self.ids::<16>(leaf, array, cells, dictionary),
             _ if !dictionary => Err(EncodeError::Unsupported),
             DataType::Dictionary(..) => self.strings(leaf, array.as_dictionary(), cells),
             DataType::Utf8 => {
@@ -351,24 +353,26 @@ impl Encoder {
             content.push(width as u8);
             put_numbers(content, numbers, width);
             chunk.unencoded(numbers.iter().map(|number| values[*number as usize]));
-            let bounds = bounds(numbers.iter().filter_map(|&number| {
+            let distinct = numbers.iter().filter_map(|&number| {
                 let seen_in = &mut self.seen_in[number as usize];
                 (*seen_in != index).then(|| {
                     *seen_in = index;
                     values[number as usize]
                 })
-            }));
-            chunk.page(content, Encoding::RLE_DICTIONARY, &page, bounds)?;
+            });
+            // The first rows of a page mostly have all values.
+            chunk.page(content, Encoding::RLE_DICTIONARY, &page, bounds(distinct.take(values.len())))?;
         }
         Ok(chunk.finish(bloom_filter(&self.properties, leaf, values.iter().copied())?)?)
     }
 
-    /// Encodes plain ids.
+    /// Encodes ids: plainly, unless a dictionary is allowed and they come in runs.
     fn ids<const N: usize>(
         &mut self,
         leaf: &ColumnDescPtr,
         array: &dyn Array,
         cells: &impl LeafValues,
+        dictionary: bool,
     ) -> Result<EncodedChunk, EncodeError> {
         let array = array.as_fixed_size_binary();
         assert_eq!(array.value_data().len(), N * array.len(), "the values of a slice are those of its rows");
@@ -376,7 +380,12 @@ impl Encoder {
         let mut ids = Vec::new();
         cells.map_into(&mut ids, |place| all[place]);
         // In sorted columns, equal ids are neighbours.
-        let filter = bloom_filter(&self.properties, leaf, ids.chunk_by(|a, b| a == b).map(|same| same[0]))?;
+        let runs = ids.chunk_by(|a, b| a == b).map(|same| same[0]);
+        let runs_max = (ids.len() / ID_RUN_MIN).min(DICTIONARY_BYTES_MAX / N);
+        if dictionary && runs.clone().nth(runs_max).is_none() {
+            return self.hashed(leaf, |place| all[place], cells);
+        }
+        let filter = bloom_filter(&self.properties, leaf, runs)?;
         let put = |ids: &[[u8; N]], out: &mut Vec<u8>| out.extend_from_slice(ids.as_flattened());
         self.plain(leaf, cells, &ids, put, filter)
     }

@@ -146,7 +146,11 @@ impl<W: Write + Send> RowGroupWriter<'_, W> {
         {
             return list_levels::encode(self.encoder, leaves, array);
         }
-        let rows = FlatLeaf::new(leaf, column, self.encoder.page_rows_max());
+        let rows = FlatLeaf::new(
+            leaf,
+            column,
+            self.encoder.properties().column_data_page_row_count_limit(leaf.path()),
+        );
         let chunk = match column {
             Column::Array(array) => self.encoder.encode(leaf, array, &rows)?,
             Column::Encoded(encoded) => self.encoder.encode_numbers(leaf, encoded, &rows)?,

@@ -4,6 +4,7 @@
 //! Does not own: which units are searched, and what is collected of them (vivace-traceql).
 //! Guarantee: results are collected in the order of the units, so that the same job always gives the same answer.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -40,7 +41,7 @@ pub(super) struct Task {
     /// Read only the rows of these traces. If false, read all rows and filter by trace afterwards: cheaper unless there
     /// are few traces.
     pub(super) sparse: bool,
-    /// Skip the unit if none of its spans can match the filter condition.
+    /// Skip the unit, or its pages, if none of their spans can match the filter condition.
     pub(super) prune: bool,
 }
 
@@ -93,6 +94,14 @@ struct Step {
 impl State {
     fn is_before_horizon(&self, start: UnixNanos) -> bool {
         self.horizon.is_some_and(|horizon| start < horizon)
+    }
+}
+
+impl Selection {
+    /// Whether a selected trace goes on in a page that was not read. Its summary needs all its rows.
+    fn has_cut_off_trace(&self) -> bool {
+        let mut spansets = self.selected.iter().flat_map(|selected| &selected.spansets);
+        spansets.any(|spanset| self.filter.is_cut_off(spanset.trace))
     }
 }
 
@@ -279,21 +288,38 @@ impl Evaluation {
         task: Task,
         permit: Arc<ScanPermit>,
     ) -> Result<Option<Selection>, JobError> {
-        let Task { unit, traces, sparse, prune } = task;
-        if prune && !unit.may_match(self.plan.condition()).await? {
-            self.record_searched(unit, Vec::new(), false);
+        let pages = if task.prune { task.unit.candidate_rows(self.plan.condition()).await? } else { None };
+        if pages.as_ref().is_some_and(Vec::is_empty) {
+            self.record_searched(task.unit, Vec::new(), false);
             return Ok(None);
         }
+        if pages.is_some() {
+            let selection = self.select_in(task.clone(), pages, Arc::clone(&permit)).await?;
+            if !selection.as_ref().is_some_and(Selection::has_cut_off_trace) {
+                return Ok(selection);
+            }
+        }
+        self.select_in(task, None, permit).await
+    }
+
+    /// As [`Self::select`], in the rows of some pages or of all.
+    async fn select_in(
+        &self,
+        Task { unit, traces, sparse, .. }: Task,
+        pages: Option<Vec<Range<usize>>>,
+        permit: Arc<ScanPermit>,
+    ) -> Result<Option<Selection>, JobError> {
         // Single spans are selected without the ids of their traces.
         let by_trace = traces.is_some() || self.plan.needs_full_trace() || unit.is_recent();
         let all = if by_trace { Some(unit.runs().await?) } else { None };
         let only = all.as_ref().zip(traces.as_ref()).filter(|_| sparse);
-        let read =
-            only.map(|(all, traces)| merge_ranges(traces.iter().map(|trace| all.rows_of(*trace as usize))));
+        let read = only
+            .map(|(all, traces)| merge_ranges(traces.iter().map(|trace| all.rows_of(*trace as usize))))
+            .or(pages);
         let columns = unit.columns(self.filter_columns(&unit), read.as_deref()).await?;
         match &all {
             Some(all) => self.count_inspected(all, traces.as_deref()),
-            None => self.count(|metrics| metrics.spans_inspected += unit.rows() as u64),
+            None => self.count(|metrics| metrics.spans_inspected += columns.num_rows() as u64),
         }
         // The memory of recent data is reserved already.
         if !unit.is_recent() {
@@ -305,8 +331,8 @@ impl Evaluation {
             let _permits = permits;
             let of_read =
                 |all: Arc<TraceRuns>| runs_of_traces(&all, traces.as_deref().unwrap_or_default()).into();
-            let filter =
-                FilterBatch { unit, read, columns, runs: if sparse { all.map(of_read) } else { all } };
+            let runs = if sparse { all.map(of_read) } else { all };
+            let filter = FilterBatch { unit, read, columns, runs, runs_of_unit: None };
             let mut selected = plan.select(&filter.spans())?;
             if let Some(traces) = traces.filter(|_| !sparse) {
                 selected.iter_mut().for_each(|selected| selected.keep_traces(&traces));
@@ -319,7 +345,7 @@ impl Evaluation {
             return Ok(None);
         }
         if !by_trace && self.collects_trace_ids() {
-            let runs = filter.runs.insert(filter.unit.runs().await?);
+            let runs = filter.read_runs().await?;
             self.count(|metrics| metrics.traces_inspected += runs.len() as u64);
             if matches!(self.plan.kind(), PlanKind::Traces { .. }) {
                 selected.iter_mut().for_each(|selected| selected.group_by_trace(runs));
@@ -357,6 +383,7 @@ impl Evaluation {
         };
         let (mut collector, rows) = self.step(collector, &filter.columns, &permit, choose_rows).await?;
         let returned = if self.completes_summaries() { rows.trace_numbers() } else { Vec::new() };
+        let returned = returned.into_iter().map(|trace| filter.trace_in_unit(trace)).collect();
         if let Some(columns) = to_read.filter(|_| !rows.numbers().is_empty()) {
             collector = self.read_and_add(collector, &filter, rows, columns, &permit).await?;
         }

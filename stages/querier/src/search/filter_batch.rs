@@ -1,6 +1,7 @@
 //! The filter columns that were read of a scan unit.
 //! Owns: which rows of the unit they are, so that more columns can be read for some of them.
 
+use std::iter::repeat_n;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use vivace_traceql::Spans;
 use super::scan_unit::{ScanUnit, merge_ranges};
 use crate::JobError;
 
-/// The filter columns of all traces of a unit, or of some.
+/// The filter columns of all rows of a unit, of some traces, or of some pages.
 pub(super) struct FilterBatch {
     pub(super) unit: ScanUnit,
     /// The rows of the unit that were read; none: all.
@@ -19,6 +20,8 @@ pub(super) struct FilterBatch {
     pub(super) columns: RecordBatch,
     /// None if the search does not need to know the traces of the rows.
     pub(super) runs: Option<Arc<TraceRuns>>,
+    /// The traces of the unit, if `runs` are those of some pages.
+    pub(super) runs_of_unit: Option<Arc<TraceRuns>>,
 }
 
 impl FilterBatch {
@@ -26,6 +29,28 @@ impl FilterBatch {
         self.runs
             .as_ref()
             .map_or(Spans::without_traces(&self.columns), |runs| Spans::new(&self.columns, runs))
+    }
+
+    /// Reads the traces of a batch that was read without them. Of some pages, the first and the last may be cut off.
+    pub(super) async fn read_runs(&mut self) -> Result<&TraceRuns, JobError> {
+        let all = self.unit.runs().await?;
+        let Some(read) = &self.read else { return Ok(self.runs.insert(all)) };
+        let runs = TraceRuns::new(read.iter().flat_map(|rows| ids_of_rows(&all, rows)));
+        self.runs_of_unit = Some(all);
+        Ok(self.runs.insert(Arc::new(runs)))
+    }
+
+    /// The number in the unit of a trace whose runs were read afterwards.
+    pub(super) fn trace_in_unit(&self, trace: u32) -> u32 {
+        let Some((own, all)) = self.runs.as_ref().zip(self.runs_of_unit.as_ref()) else { return trace };
+        all.find(&own.ids()[trace as usize]).expect("its id is from there") as u32
+    }
+
+    /// Whether the unit has rows of a trace that this batch lacks.
+    pub(super) fn is_cut_off(&self, trace: u32) -> bool {
+        self.runs.as_ref().zip(self.runs_of_unit.as_ref()).is_some_and(|(own, all)| {
+            own.rows_of(trace as usize).len() < all.rows_of(self.trace_in_unit(trace) as usize).len()
+        })
     }
 
     /// Reads more columns for some rows of this batch, which ascend.
@@ -38,6 +63,14 @@ impl FilterBatch {
 pub(super) fn runs_of_traces(all: &TraceRuns, traces: &[u32]) -> TraceRuns {
     let traces = traces.iter().map(|trace| *trace as usize);
     TraceRuns::new(traces.flat_map(|trace| all.rows_of(trace).map(move |_| &all.ids()[trace])))
+}
+
+/// The trace id of each of these rows; there is at least one.
+fn ids_of_rows<'a>(all: &'a TraceRuns, rows: &'a Range<usize>) -> impl Iterator<Item = &'a [u8; 16]> {
+    (all.trace_of(rows.start)..=all.trace_of(rows.end - 1)).flat_map(|trace| {
+        let own = all.rows_of(trace);
+        repeat_n(&all.ids()[trace], own.end.min(rows.end) - own.start.max(rows.start))
+    })
 }
 
 /// Converts rows of the batch to ranges of rows of the unit; `read` are the rows that the batch has.
@@ -81,8 +114,7 @@ mod tests {
     use super::*;
 
     fn runs(traces: &[(u8, usize)]) -> TraceRuns {
-        let ids: Vec<[u8; 16]> =
-            traces.iter().flat_map(|(id, rows)| std::iter::repeat_n([*id; 16], *rows)).collect();
+        let ids: Vec<[u8; 16]> = traces.iter().flat_map(|(id, rows)| repeat_n([*id; 16], *rows)).collect();
         TraceRuns::new(&ids)
     }
 

@@ -120,13 +120,16 @@ impl ScanUnit {
 
     /// Whether a row may meet the condition. False only if that is certain.
     pub(super) async fn may_match(&self, condition: &Condition) -> Result<bool, JobError> {
-        match self {
-            Self::RowGroup(block, group) => {
-                let known = block.scan.may_match(*group, condition, None).await;
-                known.map_err(|error| block.failed(error))
-            }
-            Self::Recent(..) => Ok(true),
-        }
+        Ok(self.candidate_rows(condition).await?.is_none_or(|rows| !rows.is_empty()))
+    }
+
+    /// Ascending ranges that include all rows that meet the condition; none if any row may.
+    pub(super) async fn candidate_rows(
+        &self,
+        condition: &Condition,
+    ) -> Result<Option<Vec<Range<usize>>>, JobError> {
+        let Self::RowGroup(block, group) = self else { return Ok(None) };
+        block.scan.candidate_rows(*group, condition).await.map_err(|error| block.failed(error))
     }
 
     /// The earliest and the latest start of its spans; none if unknown.

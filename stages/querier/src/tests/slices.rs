@@ -159,6 +159,36 @@ async fn trace_ids_are_read_only_for_results_that_name_traces() {
 }
 
 #[tokio::test]
+async fn pages_that_are_ruled_out_change_no_answer_and_no_summary() {
+    for seed in 0..3 {
+        let (fixture, parts) = (Fixture::new(Config::default(), &[]).await, scattered(seed));
+        let (mut whole, mut paged) = (Vec::new(), Vec::new());
+        for (number, spans) in parts.iter().enumerate() {
+            whole.push(store(&fixture, &format!("whole {number}"), spans, 100_000).await);
+            // Traces have up to 11 spans, so many go on in a page that is not read.
+            let config = BlockConfig { page_rows_max: 4 << seed, ..BlockConfig::default() };
+            paged.push(
+                store_as(&fixture, &format!("paged {number}"), spans, &config, BlockLayout::ByTime).await,
+            );
+        }
+        for query in ["{ span.number > 9 }", "{ status = error }", "{ duration > 10ms || span.number = 7 }"] {
+            for limit in [2, 100] {
+                let search = |blocks| job(&traces(query, limit), blocks);
+                let expected = found(&fixture, search(&whole)).await;
+                assert!(!expected.traces.is_empty(), "{query}, seed {seed}");
+                assert_eq!(found(&fixture, search(&paged)).await, expected, "{query}, seed {seed}");
+            }
+            let count = |blocks| job(&series(&format!("{query} | count_over_time() by (trace:id)")), blocks);
+            assert_eq!(counted(&fixture, count(&paged)).await, counted(&fixture, count(&whole)).await);
+        }
+        let inspected = async |blocks| {
+            run(&fixture, job(&series("{ span.number > 9 } | rate()"), blocks)).await.1.spans_inspected
+        };
+        assert!(inspected(&paged).await < inspected(&whole).await, "seed {seed}");
+    }
+}
+
+#[tokio::test]
 async fn a_trace_is_found_by_a_row_before_or_after_the_range() {
     let fixture = Fixture::new(Config::default(), &[]).await;
     let others = [made(100, 3, 2, 1900, "late"), made(101, 3, 2, 300, "early")];

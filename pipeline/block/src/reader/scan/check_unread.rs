@@ -3,8 +3,10 @@
 
 use std::sync::Arc;
 
+use parquet::arrow::parquet_to_arrow_schema;
 use parquet::file::metadata::ParquetMetaDataReader;
 use vivace_parquet::check_leaf;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::BlockScan;
 use super::group::Group;
@@ -45,8 +47,10 @@ impl BlockScan {
         let bytes = footer.len();
         let compare = move || {
             let Directory { entries, head } = Directory::of_footer(&footer)?;
-            let same = entries == index.entries
-                && ParquetMetaDataReader::decode_metadata(&head)? == index.columns.metadata;
+            let metadata = ParquetMetaDataReader::decode_metadata(&head)?;
+            let file = metadata.file_metadata();
+            parquet_to_arrow_schema(file.schema_descr(), file.key_value_metadata())?;
+            let same = entries == index.entries && xxh3_64(&head) == index.head_hash;
             if same { Ok(()) } else { Err("its footer and its directory differ".into()) }
         };
         blocking(&source, bytes, compare).await

@@ -1,28 +1,35 @@
 //! Decodes columns of a row group, and checks that they fit the block's schema.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
 
-use arrow::array::{Array, AsArray, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::array::{RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema};
 use vivace_model::scan::TraceRuns;
 use vivace_parquet::{Column, ColumnDecoder, Decoded, Fetched, LeafCache};
 
 use super::Block;
-use super::elements::with_blanks;
+use super::elements::{is_among, key_leaves, with_blanks};
 use super::group::Group;
 use crate::complete::complete_column;
+use crate::reader::trace_runs::trace_runs;
 use crate::schema::{AttributeScope, fixed_fields};
 
-/// Decodes the columns with these numbers into a batch, without the leaves `left_out`.
+/// Decodes the columns with these numbers into a batch, without the leaves `left_out`. With `element_keys`, events and
+/// links may lack their other attributes.
 pub(super) fn columns(
     group: &Group,
     columns: &[usize],
     left_out: &[usize],
+    element_keys: Option<&BTreeSet<String>>,
     rows: Vec<Range<usize>>,
     fetched: &Arc<Fetched>,
 ) -> Decoded<RecordBatch> {
-    let columns_decoder = ColumnDecoder::new(&group.index, fetched, rows, None).without(left_out);
+    let keys = if element_keys.is_some() { key_leaves(&group.block) } else { Vec::new() };
+    let is_needed = |key: &str| element_keys.is_none_or(|needed| is_among(key, needed));
+    let columns_decoder =
+        ColumnDecoder::new(&group.index, fetched, rows, None).without(left_out).keeping(&keys, &is_needed);
     let mut decoder = Decoder { block: &group.block, columns: columns_decoder, left_out };
     let (mut fields, mut arrays) = (Vec::with_capacity(columns.len()), Vec::with_capacity(columns.len()));
     for &column in columns {
@@ -60,19 +67,7 @@ fn promoted(own: &FieldRef, found: Column) -> Decoded<(FieldRef, Column)> {
 pub(super) fn runs(group: &Group, fetched: &Arc<Fetched>) -> Decoded<TraceRuns> {
     let mut decoder = Decoder::new(group, group.all_rows(), fetched, None);
     let column = group.index.file().schema().get_column_root_idx(group.block.file.index.trace_id_leaf);
-    let Some(column) = decoder.stored(column)? else {
-        return Ok(TraceRuns::new([]));
-    };
-    let column = column.into_array()?;
-    let ids = column.as_fixed_size_binary_opt();
-    let ids = ids.filter(|ids| ids.null_count() == 0 && ids.value_length() == 16);
-    let ids = ids.ok_or("trace ids are of another type")?;
-    let ids = ids.value_data().as_chunks::<16>().0.get(ids.offset()..).unwrap_or_default();
-    let runs = TraceRuns::new(ids);
-    if !runs.ids().is_sorted() || runs.rows() != column.len() {
-        return Err("its rows are not sorted by trace id".into());
-    }
-    Ok(runs)
+    decoder.stored(column)?.map_or_else(|| Ok(TraceRuns::new([])), |ids| trace_runs(&ids))
 }
 
 /// Decodes selected rows of a row group into columns of the block's schema.

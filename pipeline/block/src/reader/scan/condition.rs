@@ -1,6 +1,6 @@
-//! Rules out row groups without reading their rows.
+//! Rules out row groups and pages without reading their rows.
 //! Owns: comparing a condition with bounds, dictionaries and bloom filters.
-//! Guarantee: a row group that is ruled out has no matching row. In doubt it is not ruled out.
+//! Guarantee: a row that is ruled out does not match. In doubt it is not ruled out.
 
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use vivace_parquet::{Chunk, Decoded};
 
 use super::facts::{Fact, FactKey, Facts, KEY};
 use super::group::Group;
+use super::row_ranges::{NO_ROWS, Rows, intersection, union};
 use crate::BlockError;
 use crate::reader::file_source::blocking;
 use crate::schema::{AttributeScope, EVENTS, LARGE, LARGE_VALUE_BYTES, NAME, START_TIME, value_type};
@@ -31,23 +32,22 @@ struct ConditionLeaf {
     test: Test,
     /// The column itself.
     column: Presence,
+    /// The rows in which the column may have one.
+    pages: Rows,
     /// Key of the attribute, and the keys of the list in which it may be.
     overflow: (String, Presence),
     /// Whether the list has the column as well, as for events and links. A match then needs both the key and the value.
     in_one_list: bool,
 }
 
-/// Whether any row of the row group may match the condition.
-pub(super) async fn may_match(group: &Arc<Group>, condition: &Condition) -> Result<bool, BlockError> {
+/// The rows of the row group that may match the condition.
+pub(super) async fn candidate_rows(group: &Arc<Group>, condition: &Condition) -> Result<Rows, BlockError> {
     let mut leaves = Vec::new();
     group.checked(|| collect(group, condition, &mut leaves))?;
-    let mut unread = leaves.iter().map(|leaf| leaf.excluded(&Facts::new()));
-    if !possible(condition, &mut unread) {
-        return Ok(false);
-    }
+    let unread = possible(condition, &mut leaves.iter().map(|leaf| leaf.rows(&Facts::new())));
     let keys: Vec<FactKey> = leaves.iter().flat_map(ConditionLeaf::lookups).collect();
-    if keys.is_empty() {
-        return Ok(true);
+    if unread == NO_ROWS || keys.is_empty() {
+        return Ok(unread);
     }
     let (mut facts, missing, fetched) = group.recall(&keys).await?;
     // Some regular expressions take long for a single text.
@@ -62,25 +62,20 @@ pub(super) async fn may_match(group: &Arc<Group>, condition: &Condition) -> Resu
             facts.insert(key, Arc::clone(&fact));
             learnt.insert(key, fact);
         }
-        let excluded = leaves.iter().map(|leaf| leaf.excluded(&facts));
-        Ok((possible(&condition, &mut excluded.collect::<Vec<_>>().into_iter()), learnt))
+        Ok((possible(&condition, &mut leaves.iter().map(|leaf| leaf.rows(&facts))), learnt))
     };
-    let (matches, learnt) = blocking(&group.block.source(), bytes, work).await?;
+    let (rows, learnt) = blocking(&group.block.source(), bytes, work).await?;
     group.remember(learnt).await;
-    Ok(matches)
+    Ok(rows)
 }
 
-/// Whether the condition may hold, given for each leaf in order whether it is excluded. Consumes an entry for every
-/// leaf.
-fn possible(condition: &Condition, excluded: &mut impl Iterator<Item = bool>) -> bool {
-    let mut each = |parts: &[Condition]| -> Vec<bool> {
-        parts.iter().map(|part| possible(part, &mut *excluded)).collect()
-    };
+/// The rows in which the condition may hold, given those of each leaf in order. Consumes an entry for every leaf.
+fn possible(condition: &Condition, leaves: &mut impl Iterator<Item = Rows>) -> Rows {
     match condition {
-        Condition::Always => true,
-        Condition::All(parts) => !each(parts).contains(&false),
-        Condition::Any(parts) => each(parts).contains(&true),
-        Condition::Leaf(..) => !excluded.next().unwrap_or(false),
+        Condition::Always => None,
+        Condition::All(parts) => parts.iter().map(|part| possible(part, leaves)).fold(None, intersection),
+        Condition::Any(parts) => parts.iter().map(|part| possible(part, leaves)).fold(NO_ROWS, union),
+        Condition::Leaf(..) => leaves.next().flatten(),
     }
 }
 
@@ -101,6 +96,13 @@ impl ConditionLeaf {
             group.block.column(name).map_or(Ok(missing), |column| group.presence(column, test))
         };
         let in_one_list = matches!(column, ScanColumn::ElementAttribute(..));
+        let own = match column {
+            ScanColumn::Fixed(name) => group.block.column(name),
+            ScanColumn::Attribute(scope, key) if !indexed_keys::has_wildcard(key) => {
+                group.block.column(&scope.column(key))
+            }
+            _ => None,
+        };
         let (column, overflow) = match column {
             ScanColumn::Fixed(name) => (presence(name, Presence::Maybe)?, (String::new(), Presence::No)),
             ScanColumn::Attribute(scope @ AttributeScope::Span, key) if indexed_keys::has_wildcard(key) => {
@@ -114,18 +116,22 @@ impl ConditionLeaf {
                 (group.element_values(list, test)?, (key.clone(), group.keys(list)?))
             }
         };
-        Ok(Self { test: test.clone(), column, overflow, in_one_list })
+        let own = own.filter(|_| column != Presence::No);
+        let pages = own.map_or(Ok(None), |own| group.pages_passing(own, test))?;
+        Ok(Self { test: test.clone(), column, pages, overflow, in_one_list })
     }
 
-    /// The facts that may exclude it.
+    /// The facts that may rule out rows.
     fn lookups(&self) -> Vec<FactKey> {
         let places = [self.column, self.overflow.1];
         let settled = if self.in_one_list { Presence::No } else { Presence::Maybe };
         let lookup = |place| if let Presence::Lookup(key) = place { Some(key) } else { None };
-        if places.contains(&settled) { Vec::new() } else { places.into_iter().filter_map(lookup).collect() }
+        let is_settled = self.overflow.1 == settled || (self.column == settled && self.pages.is_none());
+        if is_settled { Vec::new() } else { places.into_iter().filter_map(lookup).collect() }
     }
 
-    fn excluded(&self, facts: &Facts) -> bool {
+    /// The rows that may pass.
+    fn rows(&self, facts: &Facts) -> Rows {
         let absent = |presence: Presence, may_have: &dyn Fn(&Fact) -> bool| match presence {
             Presence::No => true,
             Presence::Maybe => false,
@@ -141,7 +147,8 @@ impl ConditionLeaf {
                 _ => true,
             })
         };
-        if self.in_one_list { no_key || no_value() } else { no_key && no_value() }
+        let is_excluded = if self.in_one_list { no_key || no_value() } else { no_key && no_value() };
+        if is_excluded { NO_ROWS } else { self.pages.clone().filter(|_| no_key) }
     }
 }
 

@@ -1,5 +1,5 @@
 //! Reads events and links in part, for projections that name the attribute keys they need.
-//! Owns: which leaves are left out, and what stands in for them.
+//! Owns: which leaves and attributes are left out, and what stands in for them.
 //! Guarantee: every event and link is there, with its name and all values of these keys.
 
 use std::collections::BTreeSet;
@@ -13,6 +13,7 @@ use vivace_model::indexed_keys;
 use vivace_model::scan::Projection;
 use vivace_parquet::Decoded;
 
+use super::Block;
 use super::facts::KEY;
 use super::group::Group;
 use crate::BlockError;
@@ -56,6 +57,16 @@ pub(super) async fn unneeded(group: &Arc<Group>, projection: &Projection) -> Res
     Ok(unneeded)
 }
 
+/// The leaves with the attribute keys of events and links.
+pub(super) fn key_leaves(block: &Block) -> Vec<usize> {
+    LISTS.iter().filter_map(|(list, _)| block.member(list, KEY)).collect()
+}
+
+/// Whether one of the names stands for the key.
+pub(super) fn is_among(key: &str, names: &BTreeSet<String>) -> bool {
+    names.iter().any(|name| indexed_keys::matches(name, key))
+}
+
 /// Whether a value of these keys is large, in a batch that was read without large values.
 pub(super) fn lacks_large(batch: &RecordBatch, keys: &BTreeSet<String>) -> bool {
     let lacks = |list: &ArrayRef| {
@@ -67,7 +78,7 @@ pub(super) fn lacks_large(batch: &RecordBatch, keys: &BTreeSet<String>) -> bool 
             value_type::STRING => strings.is_null(*item),
             kind => kind >= value_type::ARRAY && bytes.is_null(*item),
         };
-        let is_named = |item| keys.iter().any(|key| indexed_keys::matches(key, names.value(item)));
+        let is_named = |item| is_among(names.value(item), keys);
         Some((0..items.len()).filter(is_large).any(is_named))
     };
     LISTS.iter().filter_map(|(list, _)| batch.column_by_name(list)).any(|list| lacks(list) != Some(false))

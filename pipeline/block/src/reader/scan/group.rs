@@ -1,6 +1,7 @@
 //! A row group of an open block.
 //! Owns: what its metadata and page indexes say of columns. Does not own: the conclusions.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -8,26 +9,51 @@ use vivace_parquet::{Decoded, Fetched, RowGroup};
 
 use super::Block;
 use crate::BlockError;
+use crate::reader::index::Neighbours;
+
+/// Row groups of an open block whose decoded metadata are kept. A search takes several steps with each.
+const DECODED_MAX: usize = 4;
+
+/// The row groups of an open block that were used last. They are not read again even if no cache keeps them.
+#[derive(Debug, Default)]
+pub(super) struct LastUsed {
+    neighbours: Option<Neighbours>,
+    /// With their numbers, newest first.
+    decoded: VecDeque<(usize, Arc<RowGroup>)>,
+}
 
 /// A row group with its metadata and page indexes.
 #[derive(Debug)]
 pub(super) struct Group {
     pub(super) block: Arc<Block>,
     pub(super) number: usize,
-    pub(super) index: RowGroup,
+    pub(super) index: Arc<RowGroup>,
+}
+
+impl LastUsed {
+    /// None if it has to be read.
+    fn row_group(&mut self, block: &Block, number: usize) -> Option<Arc<RowGroup>> {
+        if let Some((_, group)) = self.decoded.iter().find(|(own, _)| *own == number) {
+            return Some(Arc::clone(group));
+        }
+        let group = Arc::new(block.file.index.row_group(self.neighbours.as_ref()?, number)?);
+        self.decoded.truncate(DECODED_MAX - 1);
+        self.decoded.push_front((number, Arc::clone(&group)));
+        Some(group)
+    }
 }
 
 impl Group {
     /// Reads the metadata and page indexes, unless they are in memory.
     pub(super) async fn load(block: &Arc<Block>, number: usize) -> Result<Arc<Self>, BlockError> {
-        let find = |neighbours| block.file.index.row_group(neighbours, number);
-        let last = block.neighbours.lock().clone();
-        let index = match last.as_ref().and_then(find) {
+        let known = block.last_used.lock().row_group(block, number);
+        let index = match known {
             Some(index) => index,
             None => {
                 let neighbours = block.descriptions.neighbours(&block.source(), &block.file, number).await?;
-                *block.neighbours.lock() = Some(neighbours.clone());
-                find(&neighbours).expect("the caller names a row group of the block")
+                let mut last_used = block.last_used.lock();
+                last_used.neighbours = Some(neighbours);
+                last_used.row_group(block, number).expect("the caller names a row group of the block")
             }
         };
         Ok(Arc::new(Self { block: Arc::clone(block), number, index }))

@@ -1,0 +1,63 @@
+//! Sets of rows, as ranges that ascend and do not touch.
+
+use std::ops::Range;
+
+/// Some rows of a row group; none stands for all.
+pub(super) type Rows = Option<Vec<Range<usize>>>;
+
+/// No row.
+pub(super) const NO_ROWS: Rows = Some(Vec::new());
+
+/// Joins ranges that touch or overlap.
+pub(super) fn joined(mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
+    ranges.retain(|range| !range.is_empty());
+    ranges.sort_unstable_by_key(|range| range.start);
+    ranges.dedup_by(|next, last| {
+        let joins = next.start <= last.end;
+        if joins {
+            last.end = last.end.max(next.end);
+        }
+        joins
+    });
+    ranges
+}
+
+/// The rows that are in either.
+pub(super) fn union(a: Rows, b: Rows) -> Rows {
+    Some(joined([a?, b?].concat()))
+}
+
+/// The rows that are in both.
+pub(super) fn intersection(a: Rows, b: Rows) -> Rows {
+    let (Some(left), Some(right)) = (&a, &b) else { return a.or(b) };
+    let within = |own: &Range<usize>| {
+        let (Range { start, end }, first) =
+            (own.clone(), right.partition_point(|other| other.end <= own.start));
+        let others = right[first..].iter().take_while(move |other| other.start < end);
+        others.map(move |other| other.start.max(start)..other.end.min(end))
+    };
+    Some(left.iter().flat_map(within).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const ROWS: usize = 32;
+
+    /// The rows whose bits are set.
+    fn rows(bits: u32) -> Rows {
+        Some(joined((0..ROWS).filter(|row| bits >> row & 1 == 1).map(|row| row..row + 1).collect()))
+    }
+
+    proptest! {
+        #[test]
+        fn ranges_combine_as_bits_do(a: u32, b: u32) {
+            prop_assert_eq!(union(rows(a), rows(b)), rows(a | b));
+            prop_assert_eq!(intersection(rows(a), rows(b)), rows(a & b));
+            prop_assert_eq!((union(rows(a), None), intersection(None, rows(b))), (None, rows(b)));
+        }
+    }
+}
