@@ -26,6 +26,8 @@ pub(crate) struct Interner {
     offsets: Vec<i32>,
     bytes: Vec<u8>,
     lookups: u32,
+    /// The number that was found last. Neighbouring spans often have the same value, which then needs no hash.
+    last: Option<u32>,
     distinct: bool,
     gives_up: bool,
     /// All values, once [`Self::share`] has moved them here.
@@ -40,6 +42,7 @@ impl Default for Interner {
             offsets: vec![0],
             bytes: Vec::new(),
             lookups: 0,
+            last: None,
             distinct: true,
             gives_up: true,
             shared: None,
@@ -60,9 +63,13 @@ impl Interner {
             return Ok(self.push(value));
         }
         self.lookups += 1;
+        if let Some(last) = self.last.filter(|last| equal(self.bytes(*last), value)) {
+            return Ok(last);
+        }
         let hash = self.hasher.hash_one(value);
         let (offsets, bytes) = (&self.offsets, &self.bytes);
         if let Some(&number) = self.table.find(hash, |&number| equal(slice(offsets, bytes, number), value)) {
+            self.last = Some(number);
             return Ok(number);
         }
         std::str::from_utf8(value)?;
@@ -142,10 +149,21 @@ pub(crate) fn equal(a: &[u8], b: &[u8]) -> bool {
     if a.len() != b.len() {
         return false;
     }
-    let (a_words, a_rest) = a.as_chunks::<8>();
-    let (b_words, b_rest) = b.as_chunks::<8>();
-    a_words.iter().zip(b_words).all(|(a, b)| u64::from_ne_bytes(*a) == u64::from_ne_bytes(*b))
-        && a_rest.iter().zip(b_rest).all(|(a, b)| a == b)
+    // Ends that overlap take the place of a loop, whose length the processor would have to guess.
+    match a.len() {
+        0 => true,
+        1..4 => (a[0], a[a.len() / 2], a[a.len() - 1]) == (b[0], b[a.len() / 2], b[a.len() - 1]),
+        4..8 => ends_are_equal::<4>(a, b),
+        8..=16 => ends_are_equal::<8>(a, b),
+        17..=32 => ends_are_equal::<16>(a, b),
+        _ => a == b,
+    }
+}
+
+/// Compares the first and the last `N` bytes.
+#[inline]
+fn ends_are_equal<const N: usize>(a: &[u8], b: &[u8]) -> bool {
+    (a.first_chunk::<N>() == b.first_chunk()) & (a.last_chunk::<N>() == b.last_chunk())
 }
 
 #[inline]
@@ -183,7 +201,7 @@ mod tests {
 
     #[test]
     fn equality_is_of_all_bytes() {
-        let text = b"http.response.status_code";
+        let text = b"http.response.header.access-control-allow-origin";
         for len in 0..text.len() {
             assert!(equal(&text[..len], &text[..len]));
             assert!(!equal(&text[..len], &text[..len + 1]));

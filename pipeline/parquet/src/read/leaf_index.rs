@@ -105,7 +105,7 @@ impl LeafIndex {
     }
 
     /// Whether it is certain that a page has no value.
-    pub(super) fn is_known_to_be_empty(&self, page: usize) -> bool {
+    pub fn is_known_to_be_empty(&self, page: usize) -> bool {
         self.empty.as_ref().is_some_and(|empty| empty[page])
     }
 

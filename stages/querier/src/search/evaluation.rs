@@ -293,24 +293,29 @@ impl Evaluation {
             self.record_searched(task.unit, Vec::new(), false);
             return Ok(None);
         }
-        if pages.is_some() {
-            let selection = self.select_in(task.clone(), pages, Arc::clone(&permit)).await?;
-            if !selection.as_ref().is_some_and(Selection::has_cut_off_trace) {
-                return Ok(selection);
+        if pages.is_some() && !self.goes_by_trace(&task) {
+            match self.select_in(task.clone(), pages, Arc::clone(&permit)).await? {
+                Some(cut) if cut.has_cut_off_trace() => self.count(|metrics| cut.filter.uncount(metrics)),
+                selection => return Ok(selection),
             }
         }
         self.select_in(task, None, permit).await
     }
 
+    /// Single spans are selected without the ids of their traces, and without the other rows of these.
+    fn goes_by_trace(&self, task: &Task) -> bool {
+        task.traces.is_some() || self.plan.needs_full_trace() || task.unit.is_recent()
+    }
+
     /// As [`Self::select`], in the rows of some pages or of all.
     async fn select_in(
         &self,
-        Task { unit, traces, sparse, .. }: Task,
+        task: Task,
         pages: Option<Vec<Range<usize>>>,
         permit: Arc<ScanPermit>,
     ) -> Result<Option<Selection>, JobError> {
-        // Single spans are selected without the ids of their traces.
-        let by_trace = traces.is_some() || self.plan.needs_full_trace() || unit.is_recent();
+        let by_trace = self.goes_by_trace(&task);
+        let Task { unit, traces, sparse, .. } = task;
         let all = if by_trace { Some(unit.runs().await?) } else { None };
         let only = all.as_ref().zip(traces.as_ref()).filter(|_| sparse);
         let read = only

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use vivace_model::scan::{Projection, TraceRuns};
+use vivace_proto::internal::SearchJobMetrics;
 use vivace_traceql::Spans;
 
 use super::scan_unit::{ScanUnit, merge_ranges};
@@ -51,6 +52,12 @@ impl FilterBatch {
         self.runs.as_ref().zip(self.runs_of_unit.as_ref()).is_some_and(|(own, all)| {
             own.rows_of(trace as usize).len() < all.rows_of(self.trace_in_unit(trace) as usize).len()
         })
+    }
+
+    /// Takes its spans and traces out of the inspected ones, because they are read again.
+    pub(super) fn uncount(&self, metrics: &mut SearchJobMetrics) {
+        metrics.spans_inspected -= self.columns.num_rows() as u64;
+        metrics.traces_inspected -= self.runs.as_ref().map_or(0, |runs| runs.len() as u64);
     }
 
     /// Reads more columns for some rows of this batch, which ascend.

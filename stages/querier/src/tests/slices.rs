@@ -166,18 +166,28 @@ async fn pages_that_are_ruled_out_change_no_answer_and_no_summary() {
         for (number, spans) in parts.iter().enumerate() {
             whole.push(store(&fixture, &format!("whole {number}"), spans, 100_000).await);
             // Traces have up to 11 spans, so many go on in a page that is not read.
-            let config = BlockConfig { page_rows_max: 4 << seed, ..BlockConfig::default() };
+            let config = BlockConfig { page_rows_max: 2 << seed, ..BlockConfig::default() };
             paged.push(
                 store_as(&fixture, &format!("paged {number}"), spans, &config, BlockLayout::ByTime).await,
             );
         }
-        for query in ["{ span.number > 9 }", "{ status = error }", "{ duration > 10ms || span.number = 7 }"] {
+        for query in [
+            "{ span.number > 9 }",
+            "{ status = error }",
+            "{ duration > 10ms || span.number = 7 }",
+            "{ span.number > 3 } | count() > 1",
+            "{ duration > 3ms && traceDuration > 8s }",
+            "{ } >> { duration > 3ms }",
+            "{ parent.span.number > 2 }",
+        ] {
             for limit in [2, 100] {
                 let search = |blocks| job(&traces(query, limit), blocks);
                 let expected = found(&fixture, search(&whole)).await;
                 assert!(!expected.traces.is_empty(), "{query}, seed {seed}");
                 assert_eq!(found(&fixture, search(&paged)).await, expected, "{query}, seed {seed}");
             }
+            let inspected = run(&fixture, job(&traces(query, 100), &paged)).await.1.spans_inspected;
+            assert!(inspected <= parts.concat().len() as u64, "{query}, seed {seed}");
             let count = |blocks| job(&series(&format!("{query} | count_over_time() by (trace:id)")), blocks);
             assert_eq!(counted(&fixture, count(&paged)).await, counted(&fixture, count(&whole)).await);
         }

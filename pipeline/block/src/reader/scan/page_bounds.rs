@@ -1,8 +1,6 @@
 //! Rules out pages of a column by its page index: those without a value, and those whose numbers are out of range.
 //! Guarantee: a page that is ruled out has no value that passes the test.
 
-use std::slice;
-
 use arrow::datatypes::DataType;
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use vivace_model::scan::Test;
@@ -25,7 +23,7 @@ impl Group {
             |page: &usize| match (test, bounds.as_ref().and_then(|it| of_page(it, data_type, *page))) {
                 // Rounding preserves order, so a value outside the rounded bounds is outside the exact ones.
                 (Test::Between(least, most), Some((min, max))) => !(max < *least || min > *most),
-                _ => index.any_value(slice::from_ref(&index.rows_of(*page))),
+                _ => !index.is_known_to_be_empty(*page),
             };
         let pages: Vec<_> = (0..index.pages()).filter(may_pass).map(|page| index.rows_of(page)).collect();
         Ok((pages.len() < index.pages()).then(|| joined(pages)))
