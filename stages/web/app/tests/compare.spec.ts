@@ -1,6 +1,6 @@
 // The comparison, with spans in which one version of a service fails and one region is slow.
 
-import { answerOnce, expect, expectAccessible, holdBack, test } from "./fixtures";
+import { answerOnce, expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
 import { until } from "./server";
 import { otlp, type Span, traceId } from "./spans";
 
@@ -72,8 +72,7 @@ test("loading, error, partial and empty", async ({ page }) => {
   release();
   await expect(page.locator('[data-state="empty"]')).toContainText("No failure in 6 spans");
 
-  await answerOnce(page, "metrics/query", 200, '{"series":[],"message":"A block is damaged."}');
-  await page.reload();
+  await reloadWithAnswer(page, "metrics/query", 200, '{"series":[],"message":"A block is damaged."}');
   await expect(page.locator('[data-state="partial"]')).toContainText("A block is damaged.");
   await expect(page.locator('[data-state="empty"]')).toContainText("No spans to compare");
 

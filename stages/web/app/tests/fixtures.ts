@@ -116,3 +116,11 @@ export async function answerOnce(page: Page, path: string, status: number, body:
     { times: 1 },
   );
 }
+
+/** Loads the page anew with that answer. The old page is left first: a late request of it would take the answer. */
+export async function reloadWithAnswer(page: Page, path: string, status: number, body: string): Promise<void> {
+  const address = page.url();
+  await page.goto("about:blank");
+  await answerOnce(page, path, status, body);
+  await page.goto(address);
+}

@@ -3,7 +3,7 @@
 import type { Locator, Page } from "@playwright/test";
 import type { Facets } from "../src/api/summaries";
 import { brief, count } from "../src/format";
-import { answerOnce, expect, expectAccessible, holdBack, settled, test } from "./fixtures";
+import { expect, expectAccessible, holdBack, reloadWithAnswer, settled, test } from "./fixtures";
 
 const CHECKOUT = '{ resource.service.name = "checkout" }';
 
@@ -122,11 +122,9 @@ test("a search that waits, is partial or fails says so", async ({ page, demo }) 
   await expect(page.locator("[data-state=loading]")).toHaveText("Searching…");
   release();
   await expect(page.locator("[data-row]")).toHaveCount(50);
-  await answerOnce(page, "search", 200, '{"traces":[],"done":true,"message":"1 block is damaged"}\n');
-  await page.reload();
+  await reloadWithAnswer(page, "search", 200, '{"traces":[],"done":true,"message":"1 block is damaged"}\n');
   await expect(page.locator("[data-state=partial]")).toContainText("1 block is damaged");
-  await answerOnce(page, "search", 200, '{"traces":[]}\n');
-  await page.reload();
+  await reloadWithAnswer(page, "search", 200, '{"traces":[]}\n');
   await expect(page.getByRole("alert")).toContainText("The answer broke off");
   await page.goto(`${demo.server.url}/search?last=7d&q=${CHECKOUT}`);
   await expect(page.locator("[data-state=partial]")).toContainText("too long for counts");

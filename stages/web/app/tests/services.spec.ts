@@ -2,7 +2,7 @@
 
 import type { ServiceMap } from "../src/api/summaries";
 import { count, duration, percent, rate } from "../src/format";
-import { answerOnce, expect, expectAccessible, holdBack, test } from "./fixtures";
+import { answerOnce, expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
 
 const ROUTE = "metrics/service-map";
 
@@ -49,8 +49,7 @@ test("loading, empty, error, and a map that is partial and too large", async ({ 
   release();
   await expect(page.locator('[data-state="empty"]')).toContainText("No service sent spans");
 
-  await answerOnce(page, ROUTE, 503, "no querier answers");
-  await page.reload();
+  await reloadWithAnswer(page, ROUTE, 503, "no querier answers");
   await expect(page.getByRole("alert")).toContainText("No querier answers");
 
   const numbers = { requests: 60, errors: 0, p50: null, p95: null, query: "{ }" };

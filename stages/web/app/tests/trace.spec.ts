@@ -1,7 +1,7 @@
 // The view of one trace.
 
 import type { Locator, Page } from "@playwright/test";
-import { answerOnce, expect, expectAccessible, holdBack, test } from "./fixtures";
+import { expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
 import { otlp, type Span, spanId, traceId } from "./spans";
 
 const MARKUP = '<img src=x onerror="alert(1)">';
@@ -213,8 +213,7 @@ test("a trace that is missing, on its way, incomplete or refused says so", async
   await expectAccessible(page);
   await plain.send(otlp(traceId(5), [{ id: 2, parent: 1, service: "late", name: "early", from: 0, to: 0 }]));
   await expect(page.locator("[data-state=partial]")).toContainText("The parent of 1 span is missing");
-  await answerOnce(page, `traces/${traceId(5)}/outline`, 503, "the bucket does not answer");
-  await page.reload();
+  await reloadWithAnswer(page, `traces/${traceId(5)}/outline`, 503, "the bucket does not answer");
   await expect(page.getByRole("alert")).toContainText("The bucket does not answer");
   await page.getByRole("button", { name: "Try again" }).click();
   await expect(rows(page)).toHaveCount(1);
