@@ -5,7 +5,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use vivace_model::metrics;
-use vivace_parquet::Unsupported;
+use vivace_parquet::{Column, DecodedColumn, Unsupported};
 
 /// Which cache of the reader: `filters`, `indexes`, `runs`, `facts` or `small_files`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -42,8 +42,15 @@ metrics! {
 }
 
 impl Metrics {
-    /// Counts a column that our decoders do not support.
-    pub(crate) fn count_unsupported(&self, reason: Unsupported) {
+    /// The column, which is counted if our decoders do not support it.
+    pub(crate) fn counted(&self, found: DecodedColumn) -> Column {
+        if let Some(reason) = found.unsupported {
+            self.count_unsupported(reason);
+        }
+        found.column
+    }
+
+    fn count_unsupported(&self, reason: Unsupported) {
         let reason = match reason {
             Unsupported::Structure => "structure",
             Unsupported::Type => "type",

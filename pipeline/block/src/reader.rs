@@ -9,6 +9,7 @@ mod description_cache;
 mod file_source;
 mod filter;
 mod index;
+mod ranges;
 mod scan;
 mod small_files;
 mod trace_rows;

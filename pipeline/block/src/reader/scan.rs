@@ -12,7 +12,6 @@ mod group;
 mod loaded_row_group;
 mod page_bounds;
 mod projection;
-mod row_ranges;
 mod scan_cache;
 mod stored_row_group;
 

@@ -10,6 +10,7 @@ use vivace_model::TraceId;
 use vivace_parquet::{Column, ColumnDecoder, Decoded, Fetched, RowGroup};
 
 use super::index::BlockIndex;
+use super::ranges::{joined, joined_if};
 use super::trace_runs::{ids, trace_runs};
 use crate::complete::complete;
 use crate::schema::{RESOURCE_ATTRIBUTES, SPAN_ID, TRACE_ID};
@@ -75,7 +76,10 @@ impl LookupGroup {
         include: impl Fn(usize) -> bool,
         rows: &[Range<usize>],
     ) -> Decoded<Vec<Range<u64>>> {
-        Ok(joined(self.row_group.ranges(self.leaves().filter(|leaf| include(*leaf)), rows)?))
+        let ranges = self.row_group.ranges(self.leaves().filter(|leaf| include(*leaf)), rows)?;
+        Ok(joined_if(ranges, |last, next| {
+            next.start <= last.end + GAP_BYTES_MAX && next.end - last.start <= JOINED_BYTES_MAX
+        }))
     }
 
     /// Rows of the pages that may contain the trace.
@@ -90,14 +94,7 @@ impl LookupGroup {
             }
             _ => true,
         };
-        let mut rows: Vec<Range<usize>> = Vec::new();
-        for range in (0..leaf.pages()).filter(may_have).map(|page| leaf.rows_of(page)) {
-            match rows.last_mut() {
-                Some(last) if last.end == range.start => last.end = range.end,
-                _ => rows.push(range),
-            }
-        }
-        Ok(rows)
+        Ok(joined((0..leaf.pages()).filter(may_have).map(|page| leaf.rows_of(page)).collect()))
     }
 
     /// Finds the rows of the lookup among the candidates by decoding ids only.
@@ -117,20 +114,17 @@ impl LookupGroup {
                 continue;
             };
             let spans = self.ids(fetched, SPAN_ID, &rows)?.into_array()?;
-            for (row, _) in rows.zip(ids(&spans)?).filter(|(_, id)| *id == span.as_bytes()) {
-                match found.last_mut() {
-                    Some(last) if last.end == row => last.end += 1,
-                    _ => found.push(row..row + 1),
-                }
-            }
+            let matching = rows.zip(ids(&spans)?).filter(|(_, id)| *id == span.as_bytes());
+            found.extend(matching.map(|(row, _)| row..row + 1));
         }
-        Ok(found)
+        Ok(joined(found))
     }
 
     /// A column of ids, by its name.
     fn ids(&self, fetched: &Arc<Fetched>, name: &str, rows: &Range<usize>) -> Decoded<Column> {
         let mut decoder = ColumnDecoder::new(&self.row_group, fetched, vec![rows.clone()], None);
-        Ok(self.column(&mut decoder, self.index.schema.index_of(name)?)?.ok_or("it has no ids")?)
+        let found = decoder.column(self.index.schema.index_of(name)?)?.ok_or("it has no ids")?;
+        Ok(self.metrics.counted(found))
     }
 
     /// Decodes the columns of the lookup that have a value in these rows.
@@ -147,8 +141,8 @@ impl LookupGroup {
     fn batch(&self, mut decoder: ColumnDecoder<'_>) -> Decoded<RecordBatch> {
         let (mut fields, mut arrays) = (Vec::new(), Vec::new());
         for (number, field) in self.index.schema.fields().iter().enumerate() {
-            let Some(column) = self.column(&mut decoder, number)? else { continue };
-            let mut array = column.into_array()?;
+            let Some(found) = decoder.column(number)? else { continue };
+            let mut array = self.metrics.counted(found).into_array()?;
             if matches!(field.data_type(), DataType::Dictionary(..)) {
                 array = complete(&array, field.data_type())?;
             }
@@ -162,28 +156,6 @@ impl LookupGroup {
         }
         Ok(RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)?)
     }
-
-    fn column(&self, decoder: &mut ColumnDecoder<'_>, number: usize) -> Decoded<Option<Column>> {
-        let Some(found) = decoder.column(number)? else { return Ok(None) };
-        if let Some(reason) = found.unsupported {
-            self.metrics.count_unsupported(reason);
-        }
-        Ok(Some(found.column))
-    }
-}
-
-/// Joins ranges of a file that are near to each other.
-fn joined(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
-    ranges.retain(|range| !range.is_empty());
-    ranges.sort_unstable_by_key(|range| range.start);
-    ranges.dedup_by(|next, last| {
-        let joins = next.start <= last.end + GAP_BYTES_MAX && next.end - last.start <= JOINED_BYTES_MAX;
-        if joins {
-            last.end = last.end.max(next.end);
-        }
-        joins
-    });
-    ranges
 }
 
 /// Divides ranges of rows among batches.

@@ -120,7 +120,8 @@ impl ScanUnit {
 
     /// Whether a row may meet the condition. False only if that is certain.
     pub(super) async fn may_match(&self, condition: &Condition) -> Result<bool, JobError> {
-        Ok(self.candidate_rows(condition).await?.is_none_or(|rows| !rows.is_empty()))
+        let Self::RowGroup(block, group) = self else { return Ok(true) };
+        block.scan.may_match(*group, condition, None).await.map_err(|error| block.failed(error))
     }
 
     /// Ascending ranges that include all rows that meet the condition; none if any row may.

@@ -112,10 +112,6 @@ impl<'a> Decoder<'a> {
 
     /// A column as it is in the file.
     fn stored(&mut self, column: usize) -> Decoded<Option<Column>> {
-        let Some(found) = self.columns.column(column)? else { return Ok(None) };
-        if let Some(reason) = found.unsupported {
-            self.block.metrics.count_unsupported(reason);
-        }
-        Ok(Some(found.column))
+        Ok(self.columns.column(column)?.map(|found| self.block.metrics.counted(found)))
     }
 }

@@ -12,9 +12,9 @@ use vivace_parquet::{Chunk, Decoded};
 
 use super::facts::{Fact, FactKey, Facts, KEY};
 use super::group::Group;
-use super::row_ranges::{NO_ROWS, Rows, intersection, union};
 use crate::BlockError;
 use crate::reader::file_source::blocking;
+use crate::reader::ranges::{NO_ROWS, Rows, intersection, union};
 use crate::schema::{AttributeScope, EVENTS, LARGE, LARGE_VALUE_BYTES, NAME, START_TIME, value_type};
 
 /// Whether a matching value may exist.

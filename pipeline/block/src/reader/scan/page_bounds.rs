@@ -7,7 +7,7 @@ use vivace_model::scan::Test;
 use vivace_parquet::Decoded;
 
 use super::group::Group;
-use super::row_ranges::{Rows, joined};
+use crate::reader::ranges::{Rows, joined};
 
 impl Group {
     /// The rows of the pages in which a column may have a value that passes the test.

@@ -1,4 +1,4 @@
-//! Sets of rows, as ranges that ascend and do not touch.
+//! Joins ranges, and combines sets of rows: ranges that ascend and do not touch.
 
 use std::ops::Range;
 
@@ -9,11 +9,19 @@ pub(super) type Rows = Option<Vec<Range<usize>>>;
 pub(super) const NO_ROWS: Rows = Some(Vec::new());
 
 /// Joins ranges that touch or overlap.
-pub(super) fn joined(mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
+pub(super) fn joined(ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
+    joined_if(ranges, |last, next| next.start <= last.end)
+}
+
+/// Sorts the ranges that are not empty, and joins each to the one before it if `joins` says so of the two.
+pub(super) fn joined_if<T: Ord + Copy>(
+    mut ranges: Vec<Range<T>>,
+    joins: impl Fn(&Range<T>, &Range<T>) -> bool,
+) -> Vec<Range<T>> {
     ranges.retain(|range| !range.is_empty());
     ranges.sort_unstable_by_key(|range| range.start);
     ranges.dedup_by(|next, last| {
-        let joins = next.start <= last.end;
+        let joins = joins(last, next);
         if joins {
             last.end = last.end.max(next.end);
         }
