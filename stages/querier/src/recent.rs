@@ -296,7 +296,10 @@ impl RecentSources {
         let retries_end = Instant::now() + self.config.log_end_wait;
         loop {
             let error = match timeout_at(retries_end, self.log.watermarks(&self.topic, partition)).await {
-                Ok(Ok(range)) => return Ok(range.end),
+                Ok(Ok(range)) => {
+                    self.follower.forget_below(partition, range.start);
+                    return Ok(range.end);
+                }
                 Ok(Err(source)) => JobError::Log { partition, source },
                 Err(_) => return Err(JobError::NoEnd { partition }),
             };

@@ -71,6 +71,12 @@ impl Follower {
         self.partitions.lock().retain(|(followed, _), _| *followed != partition);
     }
 
+    /// Stops following a partition from below the start of the log. Those records may be lost, and a span that was left
+    /// out as their duplicate would be missing.
+    pub fn forget_below(&self, partition: Partition, start: Offset) {
+        self.partitions.lock().retain(|(own, _), followed| *own != partition || followed.start() >= start);
+    }
+
     /// Forgets idle partitions, forever.
     pub async fn expire(&self) {
         loop {

@@ -112,6 +112,16 @@ async fn duplicates_count_once_also_beyond_the_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_span_that_came_twice_is_found_after_its_first_record_was_lost() {
+    let fixture = Fixture::within(Governor::unlimited(), no_wait(), &[]).await;
+    fill(&fixture, 0, 1).await;
+    fill(&fixture, 0, 2).await;
+    assert_eq!(span_names(&fixture, 0).await, names(0..2));
+    fixture.handle.truncate(SPANS, PARTITION, Offset(1));
+    assert_eq!(span_names(&fixture, 1).await, names(0..2));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_search_counts_each_span_once_from_any_offset() {
     // The shared records end after the first fetch.
     let config = Config { search_recent_bytes_max: ByteSize(1 << 20), ..no_wait() };

@@ -80,6 +80,10 @@ impl FollowedPartition {
         Self { topic: Arc::clone(topic), partition, start, state, used: Mutex::new(Instant::now()) }
     }
 
+    pub(super) const fn start(&self) -> Offset {
+        self.start
+    }
+
     /// For how long no query has used it.
     pub(super) fn idle(&self) -> Duration {
         self.used.lock().elapsed()
