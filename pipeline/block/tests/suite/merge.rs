@@ -188,7 +188,8 @@ impl KeepTraces for Kept {
     }
 }
 
-/// No overflow item has a column that could store it.
+/// No overflow item has a column that could store it. Attributes of resources and scopes that may have been folded are
+/// not checked: a merge leaves them as they are.
 fn check_columns(batch: &RecordBatch) {
     for scope in AttributeScope::ALL {
         let Some(list) = batch.column_by_name(scope.overflow()) else { continue };
@@ -200,6 +201,12 @@ fn check_columns(batch: &RecordBatch) {
             let kinds = items.column_by_name("type").unwrap().as_primitive::<Int8Type>();
             let string = items.column_by_name("string").unwrap();
             let int = items.column_by_name("int").unwrap();
+            let texts = string.as_string::<i32>().iter().flatten().map(str::len);
+            let binaries = items.column_by_name("bytes").unwrap().as_binary::<i32>().iter().flatten();
+            let bytes: usize = texts.chain(binaries.map(<[u8]>::len)).sum();
+            if scope != AttributeScope::Span && bytes > schema::LARGE_VALUE_BYTES / 2 {
+                continue;
+            }
             for item in 0..items.len() {
                 let Some(column) = batch.column_by_name(&scope.column(keys.value(item))) else { continue };
                 let same_type = match column.data_type() {
