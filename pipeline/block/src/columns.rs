@@ -13,7 +13,8 @@
 //! - What it stores: `fixed` (a value per row), `attributes` (of spans), `origins` (resources and scopes) and
 //!   `events_and_links`. They keep strings in an `interner`, and attributes without a column in `items`.
 //! - How rows become a batch: `order` sorts them, a `selection` finds their values and their `used_origins`, `promote`
-//!   chooses the columns, and `batch` builds them, with `fixed`, `dictionaries` and `folded_attributes`.
+//!   chooses the columns, and `batch` builds them, with `fixed`, `dictionaries` and `folded_attributes`, as an
+//!   `encoded_batch`.
 //! - What sealing adds: `row_groups` splits the rows, and a `sealed_block` has the batches.
 
 mod append;
@@ -21,6 +22,7 @@ mod attributes;
 mod batch;
 mod decode_error;
 mod dictionaries;
+mod encoded_batch;
 mod events_and_links;
 mod fixed;
 mod folded_attributes;
@@ -37,6 +39,7 @@ mod selection;
 mod used_origins;
 
 pub(crate) use self::dictionaries::{NULL, dictionary_column};
+pub(crate) use self::encoded_batch::EncodedBatch;
 pub(crate) use self::events_and_links::list;
 pub(crate) use self::folded_attributes::any_folded;
 pub use self::folded_attributes::unfolded;
@@ -49,7 +52,7 @@ use vivace_model::{TenantId, UnixNanos};
 
 use self::attributes::AttributeColumns;
 use self::events_and_links::{Events, Links};
-use self::fixed::{ROW_BYTES, SpanColumns};
+use self::fixed::SpanColumns;
 use self::origins::{OriginKind, Origins};
 use crate::BlockConfig;
 
@@ -135,7 +138,7 @@ impl OpenBlock {
     /// Approximate memory use in bytes.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        ROW_BYTES * self.spans.trace_id.capacity()
+        self.spans.memory_bytes()
             + self.resources.memory_bytes()
             + self.scopes.memory_bytes()
             + self.attributes.memory_bytes()

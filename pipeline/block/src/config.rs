@@ -21,9 +21,9 @@ settings! {
         /// and long searches take fewer requests.
         #[unit = "rows"]
         slice_rows: usize = 32_768,
-        /// Maximum rows of a data page.
+        /// Maximum rows of a data page. Only pages of few bytes get more than 8,192.
         #[unit = "rows"]
-        page_rows_max: usize = 8192,
+        page_rows_max: usize = 65_536,
         /// Compression level of zstd, 1 to 22.
         zstd_level: i32 = 1,
     }

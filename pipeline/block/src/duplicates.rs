@@ -1,12 +1,14 @@
 //! Detects spans that a client sent again while the original is in an open or retained block.
 
+mod fingerprints;
+
 use std::collections::VecDeque;
-use std::hash::{BuildHasherDefault, Hash, Hasher};
 use std::sync::Arc;
 
-use hashbrown::HashMap;
 use vivace_model::TenantId;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128_with_secret};
+
+use self::fingerprints::Fingerprints;
 
 /// The length of the hash's own default secret.
 const SECRET_BYTES: usize = 192;
@@ -15,16 +17,8 @@ const AHEAD: usize = 32;
 
 /// Identifies a span: a keyed 128-bit hash over its bytes, its resource, scope and tenant. With a trillion spans and a
 /// million remembered ones, the chance of one false match is 10^-20.
-///
-/// It is kept as bytes, because the alignment of an integer would pad a slot of the table from 20 bytes to 32.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fingerprint([u8; 16]);
-
-impl Hash for Fingerprint {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u128(u128::from_le_bytes(self.0));
-    }
-}
 
 /// The hash of what spans are within: a tenant, its resource, or their scope.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,9 +33,9 @@ pub struct DuplicateFilter {
     seed: u64,
     /// The key of all hashes. Given only the seed, the hash would derive it again for each span.
     secret: [u8; SECRET_BYTES],
-    seen: HashMap<Fingerprint, u32, BuildHasherDefault<TakeBits>>,
-    generation: u32,
-    oldest: u32,
+    seen: Fingerprints,
+    /// How many were inserted in each generation before the current one, oldest first.
+    earlier: VecDeque<usize>,
     /// A filter that is also consulted, but does not grow.
     below: Option<Arc<Self>>,
 }
@@ -51,7 +45,7 @@ impl DuplicateFilter {
     #[must_use]
     pub fn new(seed: u64) -> Self {
         let secret = std::array::from_fn(|at| xxh3_64_with_seed(&at.to_le_bytes(), seed) as u8);
-        Self { seed, secret, seen: HashMap::default(), generation: 0, oldest: 0, below: None }
+        Self { seed, secret, seen: Fingerprints::default(), earlier: VecDeque::new(), below: None }
     }
 
     /// A filter that also knows the fingerprints of `below`, and stores new ones itself.
@@ -61,20 +55,14 @@ impl DuplicateFilter {
     }
 
     /// Starts a new generation.
-    pub const fn next_generation(&mut self) {
-        self.generation += 1;
+    pub fn next_generation(&mut self) {
+        self.earlier.push_back(self.seen.len() - self.earlier.iter().sum::<usize>());
     }
 
     /// Forgets the oldest generation, unless it is the current one.
     pub fn forget_oldest(&mut self) {
-        if self.oldest < self.generation {
-            let oldest = self.oldest;
-            self.seen.retain(|_, generation| *generation > oldest);
-            self.oldest += 1;
-            // The table does not shrink on its own.
-            if self.seen.len() < self.seen.capacity() / 4 {
-                self.seen.shrink_to(self.seen.len() * 2);
-            }
+        if let Some(count) = self.earlier.pop_front() {
+            self.seen.drop_oldest(count);
         }
     }
 
@@ -87,14 +75,13 @@ impl DuplicateFilter {
     /// Whether there are no fingerprints.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.seen.is_empty()
+        self.len() == 0
     }
 
     /// Approximate memory use in bytes.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        // At most seven of eight slots are filled. A slot has its entry and one byte of the hash.
-        self.seen.capacity() / 7 * 8 * (size_of::<(Fingerprint, u32)>() + 1)
+        self.seen.memory_bytes()
     }
 
     /// The context of all spans of a tenant.
@@ -119,30 +106,21 @@ impl DuplicateFilter {
 
     /// Remembers a span; false if it was known already.
     pub(crate) fn insert(&mut self, fingerprint: Fingerprint) -> bool {
-        if self.below.as_ref().is_some_and(|below| below.seen.contains_key(&fingerprint)) {
-            return false;
-        }
-        let generation = self.generation;
-        let mut new = false;
-        self.seen.entry(fingerprint).or_insert_with(|| {
-            new = true;
-            generation
-        });
-        new
+        !self.below.as_ref().is_some_and(|below| below.seen.contains(fingerprint))
+            && self.seen.insert(fingerprint)
     }
 
-    /// Forgets a span that was not stored after all.
-    pub(crate) fn remove(&mut self, fingerprint: Fingerprint) {
-        self.seen.remove(&fingerprint);
+    /// Forgets the span that was just inserted, because it was not stored after all.
+    pub(crate) fn remove_newest(&mut self) {
+        self.seen.remove_newest();
     }
 }
 
-/// Gives the spans of a scope with their fingerprints. Nearly each lookup of one waits for memory. Several in a row
-/// wait together, and leave in the processor's cache what [`DuplicateFilter::insert`] needs.
+/// Gives the spans of a scope with their fingerprints, after preparing the filter for several at once.
 pub(crate) struct LookAhead<'a, S> {
     scope: Context,
     spans: S,
-    ahead: VecDeque<(&'a [u8], Fingerprint, bool)>,
+    ahead: VecDeque<(&'a [u8], Fingerprint)>,
 }
 
 impl<'a, S: Iterator<Item = &'a [u8]>> LookAhead<'a, S> {
@@ -150,32 +128,14 @@ impl<'a, S: Iterator<Item = &'a [u8]>> LookAhead<'a, S> {
         Self { scope, spans, ahead: VecDeque::with_capacity(AHEAD) }
     }
 
-    /// The next span, its fingerprint, and whether that was known some spans ago.
-    pub(crate) fn next(&mut self, filter: &DuplicateFilter) -> Option<(&'a [u8], Fingerprint, bool)> {
+    /// The next span and its fingerprint.
+    pub(crate) fn next(&mut self, filter: &DuplicateFilter) -> Option<(&'a [u8], Fingerprint)> {
         if self.ahead.is_empty() {
             let spans = self.spans.by_ref().take(AHEAD);
-            self.ahead.extend(spans.map(|span| (span, filter.fingerprint(self.scope, span), false)));
-            for (_, fingerprint, is_known) in &mut self.ahead {
-                *is_known = filter.seen.contains_key(fingerprint);
-            }
+            self.ahead.extend(spans.map(|span| (span, filter.fingerprint(self.scope, span))));
+            filter.seen.prefetch(self.ahead.iter().map(|(_, fingerprint)| *fingerprint));
         }
         self.ahead.pop_front()
-    }
-}
-
-/// Uses 64 bits of the fingerprint, which is a hash already.
-#[derive(Debug, Default)]
-pub(crate) struct TakeBits(u64);
-
-impl Hasher for TakeBits {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-    fn write(&mut self, bytes: &[u8]) {
-        self.0 = xxh3_64_with_seed(bytes, self.0);
-    }
-    fn write_u128(&mut self, bits: u128) {
-        self.0 = (bits >> 64) as u64;
     }
 }
 
@@ -195,8 +155,10 @@ mod tests {
         assert!(filter.insert(span));
         filter.forget_oldest();
         assert!(!filter.insert(span), "the present generation is never forgotten");
-        filter.remove(span);
-        assert!(filter.insert(span));
+        let other = filter.fingerprint(context, b"other");
+        assert!(filter.insert(other));
+        filter.remove_newest();
+        assert!(filter.insert(other) && !filter.insert(span));
     }
 
     #[test]

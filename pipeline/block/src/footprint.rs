@@ -7,6 +7,7 @@ use std::collections::HashSet;
 
 use arrow::array::{Array, ArrayData, RecordBatch};
 use arrow::buffer::Buffer;
+use vivace_parquet::Column;
 
 /// Adds up the memory of several batches.
 ///
@@ -25,6 +26,17 @@ impl Footprint {
             self.add_data(&column.to_data());
         }
         self.bytes - before
+    }
+
+    pub(crate) fn add_column(&mut self, column: &Column) {
+        match column {
+            Column::Array(array) => self.add_data(&array.to_data()),
+            Column::Encoded(encoded) => {
+                self.bytes += size_of_val(encoded.numbers());
+                encoded.nulls().into_iter().for_each(|nulls| self.add_buffer(nulls.buffer()));
+                self.add_data(&encoded.values().to_data());
+            }
+        }
     }
 
     /// Bytes of all allocations that were added.

@@ -1,6 +1,8 @@
 //! Computes nested sets of a trace's spans, which reduce structural queries to comparing numbers.
 //! Owns: numbering traces that miss spans, repeat span ids or even have cycles.
 
+use hashbrown::HashMap;
+
 use crate::schema::{
     NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, ROOT_SERVICE_NAME, ROOT_SPAN_NAME,
 };
@@ -23,35 +25,30 @@ pub(crate) struct Node {
 const SERVER: i32 = 2;
 const CLIENT: i32 = 3;
 
-/// An id that several spans have.
-#[derive(Debug)]
-struct SharedId {
-    id: u64,
-    /// The first client span.
-    client: Option<u32>,
-    /// The parent of spans that name the id: the first server span below a client span, else the first span.
-    parent: u32,
+/// The spans that have one id, by their positions.
+#[derive(Clone, Copy, Debug)]
+struct Holders {
+    first: u32,
+    /// The first client span, or [`NONE`].
+    client: u32,
+    /// The first server span, or [`NONE`].
+    server: u32,
 }
 
 /// Numbers the spans of one trace after the other, re-using its memory.
 #[derive(Debug, Default)]
 pub(crate) struct Numbering {
-    /// Id, position and kind.
-    by_id: Vec<(u64, u32, i32)>,
-    /// Ascending. Each is looked at once, as any number of spans may have it.
-    shared: Vec<SharedId>,
+    by_id: HashMap<u64, Holders>,
     parent: Vec<u32>,
     first_child: Vec<u32>,
     next_sibling: Vec<u32>,
     stack: Vec<(u32, u32)>,
 }
 
-impl SharedId {
-    fn new(same: &[(u64, u32, i32)]) -> Self {
-        let first = |of: i32| same.iter().find(|(.., kind)| *kind == of).map(|(_, position, _)| *position);
-        let client = first(CLIENT);
-        let parent = client.and_then(|_| first(SERVER)).unwrap_or(same[0].1);
-        Self { id: same[0].0, client, parent }
+impl Holders {
+    /// The parent of spans that name the id: the first server span below a client span, else the first span.
+    const fn parent(self) -> u32 {
+        if self.client != NONE && self.server != NONE { self.server } else { self.first }
     }
 }
 
@@ -61,6 +58,8 @@ const fn key(id: [u8; 8]) -> u64 {
 }
 
 const NONE: u32 = u32::MAX;
+/// Room for this many ids is kept from trace to trace.
+const IDS_KEPT: usize = 400;
 /// Value of [`NESTED_SET_PARENT`] for a span without a parent.
 const NO_PARENT: i32 = -1;
 /// Its value for a span whose parent is missing.
@@ -107,22 +106,24 @@ impl Numbering {
     fn link(&mut self, nodes: impl ExactSizeIterator<Item = Node> + Clone) {
         let count = nodes.len();
         self.by_id.clear();
-        self.by_id
-            .extend(nodes.clone().zip(0_u32..).map(|(node, position)| (key(node.id), position, node.kind)));
-        self.by_id.sort_unstable();
+        // Clearing takes as long as the table is large.
+        self.by_id.shrink_to(count.max(IDS_KEPT));
+        for (node, position) in nodes.clone().zip(0_u32..) {
+            let holders = Holders { first: position, client: NONE, server: NONE };
+            let holders = self.by_id.entry(key(node.id)).or_insert(holders);
+            holders.client = holders.client.min(if node.kind == CLIENT { position } else { NONE });
+            holders.server = holders.server.min(if node.kind == SERVER { position } else { NONE });
+        }
         for list in [&mut self.parent, &mut self.first_child, &mut self.next_sibling] {
             list.clear();
             list.resize(count, NONE);
         }
-        self.shared.clear();
-        let same_id = self.by_id.chunk_by(|a, b| a.0 == b.0).filter(|same| same.len() > 1);
-        self.shared.extend(same_id.map(SharedId::new));
-        for (position, node) in nodes.enumerate() {
-            let client = if node.kind == SERVER { self.client(key(node.id)) } else { None };
-            let named = || node.parent.filter(|id| *id != node.id).and_then(|id| self.parent_named(key(id)));
-            if let Some(parent) = client.or_else(named) {
-                self.parent[position] = parent;
-            }
+        let (any_shared, holders) = (self.by_id.len() < count, |id| self.by_id.get(&key(id)).copied());
+        for (parent, node) in self.parent.iter_mut().zip(nodes) {
+            let own = (any_shared && node.kind == SERVER).then(|| holders(node.id)).flatten();
+            let client = own.map(|own| own.client).filter(|client| *client != NONE);
+            let named = || node.parent.filter(|id| *id != node.id).and_then(holders).map(Holders::parent);
+            *parent = client.or_else(named).unwrap_or(NONE);
         }
         for position in (0..count).rev() {
             let parent = self.parent[position];
@@ -131,25 +132,6 @@ impl Numbering {
                 self.first_child[parent as usize] = position as u32;
             }
         }
-    }
-
-    fn shared(&self, id: u64) -> Option<&SharedId> {
-        let place = self.shared.binary_search_by(|shared| shared.id.cmp(&id)).ok()?;
-        Some(&self.shared[place])
-    }
-
-    /// The first client span that shares this id.
-    fn client(&self, id: u64) -> Option<u32> {
-        self.shared(id)?.client
-    }
-
-    /// The parent of spans that have this parent id.
-    fn parent_named(&self, id: u64) -> Option<u32> {
-        if let Some(shared) = self.shared(id) {
-            return Some(shared.parent);
-        }
-        let place = self.by_id.binary_search_by(|(other, ..)| other.cmp(&id)).ok()?;
-        Some(self.by_id[place].1)
     }
 
     fn visit(

@@ -10,7 +10,7 @@ mod writer;
 use std::io::Write;
 use std::sync::Arc;
 
-use arrow::array::{Array, RecordBatch};
+use arrow::array::Array;
 use arrow::datatypes::{DataType, Field};
 use bytes::Bytes;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
@@ -24,7 +24,7 @@ use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_parquet::{BOUND_LENGTH_MAX, Column, DICTIONARY_BYTES_MAX, RowGroupWriter};
 
 pub(crate) use self::writer::BlockWriter;
-use crate::columns::{HighCardinalityColumn, SealedBlock};
+use crate::columns::{EncodedBatch, HighCardinalityColumn, SealedBlock};
 use crate::file_schema::{derived, file_name};
 use crate::schema::{DURATION_NANOS, PARENT_SPAN_ID, SPAN_ID, START_TIME, TRACE_ID};
 use crate::slices::Slicer;
@@ -34,6 +34,8 @@ use crate::{BlockConfig, BlockError};
 pub(crate) const FORMAT_VERSION: u32 = version_of(BlockLayout::ByTime);
 /// False-positive rate for strings.
 const TEXT_FALSE_POSITIVES: f64 = 0.05;
+/// Rows of a page, unless it has few bytes.
+const PAGE_ROWS: usize = 8192;
 /// Columns that hardly compress. They are half of a file, and every trace that is found needs a page of each. A lookup
 /// reads the rows of one page of trace ids.
 const WIDE_COLUMNS: [&str; 5] = [TRACE_ID, SPAN_ID, PARENT_SPAN_ID, START_TIME, DURATION_NANOS];
@@ -93,7 +95,7 @@ pub(crate) struct FileShape {
     pub(crate) high_cardinality: Vec<HighCardinalityColumn>,
 }
 
-/// Encodes a sealed block. CPU-bound: about 0.9 s per million spans.
+/// Encodes a sealed block. CPU-bound: about 0.6 s per million spans.
 ///
 /// # Errors
 /// [`BlockError::Encode`]. Retrying does not help.
@@ -103,19 +105,19 @@ pub fn write_block(
     config: &BlockConfig,
 ) -> Result<Bytes, BlockError> {
     let write = || -> Result<Vec<u8>, ParquetError> {
-        let Some(first) = sealed.batches.first() else {
+        let Some(first) = sealed.groups.first() else {
             return Err(ParquetError::General("a block has at least one row".into()));
         };
         let shape = FileShape {
             layout: sealed.layout,
-            group_rows: sealed.batches.iter().map(RecordBatch::num_rows).max().unwrap_or(1),
+            group_rows: sealed.groups.iter().map(|group| group.rows).max().unwrap_or(1),
             traces: sealed.stats.traces,
             high_cardinality: sealed.high_cardinality.clone(),
         };
         let capacity = 64 * usize::try_from(sealed.stats.rows).unwrap_or(0);
-        let mut writer = BlockWriter::new(first.schema_ref(), &shape, config, capacity)?;
-        for batch in &sealed.batches {
-            writer.write(batch)?;
+        let mut writer = BlockWriter::new(&first.schema, &shape, config, capacity)?;
+        for group in &sealed.groups {
+            writer.write(group)?;
         }
         writer.finish(description, &sealed.stats)
     };
@@ -140,9 +142,9 @@ impl<W: Write + Send> BlockRowGroupWriter<'_, W> {
     }
 
     /// Writes all columns of a batch, and closes the row group.
-    fn batch(mut self, batch: &RecordBatch) -> Result<(), ParquetError> {
-        for (field, array) in batch.schema().fields().iter().zip(batch.columns()) {
-            self.column(field, &Column::Array(Arc::clone(array)))?;
+    fn batch(mut self, batch: &EncodedBatch) -> Result<(), ParquetError> {
+        for (field, column) in batch.schema.fields().iter().zip(&batch.columns) {
+            self.column(field, column)?;
         }
         self.close()
     }
@@ -155,6 +157,7 @@ impl<W: Write + Send> BlockRowGroupWriter<'_, W> {
 
 fn properties(shape: &FileShape, config: &BlockConfig) -> Result<WriterProperties, ParquetError> {
     let path = |name: &str| ColumnPath::new(vec![name.to_owned()]);
+    let page_rows = config.page_rows_max.min(PAGE_ROWS);
     let mut builder = WriterProperties::builder()
         .set_created_by(concat!("vivace ", env!("CARGO_PKG_VERSION")).to_owned())
         .set_sorting_columns(Some(vec![
@@ -162,8 +165,8 @@ fn properties(shape: &FileShape, config: &BlockConfig) -> Result<WriterPropertie
             SortingColumn { column_idx: 3, descending: false, nulls_first: false },
         ]))
         .set_max_row_group_row_count(Some(shape.group_rows))
-        .set_data_page_row_count_limit(config.page_rows_max)
-        .set_write_batch_size(config.page_rows_max.min(1024))
+        .set_data_page_row_count_limit(page_rows)
+        .set_write_batch_size(page_rows.min(1024))
         .set_compression(Compression::ZSTD(ZstdLevel::try_new(config.zstd_level)?))
         .set_statistics_enabled(EnabledStatistics::Page)
         .set_statistics_truncate_length(Some(BOUND_LENGTH_MAX))
@@ -178,7 +181,7 @@ fn properties(shape: &FileShape, config: &BlockConfig) -> Result<WriterPropertie
         BlockLayout::ById => builder = builder.set_column_dictionary_enabled(path(TRACE_ID), false),
         BlockLayout::ByTime => {
             for name in WIDE_COLUMNS {
-                let rows = config.page_rows_max.div_ceil(WIDE_PAGES_PER_PAGE);
+                let rows = page_rows.div_ceil(WIDE_PAGES_PER_PAGE);
                 builder = builder.set_column_data_page_row_count_limit(path(name), rows);
             }
         }

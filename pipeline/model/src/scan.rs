@@ -124,14 +124,19 @@ pub struct TraceRuns {
 impl TraceRuns {
     /// Finds the runs of equal ids.
     pub fn new<'a>(ids: impl IntoIterator<Item = &'a [u8; 16]>) -> Self {
+        Self::of_runs(ids.into_iter().map(|id| (id, 1)))
+    }
+
+    /// As [`Self::new`], from ids with their numbers of rows.
+    pub fn of_runs<'a>(ids: impl IntoIterator<Item = (&'a [u8; 16], usize)>) -> Self {
         let mut runs = Self { ids: Vec::new(), starts: Vec::new() };
         let mut rows = 0;
-        for id in ids {
+        for (id, count) in ids {
             if runs.ids.last() != Some(id) {
                 runs.ids.push(*id);
                 runs.starts.push(rows);
             }
-            rows += 1;
+            rows += count as u32;
         }
         runs.starts.push(rows);
         runs

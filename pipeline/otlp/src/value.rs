@@ -39,6 +39,8 @@ impl From<Utf8Error> for ValueError {
 
 /// A value. Strings, arrays and maps are unchecked bytes.
 #[derive(Clone, Copy, Debug, PartialEq)]
+// All variants start at one offset, as those of `wire::Value`.
+#[repr(u64)]
 pub enum AnyValue<'a> {
     /// No value.
     Empty,

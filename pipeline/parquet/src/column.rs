@@ -2,6 +2,7 @@
 //! handle each value once, not once per row.
 //! Owns: that numbers and values match. Does not own: where they come from.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Int32Array, UInt32Array};
@@ -64,6 +65,36 @@ impl Column {
         match self {
             Self::Array(array) => Ok(array),
             Self::Encoded(encoded) => encoded.into_array(None),
+        }
+    }
+
+    /// A range of rows as an Arrow array.
+    ///
+    /// # Errors
+    /// See [`Self::into_array`].
+    ///
+    /// # Panics
+    /// If the range exceeds the column.
+    pub fn slice(&self, rows: Range<usize>) -> Result<ArrayRef, ArrowError> {
+        let EncodedColumn { numbers, nulls, values, keyed } = match self {
+            Self::Array(array) => return Ok(array.slice(rows.start, rows.len())),
+            Self::Encoded(encoded) => encoded,
+        };
+        let before = |row| nulls.as_ref().map_or(row, |nulls| nulls.inner().slice(0, row).count_set_bits());
+        let numbers = numbers[before(rows.start)..before(rows.end)].to_vec();
+        let nulls = nulls.as_ref().map(|nulls| nulls.slice(rows.start, rows.len()));
+        EncodedColumn { numbers, nulls, values: Arc::clone(values), keyed: *keyed }.into_array(None)
+    }
+
+    /// The type of its Arrow array.
+    #[must_use]
+    pub fn data_type(&self) -> DataType {
+        match self {
+            Self::Array(array) => array.data_type().clone(),
+            Self::Encoded(EncodedColumn { values, keyed: true, .. }) => {
+                DataType::Dictionary(DataType::Int32.into(), values.data_type().clone().into())
+            }
+            Self::Encoded(encoded) => encoded.values.data_type().clone(),
         }
     }
 
@@ -264,6 +295,9 @@ mod tests {
             encoded.each(|row, number| found[row] = number);
             prop_assert_eq!(&found, &rows);
             let expected: Int64Array = rows.iter().map(|row| (*row != NULL).then_some(i64::from(*row) + 10)).collect();
+            let part = rows.len() / 3..rows.len() / 2;
+            let slice = Column::Encoded(encoded.clone()).slice(part.clone()).unwrap();
+            prop_assert_eq!(slice.as_primitive(), &expected.slice(part.start, part.len()));
             prop_assert_eq!(&encoded.into_array(None).unwrap(), &(Arc::new(expected) as ArrayRef));
 
             let texts: ArrayRef = Arc::new(StringArray::from(vec!["a", "b", "c", "d"]));

@@ -1,6 +1,9 @@
-//! Decodes Parquet's delta encoding of integers, with skipping.
+//! Parquet's delta encoding of integers. Decodes them with skipping.
 //! Source: <https://parquet.apache.org/docs/file-format/data-pages/encodings/#DELTAENC>.
 
+mod encoder;
+
+pub(crate) use self::encoder::put_deltas;
 use crate::varint::{take_varint, unzigzag};
 
 /// Bits of a difference at most.
@@ -171,8 +174,10 @@ mod tests {
         fn integers_are_read_by_position(
             integers in integers(),
             steps in prop::collection::vec((0_usize..50, 0_usize..50), 1..20),
+            by_our_encoder: bool,
         ) {
-            let bytes = encode(&integers);
+            let mut bytes = Vec::new();
+            if by_our_encoder { put_deltas(&integers, &mut bytes) } else { bytes = encode(&integers) }
             let mut deltas = DeltaDecoder::new(&bytes).unwrap();
             let mut rest = &integers[..];
             for (skipped, taken) in steps {

@@ -17,6 +17,7 @@ mod page_rows;
 mod page_values;
 mod pages;
 mod row_group;
+mod row_starts;
 mod support;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Writes columns in pages of the same rows, with bounds, bloom filters and checksums.
+//! Writes columns in pages, with bounds, bloom filters and checksums.
 //! Owns: choosing between our encoder and the Parquet library's. Does not own: schemas, which columns have a dictionary
 //! or a filter (the writer's properties say so).
 
@@ -9,6 +9,8 @@ mod file_writer;
 mod flat_levels;
 mod library_encoder;
 mod list_levels;
+mod numbering;
+mod page_size;
 mod plain_value;
 mod stored;
 #[cfg(test)]

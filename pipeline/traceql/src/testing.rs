@@ -146,7 +146,7 @@ pub(crate) fn batch(spans: &[TestSpan], promoted: bool) -> RecordBatch {
     let mut block = OpenBlock::new(TenantId::default(), &config);
     let appended = block.append(&message(spans).encode_to_vec(), &mut DuplicateFilter::new(1));
     assert!(appended.rejected.is_empty(), "{:?}", appended.rejected);
-    block.seal(BlockLayout::ByTime).batches.remove(0)
+    block.seal(BlockLayout::ByTime).batches().remove(0)
 }
 
 pub(crate) fn runs(batch: &RecordBatch) -> TraceRuns {

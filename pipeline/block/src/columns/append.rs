@@ -8,6 +8,7 @@ use vivace_otlp::wire::{Parts, WireError};
 use vivace_proto::otlp::trace::TracesData;
 
 use super::decode_error::DecodeError;
+use super::fixed::RareFields;
 use super::origins::Origins;
 use super::{Appended, OpenBlock, RejectedSpans};
 use crate::duplicates::{Context, DuplicateFilter, LookAhead};
@@ -100,20 +101,20 @@ impl OpenBlock {
         let origin = SpanOrigin { resource: parent.number, scope };
         let (mut mendable, mut first_error) = (Vec::new(), None);
         let mut spans = LookAhead::new(context, group.members());
-        while let Some((span, fingerprint, was_known)) = spans.next(seen) {
-            if was_known || !seen.insert(fingerprint) {
+        while let Some((span, fingerprint)) = spans.next(seen) {
+            if !seen.insert(fingerprint) {
                 appended.duplicates += 1;
                 continue;
             }
             match self.append_span(span, origin) {
                 Ok(()) => appended.spans += 1,
                 Err(error) if is_mendable(&error) => {
-                    seen.remove(fingerprint);
+                    seen.remove_newest();
                     mendable.push(span);
                     first_error.get_or_insert(error);
                 }
                 Err(error) => {
-                    seen.remove(fingerprint);
+                    seen.remove_newest();
                     reject(appended, error, &parent.group.with_members(&[group.with_members(&[span])]), 1);
                 }
             }
@@ -125,7 +126,7 @@ impl OpenBlock {
 
     fn append_span(&mut self, message: &[u8], origin: SpanOrigin) -> Result<(), DecodeError> {
         let row = u32::try_from(self.rows()).expect("a block is sealed long before 2^32 rows");
-        let result = self.read_span(message, row).and_then(|span| self.push_scalars(&span, origin));
+        let result = self.read_span(message, row).and_then(|span| self.push_scalars(&span, row, origin));
         if result.is_err() {
             self.attributes.rollback(row);
             self.events.rollback(row);
@@ -151,7 +152,7 @@ impl OpenBlock {
     }
 
     /// Appends the scalar fields. Everything that can fail happens before the first push.
-    fn push_scalars(&mut self, span: &Span<'_>, origin: SpanOrigin) -> Result<(), DecodeError> {
+    fn push_scalars(&mut self, span: &Span<'_>, row: u32, origin: SpanOrigin) -> Result<(), DecodeError> {
         let trace_id = id("trace", span.trace_id)?;
         let span_id = id("span", span.span_id)?;
         let parent_span_id = match span.parent_span_id {
@@ -159,9 +160,18 @@ impl OpenBlock {
             bytes => Some(bytes.try_into().map_err(|_| DecodeError::IdLength("parent span", bytes.len()))?),
         };
         let name = self.names.intern(span.name)?;
-        let status_message = self.text(span.status_message)?;
-        let trace_state = self.text(span.trace_state)?;
+        let rare = RareFields {
+            status_message: self.text(span.status_message)?,
+            trace_state: self.text(span.trace_state)?,
+            dropped_attributes: span.dropped_attributes,
+            dropped_events: span.dropped_events,
+            dropped_links: span.dropped_links,
+        };
         let spans = &mut self.spans;
+        if rare != RareFields::default() {
+            spans.rare_rows.push(row);
+            spans.rare.push(rare);
+        }
         spans.trace_id.push(trace_id);
         spans.span_id.push(span_id);
         spans.parent_span_id.push(parent_span_id);
@@ -170,12 +180,7 @@ impl OpenBlock {
         spans.name.push(name);
         spans.kind.push(span.kind);
         spans.status_code.push(span.status_code);
-        spans.status_message.push(status_message);
-        spans.trace_state.push(trace_state);
         spans.flags.push(span.flags);
-        spans.dropped_attributes.push(span.dropped_attributes);
-        spans.dropped_events.push(span.dropped_events);
-        spans.dropped_links.push(span.dropped_links);
         spans.resource.push(origin.resource);
         spans.scope.push(origin.scope);
         Ok(())

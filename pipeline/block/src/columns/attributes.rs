@@ -72,6 +72,8 @@ pub(crate) struct AttributeColumn {
     pub(crate) key: Box<str>,
     pub(crate) rows: Vec<u32>,
     pub(crate) values: AttributeValues,
+    /// The last of the rows. In the list it is seldom in the processor's cache.
+    last_row: Option<u32>,
     next: NextColumns,
 }
 
@@ -153,7 +155,7 @@ impl AttributeColumns {
             return Ok(previous);
         };
         let column = &mut self.columns[number as usize];
-        if column.rows.last() == Some(&row) {
+        if column.last_row == Some(row) {
             self.overflow(row, key, value)?; // the key came twice
             return Ok(found);
         }
@@ -167,6 +169,7 @@ impl AttributeColumns {
             _ => unreachable!("the column was found for the type of the value"),
         }
         column.rows.push(row);
+        column.last_row = Some(row);
         Ok(found)
     }
 
@@ -195,7 +198,13 @@ impl AttributeColumns {
         }
         let key = Box::from(key);
         let number = self.columns.len() as u32;
-        self.columns.push(AttributeColumn { key, rows: Vec::new(), values, next: NextColumns::NONE });
+        self.columns.push(AttributeColumn {
+            key,
+            rows: Vec::new(),
+            values,
+            last_row: None,
+            next: NextColumns::NONE,
+        });
         let (columns, hasher) = (&self.columns, &self.hasher);
         self.table.insert_unique(hash, number, |&n| hasher.hash_one(columns[n as usize].key.as_bytes()));
         Ok(Some(number))
@@ -206,6 +215,7 @@ impl AttributeColumns {
         for column in &mut self.columns {
             let kept = column.rows.len() - usize::from(column.rows.last() == Some(&row));
             column.rows.truncate(kept);
+            column.last_row = column.rows.last().copied();
             match &mut column.values {
                 AttributeValues::Strings(values, _) => values.truncate(kept),
                 AttributeValues::Ints(values) => values.truncate(kept),

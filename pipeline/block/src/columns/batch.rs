@@ -4,16 +4,14 @@
 
 use std::sync::Arc;
 
-use arrow::array::{
-    Array, ArrayRef, BooleanArray, Float64Array, Int64Array, RecordBatch, RecordBatchOptions, new_null_array,
-};
-use arrow::buffer::NullBuffer;
-use arrow::datatypes::{Field, Schema};
+use arrow::array::{ArrayRef, BooleanArray, Float64Array, Int64Array, new_null_array};
+use arrow::datatypes::Field;
 use vivace_otlp::value::AnyValue;
-use vivace_parquet::nulls_by;
+use vivace_parquet::{Column, EncodedColumn, nulls_by, packed};
 
 use super::attributes::{AttributeColumn, AttributeValues};
-use super::dictionaries::NULL;
+use super::dictionaries::numbered;
+use super::encoded_batch::EncodedBatch;
 use super::events_and_links::list;
 use super::items::ItemBuilder;
 use super::origins::Origin;
@@ -26,7 +24,7 @@ impl Selection<'_> {
     /// The rows with the fixed columns in the order of the schema, then the promoted attributes. A projection leaves
     /// out overflow lists and attributes without any value. Without a projection they stay, so that the row groups of
     /// a block have one schema.
-    pub(super) fn batch(&self, columns: &BatchColumns<'_>) -> RecordBatch {
+    pub(super) fn batch(&self, columns: &BatchColumns<'_>) -> EncodedBatch {
         let is_all = columns.projection.is_none();
         let fixed = fixed_fields().into_iter().filter_map(|field| {
             let name = field.name().as_str();
@@ -36,24 +34,21 @@ impl Selection<'_> {
                     .or_else(|| is_all.then(|| new_null_array(field.data_type(), self.rows.len()))),
                 None => columns.projection.is_none_or(|of| of.fixed.contains(name)).then(|| self.fixed(name)),
             };
-            Some((field, array?))
+            Some((field, Column::Array(array?)))
         });
         let promoted = columns.promoted.iter().filter_map(|promoted| {
-            let array = self.promoted(promoted);
-            let field = Field::new(promoted.name(), array.data_type().clone(), true);
-            (is_all || any_value(&array)).then_some((field, array))
+            let column = self.promoted(promoted);
+            (is_all || column.filled() > 0)
+                .then(|| (Field::new(promoted.name(), column.data_type(), true), column))
         });
-        let (fields, arrays): (Vec<Field>, Vec<ArrayRef>) = fixed.chain(promoted).unzip();
-        let options = RecordBatchOptions::new().with_row_count(Some(self.rows.len()));
-        RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options)
-            .expect("arrays are made with the types of their fields")
+        EncodedBatch::new(fixed.chain(promoted), self.rows.len())
     }
 
     /// The column of an attribute.
-    fn promoted(&self, promoted: &Promoted) -> ArrayRef {
+    fn promoted(&self, promoted: &Promoted) -> Column {
         match promoted.scope {
-            AttributeScope::Resource => origin_column(self.resources(), promoted),
-            AttributeScope::Instrumentation => origin_column(self.scopes(), promoted),
+            AttributeScope::Resource => Column::Array(origin_column(self.resources(), promoted)),
+            AttributeScope::Instrumentation => Column::Array(origin_column(self.scopes(), promoted)),
             AttributeScope::Span => self.span_column(&self.block.attributes.columns[promoted.column]),
         }
     }
@@ -68,31 +63,37 @@ impl Selection<'_> {
         }
     }
 
-    fn span_column(&self, column: &AttributeColumn) -> ArrayRef {
-        match &column.values {
+    fn span_column(&self, column: &AttributeColumn) -> Column {
+        let (numbers, valid, values): (_, _, ArrayRef) = match &column.values {
             AttributeValues::Strings(numbers, interner) => {
-                let mut dense = vec![NULL; self.rows.len()];
-                self.scatter(&column.rows, |position, index| dense[position] = numbers[index] as i32);
-                interner.column(dense)
+                let (mut numbers, valid) = self.sparse(&column.rows, |index| numbers[index].cast_signed());
+                let values = interner.values_of(&mut numbers);
+                (numbers, valid, values)
             }
-            AttributeValues::Ints(values) => self.dense(&column.rows, values, Int64Array::new),
-            AttributeValues::Doubles(values) => self.dense(&column.rows, values, Float64Array::new),
-            AttributeValues::Bools(values) => self.dense(&column.rows, values, BooleanArray::new),
-        }
-    }
-
-    /// The array of a sparse column, made by `new` from values and nulls.
-    fn dense<T: Copy + Default, V: From<Vec<T>>, A: Array + 'static>(
-        &self,
-        sparse_rows: &[u32],
-        values: &[T],
-        new: impl Fn(V, Option<NullBuffer>) -> A,
-    ) -> ArrayRef {
-        let (mut dense, mut valid) = (vec![T::default(); self.rows.len()], vec![false; self.rows.len()]);
-        self.scatter(sparse_rows, |position, index| {
-            (dense[position], valid[position]) = (values[index], true)
-        });
-        Arc::new(new(dense.into(), nulls_by(&valid, |valid| valid)))
+            AttributeValues::Ints(ints) => {
+                let (ints, valid) = self.sparse(&column.rows, |index| ints[index]);
+                let (numbers, ints) = numbered(&ints);
+                (numbers, valid, Arc::new(Int64Array::from(ints)))
+            }
+            AttributeValues::Doubles(doubles) => {
+                let (bits, valid) = self.sparse(&column.rows, |index| doubles[index].to_bits());
+                let (numbers, bits) = numbered(&bits);
+                (
+                    numbers,
+                    valid,
+                    Arc::new(Float64Array::from_iter_values(bits.into_iter().map(f64::from_bits))),
+                )
+            }
+            AttributeValues::Bools(bools) => {
+                let mut dense = vec![None; self.rows.len()];
+                self.scatter(&column.rows, |position, index| dense[position] = Some(bools[index]));
+                let bits = packed(&dense, |value| value == Some(true));
+                return Column::Array(Arc::new(BooleanArray::new(bits, nulls_by(&dense, |it| it.is_some()))));
+            }
+        };
+        let keyed = matches!(column.values, AttributeValues::Strings(..));
+        let encoded = EncodedColumn::try_new(numbers, valid, values, keyed);
+        Column::Encoded(encoded.expect("each row with a value has the number of one"))
     }
 
     /// The values of columns that were not promoted, and the items that overflowed when they were appended.
@@ -170,9 +171,4 @@ fn origin_overflow(
 /// The scope whose overflow list has this name.
 pub(super) fn overflow_scope(column: &str) -> Option<AttributeScope> {
     AttributeScope::ALL.into_iter().find(|scope| scope.overflow() == column)
-}
-
-/// Whether a column has a value in any row.
-pub(super) fn any_value(array: &ArrayRef) -> bool {
-    array.null_count() < array.len()
 }

@@ -1,5 +1,6 @@
 //! Dictionary columns, from a number for each row and the values that the numbers refer to.
 
+use std::hash::Hash;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, DictionaryArray, PrimitiveArray};
@@ -41,6 +42,18 @@ pub(super) fn renumber(numbers: &mut [i32], values: usize, mut used: impl FnMut(
         let mut new = vec![NULL; values];
         numbers.for_each(|number| replace(number, &mut new[*number as usize]));
     }
+}
+
+/// The number of each value, and the distinct values in order of first use.
+pub(super) fn numbered<T: Copy + Eq + Hash>(values: &[T]) -> (Vec<i32>, Vec<T>) {
+    let (mut known, mut distinct) = (HashMap::new(), Vec::new());
+    let number = |value: &T| {
+        *known.entry(*value).or_insert_with(|| {
+            distinct.push(*value);
+            distinct.len() as i32 - 1
+        })
+    };
+    (values.iter().map(number).collect(), distinct)
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ use super::selection::{Place, Selection};
 use super::used_origins::{UsedOrigins, attribute, text_of};
 use crate::schema;
 
-/// One value per row.
+/// One value per row, except for the rare fields.
 #[derive(Debug, Default)]
 pub(super) struct SpanColumns {
     pub(super) trace_id: Vec<[u8; 16]>,
@@ -27,20 +27,32 @@ pub(super) struct SpanColumns {
     pub(super) name: Vec<u32>,
     pub(super) kind: Vec<i32>,
     pub(super) status_code: Vec<i32>,
-    pub(super) status_message: Vec<u32>,
-    pub(super) trace_state: Vec<u32>,
     pub(super) flags: Vec<u32>,
-    pub(super) dropped_attributes: Vec<u32>,
-    pub(super) dropped_events: Vec<u32>,
-    pub(super) dropped_links: Vec<u32>,
     pub(super) resource: Vec<u32>,
     pub(super) scope: Vec<u32>,
+    /// The rows that have any of the rare fields, ascending.
+    pub(super) rare_rows: Vec<u32>,
+    pub(super) rare: Vec<RareFields>,
 }
 
-/// Bytes of one row of [`SpanColumns`].
-pub(super) const ROW_BYTES: usize = 16 + 8 + 9 + 8 + 8 + 4 * 11;
+/// Fields that are zero in most spans. Texts are numbers in the block's interner.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct RareFields {
+    pub(super) status_message: u32,
+    pub(super) trace_state: u32,
+    pub(super) dropped_attributes: u32,
+    pub(super) dropped_events: u32,
+    pub(super) dropped_links: u32,
+}
+
+/// Bytes of one row of [`SpanColumns`], without rare fields.
+const ROW_BYTES: usize = 16 + 8 + 9 + 8 + 8 + 4 * 6;
 
 impl SpanColumns {
+    pub(super) const fn memory_bytes(&self) -> usize {
+        ROW_BYTES * self.trace_id.capacity() + size_of::<(u32, RareFields)>() * self.rare.capacity()
+    }
+
     /// Duration of a span; 0 if its end is missing or before its start.
     fn duration(&self, row: u32) -> i64 {
         let row = row as usize;
@@ -61,10 +73,10 @@ impl Selection<'_> {
         let rows = self.rows.iter().copied();
         let roots = self.places.iter().map(|place| place.root);
         let int32 = |values: &[i32]| Arc::new(Int32Array::from(self.gather(values).collect::<Vec<_>>()));
-        let uint32 = |values: &[u32]| Arc::new(UInt32Array::from(self.gather(values).collect::<Vec<_>>()));
-        let text = |numbers: &[u32]| {
+        let count = |field: fn(&RareFields) -> u32| Arc::new(UInt32Array::from(self.rare(field)));
+        let text = |field: fn(&RareFields) -> u32| {
             let null_if_empty = |number: u32| if number == 0 { NULL } else { number as i32 };
-            texts.column(self.gather(numbers).map(null_if_empty).collect())
+            texts.column(self.rare(field).into_iter().map(null_if_empty).collect())
         };
         let name_of = |row: u32| spans.name[row as usize] as i32;
         match name {
@@ -83,17 +95,22 @@ impl Selection<'_> {
                 Arc::new(Int64Array::from_iter_values(rows.map(|row| spans.duration(row))))
             }
             schema::REPORTED_END_TIME => {
-                Arc::new(TimestampNanosecondArray::from_iter(rows.map(|row| spans.reported_end(row))))
+                let ends: Vec<_> = rows.map(|row| spans.reported_end(row)).collect();
+                let nulls = nulls_by(&ends, |end| end.is_some());
+                Arc::new(TimestampNanosecondArray::new(
+                    ends.into_iter().map(Option::unwrap_or_default).collect(),
+                    nulls,
+                ))
             }
             schema::NAME => names.column(rows.map(name_of).collect()),
             schema::KIND => int32(&spans.kind),
             schema::STATUS_CODE => int32(&spans.status_code),
-            schema::STATUS_MESSAGE => text(&spans.status_message),
-            schema::TRACE_STATE => text(&spans.trace_state),
-            schema::FLAGS => uint32(&spans.flags),
-            schema::DROPPED_ATTRIBUTES_COUNT => uint32(&spans.dropped_attributes),
-            schema::DROPPED_EVENTS_COUNT => uint32(&spans.dropped_events),
-            schema::DROPPED_LINKS_COUNT => uint32(&spans.dropped_links),
+            schema::STATUS_MESSAGE => text(|rare| rare.status_message),
+            schema::TRACE_STATE => text(|rare| rare.trace_state),
+            schema::FLAGS => Arc::new(UInt32Array::from_iter_values(self.gather(&spans.flags))),
+            schema::DROPPED_ATTRIBUTES_COUNT => count(|rare| rare.dropped_attributes),
+            schema::DROPPED_EVENTS_COUNT => count(|rare| rare.dropped_events),
+            schema::DROPPED_LINKS_COUNT => count(|rare| rare.dropped_links),
             schema::NESTED_SET_LEFT => nested_set(self.places, |place| place.left),
             schema::NESTED_SET_RIGHT => nested_set(self.places, |place| place.right),
             schema::NESTED_SET_PARENT => nested_set(self.places, |place| place.parent),
@@ -109,6 +126,13 @@ impl Selection<'_> {
             schema::LINKS => links.to_array(self),
             _ => unreachable!("the fixed column {name} of the schema needs an arm here"),
         }
+    }
+
+    /// A rare field of each row.
+    fn rare(&self, field: fn(&RareFields) -> u32) -> Vec<u32> {
+        let (spans, mut values) = (&self.block.spans, vec![0; self.rows.len()]);
+        self.scatter(&spans.rare_rows, |position, index| values[position] = field(&spans.rare[index]));
+        values
     }
 }
 

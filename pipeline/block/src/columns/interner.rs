@@ -119,18 +119,23 @@ impl Interner {
     /// A dictionary column from one number per row, [`super::NULL`] for none. It has a copy of the values in use, or
     /// all values if they are shared.
     pub(super) fn column(&self, mut numbers: Vec<i32>) -> ArrayRef {
-        let values = self.shared.clone().unwrap_or_else(|| {
-            let mut used = Self::default();
-            renumber(&mut numbers, self.len(), |number| {
-                used.push(self.bytes(number));
-            });
-            used.into_array()
-        });
+        let values = self.values_of(&mut numbers);
         dictionary_column(numbers, values)
     }
 
+    /// The values of [`Self::column`]. The numbers are changed to refer to them.
+    pub(super) fn values_of(&self, numbers: &mut [i32]) -> ArrayRef {
+        self.shared.clone().unwrap_or_else(|| {
+            let mut used = Self::default();
+            renumber(numbers, self.len(), |number| {
+                used.push(self.bytes(number));
+            });
+            used.into_array()
+        })
+    }
+
     /// Moves the values, without copying them, into an array that all later columns share. Afterwards only
-    /// [`Self::column`] may be called.
+    /// [`Self::column`] and [`Self::values_of`] may be called.
     pub(super) fn share(&mut self) {
         self.shared = Some(std::mem::take(self).into_array());
     }

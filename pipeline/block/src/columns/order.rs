@@ -37,15 +37,17 @@ pub(super) fn traces<'a>(spans: &'a SpanColumns, rows: &'a [u32]) -> impl Iterat
 /// The place of each row among the given rows of its trace. `rows` is sorted.
 pub(super) fn places(spans: &SpanColumns, rows: &[u32]) -> Vec<Place> {
     let mut places = Vec::with_capacity(rows.len());
-    let mut numbering = Numbering::default();
+    let (mut numbering, mut nodes) = (Numbering::default(), Vec::new());
     let (mut left, mut right, mut parent) = (Vec::new(), Vec::new(), Vec::new());
     for trace in traces(spans, rows) {
-        let nodes = trace.iter().map(|&row| Node {
+        nodes.clear();
+        nodes.extend(trace.iter().map(|&row| Node {
             id: spans.span_id[row as usize],
             parent: spans.parent_span_id[row as usize].filter(|id| *id != [0; 8]),
             kind: spans.kind[row as usize],
-        });
-        let root = numbering.number(nodes, &mut left, &mut right, &mut parent).map(|at| trace[at]);
+        }));
+        let root =
+            numbering.number(nodes.iter().copied(), &mut left, &mut right, &mut parent).map(|at| trace[at]);
         let numbers = left.drain(..).zip(right.drain(..)).zip(parent.drain(..));
         places.extend(numbers.map(|((left, right), parent)| Place { left, right, parent, root }));
     }

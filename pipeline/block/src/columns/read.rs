@@ -59,7 +59,8 @@ impl OpenBlock {
             rows.into_iter().zip(places).filter(|(row, _)| is_in_range(row)).unzip()
         };
         let selection = Selection::new(self, &rows, &places);
-        Some(selection.batch(&BatchColumns::choose(&selection, Some(projection), self.promote_rows_min())))
+        let columns = BatchColumns::choose(&selection, Some(projection), self.promote_rows_min());
+        Some(selection.batch(&columns).to_batch())
     }
 
     /// The spans of a trace as a batch of the block's schema, ordered by start; none if there are no spans.
@@ -91,7 +92,7 @@ impl OpenBlock {
         let rows = sorted(&self.spans, rows);
         let places = places(&self.spans, &rows);
         let selection = Selection::new(self, &rows, &places);
-        selection.batch(&BatchColumns::choose(&selection, None, 1))
+        selection.batch(&BatchColumns::choose(&selection, None, 1)).to_batch()
     }
 
     /// The fixed columns that the excerpt reads in full. An outline also gets the services, and of events and links

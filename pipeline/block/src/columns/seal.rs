@@ -36,13 +36,13 @@ impl OpenBlock {
         for group in groups {
             let (rows, places): (Vec<_>, Vec<_>) = group.into_iter().map(|at| (rows[at], places[at])).unzip();
             let batch = Selection::new(&self, &rows, &places).batch(&columns);
-            footprint.add(&batch);
+            batch.columns.iter().for_each(|column| footprint.add_column(column));
             batches.push(batch);
         }
         // The nested sets of each trace are numbered from 1.
         let traces = places.iter().filter(|place| place.left == 1).count() as u64;
         let stats = BlockStats { rows: rows.len() as u64, traces, start_min, end_max };
-        SealedBlock { batches, layout, stats, high_cardinality, memory_bytes: footprint.bytes() }
+        SealedBlock { groups: batches, layout, stats, high_cardinality, memory_bytes: footprint.bytes() }
     }
 
     fn high_cardinality(&self, columns: &BatchColumns<'_>) -> Vec<HighCardinalityColumn> {

@@ -1,15 +1,15 @@
 //! A sealed block, and what queries read of it until it is listed: scans, and the spans of a trace.
 
-use std::sync::Arc;
-
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, RecordBatchOptions};
+use arrow::array::{Array, AsArray, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
-use arrow::datatypes::{FieldRef, Schema, TimestampNanosecondType};
+use arrow::datatypes::{Field, TimestampNanosecondType};
 use vivace_model::TraceId;
 use vivace_model::block::{BlockLayout, BlockStats};
 use vivace_model::scan::{Projection, TimeRange};
+use vivace_parquet::Column;
 
-use super::batch::{any_value, overflow_scope};
+use super::batch::overflow_scope;
+use super::encoded_batch::EncodedBatch;
 use super::folded_attributes::unfold;
 use super::promote::includes_any;
 use crate::schema::{AttributeScope, FOLDED_KEY, START_TIME, TRACE_ID};
@@ -18,7 +18,7 @@ use crate::schema::{AttributeScope, FOLDED_KEY, START_TIME, TRACE_ID};
 #[derive(Clone, Debug)]
 pub struct SealedBlock {
     /// One batch per row group; all have one schema.
-    pub batches: Vec<RecordBatch>,
+    pub(crate) groups: Vec<EncodedBatch>,
     /// How the traces are divided into batches.
     pub layout: BlockLayout,
     /// Statistics of the spans.
@@ -40,25 +40,52 @@ pub struct HighCardinalityColumn {
 }
 
 impl SealedBlock {
-    /// The projected columns of the spans that start in `range`, in block order. The batches share their strings with
-    /// the block.
-    ///
-    /// # Panics
-    /// If columns of the block were changed.
+    /// All columns of each row group. These take several times the memory of the block.
     #[must_use]
-    pub fn scan(&self, projection: &Projection, range: Option<&TimeRange>) -> Vec<RecordBatch> {
-        self.batches.iter().filter_map(|batch| scan(batch, projection, range)).collect()
+    pub fn batches(&self) -> Vec<RecordBatch> {
+        self.groups.iter().map(EncodedBatch::to_batch).collect()
     }
 
-    /// The spans of a trace as slices of the batches, ordered by start.
+    /// The same block in other row groups, which nobody checks: for tests of what checks files.
+    #[must_use]
+    pub fn with_batches(self, batches: impl IntoIterator<Item = RecordBatch>) -> Self {
+        Self { groups: batches.into_iter().map(EncodedBatch::from).collect(), ..self }
+    }
+
+    /// The projected columns of the spans that start in `range`, in block order. The batches share their strings with
+    /// the block.
+    #[must_use]
+    pub fn scan(&self, projection: &Projection, range: Option<&TimeRange>) -> Vec<RecordBatch> {
+        self.groups.iter().filter_map(|batch| scan(batch, projection, range)).collect()
+    }
+
+    /// Number of row groups.
+    #[must_use]
+    pub const fn row_groups(&self) -> usize {
+        self.groups.len()
+    }
+
+    /// As [`Self::scan`], of one row group. An attribute's array has an entry for each row, so all of them take several
+    /// times the memory of the row group.
+    #[must_use]
+    pub fn scan_group(
+        &self,
+        group: usize,
+        projection: &Projection,
+        range: Option<&TimeRange>,
+    ) -> Option<RecordBatch> {
+        scan(self.groups.get(group)?, projection, range)
+    }
+
+    /// The spans of a trace as a batch for each row group that has some, ordered by start.
     #[must_use]
     pub fn trace(&self, trace_id: &TraceId) -> Vec<RecordBatch> {
         let id = trace_id.as_bytes().as_slice();
-        let slices = self.batches.iter().filter_map(|batch| {
-            let ids = batch.column_by_name(TRACE_ID)?.as_fixed_size_binary();
+        let slices = self.groups.iter().filter_map(|batch| {
+            let ids = batch.fixed(TRACE_ID)?.as_fixed_size_binary();
             let start = partition_point(ids.len(), |row| ids.value(row) < id);
             let end = partition_point(ids.len(), |row| ids.value(row) <= id);
-            (start < end).then(|| batch.slice(start, end - start))
+            (start < end).then(|| batch.slice(start..end))
         });
         slices.collect()
     }
@@ -70,40 +97,38 @@ impl SealedBlock {
     }
 }
 
-fn scan(batch: &RecordBatch, projection: &Projection, range: Option<&TimeRange>) -> Option<RecordBatch> {
+fn scan(batch: &EncodedBatch, projection: &Projection, range: Option<&TimeRange>) -> Option<RecordBatch> {
     let within = range.and_then(|range| {
-        let starts = batch.column_by_name(START_TIME)?.as_primitive_opt::<TimestampNanosecondType>()?;
+        let starts = batch.fixed(START_TIME)?.as_primitive_opt::<TimestampNanosecondType>()?;
         let within = |start: &i64| (range.start.0..range.end.0).contains(&(*start as u64));
         Some(BooleanArray::from_iter(starts.values().iter().map(|start| Some(within(start)))))
     });
-    if batch.num_rows() == 0 || within.as_ref().is_some_and(|within| within.true_count() == 0) {
+    if batch.rows == 0 || within.as_ref().is_some_and(|within| within.true_count() == 0) {
         return None;
     }
-    let schema = batch.schema_ref();
-    let included = schema.fields().iter().zip(batch.columns()).filter(|(field, array)| {
-        let name = field.name().as_str();
-        if let Some((scope, key)) = AttributeScope::parse_column(name) {
-            return projection.includes(scope, key) && any_value(array);
-        }
-        projection.fixed.contains(name)
-            || overflow_scope(name).is_some_and(|scope| includes_overflow(array, scope, projection))
+    let included = batch.schema.fields().iter().zip(&batch.columns).filter_map(|(field, column)| {
+        Some((Field::clone(field), projected(field.name(), column, projection)?))
     });
-    let unfolded = |(field, array): (&FieldRef, &ArrayRef)| {
-        let array = match overflow_scope(field.name()) {
-            Some(scope) => unfold(array, scope, projection).expect("it was folded by the block itself"),
-            None => Arc::clone(array),
-        };
-        (Arc::clone(field), array)
-    };
-    let (fields, arrays): (Vec<_>, Vec<_>) = included.map(unfolded).unzip();
-    let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    let batch = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options)
-        .expect("columns of a batch make a batch");
+    let batch = EncodedBatch::new(included, batch.rows).to_batch();
     match within {
         Some(within) if within.true_count() < batch.num_rows() => {
             Some(filter_record_batch(&batch, &within).expect("the filter has a value for each row"))
         }
         _ => Some(batch),
+    }
+}
+
+/// What the projection includes of a column, if anything.
+fn projected(name: &str, column: &Column, projection: &Projection) -> Option<Column> {
+    if let Some((scope, key)) = AttributeScope::parse_column(name) {
+        return (projection.includes(scope, key) && column.filled() > 0).then(|| column.clone());
+    }
+    let is_named = projection.fixed.contains(name);
+    match (overflow_scope(name), column) {
+        (Some(scope), Column::Array(lists)) if is_named || includes_overflow(lists, scope, projection) => {
+            Some(Column::Array(unfold(lists, scope, projection).expect("it was folded by the block itself")))
+        }
+        _ => is_named.then(|| column.clone()),
     }
 }
 

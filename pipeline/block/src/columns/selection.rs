@@ -2,8 +2,10 @@
 //! Owns: finding their values in dense and in sparse columns, and their resources and scopes.
 //! Does not own: which rows are selected (`read`, `seal`), their order (`order`).
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::ops::Range;
+
+use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 
 use super::OpenBlock;
 use super::used_origins::UsedOrigins;
@@ -12,6 +14,8 @@ use super::used_origins::UsedOrigins;
 const SMALL_SELECTION: usize = 64;
 /// The position of a row that is not selected.
 const NONE: u32 = u32::MAX;
+/// Rows whose validity bits are in one word.
+const WORD: usize = u64::BITS as usize;
 
 /// Rows in the order of their batch. What several columns need is computed once, and only if a column asks for it.
 #[derive(Debug)]
@@ -24,6 +28,8 @@ pub(super) struct Selection<'a> {
     extent: Range<u32>,
     /// Position in `rows` of each row of the extent.
     positions: OnceCell<Vec<u32>>,
+    /// For each position the index of its entry in a sparse column. All columns use it in turn.
+    indexes: RefCell<Vec<u32>>,
     resources: OnceCell<UsedOrigins<'a>>,
     scopes: OnceCell<UsedOrigins<'a>>,
 }
@@ -46,6 +52,7 @@ impl<'a> Selection<'a> {
             places,
             extent: first.unwrap_or(0)..last.map_or(0, |last| last + 1),
             positions: OnceCell::new(),
+            indexes: RefCell::default(),
             resources: OnceCell::new(),
             scopes: OnceCell::new(),
         }
@@ -75,6 +82,28 @@ impl<'a> Selection<'a> {
                 put(position as usize, index);
             }
         }
+    }
+
+    /// The values of a sparse column with at most one entry for each row, and which rows have one; none if all do.
+    pub(super) fn sparse<T>(
+        &self,
+        sparse_rows: &[u32],
+        value: impl Fn(usize) -> T,
+    ) -> (Vec<T>, Option<NullBuffer>) {
+        let (mut indexes, mut words) =
+            (self.indexes.borrow_mut(), vec![0_u64; self.rows.len().div_ceil(WORD)]);
+        indexes.resize(self.rows.len(), 0);
+        let mut count = 0;
+        self.scatter(sparse_rows, |position, index| {
+            indexes[position] = index as u32;
+            words[position / WORD] |= 1 << (position % WORD);
+            count += 1;
+        });
+        let valid = BooleanBuffer::new(Buffer::from_vec(words), 0, self.rows.len());
+        let mut positions = valid.set_indices();
+        let values =
+            (0..count).map(|_| value(indexes[positions.next().unwrap_or_default()] as usize)).collect();
+        (values, (count < self.rows.len()).then(|| NullBuffer::new(valid)))
     }
 
     /// The entries of a sparse column that belong to each selected row.

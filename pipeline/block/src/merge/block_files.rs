@@ -86,7 +86,7 @@ impl BlockFiles {
         let mut file = self.file.take().map_or_else(|| self.open(high_cardinality(batch)), Ok)?;
         for start in (0..batch.num_rows()).step_by(rows_max) {
             let rows = rows_max.min(batch.num_rows() - start);
-            file.writer.write(&batch.slice(start, rows)).map_err(BlockError::encode)?;
+            file.writer.write(&batch.slice(start, rows).into()).map_err(BlockError::encode)?;
         }
         file.count(batch)?;
         self.written(file)

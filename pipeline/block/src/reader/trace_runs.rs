@@ -10,7 +10,8 @@ pub(super) fn trace_runs(column: &Column) -> Decoded<TraceRuns> {
         Column::Array(array) => TraceRuns::new(ids(array)?),
         Column::Encoded(encoded) => {
             let ids = ids(encoded.values())?;
-            TraceRuns::new(encoded.numbers().iter().map(|number| &ids[*number as usize]))
+            let runs = encoded.numbers().chunk_by(|a, b| a == b);
+            TraceRuns::of_runs(runs.map(|run| (&ids[run[0] as usize], run.len())))
         }
     };
     if !runs.ids().is_sorted() || runs.rows() != column.rows() {

@@ -1,5 +1,6 @@
 //! Tests that files of format version 1, in which column names had no types, can be read and merged.
 
+use arrow::array::RecordBatch;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -47,7 +48,7 @@ fn data() -> TracesData {
 }
 
 fn file(sealed: &SealedBlock, config: &BlockConfig) -> Vec<u8> {
-    let batch = &sealed.batches[0];
+    let batch = &sealed.batches()[0];
     let shape = FileShape {
         layout: sealed.layout,
         group_rows: batch.num_rows(),

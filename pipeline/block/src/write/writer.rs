@@ -5,7 +5,6 @@
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use parquet::errors::ParquetError;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
@@ -13,6 +12,7 @@ use vivace_parquet::{FileWriter, StoredRowGroup};
 
 use super::{BlockRowGroupWriter, FileShape, key_values, properties};
 use crate::BlockConfig;
+use crate::columns::EncodedBatch;
 use crate::directory::arrange_tail;
 use crate::file_schema::of_file;
 
@@ -33,11 +33,16 @@ impl BlockWriter {
     ) -> Result<Self, ParquetError> {
         let buffer = SharedBuffer(Mutex::new(Vec::with_capacity(capacity)));
         let file = FileWriter::new(buffer, Arc::new(of_file(schema)), properties(shape, config)?)?;
+        let file = match shape.layout {
+            // As earlier versions write them, and read them fastest.
+            BlockLayout::ById => file,
+            BlockLayout::ByTime => file.with_long_pages(config.page_rows_max),
+        };
         Ok(Self { file, layout: shape.layout })
     }
 
     /// Writes a batch as a row group.
-    pub(crate) fn write(&mut self, batch: &RecordBatch) -> Result<(), ParquetError> {
+    pub(crate) fn write(&mut self, batch: &EncodedBatch) -> Result<(), ParquetError> {
         self.group()?.batch(batch)
     }
 

@@ -3,7 +3,7 @@
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{Float64Type, Int32Type, Int64Type, TimestampNanosecondType};
 use prost::Message;
-use vivace_block::{BlockConfig, BlockLayout, DuplicateFilter, OpenBlock, schema, to_traces_data};
+use vivace_block::{BlockConfig, BlockLayout, DuplicateFilter, Footprint, OpenBlock, schema, to_traces_data};
 use vivace_model::{TenantId, TraceId};
 use vivace_otlp::wire::put_bytes_header;
 use vivace_proto::otlp::common::any_value::Value;
@@ -80,7 +80,7 @@ fn rows_are_sorted_and_numbered_and_know_their_root() {
     let sealed = block.seal(BlockLayout::ByTime);
     assert_eq!((sealed.stats.rows, sealed.stats.traces), (3, 2));
     assert_eq!((sealed.stats.start_min.0, sealed.stats.end_max.0), (1002, 2000));
-    let batch = &sealed.batches[0];
+    let batch = &sealed.batches()[0];
     assert_eq!(strings(batch, schema::NAME), ["span 9", "span 2", "span 3"].map(|s| Some(s.into())));
     assert_eq!(strings(batch, schema::ROOT_SERVICE_NAME), ["b", "a", "a"].map(|s| Some(s.into())));
     assert_eq!(strings(batch, "resource.service.name"), ["b", "a", "b"].map(|s| Some(s.into())));
@@ -98,7 +98,7 @@ fn a_span_that_ends_before_it_starts_takes_no_time_and_keeps_the_end_that_was_se
         ends.iter().zip(1..).map(|(end, id)| Span { end_time_unix_nano: *end, ..span(1, id, 0, vec![]) });
     block.append(&record("a", spans.collect()), &mut seen);
     let trace = block.trace(&TraceId::new(&[1; 16]).unwrap()).unwrap();
-    for batch in [trace, block.seal(BlockLayout::ByTime).batches.remove(0)] {
+    for batch in [trace, block.seal(BlockLayout::ByTime).batches().remove(0)] {
         let durations = batch.column_by_name(schema::DURATION_NANOS).unwrap().as_primitive::<Int64Type>();
         assert_eq!(durations.values(), &[999, 0, 0, i64::MAX]);
         let reported = batch.column_by_name(schema::REPORTED_END_TIME).unwrap();
@@ -123,9 +123,10 @@ fn ends_after_2262_are_returned_as_they_were_sent() {
     });
     block.append(&record("a", spans.collect()), &mut seen);
     let sealed = block.seal(BlockLayout::ByTime);
-    let reported = sealed.batches[0].column_by_name(schema::REPORTED_END_TIME).unwrap();
+    let batch = &sealed.batches()[0];
+    let reported = batch.column_by_name(schema::REPORTED_END_TIME).unwrap();
     assert_eq!([reported.is_null(0), reported.is_null(1)], [true, false]);
-    let back = to_traces_data(&sealed.batches).unwrap();
+    let back = to_traces_data(&sealed.batches()).unwrap();
     let back = back.resource_spans[0].scope_spans[0].spans.iter();
     let back = back.map(|span| (span.start_time_unix_nano, span.end_time_unix_nano));
     assert_eq!(back.collect::<Vec<_>>(), times);
@@ -177,7 +178,7 @@ fn messages_in_parts_are_joined() {
         let appended = block.append(&record, &mut seen);
         assert_eq!((appended.spans, appended.rejected.len()), (1, 0), "{name}");
         assert_eq!(block.append(&record, &mut seen).duplicates, 1, "{name}");
-        let back = to_traces_data(&block.seal(BlockLayout::ByTime).batches).unwrap();
+        let back = to_traces_data(&block.seal(BlockLayout::ByTime).batches()).unwrap();
         let status = back.resource_spans[0].scope_spans[0].spans[0].status.clone();
         assert_eq!(status, Some(Status { code: 2, message: "broken".into() }), "{name}");
         assert_eq!(normal(&back), normal(&TracesData::decode(&*record).unwrap()), "{name}");
@@ -199,7 +200,7 @@ fn a_key_gets_one_column_of_its_commonest_type() {
     ];
     block.append(&record("a", spans), &mut seen);
     let sealed = block.seal(BlockLayout::ByTime);
-    let batch = &sealed.batches[0];
+    let batch = &sealed.batches()[0];
     let codes = batch.column_by_name("span.code").unwrap().as_primitive::<Int64Type>();
     assert_eq!(codes.iter().collect::<Vec<_>>(), [Some(200), Some(404), None]);
     let doubles = batch.column_by_name("span.f").unwrap().as_primitive::<Float64Type>();
@@ -220,7 +221,7 @@ fn rare_keys_overflow_and_columns_are_bounded() {
         block.append(&record("a", vec![span(1, id, 0, attributes)]), &mut seen);
     }
     let sealed = block.seal(BlockLayout::ByTime);
-    let batch = &sealed.batches[0];
+    let batch = &sealed.batches()[0];
     let schema = batch.schema();
     let promoted: Vec<_> =
         schema.fields().iter().map(|f| f.name().as_str()).filter(|n| n.contains('.')).collect();
@@ -238,7 +239,7 @@ fn large_values_stand_apart() {
         &mut seen,
     );
     let sealed = block.seal(BlockLayout::ByTime);
-    let batch = &sealed.batches[0];
+    let batch = &sealed.batches()[0];
     assert_eq!(strings(batch, "span.p"), [None, Some("small".into())]);
     let items = batch.column_by_name(schema::SPAN_ATTRIBUTES).unwrap().as_list::<i32>().value(0);
     let items = items.as_struct();
@@ -272,7 +273,7 @@ fn bad_spans_are_taken_out_and_the_others_stay() {
     assert_eq!(zero.resource_spans[0].scope_spans[0].spans[0].name, "span 4");
     assert_eq!(zero.resource_spans[0].resource.as_ref().unwrap().attributes, [text("service.name", "a")]);
     let sealed = block.seal(BlockLayout::ByTime);
-    let batch = &sealed.batches[0];
+    let batch = &sealed.batches()[0];
     let names = ["span 1", "span 2", "span 3", "span 5"];
     assert_eq!(strings(batch, schema::NAME), names.map(|s| Some(s.into())));
     // The first attempts at the two repaired spans left nothing behind.
@@ -293,6 +294,14 @@ fn a_span_sent_again_is_stored_once() {
     assert_eq!(block.append(&record("a", vec![other]), &mut seen).spans, 1);
     assert_eq!(block.append(&record("b", vec![span(1, 1, 0, vec![])]), &mut seen).spans, 1, "other resource");
     assert_eq!(block.rows(), 4);
+}
+
+#[test]
+fn a_bad_span_leaves_nothing_behind_however_often_it_comes() {
+    let (mut block, mut seen) = block(&BlockConfig::default());
+    let appended = block.append(&record("shop", vec![span(0, 1, 0, vec![]); 5000]), &mut seen);
+    assert_eq!((appended.rejected.len(), appended.duplicates), (5000, 0));
+    assert!(seen.is_empty() && seen.memory_bytes() < 1024, "{}", seen.memory_bytes());
 }
 
 #[test]
@@ -318,6 +327,22 @@ fn an_open_block_can_be_looked_into() {
 }
 
 #[test]
+fn a_sealed_block_takes_memory_for_the_attributes_that_spans_have() {
+    let (mut block, mut seen) = block(&BlockConfig::default());
+    let attributes =
+        |id: u8| vec![text(&format!("text{id}"), "a"), attribute(&format!("int{id}"), Value::IntValue(7))];
+    let spans = (1..=200).flat_map(|trace| (1..=100).map(move |id| span(trace, id, 0, attributes(id))));
+    block.append(&record("shop", spans.collect()), &mut seen);
+    let (id, mut arrays) = (TraceId::from_bytes([77; 16]), Footprint::default());
+    let open = to_traces_data(&[block.trace(&id).unwrap()]).unwrap();
+    let sealed = block.seal(BlockLayout::ByTime);
+    assert_eq!(normal(&to_traces_data(&sealed.trace(&id)).unwrap()), normal(&open));
+    let batches = sealed.batches();
+    let bytes: usize = batches.iter().map(|batch| arrays.add(batch)).sum();
+    assert!(sealed.memory_bytes() < bytes / 4, "{} of {bytes}", sealed.memory_bytes());
+}
+
+#[test]
 fn row_groups_are_bounded_and_ordered() {
     let config = BlockConfig { row_group_rows_max: 64, ..BlockConfig::default() };
     let (mut block, mut seen) = block(&config);
@@ -328,9 +353,9 @@ fn row_groups_are_bounded_and_ordered() {
         );
     }
     let sealed = block.seal(BlockLayout::ById);
-    assert_eq!(sealed.batches.iter().map(RecordBatch::num_rows).collect::<Vec<_>>(), [64, 64, 64, 8]);
+    assert_eq!(sealed.batches().iter().map(RecordBatch::num_rows).collect::<Vec<_>>(), [64, 64, 64, 8]);
     let ids: Vec<Vec<u8>> = sealed
-        .batches
+        .batches()
         .iter()
         .flat_map(|batch| {
             let ids = batch.column_by_name(schema::TRACE_ID).unwrap().as_fixed_size_binary();

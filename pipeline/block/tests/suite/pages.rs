@@ -21,8 +21,12 @@ fn config() -> BlockConfig {
 }
 
 fn metadata(data: &TracesData, layout: BlockLayout) -> ParquetMetaData {
+    parsed(file_laid_out(data, &config(), layout))
+}
+
+fn parsed(file: Vec<u8>) -> ParquetMetaData {
     let reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
-    reader.parse_and_finish(&Bytes::from(file_laid_out(data, &config(), layout))).unwrap()
+    reader.parse_and_finish(&Bytes::from(file)).unwrap()
 }
 
 #[test]
@@ -35,14 +39,36 @@ fn trace_ids_have_a_dictionary_where_it_pays_and_earlier_versions_do_not_read_th
     assert!(!has_dictionary(8, BlockLayout::ById));
 }
 
+/// The number of pages of a column's first leaf.
+fn pages(metadata: &ParquetMetaData, name: &str) -> usize {
+    let mut columns = metadata.row_group(0).columns().iter();
+    let leaf = columns.position(|column| column.column_path().parts()[0] == name).unwrap();
+    metadata.page_index_for_row_group(0).page_locations(leaf).unwrap().len()
+}
+
+#[test]
+fn pages_of_few_bytes_have_more_rows_unless_searches_may_skip_them() {
+    let mut data = traces(4000, 8);
+    let rare = AnyValue { value: Some(Value::BoolValue(true)) };
+    for span in data.resource_spans[0].scope_spans[0].spans.iter_mut().step_by(800) {
+        span.attributes.push(KeyValue { key: "rare".into(), value: Some(rare.clone()), key_strindex: 0 });
+    }
+    let pages_of = |layout, page_rows_max| {
+        let config = BlockConfig { page_rows_max, ..BlockConfig::default() };
+        let metadata = parsed(file_laid_out(&data, &config, layout));
+        ["span_id", "events", "span.number:int", "span.rare:bool", "name", "kind", "links"]
+            .map(|name| pages(&metadata, name))
+    };
+    let usual = BlockConfig::default().page_rows_max;
+    assert_eq!(pages_of(BlockLayout::ByTime, usual), [16, 4, 4, 4, 2, 1, 1]);
+    assert_eq!(pages_of(BlockLayout::ByTime, 20_000), [16, 4, 4, 4, 2, 2, 2]);
+    assert_eq!(pages_of(BlockLayout::ByTime, 8192), [16, 4, 4, 4, 4, 4, 4]);
+    assert_eq!(pages_of(BlockLayout::ById, usual), [4; 7]);
+}
+
 #[test]
 fn ids_have_shorter_pages_than_other_columns() {
-    let pages = |layout, name: &str| {
-        let metadata = metadata(&traces(50, 8), layout);
-        let mut columns = metadata.row_group(0).columns().iter();
-        let leaf = columns.position(|column| column.column_path().parts() == [name]).unwrap();
-        metadata.page_index_for_row_group(0).page_locations(leaf).unwrap().len()
-    };
+    let pages = |layout, name| pages(&metadata(&traces(50, 8), layout), name);
     assert_eq!(["trace_id", "span_id", "name"].map(|name| pages(BlockLayout::ByTime, name)), [16, 16, 4]);
     assert_eq!(["trace_id", "span_id", "name"].map(|name| pages(BlockLayout::ById, name)), [4, 4, 4]);
 }
@@ -80,10 +106,10 @@ async fn pages_are_ruled_out_by_their_bounds_and_by_having_no_value() {
     let (slow, large) = (longer_than(2000.0), rare(Test::Between(5.0, 10.0)));
     for (condition, expected) in [
         (longer_than(0.0), None),
-        (slow.clone(), Some(vec![(100, 200)])),
+        (slow.clone(), Some(vec![(125, 150)])),
         (rare(Test::Exists), Some(vec![(100, 200), (300, 400)])),
         (large.clone(), Some(vec![(300, 400)])),
-        (Condition::Any(vec![slow.clone(), large.clone()]), Some(vec![(100, 200), (300, 400)])),
+        (Condition::Any(vec![slow.clone(), large.clone()]), Some(vec![(125, 150), (300, 400)])),
         (Condition::All(vec![slow, large]), Some(vec![])),
     ] {
         let found = candidates(&condition, None).await;

@@ -66,7 +66,7 @@ proptest! {
     #[test]
     fn sealed_batches_round_trip(data in traces_data(), config in config()) {
         let sealed = open(&data, &config).seal(BlockLayout::ByTime);
-        let back = to_traces_data(&sealed.batches).unwrap();
+        let back = to_traces_data(&sealed.batches()).unwrap();
         prop_assert_eq!(normal(&back), normal(&data));
         for id in trace_ids(&data) {
             let batches = sealed.trace(&TraceId::new(&id).unwrap());
@@ -141,7 +141,7 @@ fn deeply_nested_values_round_trip() {
             refused += 1;
             continue;
         }
-        let back = to_traces_data(&block.seal(BlockLayout::ByTime).batches)
+        let back = to_traces_data(&block.seal(BlockLayout::ByTime).batches())
             .unwrap_or_else(|error| panic!("depth {depth}, kvlist {kvlist}: {error}"));
         assert_eq!(normal(&back), normal(&data));
         let decoded = TracesData::decode(back.encode_to_vec().as_slice());

@@ -188,7 +188,7 @@ proptest! {
         let unfiltered = sealed.scan(&projection, None);
         block_on(async {
             let scan = scan_of(file_laid_out(&data, &config, layout)).await;
-            prop_assert_eq!(scan.row_groups(), sealed.batches.len());
+            prop_assert_eq!(scan.row_groups(), sealed.batches().len());
             let mut from_file = Vec::new();
             for (group, expected) in unfiltered.iter().enumerate() {
                 let batch = scan.columns(group, &projection, None).await.unwrap();
@@ -248,7 +248,7 @@ proptest! {
         let sealed = open(&data, &config).seal(BlockLayout::ByTime);
         block_on(async {
             let scan = scan(&data, &config).await;
-            for (group, batch) in sealed.batches.iter().enumerate() {
+            for (group, batch) in sealed.batches().iter().enumerate() {
                 let rows = rows(batch, &everything());
                 let matters = rows.iter().any(|row| starts_in(row, range.as_ref()) && meets(row, &condition));
                 for _ in 0..2 { // the second time from memory

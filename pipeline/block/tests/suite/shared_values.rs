@@ -170,11 +170,11 @@ async fn costs_its_size_once(attributes: Vec<KeyValue>, config: BlockConfig, key
     let recent = block.scan(&named, None).unwrap();
     assert_eq!(texts(&recent, key), vec![value; SPANS as usize]);
     let sealed = open(&messages[0], &config).seal(BlockLayout::ByTime);
-    assert_eq!(sealed.batches.len(), 1);
+    assert_eq!(sealed.batches().len(), 1);
     assert_eq!(texts(&sealed.scan(&named, None)[0], key), vec![value; SPANS as usize]);
-    assert_eq!(normal(&to_traces_data(&sealed.batches).unwrap()), normal(&messages[0]));
+    assert_eq!(normal(&to_traces_data(&sealed.batches()).unwrap()), normal(&messages[0]));
     let stored_trace = block.trace(&TraceId::from_bytes(TRACE)).unwrap();
-    for batch in [&sealed.batches[0], &stored_trace, &recent] {
+    for batch in [&sealed.batches()[0], &stored_trace, &recent] {
         let streams: Vec<_> = encode_batch(batch, 64 << 20).unwrap().map(Result::unwrap).collect();
         assert_eq!(streams.len(), 1);
         assert!(streams[0].len() < most, "on the wire: {}", streams[0].len());
@@ -286,8 +286,8 @@ async fn large_values_that_differ() {
     }
     let config = BlockConfig::default();
     let sealed = open(&data, &config).seal(BlockLayout::ByTime);
-    assert!(sealed.batches.len() > 1, "one row group of {} MB", data.encoded_len() / 1_000_000);
-    assert_eq!(normal(&to_traces_data(&sealed.batches).unwrap()), normal(&data));
+    assert!(sealed.batches().len() > 1, "one row group of {} MB", data.encoded_len() / 1_000_000);
+    assert_eq!(normal(&to_traces_data(&sealed.batches()).unwrap()), normal(&data));
     let stored = Stored::new(std::slice::from_ref(&data), &config).await;
     let merged = stored.merge(&config).await;
     assert_eq!(normal(&to_traces_data(&stored.trace(&merged).await).unwrap()), normal(&data));

@@ -230,8 +230,11 @@ impl Scan {
         // Only the open segment may grow: once it was searched, the end of the answer is fixed.
         let open = segments.pop().expect("there is always an open segment");
         let (rows, through) = self.rows(&SegmentRange::all(open), &self.columns)?;
-        let frozen = segments.into_iter().map(SegmentRange::all).map(Source::Records);
-        let sources: Vec<_> = frozen.chain([Source::Scanned(rows)]).collect();
+        let mut sources = Vec::new();
+        for segment in segments {
+            sources.extend(SegmentRange::parts(segment, &self.tenant)?.into_iter().map(Source::Records));
+        }
+        sources.push(Source::Scanned(rows));
         let returned = match self.traces_max() {
             // One more tells the querier that there are more: some of the newest may have started long ago.
             Some(limit) => Returned::Traces(self.newest(&sources, limit.saturating_add(1))?.into()),

@@ -18,6 +18,8 @@ pub(super) struct SegmentRange {
     segment: Arc<Segment>,
     /// None: all that it has when it is read.
     offsets: Option<OffsetRange>,
+    /// Of the sealed block, the only one that is scanned; none: all.
+    row_group: Option<usize>,
 }
 
 /// Rows sorted like those of a block, and the offset up to which their segment was complete when they were read.
@@ -25,12 +27,26 @@ type Found = (Vec<RecordBatch>, Offset);
 
 impl SegmentRange {
     pub(super) const fn all(segment: Arc<Segment>) -> Self {
-        Self { segment, offsets: None }
+        Self { segment, offsets: None, row_group: None }
     }
 
     /// The records at `offsets`. The segment must never be sealed: sorted rows do not tell their records.
     pub(super) const fn new(segment: Arc<Segment>, offsets: OffsetRange) -> Self {
-        Self { segment, offsets: Some(offsets) }
+        Self { segment, offsets: Some(offsets), row_group: None }
+    }
+
+    /// All records of a segment, in as small parts as the tenant's rows can be scanned in.
+    pub(super) fn parts(segment: Arc<Segment>, tenant: &TenantId) -> Result<Vec<Self>, RecentError> {
+        let all = Self::all(segment);
+        let row_groups = match all.content()?.tenants.get(tenant) {
+            Some(Rows::Sealed(sealed)) => Some(sealed.row_groups()),
+            Some(Rows::Open(_)) | None => None,
+        };
+        let part = |group| Self { row_group: Some(group), ..Self::all(Arc::clone(&all.segment)) };
+        Ok(match row_groups {
+            Some(row_groups) => (0..row_groups).map(part).collect(),
+            None => vec![all],
+        })
     }
 
     /// Columns of the spans that start in `time`. CPU-bound.
@@ -43,7 +59,10 @@ impl SegmentRange {
         self.read(
             tenant,
             |open, rows| open.scan_rows(rows, columns, time),
-            |sealed| sealed.scan(columns, time),
+            |sealed| match self.row_group {
+                Some(group) => sealed.scan_group(group, columns, time).into_iter().collect(),
+                None => sealed.scan(columns, time),
+            },
         )
     }
 
@@ -105,7 +124,7 @@ mod tests {
 
     use bytes::Bytes;
     use prost::Message;
-    use vivace_block::{DuplicateFilter, to_traces_data};
+    use vivace_block::{BlockConfig, BlockLayout, DuplicateFilter, to_traces_data};
     use vivace_log::Record;
     use vivace_model::UnixNanos;
     use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
@@ -189,6 +208,26 @@ mod tests {
         }
         decode_for_queries(&segment, &[record(16, None, records[0].value.clone())], Offset(17), &mut seen);
         assert_eq!(names(&segment, TENANT, 16..17), set(&[]), "sent again");
+    }
+
+    #[test]
+    fn a_sealed_segment_is_scanned_row_group_by_row_group() {
+        let (segment, tenant) = (Segment::new(Offset(0)), TENANT.parse().unwrap());
+        let config = BlockConfig { row_group_rows_max: 2, ..BlockConfig::default() };
+        let record = record(0, None, value((1..=5).map(|trace| span(trace, 1, "a")).collect()));
+        segment.content.write().append(&tenant, &record, &config, &mut DuplicateFilter::new(1));
+        let rows = || -> Vec<usize> {
+            let scan = |part: SegmentRange| part.scan(&tenant, &Projection::default(), None).unwrap().0;
+            let parts = SegmentRange::parts(Arc::clone(&segment), &tenant).unwrap().into_iter();
+            parts.map(|part| scan(part).iter().map(RecordBatch::num_rows).sum()).collect()
+        };
+        assert_eq!(rows(), [5]);
+        let Some(Rows::Open(open)) = segment.content.write().tenants.remove(&tenant) else {
+            panic!("not open")
+        };
+        let sealed = Rows::Sealed(Arc::new(open.block.seal(BlockLayout::ByTime)));
+        segment.content.write().tenants.insert(tenant.clone(), sealed);
+        assert_eq!(rows(), [2, 1, 2]);
     }
 
     #[test]

@@ -8,9 +8,9 @@ use super::*;
 
 /// A bucket with one block of the traces 1 to 3, whose six rows are in these row groups.
 async fn with_row_groups(layout: BlockLayout, groups: &[(usize, usize)]) -> Rig {
-    let mut block = sealed(&traces(&[1, 2, 3], 0), &BlockConfig::default(), layout);
-    let all = block.batches.remove(0);
-    block.batches = groups.iter().map(|(start, end)| all.slice(*start, end - start)).collect();
+    let block = sealed(&traces(&[1, 2, 3], 0), &BlockConfig::default(), layout);
+    let all = block.batches().remove(0);
+    let block = block.with_batches(groups.iter().map(|(start, end)| all.slice(*start, end - start)));
     let rig = Rig::new();
     rig.list(&block).await;
     rig

@@ -8,7 +8,7 @@ use crate::check::{Check, SpanLimits};
 use crate::expired::ExpiredSpans;
 use crate::rejected::{Rejected, RejectedSpan, SpanError};
 use crate::schema::{MessageKind, resource_spans, scope_spans, span, traces_data};
-use crate::wire::{Fields, WireError, repeated};
+use crate::wire::{Field, Fields, WireError, repeated};
 
 /// Most memory of a plan for a span: its place, its byte range, and a scope and a resource of its own in a record.
 const PLAN_BYTES_PER_SPAN: usize = 80;
@@ -267,6 +267,10 @@ impl Scan {
                 span::SPAN_ID => span_id = field.bytes().map_err(malformed)?,
                 span::PARENT_SPAN_ID => parent = field.bytes().map_err(malformed)?,
                 span::START | span::END => end = field.fixed64().map_err(malformed)?.max(end),
+                // Half of all fields. With a constant number, their shape is not looked up.
+                span::ATTRIBUTES => {
+                    self.check.field(&Field { number: span::ATTRIBUTES, ..field }, MessageKind::Span)?
+                }
                 _ => self.check.field(&field, MessageKind::Span)?,
             }
         }

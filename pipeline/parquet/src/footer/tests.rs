@@ -98,7 +98,7 @@ fn schema_and_key_values_are_those_that_the_library_finds() {
     assert_eq!(key_values(footer, "k").unwrap(), [KeyValue::new("key".into(), "value".to_owned())]);
     // "list" and "time" are in the schema, but are no flat columns.
     let leaves = ["trace", "bool", "double", "list", "time", "absent"].map(|name| flat_leaf(footer, name));
-    assert_eq!(leaves, [Some(0), Some(6), Some(7), None, None, None]);
+    assert_eq!(leaves, [Some(0), Some(7), Some(8), None, None, None]);
     for end in 0..alone.len() {
         assert!(schema_footer(&alone[..end]).is_err() && key_values(&alone[..end], "").is_err(), "{end}");
     }

@@ -10,8 +10,11 @@ use super::Decoded;
 use super::page_rows::PageRows;
 use super::page_values::{DecodedValues, PageValues};
 use super::support::{PageEncoding, SupportedLeaf};
-use crate::column::Column;
+use crate::column::{Column, packed};
 use crate::rle::{RleDecoder, prefixed};
+
+/// Rows whose validity bits are read at once.
+const WORD: usize = u64::BITS as usize;
 
 /// The selected rows that were decoded so far.
 #[derive(Debug)]
@@ -44,13 +47,12 @@ impl FlatRows {
         let mut present = None;
         if self.valid.is_some() {
             let (levels, after) = prefixed(rest)?;
-            present = Some(RleDecoder::new(levels, 1)?.bits(rows.bits.len())?);
+            present = Some(RleDecoder::new(levels, 1)?.bits(rows.end())?);
             rest = after;
         }
         let mut values = PageValues::new(encoding, rest)?;
         if rows.is_scattered() {
-            let present = present.unwrap_or_else(|| BooleanBuffer::new_set(rows.bits.len()));
-            return self.scattered(rows, &present, values);
+            return self.scattered(rows.each(), present.as_ref(), values);
         }
         let mut at = 0;
         for range in &rows.ranges {
@@ -67,27 +69,34 @@ impl FlatRows {
         Some(())
     }
 
-    /// Adds scattered rows. `present` is a mask of the rows with a value.
-    fn scattered(&mut self, rows: &PageRows, present: &BooleanBuffer, values: PageValues<'_>) -> Option<()> {
-        // The place of each selected value among the values, and the number of values before the current word.
-        let (mut places, mut before) = (Vec::with_capacity(rows.count), 0);
-        let words = rows.bits.bit_chunks();
-        for (selected, present) in words.iter_padded().zip(present.bit_chunks().iter_padded()) {
-            let mut both = selected & present;
-            while both != 0 {
-                let lower = !both & (both - 1);
-                places.push(before + (present & lower).count_ones() as usize);
-                both &= both - 1;
-            }
-            before += present.count_ones() as usize;
+    /// Adds scattered rows. `present` is a mask of the rows with a value; none if the column is not nullable.
+    fn scattered(
+        &mut self,
+        rows: &[usize],
+        present: Option<&BooleanBuffer>,
+        values: PageValues<'_>,
+    ) -> Option<()> {
+        let (Some(present), Some(valid)) = (present, &mut self.valid) else {
+            return values.pick(rows, &mut self.decoded);
+        };
+        // Each word of the mask, with the number of values before it.
+        let (mut words, mut before) = (Vec::with_capacity(present.len() / WORD + 1), 0);
+        for word in present.bit_chunks().iter_padded() {
+            words.push((word, before));
+            before += word.count_ones() as usize;
         }
-        match &mut self.valid {
-            Some(valid) if places.is_empty() || places.len() == rows.count => {
-                valid.append_n(rows.count, !places.is_empty());
-            }
-            Some(valid) => rows.bits.set_indices().for_each(|row| valid.append(present.value(row))),
-            None => {}
+        if before == present.len() {
+            valid.append_n(rows.len(), true);
+            return values.pick(rows, &mut self.decoded);
         }
+        let has_value = packed(rows, |row| words[row / WORD].0 >> (row % WORD) & 1 == 1);
+        let place = |row: usize| {
+            let (word, before) = words[row / WORD];
+            before + (word & !(u64::MAX << (row % WORD))).count_ones() as usize
+        };
+        let mut places = Vec::with_capacity(rows.len());
+        has_value.set_indices().for_each(|at| places.push(place(rows[at])));
+        valid.append_buffer(&has_value);
         values.pick(&places, &mut self.decoded)
     }
 }

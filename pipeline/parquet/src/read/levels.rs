@@ -2,12 +2,11 @@
 //! This avoids decoding dictionaries, the largest cost of reading a few rows: many columns have no value in them. It
 //! also protects the Parquet library, which loops forever over a page that has fewer levels than it claims.
 
-use std::ops::Range;
-
 use parquet::basic::Encoding;
 use parquet::column::page::Page;
 
 use super::page_rows::PageRows;
+use super::row_starts::RowStarts;
 use crate::rle::{RleDecoder, bit_width, prefixed};
 
 /// Maximum values of a page. Our pages have far fewer; a damaged one may claim any number.
@@ -39,52 +38,31 @@ pub(super) fn has_value(page: &Page, max_rep: i16, max_def: i16, rows: &PageRows
         return true;
     };
     if max_rep == 0 && max_def == 1 {
-        return defs.bits(rows.bits.len()).is_none_or(|there| rows.intersects(&there));
+        return defs.bits(rows.end()).is_none_or(|there| rows.intersects(&there));
     }
-    nested(reps, defs, max_def as u32, page.num_values() as usize, &rows.ranges).unwrap_or(true)
+    nested(reps, defs, max_def, page.num_values() as usize, rows).unwrap_or(true)
 }
 
-/// A row starts at each repetition level of 0.
+/// None if the levels are damaged.
 fn nested(
     mut reps: RleDecoder<'_>,
     mut defs: RleDecoder<'_>,
-    max_def: u32,
-    mut left: usize,
-    rows: &[Range<usize>],
+    max_def: i16,
+    count: usize,
+    rows: &PageRows,
 ) -> Option<bool> {
-    let (start, end) = (rows.first()?.start, rows.last()?.end);
-    let (mut started, mut range) = (0_usize, 0);
-    // Skip the levels of earlier rows.
-    while left > 0 {
-        let (rep, run) = reps.peek()?;
-        let count = if rep == 0 { run.min(start - started) } else { run }.min(left);
-        if count == 0 {
-            break;
-        }
-        if rep == 0 {
-            started += count;
-        }
-        reps.skip(count)?;
-        defs.skip(count)?;
-        left -= count;
-    }
-    while left > 0 {
-        let ((rep, rep_run), (def, def_run)) = (reps.peek()?, defs.peek()?);
-        let count = rep_run.min(def_run).min(left);
-        let first = if rep == 0 { started } else { started.checked_sub(1)? };
-        if rep == 0 {
-            started += count;
-        }
-        if first >= end {
-            break;
-        }
-        range += rows[range..].iter().take_while(|range| range.end <= first).count();
-        if def == max_def && rows.get(range).is_some_and(|range| range.start < started) {
+    let (mut all_reps, mut selected) = (Vec::new(), Vec::new());
+    reps.take((count <= PAGE_VALUES_MAX).then_some(count)?, &mut all_reps)?;
+    let (max_def, mut starts, mut at) = (u8::try_from(max_def).ok()?, RowStarts::new(&all_reps, rows), 0);
+    for range in &rows.ranges {
+        let (start, end) = (starts.of(range.start)?, starts.of(range.end)?);
+        defs.skip(start - at)?;
+        selected.clear();
+        defs.take(end - start, &mut selected)?;
+        if selected.contains(&max_def) {
             return Some(true);
         }
-        reps.skip(count)?;
-        defs.skip(count)?;
-        left -= count;
+        at = end;
     }
     Some(false)
 }

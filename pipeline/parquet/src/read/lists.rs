@@ -18,14 +18,13 @@ use super::Decoded;
 use super::kept_elements::renumber;
 use super::page_rows::PageRows;
 use super::page_values::{DecodedValues, PageValues};
+use super::row_starts::{RowStarts, count_of};
 use super::support::{PageEncoding, SupportedLeaf};
 use crate::column::{Column, packed};
 use crate::rle::{RleDecoder, bit_width, prefixed};
 
 /// Definition levels per list: null, empty, with an element.
 const LEVELS: i32 = 2;
-/// Levels that are scanned at once where the start of rows does not matter.
-const STEP: usize = 64;
 
 /// Encoded levels, the maximum level, and their number.
 type EncodedLevels<'a> = (&'a [u8], u8, usize);
@@ -124,19 +123,22 @@ impl LeafRows {
         let (reps, defs) = (levels.get(reps, self.max_rep, count)?, levels.get(defs, self.max_def, count)?);
         let mut values = PageValues::new(encoding, rest)?;
         let (max_def, element) = (self.max_def, u8::try_from(LEVELS * i32::from(self.max_rep)).ok()?);
-        let mut starts = RowStarts { reps: &reps, rows: rows.bits.len(), row: 0, at: 0 };
+        let mut starts = RowStarts::new(&reps, rows);
         let mut at = 0;
         for range in &rows.ranges {
             let (start, end) = (starts.of(range.start)?, starts.of(range.end)?);
             let selected = &defs[start..end];
-            let values_there = count_of(selected, |def| def == max_def);
-            values.skip(count_of(&defs[at..start], |def| def == max_def))?;
-            values.take(values_there, &mut self.decoded)?;
             if self.keeps_levels {
                 self.reps.extend_from_slice(&reps[start..end]);
                 self.defs.extend_from_slice(selected);
             }
             let (before, elements) = (self.valid.len(), count_of(selected, |def| def >= element));
+            if elements == 0 {
+                continue;
+            }
+            let values_there = count_of(selected, |def| def == max_def);
+            values.skip(count_of(&defs[at..start], |def| def == max_def))?;
+            values.take(values_there, &mut self.decoded)?;
             // One more, which rows without a list write to.
             self.valid.resize(before + elements + 1, values_there > 0);
             if (1..elements).contains(&values_there) {
@@ -151,49 +153,6 @@ impl LeafRows {
             at = end;
         }
         Some(())
-    }
-}
-
-/// How many levels meet a test. Sums in bytes take an eighth of the vector instructions of sums in words.
-fn count_of(levels: &[u8], test: impl Fn(u8) -> bool) -> usize {
-    let of_chunk = |chunk: &[u8]| chunk.iter().fold(0_u8, |sum, level| sum.wrapping_add(test(*level).into()));
-    levels.chunks(2 * STEP).map(|chunk| usize::from(of_chunk(chunk))).sum()
-}
-
-/// Finds where rows start among the levels of a page: at each repetition level of 0.
-struct RowStarts<'a> {
-    reps: &'a [u8],
-    rows: usize,
-    /// The last row that was looked up, and its start.
-    row: usize,
-    at: usize,
-}
-
-impl RowStarts<'_> {
-    /// The start of a row, which must not be before the previous one. None if the number of rows is wrong.
-    fn of(&mut self, row: usize) -> Option<usize> {
-        if self.reps.len() == self.rows {
-            // There is one level per row.
-            return Some(row);
-        }
-        if self.at == 0 && self.reps.first() != Some(&0) {
-            return None;
-        }
-        // Remaining row starts, and where to search for the next one.
-        let (mut left, mut next) = (row - self.row, self.at + 1);
-        while left > STEP
-            && let Some(reps) = self.reps.get(next..next + STEP)
-        {
-            left -= count_of(reps, |rep| rep == 0);
-            next += STEP;
-        }
-        for _ in 0..left {
-            let reps = self.reps.get(next..)?;
-            self.at = next + reps.iter().position(|rep| *rep == 0).unwrap_or(reps.len());
-            next = self.at + 1;
-        }
-        self.row = row;
-        ((row == self.rows) == (self.at == self.reps.len())).then_some(self.at)
     }
 }
 

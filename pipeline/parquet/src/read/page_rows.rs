@@ -1,12 +1,15 @@
-//! The selected rows of a page. Pages of most columns have the same rows, so this is computed once.
+//! The selected rows of a page. Pages of many columns have the same rows, so this is computed once.
 
 use std::ops::Range;
+use std::sync::OnceLock;
 
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
 
 /// If ranges are shorter on average, rows are looked up by bits.
 const SCATTERED_LENGTH_MAX: usize = 32;
+/// Fewer ranges are looked up one by one, however short they are.
+const SCATTERED_RANGES_MIN: usize = 4;
 
 /// Selected rows, relative to the page.
 #[derive(Debug)]
@@ -17,6 +20,7 @@ pub(super) struct PageRows {
     pub(super) bits: BooleanBuffer,
     /// Number of selected rows.
     pub(super) count: usize,
+    each: OnceLock<Vec<usize>>,
 }
 
 impl PageRows {
@@ -36,7 +40,17 @@ impl PageRows {
         }
         bits.append_n(page.len() - bits.len(), false);
         let count = ranges.iter().map(Range::len).sum();
-        Self { ranges, bits: bits.finish(), count }
+        Self { ranges, bits: bits.finish(), count, each: OnceLock::new() }
+    }
+
+    /// Each selected row.
+    pub(super) fn each(&self) -> &[usize] {
+        self.each.get_or_init(|| self.ranges.iter().cloned().flatten().collect())
+    }
+
+    /// The row after the last selected one.
+    pub(super) fn end(&self) -> usize {
+        self.ranges.last().map_or(0, |last| last.end)
     }
 
     /// Whether all rows of the page are selected.
@@ -46,11 +60,14 @@ impl PageRows {
 
     /// Whether the ranges are many and short.
     pub(super) fn is_scattered(&self) -> bool {
-        self.count < self.ranges.len() * SCATTERED_LENGTH_MAX
+        self.ranges.len() >= SCATTERED_RANGES_MIN && self.count < self.ranges.len() * SCATTERED_LENGTH_MAX
     }
 
-    /// Whether a selected row is set in a mask of the page.
+    /// Whether a selected row is set in a mask that goes up to [`Self::end`].
     pub(super) fn intersects(&self, mask: &BooleanBuffer) -> bool {
+        if !self.is_scattered() {
+            return self.ranges.iter().any(|rows| mask.slice(rows.start, rows.len()).count_set_bits() > 0);
+        }
         let (own, other) = (self.bits.bit_chunks(), mask.bit_chunks());
         own.iter_padded().zip(other.iter_padded()).any(|(own, other)| own & other != 0)
     }

@@ -36,7 +36,7 @@ struct File {
 }
 
 impl File {
-    fn new(batch: RecordBatch, plain: bool) -> Self {
+    fn new(batch: RecordBatch, plain: bool, long_page_rows_max: usize) -> Self {
         let mut properties = WriterPropertiesBuilder::from(properties());
         if plain {
             let path = |name: &str| ColumnPath::new(vec![name.to_owned()]);
@@ -46,7 +46,8 @@ impl File {
                 .set_column_dictionary_enabled(path("large"), false)
                 .set_column_encoding(path("large"), Encoding::DELTA_BINARY_PACKED);
         }
-        let mut file = FileWriter::new(Vec::new(), batch.schema(), properties.build()).unwrap();
+        let file = FileWriter::new(Vec::new(), batch.schema(), properties.build()).unwrap();
+        let mut file = file.with_long_pages(long_page_rows_max);
         file.row_group().unwrap().batch(&batch).unwrap();
         let bytes = Bytes::from(file.finish(Vec::new()).unwrap());
         let footer = bytes.slice(footer_within(&bytes).unwrap());
@@ -117,7 +118,8 @@ fn projected(array: &ArrayRef, target: &DataType) -> ArrayRef {
 fn files() -> impl Strategy<Value = File> {
     let row = (prop::option::of(any::<u8>()), prop::option::weighted(0.3, any::<i64>()), any::<u16>());
     let rows = prop::collection::vec(row, 1..400);
-    (rows, any::<bool>()).prop_map(|(rows, plain)| File::new(batch(&rows, 0), plain))
+    (rows, any::<bool>(), 0..500_usize)
+        .prop_map(|(rows, plain, long)| File::new(batch(&rows, 0), plain, long))
 }
 
 /// Ascending ranges by their distances and lengths.
@@ -133,7 +135,8 @@ fn ranges(steps: &[(usize, usize)], rows: usize) -> Vec<Range<usize>> {
 }
 
 fn steps() -> impl Strategy<Value = Vec<(usize, usize)>> {
-    prop::collection::vec((0_usize..60, 1_usize..80), 1..12)
+    let (long, scattered) = ((0_usize..60, 1_usize..80), (0_usize..12, 1_usize..3));
+    prop_oneof![prop::collection::vec(long, 1..12), prop::collection::vec(scattered, 1..60)]
 }
 
 proptest! {

@@ -53,15 +53,6 @@ impl<'a> RleDecoder<'a> {
         (width <= WIDTH_MAX).then_some(Self { rest: bytes, width, left: 0, run: CurrentRun::Repeat(0) })
     }
 
-    /// The next number, and how often it repeats at least. Does not advance.
-    pub(crate) fn peek(&mut self) -> Option<(u32, usize)> {
-        self.step(1)?;
-        Some(match self.run {
-            CurrentRun::Repeat(number) => (number, self.left),
-            CurrentRun::Packed(bytes, read) => (single::<i32>(bytes, self.width, read).cast_unsigned(), 1),
-        })
-    }
-
     pub(crate) fn skip(&mut self, mut count: usize) -> Option<()> {
         while count > 0 {
             let step = self.step(count)?;
@@ -95,7 +86,7 @@ impl<'a> RleDecoder<'a> {
         let mut start = 0_usize;
         while !places.is_empty() {
             let end = start.checked_add(self.step(usize::MAX)?)?;
-            let (here, later) = places.split_at(places.iter().take_while(|place| **place < end).count());
+            let (here, later) = places.split_at(places.partition_point(|place| *place < end));
             match self.run {
                 CurrentRun::Repeat(number) => out.resize(out.len() + here.len(), number.cast_signed()),
                 CurrentRun::Packed(bytes, read) => {

@@ -1,12 +1,17 @@
 //! Encodes numbers and validity bits in runs.
 
+use std::array::from_fn;
+
 use arrow::buffer::BooleanBuffer;
 
 use super::GROUP;
 use crate::varint::put_varint;
 
-/// Equal bytes of validity bits that make a run. Shorter runs would take more bytes than they save.
-const LEVEL_BYTES_MIN: usize = 4;
+/// Equal numbers make a run if they would take this many bits when packed. Shorter runs are left to zstd, which makes
+/// them as small: each run takes a decision that the processor cannot foresee, when it is written and when it is read.
+const RUN_BITS_MIN: usize = 1024;
+/// The same for validity bits, in words.
+const LEVEL_WORDS_MIN: usize = RUN_BITS_MIN / u64::BITS as usize;
 /// Number of values that are compared at once.
 const BLOCK: usize = 32;
 
@@ -18,29 +23,35 @@ impl<N: Copy + PartialEq + Into<u32>> EncodableNumber for N {}
 /// Appends numbers of `width` bits. Bit-packed runs start and end at multiples of eight numbers, so runs of equal
 /// numbers are searched only there.
 pub(crate) fn put_numbers<N: EncodableNumber>(out: &mut Vec<u8>, numbers: &[N], width: u32) {
+    let groups_min = RUN_BITS_MIN.div_ceil(GROUP * width.max(1) as usize);
     let mut rest = numbers;
     while let Some(&first) = rest.first() {
         let equal = equal(rest, first);
-        if equal >= GROUP || equal == rest.len() {
+        if equal >= groups_min * GROUP || equal == rest.len() {
             put_run(out, equal, first.into(), width);
             rest = &rest[equal..];
             continue;
         }
-        let mut groups = 1;
-        while let Some(group) = rest.get(groups * GROUP..).and_then(|rest| rest.first_chunk::<GROUP>())
-            && group.iter().any(|number| *number != group[0])
-        {
-            groups += 1;
-        }
-        // The rest is packed even if it is shorter than a group, because readers know the total number.
-        if rest.len() < (groups + 1) * GROUP && rest.len() > groups * GROUP {
-            groups += 1;
-        }
-        let (packed, more) = rest.split_at(rest.len().min(groups * GROUP));
-        put_varint(out, (groups as u64) << 1 | 1);
+        let (packed, more) = rest.split_at(before_run(rest, groups_min));
+        put_varint(out, (packed.len().div_ceil(GROUP) as u64) << 1 | 1);
         pack(out, packed, width);
         rest = more;
     }
+}
+
+/// How many numbers come before the first `groups_min` groups of equal ones; all if there are none.
+fn before_run<N: EncodableNumber>(numbers: &[N], groups_min: usize) -> usize {
+    let (mut last, mut equal_groups) = (numbers[0], 0);
+    // Without branches on the numbers: short runs begin and end unpredictably.
+    for (group, end) in numbers.as_chunks::<GROUP>().0.iter().zip(1..) {
+        let is_run = group.iter().fold(true, |is_run, number| is_run & (*number == group[0]));
+        equal_groups = (equal_groups * usize::from(group[0] == last) + 1) * usize::from(is_run);
+        last = group[0];
+        if equal_groups == groups_min {
+            return (end - groups_min) * GROUP;
+        }
+    }
+    numbers.len()
 }
 
 /// How many numbers at the start equal `same`.
@@ -59,32 +70,24 @@ pub(crate) fn put_levels(out: &mut Vec<u8>, valid: &BooleanBuffer, set: usize) {
         return put_run(out, valid.len(), u32::from(set > 0), 1);
     }
     let chunks = valid.bit_chunks();
-    let mut bytes: Vec<u8> = chunks.iter().flat_map(u64::to_le_bytes).collect();
-    let remainder = chunks.remainder_bits().to_le_bytes();
-    bytes.extend_from_slice(&remainder[..valid.len().div_ceil(8) - bytes.len()]);
-    let full = valid.len() / 8;
-    let mut at = 0;
-    while at < bytes.len() {
-        let mut end = at;
-        let equal = loop {
-            let Some(&byte) = bytes[..full].get(end) else {
-                end = bytes.len();
-                break 0;
-            };
-            let equal = bytes[end..full].iter().take_while(|other| **other == byte).count();
-            if equal >= LEVEL_BYTES_MIN && matches!(byte, 0 | 0xff) {
-                break equal;
-            }
-            end += equal;
-        };
-        if end > at {
-            put_varint(out, ((end - at) as u64) << 1 | 1);
-            out.extend_from_slice(&bytes[at..end]);
+    let (words, mut packed) = (chunks.iter().collect::<Vec<u64>>(), Vec::new());
+    for same in words.chunk_by(|a, b| a == b) {
+        if same.len() >= LEVEL_WORDS_MIN && matches!(same[0], 0 | u64::MAX) {
+            put_packed_levels(out, &mut packed);
+            put_run(out, same.len() * u64::BITS as usize, (same[0] & 1) as u32, 1);
+        } else {
+            same.iter().for_each(|word| packed.extend_from_slice(&word.to_le_bytes()));
         }
-        if equal > 0 {
-            put_run(out, equal * 8, u32::from(bytes[end] & 1), 1);
-        }
-        at = end + equal;
+    }
+    packed.extend_from_slice(&chunks.remainder_bits().to_le_bytes()[..chunks.remainder_len().div_ceil(8)]);
+    put_packed_levels(out, &mut packed);
+}
+
+/// Moves bit-packed levels to `out`, if there are any.
+fn put_packed_levels(out: &mut Vec<u8>, packed: &mut Vec<u8>) {
+    if !packed.is_empty() {
+        put_varint(out, (packed.len() as u64) << 1 | 1);
+        out.append(packed);
     }
 }
 
@@ -95,18 +98,23 @@ pub(crate) fn put_run(out: &mut Vec<u8>, count: usize, number: u32, width: u32) 
 
 /// Packs numbers, lowest bits first. The last group is padded with zeros.
 fn pack<N: EncodableNumber>(out: &mut Vec<u8>, numbers: &[N], width: u32) {
-    for group in numbers.chunks(GROUP) {
-        let numbers = group.iter().map(|number| (*number).into()).zip(0_u32..);
-        if width <= 8 {
-            let bits = numbers.fold(0, |bits, (number, index)| bits | u64::from(number) << (index * width));
-            out.extend_from_slice(&bits.to_le_bytes()[..width as usize]);
-        } else if width <= 16 {
-            let bits = numbers.fold(0, |bits, (number, index)| bits | u128::from(number) << (index * width));
-            out.extend_from_slice(&bits.to_le_bytes()[..width as usize]);
-        } else {
-            pack_wide(out, group, width);
-        }
+    if width > 16 {
+        return numbers.chunks(GROUP).for_each(|group| pack_wide(out, group, width));
     }
+    let (groups, rest) = numbers.as_chunks::<GROUP>();
+    let last = (!rest.is_empty()).then(|| from_fn(|at| rest.get(at).map_or(0, |number| (*number).into())));
+    let (start, bytes) = (out.len(), width as usize);
+    let end = start + numbers.len().div_ceil(GROUP) * bytes;
+    // Each group writes two whole words, and the next one writes over their end.
+    out.resize(end + size_of::<u128>(), 0);
+    let mut at = start;
+    groups.iter().map(|group| group.map(Into::into)).chain(last).for_each(|group: [u32; GROUP]| {
+        let two = |at: usize| u64::from(group[at] | group[at + 1] << width);
+        let four = |at: usize| u128::from(two(at) | two(at + 2) << (2 * width));
+        out[at..at + size_of::<u128>()].copy_from_slice(&(four(0) | four(4) << (4 * width)).to_le_bytes());
+        at += bytes;
+    });
+    out.truncate(end);
 }
 
 fn pack_wide<N: EncodableNumber>(out: &mut Vec<u8>, group: &[N], width: u32) {

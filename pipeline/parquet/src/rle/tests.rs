@@ -38,7 +38,7 @@ fn read(bytes: &[u8], width: u32, count: usize) -> Vec<u32> {
 
 /// Numbers in runs of various lengths.
 fn runs(max: u32) -> impl Strategy<Value = Vec<u32>> {
-    let run = (0..=max, prop_oneof![3 => Just(1_usize), 1 => 1..40_usize]);
+    let run = (0..=max, prop_oneof![24 => Just(1_usize), 8 => 1..40_usize, 1 => 1..1500_usize]);
     prop::collection::vec(run, 0..60)
         .prop_map(|runs| runs.into_iter().flat_map(|(number, count)| vec![number; count]).collect())
 }
@@ -96,16 +96,6 @@ proptest! {
         let mut decoder = RleDecoder::new(&bytes, width as usize).unwrap();
         decoder.take(numbers.len(), &mut found).unwrap();
         prop_assert_eq!(found.into_iter().map(i32::cast_unsigned).collect::<Vec<_>>(), &numbers[..]);
-
-        let mut decoder = RleDecoder::new(&bytes, width as usize).unwrap();
-        let mut rest = &numbers[..];
-        while let Some(first) = rest.first() {
-            let (number, count) = decoder.peek().unwrap();
-            let count = count.min(rest.len());
-            prop_assert!(count > 0 && number == *first && rest[..count].iter().all(|number| number == first));
-            decoder.skip(count).unwrap();
-            rest = &rest[count..];
-        }
     }
 
     #[test]
@@ -157,6 +147,20 @@ proptest! {
         let bits = RleDecoder::new(&bytes, 1).unwrap().bits(count);
         prop_assert!(bits.is_none_or(|bits| bits.len() == count));
     }
+}
+
+#[test]
+fn only_long_runs_are_repeats() {
+    let bytes = |run: usize| {
+        let numbers = [vec![1_u32, 2, 3], vec![7; run], vec![1, 2, 3]].concat();
+        let valid: BooleanBuffer = numbers.iter().map(|number| *number == 7).collect();
+        let (mut of_numbers, mut of_levels) = (Vec::new(), Vec::new());
+        put_numbers(&mut of_numbers, &numbers, 3);
+        put_levels(&mut of_levels, &valid, run);
+        [of_numbers.len(), of_levels.len()]
+    };
+    assert_eq!(bytes(90), [1 + 96 * 3 / 8, 1 + 96 / 8]);
+    assert!(bytes(5000).iter().all(|bytes| *bytes < 24), "{:?}", bytes(5000));
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! Owns: which leaves are encoded here, and encoding their values.
 //! Does not own: pages and their headers (`chunk`), which rows have a value (`flat_levels`, `list_levels`).
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, BinaryViewArray, DictionaryArray};
@@ -19,16 +20,17 @@ use parquet::file::properties::{WriterProperties, WriterPropertiesPtr};
 use parquet::schema::types::{ColumnDescPtr, ColumnPath};
 
 use super::chunk::{ChunkBuilder, EncodedChunk, PageLevels};
+use super::numbering::{number_integers, renumber};
+use super::page_size::PageSize;
 use super::plain_value::{OrderedDouble, PlainValue};
 use crate::column::EncodedColumn;
+use crate::delta::put_deltas;
 use crate::rle::{bit_width, put_numbers};
 
 /// Maximum size of a chunk's dictionary. Beyond it, the Parquet library writes the rest of the chunk without one.
 pub const DICTIONARY_BYTES_MAX: usize = 1 << 20;
 /// Maximum size of a dictionary of large values, far below the limit of a page.
 const SHARED_BYTES_MAX: usize = 1 << 30;
-/// Smaller integers are looked up without hashing: kinds, codes, counts, nested sets.
-const SMALL: usize = 1 << 10;
 /// A bloom filter starts with room for at most this many times its values, and is then folded to fit them.
 const FILTER_ROOM: u64 = 4;
 /// Ids get a dictionary if they repeat this often on average. It would make others a tenth larger.
@@ -53,7 +55,8 @@ impl From<ParquetError> for EncodeError {
 /// Encodes chunks, re-using its buffers.
 pub(super) struct Encoder {
     properties: WriterPropertiesPtr,
-    page_rows_max: usize,
+    /// Most rows of a page of few bytes.
+    pub(super) long_page_rows_max: usize,
     compressor: zstd::bulk::Compressor<'static>,
     /// For each non-null value its number in the chunk's dictionary.
     numbers: Vec<u32>,
@@ -67,32 +70,20 @@ pub(super) trait LeafValues {
     /// Replaces the content of `out` by `map` of the array index of each non-null value, in order.
     fn map_into<T>(&self, out: &mut Vec<T>, map: impl FnMut(usize) -> T);
 
-    /// The pages.
-    fn pages(&self) -> impl Iterator<Item = impl PageLevels>;
-}
-
-/// Renumbers dictionary values in the order of their first use, leaving out those of other row groups.
-struct Renumbering {
-    /// The new number of each value.
-    numbers: Vec<u32>,
-    /// The array index of each new number's value.
-    places: Vec<usize>,
-}
-
-impl Renumbering {
-    fn of(values: &dyn Array) -> Self {
-        Self { numbers: vec![NONE; values.len()], places: Vec::new() }
+    /// The non-null ones of an array's values.
+    fn gather<'v, T: Copy>(&self, values: &'v [T]) -> Cow<'v, [T]> {
+        self.copy(values).into()
     }
 
-    #[inline]
-    fn number(&mut self, place: i32) -> u32 {
-        let number = &mut self.numbers[place as usize];
-        if *number == NONE {
-            *number = self.places.len() as u32;
-            self.places.push(place as usize);
-        }
-        *number
+    /// As [`Self::gather`], always as a copy.
+    fn copy<T: Copy>(&self, values: &[T]) -> Vec<T> {
+        let mut copy = Vec::new();
+        self.map_into(&mut copy, |place| values[place]);
+        copy
     }
+
+    /// The pages, for values of about this many bits; none for numbers, whose pages are skipped by their bounds.
+    fn pages(&self, value_bits: Option<usize>) -> impl Iterator<Item = impl PageLevels>;
 }
 
 impl Encoder {
@@ -102,7 +93,7 @@ impl Encoder {
             return Err(ParquetError::General("columns are compressed with zstd only".into()));
         };
         Ok(Self {
-            page_rows_max: properties.data_page_row_count_limit(),
+            long_page_rows_max: 0,
             properties,
             compressor: zstd::bulk::Compressor::new(level.compression_level())?,
             numbers: Vec::new(),
@@ -116,9 +107,11 @@ impl Encoder {
         &self.properties
     }
 
-    /// Rows of a page of a list.
-    pub(super) const fn page_rows_max(&self) -> usize {
-        self.page_rows_max
+    /// The limits of a leaf's pages.
+    pub(super) fn page_size(&self, leaf: &ColumnDescPtr) -> PageSize {
+        let rows = self.properties.column_data_page_row_count_limit(leaf.path());
+        let is_usual = rows == self.properties.data_page_row_count_limit();
+        PageSize { rows, rows_max: if is_usual { self.long_page_rows_max } else { rows } }
     }
 
     /// Encodes a leaf.
@@ -129,6 +122,8 @@ impl Encoder {
         cells: &impl LeafValues,
     ) -> Result<EncodedChunk, EncodeError> {
         let dictionary = self.properties.dictionary_enabled(leaf.path());
+        let is_delta =
+            !dictionary && self.properties.encoding(leaf.path()) == Some(Encoding::DELTA_BINARY_PACKED);
         match array.data_type() {
             DataType::Boolean => {
                 let bits = array.as_boolean();
@@ -136,6 +131,8 @@ impl Encoder {
             }
             DataType::FixedSizeBinary(8) => self.ids::<8>(leaf, array, cells, dictionary),
             DataType::FixedSizeBinary(16) => self.ids::<16>(leaf, array, cells, dictionary),
+            DataType::Int64 if is_delta => self.deltas::<Int64Type>(leaf, array, cells),
+            DataType::Timestamp(..) if is_delta => self.deltas::<TimestampNanosecondType>(leaf, array, cells),
             _ if !dictionary => Err(EncodeError::Unsupported),
             DataType::Dictionary(..) => self.strings(leaf, array.as_dictionary(), cells),
             DataType::Utf8 => {
@@ -174,9 +171,8 @@ impl Encoder {
         array: &DictionaryArray<Int32Type>,
         cells: &impl LeafValues,
     ) -> Result<EncodedChunk, EncodeError> {
-        let (keys, mut used) = (array.keys().values(), Renumbering::of(array.values()));
-        cells.map_into(&mut self.numbers, |place| used.number(keys[place]));
-        self.values_of(leaf, cells, array.values(), &used.places)
+        let places = renumber(&cells.gather(array.keys().values()), array.values().len(), &mut self.numbers);
+        self.values_of(leaf, cells, array.values(), &places)
     }
 
     /// Encodes a column whose rows refer to values by number.
@@ -189,10 +185,8 @@ impl Encoder {
         if !self.properties.dictionary_enabled(leaf.path()) {
             return Err(EncodeError::Unsupported);
         }
-        let mut used = Renumbering::of(column.values());
-        self.numbers.clear();
-        self.numbers.extend(column.numbers().iter().map(|number| used.number(*number)));
-        self.values_of(leaf, cells, column.values(), &used.places)
+        let places = renumber(column.numbers(), column.values().len(), &mut self.numbers);
+        self.values_of(leaf, cells, column.values(), &places)
     }
 
     /// Encodes `self.numbers` and the array values they refer to.
@@ -236,24 +230,9 @@ impl Encoder {
     ) -> Result<EncodedChunk, EncodeError>
     where
         T: ArrowPrimitiveType,
-        T::Native: PlainValue + TryInto<usize>,
+        T::Native: PlainValue + Into<i64>,
     {
-        let integers = array.as_primitive::<T>().values();
-        let mut small = [NONE; SMALL];
-        let mut large = HashMap::new();
-        let mut values: Vec<T::Native> = Vec::new();
-        cells.map_into(&mut self.numbers, |place| {
-            let integer = integers[place];
-            let number = match integer.try_into() {
-                Ok(index @ 0..SMALL) => &mut small[index],
-                _ => large.entry(integer).or_insert(NONE),
-            };
-            if *number == NONE {
-                *number = values.len() as u32;
-                values.push(integer);
-            }
-            *number
-        });
+        let values = number_integers(&cells.gather(array.as_primitive::<T>().values()), &mut self.numbers);
         self.dictionary(leaf, cells, &values)
     }
 
@@ -345,7 +324,8 @@ impl Encoder {
         self.seen_in.clear();
         self.seen_in.resize(values.len(), NONE);
         let mut rest = &self.numbers[..];
-        for (page, index) in cells.pages().zip(0_u32..) {
+        let are_numbers = values.len() > 1 && values[0].string_bytes().is_none();
+        for (page, index) in cells.pages((!are_numbers).then_some(width as usize)).zip(0_u32..) {
             let (numbers, more) = rest.split_at(page.counts().values);
             rest = more;
             content.clear();
@@ -353,6 +333,10 @@ impl Encoder {
             content.push(width as u8);
             put_numbers(content, numbers, width);
             chunk.unencoded(numbers.iter().map(|number| values[*number as usize]));
+            if numbers.len() == self.numbers.len() {
+                chunk.page(content, Encoding::RLE_DICTIONARY, &page, bounds(values.iter().copied()))?;
+                continue;
+            }
             let distinct = numbers.iter().filter_map(|&number| {
                 let seen_in = &mut self.seen_in[number as usize];
                 (*seen_in != index).then(|| {
@@ -377,8 +361,7 @@ impl Encoder {
         let array = array.as_fixed_size_binary();
         assert_eq!(array.value_data().len(), N * array.len(), "the values of a slice are those of its rows");
         let (all, _) = array.value_data().as_chunks::<N>();
-        let mut ids = Vec::new();
-        cells.map_into(&mut ids, |place| all[place]);
+        let ids = cells.gather(all);
         // In sorted columns, equal ids are neighbours.
         let runs = ids.chunk_by(|a, b| a == b).map(|same| same[0]);
         let runs_max = (ids.len() / ID_RUN_MIN).min(DICTIONARY_BYTES_MAX / N);
@@ -387,7 +370,7 @@ impl Encoder {
         }
         let filter = bloom_filter(&self.properties, leaf, runs)?;
         let put = |ids: &[[u8; N]], out: &mut Vec<u8>| out.extend_from_slice(ids.as_flattened());
-        self.plain(leaf, cells, &ids, put, filter)
+        self.plain(leaf, cells, &ids, (Encoding::PLAIN, Some(8 * N), put), filter)
     }
 
     /// Encodes booleans as bits.
@@ -401,28 +384,40 @@ impl Encoder {
         cells.map_into(&mut bits, value);
         let byte = |bits: &[bool]| bits.iter().rev().fold(0, |byte, bit| byte << 1 | u8::from(*bit));
         let put = |bits: &[bool], out: &mut Vec<u8>| out.extend(bits.chunks(8).map(byte));
-        self.plain(leaf, cells, &bits, put, None)
+        self.plain(leaf, cells, &bits, (Encoding::PLAIN, Some(1), put), None)
     }
 
-    /// Encodes plain values. `put` appends those of a page.
+    /// Encodes integers by their differences.
+    fn deltas<T: ArrowPrimitiveType<Native = i64>>(
+        &mut self,
+        leaf: &ColumnDescPtr,
+        array: &dyn Array,
+        cells: &impl LeafValues,
+    ) -> Result<EncodedChunk, EncodeError> {
+        let integers = cells.gather(array.as_primitive::<T>().values());
+        let filter = bloom_filter(&self.properties, leaf, integers.iter().copied())?;
+        self.plain(leaf, cells, &integers, (Encoding::DELTA_BINARY_PACKED, None, put_deltas), filter)
+    }
+
+    /// Encodes values without a dictionary. `put` appends those of a page; for `bits` see [`LeafValues::pages`].
     fn plain<V: PlainValue>(
         &mut self,
         leaf: &ColumnDescPtr,
         cells: &impl LeafValues,
         values: &[V],
-        put: impl Fn(&[V], &mut Vec<u8>),
+        (encoding, bits, put): (Encoding, Option<usize>, impl Fn(&[V], &mut Vec<u8>)),
         filter: Option<Sbbf>,
     ) -> Result<EncodedChunk, EncodeError> {
         let compression = self.properties.compression(leaf.path());
         let mut chunk = ChunkBuilder::new(Arc::clone(leaf), compression, &mut self.compressor);
         let mut rest = values;
-        for page in cells.pages() {
+        for page in cells.pages(bits) {
             let (values, more) = rest.split_at(page.counts().values);
             rest = more;
             self.content.clear();
             page.put(&mut self.content);
             put(values, &mut self.content);
-            chunk.page(&self.content, Encoding::PLAIN, &page, bounds(values.iter().copied()))?;
+            chunk.page(&self.content, encoding, &page, bounds(values.iter().copied()))?;
         }
         Ok(chunk.finish(filter)?)
     }

@@ -41,7 +41,7 @@ pub struct RowGroupWriter<'a, W: Write> {
 }
 
 impl<W: Write + Send> FileWriter<W> {
-    /// Starts a file. All columns are compressed with zstd, and pages have as many rows as the properties allow.
+    /// Starts a file. All columns are compressed with zstd, and the properties give the rows of a page.
     ///
     /// # Errors
     /// If the schema or the properties are not supported, or writing fails.
@@ -50,6 +50,13 @@ impl<W: Write + Send> FileWriter<W> {
         let (file, _) =
             ArrowWriter::try_new(out, Arc::clone(&schema), Some(properties))?.into_serialized_writer()?;
         Ok(Self { file, schema, encoder, row_groups: 0 })
+    }
+
+    /// Lets pages of few bytes have up to this many rows, except in columns that have a limit of their own.
+    #[must_use]
+    pub const fn with_long_pages(mut self, rows_max: usize) -> Self {
+        self.encoder.long_page_rows_max = rows_max;
+        self
     }
 
     /// Starts the next row group.
@@ -146,11 +153,7 @@ impl<W: Write + Send> RowGroupWriter<'_, W> {
         {
             return list_levels::encode(self.encoder, leaves, array);
         }
-        let rows = FlatLeaf::new(
-            leaf,
-            column,
-            self.encoder.properties().column_data_page_row_count_limit(leaf.path()),
-        );
+        let rows = FlatLeaf::new(leaf, column, self.encoder.page_size(leaf));
         let chunk = match column {
             Column::Array(array) => self.encoder.encode(leaf, array, &rows)?,
             Column::Encoded(encoded) => self.encoder.encode_numbers(leaf, encoded, &rows)?,

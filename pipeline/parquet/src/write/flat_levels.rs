@@ -1,23 +1,28 @@
 //! Levels of flat columns, which have at most one value per row.
 //! Owns: encoding the levels. Does not own: encoding values (`encoder`), list columns.
 
+use std::borrow::Cow;
+
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use parquet::schema::types::ColumnDescPtr;
 
 use super::chunk::{PageCounts, PageLevels};
 use super::encoder::LeafValues;
+use super::page_size::PageSize;
 use crate::column::Column;
 use crate::rle::{put_levels, put_prefixed, put_run};
 
 /// Number of rows whose validity bits are read at once.
 const WORD: usize = u64::BITS as usize;
+/// Bits of a row that interrupts a run of levels, about.
+const RUN_BITS: usize = 32;
 
 /// The rows of a column that is being encoded.
 pub(super) struct FlatLeaf<'a> {
     nullable: bool,
     nulls: Option<&'a NullBuffer>,
     rows: usize,
-    page_rows_max: usize,
+    page_size: PageSize,
 }
 
 /// The rows of a page.
@@ -30,12 +35,12 @@ struct FlatPage {
 }
 
 impl<'a> FlatLeaf<'a> {
-    pub(super) fn new(leaf: &ColumnDescPtr, column: &'a Column, page_rows_max: usize) -> Self {
+    pub(super) fn new(leaf: &ColumnDescPtr, column: &'a Column, page_size: PageSize) -> Self {
         let nulls = match column {
             Column::Array(array) => array.nulls(),
             Column::Encoded(encoded) => encoded.nulls(),
         };
-        Self { nullable: leaf.max_def_level() > 0, nulls, rows: column.rows(), page_rows_max }
+        Self { nullable: leaf.max_def_level() > 0, nulls, rows: column.rows(), page_size }
     }
 }
 
@@ -53,9 +58,19 @@ impl LeafValues for FlatLeaf<'_> {
         }
     }
 
-    fn pages(&self) -> impl Iterator<Item = impl PageLevels> {
-        (0..self.rows).step_by(self.page_rows_max).map(move |start| {
-            let rows = self.page_rows_max.min(self.rows - start);
+    fn gather<'v, T: Copy>(&self, values: &'v [T]) -> Cow<'v, [T]> {
+        if self.nulls.is_none() { values.into() } else { self.copy(values).into() }
+    }
+
+    fn pages(&self, value_bits: Option<usize>) -> impl Iterator<Item = impl PageLevels> {
+        let values = self.rows - self.nulls.map_or(0, NullBuffer::null_count);
+        // Levels are a bit for each row, unless they are nearly all runs.
+        let level_bits = self.rows.min(values.min(self.rows - values) * RUN_BITS);
+        let page_rows = value_bits.map_or(self.page_size.rows, |bits| {
+            self.page_size.rows_for(self.rows, values, (level_bits + values * bits) / 8)
+        });
+        (0..self.rows).step_by(page_rows).map(move |start| {
+            let rows = page_rows.min(self.rows - start);
             let valid = self.nulls.map(|nulls| nulls.inner().slice(start, rows));
             let values = valid.as_ref().map_or(rows, BooleanBuffer::count_set_bits);
             FlatPage { nullable: self.nullable, rows, valid, values }

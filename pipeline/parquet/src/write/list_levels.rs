@@ -16,6 +16,8 @@ use crate::rle::{bit_width, put_numbers, put_prefixed};
 
 /// Definition levels per list: null, empty, with an element.
 const LEVELS: u8 = 2;
+/// Bytes of an element in a leaf, about, with the levels that it adds. All leaves of a list have the same pages.
+const ELEMENT_BYTES: usize = 8;
 
 /// Levels of a page that all leaves of a list share, in row order.
 #[derive(Debug, Default)]
@@ -75,10 +77,12 @@ pub(super) fn encode(
     array: &ArrayRef,
 ) -> Result<Vec<EncodedChunk>, EncodeError> {
     let list = array.as_list_opt::<i32>().ok_or(EncodeError::Unsupported)?;
-    let page = |first: usize| {
-        ListLevels::of_rows(&list.slice(first, encoder.page_rows_max().min(list.len() - first)), first)
-    };
-    let rows: Vec<_> = (0..list.len()).step_by(encoder.page_rows_max()).map(page).collect();
+    let leaf = leaves.first().ok_or(EncodeError::Unsupported)?;
+    let elements = list.values().len();
+    let page_rows = encoder.page_size(leaf).rows_for(list.len(), elements, elements * ELEMENT_BYTES);
+    let page =
+        |first: usize| ListLevels::of_rows(&list.slice(first, page_rows.min(list.len() - first)), first);
+    let rows: Vec<_> = (0..list.len()).step_by(page_rows).map(page).collect();
     let mut chunks = Vec::with_capacity(leaves.len());
     below(encoder, &mut leaves.iter(), &rows, list, 1, &mut chunks)?;
     Ok(chunks)
@@ -196,7 +200,7 @@ impl LeafValues for ListLeaf<'_> {
         }
     }
 
-    fn pages(&self) -> impl Iterator<Item = impl PageLevels> {
+    fn pages(&self, _: Option<usize>) -> impl Iterator<Item = impl PageLevels> {
         self.pages.iter().map(|shared| {
             let values = with_value(&shared.levels.elements, self.values).count();
             ListPage { leaf: self, shared, values }

@@ -13,10 +13,10 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
-use parquet::basic::{Compression, ZstdLevel};
+use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
-use parquet::file::properties::{EnabledStatistics, WriterProperties};
+use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterPropertiesBuilder};
 use parquet::file::reader::FileReader;
 use parquet::file::serialized_reader::{ReadOptionsBuilder, SerializedFileReader};
 use parquet::schema::types::ColumnPath;
@@ -36,9 +36,10 @@ pub(crate) fn properties() -> WriterProperties {
         .set_statistics_enabled(EnabledStatistics::Page)
         .set_statistics_truncate_length(Some(BOUND_LENGTH_MAX))
         .set_column_index_truncate_length(Some(BOUND_LENGTH_MAX));
-    for name in ["trace", "span"] {
+    for name in ["trace", "span", "start"] {
         builder = builder.set_column_dictionary_enabled(path(name), false);
     }
+    builder = builder.set_column_encoding(path("start"), Encoding::DELTA_BINARY_PACKED);
     for name in ["trace", "text"] {
         builder = builder
             .set_column_bloom_filter_enabled(path(name), true)
@@ -213,6 +214,7 @@ pub(crate) fn batch(rows: &[(Option<u8>, Option<i64>, u16)], offset: usize) -> R
             false,
         ),
         ("large", Arc::new(Int64Array::from_iter(optional(|n| n))), true),
+        ("start", Arc::new(TimestampNanosecondArray::from_iter(optional(|n| n >> (n & 63)))), true),
         ("bool", Arc::new(BooleanArray::from_iter(rows.iter().map(|(_, n, _)| n.map(|n| n > 0)))), true),
         ("double", Arc::new(Float64Array::from_iter(rows.iter().map(|(_, n, _)| n.map(|n| n as f64)))), true),
         ("list", lists(&rows.iter().map(|(n, ..)| n.map(|n| usize::from(n % 4))).collect::<Vec<_>>()), true),
@@ -280,4 +282,18 @@ fn pages_without_values() {
     let mut rows = [(None, None, 7); 3 * PAGE_ROWS];
     rows[PAGE_ROWS + 1] = (Some(9), Some(-1), 7);
     check(&batch(&rows, 0));
+}
+
+#[test]
+fn the_library_reads_many_differences() {
+    for rows in [1, 2, 64, 65, 66, 256, 257, 258, 1000] {
+        let times = (0..rows).map(|row: i64| row.wrapping_pow(9) >> (row / 70 * 5 % 64));
+        let times: ArrayRef = Arc::new(TimestampNanosecondArray::from_iter_values(times));
+        let batch = RecordBatch::try_from_iter([("start", times)]).unwrap();
+        let properties =
+            WriterPropertiesBuilder::from(properties()).set_data_page_row_count_limit(rows as usize);
+        let mut file = FileWriter::new(Vec::new(), batch.schema(), properties.build()).unwrap();
+        file.row_group().unwrap().batch(&batch).unwrap();
+        assert_eq!(read(&file.finish(Vec::new()).unwrap().into()), [batch]);
+    }
 }

@@ -94,7 +94,7 @@ fn traces_are_selected_by_any_attribute_of_a_large_resource() {
     data.resource_spans[0].resource = Some(Resource { attributes, ..Resource::default() });
     let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
     block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));
-    let batch = block.seal(BlockLayout::ByTime).batches.remove(0);
+    let batch = block.seal(BlockLayout::ByTime).batches().remove(0);
     for (query, kept) in [
         ("{ resource.key.000 = 0 }", true),
         ("{ resource.key.699 = 699 }", true),

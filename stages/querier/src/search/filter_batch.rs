@@ -1,7 +1,6 @@
 //! The filter columns that were read of a scan unit.
 //! Owns: which rows of the unit they are, so that more columns can be read for some of them.
 
-use std::iter::repeat_n;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -36,7 +35,7 @@ impl FilterBatch {
     pub(super) async fn read_runs(&mut self) -> Result<&TraceRuns, JobError> {
         let all = self.unit.runs().await?;
         let Some(read) = &self.read else { return Ok(self.runs.insert(all)) };
-        let runs = TraceRuns::new(read.iter().flat_map(|rows| ids_of_rows(&all, rows)));
+        let runs = TraceRuns::of_runs(read.iter().flat_map(|rows| runs_of_rows(&all, rows)));
         self.runs_of_unit = Some(all);
         Ok(self.runs.insert(Arc::new(runs)))
     }
@@ -69,14 +68,17 @@ impl FilterBatch {
 /// The runs of a batch that has the rows of these traces only.
 pub(super) fn runs_of_traces(all: &TraceRuns, traces: &[u32]) -> TraceRuns {
     let traces = traces.iter().map(|trace| *trace as usize);
-    TraceRuns::new(traces.flat_map(|trace| all.rows_of(trace).map(move |_| &all.ids()[trace])))
+    TraceRuns::of_runs(traces.map(|trace| (&all.ids()[trace], all.rows_of(trace).len())))
 }
 
-/// The trace id of each of these rows; there is at least one.
-fn ids_of_rows<'a>(all: &'a TraceRuns, rows: &'a Range<usize>) -> impl Iterator<Item = &'a [u8; 16]> {
-    (all.trace_of(rows.start)..=all.trace_of(rows.end - 1)).flat_map(|trace| {
+/// The traces of these rows, each with the number of its rows among them. There is at least one row.
+fn runs_of_rows<'a>(
+    all: &'a TraceRuns,
+    rows: &'a Range<usize>,
+) -> impl Iterator<Item = (&'a [u8; 16], usize)> {
+    (all.trace_of(rows.start)..=all.trace_of(rows.end - 1)).map(|trace| {
         let own = all.rows_of(trace);
-        repeat_n(&all.ids()[trace], own.end.min(rows.end) - own.start.max(rows.start))
+        (&all.ids()[trace], own.end.min(rows.end) - own.start.max(rows.start))
     })
 }
 
@@ -121,7 +123,7 @@ mod tests {
     use super::*;
 
     fn runs(traces: &[(u8, usize)]) -> TraceRuns {
-        let ids: Vec<[u8; 16]> = traces.iter().flat_map(|(id, rows)| repeat_n([*id; 16], *rows)).collect();
+        let ids: Vec<[u8; 16]> = traces.iter().flat_map(|(id, rows)| vec![[*id; 16]; *rows]).collect();
         TraceRuns::new(&ids)
     }
 
