@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use parking_lot::RwLockWriteGuard;
 use tokio::time::Instant;
 use vivace_block::{BlockConfig, DuplicateFilter};
 use vivace_ledger::Fingerprint;
@@ -37,67 +38,95 @@ pub fn decode(
     seen: &mut DuplicateFilter,
     poison: &Poison,
 ) -> Result<(), BuildError> {
-    let mut offset = segment.offsets().end;
-    let mut end = offset;
-    for record in &records {
+    // Readers can get in between records.
+    decode_locked(builder, (segment, segment.content.write()), &records, (seen, poison), |content| {
+        RwLockWriteGuard::unlocked(content, || ())
+    })
+}
+
+/// As [`decode`], without ever waiting for readers of the segment; they wait for all records. False if there is a
+/// reader now: nothing is decoded then.
+///
+/// # Errors
+/// As [`decode`].
+///
+/// # Panics
+/// As [`decode`].
+pub fn try_decode(
+    builder: &BlockBuilder,
+    segment: &Segment,
+    records: &[Record],
+    seen: &mut DuplicateFilter,
+    poison: &Poison,
+) -> Result<bool, BuildError> {
+    let Some(content) = segment.content.try_write() else { return Ok(false) };
+    decode_locked(builder, (segment, content), records, (seen, poison), |_| ()).map(|()| true)
+}
+
+/// Calls `between` after each record.
+fn decode_locked<'a>(
+    builder: &BlockBuilder,
+    (segment, mut content): (&Segment, RwLockWriteGuard<'a, Content>),
+    records: &[Record],
+    (seen, poison): (&mut DuplicateFilter, &Poison),
+    between: impl Fn(&mut RwLockWriteGuard<'a, Content>),
+) -> Result<(), BuildError> {
+    let mut end = content.end;
+    for record in records {
         assert!(record.offset >= end, "record {} follows offset {end}", record.offset);
         end = record.offset.next();
     }
-    let work = || decode_all(builder, segment, records, (seen, poison), &mut offset);
-    vivace_runtime::caught_here(work).map_err(|source| BuildError::Record { offset, source })
+    for record in records {
+        let work = || decode_record(builder, &mut content, record, seen, poison);
+        vivace_runtime::caught_here(work)
+            .map_err(|source| BuildError::Record { offset: record.offset, source })?;
+        between(&mut content);
+    }
+    if let Some(last) = records.last() {
+        content.last = Some((last.offset, fingerprint(last)));
+    }
+    // Readers need not wait for the measurement.
+    segment.measure(&RwLockWriteGuard::downgrade(content));
+    Ok(())
 }
 
-/// Keeps the offset of the current record in `offset`.
-fn decode_all(
+fn decode_record(
     builder: &BlockBuilder,
-    segment: &Segment,
-    records: Vec<Record>,
-    (seen, poison): (&mut DuplicateFilter, &Poison),
-    offset: &mut Offset,
+    content: &mut Content,
+    record: &Record,
+    seen: &mut DuplicateFilter,
+    poison: &Poison,
 ) {
     let metrics = builder.metrics();
-    let last = records.last().map(|record| (record.offset, fingerprint(record)));
-    for record in records {
-        *offset = record.offset;
-        metrics.records.inc();
-        metrics.bytes.inc_by(record.value.len() as u64);
-        // Locked for each record separately, so that readers can get in between.
-        let mut content = segment.content.write();
-        content.changing = true;
-        let tenant = TenantId::of_record(record.header(TenantId::HEADER));
-        let rejected = match (poison.get(&record.offset), tenant) {
-            (Some(reason), _) => {
-                // Counted when it was quarantined.
-                content.rejected.push(rejected_whole(&record, RejectReason::Quarantined, reason.clone()));
-                Vec::new()
-            }
-            (None, Ok(tenant)) => {
-                DECODING.strike(DECODING.poisons(&record.value));
-                append(builder, &mut content, tenant, &record, seen)
-            }
-            (None, Err(error)) => {
-                vec![rejected_whole(&record, RejectReason::Tenant, shorten(error.to_string()))]
-            }
-        };
-        for rejected in &rejected {
-            metrics.rejected(rejected.class).inc();
+    metrics.records.inc();
+    metrics.bytes.inc_by(record.value.len() as u64);
+    content.changing = true;
+    let tenant = TenantId::of_record(record.header(TenantId::HEADER));
+    let rejected = match (poison.get(&record.offset), tenant) {
+        (Some(reason), _) => {
+            // Counted when it was quarantined.
+            content.rejected.push(rejected_whole(record, RejectReason::Quarantined, reason.clone()));
+            Vec::new()
         }
-        content.rejected.extend(rejected);
-        if !poison.contains_key(&record.offset) {
-            content.records += 1;
-            content.last_record = record.offset;
-            content.injected_failures.sealing |= SEALING.poisons(&record.value);
-            content.injected_failures.encoding |= ENCODING.poisons(&record.value);
+        (None, Ok(tenant)) => {
+            DECODING.strike(DECODING.poisons(&record.value));
+            append(builder, content, tenant, record, seen)
         }
-        content.changing = false;
-        content.end = record.offset.next();
-        content.opened.get_or_insert_with(Instant::now);
+        (None, Err(error)) => vec![rejected_whole(record, RejectReason::Tenant, shorten(error.to_string()))],
+    };
+    for rejected in &rejected {
+        metrics.rejected(rejected.class).inc();
     }
-    if last.is_some() {
-        segment.content.write().last = last;
+    content.rejected.extend(rejected);
+    if !poison.contains_key(&record.offset) {
+        content.records += 1;
+        content.last_record = record.offset;
+        content.injected_failures.sealing |= SEALING.poisons(&record.value);
+        content.injected_failures.encoding |= ENCODING.poisons(&record.value);
     }
-    // A read lock: readers need not wait for the measurement.
-    segment.measure(&segment.content.read());
+    content.changing = false;
+    content.end = record.offset.next();
+    content.opened.get_or_insert_with(Instant::now);
 }
 
 /// As [`decode`], for a segment that is only queried and never stored: what is rejected is just left out, and nothing

@@ -32,7 +32,7 @@ mod start;
 mod upload;
 
 pub use builder::{BlockBuilder, Dependencies, RetryObserver};
-pub use decode::{Poison, decode, fingerprint};
+pub use decode::{Poison, decode, fingerprint, try_decode};
 pub use error::{BuildError, FailedSet, SetError};
 pub use frozen::FrozenSet;
 pub use history::{TopicMatch, compare_topic};

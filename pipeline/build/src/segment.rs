@@ -94,7 +94,7 @@ pub(crate) struct InjectedFailures {
 #[derive(Debug)]
 pub struct Segment {
     start: Offset,
-    /// The content. Writers lock it once for each record or block, so that readers can get in between.
+    /// The content. Writers lock it for one block or a few records, so that readers can get in between.
     pub content: RwLock<Content>,
     /// Memory of the content, updated after each change.
     bytes: AtomicUsize,

@@ -8,11 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 use vivace_block::DuplicateFilter;
-use vivace_build::{Backoff, BufferMemory, BuildError, Content, FrozenSet, Poison, RecentBuffer, decode};
+use vivace_build::{
+    Backoff, BufferMemory, BuildError, Content, FrozenSet, Poison, RecentBuffer, Segment, decode, try_decode,
+};
 use vivace_log::{LogError, Reader, Record};
 use vivace_model::{ErrorKind, Partition};
 
@@ -30,6 +33,9 @@ const OPEN_SHARE: usize = 3;
 const OPEN_SHARE_SHORT: usize = 12;
 /// Most tenants in a set of blocks: keeps the ledger entry small.
 const TENANTS_MAX: usize = 1000;
+/// Up to this much is decoded on the async thread, mostly in half a millisecond. Changing threads twice for each
+/// few records would take a large part of their time.
+const IN_PLACE_BYTES_MAX: usize = 256 << 10;
 
 /// Why fetching ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -227,15 +233,27 @@ impl Fetcher {
         if room < records.len() {
             self.ahead = records.split_off(room);
         }
-        let poison = Arc::clone(&self.poison);
-        let builder = Arc::clone(&self.shared.builder);
-        let mut seen = self.seen.take().expect("it is put back after each use");
-        let work = move || {
-            decode(&builder, &segment, records, &mut seen, &poison)?;
-            Ok::<_, BuildError>(seen)
-        };
-        self.seen = Some(vivace_compute::run(work).await?);
+        let seen = self.seen.take().expect("it is put back after each use");
+        self.seen = Some(self.decode(segment, records, seen).await?);
         Ok(fail_points::DECODED.pass().await?)
+    }
+
+    /// Decodes few records in place, unless a query reads the segment. Returns `seen`.
+    async fn decode(
+        &mut self,
+        segment: Arc<Segment>,
+        records: Vec<Record>,
+        mut seen: DuplicateFilter,
+    ) -> Result<DuplicateFilter, BuildError> {
+        let is_small = records.iter().map(|record| record.value.len()).sum::<usize>() <= IN_PLACE_BYTES_MAX;
+        if is_small && try_decode(&self.shared.builder, &segment, &records, &mut seen, &self.poison)? {
+            // The next records may be there already.
+            yield_now().await;
+            return Ok(seen);
+        }
+        let (builder, poison) = (Arc::clone(&self.shared.builder), Arc::clone(&self.poison));
+        vivace_compute::run(move || decode(&builder, &segment, records, &mut seen, &poison).map(|()| seen))
+            .await
     }
 
     fn seal(&mut self, cause: SealCause, slot: OwnedSemaphorePermit) {

@@ -201,7 +201,9 @@ pub struct BufferMemory {
 pub struct RecentBuffers(Arc<RwLock<BTreeMap<Partition, Arc<RecentBuffer>>>>);
 
 impl RecentBuffers {
-    pub(super) fn get(&self, partition: Partition) -> Option<Arc<RecentBuffer>> {
+    /// The recent data of a partition, while it is served.
+    #[must_use]
+    pub fn get(&self, partition: Partition) -> Option<Arc<RecentBuffer>> {
         self.0.read().get(&partition).map(Arc::clone)
     }
 

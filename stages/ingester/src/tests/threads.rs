@@ -1,5 +1,34 @@
+use std::sync::mpsc;
+use std::time::Duration;
+
 use crate::Config;
-use crate::testing::{Rig, config};
+use crate::testing::{P, Rig, config, wait_for};
+
+/// Few records are decoded on the async thread, which must never wait for a query.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn a_query_that_reads_the_open_segment_does_not_stop_the_async_thread() {
+    let mut rig = Rig::start(config()).await;
+    rig.consumed(0, 0).await;
+    let segment = rig.shared().buffers.get(P).unwrap().open();
+    let (locked, release) = (mpsc::sync_channel(1), mpsc::sync_channel(1));
+    let query = std::thread::spawn({
+        let segment = std::sync::Arc::clone(&segment);
+        move || {
+            let _content = segment.content.read();
+            locked.0.send(()).unwrap();
+            release.1.recv_timeout(Duration::from_secs(60))
+        }
+    });
+    locked.1.recv().unwrap();
+    rig.append_spans(0..3).await;
+    wait_for("a writer", async || segment.content.is_locked_exclusive().then_some(())).await;
+    rig.tasks.spawn(async move {
+        release.0.send(()).unwrap();
+        Ok(())
+    });
+    assert_eq!(query.join().unwrap(), Ok(()), "the async thread has released it");
+    assert_eq!(rig.consumed(0, 3).await, [0, 1, 2]);
+}
 
 /// On real threads and in real time: whatever is sealed, stored and listed meanwhile, an answer holds exactly the
 /// records from the asked offset through the one it names.
