@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use vivace_bench::{
     Beside, Cost, Formats, LoadOptions, LongTraces, LookBack, LookFor, Lookups, Merges, MetricsReceiver,
@@ -384,25 +384,16 @@ async fn moderate(binary: &Path, data: &Path, load: &LoadArguments) -> Result<()
     Ok(())
 }
 
-/// When the server is killed, everything is in the log and most of it is in no block, so the next one has to catch up.
+/// When the server is killed, everything is in the log and nothing in a block, so the next one has to catch up.
 async fn replay(binary: &Path, data: &Path, load: &LoadArguments, payload: &Arc<Payload>) -> Result<()> {
     fresh(data)?;
-    let mut never = settings("1h");
-    never.push(("VIVACE_INGESTER_ROWS_MAX".into(), "100000000".into()));
-    never.push(("VIVACE_INGESTER_MEMORY_BYTES_MAX".into(), "8GiB".into()));
-    let server = Server::start(binary, data, &never).await?;
+    let stalled = [("VIVACE_FAIL_POINTS".into(), "ingester.fetched=sleep(3600000)".into())];
+    let server = Server::start(binary, data, &stalled).await?;
     send(payload, &load.options(server.otlp())).await?;
     server.kill()?;
-    // Its share of the memory may be smaller than what it was told to keep.
-    let listed = stored(data)?.rows;
-    let left = (payload.spans as u64).saturating_sub(listed);
-    ensure!(
-        left > payload.spans as u64 / 2,
-        "{listed} spans were stored before the kill, too few are left to replay"
-    );
     let server = Server::start(binary, data, &settings("1s")).await?;
     wait_stored(data, payload.spans as u64).await?;
-    row("replayed and stored, spans per CPU-second", left as f64 / server.cpu()?.total());
+    row("replayed and stored, spans per CPU-second", payload.spans as f64 / server.cpu()?.total());
     Ok(())
 }
 
