@@ -9,9 +9,6 @@ use vivace_model::Offset;
 use super::fixture::{Fixture, LEDGER, Options, SPANS, TRACE_HEX, home, part, span, traces};
 use crate::Config;
 
-/// After this long without a query, queriers have dropped their cached tails of the log.
-const TAIL_GONE: Duration = Duration::from_secs(15);
-
 /// Does not wait for owners: none will come.
 fn impatient() -> Options {
     let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
@@ -32,10 +29,11 @@ async fn a_view_that_is_too_old_is_refreshed() {
     fixture.ingest(home(), 1, &traces(vec![span("a", 1)])).await;
     fixture.handle.truncate(SPANS, home(), Offset(1));
     assert_eq!(fixture.names().await, ["a", "b"]);
-    assert_eq!(fixture.metrics.stale_views.get(), 0, "the querier still has what it read of the log");
-    tokio::time::sleep(TAIL_GONE).await;
-    assert_eq!(fixture.names().await, ["a", "b"]);
-    assert_eq!(fixture.metrics.stale_views.get(), 1);
+    assert_eq!(
+        fixture.metrics.stale_views.get(),
+        1,
+        "the querier drops what it read below the start of the log"
+    );
     assert_eq!(fixture.names().await, ["a", "b"]);
     assert_eq!(fixture.metrics.stale_views.get(), 1, "the fresh View stays");
 }
