@@ -50,6 +50,10 @@ fn previous_binary() -> Option<PathBuf> {
     previous
 }
 
+fn knows_layouts(binary: &Path) -> bool {
+    std::process::Command::new(binary).args(["layout", "--help"]).output().expect("it runs").status.success()
+}
+
 /// Which binary comes next, and whether the first process is replaced first: a rollback, an upgrade, and both again in
 /// the other order. One round is enough for a single version.
 fn rounds(previous: Option<&Path>) -> impl Iterator<Item = (Option<&Path>, bool)> {
@@ -61,8 +65,8 @@ fn rounds(previous: Option<&Path>) -> impl Iterator<Item = (Option<&Path>, bool)
 async fn replace_all() {
     let previous = previous_binary();
     let mut cluster = Cluster::start(PARTITIONS, 2, BLOCK_AGE).await.expect("the cluster starts");
-    if previous.is_some() {
-        // The current version has started the bucket, and the previous one may not read what it would write there.
+    if previous.as_deref().is_some_and(|previous| !knows_layouts(previous)) {
+        // The current version has started the bucket, and the previous one cannot read what it would write there.
         assert!(cluster.querier.operate(&["layout", "by-id"]).await.expect("it runs").status.success());
         for ingester in &mut cluster.ingesters {
             replace(ingester, None).await.expect("it is restarted");

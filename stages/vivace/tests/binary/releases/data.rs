@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::StatusCode;
+use futures::future::join_all;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
@@ -21,17 +22,14 @@ async fn data_of_earlier_releases_is_read() {
     let receiver = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
     let port = receiver.local_addr().unwrap().port();
     let samples = Router::new().fallback(|| async { StatusCode::NO_CONTENT });
-    let checks = async {
-        for archive in golden("gz") {
-            let release = archive.display();
-            timeout(LIMIT, Box::pin(check(&archive, port)))
-                .await
-                .unwrap_or_else(|_| panic!("{release} takes too long"));
-        }
-    };
+    // Side by side, since each waits for the next tick of the metrics-generator.
+    let checks = join_all(golden("gz").into_iter().map(async |archive| {
+        let checked = timeout(LIMIT, Box::pin(check(&archive, port))).await;
+        checked.unwrap_or_else(|_| panic!("{} takes too long", archive.display()));
+    }));
     tokio::select! {
         served = async { axum::serve(receiver, samples).await } => panic!("no receiver: {served:?}"),
-        () = checks => {}
+        _ = checks => {}
     }
 }
 
@@ -50,6 +48,7 @@ async fn check(archive: &Path, receiver: u16) {
         |tick: &PathBuf| serde_json::from_slice::<Value>(&fs::read(tick).unwrap()).unwrap()["seed"].take();
     let last_tick = last_tick.map(|tick| (seed(&tick), tick));
     audit(archive, data.path());
+    let by_id = newest_version(data.path()) < b'3';
 
     let url = format!("http://127.0.0.1:{receiver}");
     let mut process =
@@ -66,8 +65,9 @@ async fn check(archive: &Path, receiver: u16) {
     // It stores what was only in the log, so the ledger has entries of both versions.
     process.stop().await;
     audit(archive, data.path());
-    assert_eq!(process.log().matches(ADVICE).count(), 1, "{}", process.log());
-    assert_eq!((layout(data.path(), &[]).as_str(), newest_version(data.path())), ("by-id", b'2'));
+    assert_eq!(process.log().matches(ADVICE).count(), usize::from(by_id), "{}", process.log());
+    let kept = if by_id { ("by-id", b'2') } else { ("by-time", b'3') };
+    assert_eq!((layout(data.path(), &[]).as_str(), newest_version(data.path())), kept);
     assert_eq!(layout(data.path(), &["by-time"]), "by-time");
     let mut process = Running::start(&mut vivace(data.path())).await;
     compare_answers(archive, data.path(), &process, "/api/").await;
