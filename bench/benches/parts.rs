@@ -10,6 +10,7 @@ use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_mai
 use object_store::ObjectStoreExt;
 use object_store::memory::InMemory;
 use object_store::path::Path;
+use vivace_allocator as _;
 use vivace_bench::Payload;
 use vivace_block::{
     BlockConfig, BlockLayout, BlockReader, Description, DuplicateFilter, Metrics, OpenBlock, ReaderConfig,
@@ -20,9 +21,6 @@ use vivace_model::{
     Limits, Offset, OffsetRange, Partition, Sharding, TenantId, TenantShard, TraceId, UnixNanos,
 };
 use vivace_otlp::{RecordLimits, split};
-
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 const SPANS: usize = 120_000;
 const START: u64 = 1_779_494_400_000_000_000;

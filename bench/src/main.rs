@@ -7,15 +7,13 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
+use vivace_allocator as _;
 use vivace_bench::{
     Beside, Cost, Formats, LoadOptions, LongTraces, LookBack, LookFor, Lookups, Merges, MetricsReceiver,
     NOISY, Needles, Noise, Payload, QUIET, SearchCase, SearchReport, Server, cases, copy_to_s3, fresh,
     freshness, measure_caches, send, settings, stored, wait_stored,
 };
 use vivace_model::{Clock, SystemClock};
-
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 #[derive(Parser)]
 #[command(about = "Load generator and whole-system benchmark of Vivace")]

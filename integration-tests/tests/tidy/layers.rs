@@ -2,13 +2,12 @@
 //! a stage, and TraceQL never uses storage. Dependencies of tests are free.
 
 /// The crates, lowest layer first.
-const LAYERS: [&[&str]; 10] = [
-    &["vivace-compute"],
+const LAYERS: [&[&str]; 9] = [
+    &["vivace-compute", "vivace-allocator"],
     &["vivace-proto", "vivace-arrow", "vivace-runtime"],
     &["vivace-model", "vivace-parquet", "vivace-sample"],
     &["vivace-memory", "vivace-otlp"],
-    &["vivace-storage"],
-    &["vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
+    &["vivace-storage", "vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
     &["vivace-build", "vivace-access", "vivace-human"],
     &[
         "vivace-distributor",

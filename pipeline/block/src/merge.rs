@@ -35,6 +35,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::ObjectStore;
 use object_store::path::Path;
@@ -146,15 +147,25 @@ pub async fn merge(
     merge: Merge,
     mut name: impl FnMut() -> Path + Send,
 ) -> Result<MergeOutcome, BlockError> {
-    let opened: Vec<_> =
-        merge.inputs.iter().map(|input| retry(|| reader.open(&input.path, input.file_bytes))).collect();
-    let scans: Vec<BlockScan> = stream::iter(opened).buffered(OPENED_AT_ONCE).try_collect().await?;
-    let mut outputs = Outputs::new(store, &mut name);
-    let outcome = run(scans, merge, &mut outputs).await;
-    if outcome.is_err() {
-        outputs.abort().await;
-    }
-    outcome
+    merge_into(reader, merge, Outputs::new(store, &mut name)).await
+}
+
+/// Boxed and not generic, so that callers do not compile the merge again.
+fn merge_into<'a>(
+    reader: &'a BlockReader,
+    merge: Merge,
+    mut outputs: Outputs<'a>,
+) -> BoxFuture<'a, Result<MergeOutcome, BlockError>> {
+    Box::pin(async move {
+        let opened: Vec<_> =
+            merge.inputs.iter().map(|input| retry(|| reader.open(&input.path, input.file_bytes))).collect();
+        let scans: Vec<BlockScan> = stream::iter(opened).buffered(OPENED_AT_ONCE).try_collect().await?;
+        let outcome = run(scans, merge, &mut outputs).await;
+        if outcome.is_err() {
+            outputs.abort().await;
+        }
+        outcome
+    })
 }
 
 async fn run(

@@ -21,13 +21,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::ObjectStore;
 use object_store::path::Path;
+use vivace_compute::ReadCosts;
 use vivace_memory::Governor;
 use vivace_model::TraceId;
 use vivace_parquet::Fetched;
-use vivace_storage::ReadCosts;
 
 pub use self::config::ReaderConfig;
 use self::description_cache::DescriptionCache;
@@ -113,8 +114,13 @@ impl BlockReader {
     /// # Errors
     /// [`BlockError::Missing`], [`BlockError::Corrupt`], [`BlockError::TooNew`], or [`BlockError::Read`] when the store
     /// fails.
-    pub async fn trace(&self, path: &Path, file_bytes: u64, id: &TraceId) -> Result<TraceRows, BlockError> {
-        self.excerpt(path, file_bytes, id, Excerpt::Full).await
+    pub fn trace<'a>(
+        &'a self,
+        path: &'a Path,
+        file_bytes: u64,
+        id: &'a TraceId,
+    ) -> BoxFuture<'a, Result<TraceRows, BlockError>> {
+        Box::pin(async move { self.excerpt(path, file_bytes, id, Excerpt::Full).await })
     }
 
     /// As [`Self::trace`], with only the rows and columns that an excerpt needs.
@@ -164,8 +170,12 @@ impl BlockReader {
     ///
     /// # Errors
     /// As for [`Self::trace`].
-    pub async fn open(&self, path: &Path, file_bytes: u64) -> Result<BlockScan, BlockError> {
-        BlockScan::open(self, path, file_bytes).await
+    pub fn open<'a>(
+        &'a self,
+        path: &'a Path,
+        file_bytes: u64,
+    ) -> BoxFuture<'a, Result<BlockScan, BlockError>> {
+        Box::pin(async move { BlockScan::open(self, path, file_bytes).await })
     }
 
     /// None if no rows had to be read.

@@ -1,6 +1,6 @@
 //! Runs CPU-heavy work off the async threads, and shares processors and turns fairly among tenants.
-//! Owns: which thread runs the work, the limit of concurrent work for queries, whose turn it is, and the processor time
-//! of a job.
+//! Owns: which thread runs the work, the limit of concurrent work for queries, whose turn it is, and what a job costs
+//! in processor time and reads.
 //! Does not own: the work, and how many callers [`run`] has.
 //! Guarantee: on a single-threaded runtime all work runs in place. Only tests and simulations compute on one, and they
 //! have to be reproducible.
@@ -8,7 +8,9 @@
 mod fair_queue;
 mod flow;
 mod query_threads;
+mod read_costs;
 mod turns;
+mod untyped;
 mod work_budget;
 
 use std::future;
@@ -17,8 +19,12 @@ use std::panic::resume_unwind;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::spawn_blocking;
 
+use query_threads::run_untyped_for_query;
+use untyped::{AnyOutput, AnyWork, typed, untyped};
+
 pub use flow::Flow;
 pub use query_threads::{ANY_SIZE, ComputeStopped, ComputeThreads, run_for_query, thread_nanos};
+pub use read_costs::ReadCosts;
 pub use turns::{TooManyWait, Turn, Turns};
 pub use work_budget::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
 
@@ -36,11 +42,15 @@ pub async fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -
 /// # Panics
 /// As [`run`].
 pub async fn run_over<T: Send + 'static>(bytes: usize, work: impl FnOnce() -> T + Send + 'static) -> T {
+    typed(run_untyped(bytes, untyped(work)).await)
+}
+
+async fn run_untyped(bytes: usize, work: AnyWork) -> AnyOutput {
     if is_single_threaded() {
         return work();
     }
     if Flow::is_entered() {
-        return match run_for_query(bytes, work).await {
+        return match run_untyped_for_query(bytes, work).await {
             Ok(result) => result,
             // As below.
             Err(ComputeStopped) => future::pending().await,

@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use tracing::warn;
 
 use crate::fair_queue::FairQueue;
+use crate::untyped::{AnyOutput, AnyWork, typed, untyped};
 use crate::{Flow, is_single_threaded};
 
 /// Number of threads if the number of processors is unknown.
@@ -280,6 +281,10 @@ pub async fn run_for_query<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, ComputeStopped> {
+    run_untyped_for_query(bytes, untyped(work)).await.map(typed)
+}
+
+pub(crate) async fn run_untyped_for_query(bytes: usize, work: AnyWork) -> Result<AnyOutput, ComputeStopped> {
     debug_assert!(is_single_threaded() || Flow::is_entered(), "work for a query needs its flow");
     let threads = ComputeThreads::of_process();
     match threads.try_in_place(bytes, work) {

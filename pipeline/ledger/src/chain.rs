@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use object_store::ObjectStore;
 use object_store::path::Path;
 use tracing::{debug, warn};
@@ -81,20 +81,22 @@ impl Chain {
     /// # Errors
     /// [`LedgerError::Unavailable`]; [`LedgerError::Corrupt`] if an entry is damaged, missing or out of place;
     /// [`LedgerError::TooNew`].
-    pub async fn load(&self) -> Result<PartitionState, LedgerError> {
-        let Newest { mut state, mut seen } =
-            snapshots::newest(&self.files, &self.paths, &self.topic, self.partition).await?;
-        let from = state.sequence();
-        state.set_head(self.head_at(from).await?);
-        // Without this, a chain whose first entries were deleted would look empty.
-        let note = |path: &Path| seen = seen.max(self.paths.entry_sequence(path).unwrap_or(0));
-        self.files.list(self.paths.folder(), &self.paths.entry(from), note).await?;
-        let state = self.walk(state, seen).await?;
-        debug!(
-            topic = %self.topic, partition = %self.partition, snapshot = from, sequence = state.sequence(),
-            blocks = state.live().len(), end = %state.end(), "chain loaded"
-        );
-        Ok(state)
+    pub fn load(&self) -> BoxFuture<'_, Result<PartitionState, LedgerError>> {
+        Box::pin(async move {
+            let Newest { mut state, mut seen } =
+                snapshots::newest(&self.files, &self.paths, &self.topic, self.partition).await?;
+            let from = state.sequence();
+            state.set_head(self.head_at(from).await?);
+            // Without this, a chain whose first entries were deleted would look empty.
+            let note = |path: &Path| seen = seen.max(self.paths.entry_sequence(path).unwrap_or(0));
+            self.files.list(self.paths.folder(), &self.paths.entry(from), note).await?;
+            let state = self.walk(state, seen).await?;
+            debug!(
+                topic = %self.topic, partition = %self.partition, snapshot = from, sequence = state.sequence(),
+                blocks = state.live().len(), end = %state.end(), "chain loaded"
+            );
+            Ok(state)
+        })
     }
 
     /// Reads the entries after `known`. If the store has another chain now, returns the state of that one, which may be
@@ -102,31 +104,41 @@ impl Chain {
     ///
     /// # Errors
     /// As [`Self::load`]; [`LedgerError::Invalid`] if `known` is of another chain.
-    pub async fn refresh(&self, known: &PartitionState) -> Result<PartitionState, LedgerError> {
-        self.check_ours(known)?;
-        let state = match self.entry(known.sequence() + 1).await? {
-            Some(entry) if self.follows(known, &entry).await? => self.after(known, &entry)?,
-            None if self.holds(known).await? => return Ok(known.clone()),
-            Some(_) | None => return self.load_instead_of(known).await,
-        };
-        match self.walk(state, known.sequence()).await {
-            Err(LedgerError::Corrupt { source: Violation::OtherChain { .. }, .. }) => {
-                self.load_instead_of(known).await
+    pub fn refresh<'a>(
+        &'a self,
+        known: &'a PartitionState,
+    ) -> BoxFuture<'a, Result<PartitionState, LedgerError>> {
+        Box::pin(async move {
+            self.check_ours(known)?;
+            let state = match self.entry(known.sequence() + 1).await? {
+                Some(entry) if self.follows(known, &entry).await? => self.after(known, &entry)?,
+                None if self.holds(known).await? => return Ok(known.clone()),
+                Some(_) | None => return self.load_instead_of(known).await,
+            };
+            match self.walk(state, known.sequence()).await {
+                Err(LedgerError::Corrupt { source: Violation::OtherChain { .. }, .. }) => {
+                    self.load_instead_of(known).await
+                }
+                walked => walked,
             }
-            walked => walked,
-        }
+        })
     }
 
     /// Reads the entry after `known`; `None` if it does not exist yet, or is of another chain.
     ///
     /// # Errors
     /// As [`Self::refresh`].
-    pub async fn next(&self, known: &PartitionState) -> Result<Option<PartitionState>, LedgerError> {
-        self.check_ours(known)?;
-        match self.entry(known.sequence() + 1).await? {
-            Some(entry) if self.follows(known, &entry).await? => self.after(known, &entry).map(Some),
-            Some(_) | None => Ok(None),
-        }
+    pub fn next<'a>(
+        &'a self,
+        known: &'a PartitionState,
+    ) -> BoxFuture<'a, Result<Option<PartitionState>, LedgerError>> {
+        Box::pin(async move {
+            self.check_ours(known)?;
+            match self.entry(known.sequence() + 1).await? {
+                Some(entry) if self.follows(known, &entry).await? => self.after(known, &entry).map(Some),
+                Some(_) | None => Ok(None),
+            }
+        })
     }
 
     fn after(&self, known: &PartitionState, entry: &Entry) -> Result<PartitionState, LedgerError> {
@@ -166,7 +178,7 @@ impl Chain {
 
     async fn load_instead_of(&self, known: &PartitionState) -> Result<PartitionState, LedgerError> {
         // Boxed: it is rare, and would be part of each future that appends.
-        let state = Box::pin(self.load()).await?;
+        let state = self.load().await?;
         if known.head().is_some() {
             self.files.metrics.replaced.inc();
             warn!(
@@ -182,20 +194,24 @@ impl Chain {
     /// # Errors
     /// [`LedgerError::Unavailable`], or [`LedgerError::Corrupt`] or [`LedgerError::TooNew`] if it cannot be read. The
     /// rules are not checked.
-    pub async fn entry(&self, sequence: u64) -> Result<Option<Entry>, LedgerError> {
-        let path = self.paths.entry(sequence);
-        match self.files.read(&path, ENTRY_BYTES_MAX).await? {
-            Some(json) => self.decode(&path, &json).map(Some),
-            None => Ok(None),
-        }
+    pub fn entry(&self, sequence: u64) -> BoxFuture<'_, Result<Option<Entry>, LedgerError>> {
+        Box::pin(async move {
+            let path = self.paths.entry(sequence);
+            match self.files.read(&path, ENTRY_BYTES_MAX).await? {
+                Some(json) => self.decode(&path, &json).map(Some),
+                None => Ok(None),
+            }
+        })
     }
 
     /// The state in a snapshot; `None` if there is no such snapshot. It is not checked against the entries.
     ///
     /// # Errors
     /// [`LedgerError::Unavailable`], or [`LedgerError::Corrupt`] if it cannot be read.
-    pub async fn snapshot(&self, sequence: u64) -> Result<Option<PartitionState>, LedgerError> {
-        snapshots::read(&self.files, &self.paths, &self.topic, self.partition, sequence).await
+    pub fn snapshot(&self, sequence: u64) -> BoxFuture<'_, Result<Option<PartitionState>, LedgerError>> {
+        Box::pin(async move {
+            snapshots::read(&self.files, &self.paths, &self.topic, self.partition, sequence).await
+        })
     }
 
     /// Numbers of the entries and snapshots in a listing, ascending. Stale listings may lack some.
@@ -226,29 +242,31 @@ impl Chain {
     /// - [`LedgerError::Invalid`]: it breaks a rule, nothing was written.
     /// - [`LedgerError::Corrupt`]: what lies under the number cannot be right.
     /// - [`LedgerError::TooNew`]: a newer version took the number. The proposal will never be in the chain.
-    pub async fn append(
-        &self,
-        known: &PartitionState,
-        proposal: &Proposal,
-    ) -> Result<PartitionState, LedgerError> {
-        self.check_ours(known)?;
-        let entry = self.next_entry(known, proposal);
-        let path = self.paths.entry(entry.sequence);
-        let content = check_before_writing(known, &entry)
-            .map_err(|source| LedgerError::Invalid { path: path.to_string(), source })?;
-        // If the number is taken, the put finds out by whom: it may be an earlier attempt of ours.
-        if !self.holds(known).await? && self.entry(entry.sequence).await?.is_none() {
-            let current = self.load_instead_of(known).await?;
-            if !current.is_same(known) {
-                return Err(LedgerError::Conflict { path: path.to_string(), current });
+    pub fn append<'a>(
+        &'a self,
+        known: &'a PartitionState,
+        proposal: &'a Proposal,
+    ) -> BoxFuture<'a, Result<PartitionState, LedgerError>> {
+        Box::pin(async move {
+            self.check_ours(known)?;
+            let entry = self.next_entry(known, proposal);
+            let path = self.paths.entry(entry.sequence);
+            let content = check_before_writing(known, &entry)
+                .map_err(|source| LedgerError::Invalid { path: path.to_string(), source })?;
+            // If the number is taken, the put finds out by whom: it may be an earlier attempt of ours.
+            if !self.holds(known).await? && self.entry(entry.sequence).await?.is_none() {
+                let current = self.load_instead_of(known).await?;
+                if !current.is_same(known) {
+                    return Err(LedgerError::Conflict { path: path.to_string(), current });
+                }
             }
-        }
-        let entry = self.put(&path, content, entry, known).await?;
-        let mut state = known.clone();
-        state.fold(&entry).map_err(|source| LedgerError::of_object(&path, source))?;
-        self.files.metrics.appended.inc();
-        snapshots::write_if_due(&self.files, &self.paths, &state).await;
-        Ok(state)
+            let entry = self.put(&path, content, entry, known).await?;
+            let mut state = known.clone();
+            state.fold(&entry).map_err(|source| LedgerError::of_object(&path, source))?;
+            self.files.metrics.appended.inc();
+            snapshots::write_if_due(&self.files, &self.paths, &state).await;
+            Ok(state)
+        })
     }
 
     /// Creates the entry and returns it as stored, by this attempt or an earlier one of the same proposal.

@@ -1,33 +1,24 @@
 //! A cache whose entries count as memory of the process, and which is emptied when other parts need the memory.
-//! Owns: accounting for entries. Does not own: what is cached.
+//! Owns: the types of keys and values. Does not own: what is cached; storing and counting entries (`untyped`).
+
+mod untyped;
 
 use std::fmt;
 use std::hash::Hash;
 use std::sync::Arc;
 
-use ahash::RandomState;
-use futures::FutureExt;
-
-use crate::{CacheAccount, Governor, Registration};
-
-/// A lookup by id hashes hundreds of keys, several times each: the standard hasher took a tenth of its time.
-type Cache<K, V> = moka::future::Cache<K, V, RandomState>;
-
-/// Upper bound of the steps in which the cache evicts its entries.
-const STEPS_MAX: usize = 10_000;
+use self::untyped::{AnyValue, Entry, UntypedCache};
+use crate::Governor;
 
 /// A cache with a size limit in bytes.
 pub struct CountedCache<K, V> {
-    cache: Cache<K, V>,
+    cache: UntypedCache,
     weigh: fn(&K, &V) -> usize,
-    account: CacheAccount,
-    /// Dropped before the cache.
-    _registration: Registration,
 }
 
 impl<K, V> fmt::Debug for CountedCache<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "CountedCache({} bytes)", self.account.bytes())
+        write!(f, "CountedCache({} bytes)", self.cache.bytes())
     }
 }
 
@@ -39,83 +30,51 @@ where
     /// Creates a cache. `weigh` returns the size of an entry in bytes.
     #[must_use]
     pub fn new(memory: &Arc<Governor>, bytes_max: u64, weigh: fn(&K, &V) -> usize) -> Self {
-        let account = memory.cache_account();
-        let evicted = account.clone();
-        let cache: Cache<K, V> = moka::future::Cache::builder()
-            .max_capacity(bytes_max)
-            .weigher(move |key, value| u32::try_from(weigh(key, value)).unwrap_or(u32::MAX))
-            .eviction_listener(move |key, value, _| evicted.remove(weigh(&key, &value)))
-            .build_with_hasher(RandomState::new());
-        let (own, held) = (cache.clone(), account.clone());
-        let registration = memory.register_cache(&account, move || evict_all(&own, &held));
-        Self { cache, weigh, account, _registration: registration }
+        Self { cache: UntypedCache::new(memory, bytes_max), weigh }
     }
 
     /// The entry, loaded only once for concurrent callers.
     ///
     /// # Errors
     /// The error of `load`. The next call loads again.
+    ///
+    /// # Panics
+    /// If concurrent loads of one key fail, and differ in their type of error.
     pub async fn load<E: Clone + Send + Sync + 'static>(
         &self,
         key: &K,
-        load: impl Future<Output = Result<V, E>>,
+        load: impl Future<Output = Result<V, E>> + Send,
     ) -> Result<V, E> {
-        let counted = async {
-            let value = load.await?;
-            self.count(key, &value);
-            Ok::<_, E>(value)
-        };
-        // Boxed: loading is rare and its state is large.
-        let value = self.cache.try_get_with_by_ref(key, Box::pin(counted)).await;
-        value.map_err(|error| E::clone(&error))
+        let load = Box::pin(async { load.await.map(|value| self.entry(key, value)).map_err(AnyValue::new) });
+        let entry = self.cache.load(key, load).await.map_err(|error| error.to::<E>())?;
+        Ok(entry.value.to())
     }
 
     /// The entry, if it is cached.
     pub async fn get(&self, key: &K) -> Option<V> {
-        self.cache.get(key).await
+        self.cache.get(key).await.map(|entry| entry.value.to())
     }
 
     /// Whether the entry is cached. Does not count as a use.
     #[must_use]
     pub fn contains(&self, key: &K) -> bool {
-        self.cache.contains_key(key)
+        self.cache.contains(key)
     }
 
     /// Inserts an entry.
     pub async fn insert(&self, key: K, value: V) {
-        self.count(&key, &value);
-        self.cache.insert(key, value).await;
+        let entry = self.entry(&key, value);
+        self.cache.insert(Box::new(key), entry).await;
     }
 
     /// Bytes of all entries.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.account.bytes() as u64
+        self.cache.bytes() as u64
     }
 
-    /// Adds an entry to the account. If there is no memory for it, evicts all others.
-    fn count(&self, key: &K, value: &V) {
-        let bytes = (self.weigh)(key, value);
-        if !self.account.try_add(bytes) {
-            evict_all(&self.cache, &self.account);
-            self.account.add(bytes);
-        }
-    }
-}
-
-/// Evicts all current entries. Entries that are inserted meanwhile stay.
-fn evict_all<K, V>(cache: &Cache<K, V>, account: &CacheAccount)
-where
-    K: Hash + Eq + Send + Sync + 'static,
-    V: Clone + Send + Sync + 'static,
-{
-    cache.invalidate_all();
-    for _ in 0..STEPS_MAX {
-        let before = account.bytes();
-        // Pending while another thread does the same.
-        if cache.run_pending_tasks().now_or_never().is_none() || account.bytes() >= before {
-            return;
-        }
+    fn entry(&self, key: &K, value: V) -> Entry {
+        Entry { bytes: (self.weigh)(key, &value), value: AnyValue::new(value) }
     }
 }
 
@@ -148,13 +107,27 @@ mod tests {
         fill(&cache, 0..30).await;
         assert_eq!((memory.used(Part::Caches), cache.bytes()), (300, 300));
         fill(&cache, 100..300).await;
-        cache.cache.run_pending_tasks().await;
+        cache.cache.entries.run_pending_tasks().await;
         assert!(memory.used(Part::Caches) <= 500, "{} bytes", memory.used(Part::Caches));
         cache.insert(0, Bytes::from_static(b"another")).await;
-        cache.cache.run_pending_tasks().await;
-        assert_eq!(memory.used(Part::Caches) as u64, cache.cache.weighted_size());
+        cache.cache.entries.run_pending_tasks().await;
+        assert_eq!(memory.used(Part::Caches) as u64, cache.cache.entries.weighted_size());
         drop(cache);
         assert_eq!(memory.total(), 0);
+    }
+
+    #[tokio::test]
+    async fn concurrent_callers_share_a_failed_load_and_the_next_one_loads_again() {
+        let cache = CountedCache::<String, u8>::new(&memory(), 100, |_, _| 1);
+        let key = "key".to_owned();
+        let failing = async {
+            tokio::task::yield_now().await;
+            Err("unavailable")
+        };
+        let both = futures::join!(cache.load(&key, failing), cache.load(&key, async { Ok(1) }));
+        assert_eq!(both, (Err("unavailable"), Err("unavailable")));
+        assert_eq!(cache.load(&key, async { Ok::<_, ()>(2) }).await, Ok(2));
+        assert!(cache.contains(&key) && !cache.contains(&"another".to_owned()));
     }
 
     #[tokio::test]

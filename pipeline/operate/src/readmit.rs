@@ -7,6 +7,7 @@
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use tracing::info;
 use vivace_build::{BlockBuilder, REJECTED_PARTITION, RangeReader};
 use vivace_log::{NewRecord, Record};
@@ -33,38 +34,41 @@ impl Replayer {
     ///
     /// # Errors
     /// [`ReplayError::Log`]; records appended before the error are marked.
-    pub async fn readmit(
+    pub fn readmit(
         &self,
         partition: Option<Partition>,
         dry_run: bool,
-    ) -> Result<Readmitted, ReplayError> {
-        let (builder, bytes_max) = (&*self.builder, self.limits.fetch_bytes_max.as_usize());
-        let mut marks = HashSet::new();
-        let mut records = Rejections::open(builder, bytes_max).await?;
-        while let Some(record) = records.next().await? {
-            marks.extend(record.header(MARK_HEADER).map(<[u8]>::to_vec));
-        }
-        let mut done = Readmitted::default();
-        let mut seen = HashSet::new();
-        let mut records = Rejections::open(builder, bytes_max).await?;
-        while let Some(record) = records.next().await? {
-            let Some(origin) = origin(builder, &record) else { continue };
-            if partition.is_some_and(|only| only != origin.partition) || !seen.insert(origin.mark.clone()) {
-                continue;
+    ) -> BoxFuture<'_, Result<Readmitted, ReplayError>> {
+        Box::pin(async move {
+            let (builder, bytes_max) = (&*self.builder, self.limits.fetch_bytes_max.as_usize());
+            let mut marks = HashSet::new();
+            let mut records = Rejections::open(builder, bytes_max).await?;
+            while let Some(record) = records.next().await? {
+                marks.extend(record.header(MARK_HEADER).map(<[u8]>::to_vec));
             }
-            let place = (origin.partition, origin.offset);
-            if marks.contains(origin.mark.as_bytes()) {
-                done.before += 1;
-            } else if record.value.is_empty() {
-                done.without_value.push(place);
-            } else {
-                if !dry_run {
-                    append(builder, &origin, &record).await?;
+            let mut done = Readmitted::default();
+            let mut seen = HashSet::new();
+            let mut records = Rejections::open(builder, bytes_max).await?;
+            while let Some(record) = records.next().await? {
+                let Some(origin) = origin(builder, &record) else { continue };
+                if partition.is_some_and(|only| only != origin.partition) || !seen.insert(origin.mark.clone())
+                {
+                    continue;
                 }
-                done.readmitted.push(place);
+                let place = (origin.partition, origin.offset);
+                if marks.contains(origin.mark.as_bytes()) {
+                    done.before += 1;
+                } else if record.value.is_empty() {
+                    done.without_value.push(place);
+                } else {
+                    if !dry_run {
+                        append(builder, &origin, &record).await?;
+                    }
+                    done.readmitted.push(place);
+                }
             }
-        }
-        Ok(done)
+            Ok(done)
+        })
     }
 }
 

@@ -11,6 +11,7 @@ mod rewrite;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use futures::future::LocalBoxFuture;
 use tracing::info;
 use vivace_block::{BlockConfig, BlockReader, MergeLimits, Metrics, ReaderConfig};
 use vivace_ledger::{BlockMeta, LayoutKeeper, PartitionState, delete_files};
@@ -109,21 +110,27 @@ impl Redactor {
     ///
     /// # Errors
     /// [`OperateError::Query`], [`OperateError::Refused`] if there are too many; or what is live could not be read.
-    pub async fn find(&self, target: &Target, tenant: Option<&TenantId>) -> Result<Redaction, OperateError> {
-        let states = self.bucket.states(None).await?;
-        let of_tenant = |block: &&Arc<BlockMeta>| tenant.is_none_or(|tenant| block.tenant == *tenant);
-        let blocks: Vec<_> =
-            states.iter().flat_map(|state| state.live()).filter(of_tenant).map(Arc::clone).collect();
-        let ids = match target {
-            Target::Query(query) => self.matching(query, &blocks).await?,
-            Target::Traces(traces) => {
-                let ids: BTreeSet<[u8; 16]> = traces.iter().map(|id| *id.as_bytes()).collect();
-                let tenants: BTreeSet<_> = blocks.iter().map(|block| block.tenant.clone()).collect();
-                tenants.into_iter().map(|tenant| (tenant, ids.clone())).collect()
-            }
-        };
-        let affected = self.affected(&ids, &blocks).await?;
-        Ok(Redaction { ids, affected, entries: newest_entries(&states), refusal: refusal(&states) })
+    pub fn find<'a>(
+        &'a self,
+        target: &'a Target,
+        tenant: Option<&'a TenantId>,
+    ) -> LocalBoxFuture<'a, Result<Redaction, OperateError>> {
+        Box::pin(async move {
+            let states = self.bucket.states(None).await?;
+            let of_tenant = |block: &&Arc<BlockMeta>| tenant.is_none_or(|tenant| block.tenant == *tenant);
+            let blocks: Vec<_> =
+                states.iter().flat_map(|state| state.live()).filter(of_tenant).map(Arc::clone).collect();
+            let ids = match target {
+                Target::Query(query) => self.matching(query, &blocks).await?,
+                Target::Traces(traces) => {
+                    let ids: BTreeSet<[u8; 16]> = traces.iter().map(|id| *id.as_bytes()).collect();
+                    let tenants: BTreeSet<_> = blocks.iter().map(|block| block.tenant.clone()).collect();
+                    tenants.into_iter().map(|tenant| (tenant, ids.clone())).collect()
+                }
+            };
+            let affected = self.affected(&ids, &blocks).await?;
+            Ok(Redaction { ids, affected, entries: newest_entries(&states), refusal: refusal(&states) })
+        })
     }
 
     /// Removes the traces that were found, also from blocks that compaction or ingest have written since. The old
@@ -132,29 +139,35 @@ impl Redactor {
     /// # Errors
     /// [`OperateError::Refused`] while there are superseded blocks, which may have the traces, too; else as
     /// [`Self::find`], or if a block could not be rewritten or listed. It can be repeated to continue.
-    pub async fn remove(&self, found: &Redaction, reason: &str) -> Result<Redaction, OperateError> {
-        let mut done = Redaction { ids: found.ids.clone(), ..Redaction::default() };
-        for _ in 0..ROUNDS_MAX {
-            let states = self.bucket.states(None).await?;
-            if let Some(refusal) = refusal(&states) {
-                return Err(OperateError::Refused(refusal));
+    pub fn remove<'a>(
+        &'a self,
+        found: &'a Redaction,
+        reason: &'a str,
+    ) -> LocalBoxFuture<'a, Result<Redaction, OperateError>> {
+        Box::pin(async move {
+            let mut done = Redaction { ids: found.ids.clone(), ..Redaction::default() };
+            for _ in 0..ROUNDS_MAX {
+                let states = self.bucket.states(None).await?;
+                if let Some(refusal) = refusal(&states) {
+                    return Err(OperateError::Refused(refusal));
+                }
+                let blocks: Vec<_> = states.iter().flat_map(|state| state.live()).map(Arc::clone).collect();
+                let affected = self.affected(&done.ids, &blocks).await?;
+                if affected.is_empty() {
+                    return Ok(Redaction { entries: newest_entries(&states), ..done });
+                }
+                for affected in affected {
+                    let Some(sequence) = self.rewrite(&affected.block, &done.ids, reason).await? else {
+                        continue;
+                    };
+                    info!(block = %affected.block.id, traces = affected.traces, rows = affected.rows, sequence, "traces removed");
+                    done.affected.push(affected);
+                }
             }
-            let blocks: Vec<_> = states.iter().flat_map(|state| state.live()).map(Arc::clone).collect();
-            let affected = self.affected(&done.ids, &blocks).await?;
-            if affected.is_empty() {
-                return Ok(Redaction { entries: newest_entries(&states), ..done });
-            }
-            for affected in affected {
-                let Some(sequence) = self.rewrite(&affected.block, &done.ids, reason).await? else {
-                    continue;
-                };
-                info!(block = %affected.block.id, traces = affected.traces, rows = affected.rows, sequence, "traces removed");
-                done.affected.push(affected);
-            }
-        }
-        Err(OperateError::Refused(
-            "new blocks with these traces keep appearing; is something still sending them?".into(),
-        ))
+            Err(OperateError::Refused(
+                "new blocks with these traces keep appearing; is something still sending them?".into(),
+            ))
+        })
     }
 
     /// Deletes the files that [`Self::remove`] has replaced. Compactors delete those that remain.

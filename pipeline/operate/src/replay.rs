@@ -15,6 +15,7 @@ use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{Error as StoreError, ObjectStoreExt};
 use tracing::{debug, info};
@@ -191,32 +192,36 @@ impl Replayer {
     ///
     /// # Errors
     /// See [`ReplayError`].
-    pub async fn plan(&self, request: &ReplayRequest) -> Result<ReplayPlan, ReplayError> {
-        let state = self.builder.chain(request.partition).load().await?;
-        self.plan_on(&state, request, request.offsets).await
+    pub fn plan<'a>(&'a self, request: &'a ReplayRequest) -> BoxFuture<'a, Result<ReplayPlan, ReplayError>> {
+        Box::pin(async move {
+            let state = self.builder.chain(request.partition).load().await?;
+            self.plan_on(&state, request, request.offsets).await
+        })
     }
 
     /// Rebuilds the blocks and switches to them. May be dropped at any await; files may be left over then.
     ///
     /// # Errors
     /// See [`ReplayError`].
-    pub async fn replay(&self, request: &ReplayRequest) -> Result<Replayed, ReplayError> {
-        let (chain, state) = find_start(&self.builder, request.partition).await?;
-        let mut built = Built::default();
-        let done = self.run(&chain, state, request, &mut built).await;
-        match &done {
-            Ok(done) => {
-                info!(
-                    partition = %request.partition, sequence = done.sequence, offsets = %done.plan.offsets,
-                    replaced = done.plan.inputs.len(), blocks = done.blocks.len(), "blocks replaced"
-                );
-                hint(&self.builder, request.partition, done.sequence).await;
+    pub fn replay<'a>(&'a self, request: &'a ReplayRequest) -> BoxFuture<'a, Result<Replayed, ReplayError>> {
+        Box::pin(async move {
+            let (chain, state) = find_start(&self.builder, request.partition).await?;
+            let mut built = Built::default();
+            let done = self.run(&chain, state, request, &mut built).await;
+            match &done {
+                Ok(done) => {
+                    info!(
+                        partition = %request.partition, sequence = done.sequence, offsets = %done.plan.offsets,
+                        replaced = done.plan.inputs.len(), blocks = done.blocks.len(), "blocks replaced"
+                    );
+                    hint(&self.builder, request.partition, done.sequence).await;
+                }
+                // The entry that names the files may exist.
+                Err(_) if built.proposed => {}
+                Err(_) => self.delete(&built.blocks).await,
             }
-            // The entry that names the files may exist.
-            Err(_) if built.proposed => {}
-            Err(_) => self.delete(&built.blocks).await,
-        }
-        done
+            done
+        })
     }
 
     async fn run(

@@ -1,6 +1,7 @@
 //! Goes on with a ledger whose oldest entries were deleted, for `vivace replay --salvage`.
 //! Owns: when that is the right thing to do. Does not own: what the remaining entries say (the ledger).
 
+use futures::future::BoxFuture;
 use vivace_build::hint;
 use vivace_ledger::{LedgerError, Violation};
 use vivace_model::{Offset, Partition};
@@ -25,40 +26,44 @@ impl Replayer {
     ///
     /// # Errors
     /// See [`ReplayError`]; [`ReplayError::Refused`] if others than the oldest entries are missing.
-    pub async fn salvage(
+    pub fn salvage(
         &self,
         partition: Partition,
         dry_run: bool,
-    ) -> Result<Option<Salvaged>, ReplayError> {
-        let chain = self.builder.chain(partition);
-        let error = match chain.load().await {
-            Ok(_) => return Ok(None),
-            Err(error @ LedgerError::Corrupt { source: Violation::Missing { .. }, .. }) => error,
-            Err(error) => return Err(error.into()),
-        };
-        let (entries, snapshots) = chain.listed().await?;
-        let (Some(&first), Some(&last)) = (entries.first(), entries.last()) else { return Err(error.into()) };
-        let before_gap = entries.windows(2).rfind(|pair| pair[0] + 1 < pair[1]).map(|pair| pair[0]);
-        if let Some(before) = before_gap.or(snapshots.into_iter().rfind(|snapshot| *snapshot < first)) {
-            return Err(ReplayError::Refused(format!(
-                "entry {} is missing, but the ledger has files before and after it. Restore it, or move the entries and \
+    ) -> BoxFuture<'_, Result<Option<Salvaged>, ReplayError>> {
+        Box::pin(async move {
+            let chain = self.builder.chain(partition);
+            let error = match chain.load().await {
+                Ok(_) => return Ok(None),
+                Err(error @ LedgerError::Corrupt { source: Violation::Missing { .. }, .. }) => error,
+                Err(error) => return Err(error.into()),
+            };
+            let (entries, snapshots) = chain.listed().await?;
+            let (Some(&first), Some(&last)) = (entries.first(), entries.last()) else {
+                return Err(error.into());
+            };
+            let before_gap = entries.windows(2).rfind(|pair| pair[0] + 1 < pair[1]).map(|pair| pair[0]);
+            if let Some(before) = before_gap.or(snapshots.into_iter().rfind(|snapshot| *snapshot < first)) {
+                return Err(ReplayError::Refused(format!(
+                    "entry {} is missing, but the ledger has files before and after it. Restore it, or move the entries and \
                  snapshots on one side of it away (docs/recovery.md)",
-                before + 1
-            )));
-        }
-        let remains = chain.remains(first..=last).await?;
-        let state = remains.state();
-        let gone = self.without_file(state).await?;
-        let salvaged = Salvaged {
-            missing: first.saturating_sub(1),
-            blocks: state.live().len() - gone.len(),
-            gone: gone.len(),
-            end: state.end(),
-        };
-        if !dry_run {
-            let state = chain.salvage(remains, gone, self.builder.random().bytes()).await?;
-            hint(&self.builder, partition, state.sequence()).await;
-        }
-        Ok(Some(salvaged))
+                    before + 1
+                )));
+            }
+            let remains = chain.remains(first..=last).await?;
+            let state = remains.state();
+            let gone = self.without_file(state).await?;
+            let salvaged = Salvaged {
+                missing: first.saturating_sub(1),
+                blocks: state.live().len() - gone.len(),
+                gone: gone.len(),
+                end: state.end(),
+            };
+            if !dry_run {
+                let state = chain.salvage(remains, gone, self.builder.random().bytes()).await?;
+                hint(&self.builder, partition, state.sequence()).await;
+            }
+            Ok(Some(salvaged))
+        })
     }
 }

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::http::{StatusCode, header};
+use futures::future::BoxFuture;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -96,46 +97,48 @@ impl Server {
     }
 
     /// Serves until `stop`, then until all connections are closed or the grace is over.
-    pub async fn run(self, stop: CancellationToken) {
-        let mut connections = Connections::default();
-        let mut accepted: Option<Accepted> = None;
-        let mut failing = false;
-        let became_idle = connections.became_idle();
-        loop {
-            if let Some(next) = accepted.take() {
-                accepted = self.admit(next, &mut connections, &stop);
-            }
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => break,
-                () = connections.ended() => {}
-                () = became_idle.notified(), if accepted.is_some() => {}
-                result = self.listener.accept(), if accepted.is_none() => match result {
-                    Ok((stream, peer)) => {
-                        accepted = Some(Accepted { stream, peer });
-                        failing = false;
-                    }
-                    Err(error) => {
-                        if !failing {
-                            warn!(server = self.name, %error, "connections cannot be accepted");
+    pub fn run(self, stop: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut connections = Connections::default();
+            let mut accepted: Option<Accepted> = None;
+            let mut failing = false;
+            let became_idle = connections.became_idle();
+            loop {
+                if let Some(next) = accepted.take() {
+                    accepted = self.admit(next, &mut connections, &stop);
+                }
+                tokio::select! {
+                    biased;
+                    () = stop.cancelled() => break,
+                    () = connections.ended() => {}
+                    () = became_idle.notified(), if accepted.is_some() => {}
+                    result = self.listener.accept(), if accepted.is_none() => match result {
+                        Ok((stream, peer)) => {
+                            accepted = Some(Accepted { stream, peer });
+                            failing = false;
                         }
-                        failing = true;
-                        self.accept_failed(&mut connections).await;
-                    }
-                },
+                        Err(error) => {
+                            if !failing {
+                                warn!(server = self.name, %error, "connections cannot be accepted");
+                            }
+                            failing = true;
+                            self.accept_failed(&mut connections).await;
+                        }
+                    },
+                }
             }
-        }
-        let Self { name, listener, options, .. } = self;
-        drop(listener); // new clients are refused and go elsewhere
-        drop(accepted);
-        if timeout(options.grace, connections.all_ended()).await.is_err() {
-            warn!(
-                server = name,
-                connections = connections.len(),
-                "connections are still busy after the grace"
-            );
-            connections.abort().await;
-        }
+            let Self { name, listener, options, .. } = self;
+            drop(listener); // new clients are refused and go elsewhere
+            drop(accepted);
+            if timeout(options.grace, connections.all_ended()).await.is_err() {
+                warn!(
+                    server = name,
+                    connections = connections.len(),
+                    "connections are still busy after the grace"
+                );
+                connections.abort().await;
+            }
+        })
     }
 
     /// Serves or refuses the connection, or returns it while the listener is full.

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{Id, JoinError, JoinSet};
@@ -119,10 +120,25 @@ impl Supervisor {
         F: Future<Output = Result<(), E>> + Send,
         E: Into<BoxError> + 'static,
     {
-        let name = name.into();
-        debug!(task = %name, phase, "task started");
         let stop = self.stops.entry(phase).or_default().clone();
-        let task = self.tasks.spawn_on(async move { make(stop).await.map_err(Into::into) }, runtime);
+        self.spawn_boxed(
+            runtime,
+            phase,
+            name.into(),
+            Box::pin(async move { make(stop).await.map_err(Into::into) }),
+        );
+    }
+
+    /// Not generic, so tokio's code for a task is compiled once.
+    fn spawn_boxed(
+        &mut self,
+        runtime: &Handle,
+        phase: u8,
+        name: Cow<'static, str>,
+        task: BoxFuture<'static, Result<(), BoxError>>,
+    ) {
+        debug!(task = %name, phase, "task started");
+        let task = self.tasks.spawn_on(task, runtime);
         self.running.insert(task.id(), Running { name, phase });
     }
 

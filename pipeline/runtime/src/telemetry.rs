@@ -4,6 +4,7 @@
 
 mod writer;
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::env;
 use std::ffi::OsStr;
 use std::io::IsTerminal;
@@ -126,7 +127,10 @@ pub fn init_telemetry(
     panic::set_hook(Box::new(|panic| {
         let location = panic.location().map(ToString::to_string).unwrap_or_default();
         let message = panic.payload_as_str().unwrap_or("no message");
-        error!(%location, message, "panic");
+        // Captured only with `RUST_BACKTRACE=1`.
+        let backtrace = Backtrace::capture();
+        let backtrace = (backtrace.status() == BacktraceStatus::Captured).then(|| backtrace.to_string());
+        error!(%location, message, backtrace, "panic");
     }));
     Ok(())
 }

@@ -28,6 +28,7 @@ use object_store::{
     CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, OBJECT_STORE_COALESCE_DEFAULT,
     ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
+use vivace_compute::ReadCosts;
 use vivace_memory::Governor;
 use vivace_runtime::FailPoint;
 
@@ -38,7 +39,6 @@ use self::memcached::MemcachedServer;
 pub use self::metrics::CacheMetrics;
 use self::metrics::TierName;
 use self::tier::{EntryStore, Tier};
-use crate::ReadCosts;
 
 /// Before a request for a block file is sent to the store.
 pub static STORE_READ: FailPoint = FailPoint::new("store.read");

@@ -3,7 +3,7 @@
 //! on disk and in memcached; `MonitoredStore`, which reports to `StoreHealth`;
 //! `StoreRequests`, which counts what providers bill; `TaggedStore`, which gives files a storage class and tags;
 //! `ExplainedStore`, whose errors are short, and `lasting_problem`, which says what to change if one can never work;
-//! [`FaultyStore`], which fails for tests; and [`ReadCosts`], by which a decorator says where bytes came from.
+//! and [`FaultyStore`], which fails for tests.
 //! Does not own: what is stored, and caches in memory (`vivace_block`).
 
 #[cfg(feature = "process")]
@@ -25,7 +25,6 @@ mod listing;
 mod monitored;
 #[cfg(feature = "process")]
 mod open;
-mod read_costs;
 #[cfg(feature = "process")]
 mod requests;
 #[cfg(feature = "process")]
@@ -44,6 +43,5 @@ pub use health::{CHECK_FOLDER, StoreHealth};
 pub use monitored::MonitoredStore;
 #[cfg(feature = "process")]
 pub use open::{StorageError, base, check_url, open, open_counted, open_existing};
-pub use read_costs::ReadCosts;
 #[cfg(feature = "process")]
 pub use requests::StoreRequests;

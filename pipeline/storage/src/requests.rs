@@ -2,7 +2,7 @@
 //! listing.
 //! Owns: which request is which operation. The few for credentials count, too. Answers to listings are checked on their
 //! way (`listing`).
-//! Does not own: what a single read cost ([`crate::ReadCosts`]), and folders, which nobody bills.
+//! Does not own: what a single read cost ([`vivace_compute::ReadCosts`]), and folders, which nobody bills.
 
 use async_trait::async_trait;
 use object_store::client::{

@@ -29,6 +29,7 @@ mod tests;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use vivace_block::BlockConfig;
 use vivace_log::TopicsConfig;
@@ -71,12 +72,12 @@ impl Compactor {
     ///
     /// # Errors
     /// [`CompactorError::Group`] if the group does not let it in.
-    pub async fn run(
+    pub fn run(
         self,
         readiness: ReadinessCheck,
         shutdown: CancellationToken,
-    ) -> Result<(), CompactorError> {
-        group::run(self.shared, readiness, shutdown).await
+    ) -> BoxFuture<'static, Result<(), CompactorError>> {
+        Box::pin(async move { group::run(self.shared, readiness, shutdown).await })
     }
 
     /// What would be merged, expired and deleted now in all partitions, one line each. Changes nothing.

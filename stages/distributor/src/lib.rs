@@ -35,6 +35,7 @@ mod usage;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -241,7 +242,11 @@ impl BoundDistributor {
     ///
     /// # Errors
     /// [`DistributorError::Server`] if a server stops by itself.
-    pub async fn run(self, shutdown: CancellationToken) -> Result<(), DistributorError> {
+    pub fn run(self, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), DistributorError>> {
+        Box::pin(self.serve(shutdown))
+    }
+
+    async fn serve(self, shutdown: CancellationToken) -> Result<(), DistributorError> {
         let Self { intake, connections, options, exchange, ports, consumers } = self;
         let config = &intake.config;
         let listeners = ports.iter().filter(|port| !port.receiver.is_udp());

@@ -28,6 +28,7 @@ mod upkeep;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 use vivace_block::BlockConfig;
 pub use vivace_build::RecentData;
@@ -131,7 +132,7 @@ impl Ingester {
     ///
     /// # Errors
     /// [`IngesterError::Group`] if the group does not let it in, or another ingester took its place.
-    pub async fn run(self, shutdown: CancellationToken) -> Result<(), IngesterError> {
-        group::run(self.shared, shutdown).await
+    pub fn run(self, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), IngesterError>> {
+        Box::pin(group::run(self.shared, shutdown))
     }
 }

@@ -16,6 +16,7 @@ use object_store::memory::InMemory;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
+use vivace_allocator as _;
 use vivace_block::BlockConfig;
 use vivace_ingester::{Config, Dependencies, Ingester, Metrics, Random, RecentData};
 use vivace_log::memory::{MemoryHandle, MemoryLog};
@@ -26,9 +27,6 @@ use vivace_proto::internal::RecentTraceRequest;
 use vivace_proto::internal::recent_server::Recent;
 use vivace_runtime::Readiness;
 use vivace_sample::{Options, Shop};
-
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 const PARTITION: Partition = Partition(0);
 /// Requests of 300 spans.

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::{Limits, Partition, UnixNanos};
 
@@ -20,41 +21,43 @@ use crate::ticks::OpenTick;
 ///
 /// # Errors
 /// [`GeneratorError::Log`] if the spans cannot be read.
-pub async fn dry_run(
-    log: &SharedLog,
-    topics: &TopicsConfig,
+pub fn dry_run<'a>(
+    log: &'a SharedLog,
+    topics: &'a TopicsConfig,
     limits: Arc<Limits>,
     now: UnixNanos,
     age: Duration,
-) -> Result<Vec<String>, GeneratorError> {
-    let since = UnixNanos(now.0.saturating_sub(u64::try_from(age.as_nanos()).unwrap_or(u64::MAX)));
-    let mut offsets = BTreeMap::new();
-    for partition in (0..topics.partitions).map(Partition) {
-        offsets.insert(partition, first_since(log.as_ref(), &topics.spans, partition, since).await?);
-    }
-    // The next tick is at whole five minutes: then samples are due, also of tenants with a longer interval.
-    let tick = UnixNanos::from_secs(now.as_secs().next_multiple_of(300));
-    let state = SlotState::new(0, 1, UnixNanos(tick.0.saturating_sub(1)), offsets.clone());
-    let mut open = OpenTick::new(state, limits, "dry run", BTreeMap::new());
-    // All that there is, whatever its time.
-    let cut = Cut::At { tick: UnixNanos(u64::MAX), future: UnixNanos(u64::MAX), last: None };
-    for (partition, from) in offsets {
-        let mut records = PartitionRecords::new(Arc::clone(log), topics.spans.as_str().into(), partition);
-        records.begin(from, cut).await?;
-        while let Some(batch) = records.next().await? {
-            open.count(partition, &batch);
+) -> BoxFuture<'a, Result<Vec<String>, GeneratorError>> {
+    Box::pin(async move {
+        let since = UnixNanos(now.0.saturating_sub(u64::try_from(age.as_nanos()).unwrap_or(u64::MAX)));
+        let mut offsets = BTreeMap::new();
+        for partition in (0..topics.partitions).map(Partition) {
+            offsets.insert(partition, first_since(log.as_ref(), &topics.spans, partition, since).await?);
         }
-    }
-    let (state, ..) = open.close();
-    let mut lines = Lines::default();
-    for (tenant, metrics) in &state.tenants {
-        lines.0.push(format!("# tenant {tenant}"));
-        let mut cursor = Some(Cursor::default());
-        while let Some(from) = cursor {
-            cursor = metrics.write(from, &mut lines);
+        // The next tick is at whole five minutes: then samples are due, also of tenants with a longer interval.
+        let tick = UnixNanos::from_secs(now.as_secs().next_multiple_of(300));
+        let state = SlotState::new(0, 1, UnixNanos(tick.0.saturating_sub(1)), offsets.clone());
+        let mut open = OpenTick::new(state, limits, "dry run", BTreeMap::new());
+        // All that there is, whatever its time.
+        let cut = Cut::At { tick: UnixNanos(u64::MAX), future: UnixNanos(u64::MAX), last: None };
+        for (partition, from) in offsets {
+            let mut records = PartitionRecords::new(Arc::clone(log), topics.spans.as_str().into(), partition);
+            records.begin(from, cut).await?;
+            while let Some(batch) = records.next().await? {
+                open.count(partition, &batch);
+            }
         }
-    }
-    Ok(lines.0)
+        let (state, ..) = open.close();
+        let mut lines = Lines::default();
+        for (tenant, metrics) in &state.tenants {
+            lines.0.push(format!("# tenant {tenant}"));
+            let mut cursor = Some(Cursor::default());
+            while let Some(from) = cursor {
+                cursor = metrics.write(from, &mut lines);
+            }
+        }
+        Ok(lines.0)
+    })
 }
 
 /// Series as text.

@@ -58,6 +58,7 @@ mod weight;
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use vivace_log::{Commits, TopicsConfig};
@@ -137,7 +138,7 @@ impl MetricsGenerator {
     ///
     /// # Errors
     /// [`GeneratorError::Group`] if the group does not let it in.
-    pub async fn run(self, shutdown: CancellationToken) -> Result<(), GeneratorError> {
-        generator::run(self.shared, shutdown).await
+    pub fn run(self, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), GeneratorError>> {
+        Box::pin(async move { generator::run(self.shared, shutdown).await })
     }
 }

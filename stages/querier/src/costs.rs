@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use vivace_compute::ReadCosts;
 use vivace_proto::internal::JobCosts;
-use vivace_storage::ReadCosts;
 
 /// The costs of reading a block, and of decoding it.
 pub(crate) fn of_block(read: ReadCosts, cpu: Duration) -> Option<JobCosts> {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
@@ -118,26 +119,28 @@ impl Querier {
     ///
     /// # Errors
     /// None: failures are retried.
-    pub async fn run(
+    pub fn run(
         self,
         ready: ReadinessCheck,
         shutdown: CancellationToken,
-    ) -> Result<(), std::convert::Infallible> {
-        let RecentSources { owners, log, follower, .. } = &self.0.recent;
-        let follow = owners.follow(log, &self.0.owners_topic, &shutdown);
-        let announce = async {
-            owners.loaded().await;
-            ready.ready();
-        };
-        let until_shutdown = async {
-            tokio::select! {
-                biased;
-                () = shutdown.cancelled() => {}
-                ((), ()) = async { tokio::join!(announce, follower.expire()) } => {}
-            }
-        };
-        tokio::join!(follow, until_shutdown);
-        Ok(())
+    ) -> BoxFuture<'static, Result<(), std::convert::Infallible>> {
+        Box::pin(async move {
+            let RecentSources { owners, log, follower, .. } = &self.0.recent;
+            let follow = owners.follow(log, &self.0.owners_topic, &shutdown);
+            let announce = async {
+                owners.loaded().await;
+                ready.ready();
+            };
+            let until_shutdown = async {
+                tokio::select! {
+                    biased;
+                    () = shutdown.cancelled() => {}
+                    ((), ()) = async { tokio::join!(announce, follower.expire()) } => {}
+                }
+            };
+            tokio::join!(follow, until_shutdown);
+            Ok(())
+        })
     }
 
     /// The querier for other stages of this process.

@@ -29,7 +29,8 @@ mod trace_summaries;
 
 use std::sync::Arc;
 
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::BlockReader;
 use vivace_compute::Turns;
 use vivace_model::scan::{TimeRange, TraceShare};
@@ -77,86 +78,92 @@ impl Search<'_> {
     /// Searches one unit by itself.
     pub(crate) async fn add(&self, state: SearchState, unit: ScanUnit) -> Result<SearchState, JobError> {
         let SearchState { evaluation, collector, recent } = state;
-        // Boxed, as it is deep within the futures of the job.
-        let collector = evaluation.run(collector, vec![Task::all_of(unit)]).boxed().await?;
+        let collector = evaluation.run(collector, vec![Task::all_of(unit)]).await?;
         Ok(SearchState { evaluation, collector, recent })
     }
 
     /// Searches kept recent data, and the blocks.
-    pub(crate) async fn finish(
+    pub(crate) fn finish(
         &self,
         state: SearchState,
         blocks: Vec<ScanBlock>,
-    ) -> Result<(Found, SearchJobMetrics), JobError> {
-        let opened = self.open_all(blocks).await?;
-        if self.plan.needs_full_trace() {
-            let state = self.full_traces(state, &opened, TraceShare::ALL).await?;
-            return self.results(state, &opened).await;
-        }
-        let SearchState { evaluation, collector, recent } = state;
-        let mut units = self.units(&opened, recent);
-        let tasks = if let PlanKind::Summaries { ids } = self.plan.kind() {
-            if let Some(far) = &self.far {
-                units.extend(far.units(ids, None).await?);
+    ) -> BoxFuture<'_, Result<(Found, SearchJobMetrics), JobError>> {
+        Box::pin(async move {
+            let opened = self.open_all(blocks).await?;
+            if self.plan.needs_full_trace() {
+                let state = self.full_traces(state, &opened, TraceShare::ALL).await?;
+                return self.results(state, &opened).await;
             }
-            let searched = units.into_iter().map(|unit| SearchedUnit { unit, returned: Vec::new() });
-            trace_summaries::tasks(searched.collect(), ids, self.config.blocks_concurrent_max).await?
-        } else {
-            units.into_iter().map(|unit| Task { prune: true, ..Task::all_of(unit) }).collect()
-        };
-        let collector = evaluation.run(collector, tasks).await?;
-        self.results(SearchState { evaluation, collector, recent: Vec::new() }, &opened).await
+            let SearchState { evaluation, collector, recent } = state;
+            let mut units = self.units(&opened, recent);
+            let tasks = if let PlanKind::Summaries { ids } = self.plan.kind() {
+                if let Some(far) = &self.far {
+                    units.extend(far.units(ids, None).await?);
+                }
+                let searched = units.into_iter().map(|unit| SearchedUnit { unit, returned: Vec::new() });
+                trace_summaries::tasks(searched.collect(), ids, self.config.blocks_concurrent_max).await?
+            } else {
+                units.into_iter().map(|unit| Task { prune: true, ..Task::all_of(unit) }).collect()
+            };
+            let collector = evaluation.run(collector, tasks).await?;
+            self.results(SearchState { evaluation, collector, recent: Vec::new() }, &opened).await
+        })
     }
 
     /// Searches the full traces of a share, in kept recent data and the blocks.
-    pub(crate) async fn full_traces(
-        &self,
+    pub(crate) fn full_traces<'a>(
+        &'a self,
         state: SearchState,
-        blocks: &[Arc<Block>],
+        blocks: &'a [Arc<Block>],
         share: TraceShare,
-    ) -> Result<SearchState, JobError> {
-        let SearchState { evaluation, collector, recent } = state;
-        let sources = Sources {
-            units: self.units(blocks, recent),
-            near: self.near.as_ref(),
-            far: self.far.as_ref(),
-            share,
-            concurrent: self.config.search_job_pieces_max,
-        };
-        let rows_max = self.config.search_rows_max;
-        let collector = match *self.plan.kind() {
-            PlanKind::Traces { order: TraceOrder::Slowest, limit, .. } => {
-                Box::pin(slowest_traces::search(&evaluation, collector, sources, limit, rows_max)).await?
-            }
-            PlanKind::Traces { order: TraceOrder::Newest, limit, .. } => {
-                Box::pin(newest_traces::search(&evaluation, collector, sources, limit, rows_max)).await?
-            }
-            _ => Box::pin(full_traces::search(&evaluation, collector, sources, rows_max)).await?,
-        };
-        Ok(SearchState { evaluation, collector, recent: Vec::new() })
+    ) -> BoxFuture<'a, Result<SearchState, JobError>> {
+        Box::pin(async move {
+            let SearchState { evaluation, collector, recent } = state;
+            let sources = Sources {
+                units: self.units(blocks, recent),
+                near: self.near.as_ref(),
+                far: self.far.as_ref(),
+                share,
+                concurrent: self.config.search_job_pieces_max,
+            };
+            let rows_max = self.config.search_rows_max;
+            let collector = match *self.plan.kind() {
+                PlanKind::Traces { order: TraceOrder::Slowest, limit, .. } => {
+                    Box::pin(slowest_traces::search(&evaluation, collector, sources, limit, rows_max)).await?
+                }
+                PlanKind::Traces { order: TraceOrder::Newest, limit, .. } => {
+                    Box::pin(newest_traces::search(&evaluation, collector, sources, limit, rows_max)).await?
+                }
+                _ => Box::pin(full_traces::search(&evaluation, collector, sources, rows_max)).await?,
+            };
+            Ok(SearchState { evaluation, collector, recent: Vec::new() })
+        })
     }
 
     /// What was found in all of them.
-    pub(crate) async fn results(
-        &self,
+    pub(crate) fn results<'a>(
+        &'a self,
         state: SearchState,
-        blocks: &[Arc<Block>],
-    ) -> Result<(Found, SearchJobMetrics), JobError> {
-        let (mut found, mut metrics, searched) = state.evaluation.finish(state.collector).await?;
-        if let Found::Traces(traces) = &mut found
-            && searched.len() > 1
-        {
-            let evaluation = |plan: &Arc<ScanPlan>| self.evaluation(plan);
-            let concurrent = self.config.blocks_concurrent_max;
-            trace_summaries::complete(self.plan.budget(), traces, searched, concurrent, evaluation).await?;
-        }
-        for block in blocks {
-            block.count(&mut metrics);
-        }
-        if let Some(far) = &self.far {
-            far.count(&mut metrics);
-        }
-        Ok((found, metrics))
+        blocks: &'a [Arc<Block>],
+    ) -> BoxFuture<'a, Result<(Found, SearchJobMetrics), JobError>> {
+        Box::pin(async move {
+            let (mut found, mut metrics, searched) = state.evaluation.finish(state.collector).await?;
+            if let Found::Traces(traces) = &mut found
+                && searched.len() > 1
+            {
+                let evaluation = |plan: &Arc<ScanPlan>| self.evaluation(plan);
+                let concurrent = self.config.blocks_concurrent_max;
+                trace_summaries::complete(self.plan.budget(), traces, searched, concurrent, evaluation)
+                    .await?;
+            }
+            for block in blocks {
+                block.count(&mut metrics);
+            }
+            if let Some(far) = &self.far {
+                far.count(&mut metrics);
+            }
+            Ok((found, metrics))
+        })
     }
 
     /// The evaluation of a plan, and the collector of its results.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::middleware;
+use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use vivace_access::Routes;
@@ -175,22 +176,28 @@ impl QueryFrontend {
     ///
     /// # Errors
     /// None: failures are retried.
-    pub async fn run(self, ready: ReadinessCheck, shutdown: CancellationToken) -> Result<(), Infallible> {
-        let inner = &self.0;
-        let queriers = &inner.queries.finder.dispatcher.queriers;
-        let views = &inner.queries.finder.views;
-        tokio::join!(
-            views.follow(&inner.log, &inner.ledger_topic, inner.view_refresh, &ready, &shutdown),
-            queriers.follow(&shutdown),
-            async {
-                tokio::select! {
-                    biased;
-                    () = shutdown.cancelled() => {}
-                    () = inner.announce(&ready) => {}
-                }
-            },
-        );
-        Ok(())
+    pub fn run(
+        self,
+        ready: ReadinessCheck,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, Result<(), Infallible>> {
+        Box::pin(async move {
+            let inner = &self.0;
+            let queriers = &inner.queries.finder.dispatcher.queriers;
+            let views = &inner.queries.finder.views;
+            tokio::join!(
+                views.follow(&inner.log, &inner.ledger_topic, inner.view_refresh, &ready, &shutdown),
+                queriers.follow(&shutdown),
+                async {
+                    tokio::select! {
+                        biased;
+                        () = shutdown.cancelled() => {}
+                        () = inner.announce(&ready) => {}
+                    }
+                },
+            );
+            Ok(())
+        })
     }
 }
 

@@ -75,15 +75,22 @@ impl FreedPages {
 
 /// Makes every arena return all unused pages once. Afterwards it keeps freed pages again.
 fn return_pages() -> Result<(), tikv_jemalloc_ctl::Error> {
-    let mut decay: Mib<[usize; 3]> = b"arena.0.dirty_decay_ms\0".name().mib()?;
-    for arena in 0..arenas::narenas::read()? as usize {
-        decay[1] = arena;
+    for decay in decay_times()? {
         // A decay time of 0 returns pages immediately. An arena that was never used refuses it.
         if let Ok(milliseconds) = decay.update(0_isize) {
             decay.write(milliseconds)?;
         }
     }
     Ok(())
+}
+
+/// For each arena, its setting of how long it keeps freed pages, in milliseconds.
+fn decay_times() -> Result<impl Iterator<Item = Mib<[usize; 3]>>, tikv_jemalloc_ctl::Error> {
+    let mut decay: Mib<[usize; 3]> = b"arena.0.dirty_decay_ms\0".name().mib()?;
+    Ok((0..arenas::narenas::read()? as usize).map(move |arena| {
+        decay[1] = arena;
+        decay
+    }))
 }
 
 #[cfg(test)]
@@ -102,25 +109,29 @@ mod tests {
         assert!(!pages.is_near(stats(350, 360)), "nearly all of it is in use");
     }
 
-    #[tokio::test]
-    async fn freed_memory_leaves_the_process() {
+    /// Stops the allocator from returning pages by itself, which it does by its own clock and on its own threads.
+    fn keep_freed_pages() {
+        const NEVER: isize = -1;
+        tikv_jemalloc_ctl::background_thread::write(false).unwrap();
+        // For arenas that come into use later. Until then, they refuse a time of their own.
+        b"arenas.dirty_decay_ms\0".name().write(NEVER).unwrap();
+        let in_use = decay_times().unwrap().filter(|decay| decay.write(NEVER).is_ok());
+        assert!(in_use.count() > 0);
+    }
+
+    #[test]
+    fn freed_memory_leaves_the_process() {
         let freed = || {
             let stats = allocator_stats().unwrap();
-            stats.resident - stats.allocated
+            stats.resident.saturating_sub(stats.allocated)
         };
-        // Pieces that are too small to be given back as soon as they are free.
-        let pieces: Vec<_> = (0..1_000).map(|_| vec![1_u8; 100 << 10]).collect();
-        drop(pieces);
+        keep_freed_pages();
+        // Twice what is expected back: other tests of this process may take some of it.
+        let buffers: Vec<_> = (0..2_000).map(|_| vec![1_u8; 100 << 10]).collect();
+        drop(std::hint::black_box(buffers));
         let before = freed();
-        assert!(before > 60 << 20, "the allocator keeps them: {before}");
-        // An arena that its background thread works on at this moment is left out.
-        for _ in 0..20 {
-            return_pages().unwrap();
-            if freed() < 40 << 20 {
-                return;
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
-        }
-        panic!("{} of {before} bytes are left", freed());
+        return_pages().unwrap();
+        let after = freed();
+        assert!(before > after + (100 << 20), "{after} of {before} bytes are left");
     }
 }

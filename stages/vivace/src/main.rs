@@ -40,6 +40,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
+use vivace_allocator as _;
 use vivace_model::causes;
 use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry, render};
 use vivace_storage::lasting_problem;
@@ -50,11 +51,6 @@ use crate::operator::OperatorCommand;
 use crate::process::Process;
 use crate::settings::Settings;
 use crate::stages::{STAGES, StageCommand, Stages};
-
-// jemalloc keeps freed memory for ten seconds and reuses it. Columns need hundreds of megabytes at a time, and fresh
-// pages are expensive on virtual machines: compared with mimalloc, ingest takes a quarter less CPU time.
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// How long blocking threads may take to end after everything else.
 const BLOCKING_WAIT: Duration = Duration::from_secs(2);

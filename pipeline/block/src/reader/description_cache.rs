@@ -139,7 +139,7 @@ impl DescriptionCache {
     async fn index(
         &self,
         key: IndexKey,
-        load: impl Future<Output = Result<Index, BlockError>>,
+        load: impl Future<Output = Result<Index, BlockError>> + Send,
     ) -> Result<Index, BlockError> {
         let mut missed = false;
         let load = async {

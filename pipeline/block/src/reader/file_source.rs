@@ -12,9 +12,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use parking_lot::Mutex;
+use vivace_compute::ReadCosts;
 use vivace_model::WorkBudget;
 use vivace_parquet::Fetched;
-use vivace_storage::ReadCosts;
 
 use super::small_files::SmallFiles;
 use crate::{BlockError, Metrics};

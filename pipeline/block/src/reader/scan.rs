@@ -23,16 +23,17 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Fields};
+use futures::future::BoxFuture;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use parking_lot::Mutex;
 use vivace_compute::ANY_SIZE;
+use vivace_compute::ReadCosts;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
 use vivace_model::{TraceId, UnixNanos};
 use vivace_parquet::Fetched;
-use vivace_storage::ReadCosts;
 
 use self::elements::{Unneeded, lacks_large};
 use self::group::{Group, LastUsed};
@@ -218,18 +219,20 @@ impl BlockScan {
     ///
     /// # Errors
     /// See [`Self::may_contain`].
-    pub async fn may_match(
-        &self,
+    pub fn may_match<'a>(
+        &'a self,
         group: usize,
-        condition: &Condition,
-        range: Option<&TimeRange>,
-    ) -> Result<bool, BlockError> {
-        if let (Some(range), Some((first, last))) = (range, self.start_bounds(group))
-            && (last < range.start || range.end <= first)
-        {
-            return Ok(false);
-        }
-        Ok(self.candidate_rows(group, condition).await?.is_none_or(|rows| !rows.is_empty()))
+        condition: &'a Condition,
+        range: Option<&'a TimeRange>,
+    ) -> BoxFuture<'a, Result<bool, BlockError>> {
+        Box::pin(async move {
+            if let (Some(range), Some((first, last))) = (range, self.start_bounds(group))
+                && (last < range.start || range.end <= first)
+            {
+                return Ok(false);
+            }
+            Ok(self.candidate_rows(group, condition).await?.is_none_or(|rows| !rows.is_empty()))
+        })
     }
 
     /// Ascending ranges that include all rows that match the condition; none if any row may.
@@ -252,16 +255,18 @@ impl BlockScan {
     ///
     /// # Errors
     /// See [`Self::may_contain`].
-    pub async fn runs(&self, group: usize) -> Result<Arc<TraceRuns>, BlockError> {
-        let load = async {
-            let group = Group::load(&self.block, group).await?;
-            let rows = group.all_rows();
-            let fetched = group.fetch([self.block.file.index.trace_id_leaf], &rows).await?;
-            let bytes = decoded_bytes(&fetched, &rows, 1);
-            let work = move || column_decoder::runs(&group, &fetched);
-            blocking(&self.block.source(), bytes, work).await.map(Arc::new)
-        };
-        self.block.cache.runs(&self.block.path, group, Box::pin(load)).await
+    pub fn runs(&self, group: usize) -> BoxFuture<'_, Result<Arc<TraceRuns>, BlockError>> {
+        Box::pin(async move {
+            let load = async {
+                let group = Group::load(&self.block, group).await?;
+                let rows = group.all_rows();
+                let fetched = group.fetch([self.block.file.index.trace_id_leaf], &rows).await?;
+                let bytes = decoded_bytes(&fetched, &rows, 1);
+                let work = move || column_decoder::runs(&group, &fetched);
+                blocking(&self.block.source(), bytes, work).await.map(Arc::new)
+            };
+            self.block.cache.runs(&self.block.path, group, Box::pin(load)).await
+        })
     }
 
     /// When the traces of the row group ran, by their numbers in [`Self::runs`]. Ends may be 30 seconds late.
@@ -314,41 +319,50 @@ impl BlockScan {
     ///
     /// # Errors
     /// See [`Self::may_contain`]; [`BlockError::Value`] if the ranges are invalid.
-    pub async fn columns(
-        &self,
+    pub fn columns<'a>(
+        &'a self,
         group: usize,
-        projection: &Projection,
-        rows: Option<&[Range<usize>]>,
-    ) -> Result<RecordBatch, BlockError> {
-        let group = Group::load(&self.block, group).await?;
-        let rows = match rows {
-            None => group.all_rows(),
-            Some(rows) => checked(rows, group.index.rows())?,
-        };
-        let columns = projection::needed_columns(&group, projection, &rows).await?;
-        let Unneeded { leaves, large } = elements::unneeded(&group, projection).await?;
-        let left_out = [leaves.as_slice(), &large].concat();
-        let keys = projection.element_keys.as_ref();
-        let mut batch = self.read(&group, &columns, &rows, left_out, keys).await?;
-        if !large.is_empty() && keys.is_some_and(|keys| lacks_large(&batch, keys)) {
-            drop(batch);
-            batch = self.read(&group, &columns, &rows, leaves, keys).await?;
-        }
-        let folded = |scope: &AttributeScope| batch.column_by_name(scope.overflow()).is_some_and(any_folded);
-        if !AttributeScope::ALL.iter().any(folded) {
-            return Ok(batch);
-        }
-        let projection = projection.clone();
-        blocking(&self.block.source(), ANY_SIZE, move || Ok(unfolded(&batch, &projection)?)).await
+        projection: &'a Projection,
+        rows: Option<&'a [Range<usize>]>,
+    ) -> BoxFuture<'a, Result<RecordBatch, BlockError>> {
+        Box::pin(async move {
+            let group = Group::load(&self.block, group).await?;
+            let rows = match rows {
+                None => group.all_rows(),
+                Some(rows) => checked(rows, group.index.rows())?,
+            };
+            let columns = projection::needed_columns(&group, projection, &rows).await?;
+            let Unneeded { leaves, large } = elements::unneeded(&group, projection).await?;
+            let left_out = [leaves.as_slice(), &large].concat();
+            let keys = projection.element_keys.as_ref();
+            let mut batch = self.read(&group, &columns, &rows, left_out, keys).await?;
+            if !large.is_empty() && keys.is_some_and(|keys| lacks_large(&batch, keys)) {
+                drop(batch);
+                batch = self.read(&group, &columns, &rows, leaves, keys).await?;
+            }
+            let folded =
+                |scope: &AttributeScope| batch.column_by_name(scope.overflow()).is_some_and(any_folded);
+            if !AttributeScope::ALL.iter().any(folded) {
+                return Ok(batch);
+            }
+            let projection = projection.clone();
+            blocking(&self.block.source(), ANY_SIZE, move || Ok(unfolded(&batch, &projection)?)).await
+        })
     }
 
     /// Reads all columns that have a value, for these rows of the row group.
     ///
     /// # Errors
     /// See [`Self::may_contain`].
-    pub async fn all_columns(&self, group: usize, rows: Range<usize>) -> Result<RecordBatch, BlockError> {
-        let columns: Vec<usize> = (0..self.block.fields().len()).collect();
-        self.read(&Group::load(&self.block, group).await?, &columns, &[rows], Vec::new(), None).await
+    pub fn all_columns(
+        &self,
+        group: usize,
+        rows: Range<usize>,
+    ) -> BoxFuture<'_, Result<RecordBatch, BlockError>> {
+        Box::pin(async move {
+            let columns: Vec<usize> = (0..self.block.fields().len()).collect();
+            self.read(&Group::load(&self.block, group).await?, &columns, &[rows], Vec::new(), None).await
+        })
     }
 
     /// Reads columns without the leaves `left_out`.

@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use object_store::path::Path;
+use vivace_compute::ReadCosts;
 use vivace_memory::{CountedCache, Governor};
-use vivace_storage::ReadCosts;
 
 use super::ReaderConfig;
 use super::description_cache::count;

@@ -68,7 +68,7 @@ async fn merge_all(rig: &Rig, layout: BlockLayout, config: BlockConfig, trace_ro
     let id = BlockId::new(now, rig.bucket.random.bytes());
     let path = block_path(&description.tenant, &now.date(), id);
     let reader = BlockReader::new(Arc::clone(store), ReaderConfig::default(), Metrics::default());
-    let merged = Box::pin(merge(&reader, store, job, || path.clone())).await.unwrap().outputs.remove(0);
+    let merged = merge(&reader, store, job, || path.clone()).await.unwrap().outputs.remove(0);
     let inputs = state.live().iter().map(|block| block.id).collect();
     let outputs = vec![BlockMeta::new(id, 0, description, merged.stats, merged.bytes)];
     rig.append(EntryBody::Compacted { inputs, outputs, duplicates: 0, expired: 0 }).await;

@@ -1,10 +1,10 @@
 use std::future::{pending, ready};
 use std::io;
-use std::process::Command;
 use std::sync::Arc;
 
 use futures::FutureExt;
 use parking_lot::Mutex;
+use rustix::process::{Signal, getpid, kill_process};
 use tokio::sync::oneshot;
 
 use super::*;
@@ -142,7 +142,6 @@ async fn draining_is_told_before_any_task_is_asked() {
 async fn sigterm_is_heard() {
     let mut heard = Box::pin(shutdown_signal());
     assert_eq!((&mut heard).now_or_never(), None, "now listening");
-    let kill = Command::new("kill").args(["-TERM", &std::process::id().to_string()]).status().unwrap();
-    assert!(kill.success());
+    kill_process(getpid(), Signal::TERM).unwrap();
     heard.await;
 }

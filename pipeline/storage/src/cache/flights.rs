@@ -14,8 +14,7 @@ use object_store::{Error, Result};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
-
-use crate::ReadCosts;
+use vivace_compute::ReadCosts;
 
 /// After this time each caller reads for itself.
 const SHARED_MAX: Duration = Duration::from_secs(1);

@@ -18,6 +18,7 @@ use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tracing::warn;
+use vivace_compute::ReadCosts;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_runtime::{BoxError, caught};
 use xxhash_rust::xxh3::xxh3_64;
@@ -25,7 +26,6 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::breaker::Breaker;
 use super::entry::{Key, parts};
 use super::metrics::{CacheMetrics, Outcome, TierName};
-use crate::ReadCosts;
 
 /// Added to the time limit of a lookup for each mebibyte: a network of 1 Gbit/s takes 9 ms.
 const WAIT_PER_MEBIBYTE: Duration = Duration::from_millis(20);

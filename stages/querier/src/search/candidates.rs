@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use vivace_model::UnixNanos;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{TimeRange, TraceShare};
@@ -83,29 +84,34 @@ pub(super) struct Finder<'a> {
 }
 
 /// All traces of the share that may match.
-pub(super) async fn find(evaluation: &Arc<Evaluation>, sources: Sources<'_>) -> Result<Candidates, JobError> {
-    let range = evaluation.plan().range().clone();
-    let mut finder = Finder::new(evaluation, sources, TimesNeeded::InRange(range.clone()));
-    let within = finder.within();
-    let has_beside = within.len() < finder.units().len();
-    let units = finder.see(within).await?;
-    let gather = move || {
-        let mut seen = Seen::default();
-        for unit in &units {
-            for (trace, role) in unit.fragments() {
-                if !has_beside || !unit.indexed.starts_after(trace, &range) {
-                    seen.add(unit.indexed.id(trace), role);
+pub(super) fn find<'a>(
+    evaluation: &'a Arc<Evaluation>,
+    sources: Sources<'a>,
+) -> BoxFuture<'a, Result<Candidates, JobError>> {
+    Box::pin(async move {
+        let range = evaluation.plan().range().clone();
+        let mut finder = Finder::new(evaluation, sources, TimesNeeded::InRange(range.clone()));
+        let within = finder.within();
+        let has_beside = within.len() < finder.units().len();
+        let units = finder.see(within).await?;
+        let gather = move || {
+            let mut seen = Seen::default();
+            for unit in &units {
+                for (trace, role) in unit.fragments() {
+                    if !has_beside || !unit.indexed.starts_after(trace, &range) {
+                        seen.add(unit.indexed.id(trace), role);
+                    }
                 }
             }
-        }
-        if !has_beside {
-            seen.others = Vec::new();
-        }
-        Ok(seen)
-    };
-    let seen = compute(evaluation.plan().budget(), gather).await?;
-    let near = Box::pin(finder.choose(seen, |_| true)).await?;
-    Box::pin(finder.with_far(near)).await
+            if !has_beside {
+                seen.others = Vec::new();
+            }
+            Ok(seen)
+        };
+        let seen = compute(evaluation.plan().budget(), gather).await?;
+        let near = Box::pin(finder.choose(seen, |_| true)).await?;
+        Box::pin(finder.with_far(near)).await
+    })
 }
 
 impl Seen {

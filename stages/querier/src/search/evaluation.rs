@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream, try_join};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -178,48 +179,51 @@ impl Evaluation {
     }
 
     /// Searches all units in order. Reads of blocks are counted by `Block::count`.
-    pub(super) async fn run(
+    pub(super) fn run(
         self: &Arc<Self>,
         mut collector: Collector,
         tasks: Vec<Task>,
-    ) -> Result<Collector, JobError> {
-        let is_gradual = matches!(self.plan.kind(), PlanKind::Traces { order: TraceOrder::Newest, .. });
-        // One unit is collected while the next waits and others are read. The channel has room for all of them: if
-        // sending waited, reads would stand still, and the collector may wait for metadata that one of them loads.
-        let ahead_max = self.concurrent.min(tasks.len()) + 2;
-        let ahead = Arc::new(ReadAhead::new(is_gradual, ahead_max));
-        let (sender, mut receiver) = mpsc::channel(ahead_max);
-        let select = async {
-            // Permits are acquired in the order of the units: a unit with a permit never waits for one without.
-            let (permits, work, ahead) = (Arc::clone(self), Arc::clone(self), Arc::clone(&ahead));
-            let admit = move |task| Arc::clone(&permits).admit(task, Arc::clone(&ahead));
-            let admitted = stream::iter(tasks).map(Ok).try_filter_map(admit);
-            let steps = admitted.map_ok(move |(task, permit)| Arc::clone(&work).select_caught(task, permit));
-            let sender = sender;
-            let mut steps = steps.try_buffered(self.concurrent).boxed();
-            while let Some(step) = steps.try_next().await? {
-                if sender.send(step).await.is_err() {
-                    break;
-                }
-            }
-            Ok(())
-        };
-        let collect = async {
-            while let Some(Step { latest_start, selection }) = receiver.recv().await {
-                // The unit may have been read ahead, under an earlier horizon.
-                let too_old = latest_start.is_some_and(|start| self.too_old(start));
-                match selection {
-                    Some(selection) if too_old => {
-                        self.record_searched(selection.filter.unit.clone(), Vec::new(), true)
+    ) -> BoxFuture<'_, Result<Collector, JobError>> {
+        Box::pin(async move {
+            let is_gradual = matches!(self.plan.kind(), PlanKind::Traces { order: TraceOrder::Newest, .. });
+            // One unit is collected while the next waits and others are read. The channel has room for all of them: if
+            // sending waited, reads would stand still, and the collector may wait for metadata that one of them loads.
+            let ahead_max = self.concurrent.min(tasks.len()) + 2;
+            let ahead = Arc::new(ReadAhead::new(is_gradual, ahead_max));
+            let (sender, mut receiver) = mpsc::channel(ahead_max);
+            let select = async {
+                // Permits are acquired in the order of the units: a unit with a permit never waits for one without.
+                let (permits, work, ahead) = (Arc::clone(self), Arc::clone(self), Arc::clone(&ahead));
+                let admit = move |task| Arc::clone(&permits).admit(task, Arc::clone(&ahead));
+                let admitted = stream::iter(tasks).map(Ok).try_filter_map(admit);
+                let steps =
+                    admitted.map_ok(move |(task, permit)| Arc::clone(&work).select_caught(task, permit));
+                let sender = sender;
+                let mut steps = steps.try_buffered(self.concurrent).boxed();
+                while let Some(step) = steps.try_next().await? {
+                    if sender.send(step).await.is_err() {
+                        break;
                     }
-                    Some(selection) => collector = self.collect_caught(collector, selection).await?,
-                    None => {}
                 }
-                ahead.collected();
-            }
-            Ok(collector)
-        };
-        try_join!(select, collect).map(|((), collector)| collector)
+                Ok(())
+            };
+            let collect = async {
+                while let Some(Step { latest_start, selection }) = receiver.recv().await {
+                    // The unit may have been read ahead, under an earlier horizon.
+                    let too_old = latest_start.is_some_and(|start| self.too_old(start));
+                    match selection {
+                        Some(selection) if too_old => {
+                            self.record_searched(selection.filter.unit.clone(), Vec::new(), true)
+                        }
+                        Some(selection) => collector = self.collect_caught(collector, selection).await?,
+                        None => {}
+                    }
+                    ahead.collected();
+                }
+                Ok(collector)
+            };
+            try_join!(select, collect).map(|((), collector)| collector)
+        })
     }
 
     /// Waits until the unit may be read. None if its times rule it out; that reads nothing.

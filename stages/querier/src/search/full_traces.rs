@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{ASSEMBLE_COLUMNS, assemble};
 use vivace_model::WorkBudget;
@@ -48,7 +49,7 @@ pub(super) async fn search(
 ) -> Result<Collector, JobError> {
     let (all, concurrent) =
         (sources.units.iter().filter(|unit| !unit.is_recent()).count(), sources.concurrent);
-    let candidates = Box::pin(candidates::find(evaluation, sources)).await?;
+    let candidates = candidates::find(evaluation, sources).await?;
     let (collector, used) = evaluate(evaluation, collector, candidates, concurrent, rows_max).await?;
     // Row groups of far blocks may be among the used ones.
     evaluation.count(|metrics| metrics.row_groups_skipped += (all as u64).saturating_sub(used));
@@ -56,47 +57,54 @@ pub(super) async fn search(
 }
 
 /// Evaluates the query on the candidates. Also returns the number of row groups that have any.
-pub(super) async fn evaluate(
+pub(super) fn evaluate(
     evaluation: &Arc<Evaluation>,
     collector: Collector,
     candidates: Candidates,
     concurrent: usize,
     rows_max: usize,
-) -> Result<(Collector, u64), JobError> {
-    let budget = evaluation.plan().budget();
-    let (mut plan, tasks, used) = compute(budget, move || {
-        let plan = AssemblyPlan::new(candidates);
-        let (tasks, used) = plan.tasks();
-        Ok((plan, tasks, used))
-    })
-    .await?;
-    evaluation.count(|metrics| {
-        metrics.row_groups_inspected +=
-            used - tasks.iter().filter(|task| !task.unit.is_recent()).count() as u64;
-    });
-    let mut collector = evaluation.run(collector, tasks).await?;
-    let old: Vec<bool> =
-        plan.candidates.units.iter().map(|indexed| evaluation.too_old(indexed.unit.latest_start())).collect();
-    let plan = compute(budget, move || {
-        plan.drop_old(&old);
-        plan.cut_windows(rows_max);
-        Ok(Arc::new(plan))
-    })
-    .await?;
-    let mut columns = evaluation.plan().columns();
-    columns.fixed.extend(ASSEMBLE_COLUMNS);
-    for window in &plan.windows {
-        let reads = plan.reads(window.clone());
-        let mut bytes = 0_usize;
-        for (unit, ranges) in &reads {
-            bytes += unit.read_bytes(&columns, Some(ranges.iter().map(ExactSizeIterator::len).sum())).await?;
+) -> BoxFuture<'_, Result<(Collector, u64), JobError>> {
+    Box::pin(async move {
+        let budget = evaluation.plan().budget();
+        let (mut plan, tasks, used) = compute(budget, move || {
+            let plan = AssemblyPlan::new(candidates);
+            let (tasks, used) = plan.tasks();
+            Ok((plan, tasks, used))
+        })
+        .await?;
+        evaluation.count(|metrics| {
+            metrics.row_groups_inspected +=
+                used - tasks.iter().filter(|task| !task.unit.is_recent()).count() as u64;
+        });
+        let mut collector = evaluation.run(collector, tasks).await?;
+        let old: Vec<bool> = plan
+            .candidates
+            .units
+            .iter()
+            .map(|indexed| evaluation.too_old(indexed.unit.latest_start()))
+            .collect();
+        let plan = compute(budget, move || {
+            plan.drop_old(&old);
+            plan.cut_windows(rows_max);
+            Ok(Arc::new(plan))
+        })
+        .await?;
+        let mut columns = evaluation.plan().columns();
+        columns.fixed.extend(ASSEMBLE_COLUMNS);
+        for window in &plan.windows {
+            let reads = plan.reads(window.clone());
+            let mut bytes = 0_usize;
+            for (unit, ranges) in &reads {
+                bytes +=
+                    unit.read_bytes(&columns, Some(ranges.iter().map(ExactSizeIterator::len).sum())).await?;
+            }
+            // For the fragments and for the assembled traces.
+            let permit = evaluation.permit(bytes.saturating_mul(2)).await?;
+            let (batch, runs) = assemble_fragments(budget, reads, &columns, concurrent, &permit).await?;
+            collector = evaluation.run_assembled(collector, batch, runs, permit).await?;
         }
-        // For the fragments and for the assembled traces.
-        let permit = evaluation.permit(bytes.saturating_mul(2)).await?;
-        let (batch, runs) = assemble_fragments(budget, reads, &columns, concurrent, &permit).await?;
-        collector = evaluation.run_assembled(collector, batch, runs, permit).await?;
-    }
-    Ok((collector, used))
+        Ok((collector, used))
+    })
 }
 
 impl AssemblyPlan {

@@ -46,7 +46,7 @@ pub(super) async fn search(
 ) -> Result<Collector, JobError> {
     let (budget, concurrent) = (evaluation.plan().budget(), sources.concurrent);
     let mut unread = sources.units.iter().filter(|unit| !unit.is_recent()).count();
-    let all = Arc::new(Box::pin(candidates::find(evaluation, sources)).await?);
+    let all = Arc::new(candidates::find(evaluation, sources).await?);
     evaluation.reserve(all.ids.len() * size_of::<Rank>())?;
     let bounded = Arc::clone(&all);
     for bounds in compute(budget, move || Ok(bounds_by_statistics(&bounded))).await? {

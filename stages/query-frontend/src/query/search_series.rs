@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use vivace_memory::{Part, Permit};
 use vivace_model::ErrorKind;
 use vivace_proto::internal::FoundSeries;
@@ -96,40 +97,52 @@ impl Searcher {
     pub(crate) async fn merged_series<T: Send + 'static>(
         &self,
         query: &SeriesQuery,
-        mut reports: Reports<SeriesResult>,
+        reports: Reports<SeriesResult>,
         finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<SeriesResult<T>, QueryError> {
-        let Body::Metrics(body) = &query.query.body else {
-            return Err(QueryError::Invalid("the query is no metrics query".into()));
-        };
-        let options = FinishOptions {
-            series_max: query.series_max,
-            exemplars_max: query.exemplars_max as usize,
-            groups: self.groups(),
-            sketches: matches!(&query.search.search.kind, Some(Kind::Series(kind)) if kind.sketches),
-        };
-        let (grid, empty) = (query.grid, || SeriesMerger::new(body, query.grid, options));
-        let (earlier, search) = self.earlier_series(&query.search, (body, grid, query.exemplars_max)).await;
-        let counted = match self.count(&search, grid, empty(), &mut reports).await {
-            // Sketches take up to twenty times the memory of buckets. A rough answer is better than none.
-            Err(error) if is_too_large(&error) && empty().has_sketches() => {
-                let mut search = SearchQuery::clone(&search);
-                if let Some(Kind::Series(kind)) = &mut search.search.kind {
-                    kind.sketches = false;
-                }
-                self.count(&search, grid, empty(), &mut reports).await
-            }
-            counted => counted,
-        };
-        let Counted { mut merger, mut memory, totals, mut damaged } = counted?;
-        damaged.extend(earlier.gap);
-        if !earlier.found.is_empty() {
-            let earlier = Pending { found: earlier.found, ..Pending::default() };
-            (merger, memory) = merged(merger, memory, earlier).await?;
-        }
-        memory.grow(merger.finished_bytes())?;
+        let Counted { merger, memory, totals, damaged } = self.count_with_history(query, reports).await?;
         let (finished, memory) = compute(move || Ok((finish(&merger)?, memory))).await?;
-        Ok(SeriesResult { grid, finished, totals, damaged, memory: Some(Arc::new(memory)) })
+        Ok(SeriesResult { grid: query.grid, finished, totals, damaged, memory: Some(Arc::new(memory)) })
+    }
+
+    fn count_with_history<'a>(
+        &'a self,
+        query: &'a SeriesQuery,
+        mut reports: Reports<SeriesResult>,
+    ) -> BoxFuture<'a, Result<Counted, QueryError>> {
+        Box::pin(async move {
+            let Body::Metrics(body) = &query.query.body else {
+                return Err(QueryError::Invalid("the query is no metrics query".into()));
+            };
+            let options = FinishOptions {
+                series_max: query.series_max,
+                exemplars_max: query.exemplars_max as usize,
+                groups: self.groups(),
+                sketches: matches!(&query.search.search.kind, Some(Kind::Series(kind)) if kind.sketches),
+            };
+            let (grid, empty) = (query.grid, || SeriesMerger::new(body, query.grid, options));
+            let (earlier, search) =
+                self.earlier_series(&query.search, (body, grid, query.exemplars_max)).await;
+            let counted = match self.count(&search, grid, empty(), &mut reports).await {
+                // Sketches take up to twenty times the memory of buckets. A rough answer is better than none.
+                Err(error) if is_too_large(&error) && empty().has_sketches() => {
+                    let mut search = SearchQuery::clone(&search);
+                    if let Some(Kind::Series(kind)) = &mut search.search.kind {
+                        kind.sketches = false;
+                    }
+                    self.count(&search, grid, empty(), &mut reports).await
+                }
+                counted => counted,
+            };
+            let Counted { mut merger, mut memory, totals, mut damaged } = counted?;
+            damaged.extend(earlier.gap);
+            if !earlier.found.is_empty() {
+                let earlier = Pending { found: earlier.found, ..Pending::default() };
+                (merger, memory) = merged(merger, memory, earlier).await?;
+            }
+            memory.grow(merger.finished_bytes())?;
+            Ok(Counted { merger, memory, totals, damaged })
+        })
     }
 
     async fn count(

@@ -15,6 +15,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use vivace_memory::Part;
 use vivace_model::UnixNanos;
 use vivace_model::reach::{Extent, Reach, ReachRule};
@@ -56,70 +57,72 @@ pub(crate) struct TracesResult {
 
 impl Searcher {
     /// The first `limit` traces of the order, with `spans_max` spans of each spanset.
-    pub(crate) async fn traces(
-        &self,
-        query: &SearchQuery,
+    pub(crate) fn traces<'a>(
+        &'a self,
+        query: &'a SearchQuery,
         ranking: TraceOrder,
         limit: u32,
         spans_max: u32,
         mut reports: Reports<TracesResult>,
-    ) -> Result<TracesResult, QueryError> {
-        let view = self.views.current()?;
-        // For the newest block of each partition.
-        let slots = query.tenants.len() * view.partitions().len();
-        let mut run = JobRunner::new(self, query, limit, slots)?;
-        // Jobs do not tell what a search for the slowest skips, so nothing would show that a share was too small.
-        let share = if ranking == TraceOrder::Newest { share_of(limit, run.spread()) } else { limit };
-        run.set_limit(share);
-        let locations =
-            TraceLocations::new(&run, &query.tenants, &view, &self.views, self.config.partition_pruning);
-        let mut best = TopTraces::new(query, &run, locations, ranking, (limit, share), spans_max);
-        let mut memory = self.memory.empty(Part::Groups);
-        let mut steps = 0;
-        loop {
-            let floor = best.floor();
-            let is_needed = move |time: UnixNanos| floor.is_none_or(|(start, _)| time.0 >= start);
-            if !run.unread().is_some_and(is_needed) {
-                if best.update_if_stale() {
-                    continue; // the floor may have changed
+    ) -> BoxFuture<'a, Result<TracesResult, QueryError>> {
+        Box::pin(async move {
+            let view = self.views.current()?;
+            // For the newest block of each partition.
+            let slots = query.tenants.len() * view.partitions().len();
+            let mut run = JobRunner::new(self, query, limit, slots)?;
+            // Jobs do not tell what a search for the slowest skips, so nothing would show that a share was too small.
+            let share = if ranking == TraceOrder::Newest { share_of(limit, run.spread()) } else { limit };
+            run.set_limit(share);
+            let locations =
+                TraceLocations::new(&run, &query.tenants, &view, &self.views, self.config.partition_pruning);
+            let mut best = TopTraces::new(query, &run, locations, ranking, (limit, share), spans_max);
+            let mut memory = self.memory.empty(Part::Groups);
+            let mut steps = 0;
+            loop {
+                let floor = best.floor();
+                let is_needed = move |time: UnixNanos| floor.is_none_or(|(start, _)| time.0 >= start);
+                if !run.unread().is_some_and(is_needed) {
+                    if best.update_if_stale() {
+                        continue; // the floor may have changed
+                    }
+                    best.request_summaries(&mut run, None);
+                    if best.is_complete() {
+                        let Some((shard, limit)) = best.truncated_shard() else { break };
+                        best.clear(shard, limit);
+                        run.restart(shard, limit)?;
+                    }
                 }
-                best.request_summaries(&mut run, None);
-                if best.is_complete() {
-                    let Some((shard, limit)) = best.truncated_shard() else { break };
-                    best.clear(shard, limit);
-                    run.restart(shard, limit)?;
+                let step = tokio::select! {
+                    biased;
+                    () = reports.due() => {
+                        let unread = run.unread();
+                        best.update_top();
+                        best.request_summaries(&mut run, unread);
+                        let traces = if reports.are_whole() { best.so_far() } else { best.take_final(unread) };
+                        let (totals, damaged) = (run.totals(), run.damaged());
+                        reports.send(TracesResult { traces, totals, damaged });
+                        continue;
+                    }
+                    step = run.next(is_needed) => step?,
+                };
+                steps += 1;
+                match step {
+                    Some(RunnerEvent::JobDone { shard, purpose, found, permit: _permit }) => {
+                        best.add(shard, &purpose, found)?;
+                        let bytes = best.bytes();
+                        self.groups().check_traces(bytes).map_err(QueryError::of_evaluation)?;
+                        memory.resize(bytes)?;
+                    }
+                    Some(RunnerEvent::ShardReset { shard }) => best.clear(shard, best.shards[shard].limit),
+                    None => best.update_top(),
                 }
-            }
-            let step = tokio::select! {
-                biased;
-                () = reports.due() => {
-                    let unread = run.unread();
+                if steps % (1 + best.limit / TRACES_PER_UPDATE) == 0 {
                     best.update_top();
-                    best.request_summaries(&mut run, unread);
-                    let traces = if reports.are_whole() { best.so_far() } else { best.take_final(unread) };
-                    let (totals, damaged) = (run.totals(), run.damaged());
-                    reports.send(TracesResult { traces, totals, damaged });
-                    continue;
                 }
-                step = run.next(is_needed) => step?,
-            };
-            steps += 1;
-            match step {
-                Some(RunnerEvent::JobDone { shard, purpose, found, permit: _permit }) => {
-                    best.add(shard, &purpose, found)?;
-                    let bytes = best.bytes();
-                    self.groups().check_traces(bytes).map_err(QueryError::of_evaluation)?;
-                    memory.resize(bytes)?;
-                }
-                Some(RunnerEvent::ShardReset { shard }) => best.clear(shard, best.shards[shard].limit),
-                None => best.update_top(),
             }
-            if steps % (1 + best.limit / TRACES_PER_UPDATE) == 0 {
-                best.update_top();
-            }
-        }
-        let found = TracesResult { traces: best.so_far(), totals: run.totals(), damaged: run.damaged() };
-        self.with_earlier_traces(query, (ranking, limit, spans_max), found).await
+            let found = TracesResult { traces: best.so_far(), totals: run.totals(), damaged: run.damaged() };
+            self.with_earlier_traces(query, (ranking, limit, spans_max), found).await
+        })
     }
 }
 

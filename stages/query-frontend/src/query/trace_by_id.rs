@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use prost::Message;
 use tokio::sync::Semaphore;
 use vivace_block::{Combined, Excerpt, TraceCombiner};
@@ -78,64 +78,71 @@ pub(crate) struct TraceFinder {
 
 impl TraceFinder {
     /// Runs the queries, one for each tenant, and assembles the results.
-    pub(crate) async fn find(&self, queries: Vec<TraceQuery>) -> Result<TraceByIdResult, QueryError> {
-        let range = queries.first().and_then(TraceQuery::cropped);
-        let excerpt = queries.first().map_or(Excerpt::Full, |query| query.excerpt);
-        let (mut found, parts) = self.gather(queries).await?;
-        let spans_max = self.config.trace_spans_max;
-        let bytes: usize = parts.iter().map(Bytes::len).sum();
-        self.dispatcher.budget.reserve_memory(&mut found.permit, bytes.saturating_mul(DECODED_FACTOR))?;
-        let work = move || assemble(parts, range.as_ref(), excerpt, spans_max);
-        let combined = compute_over(bytes, work).await?;
-        if combined.truncated {
-            found.truncated.get_or_insert_with(|| too_many_spans(spans_max));
-        }
-        found.spans = combined.spans;
-        found.trace = combined.traces_data;
-        Ok(found)
+    pub(crate) fn find(
+        &self,
+        queries: Vec<TraceQuery>,
+    ) -> BoxFuture<'_, Result<TraceByIdResult, QueryError>> {
+        Box::pin(async move {
+            let range = queries.first().and_then(TraceQuery::cropped);
+            let excerpt = queries.first().map_or(Excerpt::Full, |query| query.excerpt);
+            let (mut found, parts) = self.gather(queries).await?;
+            let spans_max = self.config.trace_spans_max;
+            let bytes: usize = parts.iter().map(Bytes::len).sum();
+            self.dispatcher.budget.reserve_memory(&mut found.permit, bytes.saturating_mul(DECODED_FACTOR))?;
+            let work = move || assemble(parts, range.as_ref(), excerpt, spans_max);
+            let combined = compute_over(bytes, work).await?;
+            if combined.truncated {
+                found.truncated.get_or_insert_with(|| too_many_spans(spans_max));
+            }
+            found.spans = combined.spans;
+            found.trace = combined.traces_data;
+            Ok(found)
+        })
     }
 
     /// Runs the queries, one for each tenant. Returns a result without spans, and the encoded fragments.
-    pub(super) async fn gather(
+    pub(super) fn gather(
         &self,
         queries: Vec<TraceQuery>,
-    ) -> Result<(TraceByIdResult, Vec<Bytes>), QueryError> {
-        let view = self.views.current()?;
-        if queries.iter().all(|query| *query.trace_id.as_bytes() == [0; 16]) {
-            // In OTLP this id means "none": no span has it.
-            return Ok(Default::default());
-        }
-        let jobs = Semaphore::new(self.config.query_jobs_max);
-        let (likely, others): (Vec<_>, Vec<_>) = queries
-            .iter()
-            .flat_map(|query| {
-                let expected = self.expected(query, &view);
-                let states = view.partitions().iter();
-                states.map(move |state| (expected.contains(&state.partition()), query, state.clone()))
-            })
-            .partition(|(expected, ..)| *expected);
-        let run = |partitions: Vec<(bool, _, PartitionState)>| {
-            let partitions = partitions.into_iter();
-            try_join_all(partitions.map(|(_, query, state)| self.query_partition(query, state, &jobs)))
-        };
-        let mut answers = run(likely).await?;
-        // Another distributor may have used a sharding that is not known here yet. So if the trace is not found, all
-        // other partitions are queried, too.
-        if answers.iter().flat_map(|answer| &answer.answers).all(|answer| answer.metrics.spans == 0) {
-            answers.extend(run(others).await?);
-        }
-        let (mut found, mut parts) = self.within_limit(answers);
-        if found.truncated.is_none() {
-            let Added { found: part, gap, memory: _memory } =
-                earlier_spans(self.history.as_deref(), &queries, &parts).await;
-            if let Some(part) = part {
-                self.dispatcher.budget.reserve(&mut found.permit, part.len(), 1)?;
-                found.exists = true;
-                parts.push(part);
+    ) -> BoxFuture<'_, Result<(TraceByIdResult, Vec<Bytes>), QueryError>> {
+        Box::pin(async move {
+            let view = self.views.current()?;
+            if queries.iter().all(|query| *query.trace_id.as_bytes() == [0; 16]) {
+                // In OTLP this id means "none": no span has it.
+                return Ok(Default::default());
             }
-            found.damaged.extend(gap);
-        }
-        Ok((found, parts))
+            let jobs = Semaphore::new(self.config.query_jobs_max);
+            let (likely, others): (Vec<_>, Vec<_>) = queries
+                .iter()
+                .flat_map(|query| {
+                    let expected = self.expected(query, &view);
+                    let states = view.partitions().iter();
+                    states.map(move |state| (expected.contains(&state.partition()), query, state.clone()))
+                })
+                .partition(|(expected, ..)| *expected);
+            let run = |partitions: Vec<(bool, _, PartitionState)>| {
+                let partitions = partitions.into_iter();
+                try_join_all(partitions.map(|(_, query, state)| self.query_partition(query, state, &jobs)))
+            };
+            let mut answers = run(likely).await?;
+            // Another distributor may have used a sharding that is not known here yet. So if the trace is not found,
+            // all other partitions are queried, too.
+            if answers.iter().flat_map(|answer| &answer.answers).all(|answer| answer.metrics.spans == 0) {
+                answers.extend(run(others).await?);
+            }
+            let (mut found, mut parts) = self.within_limit(answers);
+            if found.truncated.is_none() {
+                let Added { found: part, gap, memory: _memory } =
+                    earlier_spans(self.history.as_deref(), &queries, &parts).await;
+                if let Some(part) = part {
+                    self.dispatcher.budget.reserve(&mut found.permit, part.len(), 1)?;
+                    found.exists = true;
+                    parts.push(part);
+                }
+                found.damaged.extend(gap);
+            }
+            Ok((found, parts))
+        })
     }
 
     /// The partitions that the trace hashes to.

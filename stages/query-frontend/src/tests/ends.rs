@@ -81,7 +81,10 @@ async fn all_dropped(happened: &mut mpsc::Receiver<Event>, mut running: usize) {
 async fn remote_jobs_end_with_a_query_that_takes_too_long() {
     let config = Config { query_timeout: Duration::from_millis(300), ..Config::default() };
     let (fixture, mut happened) = fixture(config).await;
-    assert_eq!(fixture.get("/api/search?q=%7B%7D", &[]).await.status, 504);
+    // On a busy machine, the time may be over before a job has begun.
+    while happened.is_empty() {
+        assert_eq!(fixture.get("/api/search?q=%7B%7D", &[]).await.status, 504);
+    }
     all_dropped(&mut happened, 0).await;
 }
 

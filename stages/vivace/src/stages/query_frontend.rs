@@ -105,7 +105,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
                 shutdown.run_until_cancelled(requests.answer(&views)).await;
             }
         };
-        tokio::join!(Box::pin(frontend.run(ready, shutdown.clone())), Box::pin(answer)).0
+        tokio::join!(frontend.run(ready, shutdown.clone()), Box::pin(answer)).0
     });
     Ok(())
 }

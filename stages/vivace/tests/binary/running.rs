@@ -6,6 +6,8 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::Duration;
 
+use reqwest::Client;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::NamedTempFile;
 use tokio::time::sleep;
@@ -14,6 +16,8 @@ use tokio::time::sleep;
 pub(crate) struct Running {
     child: Child,
     log: NamedTempFile,
+    /// Kept, since a new client reads all of the system's CA certificates.
+    client: Client,
 }
 
 impl Drop for Running {
@@ -61,7 +65,8 @@ impl Running {
         }
         command.env("VIVACE_DISTRIBUTOR_HTTP_LISTEN", otlp_http);
         command.env("VIVACE_LOG_LEVEL", "info,vivace_runtime=debug").env("VIVACE_LOG_FORMAT", "json");
-        Self { child: command.stderr(log.reopen().unwrap()).spawn().unwrap(), log }
+        let client = Client::builder().pool_max_idle_per_host(0).build().unwrap();
+        Self { child: command.stderr(log.reopen().unwrap()).spawn().unwrap(), log, client }
     }
 
     /// Fails if it has ended.
@@ -83,13 +88,12 @@ impl Running {
 
     /// Asks the port of the query API.
     pub(crate) async fn get(&self, path: &str) -> reqwest::Result<reqwest::Response> {
-        reqwest::get(format!("http://{}{path}", self.ports()["http"].address)).await
+        self.client.get(format!("http://{}{path}", self.ports()["http"].address)).send().await
     }
 
     /// Stops it as an operator does.
     pub(crate) async fn stop(&mut self) {
-        let term = Command::new("kill").args(["-TERM", &self.child.id().to_string()]).status().unwrap();
-        assert!(term.success());
+        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         // Without blocking the thread, so that the time limit of the test holds.
         let ended = loop {
             match self.child.try_wait().unwrap() {

@@ -6,6 +6,8 @@ use std::process::{Child, Command};
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
+
 /// What a pipe takes on Linux before it is full.
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -68,8 +70,7 @@ fn a_process_whose_output_nobody_reads_answers_and_stops() {
         assert!(fetch(process.http, "/live").unwrap().ends_with("alive\n"));
     }
     assert!(fetch(process.http, "/metrics").unwrap().contains("\nvivace_log_lines_lost_total "));
-    let term = Command::new("kill").args(["-TERM", &process.child.id().to_string()]).status().unwrap();
-    assert!(term.success());
+    kill_process(Pid::from_child(&process.child), Signal::TERM).unwrap();
     let status = process.child.wait().unwrap();
     assert!(status.success(), "{status}");
 }

@@ -62,7 +62,7 @@ impl ScanCache {
         &self,
         path: &Path,
         group: usize,
-        load: impl Future<Output = Result<Arc<TraceRuns>, BlockError>> + Unpin,
+        load: impl Future<Output = Result<Arc<TraceRuns>, BlockError>> + Send + Unpin,
     ) -> Result<Arc<TraceRuns>, BlockError> {
         match self.traces((path.clone(), group, TracesKind::Runs), load.map_ok(Traces::Runs)).await? {
             Traces::Runs(runs) => Ok(runs),
@@ -75,7 +75,7 @@ impl ScanCache {
         &self,
         path: &Path,
         group: usize,
-        load: impl Future<Output = Result<Arc<[Extent]>, BlockError>> + Unpin,
+        load: impl Future<Output = Result<Arc<[Extent]>, BlockError>> + Send + Unpin,
     ) -> Result<Arc<[Extent]>, BlockError> {
         match self.traces((path.clone(), group, TracesKind::Extents), load.map_ok(Traces::Extents)).await? {
             Traces::Extents(extents) => Ok(extents),
@@ -86,7 +86,7 @@ impl ScanCache {
     async fn traces(
         &self,
         key: TracesKey,
-        load: impl Future<Output = Result<Traces, BlockError>>,
+        load: impl Future<Output = Result<Traces, BlockError>> + Send,
     ) -> Result<Traces, BlockError> {
         let mut missed = false;
         let load = async {

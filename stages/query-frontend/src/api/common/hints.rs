@@ -25,6 +25,7 @@ mod written;
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::timeout;
 use tracing::error;
 use vivace_runtime::caught;
@@ -79,20 +80,22 @@ impl Outcome<'_> {
 impl Api {
     /// Sentences on an answer that is empty, or whose query is suspicious; the likeliest reason first. Other answers
     /// have none, and cost no lookup.
-    pub(crate) async fn hints(&self, asked: Asked<'_>, outcome: Outcome<'_>) -> Vec<String> {
-        let Some(text) = examined(asked.query) else { return Vec::new() };
-        let find = async {
-            let mut findings = Findings::new(computed(move || parse(&text).ok()).await?);
-            let mut lookups = Lookups::new(self, asked, HINTS_WAIT);
-            doubts::check(&mut lookups, &mut findings).await;
-            if outcome.is_empty() {
-                empty::explain(&mut lookups, &mut findings).await;
-            } else {
-                doubts::check_groups(&mut lookups, &mut findings, |name| outcome.has_label(name)).await;
-            }
-            computed(move || Some(findings.sentences())).await
-        };
-        harmless(find).await.unwrap_or_default()
+    pub(crate) fn hints<'a>(&'a self, asked: Asked<'a>, outcome: Outcome<'a>) -> BoxFuture<'a, Vec<String>> {
+        Box::pin(async move {
+            let Some(text) = examined(asked.query) else { return Vec::new() };
+            let find = async {
+                let mut findings = Findings::new(computed(move || parse(&text).ok()).await?);
+                let mut lookups = Lookups::new(self, asked, HINTS_WAIT);
+                doubts::check(&mut lookups, &mut findings).await;
+                if outcome.is_empty() {
+                    empty::explain(&mut lookups, &mut findings).await;
+                } else {
+                    doubts::check_groups(&mut lookups, &mut findings, |name| outcome.has_label(name)).await;
+                }
+                computed(move || Some(findings.sentences())).await
+            };
+            harmless(find).await.unwrap_or_default()
+        })
     }
 
     /// The same result. If it is the error that the query is no TraceQL, that has advice.

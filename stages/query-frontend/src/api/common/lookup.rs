@@ -68,7 +68,7 @@ impl Lookup {
         visible: &Visible,
         excerpt: Excerpt,
     ) -> Result<TraceByIdResult, QueryError> {
-        let found = self.limited(api, Box::pin(api.queries.finder.find(self.queries(excerpt)))).await?;
+        let found = self.limited(api, api.queries.finder.find(self.queries(excerpt))).await?;
         self.masked(api, visible, found).await
     }
 

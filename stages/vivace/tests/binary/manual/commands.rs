@@ -43,6 +43,7 @@ struct Session<'a> {
 }
 
 #[tokio::test]
+#[ignore = "needs curl, jq and openssl"]
 async fn each_command_works() {
     let (data, stored) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let (mut first, traces) = shop::open(data.path()).await;

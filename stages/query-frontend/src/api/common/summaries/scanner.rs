@@ -28,7 +28,7 @@ use crate::api::common::params::Params;
 use crate::api::common::requests::{Asked, SeriesRequest};
 use crate::api::common::visible::Visible;
 use crate::compute::compute_over;
-use crate::query::{ROUGH, Reports, SeriesResult, Window};
+use crate::query::{ROUGH, Reports, SeriesQuery, SeriesResult, Window};
 use crate::view::damage::{self, Damaged};
 
 /// One interval for all times. The range of the search still chooses the spans, and the cached result of a block serves
@@ -151,6 +151,13 @@ impl Scanner {
         scan: Scan,
         finish: impl FnOnce(&SeriesMerger) -> T + Send + 'static,
     ) -> Result<SeriesResult<T>, QueryError> {
+        let (searcher, query) = (&self.api.queries.searcher, self.series_query(scan).await?);
+        let found = searcher.merged_series(&query, Reports::none(), |merger| Ok(finish(merger))).await?;
+        JobCosts::add(&mut self.notes.lock().costs, found.totals.costs);
+        Ok(found)
+    }
+
+    async fn series_query(&self, scan: Scan) -> Result<SeriesQuery, QueryError> {
         let searcher = &self.api.queries.searcher;
         let request = SeriesRequest {
             query: scan.query(),
@@ -177,9 +184,7 @@ impl Scanner {
             (search.start, search.end) = (range.start, range.end);
             query.search.blocks = Window::Of(UnixNanos(range.start)..UnixNanos(range.end));
         }
-        let found = searcher.merged_series(&query, Reports::none(), |merger| Ok(finish(merger))).await?;
-        JobCosts::add(&mut self.notes.lock().costs, found.totals.costs);
-        Ok(found)
+        Ok(query)
     }
 
     /// Makes the answer say that there were too many values to count all.

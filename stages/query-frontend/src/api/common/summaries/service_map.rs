@@ -9,6 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use axum::response::Response;
+use futures::future::BoxFuture;
 use serde::Serialize;
 use vivace_traceql::SeriesMerger;
 
@@ -63,21 +64,23 @@ pub(super) async fn service_map(scanner: Scanner) -> Result<Response, QueryError
 
 impl ServiceMap {
     /// Edges with most requests come first.
-    pub(crate) async fn of(scanner: &Scanner) -> Result<Self, QueryError> {
-        // This scan needs no full traces, so the results of its blocks are cached.
-        let mut scan = Scan::default();
-        let parts = MapParts {
-            services: ServiceTimer::new(scanner, &mut scan).await?,
-            targets: TargetTimer::new(scanner, &mut scan).await?,
-            children: Children::find(scanner).await?,
-            masked: scanner.visible.filter().is_some(),
-            seconds: scanner.seconds(),
-        };
-        let (map, truncated) = scanner.run(scan, move |merger| parts.map(merger)).await?;
-        if truncated {
-            scanner.note_truncated();
-        }
-        Ok(map)
+    pub(crate) fn of(scanner: &Scanner) -> BoxFuture<'_, Result<Self, QueryError>> {
+        Box::pin(async move {
+            // This scan needs no full traces, so the results of its blocks are cached.
+            let mut scan = Scan::default();
+            let parts = MapParts {
+                services: ServiceTimer::new(scanner, &mut scan).await?,
+                targets: TargetTimer::new(scanner, &mut scan).await?,
+                children: Children::find(scanner).await?,
+                masked: scanner.visible.filter().is_some(),
+                seconds: scanner.seconds(),
+            };
+            let (map, truncated) = scanner.run(scan, move |merger| parts.map(merger)).await?;
+            if truncated {
+                scanner.note_truncated();
+            }
+            Ok(map)
+        })
     }
 }
 

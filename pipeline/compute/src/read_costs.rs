@@ -42,8 +42,7 @@ impl ReadCosts {
     }
 
     /// Adds to the costs of the current read, if its caller wants to know them.
-    #[cfg(feature = "process")]
-    pub(crate) fn add_to_current(self) {
+    pub fn add_to_current(self) {
         let add = |costs: &Cell<Option<Self>>| {
             let mut sum = costs.get().unwrap_or_default();
             sum += self;
