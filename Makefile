@@ -3,7 +3,12 @@
 # Where rustup puts cargo, for shells that have not heard of it yet.
 export PATH := $(PATH):$(HOME)/.cargo/bin
 
-.PHONY: help setup run demo test nightly drill matrix scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
+# Incremental code is not inlined: it is quick to build again and slow to run. These commands run many tests, so they
+# compile each crate as a whole. Plain `cargo test` stays incremental.
+export CARGO_INCREMENTAL ?= 0
+export CARGO_PROFILE_DEV_CODEGEN_UNITS ?= 1
+
+.PHONY: help setup run demo test test-all nightly drill matrix scaling upgrades golden limits check chart cluster image package test-package chart-pages pages simulate fairness bench bench-search bench-long-traces bench-look-back bench-beside bench-formats bench-merge bench-parts bench-web web pictures
 
 help: ## list these commands
 	@sed -n 's/^\([a-z-]*\):.*## /\1	/p' $(MAKEFILE_LIST) | expand -t 19
@@ -11,14 +16,17 @@ help: ## list these commands
 setup: ## install the packages that building needs, where they are missing
 	@scripts/setup.sh
 
-run: setup ## all stages in one process, data in ./vivace-data
-	cargo run --release
+run: ## all stages in one process, data in ./vivace-data
+	@scripts/run.sh
 
-demo: setup ## the same, with traces of a small shop coming in
-	cargo run --release -- demo
+demo: ## the same, with traces of a small shop coming in
+	@scripts/run.sh demo
 
-test: ## install what the tests need and run them
-	scripts/test.sh
+test: ## tests of the Rust code and the page, and the main job on Kafka and S3; needs no root
+	@scripts/test.sh $(or $(LANES),basic)
+
+test-all: ## also browser, chart, cluster, containers, packages and services; uses sudo. LANES="chart browser" runs only these
+	@scripts/test.sh $(or $(LANES),basic extended)
 
 nightly: ## the tests that are too long for each change: limits of containers, scaling, rolling restarts; as root
 	scripts/nightly.sh
@@ -96,7 +104,7 @@ bench: setup ## what a whole server costs, from OTLP to blocks and lookups: docs
 bench-search: setup ## what TraceQL queries take over blocks of three million spans: docs/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench search
-	scripts/test-tools.sh
+	scripts/service-tools.sh
 	target/dist/vivace-bench caches
 
 bench-long-traces: setup ## what searches cost with and without traces of twelve hours: docs/performance.md
@@ -121,8 +129,8 @@ bench-merge: setup ## what merging blocks costs
 	target/dist/vivace-bench merge
 
 bench-web: setup ## what opening traces of up to a million spans costs: docs/performance.md
-	cargo build --release --locked --package vivace
-	BINARY="$$(realpath $${CARGO_TARGET_DIR:-target})/release/vivace" scripts/web.sh bench
+	cargo build --profile dist --locked --package vivace
+	BINARY="$$(realpath $${CARGO_TARGET_DIR:-target})/dist/vivace" scripts/web.sh bench
 
 bench-parts: setup ## CPU time of the parts: walk, columns, sort, file, lookup
 	cargo bench --locked --package vivace-bench

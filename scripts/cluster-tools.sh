@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs what the cluster of the tests (k8s/cluster) needs beside scripts/test-tools.sh and scripts/chart-tools.sh:
+# Installs what the cluster of the tests (k8s/cluster) needs beside scripts/service-tools.sh and scripts/chart-tools.sh:
 # Kubernetes, nginx, and the definitions of the operators' objects. A second run does nothing.
 set -euo pipefail
 cd "$(dirname "$0")/.."

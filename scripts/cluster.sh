@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-scripts/test-tools.sh
+scripts/service-tools.sh
 scripts/chart-tools.sh
 scripts/cluster-tools.sh
 

@@ -4,6 +4,6 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 scripts/setup.sh
-scripts/test-tools.sh
+scripts/service-tools.sh
 cargo build --workspace --bins --tests
 VIVACE_DRILL_PAGE="$PWD/docs/drill.md" cargo test --workspace --test services -- --ignored --nocapture drill::

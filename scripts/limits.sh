@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 scripts/setup.sh
-scripts/test-tools.sh
+scripts/service-tools.sh
 cargo build --workspace --bins --tests
 if [ -z "${VIVACE_TEST_BINARY:-}" ]; then
     cargo build --profile dist --locked --package vivace

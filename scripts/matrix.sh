@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 scripts/setup.sh
-scripts/test-tools.sh
+scripts/service-tools.sh
 cargo build --workspace --bins --tests
 VIVACE_MATRIX="${VIVACE_MATRIX:-all}" VIVACE_MATRIX_PAGE="$PWD/docs/fault-matrix.md" \
     cargo test --workspace --test services -- --ignored --nocapture matrix::

@@ -1,12 +1,17 @@
 #!/usr/bin/env bash
-# The tests with services that `make test` leaves out, one after another: limits and scaling in their short forms, rolling
+# The tests with services that `make test-all` leaves out, one after another: limits and scaling in their short forms, rolling
 # restarts, the modules called `nightly`, and the long tests on the cluster. The drill has a command of its own.
+# Then the property tests, with a new seed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 scripts/setup.sh
-scripts/test-tools.sh
+scripts/service-tools.sh
 cargo build --workspace --bins --tests --locked
 .tools/nextest/bin/cargo-nextest nextest run --workspace --locked --profile services --run-ignored only --no-capture \
     --ignore-default-filter --filterset 'not default() and not test(/^drill::/)'
 scripts/cluster.sh nightly
+PROPTEST_RNG_SEED="$(date +%s)"
+export PROPTEST_RNG_SEED
+echo "== to repeat: PROPTEST_RNG_SEED=$PROPTEST_RNG_SEED make test LANES=rust"
+scripts/test.sh rust

@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 scripts/setup.sh
-scripts/test-tools.sh
+scripts/service-tools.sh
 cargo build --workspace --bins --tests
 VIVACE_SCALING=long VIVACE_SCALING_PAGE="$PWD/docs/scaling.md" \
     cargo test --workspace --test services -- --ignored --nocapture scaling::

@@ -6,7 +6,7 @@ steps_taken=""
 step() {
     local name="$1" began="$SECONDS"
     shift
-    echo "== $name: $*"
+    echo "== $name"
     "$@"
     steps_taken="$steps_taken$(printf '%6d s  %s' "$((SECONDS - began))" "$name")"$'\n'
 }

@@ -1,69 +1,75 @@
 #!/usr/bin/env bash
-# The one test command: installs what is missing, builds once, and runs the tests in nine lanes. It fails when any test
-# fails, and when a lane ran none: a skipped test is never reported as passed.
+# `make test` and `make test-all`: installs what the chosen lanes need, builds once, and runs them.
+# Usage: scripts/test.sh [basic | extended | LANE]...
 set -euo pipefail
 cd "$(dirname "$0")/.."
+PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
 source scripts/steps.sh
+source scripts/lanes.sh
 
-logs="$(mktemp -d)"
-trap 'rm -rf "$logs"; print_steps' EXIT
+basic=(rust examples page main-job)
+extended=(simulation browser chart cluster containers packages services)
 
-step "build packages" scripts/setup.sh
-
-# Usage: lane NAME COMMAND...
-lane() {
-    local log="$logs/lane" passed
-    step "lane '$1'" run_lane "$log" "${@:2}"
-    # What `cargo test`, nextest, pytest, Vitest and Playwright say at the end.
-    passed="$(sed -nE 's/^test result: ok\. ([0-9]+) passed.*/\1/p; s/^ *Summary .*: ([0-9]+) passed.*/\1/p; s/^([0-9]+) passed.* in .*/\1/p; s/^ +(Tests +)?([0-9]+) passed \(.*/\2/p' "$log" |
-        awk '{ sum += $1 } END { print sum + 0 }')"
-    if [ "$passed" -eq 0 ]; then
-        echo "lane '$1' ran no test" >&2
-        exit 1
-    fi
-    echo "== lane '$1': $passed tests passed"
-}
-run_lane() {
-    "${@:2}" 2>&1 | tee "$1"
-}
-
-# The binaries that the tests start, and everything else with the same features: nothing is compiled twice. Installing the
-# tools is much waiting, so it runs beside.
-build_and_install() {
-    local built=0 tools
-    { scripts/test-tools.sh && scripts/senders.sh && scripts/chart-tools.sh && scripts/collector.sh &&
-        scripts/cluster-tools.sh && scripts/debian-packages.sh curl jq openssl; } >"$logs/tools" 2>&1 &
-    tools=$!
-    cargo build --workspace --all-targets --locked || built=$?
-    wait "$tools" || { cat "$logs/tools" >&2 && return 1; }
-    return "$built"
-}
-step "build and tools" build_and_install
-nextest=(.tools/nextest/bin/cargo-nextest nextest run --workspace --locked --color never)
 binaries="${CARGO_TARGET_DIR:-target}/debug"
+nextest=(.tools/nextest/bin/cargo-nextest nextest run --workspace --locked --color never)
+with_services=("${nextest[@]}" --profile services --run-ignored only)
+pytest=(.tools/chart/venv/bin/python -m pytest -q --durations=10 --durations-min=20)
 
-# Unit, contract, property and simulation tests, those of all crates side by side.
-lane plain "${nextest[@]}"
+install_tools() {
+    case "$1" in
+    rust | main-job | simulation) scripts/test-tools.sh ;;
+    chart) scripts/chart-tools.sh ;;
+    cluster) scripts/cluster-tools.sh ;;
+    containers) scripts/service-tools.sh && scripts/chart-tools.sh && scripts/collector.sh ;;
+    services) scripts/service-tools.sh && scripts/senders.sh && scripts/collector.sh ;;
+    esac
+}
 
-# The examples in the documentation.
-lane examples cargo test --workspace --doc --locked
+# CONTRIBUTING.md says what each lane tests.
+run_tests() {
+    install_tools "$1"
+    case "$1" in
+    rust) "${nextest[@]}" ;;
+    examples) cargo test --workspace --doc --locked --no-fail-fast --quiet ;;
+    page) scripts/web.sh unit ;;
+    main-job) "${with_services[@]}" --filterset 'test(/^main_job::/)' ;;
+    simulation) SEEDS=80 "${nextest[@]}" --run-ignored all --filterset 'binary(simulation)' ;;
+    browser) scripts/web.sh browser ;;
+    chart) VIVACE_BINARY="$binaries/vivace" "${pytest[@]}" k8s/tests -m 'not cluster and not nightly' ;;
+    cluster) scripts/cluster.sh test --durations=10 --durations-min=20 ;;
+    containers) scripts/image.sh "$binaries/vivace" && "${pytest[@]}" -c k8s/tests/pytest.ini compose/tests ;;
+    packages) scripts/test-packages.sh "$binaries/vivace" --durations=10 --durations-min=20 ;;
+    services) "$binaries/with-services" "${with_services[@]}" --filterset 'not test(/^main_job::/) and not binary(simulation)' ;;
+    esac
+}
 
-# The web page: its functions, and all its views in Chromium, served by the binary.
-lane page scripts/web.sh unit
-lane browser scripts/web.sh browser
+# Installing is mostly waiting, so it runs beside the build. If it fails, the lane tries again and shows the error.
+build() {
+    local status=0
+    for name in "${lanes[@]}"; do install_tools "$name" || true; done >/dev/null 2>&1 &
+    cargo build --workspace --all-targets --locked || status=$?
+    wait
+    return "$status"
+}
 
-# The Helm chart: rendered, and its settings read by the binary.
-lane chart env VIVACE_BINARY="$binaries/vivace" .tools/chart/venv/bin/python -m pytest -q k8s/tests -m 'not cluster and not nightly'
+lanes=()
+for name in "${@:-basic}"; do
+    if [ "$name" = basic ]; then
+        lanes+=("${basic[@]}")
+    elif [ "$name" = extended ]; then
+        lanes+=("${extended[@]}")
+    elif [[ " ${basic[*]} ${extended[*]} " == *" $name "* ]]; then
+        lanes+=("$name")
+    else
+        echo "There is no lane '$name'. The lanes are: ${basic[*]} ${extended[*]}" >&2
+        exit 2
+    fi
+done
 
-# The same on a Kubernetes, with Kafka and MinIO, under load.
-lane cluster scripts/cluster.sh test
-
-# The container image, and with it the services of compose.yaml, whose programs run without containers.
-step "image" scripts/image.sh "$binaries/vivace"
-lane containers .tools/chart/venv/bin/python -m pytest -q -c k8s/tests/pytest.ini compose/tests
-
-# The archive and the Debian package, made of this binary and installed on a bare Debian.
-lane packages scripts/test-packages.sh "$binaries/vivace"
-
-# What needs Kafka, S3, Python or the binary. .config/nextest.toml says what is left to the night.
-lane services "$binaries/with-services" "${nextest[@]}" --profile services --run-ignored only
+scripts/setup.sh
+step "build and tools" build
+for name in "${lanes[@]}"; do
+    step "$name" lane "$name" run_tests "$name"
+done
+print_steps
+print_result

@@ -2,7 +2,7 @@
 //! clients.
 //! Owns: starting services on loopback, stopping each by the pid that was started, showing their logs when a test
 //! fails, sending traces and noting which were acknowledged, and the plain form in which traces are compared.
-//! Does not own: what the tests demand of Vivace (`tests/`), installing the services (`scripts/test-tools.sh`).
+//! Does not own: what the tests demand of Vivace (`tests/`), installing the services (`scripts/service-tools.sh`).
 
 mod acknowledged;
 mod blocks;

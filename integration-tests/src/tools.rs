@@ -18,7 +18,7 @@ pub fn repository() -> PathBuf {
 pub fn tool(path: &str) -> anyhow::Result<PathBuf> {
     let tool = repository().join(".tools").join(path);
     if !tool.exists() {
-        bail!("{} is missing: `make test` installs it", tool.display());
+        bail!("{} is missing: `make test-all` installs it", tool.display());
     }
     Ok(tool)
 }

@@ -15,7 +15,8 @@ const LIST: &str = "classes.txt";
 
 /// The command, without a main class.
 pub(super) fn java() -> anyhow::Result<Command> {
-    let mut command = Command::new("java");
+    // `scripts/test-tools.sh` installs a JDK only where the system has none that Kafka runs on.
+    let mut command = Command::new(tool("jdk/bin/java").unwrap_or_else(|_| "java".into()));
     command.args(["-Xms128m", "-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
     command.args([
         "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",

@@ -13,6 +13,7 @@ mod global_rates;
 mod grafana;
 mod kafka_and_s3;
 mod limits;
+mod main_job;
 mod matrix;
 mod mcp;
 mod operator;

@@ -38,8 +38,8 @@ use parking_lot::Mutex;
 use crate::run::{Outcome, run};
 use crate::sabotage::Sabotage;
 
-/// Seeds run by default.
-const SEEDS: u64 = 80;
+/// Seeds run by default. `make test-all` runs 80, and `make simulate` thousands.
+const SEEDS: u64 = 10;
 /// One in this many seeds is run twice.
 const TWICE_EVERY: u64 = 10;
 /// With sabotage, one in this many seeds must fail.
@@ -123,6 +123,7 @@ fn what_was_acknowledged_is_what_is_queryable_once() {
 }
 
 #[test]
+#[ignore = "tests the simulation itself, in the lane `simulation`"]
 fn sabotage_is_noticed() {
     for (sabotage, message) in [
         (Sabotage::LogSkipsRecords, "missing"),

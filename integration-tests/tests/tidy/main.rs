@@ -7,6 +7,7 @@
 
 mod imports;
 mod known_circles;
+mod lanes;
 mod layers;
 mod pages;
 mod shape;

@@ -72,7 +72,7 @@ const MANY_MERGED: (&str, &str) = ("VIVACE_COMPACTOR_INPUTS_MIN", "16");
 /// By default eight blocks are merged, and ten minutes make six in each partition.
 const MERGED_IN_PAIRS: (&str, &str) = ("VIVACE_COMPACTOR_INPUTS_MIN", "2");
 
-/// What `make test` runs.
+/// What `make nightly` runs.
 pub(crate) const SHORT: &[Row] = &[
     Row {
         name: "short: load",

@@ -1,0 +1,23 @@
+//! The runner of `make test` reports each lane truly, and a failed lane hides no other.
+
+use std::process::Command;
+
+/// Whether a run of these lanes succeeds, and its last line.
+fn run(lanes: &str) -> (bool, String) {
+    let script = format!("set -euo pipefail; source ../scripts/lanes.sh; {lanes}; print_result");
+    let output = Command::new("bash").args(["-c", &script]).output().unwrap();
+    (output.status.success(), String::from_utf8(output.stdout).unwrap().lines().last().unwrap().to_owned())
+}
+
+#[test]
+fn the_last_line_counts_the_tests_of_each_lane() {
+    let lanes = "lane a echo '  Summary [ 1.0s] 5 tests run: 5 passed'; lane b echo '2 passed in 1s'";
+    assert_eq!(run(lanes), (true, "Passed: 7 tests (a 5, b 2).".into()));
+}
+
+#[test]
+fn lanes_run_after_one_that_failed_or_ran_no_test() {
+    let lanes = "passes() { echo '2 passed in 1s'; }; fails_early() { false; passes; }
+        lane a fails_early; lane b true; lane c passes";
+    assert_eq!(run(lanes), (false, "FAILED: a, b (ran no test). Passed: 2 tests (c 2).".into()));
+}

@@ -1,0 +1,34 @@
+# Sourced by scripts/test.sh: runs lanes of tests, and says in one line how they ended.
+# A lane fails if its command fails or runs no test. The lanes after it still run.
+# shellcheck shell=bash
+
+lanes_passed="" lanes_failed="" tests_passed=0
+
+# Usage: lane NAME COMMAND...
+lane() {
+    local log status passed
+    log="$(mktemp)"
+    # Not `COMMAND || ...`: there bash would ignore `set -e` within a function.
+    set +e
+    (set -e && "${@:2}") 2>&1 | tee "$log"
+    status="${PIPESTATUS[0]}"
+    set -e
+    # The summaries of `cargo test`, nextest, pytest, Vitest and Playwright.
+    passed="$(sed -nE 's/^test result: ok\. ([0-9]+) passed.*/\1/p; s/^ *Summary .*: ([0-9]+) passed.*/\1/p
+        s/^([0-9]+) passed.* in .*/\1/p; s/^ +(Tests +)?([0-9]+) passed \(.*/\2/p' "$log" | awk '{ sum += $1 } END { print sum + 0 }')"
+    rm "$log"
+    if [ "$status" -ne 0 ]; then
+        lanes_failed+=", $1"
+    elif [ "$passed" -eq 0 ]; then
+        lanes_failed+=", $1 (ran no test)"
+    else
+        lanes_passed+=", $1 $passed"
+        tests_passed=$((tests_passed + passed))
+    fi
+}
+
+# Prints the last line, and fails if a lane has failed.
+print_result() {
+    echo "${lanes_failed:+FAILED: ${lanes_failed#, }. }Passed: $tests_passed tests${lanes_passed:+ (${lanes_passed#, })}."
+    [ -z "$lanes_failed" ]
+}
