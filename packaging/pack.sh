@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Makes the archive, the Debian package and the SBOM of a binary, in a folder. A binary for another processor is one of
-# packaging/compile.sh. QUICK=1 hardly compresses.
+# Makes the archive, the Debian package, the symbol file and the SBOM of a binary, in a folder. A binary for another
+# processor is one of packaging/compile.sh. QUICK=1 hardly compresses.
 # Usage: packaging/pack.sh amd64|arm64 BINARY FOLDER
 set -euo pipefail
 binary="$(realpath "$2")"
@@ -19,12 +19,12 @@ SOURCE_DATE_EPOCH="${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null ||
 export SOURCE_DATE_EPOCH
 
 vivace=("$binary")
-strip="strip"
+objcopy="objcopy"
 if [ "$(uname -m)" != "$processor" ]; then
     scripts/debian-packages.sh "qemu-$processor:qemu-user"
     libgcc="$("$prefix-gcc" -print-file-name=libgcc_s.so.1)"
     vivace=("qemu-$processor" -L "$sysroot" -E "LD_LIBRARY_PATH=${libgcc%/*}" "$binary")
-    strip="$prefix-strip"
+    objcopy="$prefix-objcopy"
 fi
 
 # Usage: put FILE COMMAND...
@@ -46,8 +46,10 @@ manual() {
 # What both packages have, as it lies below /usr or /usr/local.
 common_files() {
     mkdir -p "$1/bin"
-    # Names of functions stay, for backtraces and profiles.
-    "$strip" --strip-debug -o "$1/bin/vivace" "$binary"
+    # Backtraces, gdb and perf find the names of functions in the symbol file, if it is beside the binary.
+    "$objcopy" --only-keep-debug "$binary" "$folder/$name.debug"
+    chmod 644 "$folder/$name.debug"
+    "$objcopy" --strip-all --add-gnu-debuglink "$folder/$name.debug" "$binary" "$1/bin/vivace"
     put "$1/share/bash-completion/completions/vivace" "${vivace[@]}" completions bash
     put "$1/share/zsh/site-functions/_vivace" "${vivace[@]}" completions zsh
     put "$1/share/fish/vendor_completions.d/vivace.fish" "${vivace[@]}" completions fish

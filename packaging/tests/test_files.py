@@ -3,6 +3,7 @@
 import gzip
 import json
 import re
+import shutil
 import subprocess
 from pathlib import Path
 
@@ -12,7 +13,7 @@ import yaml
 from bare import ARCHITECTURE, PACKAGES, VERSION, output
 from chart import ROOT
 from needs import Needs
-from services import TOOLS
+from services import TOOLS, eventually
 
 IMAGE = "registry.example.com/team/vivace"
 
@@ -32,6 +33,27 @@ def test_the_examples_of_settings_are_settings(unpacked: Path) -> None:
     assert examples
     settings = output("env", "-i", *map("=".join, examples), unpacked / "bin/vivace", "config")
     assert all(f"\n{name}=" in settings for name, _ in examples)
+
+
+def backtrace(binary: Path) -> str:
+    """What the binary logs of a panic in the ingester."""
+    ports = ("HTTP", "ADMIN", "GRPC", "DISTRIBUTOR_GRPC", "DISTRIBUTOR_HTTP")
+    settings = {f"VIVACE_{port}_LISTEN": "127.0.0.1:0" for port in ports}
+    settings |= {"RUST_BACKTRACE": "1", "VIVACE_FAIL_POINTS": "ingester.fetched=panic@1", "VIVACE_LOG_FORMAT": "json"}
+    log, line = binary.with_name("log"), re.compile(r'^.*"backtrace".*\n', re.MULTILINE)
+    with log.open("w") as file, subprocess.Popen((binary, "demo"), cwd=binary.parent, env=settings, stderr=file) as process:
+        try:
+            eventually(lambda: line.search(log.read_text()))
+        finally:
+            process.kill()
+    return json.loads(line.search(log.read_text())[0])["backtrace"]
+
+
+def test_backtraces_name_functions_if_the_symbol_file_is_beside_the_binary(unpacked: Path, tmp_path: Path) -> None:
+    binary = Path(shutil.copy(unpacked / "bin/vivace", tmp_path))
+    assert "vivace_ingester::" not in backtrace(binary)
+    shutil.copy(PACKAGES / f"vivace-{VERSION}-linux-{ARCHITECTURE}.debug", tmp_path)
+    assert "vivace_ingester::" in backtrace(binary)
 
 
 def test_all_that_is_linked_is_listed_with_its_licence(unpacked: Path) -> None:
