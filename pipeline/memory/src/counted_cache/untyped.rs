@@ -1,6 +1,6 @@
 //! Stores and counts the entries of a cache, whatever their types.
-//! The cache is not generic and its futures are boxed, so `moka` is compiled once. Otherwise each crate that uses a cache
-//! compiles it again for each type of entry.
+//! The cache is not generic and its futures are boxed, so `moka` is compiled once. Otherwise each crate that uses a
+//! cache compiles it again for each type of entry.
 
 use std::any::Any;
 use std::hash::{Hash, Hasher};
