@@ -1,5 +1,5 @@
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -209,7 +209,10 @@ impl Stage {
     /// A POST to the HTTP port, of protobuf unless changed.
     pub(crate) fn post(&self, body: impl Into<reqwest::Body>) -> reqwest::RequestBuilder {
         let url = format!("http://{}/v1/traces", self.http);
-        reqwest::Client::new().post(url).header("content-type", "application/x-protobuf").body(body)
+        // A new client reads all of the system's CA certificates. Without a pool, tests share no connection.
+        static CLIENT: LazyLock<reqwest::Client> =
+            LazyLock::new(|| reqwest::Client::builder().pool_max_idle_per_host(0).build().unwrap());
+        CLIENT.post(url).header("content-type", "application/x-protobuf").body(body)
     }
 
     /// The value of a metric, with its labels as they are printed; zero if it is not there yet.
