@@ -1,0 +1,10 @@
+#!/bin/sh
+# As RUSTC_WORKSPACE_WRAPPER, leaves most test programs unoptimised: they take longer to optimise than to run.
+# Cargo has no profile for them alone.
+set -eu
+
+case "${CARGO_CRATE_NAME:-} $* " in
+    "simulation "* | "oracle "* | "suite "* | "vivace_block "* | "vivace_parquet "*) ;;
+    *" --test "*) set -- "$@" -C opt-level=0 ;;
+esac
+exec "$@"
