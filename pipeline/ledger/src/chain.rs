@@ -177,7 +177,6 @@ impl Chain {
     }
 
     async fn load_instead_of(&self, known: &PartitionState) -> Result<PartitionState, LedgerError> {
-        // Boxed: it is rare, and would be part of each future that appends.
         let state = self.load().await?;
         if known.head().is_some() {
             self.files.metrics.replaced.inc();
