@@ -7,7 +7,7 @@ use vivace_ledger::BlockMeta;
 use vivace_model::{ByteSize, TenantId};
 
 use crate::error::CompactorError;
-use crate::orphans::Orphans;
+use crate::orphans::{ORPHANS_MAX, Orphans};
 use crate::plan::{Job, plan};
 use crate::retention::Retention;
 use crate::shared::Shared;
@@ -38,7 +38,7 @@ pub(crate) async fn dry_run(shared: &Arc<Shared>) -> Result<Vec<String>, Compact
         let due = state.retired().iter().filter(|retired| now.since(retired.at) > grace);
         lines.extend(due.map(|retired| format!("partition {partition}: delete {}", retired.block.path())));
     }
-    let orphans = Orphans::new(Arc::clone(shared)).find().await?;
+    let orphans = Orphans::new(Arc::clone(shared)).find(ORPHANS_MAX).await?;
     lines.extend(orphans.iter().map(|path| format!("orphan: delete {path}")));
     Ok(lines)
 }

@@ -11,7 +11,7 @@ use tokio::time::{Duration, Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use vivace_block::{
-    BlockConfig, Description, KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, merge,
+    BlockConfig, BlockError, Description, KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, merge,
 };
 use vivace_ledger::{
     Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, block_path, delete_files,
@@ -26,6 +26,7 @@ use crate::metrics::Outcome;
 use crate::plan::Job;
 use crate::retention::{Retention, RetentionFilter};
 use crate::shared::{Backoff, Shared};
+use crate::split_traces::SplitTraces;
 
 /// Timeout of deleting the outputs of a job; remaining files are found as orphans.
 const DROP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -95,7 +96,7 @@ impl JobRunner {
         let merged = {
             let work = async {
                 fail_points::MERGING.pass().await?;
-                let merged = self.write(inputs, fitted, now, &mut named).await;
+                let merged = self.write(state, inputs, fitted, now, &mut named).await;
                 let merged = merged.map_err(|source| JobError::Merge { inputs: inputs.len(), source })?;
                 fail_points::MERGED.pass().await?;
                 Ok(merged)
@@ -153,11 +154,12 @@ impl JobRunner {
     /// Writes the outputs. Their ids are added to `named` before any upload starts.
     async fn write(
         &self,
+        state: &PartitionState,
         inputs: &[Arc<BlockMeta>],
         fitted: Fitted,
         now: UnixNanos,
         named: &mut Vec<BlockId>,
-    ) -> Result<MergeOutcome, vivace_block::BlockError> {
+    ) -> Result<MergeOutcome, BlockError> {
         let shared = &self.shared;
         let poisons = |block: &Arc<BlockMeta>| fail_points::MERGING.poisons(block.id.to_string().as_bytes());
         fail_points::MERGING.strike(inputs.iter().any(poisons));
@@ -166,9 +168,7 @@ impl JobRunner {
         };
         let layout = shared.dependencies.layout.current(&shared.dependencies.store).await;
         let _memory = fitted.reserve(&shared.dependencies.memory).await;
-        let retention = Retention::of(&shared.dependencies.limits, &first.tenant);
-        let keep =
-            RetentionFilter::of(retention, inputs, now).map(|filter| -> Arc<dyn KeepTraces> { filter });
+        let keep = self.retention_filter(state, inputs, fitted, now).await?;
         let input = |block: &Arc<BlockMeta>| MergeInput { path: block.path(), file_bytes: block.bytes };
         let job = Merge {
             layout,
@@ -184,6 +184,40 @@ impl JobRunner {
             block_path(&first.tenant, &first.date, id)
         };
         merge(&shared.reader, &shared.dependencies.store, job, name).await
+    }
+
+    /// What drops the expired traces of a merge; none if all traces stay.
+    async fn retention_filter(
+        &self,
+        state: &PartitionState,
+        inputs: &[Arc<BlockMeta>],
+        fitted: Fitted,
+        now: UnixNanos,
+    ) -> Result<Option<Arc<dyn KeepTraces>>, BlockError> {
+        let (shared, tenant) = (&self.shared, &inputs[0].tenant);
+        let retention = Retention::of(&shared.dependencies.limits, tenant);
+        let Some(mut filter) = RetentionFilter::of(retention, inputs, now) else { return Ok(None) };
+        if filter.retention.has_classes() {
+            let blocks: Vec<_> = state.blocks(tenant, None).cloned().collect();
+            let rows_max = fitted.group_rows.min(shared.config.limits().trace_rows_max);
+            let classify = async {
+                SplitTraces::find(&shared.reader, &filter, inputs, &blocks).await?.classify(rows_max).await
+            };
+            let classified = Box::pin(classify).await;
+            filter.split = match classified {
+                // That block may have the span for which a trace is kept.
+                Err(
+                    error @ (BlockError::Missing { .. }
+                    | BlockError::Corrupt { .. }
+                    | BlockError::TooNew { .. }),
+                ) => {
+                    warn!(%tenant, error = causes(&error), "retention cannot read a block, so this merge drops no trace");
+                    return Ok(None);
+                }
+                classified => classified?,
+            };
+        }
+        Ok(Some(Arc::new(filter)))
     }
 
     /// Appends an entry while the blocks that it replaces are live. Tries until the job should end.

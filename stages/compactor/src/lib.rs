@@ -22,6 +22,7 @@ mod partition;
 mod plan;
 mod retention;
 mod shared;
+mod split_traces;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

@@ -20,8 +20,8 @@ use vivace_runtime::caught;
 use crate::error::{CompactorError, causes};
 use crate::shared::Shared;
 
-/// Most orphans to delete in one pass.
-const ORPHANS_MAX: usize = 100_000;
+/// Most orphans that one pass keeps in memory. If there are more, the next pass follows at once.
+pub(crate) const ORPHANS_MAX: usize = 100_000;
 
 /// Looks for orphans periodically.
 #[derive(Debug)]
@@ -42,32 +42,40 @@ impl Orphans {
             if !self.shared.clock_agrees(None).await {
                 continue;
             }
-            if let Err(panicked) = caught(self.look()).await {
+            if let Err(panicked) = caught(self.delete_all(ORPHANS_MAX)).await {
                 self.shared.metrics().panics.inc();
                 error!(error = %panicked, "cannot look for orphans, retrying later");
             }
         }
     }
 
-    async fn look(&self) {
-        match self.find().await {
-            Ok(orphans) if orphans.is_empty() => {}
-            Ok(orphans) => {
-                let found = orphans.len();
-                let gone = delete_files(&self.shared.dependencies.store, orphans).await;
-                self.shared.metrics().orphans.inc_by(gone.len() as u64);
-                info!(found, deleted = gone.len(), "deleted orphaned files");
+    /// Deletes orphans in passes of at most `limit`.
+    pub(crate) async fn delete_all(&self, limit: usize) {
+        loop {
+            let orphans = match self.find(limit).await {
+                Ok(orphans) if orphans.is_empty() => return,
+                Ok(orphans) => orphans,
+                Err(error) => {
+                    return warn!(error = causes(&error), "cannot look for orphans, retrying later");
+                }
+            };
+            let found = orphans.len();
+            let deleted = delete_files(&self.shared.dependencies.store, orphans).await.len();
+            self.shared.metrics().orphans.inc_by(deleted as u64);
+            info!(found, deleted, "deleted orphaned files");
+            if deleted < limit {
+                return;
             }
-            Err(error) => warn!(error = causes(&error), "cannot look for orphans, retrying later"),
         }
     }
 
-    /// The orphans that may be deleted.
-    pub(crate) async fn find(&self) -> Result<Vec<Path>, CompactorError> {
+    /// The orphans that may be deleted, at most `limit`.
+    pub(crate) async fn find(&self, limit: usize) -> Result<Vec<Path>, CompactorError> {
         let list = |source| CompactorError::List { what: "blocks", source };
         let now = self.shared.dependencies.clock.now();
         let age_min = self.shared.config.orphan_age_min;
-        // List files first and read chains afterwards, so that blocks listed meanwhile count as listed.
+        // Only files that no chain names count against the limit.
+        let (named, forgotten_until) = self.named().await?;
         let (mut old, mut newest) = (Vec::new(), UnixNanos(0));
         let mut files = self.shared.dependencies.store.list(Some(&Path::from("blocks")));
         while let Some(file) = files.try_next().await.map_err(list)? {
@@ -76,16 +84,21 @@ impl Orphans {
             };
             let made = made(&file, id);
             newest = newest.max(made);
-            if now.since(made) > age_min && old.len() < ORPHANS_MAX {
+            if now.since(made) > age_min
+                && made > forgotten_until
+                && !named.contains(&id)
+                && old.len() < limit
+            {
                 old.push((id, made, file.location));
             }
         }
-        drop(files);
+        drop((files, named));
         // Compare with the newest file, too: a clock that is ahead must not make uploads in progress look old.
         old.retain(|(_, made, _)| newest.since(*made) > age_min);
         if old.is_empty() {
             return Ok(Vec::new());
         }
+        // Read the chains again, so that blocks that were listed meanwhile stay.
         let (named, forgotten_until) = self.named().await?;
         old.retain(|(id, made, _)| !named.contains(id) && *made > forgotten_until);
         Ok(old.into_iter().map(|(_, _, path)| path).collect())

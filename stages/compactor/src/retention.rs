@@ -1,8 +1,9 @@
 //! How long traces are kept.
 //! Owns: classes of traces, and whether a block or a trace is expired.
 //! Does not own: the source of a tenant's values, when a block is rewritten.
-//! Guarantee: a trace is dropped only after the longest retention of its classes.
+//! Guarantee: a span is dropped only after the longest retention of its trace's classes.
 
+use std::collections::HashMap;
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
@@ -12,9 +13,9 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use tracing::error;
 use vivace_block::schema::{DURATION_NANOS, START_TIME, STATUS_CODE};
-use vivace_block::{KeepTraces, unfolded};
+use vivace_block::{ASSEMBLE_COLUMNS, KeepTraces, unfolded};
 use vivace_ledger::BlockMeta;
-use vivace_model::scan::TraceRuns;
+use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::{Limits, MatchingTraces, RetentionLimits, SlowTraces, TenantId, UnixNanos};
 use vivace_proto::internal::{Search, TracesKind, search};
 use vivace_runtime::Watched;
@@ -34,6 +35,13 @@ pub struct Retention {
     pub slow: Option<(Duration, Duration)>,
     /// Traces that the filter selects.
     pub matching: Option<(TraceFilter, Duration)>,
+}
+
+/// When a trace ended, and how long it is kept from then on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Lifetime {
+    end: UnixNanos,
+    pub(crate) keep: Duration,
 }
 
 /// A TraceQL query that selects traces.
@@ -110,6 +118,58 @@ impl Retention {
         times
     }
 
+    /// Whether some traces are kept longer than others.
+    pub(crate) fn has_classes(&self) -> bool {
+        self.times().len() > 1
+    }
+
+    /// The columns that are needed to join fragments, and for [`Self::lifetimes`].
+    pub(crate) fn columns(&self) -> Projection {
+        let mut columns = self.matching.as_ref().map(|(filter, _)| filter.0.columns()).unwrap_or_default();
+        columns.fixed.extend(ASSEMBLE_COLUMNS.into_iter().chain([STATUS_CODE]));
+        columns
+    }
+
+    /// The lifetime of each trace of a batch.
+    pub(crate) fn lifetimes(
+        &self,
+        batch: &RecordBatch,
+        traces: &TraceRuns,
+    ) -> Result<Vec<Lifetime>, Box<dyn Error + Send + Sync>> {
+        let column =
+            |name: &'static str| batch.column_by_name(name).ok_or(format!("column {name} is missing"));
+        let starts = column(START_TIME)?.as_primitive::<TimestampNanosecondType>().values();
+        let durations = column(DURATION_NANOS)?.as_primitive::<Int64Type>().values();
+        let codes = column(STATUS_CODE)?.as_primitive::<Int32Type>().values();
+        let matching = match &self.matching {
+            Some((filter, time)) => Some((filter.select(batch, traces)?, *time)),
+            None => None,
+        };
+        let lifetimes = (0..traces.len()).map(|trace| {
+            let rows = traces.rows_of(trace);
+            let (mut first, mut last) = (u64::MAX, 0);
+            for row in rows.clone() {
+                let start = starts[row].cast_unsigned();
+                first = first.min(start);
+                last = last.max(start.wrapping_add(durations[row].cast_unsigned()).max(start));
+            }
+            let mut longest = self.keep.unwrap_or(Duration::MAX);
+            if let Some(time) = self.errors.filter(|_| codes[rows].contains(&ERROR)) {
+                longest = longest.max(time);
+            }
+            if let Some((bound, time)) = self.slow
+                && UnixNanos(last).since(UnixNanos(first)) >= bound
+            {
+                longest = longest.max(time);
+            }
+            if let Some((_, time)) = matching.as_ref().filter(|(selected, _)| selected[trace]) {
+                longest = longest.max(*time);
+            }
+            Lifetime { end: UnixNanos(last), keep: longest }
+        });
+        Ok(lifetimes.collect())
+    }
+
     /// Whether the whole block is expired.
     pub(crate) fn is_over(&self, block: &BlockMeta, now: UnixNanos) -> bool {
         self.times().last().is_some_and(|longest| now.since(end_of(block)) > *longest)
@@ -132,7 +192,7 @@ impl Retention {
 }
 
 /// End of the last trace of a block; at most the day of its ingest, in case a sender's clock was wrong.
-fn end_of(block: &BlockMeta) -> UnixNanos {
+pub(crate) fn end_of(block: &BlockMeta) -> UnixNanos {
     block.end_max.min(day_end(&block.date).unwrap_or(block.end_max))
 }
 
@@ -150,16 +210,18 @@ pub(crate) struct RetentionFilter {
     pub(crate) now: UnixNanos,
     /// No trace counts as ending later.
     pub(crate) end_max: UnixNanos,
+    /// How long the traces are kept that have spans elsewhere, too.
+    pub(crate) split: HashMap<[u8; 16], Duration>,
 }
 
 impl RetentionFilter {
     /// The filter for these blocks of one tenant and day; `None` if nothing in them can be expired.
-    pub(crate) fn of(retention: Retention, inputs: &[Arc<BlockMeta>], now: UnixNanos) -> Option<Arc<Self>> {
+    pub(crate) fn of(retention: Retention, inputs: &[Arc<BlockMeta>], now: UnixNanos) -> Option<Self> {
         if !inputs.iter().any(|block| retention.touches(block, now)) {
             return None;
         }
         let end_max = inputs.iter().map(|block| end_of(block)).max()?;
-        Some(Arc::new(Self { retention, now, end_max }))
+        Some(Self { retention, now, end_max, split: HashMap::new() })
     }
 }
 
@@ -182,40 +244,9 @@ impl KeepTraces for RetentionFilter {
         batch: &RecordBatch,
         traces: &TraceRuns,
     ) -> Result<Vec<bool>, Box<dyn Error + Send + Sync>> {
-        let Some(keep) = self.retention.keep else {
-            return Ok(vec![true; traces.len()]);
-        };
-        let column =
-            |name: &'static str| batch.column_by_name(name).ok_or(format!("column {name} is missing"));
-        let starts = column(START_TIME)?.as_primitive::<TimestampNanosecondType>().values();
-        let durations = column(DURATION_NANOS)?.as_primitive::<Int64Type>().values();
-        let codes = column(STATUS_CODE)?.as_primitive::<Int32Type>().values();
-        let matching = match &self.retention.matching {
-            Some((filter, time)) => Some((filter.select(batch, traces)?, *time)),
-            None => None,
-        };
-        let kept = (0..traces.len()).map(|trace| {
-            let rows = traces.rows_of(trace);
-            let (mut first, mut last) = (u64::MAX, 0);
-            for row in rows.clone() {
-                let start = starts[row].cast_unsigned();
-                first = first.min(start);
-                last = last.max(start.wrapping_add(durations[row].cast_unsigned()).max(start));
-            }
-            let age = self.now.since(UnixNanos(last).min(self.end_max));
-            let mut longest = keep;
-            if let Some(time) = self.retention.errors.filter(|_| codes[rows].contains(&ERROR)) {
-                longest = longest.max(time);
-            }
-            if let Some((bound, time)) = self.retention.slow
-                && UnixNanos(last).since(UnixNanos(first)) >= bound
-            {
-                longest = longest.max(time);
-            }
-            if let Some((_, time)) = matching.as_ref().filter(|(selected, _)| selected[trace]) {
-                longest = longest.max(*time);
-            }
-            age <= longest
+        let lifetimes = self.retention.lifetimes(batch, traces)?;
+        let kept = traces.ids().iter().zip(lifetimes).map(|(id, Lifetime { end, keep })| {
+            self.now.since(end.min(self.end_max)) <= self.split.get(id).copied().unwrap_or(keep)
         });
         Ok(kept.collect())
     }

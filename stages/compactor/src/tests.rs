@@ -5,6 +5,7 @@ mod layouts;
 mod panics;
 mod races;
 mod retention;
+mod split_traces;
 
 use std::sync::Arc;
 use std::time::Duration;

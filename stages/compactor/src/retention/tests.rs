@@ -70,7 +70,12 @@ fn the_longest_class_of_a_trace_counts() {
             ..Projection::default()
         };
         let batch = block.scan(&everything, None).unwrap();
-        let filter = RetentionFilter { retention: classes(), now: NOW, end_max: UnixNanos(u64::MAX) };
+        let filter = RetentionFilter {
+            retention: classes(),
+            now: NOW,
+            end_max: UnixNanos(u64::MAX),
+            split: HashMap::new(),
+        };
         filter.keep(&batch, &trace_runs(&batch).unwrap()).unwrap()
     };
     assert_eq!(kept(2), [true; 4]);
@@ -102,7 +107,8 @@ fn traces_are_selected_by_any_attribute_of_a_large_resource() {
     ] {
         let matching = Some((TraceFilter::new(query).unwrap(), days(30)));
         let retention = Retention { keep: Some(days(3)), matching, ..Retention::default() };
-        let filter = RetentionFilter { retention, now: NOW, end_max: UnixNanos(u64::MAX) };
+        let filter =
+            RetentionFilter { retention, now: NOW, end_max: UnixNanos(u64::MAX), split: HashMap::new() };
         assert_eq!(filter.keep(&batch, &trace_runs(&batch).unwrap()).unwrap(), [kept], "{query}");
     }
 }

@@ -24,6 +24,7 @@ use vivace_model::{
     BlockId, ByteSize, Clock, Limits, Offset, OffsetRange, Overrides, Partition, RetentionLimits, Sharding,
     TenantId, TenantLimits, UnixNanos,
 };
+use vivace_proto::otlp::trace::TracesData;
 use vivace_runtime::{Readiness, Watched};
 use vivace_storage::{Faults, FaultyStore};
 
@@ -162,9 +163,14 @@ impl Fixture {
 
     /// Stores and lists a block of spans of these traces and starts.
     pub(super) async fn ingest_spans(&self, traces: &[(u8, u64)]) {
+        self.ingest_data(&spans(traces)).await;
+    }
+
+    /// Stores and lists a block of the spans of one scope.
+    pub(super) async fn ingest_data(&self, data: &TracesData) {
         let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
-        let appended = block.append(&spans(traces).encode_to_vec(), &mut DuplicateFilter::new(1));
-        assert_eq!(appended.spans, traces.len());
+        let appended = block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1));
+        assert_eq!(appended.spans, data.resource_spans[0].scope_spans[0].spans.len());
         let state = self.state().await;
         let offsets = OffsetRange::new(state.end(), Offset(state.end().0 + 1));
         let layout = LayoutKeeper::default().current(self.store.inner()).await;

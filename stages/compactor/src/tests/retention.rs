@@ -93,6 +93,24 @@ fn orphans_are_deleted_when_they_are_old() {
 }
 
 #[test]
+fn orphans_are_found_behind_more_live_files_than_a_pass_takes() {
+    paused(async {
+        let fixture = Fixture::new(3).await;
+        fixture.ingest(5).await;
+        for random in 0..5 {
+            let path =
+                block_path(&"z".parse().unwrap(), "2100-01-01", BlockId::new(fixture.now(), [random; 10]));
+            fixture.store.inner().put(&path, "an upload that crashed".into()).await.unwrap();
+        }
+        fixture.pass_days(2).await;
+        fixture.ingest(1).await;
+        crate::orphans::Orphans::new(fixture.compactor("a").shared).delete_all(2).await;
+        assert_eq!(fixture.metrics.orphans.get(), 5);
+        assert_eq!(fixture.files().await, fixture.live_files().await);
+    });
+}
+
+#[test]
 fn files_that_a_lost_ledger_may_have_named_stay() {
     paused(async {
         let mut fixture = Fixture::new(3).await;

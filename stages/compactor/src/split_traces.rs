@@ -1,0 +1,209 @@
+//! Finds the retention of traces that a merge sees only in part: those that go on in other blocks.
+//! Owns: finding their fragments, and joining them. Does not own: the classes of traces (`retention`).
+//! Guarantee: all fragments in the partition's blocks count, unless the trace pauses for longer than [`PAUSE_MAX`].
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use vivace_block::schema::{DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
+use vivace_block::{BlockError, BlockReader, BlockScan, KeepTraces, assemble, trace_extents};
+use vivace_ledger::BlockMeta;
+use vivace_model::reach::Extent;
+use vivace_model::scan::{Projection, TimeRange, TraceRuns, ran_during};
+use vivace_model::{BlockId, UnixNanos};
+
+use crate::retention::{RetentionFilter, end_of};
+
+/// The longest time without a span that a trace may have. Each rewrite reads the trace ids of this much data.
+const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The rows of a trace in one row group.
+#[derive(Debug)]
+struct Fragment {
+    trace: [u8; 16],
+    /// An index into `SplitTraces::groups`.
+    group: u32,
+    rows: Range<u32>,
+}
+
+/// The search for the fragments of traces that a merge may drop.
+#[derive(Debug)]
+pub(crate) struct SplitTraces<'a> {
+    reader: &'a BlockReader,
+    filter: &'a RetentionFilter,
+    /// The row groups that have fragments.
+    groups: Vec<(BlockScan, usize)>,
+    fragments: Vec<Fragment>,
+    /// The time of all fragments, with a pause before and after it.
+    window: Option<TimeRange>,
+}
+
+impl<'a> SplitTraces<'a> {
+    /// Finds the traces of `inputs` that only a class can keep, and all their fragments in `blocks`. These are the
+    /// live blocks of the tenant, the inputs included.
+    pub(crate) async fn find(
+        reader: &'a BlockReader,
+        filter: &'a RetentionFilter,
+        inputs: &[Arc<BlockMeta>],
+        blocks: &[Arc<BlockMeta>],
+    ) -> Result<Self, BlockError> {
+        let mut found = Self { reader, filter, groups: Vec::new(), fragments: Vec::new(), window: None };
+        let ids = found.old_traces(inputs).await?;
+        let (mut searched, mut visited) = (None, HashSet::new());
+        // A long trace widens the window with each of its fragments.
+        while found.window != searched {
+            searched.clone_from(&found.window);
+            for block in blocks {
+                found.search(block, &ids, &mut visited).await?;
+            }
+        }
+        Ok(found)
+    }
+
+    /// The ascending ids of the traces that are older than the retention of all traces. The window begins with theirs.
+    async fn old_traces(&mut self, inputs: &[Arc<BlockMeta>]) -> Result<Arc<Vec<[u8; 16]>>, BlockError> {
+        let mut ids = Vec::new();
+        for block in inputs {
+            let (scan, block_end) = (self.reader.open(&block.path(), block.bytes).await?, end_of(block));
+            for group in 0..scan.row_groups() {
+                if scan.start_bounds(group).is_some_and(|(first, _)| self.filter.keeps_all_since(first)) {
+                    continue;
+                }
+                let runs = scan.runs(group).await?;
+                for (id, extent) in runs.ids().iter().zip(extents(&scan, group, &runs).await?) {
+                    // Extents are rounded up to a second.
+                    if !self.filter.keeps_all_since(extent.range().end.before(Duration::from_secs(1))) {
+                        ids.push(*id);
+                        self.widen(extent, block_end);
+                    }
+                }
+            }
+        }
+        let sort = move || {
+            ids.sort_unstable();
+            Arc::new(ids)
+        };
+        Ok(vivace_compute::run(sort).await)
+    }
+
+    /// Adds the fragments of the traces in the row groups of a block that lie in the window.
+    async fn search(
+        &mut self,
+        block: &BlockMeta,
+        ids: &Arc<Vec<[u8; 16]>>,
+        visited: &mut HashSet<(BlockId, usize)>,
+    ) -> Result<(), BlockError> {
+        // As in `end_of`, a span from the future counts as one from the day of its ingest.
+        let block_end = end_of(block);
+        let overlaps =
+            |window: &TimeRange, start: UnixNanos, end| ran_during(window, start.min(block_end), end);
+        let Some(window) =
+            self.window.clone().filter(|window| overlaps(window, block.start_min, block.end_max))
+        else {
+            return Ok(());
+        };
+        let scan = self.reader.open(&block.path(), block.bytes).await?;
+        for group in 0..scan.row_groups() {
+            let times = scan.start_bounds(group).zip(scan.longest(group));
+            let is_near =
+                times.is_none_or(|((first, last), longest)| overlaps(&window, first, last.after(longest)));
+            if !is_near || !visited.insert((block.id, group)) {
+                continue;
+            }
+            let (runs, ids) = (scan.runs(group).await?, Arc::clone(ids));
+            let intersect = move || {
+                let is_sought = |trace: &usize| ids.binary_search(&runs.ids()[*trace]).is_ok();
+                ((0..runs.len()).filter(is_sought).collect::<Vec<_>>(), runs)
+            };
+            let (traces, runs) = vivace_compute::run(intersect).await;
+            if traces.is_empty() {
+                continue;
+            }
+            let extents = extents(&scan, group, &runs).await?;
+            for trace in traces {
+                let Range { start, end } = runs.rows_of(trace);
+                let (group, rows) = (self.groups.len() as u32, start as u32..end as u32);
+                self.fragments.push(Fragment { trace: runs.ids()[trace], group, rows });
+                self.widen(extents[trace], block_end);
+            }
+            self.groups.push((scan.clone(), group));
+        }
+        Ok(())
+    }
+
+    fn widen(&mut self, extent: Extent, block_end: UnixNanos) {
+        let Range { start, end } = extent.range();
+        let (start, end) = (start.min(block_end).before(PAUSE_MAX), end.min(block_end).after(PAUSE_MAX));
+        let window = self.window.get_or_insert(start..end);
+        *window = window.start.min(start)..window.end.max(end);
+    }
+
+    /// How long each trace is kept that has several fragments. At most `rows_max` rows are in memory at once. A trace
+    /// with more cannot be classified, so it gets the longest retention.
+    pub(crate) async fn classify(
+        mut self,
+        rows_max: usize,
+    ) -> Result<HashMap<[u8; 16], Duration>, BlockError> {
+        let mut fragments = std::mem::take(&mut self.fragments);
+        let sort = move || {
+            fragments.sort_unstable_by_key(|fragment| fragment.trace);
+            fragments
+        };
+        let fragments = vivace_compute::run(sort).await;
+        let (mut times, mut batch, mut batch_rows) = (HashMap::new(), Vec::new(), 0);
+        for trace in fragments.chunk_by(same_trace) {
+            let rows: usize = trace.iter().map(|fragment| fragment.rows.len()).sum();
+            if rows > rows_max {
+                times.insert(trace[0].trace, Duration::MAX);
+            } else if trace.len() > 1 {
+                if batch_rows + rows > rows_max {
+                    times.extend(self.times_of(&std::mem::take(&mut batch)).await?);
+                    batch_rows = 0;
+                }
+                batch.extend(trace);
+                batch_rows += rows;
+            }
+        }
+        if !batch.is_empty() {
+            times.extend(self.times_of(&batch).await?);
+        }
+        Ok(times)
+    }
+
+    /// Reads fragments that are sorted by trace, and joins them.
+    async fn times_of(&self, fragments: &[&Fragment]) -> Result<Vec<([u8; 16], Duration)>, BlockError> {
+        let mut reads: BTreeMap<u32, Vec<Range<usize>>> = BTreeMap::new();
+        for Fragment { group, rows, .. } in fragments {
+            reads.entry(*group).or_default().push(rows.start as usize..rows.end as usize);
+        }
+        let retention = self.filter.retention.clone();
+        let (columns, mut batches) = (retention.columns(), Vec::new());
+        for (group, rows) in reads {
+            let (scan, group) = &self.groups[group as usize];
+            let batch = scan.columns(*group, &columns, Some(&rows)).await?;
+            batches.push((0..batch.num_rows(), batch));
+        }
+        let classify = move || {
+            let all: Vec<_> =
+                batches.iter().map(|(rows, batch)| (batch, std::slice::from_ref(rows))).collect();
+            let (batch, traces) = assemble(&all)?;
+            let lifetimes = retention
+                .lifetimes(&batch, &traces)
+                .map_err(|source| BlockError::Keep { source: source.into() })?;
+            Ok(traces.ids().iter().zip(lifetimes).map(|(id, lifetime)| (*id, lifetime.keep)).collect())
+        };
+        vivace_compute::run(classify).await
+    }
+}
+
+fn same_trace(a: &Fragment, b: &Fragment) -> bool {
+    a.trace == b.trace
+}
+
+/// Unlike [`BlockScan::extents`], with exact ends.
+async fn extents(scan: &BlockScan, group: usize, runs: &TraceRuns) -> Result<Vec<Extent>, BlockError> {
+    let fixed = [START_TIME, DURATION_NANOS, NESTED_SET_PARENT].into();
+    trace_extents(&scan.columns(group, &Projection { fixed, ..Projection::default() }, None).await?, runs)
+}
