@@ -27,6 +27,24 @@ lane() {
     fi
 }
 
+# Starts a command that only computes, at the lowest priority, beside a lane that mostly waits.
+# Usage: start_early FILE COMMAND...
+start_early() {
+    (
+        set +e
+        renice -n 19 -p "$BASHPID" >/dev/null
+        (set -e && "${@:2}") >"$1" 2>&1
+        echo "$?" >"$1.status"
+    ) &
+}
+
+# Prints the output of that command and returns its status. Call `wait` first.
+# Usage: replay FILE
+replay() {
+    cat "$1"
+    return "$(cat "$1.status")"
+}
+
 # Prints the last line, and fails if a lane has failed.
 print_result() {
     echo "${lanes_failed:+FAILED: ${lanes_failed#, }. }Passed: $tests_passed tests${lanes_passed:+ (${lanes_passed#, })}."

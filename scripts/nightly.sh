@@ -5,6 +5,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
+# As scripts/test.sh builds, which runs last.
+export RUSTC_WORKSPACE_WRAPPER="$PWD/scripts/compile-tests.sh"
 scripts/setup.sh
 scripts/service-tools.sh
 cargo build --workspace --bins --tests --locked

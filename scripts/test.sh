@@ -9,7 +9,7 @@ source scripts/steps.sh
 source scripts/lanes.sh
 
 basic=(rust examples page main-job)
-extended=(simulation browser chart cluster containers packages services)
+extended=(browser cluster simulation chart containers packages services)
 
 binaries="${CARGO_TARGET_DIR:-target}/debug"
 nextest=(.tools/nextest/bin/cargo-nextest nextest run --workspace --locked --color never)
@@ -22,7 +22,7 @@ install_tools() {
     chart) scripts/chart-tools.sh ;;
     cluster) scripts/cluster-tools.sh ;;
     containers) scripts/service-tools.sh && scripts/chart-tools.sh && scripts/collector.sh ;;
-    services) scripts/service-tools.sh && scripts/senders.sh && scripts/collector.sh ;;
+    services) scripts/service-tools.sh && scripts/senders.sh && scripts/collector.sh && scripts/azurite.sh ;;
     esac
 }
 
@@ -34,7 +34,11 @@ run_tests() {
     examples) cargo test --workspace --doc --locked --no-fail-fast --quiet ;;
     page) scripts/web.sh unit ;;
     main-job) "${with_services[@]}" --filterset 'test(/^main_job::/)' ;;
-    simulation) SEEDS=80 "${nextest[@]}" --run-ignored all --filterset 'binary(simulation)' ;;
+    simulation)
+        SEEDS=80 "${nextest[@]}" --run-ignored all --filterset 'binary(simulation)'
+        SEEDS=200 "${nextest[@]}" --filterset 'test(racing_writers_leave)'
+        SEEDS=30 "${nextest[@]}" --filterset 'test(whatever_panics)'
+        ;;
     browser) scripts/web.sh browser ;;
     chart) VIVACE_BINARY="$binaries/vivace" "${pytest[@]}" k8s/tests -m 'not cluster and not nightly' ;;
     cluster) scripts/cluster.sh test --durations=10 --durations-min=20 ;;
@@ -69,8 +73,19 @@ done
 
 scripts/setup.sh
 step "build and tools" build
+early="$(mktemp -d)"
+trap 'rm -rf "$early"' EXIT
 for name in "${lanes[@]}"; do
-    step "$name" lane "$name" run_tests "$name"
+    if [ "$name" = cluster ] && [[ "${lanes[*]}" == *"cluster simulation chart"* ]]; then
+        start_early "$early/simulation" run_tests simulation
+        start_early "$early/chart" run_tests chart
+    fi
+    if [ -e "$early/$name" ]; then
+        wait
+        step "$name" lane "$name" replay "$early/$name"
+    else
+        step "$name" lane "$name" run_tests "$name"
+    fi
 done
 print_steps
 print_result

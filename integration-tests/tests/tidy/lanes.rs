@@ -21,3 +21,11 @@ fn lanes_run_after_one_that_failed_or_ran_no_test() {
         lane a fails_early; lane b true; lane c passes";
     assert_eq!(run(lanes), (false, "FAILED: a, b (ran no test). Passed: 2 tests (c 2).".into()));
 }
+
+#[test]
+fn a_lane_that_started_early_ends_as_any_other() {
+    let lanes = "passes() { echo '2 passed in 1s'; }; fails_early() { false; passes; }; folder=$(mktemp -d)
+        start_early $folder/a fails_early; start_early $folder/b passes; wait
+        lane a replay $folder/a; lane b replay $folder/b; rm -r $folder";
+    assert_eq!(run(lanes), (false, "FAILED: a. Passed: 2 tests (b 2).".into()));
+}

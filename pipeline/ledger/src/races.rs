@@ -21,7 +21,7 @@ use crate::{
     BlockMeta, Chain, Entry, EntryBody, LedgerError, Metrics, PartitionState, Proposal, Rejected, ViewKeeper,
 };
 
-const SEEDS: u64 = 200;
+const SEEDS: u64 = 40;
 const INGESTERS: u64 = 3;
 const COMPACTORS: u64 = 2;
 /// Proposals of each writer.
@@ -323,7 +323,8 @@ impl Drop for Named {
 #[test]
 fn racing_writers_leave_one_whole_chain() {
     let mut runs = Vec::new();
-    for seed in seeds(SEEDS) {
+    for seed in seeds(std::env::var("SEEDS").map_or(SEEDS, |count| count.parse().expect("SEEDS is a number")))
+    {
         let named = Named(seed);
         let run = run(seed);
         run.check();

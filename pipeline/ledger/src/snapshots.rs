@@ -26,7 +26,7 @@ const INLINE_BYTES_MAX: usize = 128 << 10;
 const INLINE_BLOCKS_MAX: usize = 256;
 
 /// Version of the snapshot format. Raise it with every change of the state, also with a field that is only added: older
-/// versions ignore it, and write snapshots without it.
+/// versions ignore it, and write snapshots without it. Only a field whose absence has a safe meaning needs none.
 const SNAPSHOT_VERSION: u32 = 1;
 
 #[derive(Serialize)]

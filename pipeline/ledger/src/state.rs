@@ -1,6 +1,7 @@
 //! The state of a partition: its entries folded into live blocks and an end offset.
 //! Owns: the effect of each kind of entry. Does not own: whether an entry may follow (`rules`).
 
+mod redacted_tenants;
 mod salvage;
 
 use std::collections::HashSet;
@@ -11,6 +12,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use vivace_model::{Offset, OffsetRange, Partition, TenantId, TraceId, UnixNanos};
 
+use self::redacted_tenants::RedactedTenants;
 use crate::{BlockMeta, Entry, EntryBody, Fingerprint, LedgerError, Violation, rules};
 
 /// How long a retired block stays in the state, by the times of entries, so that all readers fold alike. The grace
@@ -45,6 +47,8 @@ pub(crate) struct Folded {
     /// Smallest range that contains all redacted blocks of this incarnation.
     #[serde(default)]
     redacted: Option<OffsetRange>,
+    #[serde(default, skip_serializing_if = "RedactedTenants::is_empty")]
+    redacted_tenants: RedactedTenants,
     /// Superseded blocks of earlier generations, in the order in which they were replaced.
     #[serde(default, rename = "kept")]
     superseded: Vec<Arc<BlockMeta>>,
@@ -89,6 +93,7 @@ impl PartitionState {
             incarnation: 0,
             last: None,
             redacted: None,
+            redacted_tenants: RedactedTenants::default(),
             superseded: Vec::new(),
         }))
     }
@@ -169,6 +174,12 @@ impl PartitionState {
     #[must_use]
     pub fn redacted(&self) -> Option<OffsetRange> {
         self.0.redacted
+    }
+
+    /// Whether traces of this tenant may have been redacted, in any incarnation.
+    #[must_use]
+    pub fn may_have_redacted(&self, tenant: &TenantId) -> bool {
+        self.0.redacted_tenants.may_contain(tenant)
     }
 
     /// Blocks that a replay replaced. Queries do not use them; their files stay until an operator discards them.
@@ -252,6 +263,8 @@ impl PartitionState {
                 return Err(Violation::RepeatedBlock { id: block.id });
             }
         }
+        // An earlier release has written the snapshot.
+        folded.redacted_tenants.unknown |= folded.redacted.is_some() && folded.redacted_tenants.is_empty();
         folded.live.sort_unstable_by(|a, b| a.newest_first(b));
         Ok(Self(Arc::new(folded)))
     }
@@ -278,8 +291,11 @@ impl Folded {
     /// Must run before the inputs are removed.
     fn note_redacted(&mut self, body: &EntryBody) {
         let EntryBody::Redacted { inputs, .. } = body else { return };
-        let ours = self.live.iter().filter(|block| block.incarnation == self.incarnation);
-        for block in ours.filter(|block| inputs.contains(&block.id)) {
+        let blocks: Vec<_> = self.live.iter().filter(|block| inputs.contains(&block.id)).collect();
+        self.redacted_tenants.known.extend(blocks.iter().map(|block| block.tenant.clone()));
+        // A salvage may lack the entries that listed the inputs.
+        self.redacted_tenants.unknown |= blocks.len() < inputs.len();
+        for block in blocks.into_iter().filter(|block| block.incarnation == self.incarnation) {
             let range = self.redacted.get_or_insert(block.offsets);
             range.start = range.start.min(block.offsets.start);
             range.end = range.end.max(block.offsets.end);

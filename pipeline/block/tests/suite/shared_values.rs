@@ -84,10 +84,10 @@ fn resource_attribute(key: &str) -> Projection {
 }
 
 /// The attribute's texts in all rows, from its column or the overflow list.
-fn texts(batch: &RecordBatch, key: &str) -> Vec<String> {
+fn texts<'a>(batch: &'a RecordBatch, key: &str) -> Vec<&'a str> {
     if let Some(column) = batch.column_by_name(&AttributeScope::Resource.column(key)) {
         let column = column.as_dictionary::<Int32Type>().downcast_dict::<StringArray>().unwrap();
-        return column.into_iter().flatten().map(str::to_owned).collect();
+        return column.into_iter().flatten().collect();
     }
     let lists = batch.column_by_name(schema::RESOURCE_ATTRIBUTES).expect("it is in a list or a column");
     let lists = lists.as_list::<i32>();
@@ -97,9 +97,9 @@ fn texts(batch: &RecordBatch, key: &str) -> Vec<String> {
     let mut found = Vec::new();
     for item in (0..items.len()).filter(|item| keys.value(*item) == key) {
         found.push(if member("string").is_valid(item) {
-            member("string").as_string::<i32>().value(item).to_owned()
+            member("string").as_string::<i32>().value(item)
         } else {
-            String::from_utf8(member(schema::LARGE).as_binary_view().value(item).to_vec()).unwrap()
+            str::from_utf8(member(schema::LARGE).as_binary_view().value(item)).unwrap()
         });
     }
     found

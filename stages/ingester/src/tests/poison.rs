@@ -245,7 +245,8 @@ fn storm(seed: u64, point: &'static str) -> FailPointHook {
 
 #[tokio::test(start_paused = true)]
 async fn whatever_panics_every_good_span_is_stored_once_and_only_poison_is_quarantined() {
-    for seed in 0..30 {
+    let seeds = std::env::var("SEEDS").map_or(8, |seeds| seeds.parse().unwrap());
+    for seed in 0..seeds {
         let random = Random::seeded(seed);
         let chosen = |below: u64| u64::from_le_bytes(random.bytes()) % below;
         let point = ["ingester.decoding", "ingester.sealing", "ingester.encoding"][chosen(3) as usize];

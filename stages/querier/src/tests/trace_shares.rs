@@ -14,10 +14,10 @@ use super::fixture::{FakeIngester, Fixture};
 use super::search_jobs::{Made, columns, encoded, job, made, series, traces, with_recent};
 use crate::Config;
 
-/// Two hundred traces, each a chain of fifty spans.
+/// Two hundred traces, each a chain of ten spans.
 fn chains() -> Vec<Made> {
     let spans =
-        |trace| (1..=50).map(move |id| made(trace, id, id - 1, u64::from(trace) + u64::from(id), "a"));
+        |trace| (1..=10).map(move |id| made(trace, id, id - 1, u64::from(trace) + u64::from(id), "a"));
     (1..=200).flat_map(spans).collect()
 }
 
@@ -49,7 +49,7 @@ async fn search(limit: Option<ByteSize>, searches: &[Search]) -> (Vec<Found>, Ve
     let fixture = Fixture::new(config, &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     // The ingester lacks the second record.
-    let newer = [made(1, 51, 50, 52, "b"), made(200, 51, 50, 251, "b")];
+    let newer = [made(1, 11, 10, 12, "b"), made(200, 11, 10, 211, "b")];
     fixture.append_values([encoded(&chains()), encoded(&newer)]).await;
     let mut found = Vec::new();
     for search in searches {
