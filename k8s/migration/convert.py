@@ -31,6 +31,7 @@ def convert(
         table.convert,
         pods.complete,
         storage.credentials,
+        labels,
         required,
     ):
         step(move)
@@ -78,6 +79,11 @@ def history(move: Move) -> None:
             setting = f"config.VIVACE_QUERY_FRONTEND_HISTORY_{kind.upper()}_RANGE_MAX"
             step += f" Set {setting}: {duration(limit)}, Tempo's limit."
     move.switch.append(step)
+
+
+def labels(move: Move) -> None:
+    why = "Dashboards and alerts keep the labels that Tempo gave: `name` for by(span:name)."
+    move.new.set("queryFrontend.config.VIVACE_QUERY_FRONTEND_TEMPO_LABELS", True, why)
 
 
 def required(move: Move) -> None:

@@ -115,6 +115,8 @@ def test_values_of_2_x() -> None:
 
 def test_buckets() -> None:
     assert bucket("gcs", bucket_name="b", prefix="a/prod/")[0]["storage"] == {"url": "gs://b/a/vivace-prod"}
+    assert bucket("gcs", bucket_name="b", endpoint="gcs:4443")[0]["config"]["GOOGLE_BASE_URL"] == "https://gcs:4443"
+    assert bucket("gcs", bucket_name="b", endpoint="http://gcs/storage/v1/")[0]["config"]["GOOGLE_ALLOW_HTTP"]
     china = {"container_name": "tempo", "storage_account_name": "shop", "endpoint_suffix": "blob.core.chinacloudapi.cn"}
     new, _ = bucket("azure", **china)
     assert new["storage"] == {"url": "az://vivace", "accountName": "shop"}
@@ -244,3 +246,8 @@ def test_routes_for_http_and_grpc_on_one_host() -> None:
     """)
     assert new["route"] == {"enabled": True, "parentRefs": [{"name": "edge"}], "hostnames": ["vivace.example.com"]}
     assert "HTTPRoute" in {kind for kind, _ in installed(new)}
+
+
+def test_series_keep_the_labels_of_tempo() -> None:
+    pod = pods(installed(converted(sample("1"))[0]))["Deployment", "query-frontend"]
+    assert variables(pod)["VIVACE_QUERY_FRONTEND_TEMPO_LABELS"] == "true"

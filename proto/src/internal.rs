@@ -30,6 +30,34 @@ mod generated {
 
 pub use generated::*;
 
+impl Search {
+    /// Whether it asks for series in which sampled spans count for what they stand for.
+    #[must_use]
+    pub const fn extrapolates(&self) -> bool {
+        matches!(&self.kind, Some(search::Kind::Series(kind)) if kind.extrapolation.is_some())
+    }
+}
+
+impl TraceSummary {
+    /// The first start and the last end of the spans that say when they ran; inverted if there is none.
+    #[must_use]
+    pub fn timed_range(&self) -> (u64, u64) {
+        self.timed.map_or((self.start, self.end), |timed| (timed.start, timed.end))
+    }
+
+    /// Sets that range, after `start` and `end`.
+    pub fn set_timed_range(&mut self, (start, end): (u64, u64)) {
+        self.timed = ((start, end) != (self.start, self.end)).then_some(TimedRange { start, end });
+    }
+
+    /// The start and the duration that answers report.
+    #[must_use]
+    pub fn start_and_duration(&self) -> (u64, u64) {
+        let (start, end) = self.timed_range();
+        if start <= end { (start, end - start) } else { (self.start, 0) }
+    }
+}
+
 /// The response stream of a call.
 pub type PartStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -55,6 +83,23 @@ pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// Error metadata with the block that a querier cannot read: with `DATA_LOSS` its file is damaged, with
 /// `FAILED_PRECONDITION` it does not exist.
 pub const BLOCK_METADATA: &str = "x-vivace-block-bin";
+
+/// Error metadata that names the limit of an `OUT_OF_RANGE`. Without it, the limit is one of memory.
+const LIMIT_METADATA: &str = "x-vivace-limit";
+
+/// The error of a job that has used up its processor time.
+#[must_use]
+pub fn out_of_time(message: String) -> Status {
+    let mut status = Status::out_of_range(message);
+    status.metadata_mut().insert(LIMIT_METADATA, tonic::metadata::MetadataValue::from_static("cpu"));
+    status
+}
+
+/// Whether the status was made by [`out_of_time`].
+#[must_use]
+pub fn is_out_of_time(status: &Status) -> bool {
+    status.metadata().get(LIMIT_METADATA).is_some_and(|limit| limit == "cpu")
+}
 
 impl JobCosts {
     /// Adds the costs of another job to a sum; messages of older queriers have none.

@@ -7,12 +7,14 @@ mod backoff;
 pub mod block;
 mod byte_size;
 mod clock;
+pub mod conventions;
 mod error;
 mod generator_settings;
 mod ids;
 pub mod indexed_keys;
 mod metrics;
 mod offset;
+mod outline_flags;
 mod overridable;
 mod overrides;
 mod random;
@@ -22,9 +24,11 @@ pub mod schema;
 mod secret;
 mod settings;
 mod sharding;
+pub mod span_time;
 pub mod span_tree;
 mod tenant;
 mod tenant_limits;
+mod weight;
 
 pub use backoff::Backoff;
 pub use block::BlockId;
@@ -41,6 +45,7 @@ pub use generator_settings::{
 pub use ids::{IdError, SpanId, TraceId};
 pub use metrics::{NamedTenants, histogram, register_metric};
 pub use offset::{Offset, OffsetRange, Partition};
+pub use outline_flags::OutlineFlags;
 pub use overridable::Key;
 pub use overrides::{CompactionOverrides, GlobalOverrides, Overrides, TenantOverrides};
 pub use random::Random;
@@ -53,6 +58,7 @@ pub use tenant_limits::{
     SlowTraces, TenantLimits,
 };
 pub use vivace_compute::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
+pub use weight::Weight;
 
 /// Used by the expansion of [`settings!`] in other crates.
 #[doc(hidden)]

@@ -28,6 +28,15 @@ impl Query {
         self.hints.iter().any(|(name, value)| name == "buckets" && value.plain() == "tempo")
     }
 
+    /// The hint `extrapolate`: whether a sampled span counts for all that it stands for.
+    #[must_use]
+    pub fn extrapolates(&self) -> Option<bool> {
+        self.hints.iter().rev().find_map(|(name, value)| match value {
+            Literal::Bool(value) if name == "extrapolate" => Some(*value),
+            _ => None,
+        })
+    }
+
     /// The query for all spans that meet the filter; none: for all spans.
     #[must_use]
     pub fn of_filter(filter: Option<FieldExpr>) -> Self {
@@ -320,6 +329,27 @@ pub enum MetricsExpr {
         /// Right operand.
         right: Box<Self>,
     },
+}
+
+impl MetricsExpr {
+    /// Spells the fields in `by()` as Tempo names their labels: `name` for `span:name`. Returns whether any changed.
+    pub fn use_tempo_labels(&mut self) -> bool {
+        match self {
+            Self::Pipeline { by, .. } => {
+                let mut changed = false;
+                for attribute in by {
+                    if let (Target::Intrinsic(field), false) = (&attribute.target, attribute.parent) {
+                        changed |= *attribute.written != *field.name();
+                        attribute.written = field.name().into();
+                    }
+                }
+                changed
+            }
+            Self::Stage { input, .. } => input.use_tempo_labels(),
+            Self::Number(_) => false,
+            Self::Binary { left, right, .. } => left.use_tempo_labels() | right.use_tempo_labels(),
+        }
+    }
 }
 
 /// Second stages of metrics.

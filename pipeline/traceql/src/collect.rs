@@ -199,8 +199,9 @@ impl CollectorKind {
             PlanKind::Traces { order, limit, spans_max, attributes } => {
                 Self::Traces(TracesCollector::new(*order, *limit, *spans_max, attributes, plan.selectors()))
             }
-            PlanKind::Series { pipelines, grid, exemplars_max, series_max, sketches } => {
-                let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max);
+            PlanKind::Series { pipelines, grid, exemplars_max, series_max, sketches, ratios } => {
+                let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max)
+                    .weighted_by(ratios.clone());
                 Self::Series(
                     series.of(plan.selectors()).for_facets(plan.hints().facets).with_sketches(*sketches),
                 )

@@ -25,6 +25,16 @@ pub fn mark_extended(search: &mut Search) {
     }
 }
 
+/// Prepares a search for an ingester, before [`mark_extended`]: an earlier version would leave out the columns of
+/// weights. Queriers need no mark, as their answers say how they have counted.
+pub fn mark_extrapolated(search: &mut Search) {
+    if let Some(Kind::Series(kind)) = &mut search.kind
+        && kind.extrapolation.is_some()
+    {
+        search.kind = Some(Kind::ExtrapolatedSeries(std::mem::take(kind)));
+    }
+}
+
 /// Restores a search that another stage has sent.
 pub fn unmark_extended(search: &mut Search) {
     if let Some(Kind::Extended(inner)) = &mut search.kind {

@@ -17,7 +17,8 @@ mod tests;
 
 use std::sync::Arc;
 
-use vivace_proto::internal::{Exemplar, FoundSeries};
+use vivace_model::Weight;
+use vivace_proto::internal::{Exemplar, FoundSeries, PartialSeries, Weighting};
 
 use self::merged_pipeline::MergedPipeline;
 use crate::ast::{Literal, MetricsExpr, MetricsFunction};
@@ -42,6 +43,31 @@ pub struct FinishOptions {
     pub groups: GroupLimit,
     /// Whether quantiles are those of sketches, not those that Tempo gives.
     pub sketches: bool,
+    /// Whether jobs were asked to count sampled spans for what they stand for.
+    pub extrapolate: bool,
+}
+
+/// What a query that extrapolates has met.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Sampling {
+    /// Some spans stood for others, so the result is an estimate.
+    pub sampled: bool,
+    /// A job has counted each span once, as it knows no weights.
+    pub unweighted: bool,
+}
+
+impl Sampling {
+    /// Notes how a series was counted, and turns its counts into millionths of spans.
+    fn add(&mut self, series: &mut PartialSeries) {
+        self.sampled |= series.weighting() == Weighting::Sampled;
+        if series.weighting() == Weighting::Stored {
+            self.unweighted |= !series.counts.is_empty();
+            series
+                .counts
+                .iter_mut()
+                .for_each(|count| *count = count.saturating_mul(Weight::ONE.millionths()));
+        }
+    }
 }
 
 /// The series of a query.
@@ -53,6 +79,8 @@ pub struct Finished {
     pub truncated: bool,
     /// See [`SeriesMerger::is_rough`].
     pub rough: bool,
+    /// See [`SeriesMerger::sampling`].
+    pub sampling: Sampling,
 }
 
 /// One series.
@@ -103,6 +131,8 @@ pub struct SeriesMerger {
     groups: GroupLimit,
     pipelines: Vec<MergedPipeline>,
     truncated: bool,
+    /// None unless it extrapolates.
+    sampling: Option<Sampling>,
 }
 
 impl SeriesMerger {
@@ -122,7 +152,8 @@ impl SeriesMerger {
             .into_iter()
             .map(|(function, by)| MergedPipeline::new(function.clone(), by.is_empty(), grid, &options));
         let (pipelines, groups) = (pipelines.collect(), options.groups);
-        Self { body: body.clone(), series_max, groups, pipelines, truncated: false }
+        let sampling = options.extrapolate.then(Sampling::default);
+        Self { body: body.clone(), series_max, groups, pipelines, truncated: false, sampling }
     }
 
     /// Adds the results of a job.
@@ -132,7 +163,10 @@ impl SeriesMerger {
     /// limit. Some of them may have been added.
     pub fn add(&mut self, found: FoundSeries) -> Result<(), EvalError> {
         self.truncated |= found.truncated;
-        for series in found.series {
+        for mut series in found.series {
+            if let Some(sampling) = &mut self.sampling {
+                sampling.add(&mut series);
+            }
             let pipeline = self.pipelines.get_mut(series.pipeline as usize);
             pipeline.ok_or_else(|| EvalError::Batch("series of no pipeline".into()))?.add(series)?;
             self.groups.check(self.bytes())?;
@@ -165,6 +199,12 @@ impl SeriesMerger {
         self.pipelines.iter().any(|merged| merged.rough)
     }
 
+    /// What the jobs have met; nothing unless the query extrapolates.
+    #[must_use]
+    pub fn sampling(&self) -> Sampling {
+        self.sampling.unwrap_or_default()
+    }
+
     /// Whether any pipeline has sketches.
     #[must_use]
     pub fn has_sketches(&self) -> bool {
@@ -194,6 +234,7 @@ impl SeriesMerger {
             series: lines.into_iter().map(Line::finish).collect(),
             truncated,
             rough: self.is_rough(),
+            sampling: self.sampling(),
         })
     }
 }

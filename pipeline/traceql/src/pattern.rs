@@ -4,6 +4,7 @@
 //! Guarantee: a pattern takes at most [`SIZE_MAX`] bytes, and [`DFA_BYTES_MAX`] more for each thread that runs it.
 
 mod cache;
+pub(crate) mod go_syntax;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -119,7 +120,7 @@ pub(crate) enum PatternError {
 fn compile(pattern: &str) -> Result<Pattern, String> {
     let mut parser = ParserBuilder::new();
     parser.dot_matches_new_line(true).nest_limit(NESTING_MAX);
-    let parsed = parser.build().parse(pattern).map_err(|error| {
+    let parsed = parser.build().parse(&go_syntax::from_go_syntax(pattern)).map_err(|error| {
         // The message shows the pattern on several lines; its last line says what is wrong.
         error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
     })?;
@@ -154,7 +155,30 @@ mod tests {
         assert!(!pattern.is_match("aa") && !pattern.is_match("a\n") && !pattern.is_match("xa"));
         assert!(matches("", "") && !matches("", "a"));
         assert!(matches("(?i)ABC", "abc") && matches("(?-s)a.c", "abc") && !matches("(?-s)a.c", "a\nc"));
-        assert!(matches("^a$", "a") && matches(r"\bé+\b", "éé"));
+        assert!(matches("^a$", "a") && matches("é+", "éé"));
+    }
+
+    #[test]
+    fn patterns_have_the_syntax_of_go() {
+        for (pattern, matching, other) in [
+            ("GET /users/{id}", "GET /users/{id}", "GET /users/7"),
+            ("{a{2}b{1,}c{0,1}d{,2}{}{", "{aabbd{,2}{}{", "{aabbdd{}{"),
+            (r"[\w-.]+", "web-1.eu", "ü"),
+            (r"\Qa.[b\E+\Q*", "a.[bb*", "ax[b*"),
+            ("[[]a]", "[a]", "a"),
+            ("[]a&&b~~-]+", "]&~-", "c"),
+            ("[^]+--]", "a", ","),
+            (r"[a-c-e\x41-\x{43}\pN-z]+", "b-eB٣z", "d"),
+            (r"[[:alpha:]-9][^\D]\W\S", "-1ü\u{a0}", "a٣üa"),
+            (r"é\ba\Bb\s?", "éab", "éab\u{a0}"),
+            (r"\p{Greek}\p{^Greek}\P{^Greek}", "αaα", "ααα"),
+            (r"\<\101\0\>\{1}", "<A\0>{1}", "A"),
+        ] {
+            assert!(matches(pattern, matching) && !matches(pattern, other), "{pattern}");
+        }
+        for wrong in ["[a", "[]", "[a-", "a\\", r"(a)\1", r"\p{L", "[z-a]", r"[a-\d]", "{2}", r"\xé"] {
+            assert!(Pattern::new(wrong).is_err(), "{wrong}");
+        }
     }
 
     #[test]

@@ -25,7 +25,7 @@ impl Counter {
     }
 
     /// Counts a number that is not negative, that often.
-    pub(crate) fn add_number(&mut self, number: f64, times: u64) {
+    pub(crate) fn add_number(&mut self, number: f64, times: Weight) {
         self.total.add_number(number, times);
     }
 

@@ -3,6 +3,7 @@
 
 use regex::Regex;
 use vivace_model::{FilterPolicy, MatchType, PolicyAttribute, PolicyMatch, PolicyValue};
+use vivace_traceql::from_go_syntax;
 
 use crate::spans::{AttributeValue, SpanView};
 
@@ -86,7 +87,7 @@ impl Condition {
         let pattern = match match_type {
             MatchType::Strict => Pattern::Equal(attribute.value.clone()),
             MatchType::Regex => pattern(&attribute.value)
-                .and_then(|text| Regex::new(text).ok())
+                .and_then(|text| Regex::new(&from_go_syntax(text)).ok())
                 .map_or(Pattern::Nothing, Pattern::Text),
         };
         Self { property, pattern }
@@ -142,7 +143,8 @@ pub(crate) fn check(policies: &[FilterPolicy]) -> Result<(), String> {
             if one.match_type == MatchType::Regex {
                 let text = pattern(value);
                 let text = text.ok_or_else(|| format!("filter policy: the pattern for {key} is no text"))?;
-                Regex::new(text).map_err(|error| format!("filter policy: {key}: {error}"))?;
+                Regex::new(&from_go_syntax(text))
+                    .map_err(|error| format!("filter policy: {key}: {error}"))?;
             }
         }
     }

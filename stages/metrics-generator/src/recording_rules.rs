@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use tracing::error;
 use vivace_model::scan::Projection;
 use vivace_model::{GeneratorSettings, RecordingRule, UnixNanos};
-use vivace_proto::internal::PartialSeries;
+use vivace_proto::internal::{PartialSeries, Weighting};
 use vivace_runtime::caught_here;
 
 use self::query::{Function, RuleQuery};
@@ -72,9 +72,10 @@ impl RecordingRules {
         for rule in &mut self.rules {
             rule.query = None;
         }
+        let ratio_key = &settings.processor.span_metrics.span_multiplier_key;
         for RecordingRule { record, expr } in &settings.recording_rules {
             // `check` finds invalid ones before they get here.
-            let Ok(query) = RuleQuery::new(expr) else { continue };
+            let Ok(query) = RuleQuery::new(expr, ratio_key) else { continue };
             match self.rules.iter_mut().find(|rule| rule.record == *record) {
                 Some(rule) if rule.function == query.function => rule.query = Some(query),
                 // The numbers of another function cannot go on.
@@ -193,14 +194,11 @@ impl Rule {
         let mut labels = Labels::default();
         query.add_labels(found, &mut labels);
         let counts = self.family.entity(&mut labels, received, limiter);
-        let spans = found.counts.iter().sum();
+        let unit = if found.weighting() == Weighting::Stored { Weight::ONE.millionths() } else { 1 };
+        let spans = Weight::from_millionths(found.counts.iter().sum::<u64>() * unit);
         match self.function {
             Function::Count | Function::Sum | Function::SumOfTimes => counts.total.add_number(number, spans),
-            Function::Histogram => {
-                for _ in 0..spans {
-                    counts.durations.add(layout, number as u64, Weight::ONE);
-                }
-            }
+            Function::Histogram => counts.durations.add(layout, number as u64, spans),
         }
     }
 }
@@ -231,7 +229,7 @@ pub(crate) fn check(rules: &[RecordingRule]) -> Result<(), String> {
         if RESERVED.iter().any(|reserved| record.starts_with(reserved)) {
             return Err(wrong("other metrics have such names"));
         }
-        let query = RuleQuery::new(expr).map_err(|problem| wrong(&problem))?;
+        let query = RuleQuery::new(expr, "").map_err(|problem| wrong(&problem))?;
         let suffixes: &[&str] = match query.function {
             Function::Histogram => &["", "_bucket", "_sum", "_count"],
             Function::Count | Function::Sum | Function::SumOfTimes => &[""],

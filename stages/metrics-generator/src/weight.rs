@@ -1,43 +1,13 @@
-//! How many spans a span stands for, if a sampler dropped others, and sums of such numbers.
-//! Integers, so that sums do not depend on the order of spans.
-//! Owns: where the number comes from. Does not own: what is counted with it.
+//! Sums of the weights of spans. They are integers, so that they do not depend on the order of spans.
+//! Owns: where a processor looks for a weight. Does not own: the rule for it (vivace-model).
 
 use serde::{Deserialize, Serialize};
+pub(crate) use vivace_model::Weight;
 
 use crate::spans::{AttributeValue, SpanView};
 
 /// Millionths in one.
-const MILLION: u64 = 1_000_000;
-/// The most spans that one can stand for; more is an error of the sender.
-const MULTIPLIER_MAX: f64 = 1e9;
-
-/// How many spans a span stands for, in millionths.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Weight(u64);
-
-impl Weight {
-    /// A span that stands for itself.
-    pub(crate) const ONE: Self = Self(MILLION);
-
-    /// The nearest weight; one if it is no number above zero.
-    fn new(multiplier: f64) -> Self {
-        if multiplier > 0.0 && multiplier <= MULTIPLIER_MAX {
-            Self(((multiplier * MILLION as f64).round() as u64).max(1))
-        } else {
-            Self::ONE
-        }
-    }
-
-    /// The weight by the number in an attribute. Below one it is the ratio of spans that a sampler keeps. No ratio is
-    /// above one, so a larger number is a count of spans.
-    fn of_attribute(number: f64) -> Self {
-        Self::new(if number < 1.0 { number.recip() } else { number })
-    }
-
-    pub(crate) const fn millionths(self) -> u64 {
-        self.0
-    }
-}
+const MILLION: u64 = Weight::ONE.millionths();
 
 /// A sum of weights, in millionths.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -45,7 +15,7 @@ pub(crate) struct Total(u128);
 
 impl Total {
     pub(crate) const fn add(&mut self, weight: Weight) {
-        self.0 = self.0.saturating_add(weight.0 as u128);
+        self.0 = self.0.saturating_add(weight.millionths() as u128);
     }
 
     /// Adds a whole number.
@@ -54,10 +24,11 @@ impl Total {
     }
 
     /// Adds a number that is not negative, that often. Its fraction is rounded to millionths.
-    pub(crate) fn add_number(&mut self, number: f64, times: u64) {
+    pub(crate) fn add_number(&mut self, number: f64, times: Weight) {
         let whole = (number.trunc() as u128).saturating_mul(MILLION.into());
         let fraction = (number.fract() * MILLION as f64).round() as u128;
-        self.0 = self.0.saturating_add((whole.saturating_add(fraction)).saturating_mul(times.into()));
+        let product = whole.saturating_add(fraction).saturating_mul(times.millionths().into());
+        self.0 = self.0.saturating_add(product / u128::from(MILLION));
     }
 
     /// Adds another sum.
@@ -87,7 +58,7 @@ pub(crate) struct TotalTime(u128);
 
 impl TotalTime {
     pub(crate) const fn add(&mut self, nanos: u64, weight: Weight) {
-        self.0 = self.0.saturating_add(nanos as u128 * weight.0 as u128);
+        self.0 = self.0.saturating_add(nanos as u128 * weight.millionths() as u128);
     }
 
     /// Seconds.
@@ -113,8 +84,7 @@ pub(crate) struct WeightSource {
 impl WeightSource {
     /// How many spans this one stands for.
     pub(crate) fn weight(&self, span: &SpanView<'_>) -> Weight {
-        let sampled = if self.trace_state { of_trace_state(span.trace_state) } else { None };
-        sampled.or_else(|| self.number(span).map(Weight::of_attribute)).unwrap_or(Weight::ONE)
+        Weight::of_span(if self.trace_state { span.trace_state } else { "" }, || self.number(span))
     }
 
     /// The value of the attribute, if it is a number.
@@ -130,48 +100,9 @@ impl WeightSource {
     }
 }
 
-/// The weight by OpenTelemetry's sampling threshold: `ot=th:c` means that three of four spans were dropped. See
-/// <https://opentelemetry.io/docs/specs/otel/trace/tracestate-handling/>.
-fn of_trace_state(state: &str) -> Option<Weight> {
-    const DIGITS: usize = 14;
-    let vendor = state.split(',').find_map(|member| member.trim().strip_prefix("ot="))?;
-    let threshold = vendor.split(';').find_map(|part| part.strip_prefix("th:"))?;
-    if threshold.is_empty() || threshold.len() > DIGITS || !threshold.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return None;
-    }
-    let rejected = u128::from_str_radix(threshold, 16).ok()? << (4 * (DIGITS - threshold.len()));
-    let all = 1_u128 << (4 * DIGITS);
-    // Rounded to the nearest millionth. Below `all`, since it has no more digits.
-    let kept = all - rejected;
-    let millionths = (all * u128::from(MILLION) + kept / 2) / kept;
-    (millionths <= (MULTIPLIER_MAX as u128) * u128::from(MILLION)).then_some(Weight(millionths as u64))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_multiplier_is_rounded_to_millionths() {
-        assert_eq!(Weight::new(1.5), Weight(1_500_000));
-        assert_eq!(Weight::new(1.0 / 3.0), Weight(333_333));
-        assert_eq!(Weight::new(1e-9), Weight(1), "never nothing");
-        for wrong in [0.0, -1.0, f64::NAN, f64::INFINITY, 1e10] {
-            assert_eq!(Weight::new(wrong), Weight::ONE, "{wrong}");
-        }
-    }
-
-    #[test]
-    fn the_sampling_threshold_gives_the_weight() {
-        assert_eq!(of_trace_state("ot=th:0"), Some(Weight::ONE));
-        assert_eq!(of_trace_state("vendor=x, ot=rv:abc;th:c"), Some(Weight(4_000_000)));
-        assert_eq!(of_trace_state("ot=th:8"), Some(Weight(2_000_000)));
-        assert_eq!(of_trace_state("ot=th:fd70a3d70a3d71"), Some(Weight(100_000_000)), "one percent");
-        for none in ["", "ot=", "ot=rv:1", "ot=th:", "ot=th:xyz", "ot=th:123456789012345", "other=th:8"] {
-            assert_eq!(of_trace_state(none), None, "{none}");
-        }
-        assert_eq!(of_trace_state("ot=th:ffffffffffffff"), None, "one of 2^56 spans is no sampling rate");
-    }
 
     #[test]
     fn whole_sums_stay_whole() {
@@ -179,18 +110,18 @@ mod tests {
         total.add_whole(9_007_199_254_740_991);
         assert_eq!(total.as_f64(), 9_007_199_254_740_991.0);
         assert_eq!(total.as_whole(), Some(9_007_199_254_740_991));
-        total.add(Weight::new(0.5));
+        total.add(Weight::from_millionths(MILLION / 2));
         assert_eq!(total.as_whole(), None);
 
         let mut total = Total::default();
-        total.add_number(9_007_199_254_740_991.0, 1);
+        total.add_number(9_007_199_254_740_991.0, Weight::ONE);
         assert_eq!(total.as_whole(), Some(9_007_199_254_740_991));
-        total.add_number(0.25, 3);
-        total.add_number(f64::MAX, 0);
+        total.add_number(0.25, Weight::from_millionths(3 * MILLION));
+        total.add_number(f64::MAX, Weight::from_millionths(0));
         assert_eq!(total, Total(9_007_199_254_740_991_750_000));
 
         let mut time = TotalTime::default();
-        time.add(1_500_000_000, Weight::new(3.0));
+        time.add(1_500_000_000, Weight::from_millionths(3 * MILLION));
         assert_eq!(time.as_secs_f64(), 4.5);
     }
 }

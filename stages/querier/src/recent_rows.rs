@@ -182,6 +182,7 @@ impl RecentRows<'_> {
     ) -> Result<S::Rows, JobError> {
         let (request, plan) = (&self.request, &self.search.plan);
         let mut search = internal::Search { tenant: tenant.as_str().to_owned(), ..request.search.clone() };
+        vivace_traceql::mark_extrapolated(&mut search);
         vivace_traceql::mark_extended(&mut search);
         let query = RowsQuery {
             search,

@@ -106,6 +106,9 @@ settings! {
         trace_slack: Duration = Duration::from_secs(30 * 60),
         /// The same for a trace that lacks its root. 0 suits systems whose roots are not sent.
         trace_slack_without_root: Duration = Duration::from_secs(24 * 3600),
+        /// Gives the labels of fields Tempo's names: `by(span:name)` gives `name`. Otherwise a label is spelled as in
+        /// the query.
+        tempo_labels: bool = false,
         /// YAML file with prices of language models, and more names of their attributes. It is read at the start.
         /// Empty: the built-in names, and no prices.
         llm_file: PathBuf = PathBuf::new(),
@@ -122,8 +125,8 @@ settings! {
         history_timeout: Duration = Duration::from_secs(20),
         /// Longest time range of a search in Tempo. Longer ones are divided.
         history_search_range_max: Duration = Duration::from_secs(168 * 3600),
-        /// Longest time range of a metrics query in Tempo. Longer ones are divided.
-        history_metrics_range_max: Duration = Duration::from_secs(3 * 3600),
+        /// Longest time range of a metrics query in Tempo. Longer ones are divided, also if Tempo names a lower limit.
+        history_metrics_range_max: Duration = Duration::from_secs(24 * 3600),
         /// Name for basic authentication at Tempo.
         history_username: String = String::new(),
         /// File with the password of that name or, without a name, with a bearer token.

@@ -45,14 +45,13 @@ pub(crate) use job_planner::{SearchQuery, Window};
 pub(crate) use progress_reports::Reports;
 pub(crate) use query_runner::{QueryRunner, flow_of};
 pub(crate) use result_cache::ResultCache;
-pub(crate) use search_series::{ROUGH, SeriesQuery, SeriesResult};
+pub(crate) use search_series::{ESTIMATED, ROUGH, SeriesQuery, SeriesResult, UNWEIGHTED};
 pub(crate) use search_tags::TagsResult;
 pub(crate) use search_traces::TracesResult;
 pub(crate) use trace_by_id::{TraceByIdResult, TraceFinder};
 pub(crate) use trace_events::TraceEvents;
 pub(crate) use trace_filter::{Hierarchy, TraceFilter};
 pub(crate) use trace_job_planner::TraceQuery;
-pub(crate) use trace_outline::{Labels, Outline};
 
 use job_planner::PlannedJob;
 use result_cache::BlockJob;
@@ -156,7 +155,7 @@ impl Searcher {
     }
 
     async fn answer_of_block(&self, job: BlockJob, turns: &Semaphore) -> Result<SearchJobAnswer, JobFailure> {
-        if let Some(known) = self.cache.get(&job).await {
+        if let Some(known) = self.cache.get(&job, &self.dispatcher.budget).await.map_err(JobFailure::Query)? {
             return Ok(job.restore(known));
         }
         let answer = self.run_job(&job.message, turns).await?;

@@ -14,6 +14,7 @@ mod measured_values;
 mod overflow_list;
 mod series_ids;
 pub(crate) mod sketch;
+mod weights;
 
 #[cfg(test)]
 mod tests;
@@ -21,8 +22,9 @@ mod tests;
 use std::sync::Arc;
 
 use arrow::array::{Array, RecordBatch};
+use vivace_model::Weight;
 use vivace_model::schema::SPAN_ID;
-use vivace_proto::internal::{FoundSeries, Label, PartialSeries};
+use vivace_proto::internal::{FoundSeries, Label, PartialSeries, Weighting};
 
 use self::compare::CompareCollector;
 use self::counter::Counter;
@@ -48,6 +50,10 @@ pub(crate) struct SeriesCollector {
     pipelines: Vec<PipelineCollector>,
     /// The selector of each pipeline.
     selectors: Arc<[Selector]>,
+    /// If it extrapolates: the attributes that may have the sampling ratio. Then it counts millionths of spans.
+    ratios: Option<Vec<Attribute>>,
+    /// Whether a span stood for others.
+    sampled: bool,
 }
 
 #[derive(Debug)]
@@ -75,7 +81,7 @@ impl SeriesCollector {
                 PipelineCollector::Counted(Box::new(counter))
             }
         });
-        Self { pipelines: pipelines.collect(), selectors: Arc::default() }
+        Self { pipelines: pipelines.collect(), selectors: Arc::default(), ratios: None, sampled: false }
     }
 
     /// Uses only those events, links and measured elements of lists that met the conditions of the selectors.
@@ -94,6 +100,11 @@ impl SeriesCollector {
         self
     }
 
+    /// Whether sampled spans count for what they stand for, and by which attributes besides their trace state.
+    pub(crate) fn weighted_by(self, ratios: Option<Vec<Attribute>>) -> Self {
+        Self { ratios, ..self }
+    }
+
     /// Whether quantiles are collected as sketches.
     pub(crate) fn with_sketches(mut self, sketches: bool) -> Self {
         for pipeline in &mut self.pipelines {
@@ -110,14 +121,17 @@ impl SeriesCollector {
         if selections.len() != self.pipelines.len() {
             return Err(EvalError::Batch("selections or rows do not belong to this batch".into()));
         }
+        let weights = self.ratios.as_ref().map(|ratios| weights::of_batch(batch, ratios)).transpose()?;
+        let weights = weights.as_deref();
+        self.sampled |= weights.is_some_and(|weights| weights.iter().any(|weight| *weight != Weight::ONE));
         for (number, (pipeline, rows)) in self.pipelines.iter_mut().zip(selections).enumerate() {
             match (pipeline, self.selectors.get(number)) {
                 (PipelineCollector::Counted(counter), Some(selector)) => {
                     let matching = batch.matching(selector, counter.attributes())?;
-                    counter.add(&matching, &rows)
+                    counter.add(&matching, &rows, weights)
                 }
-                (PipelineCollector::Counted(counter), None) => counter.add(batch, &rows),
-                (PipelineCollector::Compared(compare), _) => compare.add(batch, &rows),
+                (PipelineCollector::Counted(counter), None) => counter.add(batch, &rows, weights),
+                (PipelineCollector::Compared(compare), _) => compare.add(batch, &rows, weights),
             }?;
         }
         Ok(())
@@ -167,6 +181,10 @@ impl SeriesCollector {
                 PipelineCollector::Counted(counter) => counter.finish(number, &mut found),
                 PipelineCollector::Compared(compare) => compare.finish(number, &mut found),
             }
+        }
+        if self.ratios.is_some() {
+            let weighting = if self.sampled { Weighting::Sampled } else { Weighting::Unsampled };
+            found.series.iter_mut().for_each(|series| series.set_weighting(weighting));
         }
         found
     }

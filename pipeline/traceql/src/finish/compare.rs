@@ -74,7 +74,10 @@ impl AttributeParts<'_> {
             }
             lines.push(Line { labels, samples, exemplars: exemplars.clone() });
         }
-        let totals = self.totals.each_ref().map(|totals| totals.iter().map(|partial| partial.total()).sum());
+        let totals = self
+            .totals
+            .each_ref()
+            .map(|totals| totals.iter().map(|partial| partial.total()).fold(0, u64::saturating_add));
         let mut ranked: Vec<_> = self
             .values
             .iter()

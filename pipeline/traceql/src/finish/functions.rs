@@ -26,19 +26,19 @@ pub(super) fn lines(
     memory: &SeriesMemory,
 ) -> Result<Vec<Line>, EvalError> {
     let divisor = Measure::of(&merged.function).divisor();
-    let value = |_: u64, value: Option<f64>| value.map_or(f64::NAN, |value| value / divisor);
+    let value = |_: f64, value: Option<f64>| value.map_or(f64::NAN, |value| value / divisor);
     let each = |samples: &dyn Fn(&Partial) -> Vec<f64>| each(merged, series_max, memory, samples);
     match &merged.function {
         MetricsFunction::Rate => {
             let seconds = merged.grid.step_seconds().max(1e-9);
-            each(&|partial| merged.samples(partial, 0.0, |count, _| count as f64 / seconds))
+            each(&|partial| merged.samples(partial, 0.0, |count, _| count / seconds))
         }
         MetricsFunction::CountOverTime => each(&|partial| counts(merged, partial)),
         MetricsFunction::MinOverTime(_)
         | MetricsFunction::MaxOverTime(_)
         | MetricsFunction::SumOverTime(_) => each(&|partial| merged.samples(partial, f64::NAN, value)),
         MetricsFunction::AvgOverTime(_) => {
-            each(&|partial| merged.samples(partial, f64::NAN, |count, sum| value(count, sum) / count as f64))
+            each(&|partial| merged.samples(partial, f64::NAN, |count, sum| value(count, sum) / count))
         }
         MetricsFunction::QuantileOverTime(_, quantiles) if merged.sketched => {
             memory.reserve(merged.partials.len().saturating_mul(quantiles.len()), merged.grid.intervals)?;
@@ -55,7 +55,7 @@ pub(super) fn lines(
 
 /// Counts of all intervals; 0 for those without spans.
 pub(super) fn counts(merged: &MergedPipeline, partial: &Partial) -> Vec<f64> {
-    merged.samples(partial, 0.0, |count, _| count as f64)
+    merged.samples(partial, 0.0, |count, _| count)
 }
 
 /// Makes one series of each partial series.
@@ -160,7 +160,7 @@ fn quantile_lines(
             counts.clear();
             counts.extend(steps.iter_mut().map(|(edge, steps)| {
                 let step = steps.next_if(|(own, ..)| *own == interval);
-                (*edge, step.map_or(0, |(_, count, _)| count))
+                (*edge, step.map_or(0.0, |(_, count, _)| merged.spans(count)))
             }));
             for (line, quantile) in own.iter_mut().zip(quantiles) {
                 line.samples.push(buckets::quantile(*quantile, &counts) / divisor);

@@ -89,7 +89,10 @@ impl Operator {
             BinaryOp::Add => Self { symbol: '+', apply: |left, right| left + right },
             BinaryOp::Subtract => Self { symbol: '-', apply: |left, right| left - right },
             BinaryOp::Multiply => Self { symbol: '*', apply: |left, right| left * right },
-            BinaryOp::Divide => Self { symbol: '/', apply: |left, right| left / right },
+            // A division by zero gives no sample: infinity would exceed every threshold.
+            BinaryOp::Divide => {
+                Self { symbol: '/', apply: |left, right| if right == 0.0 { f64::NAN } else { left / right } }
+            }
             _ => return Err(EvalError::Query("between series there are only +, -, * and /".into())),
         })
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ahash::RandomState;
 use hashbrown::hash_table::Entry;
 use hashbrown::{HashSet, HashTable};
+use vivace_model::Weight;
 use vivace_proto::internal::{Exemplar, Label, PartialSeries};
 
 use super::sketches::Sketches;
@@ -32,6 +33,8 @@ pub(super) struct MergedPipeline {
     pub(super) sketched: bool,
     /// Whether a job gave counts by powers of two for them.
     pub(super) rough: bool,
+    /// The count of a span that stands for itself.
+    pub(super) unit: u64,
     pub(super) partials: Vec<Partial>,
     exemplars: Exemplars,
     /// Indexes of the partial series, each with the hash of its labels, so that growing reads no labels.
@@ -62,6 +65,7 @@ impl MergedPipeline {
             grid,
             sketched,
             rough: false,
+            unit: if options.extrapolate { Weight::ONE.millionths() } else { 1 },
             partials,
             exemplars,
             numbers,
@@ -169,16 +173,21 @@ impl MergedPipeline {
         by_series
     }
 
-    /// A sample for each interval: `empty` for intervals without data.
+    /// The spans that a count stands for.
+    pub(super) fn spans(&self, count: u64) -> f64 {
+        count as f64 / self.unit as f64
+    }
+
+    /// A sample for each interval, from its spans and its value: `empty` for intervals without data.
     pub(super) fn samples(
         &self,
         partial: &Partial,
         empty: f64,
-        sample: impl Fn(u64, Option<f64>) -> f64,
+        sample: impl Fn(f64, Option<f64>) -> f64,
     ) -> Vec<f64> {
         let mut samples = vec![empty; self.grid.intervals as usize];
         for (interval, count, value) in partial.steps.iter() {
-            samples[interval as usize] = sample(count, value);
+            samples[interval as usize] = sample(self.spans(count), value);
         }
         samples
     }

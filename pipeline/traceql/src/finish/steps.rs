@@ -93,7 +93,7 @@ impl<K: Copy + Default + Ord> Steps<K> {
 
     /// Count of all intervals.
     pub(super) fn total(&self) -> u64 {
-        self.counts.iter().sum()
+        self.counts.iter().copied().fold(0, u64::saturating_add)
     }
 }
 

@@ -40,11 +40,19 @@ impl Tally {
         self.steps.iter().map(|(_, count, _)| count).sum()
     }
 
-    fn of(partial: &Partial) -> Self {
+    /// Rounds extrapolated counts to whole spans. Each step takes over the remainder of the one before, so that many
+    /// small steps still add up to the total.
+    fn of(partial: &Partial, unit: u64) -> Self {
         let (labels, bucket) = split_bucket(&partial.labels);
         let labels = labels.iter().map(|(_, value)| value.literal()).collect();
         let cells = partial.sketches.iter().flat_map(|sketches| sketches.iter());
-        Self { labels, bucket, steps: partial.steps.iter().chain(cells).collect() }
+        let mut remainder = unit / 2;
+        let steps = partial.steps.iter().chain(cells).map(|(interval, count, value)| {
+            let count = count.saturating_add(remainder);
+            remainder = count % unit;
+            (interval, count / unit, value)
+        });
+        Self { labels, bucket, steps: steps.collect() }
     }
 }
 
@@ -57,13 +65,13 @@ impl SeriesMerger {
 
     /// The tallies of a pipeline, by its place in the query. Their order depends on that of the jobs.
     pub fn tallies(&self, pipeline: usize) -> impl Iterator<Item = Tally> {
-        self.partials(pipeline).map(Tally::of)
+        self.partials(pipeline).map(move |partial| Tally::of(partial, self.pipelines[pipeline].unit))
     }
 
     /// All spans that a pipeline has counted.
     #[must_use]
     pub fn spans(&self, pipeline: usize) -> u64 {
-        self.partials(pipeline).map(Partial::total).sum()
+        self.tallies(pipeline).map(|tally| tally.spans()).sum()
     }
 
     /// The attributes of a query with `compare()`, by name, with all their values.
@@ -75,7 +83,7 @@ impl SeriesMerger {
             let Some((name, value)) = labels.next() else { continue };
             let (spans, values) = attributes.entry(name).or_default();
             *if *value == LabelKey::Nil { spans } else { values.entry(value).or_default() } +=
-                partial.total();
+                partial.total() / self.pipelines[0].unit;
         }
         let counts = attributes.into_iter().map(|(name, (spans, values))| {
             let values = values.into_iter().map(|(value, count)| (value.literal(), count)).collect();

@@ -317,8 +317,7 @@ fn math_matches_labels_and_spreads_what_has_none() {
 
     let one = MetricsExpr::Number(Literal::Float(1.5));
     let body = binary(BinaryOp::Divide, one, counts);
-    let infinite = Some(f64::INFINITY);
-    let expected = [series("span.route=a", [Some(0.375), infinite, infinite, infinite])];
+    let expected = [series("span.route=a", [Some(0.375), None, None, None])];
     assert_eq!(samples_of(&finished(&body, [counted(0, &a, &[(0, 4)])])), expected);
 }
 

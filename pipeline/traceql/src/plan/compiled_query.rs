@@ -7,7 +7,9 @@ use std::sync::Arc;
 use vivace_model::scan::Projection;
 use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind, TracesKind};
+use vivace_proto::internal::{
+    Extrapolation, Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind, TracesKind,
+};
 
 use super::references::{Metrics, References, metrics};
 use super::{Grid, Hints, PlanKind, full_trace, output, projection};
@@ -38,7 +40,7 @@ impl CompiledQuery {
         let mut compiled = match output {
             Kind::Traces(kind) => Self::traces(TraceOrder::Newest, kind, query),
             Kind::SlowestTraces(kind) => Self::traces(TraceOrder::Slowest, kind, query),
-            Kind::Series(kind) => Self::series(kind, query),
+            Kind::Series(kind) | Kind::ExtrapolatedSeries(kind) => Self::series(kind, query),
             Kind::TagNames(kind) => Self::tag_names(kind, query),
             Kind::TagValues(kind) => Self::tag_values(kind, query),
             Kind::Summaries(kind) => Self::summaries(kind),
@@ -54,9 +56,12 @@ impl CompiledQuery {
         let text = &search.query;
         match &search.kind {
             None | Some(Kind::Extended(_)) => Err(no_kind()),
-            Some(output @ (Kind::Traces(_) | Kind::SlowestTraces(_) | Kind::Series(_))) => {
-                Self::compile(&parse(text)?, output)
-            }
+            Some(
+                output @ (Kind::Traces(_)
+                | Kind::SlowestTraces(_)
+                | Kind::Series(_)
+                | Kind::ExtrapolatedSeries(_)),
+            ) => Self::compile(&parse(text)?, output),
             Some(output @ (Kind::TagNames(_) | Kind::TagValues(_))) => {
                 // The user may still be typing the filter.
                 Self::compile(&Query::of_filter(parse_lenient_filter(text)), output)
@@ -152,6 +157,7 @@ impl CompiledQuery {
             exemplars_max: kind.exemplars_max as usize,
             series_max: kind.series_max as usize,
             sketches: kind.sketches,
+            ratios: kind.extrapolation.as_ref().map(|it| ratios(it, &mut output_columns)),
         };
         Ok(Self {
             kind,
@@ -289,6 +295,20 @@ fn columns_of(
         needs_full_trace |= full_trace::node_needs(&eval::filter(selection)?);
     }
     Ok(needs_full_trace)
+}
+
+/// Adds the columns that weights come from. Returns the attributes among them; the first that a span has counts.
+fn ratios(extrapolation: &Extrapolation, output_columns: &mut Projection) -> Vec<Attribute> {
+    output_columns.fixed.insert(schema::TRACE_STATE);
+    let mut ratios = Vec::new();
+    for key in extrapolation.ratio_keys.iter().filter(|key| !key.is_empty()) {
+        for scope in [AttributeScope::Span, AttributeScope::Resource] {
+            let attribute = Attribute::new(Target::Scoped(scope, key.as_str().into()));
+            projection::add(&attribute, output_columns);
+            ratios.push(attribute);
+        }
+    }
+    ratios
 }
 
 fn hints(query: &Query) -> Hints {

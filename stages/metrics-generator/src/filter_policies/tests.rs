@@ -79,6 +79,7 @@ fn values_are_compared_by_type_or_by_pattern() {
         (MatchType::Strict, "http.route", text("/pay"), true),
         (MatchType::Regex, "name", text("^GET /p"), true),
         (MatchType::Regex, "name", text("/p.y$"), true),
+        (MatchType::Regex, "name", text(r"^GET /({id}|[\w-.]+)$"), true),
         (MatchType::Regex, "name", text("POST"), false),
         (MatchType::Regex, "name", text("("), false),
     ] {

@@ -11,7 +11,7 @@ use vivace_model::WorkBudget;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_proto::internal::search::Kind as Output;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{Label, PartialSeries, SeriesKind, label_value};
+use vivace_proto::internal::{Extrapolation, Label, PartialSeries, SeriesKind, label_value};
 use vivace_traceql::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Kind, Literal, MetricsExpr, MetricsFunction, Pipeline,
     Query, SpansetExpr, Stage, Status, Target,
@@ -46,10 +46,14 @@ pub(super) struct RuleQuery {
 }
 
 impl RuleQuery {
+    /// `ratio_key` is the attribute with the sampling ratio, for a query that extrapolates; empty: none.
+    ///
     /// # Errors
     /// Why it cannot be recorded, in words.
-    pub(super) fn new(expr: &str) -> Result<Self, String> {
+    pub(super) fn new(expr: &str, ratio_key: &str) -> Result<Self, String> {
         let query = parse(expr).map_err(|error| error.to_string())?;
+        let extrapolation = (query.extrapolates() == Some(true))
+            .then(|| Extrapolation { ratio_keys: vec![ratio_key.to_owned()] });
         let Body::Metrics(MetricsExpr::Pipeline { spans, function, by }) = query.body else {
             return Err(
                 "a rule is a filter with one function, such as { status = error } | rate() by(name); \
@@ -73,7 +77,7 @@ impl RuleQuery {
         let counted = MetricsExpr::Pipeline { spans, function: counter, by };
         let counted = Query { body: Body::Metrics(counted), hints: Vec::new() };
         // One interval for all times.
-        let output = SeriesKind { step: u64::MAX, intervals: 1, ..SeriesKind::default() };
+        let output = SeriesKind { step: u64::MAX, intervals: 1, extrapolation, ..SeriesKind::default() };
         let compiled = CompiledQuery::compile(&counted, &Output::Series(output));
         let compiled = compiled.map_err(|error| error.to_string())?;
         if compiled.needs_full_trace() {

@@ -336,3 +336,21 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn only_a_rule_that_extrapolates_weighs_sampled_spans() {
+    let mut world = World::with(&[
+        ("stored", "{ } | rate() by(name)"),
+        ("all", "{ } | rate() by(name) with(extrapolate=true)"),
+        ("time", "{ } | sum_over_time(duration) by(name) with(extrapolate=true)"),
+    ]);
+    world.settings.processor.span_metrics.span_multiplier_key = "ratio".to_owned();
+    world.prepare();
+    let by_state = Span { trace_state: "ot=th:c".to_owned(), ..span("a", 1000) };
+    let by_ratio = Span { attributes: vec![attribute("ratio", Value::DoubleValue(0.4))], ..span("a", 2000) };
+    world.fold("shop", vec![by_state, by_ratio]);
+    assert_eq!(
+        world.tick(),
+        [r#"stored{name="a"} 2 new"#, r#"all{name="a"} 6.5 new"#, r#"time{name="a"} 9 new"#]
+    );
+}

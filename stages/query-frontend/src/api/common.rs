@@ -83,7 +83,9 @@ impl Api {
         let (request, config) = (request.clone(), self.queries.searcher.settings_for(&tenants));
         let query = async {
             let bytes = request.visible.compile_bytes(&request.query);
-            let query = compute_over(bytes, move || request.to_query(tenants, &config)).await?;
+            let extrapolation = self.queries.searcher.extrapolation(&tenants);
+            let query =
+                compute_over(bytes, move || request.to_query(tenants, &config, extrapolation)).await?;
             self.queries.searcher.series(&query, reports).await
         };
         let found = self.queries.limited(&asking, asked.query, query).await;

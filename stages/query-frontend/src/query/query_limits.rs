@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use vivace_model::{ByteSize, QueryLimits, TenantId};
+use vivace_proto::internal::Extrapolation;
 
 use super::Searcher;
 use crate::Config;
@@ -21,6 +22,18 @@ impl Searcher {
                 .unwrap_or(config.metrics_range_max),
             ..config.clone()
         }
+    }
+
+    /// How their spans are weighted if a query extrapolates: by the attribute that their span metrics use.
+    pub(crate) fn extrapolation(&self, tenants: &[TenantId]) -> Extrapolation {
+        let (limits, mut ratio_keys) = (self.limits.current(), Vec::new());
+        for tenant in tenants {
+            let key = &limits.of(tenant).metrics_generator.processor.span_metrics.span_multiplier_key;
+            if !key.is_empty() && !ratio_keys.contains(key) {
+                ratio_keys.push(key.clone());
+            }
+        }
+        Extrapolation { ratio_keys }
     }
 
     /// How long a query may take.

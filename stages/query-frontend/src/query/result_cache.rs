@@ -10,12 +10,12 @@ use vivace_ledger::BlockMeta;
 use vivace_memory::{CountedCache, Governor};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{Search, SearchJob, SearchJobMetrics, SearchJobPart, SeriesKind};
+use vivace_proto::internal::{Search, SearchJob, SearchJobPart, SeriesKind, Weighting};
 
 use super::job_planner::PlannedJob;
-use crate::memory_budget::MemoryPermit;
+use crate::memory_budget::MemoryBudget;
 use crate::queriers::SearchJobAnswer;
-use crate::{Config, Metrics};
+use crate::{Config, Metrics, QueryError};
 
 /// Answers by job, as length-delimited `SearchJobPart`s.
 #[derive(Clone, Debug)]
@@ -70,16 +70,25 @@ impl ResultCache {
             .is_some_and(|(answers, parts)| parts.iter().all(|part| answers.contains(&part.key)))
     }
 
-    pub(crate) async fn get(&self, job: &BlockJob) -> Option<SearchJobAnswer> {
-        let known = self.answers.as_ref()?.get(&job.key).await.and_then(decoded);
-        let counter = if known.is_some() { &self.metrics.cache_hits } else { &self.metrics.cache_misses };
-        counter.inc();
-        let (metrics, permit) = (SearchJobMetrics::default(), MemoryPermit::default());
-        known.map(|found| SearchJobAnswer { found, metrics, permit })
+    /// A hit reserves as much memory as the answer of a querier.
+    pub(crate) async fn get(
+        &self,
+        job: &BlockJob,
+        budget: &MemoryBudget,
+    ) -> Result<Option<SearchJobAnswer>, QueryError> {
+        let Some(bytes) = self.get_bytes(&job.key).await else { return Ok(None) };
+        let answer = SearchJobAnswer::reserved(budget, bytes.len())?;
+        Ok(decoded(bytes).map(|found| SearchJobAnswer { found, ..answer }))
     }
 
     pub(crate) async fn insert(&self, job: &BlockJob, answer: &SearchJobAnswer) {
         let Some(answers) = &self.answers else { return };
+        // An older querier does not extrapolate. Its answer must not outlast the update.
+        if job.message.search.as_ref().is_some_and(Search::extrapolates)
+            && answer.found.iter().any(is_unweighted)
+        {
+            return;
+        }
         let mut bytes = Vec::new();
         for found in &answer.found {
             let part = SearchJobPart { found: Some(found.clone()), ..SearchJobPart::default() };
@@ -91,7 +100,11 @@ impl ResultCache {
 
     /// Another result than that of a block. Its key must name all that it depends on.
     pub(crate) async fn get_other(&self, key: &[u8]) -> Option<Bytes> {
-        let known = self.answers.as_ref()?.get(&other_key(key)).await;
+        self.get_bytes(&other_key(key)).await
+    }
+
+    async fn get_bytes(&self, key: &Vec<u8>) -> Option<Bytes> {
+        let known = self.answers.as_ref()?.get(key).await;
         let counter = if known.is_some() { &self.metrics.cache_hits } else { &self.metrics.cache_misses };
         counter.inc();
         known
@@ -145,6 +158,10 @@ fn narrowed(kind: &mut SeriesKind, first: u64, last: u64) -> Option<u32> {
     kind.grid_start += from * kind.step;
     kind.intervals = intervals;
     u32::try_from(from).ok()
+}
+
+fn is_unweighted(found: &Found) -> bool {
+    matches!(found, Found::Series(found) if found.series.iter().any(|it| it.weighting() == Weighting::Stored))
 }
 
 /// Keys of blocks are protobuf messages, which never begin with 0.

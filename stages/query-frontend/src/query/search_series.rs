@@ -24,6 +24,14 @@ use crate::view::damage::Damaged;
 pub(crate) const ROUGH: &str = "quantiles are within a factor of 1.5, not within 2 %: there are too many series and steps \
                                 for their memory, or Tempo or an older querier has counted some";
 
+/// What an answer says if sampled spans were extrapolated.
+pub(crate) const ESTIMATED: &str =
+    "These numbers are estimates: each sampled span counts for all the spans that it stands for.";
+
+/// What it says if some could not be.
+pub(crate) const UNWEIGHTED: &str =
+    "not all spans are extrapolated: Tempo or an older querier has counted some only once";
+
 /// A valid metrics query.
 #[derive(Debug)]
 pub(crate) struct SeriesQuery {
@@ -81,9 +89,11 @@ impl Searcher {
         query: &SeriesQuery,
         reports: Reports<SeriesResult>,
     ) -> Result<SeriesResult, QueryError> {
-        let masked = query.search.masked;
+        let (masked, has_hint) = (query.search.masked, query.query.extrapolates().is_some());
         let finish = move |merger: &SeriesMerger| {
             let mut finished = merger.finish().map_err(QueryError::of_evaluation)?;
+            // The page and the terminal always ask for extrapolation, also where nobody samples.
+            finished.sampling.unweighted &= has_hint || finished.sampling.sampled;
             if masked {
                 // `compare()` returns the name of each trace's root.
                 finished.series.retain(|series| !reveals_other_spans(series));
@@ -119,6 +129,7 @@ impl Searcher {
                 exemplars_max: query.exemplars_max as usize,
                 groups: self.groups(),
                 sketches: matches!(&query.search.search.kind, Some(Kind::Series(kind)) if kind.sketches),
+                extrapolate: query.search.search.extrapolates(),
             };
             let (grid, empty) = (query.grid, || SeriesMerger::new(body, query.grid, options));
             let (earlier, search) =

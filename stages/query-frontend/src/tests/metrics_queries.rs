@@ -15,7 +15,7 @@ fn config() -> Config {
 }
 
 fn kind(job: &SearchJob) -> SeriesKind {
-    match job.search.as_ref().unwrap().kind {
+    match job.search.clone().unwrap().kind {
         Some(Kind::Series(kind)) => kind,
         _ => panic!("{job:?}"),
     }
@@ -73,6 +73,52 @@ async fn quantiles_whose_sketches_are_too_large_come_from_buckets_and_say_so() {
     let json = fixture.get(path, &[]).await.json();
     assert_eq!(json["series"][0]["value"], 720.0, "{json}");
     assert!(json["message"].as_str().unwrap().contains("within a factor of 1.5"), "{json}");
+}
+
+#[tokio::test]
+async fn quantiles_that_run_out_of_processor_time_are_not_run_again() {
+    let querier = Scripted::new(|_| Err(vivace_proto::internal::out_of_time("too slow".into())));
+    let fixture = querier.fixture(config()).await;
+    let path = "/api/metrics/query?q=%7B%7D%7Cquantile_over_time(.size,.5)&start=1000&end=1060";
+    let answer = fixture.get(path, &[]).await;
+    assert_eq!(answer.status, 422);
+    assert!(answer.text().contains("too slow") && querier.finds().iter().all(|job| kind(job).sketches));
+}
+
+#[tokio::test]
+async fn an_answer_is_partial_if_traces_without_a_root_were_not_followed() {
+    let querier = Scripted::new(|job| Ok(one(job)));
+    querier.metrics.lock().far_traces_skipped = true;
+    let fixture = querier.fixture(config()).await;
+    let answer = fixture.get("/api/metrics/query?q=%7B%7D%3E%7B%7D%7Crate()&start=1000&end=1060", &[]).await;
+    let warning = answer.headers["x-vivace-warning"].to_str().unwrap();
+    assert!(warning.contains("lack their root") && !answer.headers.contains_key("x-vivace-history-gap"));
+    assert_eq!([&answer.json()["status"], &answer.json()["message"]], ["PARTIAL", warning]);
+}
+
+#[tokio::test]
+async fn cached_series_count_against_the_memory_of_answers() {
+    let querier = Scripted::new(|job| {
+        let value = Some(LabelValue { value: Some(label_value::Value::Float(1.0)) });
+        let labels = vec![Label { name: "x".repeat(400_000), value }];
+        let series =
+            PartialSeries { labels, intervals: vec![0], counts: vec![1], ..PartialSeries::default() };
+        Ok(Found::Series(FoundSeries { series: vec![series; paths(job).len()], ..FoundSeries::default() }))
+    });
+    let bytes_max = vivace_model::ByteSize::mib(1);
+    let config = Config { bytes_in_flight_max: bytes_max, trace_bytes_max: bytes_max, ..config() };
+    let fixture = querier.fixture(config).await;
+    let status = async |start: u64, end: u64| {
+        let path = format!("/api/metrics/query_range?q=%7B%7D%7Crate()&start={start}&end={end}&step=60");
+        fixture.get(&path, &[]).await.status
+    };
+    for second in [1030, 2030, 3030] {
+        block_at(&fixture, 0, second).await;
+        fixture.refresh().await;
+        assert_eq!(status(second - 100, second + 100).await, 200);
+    }
+    assert_eq!(status(900, 3200).await, 429);
+    assert_eq!(querier.finds().iter().flat_map(paths).count(), 3, "all three results were cached");
 }
 
 #[tokio::test]
@@ -168,4 +214,23 @@ async fn times_and_steps_have_defaults_and_limits() {
     assert_eq!(day.status, 200, "a day is not too long");
     fixture.get("/api/metrics/query_range?q=%7B%7D%7Crate()%20with(exemplars=false)", &[]).await;
     assert_eq!(kind(querier.finds().last().unwrap()).exemplars_max, 0);
+}
+
+#[tokio::test]
+async fn an_older_querier_that_does_not_extrapolate_is_named_and_not_cached() {
+    let querier = Scripted::new(|job| {
+        Ok(if paths(job).is_empty() { Found::Series(FoundSeries::default()) } else { one(job) })
+    });
+    let fixture = querier.fixture(config()).await;
+    block_at(&fixture, 0, 1030).await;
+    fixture.refresh().await;
+    let path = "/api/metrics/query?start=1000&end=1060&q=%7B%7D%7Ccount_over_time()";
+    for reads in 1..=2 {
+        let json = fixture.get(&format!("{path}with(extrapolate=true)"), &[]).await.json();
+        assert_eq!(json["series"][0]["value"], 1.0);
+        assert!(json["message"].as_str().unwrap().starts_with("not all spans are extrapolated"), "{json}");
+        assert_eq!(querier.finds().iter().filter(|job| !paths(job).is_empty()).count(), reads);
+    }
+    let of_page = fixture.get(&format!("{path}&extrapolate=true"), &[]).await.json();
+    assert_eq!(of_page.get("message"), None, "nothing says that anybody samples");
 }

@@ -256,7 +256,7 @@ async fn tags_and_series_are_told_too() {
     let range = api.metrics_query_range(Request::new(range)).await.unwrap().into_inner();
     let range: Vec<_> = range.try_collect().await.unwrap();
     assert_eq!(range.last().unwrap().metrics.unwrap().completed_jobs, 4);
-    let Some(Kind::Series(kind)) = querier.finds().last().unwrap().search.as_ref().unwrap().kind else {
+    let Some(Kind::Series(kind)) = querier.finds().last().unwrap().search.clone().unwrap().kind else {
         panic!()
     };
     assert_eq!(kind.step, 5 * S, "the default step");

@@ -2,6 +2,7 @@
 
 mod facets;
 mod llm;
+mod sampled;
 mod services;
 
 use std::ops::Range;
@@ -61,8 +62,12 @@ struct Caller {
 impl Caller {
     /// With these blocks, and these spans in the log.
     async fn new(config: Config, blocks: &[TracesData], recent: TracesData) -> Self {
+        Self::with(Options { config, ..Options::default() }, blocks, recent).await
+    }
+
+    async fn with(options: Options, blocks: &[TracesData], recent: TracesData) -> Self {
         let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
-        let fixture = Fixture::new(Options { config, querier, ..Options::default() }).await;
+        let fixture = Fixture::new(Options { querier, ..options }).await;
         for block in blocks {
             fixture.append(home(), &[TracesData::default()]).await;
             fixture.ingest(home(), 1, block).await;
@@ -218,5 +223,18 @@ async fn cached_blocks_serve_a_range_that_slides() {
         caller.range = caller.range.start - 7..caller.range.end - 7;
         assert_eq!(caller.get(route).await, first);
         assert_eq!(caller.fixture.metrics.cache_hits.get(), hits + 1, "{route}");
+    }
+}
+
+#[tokio::test]
+async fn labels_of_fields_are_spelled_as_in_the_query_or_as_in_tempo() {
+    let written = ["span:name", "trace:rootService", "trace:duration", "kind", "span:id", "parent.name"];
+    let of_tempo = ["name", "rootServiceName", "traceDuration", "kind", "span:id", "parent.name"];
+    let query = encoded(&format!("2 * ({{ }} | rate() by({}) | topk(1))", written.join(", ")));
+    for (tempo_labels, expected) in [(false, written), (true, of_tempo)] {
+        let recent = TracesData { resource_spans: vec![of_service("a", vec![span(1, 0, 2, vec![])])] };
+        let caller = Caller::new(Config { tempo_labels, ..Config::default() }, &[], recent).await;
+        let answer = caller.get(&format!("/api/metrics/query?q={query}")).await;
+        assert_eq!(texts(list(&answer["series"][0], "labels"), "key"), expected);
     }
 }

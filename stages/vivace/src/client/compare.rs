@@ -33,7 +33,7 @@ pub(super) fn table(response: &Value, selection: &FieldExpr, limit: usize, termi
         return "no data\n".to_owned();
     }
     if selected == 0.0 || others == 0.0 {
-        return format!("nothing to compare: {selected} spans are selected, {others} are not\n");
+        return format!("nothing to compare: {selected:.0} spans are selected, {others:.0} are not\n");
     }
     let share = |(value, [selection, baseline]): (String, [f64; 2])| {
         (value, [selection / selected, baseline / others])
@@ -43,7 +43,7 @@ pub(super) fn table(response: &Value, selection: &FieldExpr, limit: usize, termi
     rows.sort_by(|(_, a), (_, b)| difference(*b).total_cmp(&difference(*a)));
 
     let mut out = String::new();
-    for line in ["selection  baseline".to_owned(), format!("{selected:>9}  {others:>8}  spans")] {
+    for line in ["selection  baseline".to_owned(), format!("{selected:>9.0}  {others:>8.0}  spans")] {
         Line::default().add(Style::Dim, &line).end(terminal, &mut out);
     }
     for (value, shares) in rows.iter().take(limit) {

@@ -52,7 +52,10 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let MetricsQuery { text, query, range, now, limit, .. } = asked;
     let mut parameters = parameters(Some(range));
     parameters.push(("q", (*text).to_owned()));
-    parameters.extend((!api.json).then(hints::wanted));
+    if !api.json {
+        // A hint says so if spans were sampled.
+        parameters.extend([hints::wanted(), ("extrapolate", "true".to_owned())]);
+    }
     let notes = |response: &Value| {
         let mut samples =
             list(response, "series").iter().flat_map(|series| list(series, "samples").iter().chain([series]));
@@ -82,8 +85,8 @@ fn exactness(query: &Query, response: &Value, terminal: Terminal) -> String {
     let mut out = String::new();
     let is_drawn = !list(response, "series").is_empty() && partial(response, terminal).is_empty();
     if is_drawn && matches!(&query.body, Body::Metrics(series) if has_quantiles(series)) {
-        let within = if query.wants_tempo_quantiles() { "a factor of two" } else { "2 %" };
-        Line::default().add(Style::Dim, &format!("quantiles are within {within}")).end(terminal, &mut out);
+        let exact = if query.wants_tempo_quantiles() { "as rough as Tempo's" } else { "within 2 %" };
+        Line::default().add(Style::Dim, &format!("quantiles are {exact}")).end(terminal, &mut out);
     }
     out
 }
@@ -228,7 +231,7 @@ mod tests {
         assert_eq!(of(quantile), "quantiles are within 2 %\n");
         assert_eq!(
             of(&format!(r#"{quantile} with(buckets="tempo")"#)),
-            "quantiles are within a factor of two\n"
+            "quantiles are as rough as Tempo's\n"
         );
         assert_eq!(of("{ } | rate()"), "");
     }

@@ -34,25 +34,21 @@ pub(crate) fn upper_edge(code: u32) -> f64 {
     2f64.powi(exponent)
 }
 
-/// The quantile of counts by upper edge, ascending. Values within a bucket are assumed to be distributed evenly on a
-/// logarithmic scale. At least one value lies at or below the result.
-pub(crate) fn quantile(q: f64, buckets: &[(f64, u64)]) -> f64 {
-    let total: u64 = buckets.iter().map(|(_, count)| count).sum();
-    if total == 0 {
-        return f64::NAN;
-    }
-    let rank = (q.clamp(0.0, 1.0) * total as f64).max(1.0);
-    let mut below = 0.0;
-    let mut value = f64::NAN;
-    for (edge, count) in buckets.iter().filter(|(_, count)| *count > 0) {
-        let count = *count as f64;
-        if below + count >= rank {
-            return edge * ((rank - below) / count - 1.0).exp2();
+/// Tempo's quantile of spans by upper edge, ascending. The rank is rounded up to a whole span. The values of a bucket
+/// are spread on a logarithmic scale, from the edge of the nearest lower bucket that has spans, or else from half its
+/// own edge.
+pub(crate) fn quantile(q: f64, buckets: &[(f64, f64)]) -> f64 {
+    let total: f64 = buckets.iter().map(|(_, spans)| spans).sum();
+    let rank = (q * total).ceil().max(1.0).min(total);
+    let (mut below, mut lower) = (0.0, 0.0);
+    for &(edge, spans) in buckets.iter().filter(|(_, spans)| *spans > 0.0) {
+        if below + spans >= rank {
+            let powers = if lower > 0.0 { f64::log2(edge / lower) } else { 1.0 };
+            return edge * (((rank - below) / spans - 1.0) * powers).exp2();
         }
-        below += count;
-        value = *edge;
+        (below, lower) = (below + spans, edge);
     }
-    value
+    f64::NAN
 }
 
 #[cfg(test)]
@@ -86,7 +82,7 @@ mod tests {
     #[test]
     fn quantiles_lie_within_buckets() {
         // 4 values in (2, 4], 4 in (4, 8].
-        let buckets = [(4.0, 4), (8.0, 4)];
+        let buckets = [(4.0, 4.0), (8.0, 4.0)];
         assert_eq!(quantile(0.5, &buckets), 4.0);
         assert_eq!(quantile(1.0, &buckets), 8.0);
         assert_eq!(quantile(0.25, &buckets), 4.0 * 2f64.powf(-0.5));
@@ -94,7 +90,18 @@ mod tests {
         // One value at least: rank 1 of 4 in the first bucket.
         assert_eq!(quantile(0.0, &buckets), 4.0 * 2f64.powf(-0.75));
         assert!(quantile(0.5, &[]).is_nan());
-        assert_eq!(quantile(0.5, &[(0.0, 3), (1.0, 1)]), 0.0);
-        assert_eq!(quantile(0.9, &[(16.0, 1)]), 16.0);
+        assert_eq!(quantile(0.5, &[(0.0, 3.0), (1.0, 1.0)]), 0.0);
+        assert_eq!(quantile(0.9, &[(16.0, 1.0)]), 16.0);
+    }
+
+    /// Tempo 3.1 gave these for spans of 333, 400 and 500 ms, and one of 250 ms or 1 ms.
+    #[test]
+    fn quantiles_are_those_of_tempo() {
+        let cases =
+            [(28, 0.25, 28.0), (28, 0.3, 28.333), (28, 0.6, 28.667), (28, 0.9, 29.0), (20, 0.5, 23.0)];
+        for (lower, q, power) in cases {
+            let found = quantile(q, &[(2f64.powi(lower), 1.0), (2f64.powi(29), 3.0)]).log2();
+            assert!((found - power).abs() < 0.001, "{q}: 2^{found}");
+        }
     }
 }

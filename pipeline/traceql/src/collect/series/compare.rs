@@ -13,6 +13,7 @@ use ahash::RandomState;
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, RecordBatch};
 use arrow::datatypes::{DataType, Int32Type};
 use hashbrown::HashMap;
+use vivace_model::Weight;
 use vivace_model::schema::AttributeScope;
 use vivace_proto::internal::FoundSeries;
 
@@ -90,6 +91,8 @@ pub(crate) struct CompareCollector {
 struct Compared {
     rows: Vec<u32>,
     grouper: Grouper,
+    /// What one row counts, by [`Cell::weight`].
+    counts: Vec<u64>,
 }
 
 /// An attribute by scope and key, or an intrinsic by its name.
@@ -135,8 +138,14 @@ impl CompareCollector {
         }
     }
 
-    pub(crate) fn add(&mut self, batch: &Batch<'_>, rows: &[u32]) -> Result<(), EvalError> {
-        let mut compared = self.compared(batch, rows)?;
+    /// With `weights`, one for each row of the batch, it counts millionths of spans.
+    pub(crate) fn add(
+        &mut self,
+        batch: &Batch<'_>,
+        rows: &[u32],
+        weights: Option<&[Weight]>,
+    ) -> Result<(), EvalError> {
+        let mut compared = self.compared(batch, rows, weights)?;
         for (name, intrinsic) in INTRINSICS {
             let attribute =
                 Attribute { parent: false, target: Target::Intrinsic(intrinsic), written: name.into() };
@@ -180,7 +189,12 @@ impl CompareCollector {
     }
 
     /// Assigns the rows to intervals, and to selection or baseline.
-    fn compared(&mut self, batch: &Batch<'_>, rows: &[u32]) -> Result<Compared, EvalError> {
+    fn compared(
+        &mut self,
+        batch: &Batch<'_>,
+        rows: &[u32],
+        weights: Option<&[Weight]>,
+    ) -> Result<Compared, EvalError> {
         let starts = batch.starts()?;
         let filter = match &self.filter {
             Some(filter) => filter,
@@ -205,7 +219,8 @@ impl CompareCollector {
                 self.exemplars.offer_span(SELECTION, interval, batch, row, f64::NAN)?;
             }
         }
-        Ok(Compared { grouper: Grouper::new(&counted, cells), rows: counted })
+        let counts = weights.map_or_else(|| vec![1], |weights| number_weights(weights, &mut cells));
+        Ok(Compared { grouper: Grouper::new(&counted, cells), rows: counted, counts })
     }
 
     /// Index of the counts of an attribute; none if there are too many attributes.
@@ -254,7 +269,8 @@ impl CompareCollector {
                 *place = values.first(group.first_row as usize).map(|value| attribute.place(&mut new, value));
             }
             if let Some(place) = *place {
-                attribute.count(&mut new, place, group.cell, group.rows);
+                let count = compared.counts[group.cell.weight()].saturating_mul(group.rows.into());
+                attribute.count(&mut new, place, group.cell, count);
             }
         }
         attribute.end_batch(new);
@@ -285,7 +301,8 @@ impl CompareCollector {
             {
                 let attribute = &mut self.attributes[number];
                 let place = attribute.place(&mut key.new, value);
-                attribute.count(&mut key.new, place, compared.grouper.cell(row), 1);
+                let cell = compared.grouper.cell(row);
+                attribute.count(&mut key.new, place, cell, compared.counts[cell.weight()]);
             }
         })?;
         for key in keys.into_values() {
@@ -313,6 +330,19 @@ impl CompareCollector {
             total.exemplars = self.exemplars.iter().map(|kept| kept.exemplar.clone()).collect();
         }
     }
+}
+
+/// Gives each cell the number of its row's weight, so that only rows of equal weight are grouped. Returns the
+/// millionths of each number.
+fn number_weights(weights: &[Weight], cells: &mut [Cell]) -> Vec<u64> {
+    let (mut numbers, mut millionths) = (HashMap::<Weight, usize, RandomState>::default(), Vec::new());
+    for (cell, weight) in cells.iter_mut().zip(weights) {
+        *cell = cell.with_weight(*numbers.entry(*weight).or_insert_with(|| {
+            millionths.push(weight.millionths());
+            millionths.len() - 1
+        }));
+    }
+    millionths
 }
 
 /// Only keys of spans have indexes.

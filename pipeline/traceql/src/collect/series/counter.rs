@@ -1,6 +1,7 @@
 //! Counts or aggregates the spans of one metrics pipeline by labels and interval.
 //! Owns: the steps for a chunk of rows: intervals, numbers, series, table cells, exemplars.
 
+use vivace_model::Weight;
 use vivace_proto::internal::FoundSeries;
 
 use super::dictionary::{DROPPED, DictionaryEncoder};
@@ -55,6 +56,7 @@ struct BatchColumns<'a> {
     starts: &'a [i64],
     numbers: Option<Values<'a>>,
     labels: Vec<DictionaryEncoder<'a>>,
+    weights: Option<&'a [Weight]>,
 }
 
 impl Counter {
@@ -93,7 +95,13 @@ impl Counter {
         self.measured.iter().chain(&self.by)
     }
 
-    pub(crate) fn add(&mut self, batch: &Batch<'_>, rows: &[u32]) -> Result<(), EvalError> {
+    /// With `weights`, one for each row of the batch, it counts millionths of spans.
+    pub(crate) fn add(
+        &mut self,
+        batch: &Batch<'_>,
+        rows: &[u32],
+        weights: Option<&[Weight]>,
+    ) -> Result<(), EvalError> {
         let numbers = self.measured.as_ref().map(|attribute| batch.values(attribute, Lists::Elements));
         let labels = self.by.iter().map(|attribute| DictionaryEncoder::of_label(batch, attribute));
         let mut columns = BatchColumns {
@@ -101,6 +109,7 @@ impl Counter {
             starts: batch.starts()?,
             numbers: numbers.transpose()?,
             labels: labels.collect::<Result<_, _>>()?,
+            weights,
         };
         for chunk in rows.chunks(CHUNK_ROWS) {
             batch.check()?;
@@ -133,12 +142,15 @@ impl Counter {
                 *slot = buckets::code(*value).map_or(DROPPED, |bucket| pairs.number(*slot, bucket));
             }
         }
-        if let Some(sketches) = sketches {
-            sketches.count(slots, intervals, values);
-        } else if table.has_values() {
-            table.fold(slots, intervals, values);
-        } else {
-            table.count(slots, intervals);
+        let weights = columns.weights.map(|weights| rows.iter().map(|row| weights[*row as usize]));
+        match (sketches, weights) {
+            (Some(sketches), Some(weights)) => {
+                sketches.count(slots, intervals, values, weights.map(Weight::millionths))
+            }
+            (Some(sketches), None) => sketches.count(slots, intervals, values, std::iter::repeat(1)),
+            (None, Some(weights)) => table.weigh(slots, intervals, values, weights),
+            (None, None) if table.has_values() => table.fold(slots, intervals, values),
+            (None, None) => table.count(slots, intervals),
         }
         let mut at = 0;
         while let Some(skipped) = exemplars.next_candidate(starts, &rows[at..], &intervals[at..]) {

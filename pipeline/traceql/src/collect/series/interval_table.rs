@@ -1,6 +1,8 @@
 //! A table of counts and values, with a cell for each series and interval.
 //! Owns: its memory. A job covers a short part of the time range, so cells are allocated in pages, where there is data.
 
+use vivace_model::Weight;
+
 use super::dictionary::DROPPED;
 
 /// How the values of a cell are combined.
@@ -116,11 +118,30 @@ impl IntervalTable {
         }
     }
 
+    /// As [`Self::count`] or [`Self::fold`], in millionths. A value is in a sum as often as its weight says.
+    pub(crate) fn weigh(
+        &mut self,
+        slots: &[u32],
+        intervals: &[u32],
+        values: &[f64],
+        weights: impl Iterator<Item = Weight>,
+    ) {
+        for (at, ((slot, interval), weight)) in slots.iter().zip(intervals).zip(weights).enumerate() {
+            let Some(cell) = self.cell(*slot, *interval) else { continue };
+            self.counts[cell] = self.counts[cell].saturating_add(weight.millionths());
+            match self.fold {
+                Fold::Count => {}
+                Fold::Sum => self.values[cell] += values[at] * weight.as_f64(),
+                Fold::Min | Fold::Max => self.fold.fold(&mut self.values[cell], values[at]),
+            }
+        }
+    }
+
     /// Adds a count to one cell; returns false if there is no cell left.
     pub(crate) fn add(&mut self, slot: u32, interval: u32, count: u64) -> bool {
         let cell = self.cell(slot, interval);
         if let Some(cell) = cell {
-            self.counts[cell] += count;
+            self.counts[cell] = self.counts[cell].saturating_add(count);
         }
         cell.is_some()
     }

@@ -57,13 +57,20 @@ pub(crate) struct SketchTable {
 }
 
 impl SketchTable {
-    /// Counts a value for each pair of slot and interval.
-    pub(crate) fn count(&mut self, slots: &[u32], intervals: &[u32], values: &[f64]) {
-        for ((slot, interval), value) in slots.iter().zip(intervals).zip(values) {
+    /// Counts a value for each pair of slot and interval, as often as `counts` says.
+    pub(crate) fn count(
+        &mut self,
+        slots: &[u32],
+        intervals: &[u32],
+        values: &[f64],
+        counts: impl Iterator<Item = u64>,
+    ) {
+        for (((slot, interval), value), count) in slots.iter().zip(intervals).zip(values).zip(counts) {
             if *slot == DROPPED || self.counts.len() >= CELLS_MAX {
                 self.full = true;
             } else {
-                *self.counts.entry((*slot, Cell::new(*interval, *value))).or_default() += 1;
+                let total = self.counts.entry((*slot, Cell::new(*interval, *value))).or_default();
+                *total = total.saturating_add(count);
             }
         }
     }
@@ -123,7 +130,7 @@ mod tests {
         ) {
             let mut values: Vec<f64> = exponents.iter().map(|exponent| exponent.exp2()).collect();
             let mut table = SketchTable::default();
-            table.count(&vec![3; values.len()], &vec![5; values.len()], &values);
+            table.count(&vec![3; values.len()], &vec![5; values.len()], &values, std::iter::repeat(1));
             let (_, series) = &table.finish()[0];
             let counts = series.values.iter().copied().zip(series.counts.iter().copied());
             let found = quantile(percent as f64 / 100.0, counts);

@@ -228,11 +228,13 @@ fn naive_series(
 fn naive_quantile(edges: &[f64], quantile: f64) -> f64 {
     let mut edges = edges.to_vec();
     edges.sort_by(f64::total_cmp);
-    let rank = (quantile * edges.len() as f64).max(1.0);
-    let Some(edge) = edges.get(rank.ceil() as usize - 1) else { return f64::NAN };
+    let rank = (quantile * edges.len() as f64).ceil().max(1.0);
+    let Some(edge) = edges.get(rank as usize - 1) else { return f64::NAN };
     let below = edges.iter().filter(|other| *other < edge).count() as f64;
     let within = edges.iter().filter(|other| *other == edge).count() as f64;
-    edge / 2.0 * 2f64.powf((rank - below) / within)
+    let lower = edges.iter().rfind(|other| 0.0 < **other && *other < edge);
+    let factor = lower.map_or(2.0, |lower| edge / lower);
+    edge / factor * factor.powf((rank - below) / within)
 }
 
 fn functions() -> Vec<MetricsFunction> {

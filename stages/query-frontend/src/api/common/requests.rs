@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{Search, SeriesKind, TracesKind};
+use vivace_proto::internal::{Extrapolation, Search, SeriesKind, TracesKind};
 use vivace_traceql::ast::{Body, Literal, Query};
 use vivace_traceql::{CompiledQuery, Grid, TEXT_BYTES_MAX, TraceOrder, check_points, default_step, parse};
 
@@ -18,7 +18,7 @@ use crate::{Config, QueryError};
 mod legacy_search;
 mod tag_requests;
 
-pub(crate) use legacy_search::{containing, escaped, query_of_tags};
+pub(crate) use legacy_search::{containing, escaped, filters_of_tags};
 pub(crate) use tag_requests::{TagLookup, TagNamesRequest, TagValuesRequest};
 
 /// Default number of traces.
@@ -112,6 +112,8 @@ pub(crate) struct SeriesRequest {
     /// 0: the configured limit.
     pub(crate) series_max: u32,
     pub(crate) instant: bool,
+    /// Applies if the query has no hint `extrapolate`.
+    pub(crate) extrapolate: bool,
     pub(crate) visible: Visible,
 }
 
@@ -124,6 +126,7 @@ impl SeriesRequest {
         &self,
         tenants: Vec<TenantId>,
         config: &Config,
+        extrapolation: Extrapolation,
     ) -> Result<SeriesQuery, QueryError> {
         let Range { start, end } = self.range;
         if start >= end {
@@ -136,21 +139,25 @@ impl SeriesRequest {
                 "metrics query time range exceeds the maximum allowed duration of {most} (VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX, or max_metrics_duration of the tenant)"
             )));
         }
-        let (query, text) = self.visible.limit(parsed(&self.query)?, &self.query)?;
-        if !matches!(query.body, Body::Metrics(_)) {
+        let (mut query, mut text) = self.visible.limit(parsed(&self.query)?, &self.query)?;
+        let Body::Metrics(body) = &mut query.body else {
             return Err(invalid(
                 "the query is a search, not a metrics query: it has no function; add one, such as | rate()",
             ));
+        };
+        if config.tempo_labels && body.use_tempo_labels() {
+            text = query.to_string();
         }
-        let grid = self.grid(config)?;
+        let (grid, exemplars_max) = (self.grid(config)?, self.exemplars_max(&query));
         let kind = SeriesKind {
             step: grid.step,
             grid_start: grid.start,
             intervals: grid.intervals,
-            exemplars_max: self.exemplars_max(&query),
+            exemplars_max,
             // Which series are in the answer is known only after all jobs, so jobs return more.
             series_max: u32::try_from(config.series_max.saturating_mul(2)).unwrap_or(u32::MAX),
             sketches: !query.wants_tempo_quantiles(),
+            extrapolation: query.extrapolates().unwrap_or(self.extrapolate).then_some(extrapolation),
         };
         let range = UnixNanos(grid.start)..UnixNanos(grid.timestamp(grid.intervals.saturating_sub(1)));
         let series_max = match self.series_max as usize {
@@ -158,7 +165,7 @@ impl SeriesRequest {
             requested => requested.min(config.series_max),
         };
         let search = new_query(tenants, (&query, text), Some(range), Kind::Series(kind), &self.visible)?;
-        Ok(SeriesQuery { search, query, grid, exemplars_max: kind.exemplars_max, series_max })
+        Ok(SeriesQuery { search, query, grid, exemplars_max, series_max })
     }
 
     /// A hint of the query wins: `with(exemplars=false)`, `with(exemplars=10)`.

@@ -30,7 +30,7 @@ use crate::api::common::Api;
 use crate::api::common::apart::run_apart;
 use crate::api::common::encoded_body::check_size;
 use crate::api::common::requests::{
-    LIMIT_DEFAULT, SeriesRequest, TagNamesRequest, TagValuesRequest, TracesRequest, query_of_tags,
+    LIMIT_DEFAULT, SeriesRequest, TagNamesRequest, TagValuesRequest, TracesRequest, filters_of_tags,
     trace_order,
 };
 use crate::api::common::serving::{Counted, RouteCounter};
@@ -214,8 +214,16 @@ impl StreamingQuerier for StreamingApi {
         let (tenants, visible) = self.caller(&request)?;
         let QueryRangeRequest { query, start, end, step, exemplars, max_series } = request.into_inner();
         let range = self.time(start, end);
-        let request =
-            SeriesRequest { query, range, step, exemplars, series_max: max_series, instant: false, visible };
+        let request = SeriesRequest {
+            query,
+            range,
+            step,
+            exemplars,
+            series_max: max_series,
+            instant: false,
+            extrapolate: false,
+            visible,
+        };
         Ok(self.stream(
             "/tempopb.StreamingQuerier/MetricsQueryRange",
             tenants,
@@ -231,8 +239,16 @@ impl StreamingQuerier for StreamingApi {
         let (tenants, visible) = self.caller(&request)?;
         let QueryInstantRequest { query, start, end } = request.into_inner();
         let range = self.time(start, end);
-        let request =
-            SeriesRequest { query, range, step: 0, exemplars: 0, series_max: 0, instant: true, visible };
+        let request = SeriesRequest {
+            query,
+            range,
+            step: 0,
+            exemplars: 0,
+            series_max: 0,
+            instant: true,
+            extrapolate: false,
+            visible,
+        };
         Ok(self.stream(
             "/tempopb.StreamingQuerier/MetricsQueryInstant",
             tenants,
@@ -256,7 +272,7 @@ fn traces_request(request: SearchRequest, visible: Visible) -> Result<TracesRequ
     } = request;
     let duration = |millis: u32| (millis > 0).then(|| Duration::from_millis(u64::from(millis)));
     let query = if query.is_empty() {
-        query_of_tags(&tags, duration(min_duration_ms), duration(max_duration_ms))?
+        filters_of_tags(&tags, duration(min_duration_ms), duration(max_duration_ms))?.join(" && ")
     } else if tags.is_empty() {
         query
     } else {

@@ -9,7 +9,7 @@ use prost::Message;
 use serde::Serialize;
 use serde_json::Value;
 use vivace_proto::tempopb::{Trace, TraceByIdResponse};
-use vivace_traceql::ast::Body;
+use vivace_traceql::ast::{Body, Literal};
 
 use crate::client::api::{Api, Parameters};
 use crate::client::list;
@@ -108,9 +108,7 @@ impl Both {
             let path = ["api", "metrics", "query"];
             let tempo =
                 self.of_tempo(self.tempo.json(&path, &asked(query, &self.seconds)).await.and_then(values))?;
-            // Vivace's own quantiles are more exact.
-            let is_rounded = query.contains("quantile_over_time") && !query.contains("with(");
-            let query = format!("{query}{}", if is_rounded { r#" with(buckets="tempo")"# } else { "" });
+            let query = with_tempo_quantiles(query)?;
             let vivace = self.vivace.json(&path, &asked(&query, &self.seconds)).await.and_then(values);
             let vivace = vivace.context("Vivace")?;
             let names: BTreeSet<_> = tempo.keys().chain(vivace.keys()).collect();
@@ -215,13 +213,28 @@ fn asked(query: &str, seconds: &Range<u64>) -> Parameters {
     vec![("q", query.to_owned()), ("start", seconds.start.to_string()), ("end", seconds.end.to_string())]
 }
 
+/// Vivace's own quantiles are more exact, and would differ.
+fn with_tempo_quantiles(query: &str) -> Result<String> {
+    let mut query = vivace_traceql::parse(query)?;
+    query.hints.push(("buckets".to_owned(), Literal::Text("tempo".into())));
+    Ok(query.to_string())
+}
+
+/// `name=value`. Tempo writes a whole double without a fraction.
+fn label(label: &Value) -> String {
+    match number(&label["value"]["doubleValue"]) {
+        Some(value) => format!("{}={value}", label["key"].as_str().unwrap_or_default()),
+        None => attributes(std::slice::from_ref(label)),
+    }
+}
+
 /// The series of an instant query, by their labels. Tempo may leave out a label without a value, or write it as a text.
 fn values(answer: Value) -> Result<BTreeMap<String, f64>> {
     if answer["status"] == "PARTIAL" {
         return Err(anyhow!("the answer is partial: {}", answer["message"].as_str().unwrap_or_default()));
     }
     let series = list(&answer, "series").iter().map(|series| {
-        let labels = list(series, "labels").chunks(1).map(attributes);
+        let labels = list(series, "labels").iter().map(label);
         let labels: BTreeSet<_> =
             labels.filter(|it| !it.starts_with("__name__=") && !it.ends_with("=nil")).collect();
         let name =
@@ -260,4 +273,29 @@ async fn spans(api: &Api, id: &str) -> Result<Vec<(u64, u64, String, [usize; 5])
     let mut spans: Vec<_> = spans.collect();
     spans.sort();
     Ok(spans)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn spellings_of_a_double_are_one_label() {
+        for edge in [json!(512), json!(512.0)] {
+            let labels = json!([{"key": "__bucket", "value": {"doubleValue": edge}}]);
+            let found = values(json!({"series": [{"labels": labels, "value": 3}]})).unwrap();
+            assert_eq!(found, BTreeMap::from([("__bucket=512".to_owned(), 3.0)]));
+        }
+    }
+
+    #[test]
+    fn quantiles_are_those_of_tempo_also_beside_hints_and_comments() {
+        for end in ["", "with(exemplars=false)", "// slow"] {
+            let query =
+                with_tempo_quantiles(&format!("{{ }} | quantile_over_time(duration, .5) {end}")).unwrap();
+            assert!(vivace_traceql::parse(&query).unwrap().wants_tempo_quantiles(), "{query}");
+        }
+    }
 }

@@ -7,6 +7,8 @@ import type { KeyValue } from "./values";
 /** An answer that may be partial; `message` says why. */
 interface Answer {
   message?: string;
+  /** Sampled spans count for all that they stand for. */
+  extrapolated?: boolean;
 }
 
 export interface Facet {
@@ -38,7 +40,7 @@ export interface Services extends Answer {
 export interface ServiceMap extends Answer {
   seconds: number;
   nodes: (Requests & { name: string; type: string })[];
-  edges: (Requests & { from: string; to: string })[];
+  edges: (Requests & { from: string; to: string; queued?: boolean })[];
 }
 
 export interface Peers extends Answer {
@@ -58,13 +60,13 @@ export interface Instant extends Answer {
   series: { labels: KeyValue[]; value: number }[];
 }
 
-function ask<T>(path: string): (range: Range, params: Params, signal?: AbortSignal) => Promise<T> {
-  return (range, params, signal) => getJson<T>(path, { ...during(range), ...params }, signal);
+function ask<T>(path: string, always?: Params): (range: Range, params: Params, signal?: AbortSignal) => Promise<T> {
+  return (range, params, signal) => getJson<T>(path, { ...during(range), ...always, ...params }, signal);
 }
 
 export const facets = ask<Facets>("search/facets");
-export const services = ask<Services>("metrics/services");
-export const serviceMap = ask<ServiceMap>("metrics/service-map");
+export const services = ask<Services>("metrics/services", { extrapolate: "true" });
+export const serviceMap = ask<ServiceMap>("metrics/service-map", { extrapolate: "true" });
 export const peers = ask<Peers>("metrics/peers");
 export const overTime = ask<OverTime>("metrics/query_range");
 export const instant = ask<Instant>("metrics/query");

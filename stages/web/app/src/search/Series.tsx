@@ -19,8 +19,11 @@ const ROWS_MAX = 200;
 export function createSeries(query: () => string): Load<OverTime> {
   return createLoad(
     () => ({ q: query(), range: range() }),
-    ({ q, range }, signal) =>
-      overTime(range, { q, step: `${stepFor(range, 120) / 1000}s`, exemplars: 1, hints: "true" }, signal),
+    ({ q, range }, signal) => {
+      const step = `${stepFor(range, 120) / 1000}s`;
+      // A hint says so if spans were sampled.
+      return overTime(range, { q, step, exemplars: 1, hints: "true", extrapolate: "true" }, signal);
+    },
   );
 }
 

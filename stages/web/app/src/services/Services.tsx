@@ -3,10 +3,10 @@
 import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, param, range } from "../address";
 import { type ServiceMap, serviceMap } from "../api/summaries";
-import { count, ESTIMATED, percent, rate } from "../format";
+import { count, digits, ESTIMATED, percent, rate } from "../format";
 import { createLoad } from "../load";
 import { Failed, Service, useTitle } from "../ui/parts";
-import { Empty, Loaded, Partial } from "../ui/states";
+import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
 import { around, errorShare, isFailing, timeOf } from "./calls";
 import { Drawing } from "./Drawing";
 import "./services.css";
@@ -26,7 +26,9 @@ export default function Services(): JSX.Element {
       <div class="heading">
         <h1>Who calls whom?</h1>
         <Show when={load.value()?.nodes.length}>
-          <p class="soft wide">Rate · estimated p95, and errors below. Errors of 1 % or more are marked.</p>
+          <p class="soft wide">
+            Rate · estimated p95, and errors below. Errors of 1 % or more are marked. Queues are dashed.
+          </p>
           <select
             class="field"
             aria-label="Part of the map"
@@ -49,6 +51,7 @@ export default function Services(): JSX.Element {
         {(map) => (
           <div class="parts" classList={{ stale: load.loading() }}>
             <Partial message={map().message} />
+            <Extrapolated when={map().extrapolated} />
             <Show when={map().nodes.length > 0} fallback={<NoServices />}>
               <Drawing map={around(map(), chosen())} />
               <Show when={around(map(), chosen()).edges.length > 0} fallback={<NoCalls />}>
@@ -86,6 +89,7 @@ function NoCalls(): JSX.Element {
 function Calls(props: { map: ServiceMap }): JSX.Element {
   const [all, setAll] = createSignal(false);
   const types = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node.type])));
+  const requests = createMemo(() => new Map(props.map.nodes.map((node) => [node.name, node.requests])));
   return (
     <div class="calls">
       <table aria-label="Calls, the most frequent first">
@@ -95,6 +99,9 @@ function Calls(props: { map: ServiceMap }): JSX.Element {
             <th>Called</th>
             <th class="number wide">Calls</th>
             <th class="number wide">Rate</th>
+            <th class="number wide" title="Calls for each request that the caller served">
+              Per request
+            </th>
             <th class="number">Errors</th>
             <th class="number wide" title={ESTIMATED}>
               ≈ p50
@@ -119,9 +126,15 @@ function Calls(props: { map: ServiceMap }): JSX.Element {
                     <i class="dot hollow" />
                     {edge.to} <span class="soft wide">{types().get(edge.to)}</span>
                   </Show>
+                  <Show when={edge.queued}>
+                    <span class="soft wide"> by queue</span>
+                  </Show>
                 </td>
                 <td class="number wide">{count(edge.requests)}</td>
                 <td class="number wide">{rate(edge.requests / props.map.seconds)}</td>
+                <td class="number wide">
+                  <Show when={requests().get(edge.from)}>{(served) => digits(edge.requests / served())}</Show>
+                </td>
                 <td class="number" classList={{ error: isFailing(edge), soft: !isFailing(edge) }}>
                   <Show when={isFailing(edge)}>
                     <Failed />

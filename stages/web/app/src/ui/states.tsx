@@ -30,6 +30,18 @@ export function Partial(props: { message: string | undefined }): JSX.Element {
   );
 }
 
+/** That the numbers of an answer are estimates, if they are. */
+export function Extrapolated(props: { when: boolean | undefined }): JSX.Element {
+  return (
+    <Show when={props.when}>
+      <p class="notice" data-state="extrapolated">
+        <b>Estimated from sampled spans.</b> Each counts for all the spans that it stands for. Searches find only the
+        stored ones.
+      </p>
+    </Show>
+  );
+}
+
 /** What went wrong, and what to do next. */
 export function Failure(props: { error: Error; retry: () => void }): JSX.Element {
   const status = (): number => (props.error instanceof ApiError ? props.error.status : 500);

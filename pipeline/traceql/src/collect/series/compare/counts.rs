@@ -106,11 +106,11 @@ impl AttributeCounts {
     }
 
     /// Counts spans that have a value.
-    pub(super) fn count(&mut self, new: &mut NewValues<'_>, place: Place, cell: Cell, spans: u32) {
+    pub(super) fn count(&mut self, new: &mut NewValues<'_>, place: Place, cell: Cell, spans: u64) {
         match place {
-            Place::Kept(code) => self.count_kept(Some(code), cell, spans.into()),
+            Place::Kept(code) => self.count_kept(Some(code), cell, spans),
             Place::New(index) => new.count(index, cell, spans),
-            Place::Dropped => self.count_kept(None, cell, spans.into()),
+            Place::Dropped => self.count_kept(None, cell, spans),
         }
     }
 
@@ -120,7 +120,7 @@ impl AttributeCounts {
             && let Some(kept) = &mut self.values[code as usize]
             && self.cells.add(code * PARTS + cell.part(), cell.interval(), spans)
         {
-            kept.spans += spans;
+            kept.spans = kept.spans.saturating_add(spans);
         } else {
             self.others.add(cell.part(), cell.interval(), spans);
         }
@@ -135,7 +135,7 @@ impl AttributeCounts {
         let values = new.values.into_iter().zip(is_kept);
         let codes: Vec<_> = values.map(|(value, is_kept)| is_kept.then(|| self.keep(value))).collect();
         for (index, cell, spans) in new.counts {
-            self.count_kept(codes[index as usize], cell, spans.into());
+            self.count_kept(codes[index as usize], cell, spans);
         }
         if self.all_or_none && self.is_cut() && !self.drops_all() {
             (0..self.values.len() as u32).for_each(|code| self.drop_value(code));

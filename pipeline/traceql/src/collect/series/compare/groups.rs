@@ -15,10 +15,12 @@ use crate::{ColumnVector, Value, Values};
 const SLOT_BITS: u32 = 14;
 /// Up to this many pairs of key and cell have a counter each, and need no hash.
 const COUNTERS_MAX: usize = 1 << 16;
+/// Part and interval take this many bits of a cell.
+const WEIGHT_SHIFT: u32 = 33;
 /// Spreads neighbouring numbers over the upper bits: 2^64 divided by the golden ratio.
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// Where a span is counted.
+/// Where a span is counted, and the number of its weight among those of the batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cell(u64);
 
@@ -34,6 +36,14 @@ impl Cell {
 
     pub(super) const fn interval(self) -> u32 {
         (self.0 >> 1) as u32
+    }
+
+    pub(super) const fn with_weight(self, number: usize) -> Self {
+        Self(self.0 | (number as u64) << WEIGHT_SHIFT)
+    }
+
+    pub(super) const fn weight(self) -> usize {
+        (self.0 >> WEIGHT_SHIFT) as usize
     }
 }
 
@@ -61,7 +71,7 @@ pub(super) struct Grouper {
     counted: BooleanBuffer,
     /// For each row of the batch.
     cells: Vec<Cell>,
-    /// The cells of the counted rows lie in this range. It is short, as a batch covers a short time.
+    /// The cells of the counted rows lie in this range. It is short unless their weights differ.
     used: Range<u64>,
     /// By key and cell; zero between properties.
     counters: Vec<u32>,
@@ -176,7 +186,7 @@ impl Grouper {
         groups.clear();
         for row in rows.set_indices() {
             let (key, cell) = (key_of(row), cells[row]);
-            let hash = (key ^ (cell.0 << 32)).wrapping_mul(SPREAD);
+            let hash = (key ^ cell.0.rotate_left(32)).wrapping_mul(SPREAD);
             let slot = &mut slots[(hash >> (u64::BITS - SLOT_BITS)) as usize];
             match groups.get_mut(*slot as usize) {
                 Some(group) if group.key == key && group.cell == cell => group.rows += 1,

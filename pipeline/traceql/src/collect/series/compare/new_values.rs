@@ -17,7 +17,7 @@ use crate::collect::labels::LabelKey;
 pub(super) struct NewValues<'a> {
     pub(super) values: Vec<Counted<'a>>,
     /// Index of a value, a cell, and spans.
-    pub(super) counts: Vec<(u32, Cell, u32)>,
+    pub(super) counts: Vec<(u32, Cell, u64)>,
     /// Bytes of their text.
     pub(super) text_bytes: usize,
     /// Lists and maps, so that each is written as text once.
@@ -76,8 +76,9 @@ impl<'a> NewValues<'a> {
     }
 
     /// Counts spans that have a value.
-    pub(super) fn count(&mut self, index: u32, cell: Cell, spans: u32) {
-        self.values[index as usize].spans += u64::from(spans);
+    pub(super) fn count(&mut self, index: u32, cell: Cell, spans: u64) {
+        let value = &mut self.values[index as usize];
+        value.spans = value.spans.saturating_add(spans);
         self.counts.push((index, cell, spans));
     }
 }

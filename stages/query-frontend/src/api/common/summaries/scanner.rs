@@ -18,7 +18,7 @@ use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::JobCosts;
 use vivace_proto::internal::search::Kind;
 use vivace_traceql::ast::Body;
-use vivace_traceql::{Grid, SeriesMerger, parse};
+use vivace_traceql::{Grid, Sampling, SeriesMerger, parse};
 
 use crate::QueryError;
 use crate::api::common::Api;
@@ -28,7 +28,7 @@ use crate::api::common::params::Params;
 use crate::api::common::requests::{Asked, SeriesRequest};
 use crate::api::common::visible::Visible;
 use crate::compute::compute_over;
-use crate::query::{ROUGH, Reports, SeriesQuery, SeriesResult, Window};
+use crate::query::{ROUGH, Reports, SeriesQuery, SeriesResult, UNWEIGHTED, Window};
 use crate::view::damage::{self, Damaged};
 
 /// One interval for all times. The range of the search still chooses the spans, and the cached result of a block serves
@@ -40,6 +40,8 @@ pub(crate) struct Scanner {
     /// Empty unless it comes from a route.
     pub(crate) params: Params,
     pub(crate) visible: Visible,
+    /// Whether sampled spans count for what they stand for.
+    pub(crate) extrapolate: bool,
     api: Arc<Api>,
     tenants: Vec<TenantId>,
     range: Range<UnixNanos>,
@@ -53,6 +55,7 @@ struct Notes {
     damaged: Vec<Arc<Damaged>>,
     truncated: bool,
     rough: bool,
+    sampling: Sampling,
     /// Of their results.
     memory: Vec<Arc<Permit>>,
 }
@@ -62,6 +65,8 @@ pub(crate) struct Summarized<T> {
     pub(crate) summary: T,
     /// Why it is partial, if it is.
     pub(crate) message: Option<String>,
+    /// Its numbers are estimates, as some spans stood for others.
+    pub(crate) extrapolated: bool,
     costs: Option<JobCosts>,
     damaged: Vec<Arc<Damaged>>,
     _memory: Vec<Arc<Permit>>,
@@ -73,6 +78,8 @@ struct Answer<T> {
     summary: T,
     #[serde(skip_serializing_if = "String::is_empty")]
     message: String,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    extrapolated: bool,
 }
 
 impl FromRequestParts<Arc<Api>> for Scanner {
@@ -95,7 +102,7 @@ impl Scanner {
         range: Range<UnixNanos>,
     ) -> Self {
         let (params, notes) = Default::default();
-        Self { params, visible, api: Arc::clone(api), tenants, range, notes }
+        Self { params, visible, extrapolate: false, api: Arc::clone(api), tenants, range, notes }
     }
 
     /// Length of the time range.
@@ -132,21 +139,26 @@ impl Scanner {
         scan: Scan,
         finish: impl FnOnce(&SeriesMerger) -> T + Send + 'static,
     ) -> Result<T, QueryError> {
-        let found =
-            self.merged(scan, |merger| (finish(merger), merger.is_truncated(), merger.is_rough())).await?;
+        let found = self
+            .merged(scan, |merger| {
+                (finish(merger), merger.is_truncated(), merger.is_rough(), merger.sampling())
+            })
+            .await?;
         let mut notes = self.notes.lock();
         // Scans meet the same files.
         let known: HashSet<_> = notes.damaged.iter().map(ToString::to_string).collect();
         notes.damaged.extend(found.damaged.iter().filter(|it| !known.contains(&it.to_string())).cloned());
-        let ((result, truncated, rough), memory) = found.into_parts();
+        let ((result, truncated, rough, sampling), memory) = found.into_parts();
         notes.truncated |= truncated;
         notes.rough |= rough;
+        notes.sampling.sampled |= sampling.sampled;
+        notes.sampling.unweighted |= sampling.unweighted;
         notes.memory.extend(memory);
         Ok(result)
     }
 
     /// Runs a scan, and notes only its costs.
-    async fn merged<T: Send + 'static>(
+    pub(super) async fn merged<T: Send + 'static>(
         &self,
         scan: Scan,
         finish: impl FnOnce(&SeriesMerger) -> T + Send + 'static,
@@ -167,12 +179,15 @@ impl Scanner {
             exemplars: 0,
             series_max: 0,
             instant: true,
+            extrapolate: self.extrapolate,
             // Each pipeline begins with a visible selection.
             visible: Visible::default(),
         };
         let (tenants, config) = (self.tenants.clone(), searcher.settings_for(&self.tenants));
         let bytes = vivace_traceql::compile_bytes(&request.query);
-        let mut query = compute_over(bytes, move || request.to_query(tenants, &config)).await?;
+        let extrapolation = searcher.extrapolation(&tenants);
+        let mut query =
+            compute_over(bytes, move || request.to_query(tenants, &config, extrapolation)).await?;
         query.search.masked = self.visible.filter().is_some();
         query.grid = scan.grid.unwrap_or(ALL_TIMES);
         let search = &mut query.search.search;
@@ -199,11 +214,13 @@ impl Scanner {
         summary: impl Future<Output = Result<T, QueryError>>,
     ) -> Result<Summarized<T>, QueryError> {
         let summary = self.api.queries.limited(&self.tenants, text, Box::pin(summary)).await?;
-        let Notes { costs, damaged, truncated, rough, memory } = std::mem::take(&mut *self.notes.lock());
+        let Notes { costs, damaged, truncated, rough, sampling, memory } =
+            std::mem::take(&mut *self.notes.lock());
         let limit = truncated.then(|| "there are too many values to count all; some are missing".to_owned());
-        let reasons = limit.into_iter().chain(rough.then(|| ROUGH.to_owned()));
+        let unweighted = (sampling.sampled && sampling.unweighted).then(|| UNWEIGHTED.to_owned());
+        let reasons = limit.into_iter().chain(rough.then(|| ROUGH.to_owned())).chain(unweighted);
         let message = reasons.chain(damage::message(&damaged)).reduce(|a, b| format!("{a}; {b}"));
-        Ok(Summarized { summary, message, costs, damaged, _memory: memory })
+        Ok(Summarized { summary, message, extrapolated: sampling.sampled, costs, damaged, _memory: memory })
     }
 
     /// The same as a response in JSON.
@@ -212,9 +229,10 @@ impl Scanner {
         text: &str,
         summary: impl Future<Output = Result<T, QueryError>>,
     ) -> Result<Response, QueryError> {
-        let Summarized { summary, message, costs, damaged, _memory } = self.summarize(text, summary).await?;
+        let Summarized { summary, message, extrapolated, costs, damaged, _memory } =
+            self.summarize(text, summary).await?;
         let message = message.unwrap_or_default();
-        let mut response = encode_json(Answer { summary, message }, &self.api).await?;
+        let mut response = encode_json(Answer { summary, message, extrapolated }, &self.api).await?;
         let headers = response.headers_mut();
         headers.extend(costs::header(costs).map(|costs| (costs::SERVER_TIMING, costs)));
         headers.extend(damage::headers(&damaged));
@@ -256,6 +274,11 @@ impl Scan {
     pub(crate) fn add(&mut self, spans: &VisibleSelection, function: &str) -> usize {
         self.pipelines.push(format!("({} | {function})", spans.0));
         self.pipelines.len() - 1
+    }
+
+    /// The length of its text.
+    pub(crate) fn bytes(&self) -> usize {
+        self.pipelines.iter().map(String::len).sum()
     }
 
     /// Queriers count each pipeline by itself. Nobody calculates the sum.

@@ -4,6 +4,7 @@
 
 pub(crate) mod children;
 mod targets;
+mod url_hosts;
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,7 +15,7 @@ use serde::Serialize;
 use vivace_traceql::SeriesMerger;
 
 use self::children::{CALLER, Children};
-use self::targets::TargetTimer;
+use self::targets::{Target, TargetTimer};
 use super::scanner::{Scan, Scanner};
 use super::services::{Name, SERVICE, Service, ServiceTimer, UniqueNames};
 use super::timings::Numbers;
@@ -44,6 +45,9 @@ pub(crate) struct Node {
 pub(crate) struct Edge {
     pub(crate) from: String,
     pub(crate) to: String,
+    /// Most of its spans are consumers.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) queued: bool,
     #[serde(flatten)]
     pub(crate) numbers: Numbers,
     pub(crate) query: String,
@@ -53,12 +57,14 @@ pub(crate) struct Edge {
 struct MapParts {
     services: ServiceTimer,
     targets: TargetTimer,
+    url_hosts: Vec<Target>,
     children: Children,
     masked: bool,
     seconds: f64,
 }
 
-pub(super) async fn service_map(scanner: Scanner) -> Result<Response, QueryError> {
+pub(super) async fn service_map(mut scanner: Scanner) -> Result<Response, QueryError> {
+    scanner.extrapolate = scanner.params.flag("extrapolate")?;
     scanner.answer("service map", ServiceMap::of(&scanner)).await
 }
 
@@ -71,6 +77,7 @@ impl ServiceMap {
             let parts = MapParts {
                 services: ServiceTimer::new(scanner, &mut scan).await?,
                 targets: TargetTimer::new(scanner, &mut scan).await?,
+                url_hosts: url_hosts::targets(scanner).await?,
                 children: Children::find(scanner).await?,
                 masked: scanner.visible.filter().is_some(),
                 seconds: scanner.seconds(),
@@ -93,7 +100,7 @@ impl Node {
 
 impl MapParts {
     /// The map, and whether targets were left out.
-    fn map(&self, merger: &SeriesMerger) -> (ServiceMap, bool) {
+    fn map(self, merger: &SeriesMerger) -> (ServiceMap, bool) {
         let (mut nodes, mut edges) = (Vec::new(), Vec::new());
         let (mut names, mut services) = (UniqueNames::default(), BTreeMap::new());
         for service in self.services.services(merger, &mut names) {
@@ -109,11 +116,20 @@ impl MapParts {
                 idle.name
             });
         }
-        for ((from, to), timings) in calls {
+        for (edge @ (from, to), timings) in calls {
+            let queued = self.children.consumed.get(edge).is_some_and(|spans| spans * 2 > timings.spans());
             let (numbers, query) = (timings.numbers(), self.query(from, to));
-            edges.push(Edge { from: services[from].clone(), to: services[to].clone(), numbers, query });
+            edges.push(Edge {
+                from: services[from].clone(),
+                to: services[to].clone(),
+                queued,
+                numbers,
+                query,
+            });
         }
-        let targets = self.targets.targets(merger, &self.children.answered);
+        let mut targets = self.targets.targets(merger, &self.children.answered);
+        targets.extend(self.url_hosts);
+        targets.sort_by_key(|target| Reverse(target.calls.spans()));
         let truncated = targets.len() > TARGETS_MAX;
         for target in targets.into_iter().take(TARGETS_MAX) {
             let name = names.give(&target.name, &target.kind);
@@ -121,7 +137,7 @@ impl MapParts {
                 // A caller is missing only if series were dropped, which the answer says.
                 let Some(from) = services.get(caller).cloned() else { continue };
                 let query = format!("{{ {SERVICE} = {} && {} }}", caller.literal, target.condition);
-                edges.push(Edge { from, to: name.clone(), numbers: timings.numbers(), query });
+                edges.push(Edge { from, to: name.clone(), queued: false, numbers: timings.numbers(), query });
             }
             let query = format!("{{ {} }}", target.condition);
             nodes.push(Node { name, kind: target.kind, numbers: target.calls.numbers(), query });

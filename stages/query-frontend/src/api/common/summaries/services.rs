@@ -63,7 +63,8 @@ pub(super) struct ServiceTimer {
 #[derive(Default)]
 pub(super) struct UniqueNames(HashSet<String>);
 
-pub(super) async fn services(scanner: Scanner) -> Result<Response, QueryError> {
+pub(super) async fn services(mut scanner: Scanner) -> Result<Response, QueryError> {
+    scanner.extrapolate = scanner.params.flag("extrapolate")?;
     let points = scanner.params.count("points", POINTS_DEFAULT, POINTS_MAX)?;
     scanner.answer("services", Services::of(&scanner, points)).await
 }

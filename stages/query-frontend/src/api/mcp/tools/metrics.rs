@@ -18,7 +18,7 @@ use crate::api::mcp::data::{data, value};
 use crate::api::mcp::measure::{duration, during, number, time};
 use crate::api::mcp::tool::Tool;
 use crate::compute::compute;
-use crate::query::{Reports, SeriesResult};
+use crate::query::{ESTIMATED, Reports, SeriesResult, UNWEIGHTED};
 use crate::view::damage;
 
 const QUERY: Parameter =
@@ -56,6 +56,12 @@ async fn metrics(call: Call) -> Result<Answer, QueryError> {
             format!("{} series {}. Rates are per second, durations in seconds.", all.len(), during(&range));
         let mut answer = Answer::new(&title, damage::message(&found.damaged));
         answer.hints(&hints);
+        if found.finished.sampling.sampled {
+            answer.add(ESTIMATED);
+        }
+        if found.finished.sampling.unweighted {
+            answer.add(&format!("Note: {UNWEIGHTED}."));
+        }
         if step.is_some() {
             let [first, last] =
                 [0, grid.intervals - 1].map(|interval| time(UnixNanos(grid.timestamp(interval))));
@@ -96,6 +102,7 @@ pub(super) async fn series(
         exemplars: 1,
         series_max: 0,
         instant: step.is_none(),
+        extrapolate: false,
         visible: call.visible.clone(),
     };
     call.api.series(call.tenants.clone(), &request, Reports::none()).await

@@ -7,7 +7,7 @@ use vivace_traceql::ast::Literal;
 
 use crate::QueryError;
 use crate::api::common::hints::Outcome;
-use crate::api::common::summaries::scanner::Scan;
+use crate::api::common::summaries::scanner::{Scan, Scanner, Summarized};
 use crate::api::common::summaries::service_map::{Edge, ServiceMap};
 use crate::api::common::summaries::services::{self, Services};
 use crate::api::common::summaries::timings::{Numbers, Timer};
@@ -17,6 +17,7 @@ use crate::api::mcp::call::{Call, END, START};
 use crate::api::mcp::data::{data, value};
 use crate::api::mcp::measure::{counted, duration, during, percent};
 use crate::api::mcp::tool::Tool;
+use crate::query::ESTIMATED;
 
 const SERVICE: Parameter = Parameter::text("service", "List the operations of this service");
 const AROUND: Parameter = Parameter::text("service", "Only calls from and to this service");
@@ -41,18 +42,18 @@ pub(super) const SERVICE_MAP: Tool = Tool {
 };
 
 async fn all_services(call: Call) -> Result<Answer, QueryError> {
-    let scanner = call.scanner()?;
+    let scanner = extrapolating(&call)?;
     let found = scanner.summarize("services", Services::of(&scanner, 1)).await?;
     let services = &found.summary.services;
     let title = format!("{} {}; {ESTIMATES}.", counted(services.len(), "service"), during(&call.range()?));
     let line = |row: &services::Row| format!("{}: {}", data(&row.name), numbers(&row.numbers, "request"));
-    let mut answer = Answer::new(&title, found.message.clone());
+    let mut answer = begin(&title, &found);
     answer.hints(&call.hints("{ }", Outcome::Count(services.len())).await?);
     Ok(page(&call, answer, services, line))
 }
 
 async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
-    let scanner = call.scanner()?;
+    let scanner = extrapolating(&call)?;
     let query = format!("{{ {} = {} }}", services::SERVICE, Literal::Text(service.as_str().into()));
     let summary = async {
         let mut scan = Scan::default();
@@ -69,8 +70,7 @@ async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
     };
     let found = scanner.summarize(&query, summary).await?;
     let (count, range) = (counted(found.summary.len(), "operation"), during(&call.range()?));
-    let mut answer =
-        Answer::new(&format!("{count} of {} {range}; {ESTIMATES}.", data(&service)), found.message.clone());
+    let mut answer = begin(&format!("{count} of {} {range}; {ESTIMATES}.", data(&service)), &found);
     answer.hints(&call.hints(&query, Outcome::Count(found.summary.len())).await?);
     Ok(page(&call, answer, &found.summary, |((name, kind), of)| {
         format!("{} {kind}: {}", data(name), numbers(of, "span"))
@@ -78,7 +78,7 @@ async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
 }
 
 async fn service_map(call: Call) -> Result<Answer, QueryError> {
-    let scanner = call.scanner()?;
+    let scanner = extrapolating(&call)?;
     let found = scanner.summarize("service map", ServiceMap::of(&scanner)).await?;
     let ServiceMap { nodes, edges, .. } = &found.summary;
     let around = |edge: &&Edge| call.arguments.text(AROUND).is_none_or(|it| edge.from == it || edge.to == it);
@@ -89,7 +89,24 @@ async fn service_map(call: Call) -> Result<Answer, QueryError> {
         format!("{} -> {}{kind}: {}", data(&edge.from), data(&edge.to), numbers(&edge.numbers, "call"))
     };
     let title = format!("{} {}; {ESTIMATES}.", counted(edges.len(), "edge"), during(&call.range()?));
-    Ok(page(&call, Answer::new(&title, found.message.clone()), &edges, line))
+    Ok(page(&call, begin(&title, &found), &edges, line))
+}
+
+fn extrapolating(call: &Call) -> Result<Scanner, QueryError> {
+    let mut scanner = call.scanner()?;
+    scanner.extrapolate = true;
+    Ok(scanner)
+}
+
+/// An answer that says whether the summary is partial or extrapolated.
+fn begin<T>(title: &str, found: &Summarized<T>) -> Answer {
+    let mut answer = Answer::new(title, found.message.clone());
+    if found.extrapolated {
+        answer.add(&format!(
+            "{ESTIMATED} The tool metrics does the same if its query ends in with(extrapolate=true)."
+        ));
+    }
+    answer
 }
 
 /// Adds the rows from [`OFFSET`] on.

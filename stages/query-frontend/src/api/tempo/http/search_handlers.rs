@@ -7,19 +7,21 @@ use axum::extract::{Extension, Path, State};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use axum::response::Response;
 use prost::Message;
+use vivace_traceql::TEXT_BYTES_MAX;
 use vivace_traceql::ast::Attribute;
 
 use self::wanted_hints::WantedHints;
-use super::accept::{Format, accepts_lines};
+use super::accept::{Format, accepts_lines, accepts_simplified, as_simplified};
 use super::encoded_response::encode_response;
 use super::logfmt;
 use crate::QueryError;
 use crate::api::common::Api;
 use crate::api::common::costs;
+use crate::api::common::encoded_body::encode_json;
 use crate::api::common::hints::Outcome;
 use crate::api::common::params::Params;
 use crate::api::common::requests::{
-    LIMIT_DEFAULT, SeriesRequest, TagNamesRequest, TagValuesRequest, TracesRequest, query_of_tags,
+    LIMIT_DEFAULT, SeriesRequest, TagNamesRequest, TagValuesRequest, TracesRequest, filters_of_tags,
     trace_order,
 };
 use crate::api::common::serving::Uncounted;
@@ -28,7 +30,8 @@ use crate::api::tempo::json::{Hinted, WriteJson};
 use crate::api::tempo::responses::{
     instant_response, names_v1, names_v2, range_response, search_response, values_v1, values_v2,
 };
-use crate::query::{Reports, SeriesResult, TagsResult, Totals};
+use crate::api::tempo::simplified;
+use crate::query::{ESTIMATED, Reports, SeriesResult, TagsResult, Totals};
 use crate::view::damage::{self, Damaged};
 
 mod search_lines;
@@ -57,8 +60,19 @@ const SEARCH_PARAMETERS: &[&str] = &[
     "hints",
 ];
 const ALSO_TAGS: [&str; 3] = ["service", "operation", "errors"];
-const SERIES_PARAMETERS: &[&str] =
-    &["q", "query", "start", "end", "since", "step", "exemplars", "maxSeries", "mode", "hints"];
+const SERIES_PARAMETERS: &[&str] = &[
+    "q",
+    "query",
+    "start",
+    "end",
+    "since",
+    "step",
+    "exemplars",
+    "maxSeries",
+    "mode",
+    "hints",
+    "extrapolate",
+];
 
 /// `/api/search`.
 pub(super) async fn traces(
@@ -98,22 +112,39 @@ async fn query_of(params: &Params) -> Result<String, QueryError> {
         SEARCH_PARAMETERS.iter().copied().filter(|name| !ALSO_TAGS.contains(name)).collect();
     let of_tags = search_query(params, &known)?;
     if of_tags == plain {
-        return params.narrowed(plain).await;
+        return narrowed(params, plain).await;
     }
     if params.flag("errors").is_err() {
-        return Ok(of_tags);
+        return Ok(of_tags.join(" && "));
     }
-    Ok(format!("{} || {of_tags}", params.narrowed(plain).await?))
+    Ok(format!("({}) || ({})", narrowed(params, plain).await?, of_tags.join(" && ")))
 }
 
-fn search_query(params: &Params, known: &[&str]) -> Result<String, QueryError> {
+/// Adds the conditions of `service`, `operation`, `slowerThan` and `errors` to each operand, and joins these.
+async fn narrowed(params: &Params, operands: Vec<String>) -> Result<String, QueryError> {
+    let (mut narrowed, mut bytes) = (Vec::new(), 0);
+    for operand in operands {
+        if bytes > TEXT_BYTES_MAX {
+            return Err(QueryError::Invalid(format!(
+                "the tags make a query of more than {TEXT_BYTES_MAX} bytes"
+            )));
+        }
+        let operand = params.narrowed(operand).await?;
+        bytes += operand.len();
+        narrowed.push(operand);
+    }
+    Ok(narrowed.join(" && "))
+}
+
+/// The query `q`, or a filter for each tag.
+fn search_query(params: &Params, known: &[&str]) -> Result<Vec<String>, QueryError> {
     let (query, tags) = (params.get("q"), params.get("tags"));
     if query.is_some() && tags.is_some() {
         return Err(QueryError::Invalid("q and tags exclude each other".into()));
     }
     let (least, most) = (params.duration("minDuration")?, params.duration("maxDuration")?);
     if let Some(query) = query {
-        return Ok(query.to_owned());
+        return Ok(vec![query.to_owned()]);
     }
     let mut attributes = BTreeMap::new();
     if let Some(tags) = tags {
@@ -122,7 +153,7 @@ fn search_query(params: &Params, known: &[&str]) -> Result<String, QueryError> {
         let others = params.others(known);
         attributes.extend(others.map(|(key, value)| (key.to_owned(), value.to_owned())));
     }
-    query_of_tags(&attributes, least, most)
+    filters_of_tags(&attributes, least, most)
 }
 
 /// Whether unknown parameters are attributes to search for.
@@ -175,7 +206,11 @@ async fn series(
     let request = series_request(api, &params, visible, instant)?;
     let wanted = WantedHints::of(&params, headers, SERIES_PARAMETERS, false)?;
     let found = api.series(tenants.clone(), &request, Reports::none()).await?;
-    let hints = wanted.find(api, request.asked_by(&tenants), Outcome::Series(&found.finished.series)).await;
+    let mut hints =
+        wanted.find(api, request.asked_by(&tenants), Outcome::Series(&found.finished.series)).await;
+    if found.finished.sampling.sampled && params.flag("hints")? {
+        hints.push(format!("{ESTIMATED} `with(extrapolate=false)` counts the stored spans."));
+    }
     Ok((found, hints))
 }
 
@@ -195,6 +230,7 @@ fn series_request(
         exemplars: params.number("exemplars")?.unwrap_or(0),
         series_max: params.number("maxSeries")?.unwrap_or(0),
         instant,
+        extrapolate: params.flag("extrapolate")?,
         visible,
     })
 }
@@ -252,7 +288,8 @@ pub(super) async fn tag_values_v1(
     let Some(tag) = tag_of(&path) else {
         return Ok(super::not_found());
     };
-    tag_values(&api, (TagValuesRequest::unscoped(tag), visible), (&uri, &headers), values_v1).await
+    let encode = |found| encode_response(Format::of(&headers), 0, move || values_v1(found), &api);
+    tag_values(&api, (TagValuesRequest::unscoped(tag), visible), (&uri, &headers), encode).await
 }
 
 /// `/api/v2/search/tag/{tag}/values`.
@@ -266,15 +303,21 @@ pub(super) async fn tag_values_v2(
     let Some(tag) = tag_of(&path) else {
         return Ok(super::not_found());
     };
-    tag_values(&api, (known_tag(tag), visible), (&uri, &headers), values_v2).await
+    let encode = |found| async {
+        if accepts_simplified(&headers) {
+            return encode_json(simplified::tag_values(values_v2(found)), &api).await.map(as_simplified);
+        }
+        encode_response(Format::of(&headers), 0, move || values_v2(found), &api).await
+    };
+    tag_values(&api, (known_tag(tag), visible), (&uri, &headers), encode).await
 }
 
-/// Values of a tag; `to_response` converts them to the version of the API.
-async fn tag_values<M: Message + WriteJson + 'static>(
+/// Values of a tag; `encode` converts them to the version and the format of the API.
+async fn tag_values<F: Future<Output = Result<Response, QueryError>>>(
     api: &Api,
     (tag, visible): (String, Visible),
     (uri, headers): (&Uri, &HeaderMap),
-    to_response: impl FnOnce(TagsResult) -> M + Send + 'static,
+    encode: impl FnOnce(TagsResult) -> F,
 ) -> Result<Response, QueryError> {
     let tenants = api.tenancy.tenants(headers)?;
     let params = Params::of(uri)?;
@@ -287,7 +330,7 @@ async fn tag_values<M: Message + WriteJson + 'static>(
     };
     let found = api.tag_values(tenants, &request, Reports::none()).await?;
     let (truncated, description) = (found.tags.truncated, description(&found.totals, &found.damaged));
-    let response = encode_response(Format::of(headers), 0, move || to_response(found), api).await?;
+    let response = encode(found).await?;
     Ok(with_headers(with_truncated_header(response, truncated), description))
 }
 

@@ -13,7 +13,7 @@ use vivace_traceql::ast::Literal;
 use vivace_traceql::{Finished, Grid, Series};
 
 use super::{any_value, search_metrics, text};
-use crate::query::{ROUGH, SeriesResult};
+use crate::query::{ROUGH, SeriesResult, UNWEIGHTED};
 use crate::view::damage::{self, Damaged};
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
@@ -48,7 +48,9 @@ fn status(finished: &Finished, damaged: &[Arc<Damaged>]) -> (i32, String) {
     let limit = "there are more series than the limit; some of them are missing";
     let truncated = finished.truncated.then(|| limit.to_owned());
     let rough = finished.rough.then(|| ROUGH.to_owned());
-    let reasons: Vec<_> = truncated.into_iter().chain(rough).chain(damage::message(damaged)).collect();
+    let unweighted = finished.sampling.unweighted.then(|| UNWEIGHTED.to_owned());
+    let reasons: Vec<_> =
+        truncated.into_iter().chain(rough).chain(unweighted).chain(damage::message(damaged)).collect();
     let status = if reasons.is_empty() { PartialStatus::Complete } else { PartialStatus::Partial };
     (status.into(), reasons.join("; "))
 }

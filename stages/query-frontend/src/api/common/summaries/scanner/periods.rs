@@ -53,12 +53,15 @@ impl Scanner {
         let keys = self.keys(scan).await;
         let (mut results, mut missing) = (Vec::<Bytes>::new(), Vec::new());
         let (start, end, cache) = (self.range.start.0, self.range.end.0, &self.api.queries.searcher.cache);
+        // Results stay in memory until they are added up, also if the cache evicts them meanwhile.
+        let mut memory = self.api.queries.searcher.memory.empty(vivace_memory::Part::Answers);
         if keys.is_empty() {
             results.extend(self.run(scan.clone(), encoded(1)).await??.into_iter().map(Bytes::from));
         } else {
             for period in start / PERIOD..end.div_ceil(PERIOD) {
                 let known = if let Some(key) = keys.get(&period) { cache.get_other(key).await } else { None };
                 missing.extend(known.is_none().then_some(period));
+                memory.grow(known.as_ref().map_or(0, Bytes::len))?;
                 results.extend(known);
             }
         }
@@ -71,6 +74,7 @@ impl Scanner {
                 if let Some(key) = keys.get(period).filter(|_| self.is_complete()) {
                     cache.insert_other(key, result.clone()).await;
                 }
+                memory.grow(result.len())?;
                 results.push(result);
             }
         }
@@ -96,7 +100,8 @@ impl Scanner {
             return BTreeMap::new();
         };
         let tenants: Vec<_> = self.tenants.iter().map(|tenant| tenant.as_str()).collect();
-        let name = format!("{}\n{}\n", tenants.join("|"), scan.query());
+        let weights = self.extrapolate.then(|| self.api.queries.searcher.extrapolation(&self.tenants));
+        let name = format!("{}\n{weights:?}\n{}\n", tenants.join("|"), scan.query());
         let history = self.api.queries.searcher.history.as_deref();
         let key = |(period, around): (u64, &[u64])| {
             let numbers = around.iter().chain([&period]).flat_map(|number| number.to_le_bytes());
@@ -136,7 +141,7 @@ impl Scanner {
 
     fn is_complete(&self) -> bool {
         let notes = self.notes.lock();
-        notes.damaged.is_empty() && !notes.truncated && !notes.rough
+        notes.damaged.is_empty() && !notes.truncated && !notes.rough && !notes.sampling.unweighted
     }
 }
 

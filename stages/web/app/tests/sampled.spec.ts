@@ -1,0 +1,29 @@
+// Rates of sampled spans.
+
+import { rate } from "../src/format";
+import { expect, test } from "./fixtures";
+import { spanId, traceId } from "./spans";
+
+test("sampled spans count for what they stand for, and each view says so", async ({ page, start }) => {
+  const server = await start();
+  const to = Math.floor(Date.now() / 1000) * 1000;
+  const spans = Array.from({ length: 100 }, (_, at) => ({
+    traceId: traceId(1),
+    spanId: spanId(at + 1),
+    traceState: "ot=th:c",
+    name: "GET /",
+    startTimeUnixNano: `${to - 50_000}000000`,
+    endTimeUnixNano: `${to - 49_990}000000`,
+  }));
+  const resource = { attributes: [{ key: "service.name", value: { stringValue: "shop" } }] };
+  await server.send({ resourceSpans: [{ resource, scopeSpans: [{ spans }] }] });
+  const times = `from=${to - 100_000}&to=${to}`;
+  for (const view of ["", "services"]) {
+    await page.goto(`${server.url}/${view}?${times}`);
+    await expect(page.getByText("Estimated from sampled spans.")).toBeVisible();
+    await expect(page.getByRole("main")).toContainText(rate(4));
+  }
+  await page.goto(`${server.url}/search?${times}&q=${encodeURIComponent("{ } | count_over_time()")}`);
+  await expect(page.locator("[data-hint]")).toContainText("These numbers are estimates");
+  await expect(page.locator("td.number").last()).toHaveText("400");
+});
