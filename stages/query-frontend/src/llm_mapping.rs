@@ -29,9 +29,10 @@ pub(crate) enum Meaning {
     Model,
     /// That the span is a call, although it names no model.
     Call,
-    /// Including the cached ones.
+    /// Including those that were read from a cache or written to it.
     InputTokens,
     CachedInputTokens,
+    CacheWriteTokens,
     OutputTokens,
     Cost,
     /// A prompt or an answer.
@@ -45,6 +46,8 @@ pub(crate) struct Price {
     pub(crate) input: Option<f64>,
     /// None: as other input.
     pub(crate) cached_input: Option<f64>,
+    /// None: unknown. It is higher than that of other input, by how long the cache keeps them.
+    pub(crate) cache_write: Option<f64>,
     pub(crate) output: Option<f64>,
 }
 
@@ -81,16 +84,18 @@ impl LlmMapping {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let File { attributes, prices } = from_yaml::<Option<File>>(text)?.unwrap_or_default();
         let mut mapping = Self { prices: prices.unwrap_or_default(), ..Self::default() };
-        for (model, Price { input, cached_input, output }) in &mapping.prices {
-            if [input, cached_input, output]
+        for (model, Price { input, cached_input, cache_write, output }) in &mapping.prices {
+            if [input, cached_input, cache_write, output]
                 .into_iter()
                 .flatten()
                 .any(|it| !(0.0..f64::INFINITY).contains(it))
             {
                 return Err(format!("the prices of {model} must be numbers of at least 0"));
             }
-            if cached_input.is_some() && input.is_none() {
-                return Err(format!("{model} has a price for cached_input, so it needs one for input"));
+            for (name, price) in [("cached_input", cached_input), ("cache_write", cache_write)] {
+                if price.is_some() && input.is_none() {
+                    return Err(format!("{model} has a price for {name}, so it needs one for input"));
+                }
             }
         }
         for (meaning, added) in attributes.unwrap_or_default() {

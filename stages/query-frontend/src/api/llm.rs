@@ -5,6 +5,7 @@
 //! dialect: attributes in use ─► calls: metrics pipelines ─► groups: joined by trace ─► sessions, usage
 //! ```
 
+mod amount;
 mod calls;
 mod dialect;
 mod groups;

@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use vivace_traceql::ast::{Literal, Status};
-use vivace_traceql::{SeriesMerger, Tally};
+use vivace_traceql::{SeriesMerger, TEXT_BYTES_MAX, Tally};
 
-use super::dialect::{AMOUNTS, Dialect, MARKS, amount_of, lacks};
+use super::amount::amount_of;
+use super::dialect::{AMOUNTS, Dialect, MARKS, lacks};
 use super::groups::Groups;
 use super::totals::Totals;
 use crate::QueryError;
@@ -54,17 +55,28 @@ enum Pipeline {
     Ends,
     /// Starts of calls, by status.
     Calls,
-    /// The sum of an amount, or spans by its texts. `is_paid`: the calls, or spans above them, say their cost.
-    Amount { meaning: Meaning, is_text: bool, is_paid: bool },
+    /// `is_paid`: the calls, or spans above them, say their cost.
+    Amount { meaning: Meaning, form: Form, is_paid: bool },
     /// Traces that match the filter with this number.
     Matching(usize),
 }
 
-/// A scan, and how its tallies are read.
+/// How a pipeline has an amount.
+#[derive(Clone, Copy, Debug)]
+enum Form {
+    Sum,
+    /// Spans by its text.
+    Text,
+    /// Spans by [`Dialect::inputs`], for the tokens that their input leaves out.
+    BesideInput,
+}
+
+/// Scans, and how their tallies are read.
 #[derive(Clone)]
 struct Plan {
-    scan: Scan,
-    pipelines: Vec<Pipeline>,
+    /// Several if so many attributes are in use that one query would be too long.
+    scans: Vec<(Scan, Vec<Pipeline>)>,
+    dialect: Arc<Dialect>,
     by_trace: bool,
     /// The attributes that name a group, and a model.
     names: Vec<String>,
@@ -91,18 +103,21 @@ pub(super) async fn count<T: Send + 'static>(
 ) -> Result<T, QueryError> {
     let (mapping, range, owner) = (scanner.llm_mapping(), scanner.nanos(), counting.by.owner());
     let before = range.start.saturating_sub(owner.map_or(0, |_| LOOKBACK))..range.start;
-    let dialect = Dialect::find(scanner, &mapping, owner, before.start..range.end).await?;
+    let dialect = Arc::new(Dialect::find(scanner, &mapping, owner, before.start..range.end).await?);
     let found = Arc::new(Mutex::new((Groups::default(), scanner.memory_of_parts())));
     for (plan, divided_by, range) in plans(scanner, &dialect, counting, [before, range]).await? {
-        let (scan, plan, found) = (plan.scan.clone(), Arc::new(plan), Arc::clone(&found));
-        let read = move |merger: &SeriesMerger| {
-            let (groups, memory) = &mut *found.lock();
-            plan.read(merger, groups);
-            memory.resize(groups.bytes())
-        };
-        match divided_by {
-            Some(spans) => scanner.run_in_parts(&scan, &scanner.spans(&spans).await?, range, read).await?,
-            None => scanner.run_part(scan, range, read).await??,
+        let plan = Arc::new(plan);
+        for (number, (scan, _)) in plan.scans.iter().enumerate() {
+            let (plan, found, range) = (Arc::clone(&plan), Arc::clone(&found), range.clone());
+            let read = move |merger: &SeriesMerger| {
+                let (groups, memory) = &mut *found.lock();
+                plan.read(number, merger, groups);
+                memory.resize(groups.bytes())
+            };
+            match &divided_by {
+                Some(spans) => scanner.run_in_parts(scan, &scanner.spans(spans).await?, range, read).await?,
+                None => scanner.run_part(scan.clone(), range, read).await??,
+            }
         }
     }
     compute(move || Ok(finish(std::mem::take(&mut found.lock().0), &dialect))).await
@@ -111,7 +126,7 @@ pub(super) async fn count<T: Send + 'static>(
 /// The scans, each with the spans that may have series of their own, and its time.
 async fn plans(
     scanner: &Scanner,
-    dialect: &Dialect,
+    dialect: &Arc<Dialect>,
     counting: Counting<'_>,
     [before, range]: [Range<u64>; 2],
 ) -> Result<Vec<(Plan, Option<String>, Range<u64>)>, QueryError> {
@@ -121,6 +136,16 @@ async fn plans(
     let relevant = format!("{{ {relevant} }}");
     let mut plan = Plan::new(scanner, dialect, counting.by);
     let mut plans = Vec::new();
+    // A scan of its own, as each of these calls may have a series, and mostly there are none.
+    if let Some(filter) = dialect.may_exceed_input().map(|condition| format!("{{ {condition} }}")) {
+        let mut plan = plan.clone();
+        for (is_paid, spans) in spans_with(Meaning::InputTokens, dialect, counting.within) {
+            let pipeline =
+                Pipeline::Amount { meaning: Meaning::InputTokens, form: Form::BesideInput, is_paid };
+            plan.add(scanner, pipeline, &format!("({spans}) | {filter}"), COUNT, &dialect.inputs()).await?;
+        }
+        plans.push((plan, Some(filter), range.clone()));
+    }
     if let Some(owners) = owners.map(|owners| format!("{{ {owners} }}")) {
         let mut earlier = plan.clone();
         earlier.add(scanner, Pipeline::Owners { in_range: false }, &owners, FIRST, &[]).await?;
@@ -157,8 +182,24 @@ fn innermost(condition: &str, within: Option<&str>) -> String {
     within.map_or_else(|| all.clone(), |within| format!("(({all}) | ({within})) || (({within}) >> ({all}))"))
 }
 
+/// The searches for the spans whose amounts of this meaning count, each with whether their cost is given.
+fn spans_with(meaning: Meaning, dialect: &Dialect, within: Option<&str>) -> Vec<(bool, String)> {
+    // The call below a span with amounts may have none: a stream need not tell its tokens.
+    let Some(spans) = dialect.any(AMOUNTS).map(|any| innermost(&any, within)) else { return Vec::new() };
+    let Some(cost) = dialect.any([Meaning::Cost]) else { return vec![(false, spans)] };
+    // The cost has spans of its own: a framework may know it, and its client only the tokens.
+    let (payers, lacking) = (innermost(&cost, within), lacks(dialect.attributes(Meaning::Cost)));
+    if meaning == Meaning::Cost {
+        return vec![(true, payers)];
+    }
+    vec![
+        (true, format!("(({spans}) | {{ {cost} }}) || (({payers}) >> ({spans}))")),
+        (false, format!("(({payers}) !>> ({spans})) | {{ true{lacking} }}")),
+    ]
+}
+
 impl Plan {
-    fn new(scanner: &Scanner, dialect: &Dialect, by: By) -> Self {
+    fn new(scanner: &Scanner, dialect: &Arc<Dialect>, by: By) -> Self {
         let models = dialect.attributes(Meaning::Model).to_vec();
         let names = match (by, by.owner()) {
             (_, Some(owner)) => dialect.attributes(owner).to_vec(),
@@ -167,7 +208,7 @@ impl Plan {
         };
         let by_trace = by.owner().is_some() && !names.is_empty();
         let mapping = scanner.llm_mapping();
-        Self { scan: Scan::default(), pipelines: Vec::new(), by_trace, names, models, mapping }
+        Self { scans: Vec::new(), dialect: Arc::clone(dialect), by_trace, names, models, mapping }
     }
 
     /// Adds a pipeline over the spans of a search. Only amounts need the models.
@@ -189,8 +230,12 @@ impl Plan {
             .chain(own_labels.iter().copied())
             .collect();
         let by = if labels.is_empty() { String::new() } else { format!(" by({})", labels.join(", ")) };
-        self.scan.add(&scanner.spans(spans).await?, &format!("{function}{by}"));
-        self.pipelines.push(pipeline);
+        let spans = scanner.spans(spans).await?;
+        let open = self.scans.pop_if(|(scan, _)| scan.bytes() + spans.bytes() < TEXT_BYTES_MAX / 2);
+        let (mut scan, mut pipelines) = open.unwrap_or_default();
+        scan.add(&spans, &format!("{function}{by}"));
+        pipelines.push(pipeline);
+        self.scans.push((scan, pipelines));
         Ok(())
     }
 
@@ -201,38 +246,33 @@ impl Plan {
         dialect: &Dialect,
         within: Option<&str>,
     ) -> Result<(), QueryError> {
-        // The call below a span with amounts may have none: a stream need not tell its tokens.
-        let Some(spans) = dialect.any(AMOUNTS).map(|any| innermost(&any, within)) else { return Ok(()) };
-        // The cost has spans of its own: a framework may know it, and its client only the tokens.
-        let (mut tokens, mut costs) = (vec![(false, spans.clone())], Vec::new());
-        if let Some(cost) = dialect.any([Meaning::Cost]) {
-            let (payers, lacking) = (innermost(&cost, within), lacks(dialect.attributes(Meaning::Cost)));
-            tokens = vec![
-                (true, format!("(({spans}) | {{ {cost} }}) || (({payers}) >> ({spans}))")),
-                (false, format!("(({payers}) !>> ({spans})) | {{ true{lacking} }}")),
-            ];
-            costs.push((true, payers));
-        }
         for meaning in AMOUNTS {
             let names = dialect.attributes(meaning);
             for (at, name) in names.iter().enumerate() {
-                let texts = dialect.texts(meaning, name);
-                let is_text = !texts.is_empty();
-                let function = if is_text { COUNT.into() } else { format!("sum_over_time({name})") };
-                let has = format!("{}{}", dialect.is_valid(meaning, name), lacks(&names[..at]));
-                for (is_paid, spans) in if meaning == Meaning::Cost { &costs } else { &tokens } {
-                    let pipeline = Pipeline::Amount { meaning, is_text, is_paid: *is_paid };
-                    self.add(scanner, pipeline, &format!("({spans}) | {{ {has} }}"), &function, &texts)
-                        .await?;
+                let (form, test, function, labels) = if dialect.is_text(name) {
+                    (Form::Text, "!= nil", COUNT.into(), vec![name.as_str()])
+                } else {
+                    (Form::Sum, ">= 0", format!("sum_over_time({name})"), Vec::new())
+                };
+                for (is_paid, spans) in spans_with(meaning, dialect, within) {
+                    let spans = format!("({spans}) | {{ {name} {test}{} }}", lacks(&names[..at]));
+                    self.add(
+                        scanner,
+                        Pipeline::Amount { meaning, form, is_paid },
+                        &spans,
+                        &function,
+                        &labels,
+                    )
+                    .await?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Adds the tallies of all pipelines to the groups.
-    fn read(&self, merger: &SeriesMerger, groups: &mut Groups) {
-        for (number, pipeline) in self.pipelines.iter().enumerate() {
+    /// Adds the tallies of the scan with this number to the groups.
+    fn read(&self, scan: usize, merger: &SeriesMerger, groups: &mut Groups) {
+        for (number, pipeline) in self.scans[scan].1.iter().enumerate() {
             for tally in merger.tallies(number) {
                 self.read_tally(*pipeline, &tally, groups);
             }
@@ -263,9 +303,13 @@ impl Plan {
                 part.first = part.first.min(time);
                 part.totals.add(&Totals::of_calls(spans, labels == [Literal::Status(Status::Error)]));
             }
-            Pipeline::Amount { meaning, is_text, is_paid } => {
-                let (models, texts) = labels.split_at_checked(self.models.len())?;
-                let amount = if is_text { amount_of(meaning, texts)? * spans as f64 } else { value? };
+            Pipeline::Amount { meaning, form, is_paid } => {
+                let (models, values) = labels.split_at_checked(self.models.len())?;
+                let amount = match form {
+                    Form::Sum => value?,
+                    Form::Text => amount_of(meaning, values.first()?)? * spans as f64,
+                    Form::BesideInput => self.dialect.beside_input(values)? * spans as f64,
+                };
                 let mut models = models.iter().filter(|model| **model != Literal::Nil);
                 let price = (!is_paid).then(|| models.find_map(|model| self.mapping.price(&model.plain())));
                 let totals = Totals::of_amount(meaning, amount, price.map(Option::unwrap_or_default));

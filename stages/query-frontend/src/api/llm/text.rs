@@ -10,7 +10,7 @@ use crate::QueryError;
 /// The pattern is in the query once for each attribute.
 const CHARS_MAX: usize = 100;
 /// White space, also as JSON writes it.
-const BLANKS: &str = r"(?:\s|\\+(?:[nrt]|u000[9ad]))+";
+const BLANKS: &str = r"(?:\p{space}|\\+(?:[nrt]|u000[9ad]))+";
 
 /// The spans in which any of the attributes has the text.
 pub(super) fn filter(attributes: &[String], text: &str) -> Result<String, QueryError> {

@@ -18,8 +18,10 @@ pub(crate) struct Totals {
     /// Calls that failed.
     pub(crate) errors: u64,
     pub(crate) input_tokens: u64,
-    /// A part of the input tokens.
+    /// The part of the input tokens that was read from a cache.
     pub(crate) cached_input_tokens: u64,
+    /// The part that was written to one.
+    pub(crate) cache_write_tokens: u64,
     pub(crate) output_tokens: u64,
     /// None if nothing had a price.
     #[serde(serialize_with = "rounded")]
@@ -41,13 +43,20 @@ impl Totals {
         match meaning {
             Meaning::InputTokens => totals.input_tokens = tokens,
             Meaning::CachedInputTokens => totals.cached_input_tokens = tokens,
+            Meaning::CacheWriteTokens => totals.cache_write_tokens = tokens,
             Meaning::OutputTokens => totals.output_tokens = tokens,
             _ => return Self { cost: Some(amount), ..totals },
         }
-        let Some(Price { input, cached_input, output }) = price else { return totals };
+        let Some(Price { input, cached_input, cache_write, output }) = price else { return totals };
         if meaning == Meaning::CachedInputTokens {
             // They are paid as input, too.
             return Self { cost: cost(cached_input.zip(input).map(|(own, full)| own - full)), ..totals };
+        }
+        if meaning == Meaning::CacheWriteTokens {
+            // These too. Without a price of their own they leave the cost, as that of input would be too low.
+            let unpriced_tokens = if input.is_some() && cache_write.is_none() { tokens } else { 0 };
+            let cost = cost(input.map(|full| cache_write.unwrap_or_default() - full));
+            return Self { cost, unpriced_tokens, ..totals };
         }
         let cost = cost(if meaning == Meaning::InputTokens { input } else { output });
         Self { cost, unpriced_tokens: if cost.is_none() { tokens } else { 0 }, ..totals }
@@ -59,6 +68,7 @@ impl Totals {
             (&mut self.errors, other.errors),
             (&mut self.input_tokens, other.input_tokens),
             (&mut self.cached_input_tokens, other.cached_input_tokens),
+            (&mut self.cache_write_tokens, other.cache_write_tokens),
             (&mut self.output_tokens, other.output_tokens),
             (&mut self.unpriced_tokens, other.unpriced_tokens),
         ] {

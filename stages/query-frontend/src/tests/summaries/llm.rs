@@ -1,5 +1,7 @@
 //! Tests of sessions and usage, and of searches in prompts, with spans as instrumentations send them.
 
+mod amounts;
+
 use serde_json::json;
 use vivace_model::ByteSize;
 use vivace_proto::internal::search::Kind;
@@ -13,7 +15,7 @@ use crate::tests::scripted::{Scripted, nothing};
 const FILE: &str = "
 attributes: { session: [thread] }
 prices:
-  big: { input: 10, cached_input: 1, output: 100 }
+  big: { input: 10, cached_input: 1, cache_write: 20, output: 100 }
   small*: { input: 1 }
 ";
 
@@ -249,26 +251,6 @@ async fn the_cost_of_a_parent_pays_for_the_tokens_below_it() {
     ];
     let usage = caller(Config::default(), spans).await.get("/api/llm/usage?").await;
     assert_eq!(rows(&usage, "groups", "name"), json!([["big", 3, 0, 3000, 0, 2.51, 0]]));
-}
-
-#[tokio::test]
-async fn cached_tokens_beyond_the_input_do_not_count_as_text_either() {
-    let as_text: fn(&str, i64) -> KeyValue = |key, value| text(key, &value.to_string());
-    let as_int: fn(&str, i64) -> KeyValue = int;
-    for (input, cached) in [(as_int, as_int), (as_int, as_text), (as_text, as_int), (as_text, as_text)] {
-        let call = |(trace, tokens): (u32, i64)| {
-            let attributes = vec![
-                text("gen_ai.request.model", "big"),
-                input("gen_ai.usage.input_tokens", 1000),
-                int("gen_ai.usage.prompt_tokens", 100_000),
-                cached("gen_ai.usage.cache_read.input_tokens", tokens),
-            ];
-            of_trace(trace, 1, 0, attributes)
-        };
-        let spans = (0..).zip([90_000, 1000, 0]).map(call).collect();
-        let total = &caller(Config::default(), spans).await.get("/api/llm/usage?").await["total"];
-        assert_eq!((&total["cachedInputTokens"], &total["cost"]), (&json!(1000), &json!(0.021)));
-    }
 }
 
 /// Calls of as many sessions as there are dialects, each with the text in its own way.

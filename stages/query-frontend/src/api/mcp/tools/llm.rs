@@ -100,11 +100,12 @@ fn numbers(totals: &Totals) -> String {
         None => "cost unknown".to_owned(),
     };
     format!(
-        "{}{}, {} tokens in{}, {} out, {cost}",
+        "{}{}, {} tokens in{}{}, {} out, {cost}",
         counted(totals.calls, "call"),
         some(totals.errors, "failed"),
         totals.input_tokens,
         some(totals.cached_input_tokens, "cached"),
+        some(totals.cache_write_tokens, "written to a cache"),
         totals.output_tokens,
     )
 }
