@@ -1,5 +1,6 @@
 //! The parameters of tools, and the arguments of a call.
 //! Owns: which spellings are understood. Models quote numbers, send null for nothing, and write `traceId`.
+//! Proxies fill in what a model has left out with `""`, `0`, `[]` or `{}`.
 
 use std::collections::BTreeMap;
 
@@ -90,9 +91,10 @@ impl Parameter {
             },
             (Some(text), Values::Number { least, most, .. }) => {
                 let number = text.strip_suffix(".0").unwrap_or(&text).parse::<u32>().ok();
-                match number.filter(|number| (least..=most).contains(number)) {
-                    Some(number) => Ok(Some(number.to_string())),
-                    None => Err(wrong(format!("must be a whole number from {least} to {most}, not {text}"))),
+                match number {
+                    Some(number) if (least..=most).contains(&number) => Ok(Some(number.to_string())),
+                    Some(0) => self.checked(None),
+                    _ => Err(wrong(format!("must be a whole number from {least} to {most}, not {text}"))),
                 }
             }
         }
@@ -106,7 +108,7 @@ impl Arguments {
     /// An unknown argument is an error: to ignore it would answer another question than was asked.
     pub(super) fn new(parameters: &[Parameter], arguments: Map<String, Value>) -> Result<Self, QueryError> {
         let mut given = BTreeMap::new();
-        for (name, value) in arguments.into_iter().filter(|(_, value)| !value.is_null()) {
+        for (name, value) in arguments.into_iter().filter(|(_, value)| !is_empty(value)) {
             let Some(parameter) = parameters.iter().find(|it| plain(it.name) == plain(&name)) else {
                 let known = parameters.iter().map(|it| it.name).collect::<Vec<_>>().join(", ");
                 return Err(QueryError::Invalid(format!("this tool takes {known}, but not {name:?}")));
@@ -121,7 +123,7 @@ impl Arguments {
                 }
                 other => other.to_string(),
             };
-            given.extend((!text.is_empty()).then_some((parameter.name, text)));
+            given.insert(parameter.name, text);
         }
         let mut checked = BTreeMap::new();
         for parameter in parameters {
@@ -138,6 +140,16 @@ impl Arguments {
     /// 0 for a position that is not given.
     pub(super) fn number(&self, parameter: Parameter) -> usize {
         self.text(parameter).and_then(|text| text.parse().ok()).unwrap_or(0)
+    }
+}
+
+fn is_empty(value: &Value) -> bool {
+    match value {
+        Value::Null => true,
+        Value::String(text) => text.trim().is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(entries) => entries.is_empty(),
+        Value::Bool(_) | Value::Number(_) => false,
     }
 }
 

@@ -209,3 +209,23 @@ async fn a_client_that_leaves_stops_its_query() {
     }
     timeout(Duration::from_secs(60), until(0, 1)).await.unwrap();
 }
+
+#[tokio::test]
+async fn arguments_that_a_proxy_fills_in_with_empty_values_are_absent() {
+    let agent = Agent::of(order()).await;
+    for tool in agent.result("tools/list", json!({})).await["tools"].as_array().unwrap() {
+        let (name, schema) = (tool["name"].as_str().unwrap(), &tool["inputSchema"]);
+        let known = json!({"trace_id": TRACE_HEX, "span_id": "1", "query": "{ } | rate()"});
+        let required = schema["required"].as_array().into_iter().flatten().filter_map(|name| name.as_str());
+        let given: serde_json::Value = required.map(|name| (name, known[name].clone())).collect();
+        let expected = agent.try_call(name, given.clone()).await;
+        for empty in [json!(""), json!([]), json!({})] {
+            let mut filled = given.clone();
+            for (name, parameter) in schema["properties"].as_object().unwrap() {
+                let empty = if parameter["type"] == "integer" { json!(0) } else { empty.clone() };
+                filled.as_object_mut().unwrap().entry(name).or_insert(empty);
+            }
+            assert_eq!(agent.try_call(name, filled.clone()).await, expected, "{name} {filled}");
+        }
+    }
+}
