@@ -46,7 +46,7 @@ pub(crate) struct Price {
     pub(crate) input: Option<f64>,
     /// None: as other input.
     pub(crate) cached_input: Option<f64>,
-    /// None: unknown. It is higher than that of other input, by how long the cache keeps them.
+    /// None: the price of other input.
     pub(crate) cache_write: Option<f64>,
     pub(crate) output: Option<f64>,
 }

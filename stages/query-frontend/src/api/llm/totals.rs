@@ -48,15 +48,10 @@ impl Totals {
             _ => return Self { cost: Some(amount), ..totals },
         }
         let Some(Price { input, cached_input, cache_write, output }) = price else { return totals };
-        if meaning == Meaning::CachedInputTokens {
+        if matches!(meaning, Meaning::CachedInputTokens | Meaning::CacheWriteTokens) {
             // They are paid as input, too.
-            return Self { cost: cost(cached_input.zip(input).map(|(own, full)| own - full)), ..totals };
-        }
-        if meaning == Meaning::CacheWriteTokens {
-            // These too. Without a price of their own they leave the cost, as that of input would be too low.
-            let unpriced_tokens = if input.is_some() && cache_write.is_none() { tokens } else { 0 };
-            let cost = cost(input.map(|full| cache_write.unwrap_or_default() - full));
-            return Self { cost, unpriced_tokens, ..totals };
+            let own = if meaning == Meaning::CacheWriteTokens { cache_write } else { cached_input };
+            return Self { cost: cost(own.zip(input).map(|(own, full)| own - full)), ..totals };
         }
         let cost = cost(if meaning == Meaning::InputTokens { input } else { output });
         Self { cost, unpriced_tokens: if cost.is_none() { tokens } else { 0 }, ..totals }

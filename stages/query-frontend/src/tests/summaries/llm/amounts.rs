@@ -41,7 +41,7 @@ async fn tokens_of_the_cache_are_a_part_of_the_input_unless_they_exceed_it() {
         ("big", [5, 200_000, 0], json!([200_005, 200_000, 0, 0, 0.20005, 0])),
         ("big", [5, 0, 1000], json!([1005, 0, 1000, 0, 0.02005, 0])),
         ("big", [0, 1000, 0], json!([1000, 1000, 0, 0, 0.001, 0])),
-        ("small", [1000, 100, 400], json!([1000, 100, 400, 0, 0.0006, 400])),
+        ("small", [1000, 100, 400], json!([1000, 100, 400, 0, 0.001, 0])),
         ("unknown", [5, 100, 400], json!([505, 100, 400, 0, null, 505])),
     ];
     let keys = ["input_tokens", "cache_read.input_tokens", "cache_creation.input_tokens"];
