@@ -3,20 +3,22 @@
 //! Does not own: reading rows (`reader`, `columns`), putting parts together (the query-frontend).
 //! Guarantee: an excerpt only saves work. Whoever asks for one also accepts full spans, as older stages send them.
 
+mod described_rows;
 mod events;
 mod outline;
 
 use arrow::array::{BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
 use bytes::Bytes;
-use vivace_model::SpanId;
+pub use vivace_model::OutlineFlags;
+use vivace_model::{SpanId, conventions};
 use vivace_proto::internal::TraceExcerpt;
 use vivace_proto::internal::trace_excerpt::Kind;
 use vivace_proto::parts;
 
 pub use self::events::EventKey;
 use self::events::FirstEvents;
-pub use self::outline::{OutlineFlags, service_of};
+pub use self::outline::service_of;
 pub(crate) use self::outline::{SERVICE_COLUMN, lacks_services};
 use crate::otlp::value_column::ids;
 use crate::{BlockError, schema, to_traces_data};
@@ -32,7 +34,7 @@ pub enum Excerpt {
     /// All spans with all they have.
     #[default]
     Full,
-    /// Ids, times, names, services, kinds and flags of all spans.
+    /// Ids, times, names, services, kinds, flags and descriptions of all spans.
     Outline,
     /// The spans with this id.
     Span(SpanId),
@@ -77,9 +79,15 @@ impl Excerpt {
             | (_, TRACE_ID | SPAN_ID | START_TIME | KIND)
             | (Self::Events { .. }, schema::EVENTS)
             | (Self::Outline, PARENT_SPAN_ID | DURATION_NANOS | NAME | STATUS_CODE | SERVICE_COLUMN) => true,
+            (Self::Outline, schema::STATUS_MESSAGE) => true,
+            (Self::Outline, schema::EVENTS | schema::SPAN_ATTRIBUTES) => {
+                matches!(leaf, "time" | "key" | "type" | "string" | "int" | "double")
+            }
             // One leaf tells whether there is a list.
-            (Self::Outline, schema::EVENTS) => leaf == "time",
             (Self::Outline, schema::LINKS) => leaf == schema::FLAGS,
+            (Self::Outline, _) => column
+                .strip_prefix(schema::AttributeScope::Span.prefix())
+                .is_some_and(|key| conventions::attribute_keys().any(|known| known == key)),
             _ => false,
         }
     }

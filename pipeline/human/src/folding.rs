@@ -1,12 +1,15 @@
 //! Folds a trace to the spans that matter: those on the critical path, long ones, and the way to errors. Of siblings
-//! that do the same, two stand for all.
+//! that do the same, two stand for all; of the attempts of a call, the last.
 //! Guarantee: each span is shown, or counted in one fold or below one shown span. Nothing takes longer than sorting.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashSet};
 use std::ops::Range;
 
+use vivace_model::OutlineFlags;
 use vivace_model::span_tree::{Section, SpanTree};
+
+use crate::outline::{Labels, Outline};
 
 /// Siblings of one service and name that are shown; further ones only if each takes a tenth of the time.
 const ALIKE_MAX: usize = 2;
@@ -16,18 +19,12 @@ const ERROR_ONE_IN: u64 = 3;
 /// Folds below one span; the last has all that remain.
 const FOLDS_MAX: usize = 4;
 
-/// What folding needs of a span besides its place.
-pub trait Labelled {
-    /// Numbers for its service and its name: the same for spans that do the same.
-    fn label(&self) -> (u32, u32);
-    /// Whether its status is an error.
-    fn failed(&self) -> bool;
-}
-
 /// A trace, or the part below one of its spans.
 #[derive(Debug)]
-pub struct Folding<'a, T> {
-    tree: &'a SpanTree<T>,
+pub struct Folding<'a> {
+    tree: &'a SpanTree<Labels>,
+    /// Attempts that another one followed.
+    retried: HashSet<usize>,
     /// The row of that span; none for the whole trace.
     pub top: Option<usize>,
     /// Nanoseconds of all that is folded.
@@ -106,11 +103,16 @@ pub fn shares<K: Ord>(critical_path: &[Section], key: impl Fn(usize) -> K) -> Ve
     shares
 }
 
-impl<'a, T: Labelled> Folding<'a, T> {
+impl<'a> Folding<'a> {
     /// Adds up what is below each span.
     #[must_use]
-    pub fn new(tree: &'a SpanTree<T>, critical_path: &[Section], top: Option<usize>) -> Self {
-        let own = |data: &T| Sums { spans: 1, errors: data.failed().into(), critical: 0 };
+    pub fn new(outline: &'a Outline, top: Option<usize>) -> Self {
+        let Outline { tree, critical_path, attempts, .. } = outline;
+        let own = |data: &Labels| Sums {
+            spans: (!data.has(OutlineFlags::WAIT)).into(),
+            errors: data.failed().into(),
+            critical: 0,
+        };
         let mut sums: Vec<_> = tree.spans().iter().map(|span| own(&span.data)).collect();
         for section in critical_path {
             sums[section.row as usize].critical += section.end - section.start;
@@ -122,13 +124,23 @@ impl<'a, T: Labelled> Folding<'a, T> {
         }
         let whole = tree.time_range();
         let time = top.map_or(whole.end - whole.start, |top| tree.spans()[top].duration());
-        Self { tree, top, time, sums }
+        // A fold of one attempt would save nothing.
+        let retried =
+            attempts.iter().filter(|rows| rows.len() > 2).flat_map(|rows| rows.iter().rev().skip(1).copied());
+        Self { tree, retried: retried.filter(|row| Some(*row) != top).collect(), top, time, sums }
     }
 
     /// The rows of all that is folded.
     #[must_use]
     pub fn rows(&self) -> Range<usize> {
-        self.top.map_or(0..self.sums.len(), |top| top..top + self.sums[top].spans as usize)
+        self.top.map_or(0..self.sums.len(), |top| self.tree.subtree(top))
+    }
+
+    /// The number of spans among the rows that are not shown.
+    #[must_use]
+    pub fn spans_besides(&self, shown: impl Iterator<Item = usize>) -> usize {
+        let is_span = |row: &usize| !self.tree.spans()[*row].data.has(OutlineFlags::WAIT);
+        self.rows().filter(is_span).count() - shown.filter(is_span).count()
     }
 
     /// Of this span and all below it.
@@ -139,8 +151,8 @@ impl<'a, T: Labelled> Folding<'a, T> {
 
     /// The same for spans that do the same.
     #[must_use]
-    pub fn label(&self, row: usize) -> (u32, u32) {
-        self.tree.spans()[row].data.label()
+    pub fn label(&self, row: usize) -> [u32; 3] {
+        self.tree.spans()[row].data.operation()
     }
 
     /// By start; of none, the roots.
@@ -166,10 +178,12 @@ impl<'a, T: Labelled> Folding<'a, T> {
         let (mut chosen, mut candidates) = (Vec::new(), BinaryHeap::new());
         let mut siblings = self.first();
         while chosen.len() < limit {
+            siblings.retain(|row| !self.retried.contains(row));
             siblings.sort_unstable_by_key(|row| (self.label(*row), Reverse(self.weight(*row)), *row));
             for alike in siblings.chunk_by(|a, b| self.label(*a) == self.label(*b)) {
-                // A fold of one span would save nothing.
-                let all = self.rows().len() <= limit || alike.len() <= ALIKE_MAX + 1;
+                // A fold of one span would save nothing. A repeated statement or URL is folded in small traces, too.
+                let is_call = self.tree.spans()[alike[0]].data.label != 0;
+                let all = (self.rows().len() <= limit && !is_call) || alike.len() <= ALIKE_MAX + 1;
                 let is_long =
                     |row: usize| self.duration(row) > self.time / LONG_ONE_IN && self.sums[row].critical > 0;
                 let worthy =
@@ -199,7 +213,9 @@ impl<'a, T: Labelled> Folding<'a, T> {
         shown: &HashSet<usize>,
         lines: &mut Vec<(usize, Line)>,
     ) {
-        let (open, mut folded): (Vec<_>, Vec<_>) = siblings.into_iter().partition(|row| shown.contains(row));
+        let (open, folded): (Vec<_>, Vec<_>) = siblings.into_iter().partition(|row| shown.contains(row));
+        let mut folds = self.folds(folded);
+        let last_shown: BTreeMap<_, _> = open.iter().map(|row| (self.label(*row), *row)).collect();
         for row in open {
             let children = self.children(Some(row));
             let closed = !children.iter().any(|child| shown.contains(child));
@@ -207,7 +223,15 @@ impl<'a, T: Labelled> Folding<'a, T> {
             if !closed {
                 self.add_lines(children, depth + 1, shown, lines);
             }
+            let follows =
+                |fold: &mut Fold| fold.alike && last_shown.get(&self.label(fold.longest)) == Some(&row);
+            lines.extend(folds.extract_if(.., follows).map(|fold| (depth, Line::Fold(fold))));
         }
+        lines.extend(folds.into_iter().map(|fold| (depth, Line::Fold(fold))));
+    }
+
+    /// The folds of these siblings, the heaviest first.
+    fn folds(&self, mut folded: Vec<usize>) -> Vec<Fold> {
         folded.sort_unstable_by_key(|row| (self.label(*row), *row));
         let mut groups: Vec<_> = folded.chunk_by(|a, b| self.label(*a) == self.label(*b)).collect();
         groups.sort_by_cached_key(|rows| {
@@ -216,7 +240,7 @@ impl<'a, T: Labelled> Folding<'a, T> {
         let rest =
             if groups.len() > FOLDS_MAX { groups.split_off(FOLDS_MAX - 1).concat() } else { Vec::new() };
         let folds = groups.into_iter().map(|rows| self.fold(rows, true)).chain([self.fold(&rest, false)]);
-        lines.extend(folds.flatten().map(|fold| (depth, Line::Fold(fold))));
+        folds.flatten().collect()
     }
 
     fn fold(&self, rows: &[usize], alike: bool) -> Option<Fold> {

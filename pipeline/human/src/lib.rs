@@ -1,5 +1,5 @@
 //! What people type and read, the same in the terminal, in all APIs and for agents.
-//! Owns: the spellings of times, durations and ids; searches without TraceQL; which spans of a trace matter.
+//! Owns: the spellings of times, durations and ids; searches without TraceQL; the shape of a trace.
 //! Does not own: the clock and the time zone, which are arguments; how anything is laid out.
 //!
 //! The web page has twins of the readers of times and ids. `cases.json` tests both.
@@ -7,6 +7,7 @@
 mod duration;
 pub mod folding;
 mod id;
+pub mod outline;
 mod simple_search;
 mod time;
 

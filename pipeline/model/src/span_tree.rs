@@ -3,15 +3,23 @@
 //! Does not own: where spans come from, dropping duplicates, the nested sets of blocks, which relate spans alike.
 //! Guarantee: nothing recurses, and nothing takes longer than sorting the spans.
 
+mod awaited;
 mod critical_path;
 #[cfg(test)]
 mod tests;
 
 pub use critical_path::Section;
 
-/// OTLP's numbers of the kinds that may share an id, as in Zipkin and B3.
-const SERVER: u8 = 2;
-const CLIENT: u8 = 3;
+/// OTLP's number of this kind. Lower numbers are internal spans.
+pub const SERVER: u8 = 2;
+/// OTLP's number of this kind.
+pub const CLIENT: u8 = 3;
+/// OTLP's number of this kind.
+pub const PRODUCER: u8 = 4;
+/// OTLP's number of this kind.
+pub const CONSUMER: u8 = 5;
+/// How far times within one process may be off, in nanoseconds: the JavaScript SDK cuts starts to milliseconds.
+pub const CLOCK_RESOLUTION: u64 = 1_000_000;
 /// In place of a position: there is no such span.
 const NONE: u32 = u32::MAX;
 
@@ -26,6 +34,8 @@ pub struct SpanTree<T> {
     parents: Vec<u32>,
     /// The row after the last descendant of each row.
     ends: Vec<u32>,
+    /// Sorted pairs of an ancestor and a row that it waited for in place of the parent.
+    adopted: Vec<(u32, u32)>,
 }
 
 /// What places a span in its trace, and what the caller keeps with it.
@@ -83,7 +93,21 @@ impl<T> SpanTree<T> {
         for (row, &parent) in parents.iter().enumerate().rev().filter(|(_, parent)| **parent != NONE) {
             ends[parent as usize] = ends[parent as usize].max(ends[row]);
         }
-        Self { spans, parents, ends }
+        let mut tree = Self { spans, parents, ends, adopted: Vec::new() };
+        tree.adopted = tree.adoptions();
+        tree
+    }
+
+    /// The span of each row, to change them and build another tree.
+    #[must_use]
+    pub fn into_spans(self) -> Vec<TreeSpan<T>> {
+        self.spans
+    }
+
+    /// A row and all its descendants.
+    #[must_use]
+    pub fn subtree(&self, row: usize) -> std::ops::Range<usize> {
+        row..self.ends[row] as usize
     }
 
     /// The span of each row.
@@ -124,18 +148,6 @@ impl<T> SpanTree<T> {
     pub fn time_range(&self) -> std::ops::Range<u64> {
         let start = self.spans.iter().map(|span| span.start).min();
         start.unwrap_or(0)..self.spans.iter().map(|span| span.end).max().unwrap_or(0)
-    }
-
-    /// Nanoseconds of a span during which none of its children ran. Goes through the children.
-    #[must_use]
-    pub fn self_time(&self, row: usize) -> u64 {
-        let span = &self.spans[row];
-        let (mut own, mut covered_until) = (0, span.start);
-        for child in self.children(row).map(|child| &self.spans[child]) {
-            own += child.start.min(span.end).saturating_sub(covered_until);
-            covered_until = covered_until.max(child.end);
-        }
-        own + span.end.saturating_sub(covered_until)
     }
 }
 

@@ -26,7 +26,7 @@ mod zipkin;
 
 use std::cell::RefCell;
 
-use vivace_model::ErrorKind;
+use vivace_model::{ErrorKind, UnixNanos};
 
 use self::fault::{Fault, Outcome};
 use self::memory::{Account, Budget};
@@ -63,6 +63,8 @@ pub enum Foreign {
     JaegerSpanProtobuf,
     /// The same in JSON: the encoding `jaeger_json`.
     JaegerSpanJson,
+    /// Traces in the JSON of Jaeger's query API, as its UI downloads them.
+    JaegerDownload,
 }
 
 /// Why nothing of a body was translated.
@@ -88,7 +90,7 @@ impl TranslateError {
 }
 
 impl Foreign {
-    /// All formats.
+    /// All formats that clients and collectors send.
     pub const ALL: [Self; 10] = [
         Self::ZipkinV2Json,
         Self::ZipkinV2Protobuf,
@@ -116,6 +118,7 @@ impl Foreign {
             Self::JaegerAgentBinary => "jaeger_agent_binary",
             Self::JaegerSpanProtobuf => "jaeger_span_protobuf",
             Self::JaegerSpanJson => "jaeger_span_json",
+            Self::JaegerDownload => "jaeger_download",
         }
     }
 
@@ -134,11 +137,12 @@ impl Foreign {
     pub fn to_otlp(
         self,
         body: &[u8],
+        arrival: UnixNanos,
         reserve: &mut dyn FnMut(usize) -> bool,
     ) -> Result<Converted, TranslateError> {
         let account = RefCell::new(Account::new(reserve, Self::bytes_max(body.len())));
         let take = |bytes| account.borrow_mut().take(bytes);
-        let mut request = Request::new(Budget::new(&take));
+        let mut request = Request::new(Budget::new(&take), arrival);
         let read = self.read(body, &mut request);
         read.and_then(|()| request.finish()).map_err(|fault| match fault {
             Fault::Memory => TranslateError::Memory,
@@ -159,6 +163,7 @@ impl Foreign {
             Self::JaegerAgentBinary => read_agent_call(&mut thrift(Protocol::Binary), request),
             Self::JaegerSpanProtobuf => jaeger::protobuf::read_single_span(body, request),
             Self::JaegerSpanJson => jaeger::json::read_single_span(body, request),
+            Self::JaegerDownload => jaeger::download::read_traces(body, request),
         }
     }
 }

@@ -5,8 +5,10 @@
 use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use prost::Message;
+use vivace_model::UnixNanos;
 use vivace_otlp::foreign::{Foreign, TranslateError};
 use vivace_otlp::json::{self, Converted};
+use vivace_otlp::misplaced;
 
 use crate::error::RequestError;
 use crate::metrics::Protocol;
@@ -100,7 +102,7 @@ impl Format {
     pub(crate) const fn protocol(self) -> Protocol {
         match self {
             Self::OtlpProtobuf => Protocol::HttpProtobuf,
-            Self::OtlpJson => Protocol::HttpJson,
+            Self::OtlpJson | Self::Foreign(Foreign::JaegerDownload) => Protocol::HttpJson,
             Self::Foreign(Foreign::ZipkinV2Json) => Protocol::ZipkinJson,
             Self::Foreign(Foreign::ZipkinV2Protobuf) => Protocol::ZipkinProtobuf,
             Self::Foreign(Foreign::ZipkinV1Json) => Protocol::ZipkinV1Json,
@@ -116,29 +118,33 @@ impl Format {
     }
 
     /// Converts a body to OTLP protobuf, and reserves the memory for that first. None if it needs no conversion.
+    /// A body with unknown content and no span is an error: an OK would say that it is stored.
     pub(crate) fn to_otlp(
         self,
         body: &[u8],
+        arrival: UnixNanos,
         permit: &mut RequestPermit,
     ) -> Result<Option<Converted>, RequestError> {
         // Programs on Windows begin text with a byte order mark. No binary format can begin so.
         let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
         match self {
-            Self::OtlpProtobuf => Ok(None),
-            Self::OtlpJson => {
-                // The protobuf is at most a little larger than its JSON, and its buffer grows by doubling.
-                permit.grow(2 * body.len())?;
-                let malformed = |error| RequestError::Malformed(format!("malformed OTLP JSON: {error}"));
-                json::to_protobuf(body).map(Some).map_err(malformed)
+            Self::OtlpProtobuf if misplaced::has_spans(body) => Ok(None),
+            Self::OtlpProtobuf => {
+                permit.grow(body.len())?;
+                let request =
+                    misplaced::recover(body).map_err(|error| RequestError::Malformed(error.to_string()))?;
+                Ok(request.map(|protobuf| Converted { protobuf, ..Converted::default() }))
             }
+            Self::OtlpJson => from_json(body, arrival, permit).map(Some),
             Self::Foreign(foreign) => {
-                let mut refusal = None;
-                let mut reserve = |bytes| permit.grow(bytes).map_err(|error| refusal = Some(error)).is_ok();
-                let converted = foreign.to_otlp(body, &mut reserve);
-                converted.map(Some).map_err(|error| match (error, refusal) {
-                    (TranslateError::Memory, Some(refusal)) => refusal,
-                    (error, _) => RequestError::Malformed(error.to_string()),
-                })
+                let converted = translate(foreign, body, arrival, permit)?;
+                // Zipkin's list has no field but its spans.
+                if foreign == Foreign::ZipkinV2Protobuf && converted.protobuf.is_empty() && !body.is_empty() {
+                    return Err(RequestError::Malformed(
+                        "the body has no spans: it is not Zipkin's protobuf".into(),
+                    ));
+                }
+                Ok(Some(converted))
             }
         }
     }
@@ -166,6 +172,43 @@ impl Format {
             Self::Foreign(_) => format!("{}\n", refusal.message).into_response(),
         }
     }
+}
+
+fn from_json(body: &[u8], arrival: UnixNanos, permit: &mut RequestPermit) -> Result<Converted, RequestError> {
+    // The protobuf is at most a little larger than its JSON, and its buffer grows by doubling.
+    permit.grow(2 * body.len())?;
+    let malformed = |error| RequestError::Malformed(format!("malformed OTLP JSON: {error}"));
+    let converted = json::to_protobuf(body).map_err(malformed)?;
+    let Some(key) = &converted.unknown_key else { return Ok(converted) };
+    let advice = match key.trim_matches('"') {
+        "resourceLogs" | "resourceMetrics" | "resourceProfiles" => "Vivace stores only traces",
+        "traceId" | "id" => {
+            "send Zipkin's JSON to /api/v2/spans, and OTLP in resourceSpans[].scopeSpans[].spans"
+        }
+        _ => "OTLP has spans in resourceSpans[].scopeSpans[].spans",
+    };
+    match translate(Foreign::JaegerDownload, body, arrival, permit) {
+        Ok(download) if !download.protobuf.is_empty() => Ok(download),
+        Ok(_) | Err(RequestError::Malformed(_)) => Err(RequestError::Malformed(format!(
+            "the body has no spans, but the unknown key {key}: {advice}"
+        ))),
+        Err(refusal) => Err(refusal),
+    }
+}
+
+fn translate(
+    foreign: Foreign,
+    body: &[u8],
+    arrival: UnixNanos,
+    permit: &mut RequestPermit,
+) -> Result<Converted, RequestError> {
+    let mut refusal = None;
+    let mut reserve = |bytes| permit.grow(bytes).map_err(|error| refusal = Some(error)).is_ok();
+    let converted = foreign.to_otlp(body, arrival, &mut reserve);
+    converted.map_err(|error| match (error, refusal) {
+        (TranslateError::Memory, Some(refusal)) => refusal,
+        (error, _) => RequestError::Malformed(error.to_string()),
+    })
 }
 
 fn with_type(content_type: &'static str, body: Vec<u8>) -> Response {

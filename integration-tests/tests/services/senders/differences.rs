@@ -66,6 +66,9 @@ pub(super) fn explain(family: Family, expected: &mut Canonical, found: &Canonica
                 rule(span, other);
                 applied.extend((*span != before).then_some(*difference));
             }
+            if matches!(family, Family::ZipkinV1 | Family::ZipkinV2) {
+                message(span);
+            }
         }
         sharing.sort_by_key(Value::to_string);
     }
@@ -104,6 +107,16 @@ fn status(span: &mut Value, found: &Value) {
 fn error(span: &mut Value, found: &Value) {
     if has_status(span, StatusCode::Error) {
         add_attributes(span, found, &["error"]);
+    }
+}
+
+/// The text of the tag `error` stands in for a missing message. That holds for all senders, so no table names it.
+fn message(span: &mut Value) {
+    let text = attribute(span, "error").and_then(|pair| pair[1].get("string")).cloned();
+    if let Some(text) =
+        text.filter(|_| has_status(span, StatusCode::Error) && span["status"]["message"] == "")
+    {
+        span["status"]["message"] = text;
     }
 }
 

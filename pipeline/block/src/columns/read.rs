@@ -6,7 +6,8 @@ use std::ops::Range;
 
 use arrow::array::RecordBatch;
 use vivace_model::scan::{Projection, TimeRange};
-use vivace_model::{TraceId, UnixNanos};
+use vivace_model::{TraceId, UnixNanos, conventions};
+use vivace_proto::otlp::trace::status::StatusCode;
 
 use super::OpenBlock;
 use super::fixed::services;
@@ -95,16 +96,28 @@ impl OpenBlock {
         selection.batch(&BatchColumns::choose(&selection, None, 1)).to_batch()
     }
 
-    /// The fixed columns that the excerpt reads in full. An outline also gets the services, and of events and links
-    /// only whether there are any.
+    /// The fixed columns that the excerpt reads in full. An outline also gets the services and the attributes that
+    /// describe spans. Of links it only gets whether there are any; of events too, unless a span failed.
     fn few_columns(&self, rows: &[u32], excerpt: Excerpt) -> RecordBatch {
         let (selection, fields) = (Selection::new(self, rows, &[]), schema::fixed_fields());
         let names = fields.iter().map(|field| field.name().as_str()).filter(|name| excerpt.reads(name, ""));
         let mut columns: Vec<_> = names.map(|name| (name, selection.fixed(name))).collect();
+        let attributes;
         if excerpt == Excerpt::Outline {
+            let keys =
+                conventions::attribute_keys().map(|key| (schema::AttributeScope::Span, key.to_owned()));
+            let projection = Projection { attributes: keys.collect(), ..Projection::default() };
+            attributes = selection.batch(&BatchColumns::choose(&selection, Some(&projection), 1)).to_batch();
+            let names = attributes.schema_ref().fields().iter().map(|field| field.name().as_str());
+            columns.extend(names.zip(attributes.columns().iter().cloned()));
+            let failed =
+                selection.gather(&self.spans.status_code).any(|code| code == StatusCode::Error as i32);
             columns.extend([
                 (SERVICE_COLUMN, services(self, rows.iter().copied().map(Some))),
-                (schema::EVENTS, self.events.presence(&selection)),
+                (
+                    schema::EVENTS,
+                    if failed { selection.fixed(schema::EVENTS) } else { self.events.presence(&selection) },
+                ),
                 (schema::LINKS, self.links.presence(&selection)),
             ]);
         }

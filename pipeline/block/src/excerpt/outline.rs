@@ -5,11 +5,13 @@ use arrow::array::{Array, FixedSizeBinaryArray, RecordBatch};
 use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use bytes::Bytes;
 use prost::Message;
-use vivace_proto::internal::{OutlineColumns, OutlineFragment};
+use vivace_model::OutlineFlags;
+use vivace_model::conventions::Description;
+use vivace_proto::internal::{OutlineColumns, OutlineDescription, OutlineFragment};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::trace::status::StatusCode;
 
+use super::described_rows::{DescribedRow, DescribedRows};
 use super::missing;
 use crate::otlp::list_columns::AttributeLists;
 use crate::otlp::value_column::{ValueColumn, ids, numbers, text};
@@ -19,31 +21,8 @@ use crate::{BlockError, schema};
 pub(crate) const SERVICE_COLUMN: &str = "resource.service.name";
 /// Encoded bytes of a span without its texts, about.
 const SPAN_BYTES: usize = 36;
-
-/// The bits of a span's flags in an outline.
-#[derive(Debug)]
-pub struct OutlineFlags;
-
-impl OutlineFlags {
-    /// Its status is error.
-    pub const ERROR: u8 = 1;
-    /// A mask hides it.
-    pub const HIDDEN: u8 = 2;
-    /// It names a parent, but is a root.
-    pub const ORPHAN: u8 = 4;
-    /// It has events.
-    pub const EVENTS: u8 = 8;
-    /// It has links.
-    pub const LINKS: u8 = 16;
-
-    /// The flags that a span has by itself.
-    #[must_use]
-    pub fn of(status_code: i32, has_events: bool, has_links: bool) -> u8 {
-        (u8::from(status_code == StatusCode::Error as i32) * Self::ERROR)
-            | (u8::from(has_events) * Self::EVENTS)
-            | (u8::from(has_links) * Self::LINKS)
-    }
-}
+/// The same of its description.
+const DESCRIPTION_BYTES: usize = 16;
 
 /// The service that the attributes of a resource name; empty if they have no such text.
 #[must_use]
@@ -71,12 +50,20 @@ pub(super) fn encode(batch: &RecordBatch, bytes_max: usize) -> Result<Vec<Bytes>
     let kinds = numbers::<Int32Type>(batch, schema::KIND)?;
     let codes = numbers::<Int32Type>(batch, schema::STATUS_CODE)?;
     let names = text(batch, schema::NAME)?;
-    let services = Services::of(batch)?;
+    let (services, described) = (Services::of(batch)?, DescribedRows::of(batch)?);
     let (events, links) = (batch.column_by_name(schema::EVENTS), batch.column_by_name(schema::LINKS));
     let (mut parts, mut fragment) = (Vec::new(), Fragment::default());
     for row in 0..batch.num_rows() {
-        let name = fragment.number(names.and_then(|names| names.text(row)).unwrap_or_default());
-        let service = fragment.number(services.name(row));
+        let name = names.and_then(|names| names.text(row)).unwrap_or_default();
+        let kind = kinds.and_then(|kinds| u8::try_from(kinds.value(row)).ok()).unwrap_or(0);
+        let flags = OutlineFlags::of(
+            codes.map_or(0, |codes| codes.value(row)),
+            events.is_some_and(|events| events.is_valid(row)),
+            links.is_some_and(|links| links.is_valid(row)),
+        );
+        let failed = flags & OutlineFlags::ERROR != 0;
+        fragment.describe_next(&Description::of(name, kind, failed, &DescribedRow(&described, row)));
+        let (name, service) = (fragment.number(name), fragment.number(services.name(row)));
         let columns = &mut fragment.columns;
         columns.ids.push(id(span_ids, row));
         columns.parent_ids.push(parents.map_or(0, |parents| id(parents, row)));
@@ -85,12 +72,8 @@ pub(super) fn encode(batch: &RecordBatch, bytes_max: usize) -> Result<Vec<Bytes>
         columns.durations.push(durations.map_or(0, |durations| durations.value(row).max(0) as u64));
         columns.names.push(name);
         columns.services.push(service);
-        columns.kinds.push(kinds.and_then(|kinds| u8::try_from(kinds.value(row)).ok()).unwrap_or(0));
-        columns.flags.push(OutlineFlags::of(
-            codes.map_or(0, |codes| codes.value(row)),
-            events.is_some_and(|events| events.is_valid(row)),
-            links.is_some_and(|links| links.is_valid(row)),
-        ));
+        columns.kinds.push(kind);
+        columns.flags.push(flags);
         fragment.bytes += SPAN_BYTES;
         if fragment.bytes >= bytes_max || row + 1 == batch.num_rows() {
             let columns = Some(std::mem::take(&mut fragment).columns);
@@ -106,19 +89,33 @@ fn id(ids: &FixedSizeBinaryArray, row: usize) -> u64 {
 
 /// A fragment that is being filled.
 #[derive(Default)]
-struct Fragment<'a> {
+struct Fragment {
     columns: OutlineColumns,
-    numbers: AHashMap<&'a str, u32>,
+    numbers: AHashMap<String, u32>,
     bytes: usize,
 }
 
-impl<'a> Fragment<'a> {
-    fn number(&mut self, text: &'a str) -> u32 {
-        *self.numbers.entry(text).or_insert_with(|| {
+impl Fragment {
+    fn number(&mut self, text: &str) -> u32 {
+        self.numbers.get(text).copied().unwrap_or_else(|| {
+            let number = self.columns.texts.len() as u32;
             self.bytes += text.len();
             self.columns.texts.push(text.to_owned());
-            self.columns.texts.len() as u32 - 1
+            self.numbers.insert(text.to_owned(), number);
+            number
         })
+    }
+
+    /// Adds the description of the span that is added next.
+    fn describe_next(&mut self, description: &Description) {
+        if *description == Description::default() {
+            return;
+        }
+        let (Description { label, reason, queue, target }, row) =
+            (description, self.columns.ids.len() as u32);
+        let [label, reason, queue] = [label, reason, queue].map(|text| self.number(text));
+        self.columns.descriptions.push(OutlineDescription { row, label, reason, queue, target: *target });
+        self.bytes += DESCRIPTION_BYTES;
     }
 }
 

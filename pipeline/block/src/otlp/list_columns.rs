@@ -1,5 +1,6 @@
 //! Reads list columns: overflow attributes, events and links.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use arrow::array::{
@@ -120,6 +121,17 @@ impl<'a> AttributeLists<'a> {
         Ok(())
     }
 
+    /// An attribute of a row, if it is a number or a string that is not large.
+    pub(crate) fn text(&self, row: usize, key: &str) -> Option<Cow<'a, str>> {
+        let item = self.lists.range(row).find(|item| self.keys.value(*item) == key)?;
+        match self.types.value(item) {
+            value_type::STRING => Some(present(self.strings, item)?.value(item).into()),
+            value_type::INT => Some(present(self.ints, item)?.value(item).to_string().into()),
+            value_type::DOUBLE => Some(present(self.doubles, item)?.value(item).to_string().into()),
+            _ => None,
+        }
+    }
+
     /// The attributes of a folded item.
     fn folded(&self, item: usize) -> Result<Vec<KeyValue>, BlockError> {
         let wrong = |reason: String| BlockError::value(&self.lists.column, reason);
@@ -182,6 +194,27 @@ impl<'a> AttributeLists<'a> {
 
     fn large(&self, item: usize) -> Option<&[u8]> {
         present(self.large, item).map(|large| large.value(item))
+    }
+}
+
+/// The attributes of the events of each row.
+pub(crate) struct EventAttributes<'a> {
+    events: ListColumn<'a>,
+    attributes: AttributeLists<'a>,
+}
+
+impl<'a> EventAttributes<'a> {
+    /// None if the batch has none, or only tells which rows have events.
+    pub(crate) fn of(batch: &'a RecordBatch) -> Result<Option<Self>, BlockError> {
+        let has_lists = |array: &&ArrayRef| array.data_type().is_nested() && array.null_count() < array.len();
+        let Some(array) = batch.column_by_name(schema::EVENTS).filter(has_lists) else { return Ok(None) };
+        let events = ListColumn::new(schema::EVENTS.to_owned(), array)?;
+        Ok(events.attributes()?.map(|attributes| Self { events, attributes }))
+    }
+
+    /// [`AttributeLists::text`] of the last event of a row that has it.
+    pub(crate) fn last_text(&self, row: usize, key: &str) -> Option<Cow<'a, str>> {
+        self.events.range(row).rev().find_map(|event| self.attributes.text(event, key))
     }
 }
 

@@ -88,7 +88,7 @@ impl<'a> ValueColumn<'a> {
 }
 
 /// The promoted columns of a scope with their keys. Columns without any value are left out.
-pub(super) fn promoted(
+pub(crate) fn promoted(
     batch: &RecordBatch,
     scope: AttributeScope,
 ) -> Result<Vec<(&str, ValueColumn<'_>)>, BlockError> {

@@ -3,11 +3,10 @@
 use std::cmp::Reverse;
 use std::ops::Range;
 
-use super::{CLIENT, SpanTree, TreeSpan};
+use super::{CONSUMER, PRODUCER, SpanTree};
 
-/// A child that ends after its parent was waited for all the same, if at most one N-th of it lies beyond: clocks
-/// differ, and a cancelled call ends a moment after its caller.
-const BEYOND_ONE_IN: u64 = 10;
+/// A step follows another one directly if the gap between them is at most one N-th of the earlier step.
+const GAP_ONE_IN: u64 = 20;
 
 /// A time during which the trace waited for a span itself, and for none of its children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,86 +19,81 @@ pub struct Section {
     pub end: u64,
 }
 
-/// A span on the path, which is walked from its end to its start.
-struct Visit {
-    row: u32,
-    /// Its children that were not looked at yet are those from this position on.
-    children_from: u32,
-    /// The part of its time that is not on the path yet.
-    time: Range<u64>,
+/// A part of the path.
+enum Step {
+    /// The time belongs to the span itself.
+    Own(Section),
+    /// The time is yet to be divided among this row and those that it waited for.
+    Within(usize, Range<u64>),
 }
 
 impl<T> SpanTree<T> {
-    /// The sections of the path in time order. They do not overlap.
+    /// The sections of the path in time order. They do not overlap, and no span is on the path for longer than its
+    /// self time and a twentieth of its duration.
     ///
-    /// From the end of a span the path goes to the child that ended last, from the start of that child to the one that
-    /// ended last by then, and so on. The gaps are the span's own. Children count only within their parent's time.
-    ///
-    /// Roots take turns by start: each gets the time that those before it leave. Orphans count only without a true
-    /// root, as nothing tells whether it waited for them.
+    /// From the end of a span the path goes to the child that ended last, from the start of that child to the one
+    /// before it, and so on. A child that overlaps the next is cut where that begins. The gaps are the span's own.
     #[must_use]
     pub fn critical_path(&self) -> Vec<Section> {
-        let only_orphans = self.roots().all(|row| self.is_orphan(row));
-        let mut roots: Vec<usize> =
-            self.roots().filter(|row| only_orphans || !self.is_orphan(*row)).collect();
-        roots.sort_unstable_by_key(|&row| (self.spans[row].start, Reverse(self.spans[row].end), row));
-        let (mut sections, mut taken_until) = (Vec::new(), 0);
-        for row in roots {
-            let span = &self.spans[row];
-            let time = span.start.max(taken_until)..span.end;
+        let (mut sections, mut steps, mut taken_until) = (Vec::new(), Vec::new(), 0);
+        for row in self.path_roots() {
+            let time = self.spans[row].start.max(taken_until)..self.spans[row].end;
             if !time.is_empty() {
                 taken_until = time.end;
-                let first = sections.len();
-                self.walk(row, time, &mut sections);
-                sections[first..].reverse();
+                steps.push(Step::Within(row, time));
+            }
+            while let Some(step) = steps.pop() {
+                match step {
+                    Step::Own(section) => sections.push(section),
+                    Step::Within(row, time) => self.divide(row, time, &mut steps),
+                }
             }
         }
         sections
     }
 
-    /// Adds the sections of a root during this time, the latest first.
-    fn walk(&self, root: usize, time: Range<u64>, sections: &mut Vec<Section>) {
-        // The children of all visits, each with the one that ends last on top.
-        let mut children = Vec::new();
-        let mut visits = vec![self.visit(root, time, &mut children)];
-        while let Some(Visit { row, children_from, time }) = visits.last_mut() {
-            let mut own = |start: u64, end: u64| {
-                sections.extend((start < end).then_some(Section { row: *row, start, end }));
-            };
-            let Some((child, end)) =
-                (children.len() > *children_from as usize).then(|| children.pop()).flatten()
-            else {
-                own(time.start, time.end);
-                visits.pop();
-                continue;
-            };
-            if end <= time.end {
-                own(end, time.end);
-                let start = self.spans[child as usize].start.max(time.start);
-                time.end = start;
-                visits.push(self.visit(child as usize, start..end, &mut children));
+    /// The spans that take turns on the path, by start. Orphans count only without a true root, as nothing tells
+    /// whether it waited for them. A producer or consumer answers nobody, so the work that it leaves behind counts.
+    fn path_roots(&self) -> Vec<usize> {
+        let only_orphans = self.roots().all(|row| self.is_orphan(row));
+        let mut rows = Vec::new();
+        for root in self.roots().filter(|row| only_orphans || !self.is_orphan(*row)) {
+            match self.spans[root].kind {
+                PRODUCER | CONSUMER => {
+                    rows.extend(self.subtree(root).filter(|row| self.awaited_by(*row).is_none()));
+                }
+                _ => rows.push(root),
             }
         }
+        rows.sort_unstable_by_key(|&row| (self.spans[row].start, Reverse(self.spans[row].end), row));
+        rows
     }
 
-    /// Begins to walk a span during this time, and adds its children with their clipped ends. Of those that end
-    /// together, the one that began first is taken.
-    fn visit(&self, row: usize, time: Range<u64>, children: &mut Vec<(u32, u64)>) -> Visit {
-        let from = children.len();
-        for child in self.children(row) {
-            let span = &self.spans[child];
-            let end = span.end.min(time.end);
-            if span.start.max(time.start) < end && waits_for(&self.spans[row], span) {
-                children.push((child as u32, end));
-            }
+    /// Adds the steps of a span during this time, the latest first.
+    fn divide(&self, row: usize, time: Range<u64>, steps: &mut Vec<Step>) {
+        let clipped = |child: usize| Section {
+            row: child as u32,
+            start: self.spans[child].start.max(time.start),
+            end: self.spans[child].end.min(time.end),
+        };
+        let own = |start, end| (start < end).then_some(Step::Own(Section { row: row as u32, start, end }));
+        // Both stacks have the child on top whose end is nearest to `now`.
+        let mut ended: Vec<_> = self.awaited(row).map(clipped).filter(|it| it.start < it.end).collect();
+        ended.sort_unstable_by_key(|child| (child.end, Reverse((child.start, child.row))));
+        let (mut running, mut now) = (Vec::new(), time.end);
+        loop {
+            running.extend(std::iter::from_fn(|| ended.pop_if(|child| child.end > now)));
+            while running.pop_if(|child| child.start >= now).is_some() {}
+            // A chain of steps stays on the path while something else runs beside it.
+            let precedes = |child: &mut Section| {
+                let (gap, gap_max) = (now - child.end, (child.end - child.start) / GAP_ONE_IN);
+                running.last().is_none_or(|beside| gap <= gap_max.min(beside.end - now))
+            };
+            let Some(child) = ended.pop_if(precedes).or_else(|| running.pop()) else { break };
+            steps.extend(own(child.end, now));
+            steps.push(Step::Within(child.row as usize, child.start..child.end.min(now)));
+            now = child.start;
         }
-        children[from..].sort_unstable_by_key(|&(child, end)| (end, Reverse(child)));
-        Visit { row: row as u32, children_from: from as u32, time }
+        steps.extend(own(time.start, now));
     }
-}
-
-/// A child that outlives its parent is asynchronous: the parent did not wait for it. But a client does nothing else
-/// than wait, also if it gives up before its server does.
-const fn waits_for<T>(parent: &TreeSpan<T>, child: &TreeSpan<T>) -> bool {
-    parent.kind == CLIENT || child.end.saturating_sub(parent.end) <= child.duration() / BEYOND_ONE_IN
 }

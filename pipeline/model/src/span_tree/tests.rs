@@ -33,6 +33,25 @@ fn a_parent_does_not_wait_for_a_child_that_outlives_it() {
 }
 
 #[test]
+fn a_step_that_overlaps_the_next_is_cut_and_not_dropped() {
+    let spans = [span(1, 0, 0, 1000), span(2, 1, 0, 904), span(3, 1, 900, 1000), span(4, 1, 0, 880)];
+    assert_eq!(path(&spans), [(2, 0, 900), (3, 900, 1000)]);
+}
+
+#[test]
+fn a_request_waits_for_what_its_middleware_starts_but_not_for_what_follows_an_answer() {
+    let (root, middleware, query) = (span(1, 0, 0, 1000), span(2, 1, 0, 5), span(3, 2, 4, 990));
+    assert_eq!(path(&[root, middleware, query]), [(2, 0, 4), (3, 4, 990), (1, 990, 1000)]);
+    assert_eq!(path(&[root, TreeSpan { kind: SERVER, ..middleware }, query]), [(2, 0, 5), (1, 5, 1000)]);
+}
+
+#[test]
+fn the_path_of_a_consumer_has_the_work_that_it_starts() {
+    let poll = TreeSpan { kind: CONSUMER, ..span(1, 0, 0, 2) };
+    assert_eq!(path(&[poll, span(2, 1, 5, 650)]), [(1, 0, 2), (2, 5, 650)]);
+}
+
+#[test]
 fn roots_take_turns_and_orphans_count_only_without_them() {
     let orphans = [span(2, 9, 0, 30), span(3, 9, 20, 60), span(4, 9, 70, 80)];
     assert_eq!(path(&orphans), [(2, 0, 30), (3, 30, 60), (4, 70, 80)]);
@@ -89,47 +108,6 @@ impl Naive {
     fn order(&self, parent: Option<usize>) -> Vec<usize> {
         self.below(parent).into_iter().flat_map(|at| [vec![at], self.order(Some(at))].concat()).collect()
     }
-
-    fn self_time(&self, at: usize) -> u64 {
-        let runs = |at: &usize, moment: &u64| (self.spans[*at].start..self.spans[*at].end).contains(moment);
-        let is_own = |moment: &u64| !self.below(Some(at)).iter().any(|child| runs(child, moment));
-        (self.spans[at].start..self.spans[at].end).filter(is_own).count() as u64
-    }
-
-    /// Gives each nanosecond from `start` to `end` to the span or a descendant, the last first.
-    fn walk(&self, at: usize, start: u64, end: u64, moments: &mut [Option<usize>]) {
-        let (parent, mut now) = (&self.spans[at], end);
-        while now > start {
-            let awaited = self.below(Some(at)).into_iter().find(|child| {
-                let child = &self.spans[*child];
-                let beyond = child.end.saturating_sub(parent.end);
-                child.end.min(end) == now
-                    && child.start < now
-                    && (parent.kind == CLIENT || 10 * beyond <= child.duration())
-            });
-            let before = awaited.map_or(now - 1, |child| self.spans[child].start.max(start));
-            match awaited {
-                Some(child) => self.walk(child, before, now, moments),
-                None => moments[before as usize] = Some(parent.data),
-            }
-            now = before;
-        }
-    }
-
-    fn moments(&self) -> Vec<Option<usize>> {
-        let mut roots = self.below(None);
-        if roots.iter().any(|root| self.spans[*root].parent_id == 0) {
-            roots.retain(|root| self.spans[*root].parent_id == 0);
-        }
-        roots.sort_by_key(|root| (self.spans[*root].start, u64::MAX - self.spans[*root].end));
-        let mut moments = vec![None; MOMENTS as usize];
-        for root in roots {
-            let TreeSpan { start, end, .. } = self.spans[root];
-            let free = (start..end).find(|moment| moments[*moment as usize].is_none());
-            self.walk(root, free.unwrap_or(end), end, &mut moments);
-        }
-        moments
-    }
 }
 
 const MOMENTS: u64 = 40;
@@ -144,7 +122,7 @@ fn random_spans(seed: u64) -> Vec<TreeSpan<usize>> {
             _ => (number + 1, random.random_range(number.min(1)..=number), (4 * number + 2).min(MOMENTS)),
         };
         let (start, end) = (random.random_range(0..margin), MOMENTS - random.random_range(0..margin));
-        TreeSpan { id, parent_id, start, end, kind: random.random_range(1..4), data: number as usize }
+        TreeSpan { id, parent_id, start, end, kind: random.random_range(1..6), data: number as usize }
     };
     (0..count).map(span).collect()
 }
@@ -154,23 +132,32 @@ fn random_traces_are_as_the_rules_say() {
     for seed in 0..4000 {
         let (tree, naive) = (SpanTree::new(random_spans(seed)), Naive::new(random_spans(seed)));
         let data = |row: usize| tree.spans()[row].data;
-        let rows =
-            (0..tree.spans().len()).map(|row| (data(row), tree.parent(row).map(data), tree.self_time(row)));
-        let expected = naive.order(None).into_iter().map(|at| {
-            (
-                naive.spans[at].data,
-                naive.parents[at].map(|parent| naive.spans[parent].data),
-                naive.self_time(at),
-            )
-        });
+        let rows = (0..tree.spans().len()).map(|row| (data(row), tree.parent(row).map(data)));
+        let of = |at: usize| naive.spans[at].data;
+        let expected = naive.order(None).into_iter().map(|at| (of(at), naive.parents[at].map(of)));
         assert_eq!(rows.collect::<Vec<_>>(), expected.collect::<Vec<_>>(), "seed {seed}");
+    }
+}
 
-        let (sections, mut moments) = (tree.critical_path(), vec![None; MOMENTS as usize]);
-        assert!(sections.iter().all(|section| section.start < section.end), "seed {seed}");
+#[test]
+fn the_path_covers_the_roots_and_no_span_is_on_it_for_much_longer_than_its_self_time() {
+    for seed in 0..4000 {
+        let tree = SpanTree::new(random_spans(seed));
+        let (spans, sections) = (tree.spans(), tree.critical_path());
         assert!(sections.windows(2).all(|pair| pair[0].end <= pair[1].start), "seed {seed}");
-        for Section { row, start, end } in sections {
-            moments[start as usize..end as usize].fill(Some(data(row as usize)));
+        for (row, span) in spans.iter().enumerate() {
+            let awaited: Vec<_> = (0..spans.len()).filter(|it| tree.awaited_by(*it) == Some(row)).collect();
+            let is_own = |at: &u64| !awaited.iter().any(|it| (spans[*it].start..spans[*it].end).contains(at));
+            let self_time = (span.start..span.end).filter(is_own).count() as u64;
+            assert_eq!(tree.self_time(row), self_time, "seed {seed}");
+            let own = || sections.iter().filter(|section| section.row as usize == row);
+            assert!(own().all(|it| span.start <= it.start && it.start < it.end && it.end <= span.end));
+            let on_path: u64 = own().map(|it| it.end - it.start).sum();
+            assert!(on_path <= self_time + span.duration() / 20, "seed {seed}");
+            if tree.parent(row).is_none() && !tree.is_orphan(row) {
+                let is_covered = |at| sections.iter().any(|it| (it.start..it.end).contains(&at));
+                assert!((span.start..span.end).all(is_covered), "seed {seed}");
+            }
         }
-        assert_eq!(moments, naive.moments(), "seed {seed}");
     }
 }

@@ -5,6 +5,8 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+use vivace_model::UnixNanos;
+
 use super::fault::{Fault, Outcome};
 use super::head::Head;
 use super::memory::{Budget, List};
@@ -41,10 +43,12 @@ pub(super) struct Request<'a> {
     unreadable: Vec<(usize, JsonError)>,
     /// What the reader of JSON has repaired.
     pub(super) converted: Converted,
+    /// When the body was received.
+    pub(super) arrival: UnixNanos,
 }
 
 impl<'a> Request<'a> {
-    pub(super) fn new(budget: Budget<'a>) -> Self {
+    pub(super) fn new(budget: Budget<'a>, arrival: UnixNanos) -> Self {
         Self {
             spans: List::new(budget),
             places: List::new(budget),
@@ -52,6 +56,7 @@ impl<'a> Request<'a> {
             scopes: Distinct::new(budget),
             unreadable: Vec::new(),
             converted: Converted::default(),
+            arrival,
         }
     }
 

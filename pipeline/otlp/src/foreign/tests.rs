@@ -19,8 +19,10 @@ use super::{Foreign, TranslateError};
 use crate::json::Converted;
 use crate::{RecordLimits, SplitRequest, split};
 
+const ARRIVAL: vivace_model::UnixNanos = vivace_model::UnixNanos(7_000_123);
+
 fn translate(format: Foreign, body: &[u8]) -> Result<Converted, TranslateError> {
-    format.to_otlp(body, &mut |_| true)
+    format.to_otlp(body, ARRIVAL, &mut |_| true)
 }
 
 /// Why the whole body is refused.

@@ -10,11 +10,14 @@ mod v2;
 
 use std::net::IpAddr;
 
+use vivace_model::UnixNanos;
+use vivace_model::span_time::start_at_arrival;
+
 use super::fault::Outcome;
-use super::head::Head;
+use super::head::{Code, Head};
 use super::memory::{Budget, List};
 use super::request::Request;
-use super::tags::{Tags, Text, Value};
+use super::tags::{ERROR, Tags, Text, Value};
 
 /// The attribute of a span that does not say when it starts.
 const START_ABSENT: &[u8] = b"otel.zipkin.absentField.startTime";
@@ -116,6 +119,16 @@ impl<'a> Endpoint<'a> {
             (None, Value::None, address) | (None, address, _) => tags.push(address_key, address.clone())?,
         }
         if self.port > 0 { tags.push(port_key, Value::Int(self.port)) } else { Ok(()) }
+    }
+}
+
+/// Gives a span without any time that of its arrival, and a failure without a message the text of the tag `error`.
+fn complete<'a>(head: &mut Head<'a>, tags: &Tags<'a>, arrival: UnixNanos) {
+    if head.start <= 0 && head.duration == 0 {
+        head.start = start_at_arrival(arrival).into();
+    }
+    if head.code == Code::Error && head.message.is_empty() {
+        head.message = tags.text(ERROR);
     }
 }
 

@@ -5,6 +5,7 @@ use std::ops::Range;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Int64Type, TimestampNanosecondType};
 use vivace_model::schema::{DURATION_NANOS, START_TIME};
+use vivace_model::span_time::timed_range;
 
 use super::batch::numbers;
 use crate::EvalError;
@@ -31,14 +32,12 @@ impl<'a> SpanTimes<'a> {
         })
     }
 
-    /// The first start and the last end of these rows, as a summary has them.
+    /// The first start and the last end of the timed spans among these rows, as a summary has them.
     #[must_use]
     pub fn of(&self, rows: Range<usize>) -> (u64, u64) {
-        rows.fold((u64::MAX, 0), |(first, last), row| {
-            let start = self.starts[row].cast_unsigned();
-            // Old blocks have negative durations for spans that end before they start.
-            let end = start.saturating_add(self.durations[row].max(0).cast_unsigned());
-            (first.min(start), last.max(end))
-        })
+        // Old blocks have negative durations for spans that end before they start.
+        timed_range(
+            rows.map(|row| (self.starts[row].cast_unsigned(), self.durations[row].max(0).cast_unsigned())),
+        )
     }
 }

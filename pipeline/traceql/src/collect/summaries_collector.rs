@@ -8,6 +8,7 @@ use arrow::array::{Array, AsArray, FixedSizeBinaryArray, StringArray, TypedDicti
 use arrow::datatypes::{Int32Type, Int64Type};
 use hashbrown::HashMap;
 use vivace_model::schema::{AttributeScope, DURATION_NANOS, NAME, PARENT_SPAN_ID, SPAN_ID, STATUS_CODE};
+use vivace_model::span_time::{is_timed, timed_range};
 use vivace_proto::internal::{FoundRoot, FoundTrace, FoundTraces, ServiceStats, TraceSummary};
 
 use super::batch::{Batch, column, numbers};
@@ -87,11 +88,14 @@ impl<'a> SummaryColumns<'a> {
                 root = Some(root.map_or(candidate, |root| root.min(candidate)));
             }
         }
+        summary.set_timed_range(timed_range(rows.clone().map(|at| (self.start(at), self.duration(at)))));
         summary.root = root.map(|(start, span_id, at)| FoundRoot {
             service: names[at - rows.start].as_deref().unwrap_or_default().to_owned(),
             name: self.name(at).to_owned(),
             start,
             span_id: span_id.to_vec(),
+            duration: Some(self.duration(at)).filter(|duration| is_timed(start, *duration)),
+            failed: Some(self.statuses[at] == Status::Error as i32),
         });
         let services = services.into_iter().map(|(service, (spans, errors))| ServiceStats {
             service: service.to_owned(),

@@ -11,8 +11,10 @@ pub fn merge_summary(known: &mut TraceSummary, more: TraceSummary) {
     if more == TraceSummary::default() {
         return;
     }
+    let (own, other) = (known.timed_range(), more.timed_range());
     known.start = known.start.min(more.start);
     known.end = known.end.max(more.end);
+    known.set_timed_range((own.0.min(other.0), own.1.max(other.1)));
     known.root = match (known.root.take(), more.root) {
         (Some(known), Some(more)) => Some(if precedes(&more, &known) { more } else { known }),
         (known, more) => known.or(more),

@@ -26,6 +26,7 @@ fn fragment(trace: u8, spans: &[(u8, u64)]) -> FoundTrace {
         name: "root".into(),
         start: *start,
         span_id: vec![*id; 8],
+        ..FoundRoot::default()
     });
     let services = vec![ServiceStats { service: "shop".into(), spans: spans.len() as u32, errors: 1 }];
     FoundTrace {
@@ -35,7 +36,7 @@ fn fragment(trace: u8, spans: &[(u8, u64)]) -> FoundTrace {
             spans: spans.iter().map(|(id, start)| span(*id, *start)).collect(),
             attributes: Vec::new(),
         }],
-        summary: Some(TraceSummary { start, end: start + 100, root, services }),
+        summary: Some(TraceSummary { start, end: start + 100, root, services, timed: None }),
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use hashbrown::HashMap;
 use prost::Message;
-use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace};
+use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, TraceSummary};
 
 use super::merge_summary;
 
@@ -33,7 +33,17 @@ impl TraceOrder {
     /// The rank of a trace by its summary.
     #[must_use]
     pub fn rank_of(self, trace: &FoundTrace) -> u64 {
-        trace.summary.as_ref().map_or(0, |summary| self.rank(summary.start, summary.end))
+        let (start, end) = trace.summary.as_ref().map_or((0, 0), |summary| self.times_of(summary));
+        self.rank(start, end)
+    }
+
+    /// The times that decide the rank. The newest go by the stored starts, as blocks are pruned by these.
+    #[must_use]
+    pub fn times_of(self, summary: &TraceSummary) -> (u64, u64) {
+        match self {
+            Self::Newest => (summary.start, summary.end),
+            Self::Slowest => summary.timed_range(),
+        }
     }
 }
 

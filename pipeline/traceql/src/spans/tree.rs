@@ -1,6 +1,7 @@
 //! Properties of a span that need its trace: parent, children, trace id, trace duration.
 
 use vivace_model::schema;
+use vivace_model::span_time::timed_range;
 
 use super::{ColumnVector, Spans, Value, Values};
 use crate::EvalError;
@@ -90,11 +91,10 @@ impl<'a> Spans<'a> {
         let mut values = Vec::with_capacity(self.rows());
         for trace in 0..runs.len() {
             let rows = runs.rows_of(trace);
-            let start = rows.clone().map(|row| starts[row] as u64).min().unwrap_or(0);
             // Old blocks have negative durations of spans that end before they start.
-            let end = |row: usize| (starts[row] as u64).saturating_add(durations[row].max(0) as u64);
-            let end = rows.clone().map(end).max().unwrap_or(start);
-            values.extend(rows.map(|row| (row as u32, Value::Duration((end - start) as i64))));
+            let (start, end) =
+                timed_range(rows.clone().map(|row| (starts[row] as u64, durations[row].max(0) as u64)));
+            values.extend(rows.map(|row| (row as u32, Value::Duration(end.saturating_sub(start) as i64))));
         }
         Ok(Values::sparse(values))
     }

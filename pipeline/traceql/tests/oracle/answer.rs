@@ -115,8 +115,10 @@ pub(crate) fn summary(trace: &Trace) -> TraceSummary {
         name: root.name.clone(),
         start: root.start,
         span_id: root.id.to_vec(),
+        duration: Some(root.duration),
+        failed: Some(root.status as i32 == 2),
     });
-    TraceSummary { start: trace.start(), end: trace.end(), root, services }
+    TraceSummary { start: trace.start(), end: trace.end(), root, services, timed: None }
 }
 
 fn service_name(span: &Span) -> String {

@@ -148,7 +148,7 @@ impl Received {
             return Ok(Progress::Paused(self));
         }
         let (mut repairs, mut unreadable) = (Repairs::default(), Vec::new());
-        if let Some(converted) = self.format.to_otlp(&bytes, &mut self.permit)? {
+        if let Some(converted) = self.format.to_otlp(&bytes, self.rules.now, &mut self.permit)? {
             self.permit.shrink_to(converted.protobuf.capacity());
             (repairs.half_characters, repairs.nulls) = (converted.half_characters, converted.nulls);
             (bytes, unreadable) = (converted.protobuf.into(), converted.unreadable);

@@ -183,7 +183,7 @@ impl ShardTraces {
 
     /// The summary of all fragments of a trace; none if it was not requested, or if there are none.
     fn summary(&self, id: &TraceKey) -> Option<&TraceSummary> {
-        self.summaries.get(id).map(|(_, summary)| summary).filter(|summary| summary.start > 0)
+        self.summaries.get(id).map(|(_, summary)| summary).filter(|summary| summary.end > 0)
     }
 
     fn add_summaries(&mut self, ids: &[TraceKey], reach: Reach, found: Vec<FoundTrace>) {
@@ -304,7 +304,7 @@ impl TopTraces {
         let id = candidate.order.1;
         for shard in self.locations.shards_of(&id, &candidate.shards) {
             if let Some(known) = self.shards[shard].summary(&id) {
-                candidate.widen(self.ranking, (known.start, known.end), extent(known));
+                candidate.widen(self.ranking, self.ranking.times_of(known), extent(known));
             }
         }
         // Most roots that a fragment lacks are nearby.
@@ -430,8 +430,8 @@ impl TopTraces {
     }
 }
 
-/// Removes from the summary what it tells of hidden spans beside times and services: the name of the root, unless it is
-/// among the returned spans, and the numbers of errors.
+/// Removes from the summary what it tells of hidden spans beside times and services: name and status of the root,
+/// unless it is among the returned spans, and the numbers of errors.
 fn hide(trace: &mut FoundTrace) {
     let Some(summary) = &mut trace.summary else { return };
     summary.services.iter_mut().for_each(|service| service.errors = 0);
@@ -439,6 +439,7 @@ fn hide(trace: &mut FoundTrace) {
         let mut spans = trace.spansets.iter().flat_map(|spanset| &spanset.spans);
         if !spans.any(|span| span.span_id == root.span_id && span.name == root.name) {
             root.name.clear();
+            root.failed = None;
         }
     }
 }
@@ -447,7 +448,7 @@ impl Candidate {
     fn new(ranking: TraceOrder, shard: usize, trace: &FoundTrace) -> Self {
         let none = Extent::new(UnixNanos(0), UnixNanos(0), false);
         let extent = trace.summary.as_ref().map_or(none, extent);
-        let times = trace.summary.as_ref().map_or((0, 0), |summary| (summary.start, summary.end));
+        let times = trace.summary.as_ref().map_or((0, 0), |summary| ranking.times_of(summary));
         Self {
             shards: vec![shard],
             order: order(ranking, trace),

@@ -17,7 +17,7 @@ use crate::memory_budget::{MemoryBudget, MemoryPermit};
 
 /// Some spans of a trace.
 pub(super) enum Fragment {
-    Outline(OutlineColumns),
+    Outline(Box<OutlineColumns>),
     /// With at least what the excerpt needs.
     Spans(TracesData),
     /// Spans of which the caller may know only ids, times and the service.
@@ -95,7 +95,7 @@ impl Fragments {
             if query.excerpt == Excerpt::Outline
                 && let Some(columns) = decoded::<OutlineFragment>(part.clone())?.columns
             {
-                add(Fragment::Outline(columns))?;
+                add(Fragment::Outline(Box::new(columns)))?;
                 continue;
             }
             let mut spans = decoded(part)?;

@@ -82,7 +82,9 @@ fn shop_outline() -> Json {
     json!({
         "version": 1, "traceId": TRACE_HEX, "spans": 6, "startUnixNano": NOW.0.to_string(), "durationNanos": 120,
         "services": ["shop"], "names": ["backwards", "call", "größe", "orphan", "root", "serve"],
+        "failure": "shop: no", "origin": 3, "notes": [], "attempts": [], "texts": ["", "no"],
         "columns": {
+            "label": [0, 0, 0, 0, 0, 0], "reason": [0, 0, 0, 1, 0, 0],
             "id": ids, "parent": [-1, 0, 1, 2, 0, -1],
             "start": [0, 10, 15, 20, 70, 12], "duration": [100, 50, 40, 20, 0, 108],
             "selfTime": [50, 10, 20, 20, 0, 108], "service": [0, 0, 0, 0, 0, 0], "name": [4, 1, 5, 2, 0, 3],
@@ -202,6 +204,8 @@ async fn hidden_spans_keep_their_place_and_times_and_nothing_else() {
     expected["columns"]["name"] = json!([3, 0, 0, 0, 1, 2]);
     expected["columns"]["kind"] = json!([0, 0, 0, 0, 0, 0]);
     expected["columns"]["flags"] = json!([8, 2, 2, 2, 0, 4]);
+    (expected["texts"], expected["columns"]["reason"]) = (json!([""]), json!([0, 0, 0, 0, 0, 0]));
+    expected.as_object_mut().unwrap().retain(|field, _| !["failure", "origin"].contains(&field.as_str()));
     let mask = Mask(Arc::new(VisibleSpans::parse(r#"{ span.of =~ "root|backwards|orphan" }"#).unwrap()));
     for mut fixture in everywhere().await {
         fixture.router = fixture.router.layer(Extension(mask.clone()));

@@ -23,6 +23,8 @@ type Pause = Box<dyn Fn(&SearchJob) -> Duration + Send + Sync>;
 pub(super) struct Scripted {
     script: Mutex<Script>,
     pub(super) jobs: Mutex<Vec<SearchJob>>,
+    /// What each answer reports.
+    pub(super) metrics: Mutex<SearchJobMetrics>,
     /// How long each job takes.
     pause: Pause,
 }
@@ -46,7 +48,9 @@ impl Scripted {
         script: impl Fn(&SearchJob) -> Result<Found, Status> + Send + Sync + 'static,
     ) -> Arc<Self> {
         let (script, pause) = (Mutex::new(Box::new(script) as Script), Box::new(pause));
-        Arc::new(Self { script, jobs: Mutex::default(), pause })
+        let metrics =
+            SearchJobMetrics { bytes_read: 10, spans_inspected: 100, ..SearchJobMetrics::default() };
+        Arc::new(Self { script, jobs: Mutex::default(), metrics: Mutex::new(metrics), pause })
     }
 
     /// Jobs that find results.
@@ -72,8 +76,7 @@ impl Querier for Scripted {
         self.jobs.lock().push(job.clone());
         tokio::time::sleep((self.pause)(&job)).await;
         let found = (self.script.lock())(&job)?;
-        let metrics =
-            SearchJobMetrics { bytes_read: 10, spans_inspected: 100, ..SearchJobMetrics::default() };
+        let metrics = *self.metrics.lock();
         let part = SearchJobPart { found: Some(found), metrics: Some(metrics), through_offset: 0 };
         Ok(Response::new(stream::iter([Ok(part)]).boxed()))
     }
@@ -129,7 +132,9 @@ pub(super) fn summary(id: u8, start: u64, end: u64) -> TraceSummary {
             name: format!("root {id}"),
             start,
             span_id: vec![id; 8],
+            ..FoundRoot::default()
         }),
+        timed: None,
         services: vec![ServiceStats { service: "shop".into(), spans: 2, errors: 1 }],
     }
 }

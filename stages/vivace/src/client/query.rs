@@ -1,5 +1,6 @@
 //! `vivace query`: lists traces. `series.rs` draws what metrics queries return.
 
+mod failures;
 mod table;
 
 use std::ops::Range;
@@ -98,7 +99,8 @@ pub(super) async fn run(
     }
     parameters.push(hints::wanted());
     // Only this form has exact durations.
-    let answer = api.last_line(&["api", "search"], &parameters).await?;
+    let mut answer = api.last_line(&["api", "search"], &parameters).await?;
+    failures::add(api, &mut answer).await;
     let is_written = options.traceql.is_some();
     let spans =
         options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(!simple.is_empty()) });

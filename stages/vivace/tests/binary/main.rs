@@ -4,10 +4,12 @@
 
 mod access;
 mod advice;
+mod exports;
 mod history;
 mod large_spans;
 mod layout;
 mod manual;
+mod real_traces;
 mod receivers;
 mod redact;
 mod releases;

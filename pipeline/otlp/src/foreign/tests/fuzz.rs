@@ -16,7 +16,7 @@ use crate::foreign::{Foreign, TranslateError};
 /// Returns the bytes that were reserved.
 fn check(format: Foreign, body: &[u8]) -> usize {
     let mut reserved = 0;
-    let translated = format.to_otlp(body, &mut |bytes| {
+    let translated = format.to_otlp(body, super::ARRIVAL, &mut |bytes| {
         reserved += bytes;
         true
     });
@@ -132,7 +132,7 @@ fn each_refusal_of_memory_ends_the_translation() {
     for (format, body) in large_bodies(200) {
         for granted in 0.. {
             let mut calls = 0;
-            let translated = format.to_otlp(&body, &mut |_| {
+            let translated = format.to_otlp(&body, super::ARRIVAL, &mut |_| {
                 calls += 1;
                 calls <= granted
             });

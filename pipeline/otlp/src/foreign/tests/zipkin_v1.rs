@@ -56,7 +56,7 @@ fn a_span_of_both_sides_becomes_two() {
     let expected = json!({
         "id": "b", "parent": "c", "name": "get", "kind": "server", "times": [12_000, 15_000],
         "resource": {"service.name": "shop", "ipv4": "10.0.0.1", "port": "80"},
-        "events": [[13_000, "cached", {}, 0]], "status": ["error", ""],
+        "events": [[13_000, "cached", {}, 0]], "status": ["error", "timeout"],
         "attributes": {"http.path": "/b", "error": "timeout", "ca": true, "service.peer.name": "web"},
     });
     assert_has(server, &expected);
@@ -86,7 +86,8 @@ fn annotations_give_the_kind_and_the_times_that_are_missing() {
         let [span] = &translated(&with(more, &json!({"annotations": annotations})))[..] else { panic!() };
         assert_has(span, &json!({"kind": "server", "times": times, "events": [[2000, "ms", {}, 0]]}));
     }
-    let expected = json!({"times": [0, 0], "attributes": {"otel.zipkin.absentField.startTime": true}});
+    let expected =
+        json!({"times": [6_999_999, 6_999_999], "attributes": {"otel.zipkin.absentField.startTime": true}});
     assert_has(&translated(&json!({}))[0], &expected);
 }
 

@@ -65,7 +65,8 @@ fn any_tag_error_is_an_error_and_status_codes_have_several_spellings() {
         (json!({code: "fine"}), "unset", json!({code: "fine"})),
         (json!({"http.status_code": "500"}), "unset", json!({"http.response.status_code": "500"})),
     ] {
-        assert_becomes(&json!({"tags": tags}), &json!({"status": [status, ""], "attributes": left}));
+        let message = left["error"].as_str().unwrap_or_default();
+        assert_becomes(&json!({"tags": tags}), &json!({"status": [status, message], "attributes": left}));
     }
 }
 

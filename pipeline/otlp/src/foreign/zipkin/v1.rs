@@ -1,7 +1,7 @@
 //! What becomes of a span of Zipkin's API v1. Its kind, service and times are in its annotations.
 //! A span that both sides of a call have annotated becomes two with one id, as in Zipkin itself.
 
-use super::{Annotation, BinaryAnnotation, Endpoint, START_ABSENT, Span, Version};
+use super::{Annotation, BinaryAnnotation, Endpoint, START_ABSENT, Span, Version, complete};
 use crate::foreign::fault::Outcome;
 use crate::foreign::head::{Code, Head, Kind};
 use crate::foreign::request::{Origin, Request};
@@ -66,6 +66,7 @@ pub(super) fn add<'a>(span: &mut Span<'a>, version: Version, request: &mut Reque
             tags.insert(START_ABSENT, Value::Bool(true))?;
         }
         (head.code, head.message) = take_status(tags);
+        complete(&mut head, tags, request.arrival);
         let origin = Origin { resource: request.resource(resource)?, scope: 0 };
         request.add(origin, &head, |out| {
             tags.put(out, ATTRIBUTES)?;

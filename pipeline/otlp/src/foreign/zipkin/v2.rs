@@ -2,7 +2,7 @@
 //! A span with `shared: true` keeps the id of its client. Readers tell the two apart by their kinds.
 
 use super::resource_keys::{SERVICE_KEY, is_of_resource};
-use super::{START_ABSENT, Span, packed};
+use super::{START_ABSENT, Span, complete, packed};
 use crate::foreign::fault::Outcome;
 use crate::foreign::head::{Code, Kind};
 use crate::foreign::request::{Origin, Request};
@@ -41,6 +41,7 @@ pub(super) fn add<'a>(span: &mut Span<'a>, request: &mut Request<'a>) -> Outcome
             tags.take(ERROR);
         }
     }
+    complete(head, tags, request.arrival);
 
     let name = take_either(tags, SCOPE_NAME, b"otel.library.name");
     let version = take_either(tags, SCOPE_VERSION, b"otel.library.version");

@@ -216,6 +216,7 @@ pub(super) fn add_warning(span: &mut Span, warning: String) {
 fn summary(found: FoundTrace) -> TraceSummary {
     let named = |service: String| if service.is_empty() { NO_SERVICE.to_owned() } else { service };
     let summary = found.summary.unwrap_or_default();
+    let (start, duration) = summary.start_and_duration();
     let services = summary.services.into_iter().map(|stats| ServiceSummary {
         name: named(stats.service),
         span_count: stats.spans,
@@ -233,8 +234,8 @@ fn summary(found: FoundTrace) -> TraceSummary {
         trace_id: hex::encode(found.trace_id),
         root_service_name,
         root_operation_name,
-        min_start_time_unix_nano: summary.start,
-        max_end_time_unix_nano: summary.end,
+        min_start_time_unix_nano: start,
+        max_end_time_unix_nano: start + duration,
         span_count: services.iter().map(|service| service.span_count).sum(),
         error_span_count: services.iter().map(|service| service.error_span_count).sum(),
         orphan_span_count,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use vivace_block::Excerpt;
 use vivace_human::PastedTrace;
+use vivace_human::outline::{Outline, WaitRows};
 use vivace_memory::{Part, Permit};
 use vivace_model::{SpanId, TenantId, TraceId, UnixNanos};
 use vivace_traceql::ast::{Body, FieldExpr, Query, SpansetExpr, Stage};
@@ -22,7 +23,7 @@ use crate::api::common::requests::{Asked, TracesRequest};
 use crate::api::common::summaries::scanner::Scanner;
 use crate::api::common::visible::Visible;
 use crate::compute::compute_over;
-use crate::query::{Outline, Reports, TraceByIdResult};
+use crate::query::{Reports, TraceByIdResult};
 
 pub(super) const START: Parameter =
     Parameter::text("start", "now-15m, 2d or 2026-01-31T12:00:00Z. Default: an hour before end");
@@ -149,7 +150,11 @@ impl Call {
     }
 
     async fn find_outline(&self, lookup: &Lookup) -> Result<(TraceByIdResult, Outline), QueryError> {
-        let query = self.api.queries.finder.outline(lookup.queries(Excerpt::Outline), self.visible.filter());
+        let query = self.api.queries.finder.outline(
+            lookup.queries(Excerpt::Outline),
+            self.visible.filter(),
+            WaitRows::Included,
+        );
         lookup.limited(&self.api, Box::pin(query)).await
     }
 

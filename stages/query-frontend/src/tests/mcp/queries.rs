@@ -42,9 +42,10 @@ async fn search_takes_arguments_as_models_write_them() {
         lines(&found),
         [
             &format!(
-                "trace {TRACE_HEX} at 2026-05-28T20:16:40Z took 2s: «shop» «POST /order», 6 spans, 2 failed, 1 matching"
+                "trace {TRACE_HEX} at 2026-05-28T20:16:40Z took 2s (its root 1s): «shop» «POST /order», 6 spans, 2 failed, 1 matching"
             ),
             "  span 0000000000000005 +200ms took 700ms «charge» «statusMessage»=«card declined»",
+            "  error in «payment»: «card declined»",
         ]
     );
     assert!(

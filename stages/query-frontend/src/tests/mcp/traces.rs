@@ -11,23 +11,29 @@ use crate::tests::fixture::TRACE_HEX;
 
 #[tokio::test]
 async fn a_small_trace_is_shown_whole() {
-    let outline = Agent::of(order()).await.call("trace_outline", json!({"traceId": TRACE_HEX})).await;
+    let outline = Agent::of(order())
+        .await
+        .call("trace_outline", json!({"traceId": TRACE_HEX, "span_id": "", "offset": 0}))
+        .await;
     assert!(
         outline.contains("took 2s: 6 spans of 2 services, 2 failed.") && !outline.contains("Left out"),
         "{outline}"
     );
     assert_eq!(
-        lines(&outline)[0],
-        "An error began in 0000000000000005 «payment» «charge»; 1 span above it failed."
+        lines(&outline)[..2],
+        [
+            "Timing: answered in 1.00 s.",
+            "An error began in 0000000000000005 «payment» «charge» with «card declined»; 1 span above it failed."
+        ]
     );
     assert_eq!(
-        lines(&outline)[2..],
+        lines(&outline)[3..],
         [
-            "0000000000000001 +0s 1s «shop» «POST /order» server * ERROR",
+            "0000000000000001 +0s 1s «shop» «POST /order» server * ERROR «no payment»",
             "  0000000000000002 +10ms 50ms «SELECT» client *",
             "  0000000000000003 +60ms 50ms «SELECT» client *",
             "  0000000000000004 +110ms 50ms «SELECT» client *",
-            "  0000000000000005 +200ms 700ms «payment» «charge» server * ERROR",
+            "  0000000000000005 +200ms 700ms «payment» «charge» server * ERROR «card declined»",
             "  0000000000000006 +990ms 1.01s «mail»",
         ]
     );
@@ -49,6 +55,7 @@ async fn the_critical_path_is_added_up_by_operation() {
     assert_eq!(
         lines(&path),
         [
+            "Timing: answered in 1.00 s.",
             "The critical path takes 1s, «payment» 70.0%, «shop» 30.0%.",
             "No root waited for the other 1s of the trace; trace_outline shows them.",
             "70.0% 700ms «payment» «charge»: span 0000000000000005 ERROR, below «shop» «POST /order»",
@@ -80,7 +87,7 @@ async fn of_100_000_spans_the_slow_and_the_failed_one_are_shown_and_all_can_be_r
     let outline = agent.call("trace_outline", json!({"trace_id": TRACE_HEX})).await;
     for expected in [
         format!("\n    {:016x} +1m40s 1m30s «item» *\n", 1_000_099),
-        format!("\n    {:016x} +50.05s 1ms «item» * ERROR\n", 501_050),
+        format!("\n    {:016x} +50.05s 1ms «item» * ERROR «bad item»\n", 501_050),
         "\n  [998 more «worker» «batch»: 1m39.8s together, longest 00000000000003e8 100ms, 98802 below]\n"
             .to_owned(),
         "Left out: 99994 of 100001 spans".to_owned(),

@@ -122,6 +122,21 @@ async fn odd_names_are_unique_and_their_queries_work() {
 }
 
 #[tokio::test]
+async fn hosts_are_found_among_more_urls_than_a_job_returns() {
+    let call = |id, url: &str| span(id, 1, CLIENT, vec![text("http.url", url)]);
+    let mut spans: Vec<_> = (10..510).map(|id| call(id, &format!("https://a.example/{id}"))).collect();
+    spans.extend([
+        span(1, 0, SERVER, vec![]),
+        call(2, "http://inner/"),
+        call(600, "http://ada@mail:81?to=b"),
+    ]);
+    let groups = vec![of_service("shop", spans), of_service("inner", vec![span(3, 2, SERVER, vec![])])];
+    let map = checked_map(&Caller::of_block(groups).await).await;
+    let edges = json!([["a.example", 500], ["inner", 1], ["mail", 1]]);
+    assert_eq!((columns(list(&map, "edges"), &["to", "requests"]), &map["message"]), (edges, &Json::Null));
+}
+
+#[tokio::test]
 async fn a_mask_leaves_the_edges_between_visible_spans() {
     let mask = Some("{ resource.service.name = \"\" || resource.service.name = \"redis\" }");
     let map = checked_map(&Caller { mask, ..odd_system().await }).await;

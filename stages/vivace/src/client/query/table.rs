@@ -2,6 +2,7 @@
 //! In a terminal the request comes first. In a pipe, the line of a trace begins with its id.
 
 use serde_json::Value;
+use vivace_human::outline::outlasts_root;
 use vivace_model::UnixNanos;
 
 use super::super::list;
@@ -60,14 +61,21 @@ impl Table {
                         .end(self.terminal, out);
                 }
             }
+            if let Some(remark) = row.remark() {
+                Line::new(&self.indent()).add(Style::Plain, &remark).end(self.terminal, out);
+            }
             for spanset in list(row.trace, "spanSets").iter().filter(|_| self.spans > 0) {
                 self.spanset(spanset, out);
             }
         }
     }
 
+    fn indent(&self) -> String {
+        " ".repeat(if self.terminal.columns.is_some() { MARGIN } else { 4 })
+    }
+
     fn spanset(&self, spanset: &Value, out: &mut String) {
-        let indent = " ".repeat(if self.terminal.columns.is_some() { MARGIN } else { 4 });
+        let indent = self.indent();
         let of_set = attributes(list(spanset, "attributes"));
         if !of_set.is_empty() {
             Line::new(&indent).add(Style::Plain, &of_set).end(self.terminal, out);
@@ -101,11 +109,15 @@ impl Table {
     }
 }
 
+/// A count of `serviceStats`, over all services.
+pub(super) fn total(trace: &Value, name: &str) -> u64 {
+    let services = trace["serviceStats"].as_object().into_iter().flat_map(|all| all.values());
+    services.map(|service| integer(&service[name])).sum()
+}
+
 impl<'a> Row<'a> {
     fn of(trace: &'a Value) -> Self {
         let text = |name: &str| trace[name].as_str().unwrap_or_default();
-        let services = || trace["serviceStats"].as_object().into_iter().flat_map(|all| all.values());
-        let sum = |name: &str| services().map(|service| integer(&service[name])).sum();
         // Earlier servers send only whole milliseconds.
         let nanos =
             integer(&trace["durationNanos"]).max(integer(&trace["durationMs"]).saturating_mul(1_000_000));
@@ -120,9 +132,19 @@ impl<'a> Row<'a> {
             took: rounded_duration(nanos),
             service,
             name,
-            errors: sum("errorCount"),
-            spans: sum("spanCount"),
+            errors: total(trace, "errorCount"),
+            spans: total(trace, "spanCount"),
         }
+    }
+
+    /// How the request differs from its trace, and why something failed.
+    fn remark(&self) -> Option<String> {
+        let root = self.trace.get("rootDurationNanos").map(integer);
+        let root = root.filter(|root| outlasts_root(integer(&self.trace["durationNanos"]), *root));
+        let root = root.map(|nanos| format!("request took {}", rounded_duration(nanos)));
+        let outcome = if self.trace["rootFailed"] == false { "succeeded despite " } else { "" };
+        let failure = self.trace["failure"].as_str().map(|failure| format!("{outcome}{failure}"));
+        root.into_iter().chain(failure).reduce(|first, second| format!("{first}; {second}"))
     }
 
     fn request(&self, columns: usize) -> Line {

@@ -1,10 +1,9 @@
-//! What is said of a span besides its name and times: the attributes that matter, why it failed, or everything.
+//! What is said of a span besides its name and times: the attributes that matter, its exception, or everything.
 
 use std::borrow::Cow;
 
 use prost::Message;
 use tonic::Code;
-use vivace_human::folding::Labelled;
 use vivace_otlp::value::{AnyValue, ValueError};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::Span;
@@ -61,17 +60,17 @@ const OWN_MAX: usize = 4;
 /// Values of longer keys do not line up.
 const KEY_COLUMNS_MAX: usize = 32;
 
-/// The attributes that matter, unless the name has their value. `with_own` adds the code of gRPC, and the first
-/// attributes of the application's own.
-pub(super) fn summary(span: &Span, with_own: bool) -> Vec<String> {
+/// The attributes that matter, unless the row's `name` has their value. `with_own` adds the code of gRPC, and the
+/// first attributes of the application's own.
+pub(super) fn summary(span: &Span, name: &str, with_own: bool) -> Vec<String> {
     let short = |text: String| match text.char_indices().nth(VALUE_CHARS_MAX) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     };
     let telling = TELLING.iter().filter_map(|(before, keys)| {
         let value = keys.iter().find_map(|key| text_of(&span.attributes, key))?;
-        let is_new =
-            !value.is_empty() && !span.name.split(' ').any(|word| word == value) && span.name != value;
+        let bare = value.split_once("://").map_or(&*value, |(_, rest)| rest);
+        let is_new = !value.is_empty() && !name.split(' ').any(|word| word == bare) && name != value;
         // Statements often have several lines.
         is_new.then(|| format!("{before}{}", short(value).split_whitespace().collect::<Vec<_>>().join(" ")))
     });
@@ -90,15 +89,11 @@ pub(super) fn user(span: &Span) -> Option<String> {
     USER.iter().find_map(|key| text_of(&span.attributes, key))
 }
 
-/// Why the span failed: its last exception, and its status message unless that is the same.
-pub(super) fn failures(node: &Node<'_>) -> Vec<String> {
-    let exception = node.span.events.iter().rfind(|event| event.name == "exception").map(|event| {
-        let parts = ["exception.type", "exception.message"].map(|key| text_of(&event.attributes, key));
-        parts.into_iter().flatten().collect::<Vec<_>>().join(": ")
-    });
-    let message = node.span.status.as_ref().filter(|_| node.failed()).map(|status| status.message.clone());
-    let message = message.filter(|message| !exception.as_ref().is_some_and(|it| it.ends_with(message)));
-    message.into_iter().chain(exception).filter(|text| !text.is_empty()).collect()
+/// The last exception of a span, whether it failed or not.
+pub(super) fn exception(span: &Span) -> Option<String> {
+    let event = span.events.iter().rfind(|event| event.name == "exception")?;
+    let parts = ["exception.type", "exception.message"].map(|key| text_of(&event.attributes, key));
+    Some(parts.into_iter().flatten().collect::<Vec<_>>().join(": "))
 }
 
 /// All that a span has, uncut. `start` is that of the trace.

@@ -3,8 +3,9 @@
 
 use vivace_block::OutlineFlags;
 use vivace_human::folding::{Share, shares};
+use vivace_human::outline::Outline;
 
-use super::outline::{operation, title};
+use super::outline::{id_of, operation, remarks, title};
 use crate::QueryError;
 use crate::api::mcp::answer::Answer;
 use crate::api::mcp::arguments::Parameter;
@@ -13,7 +14,6 @@ use crate::api::mcp::data::data;
 use crate::api::mcp::measure::{duration, percent};
 use crate::api::mcp::tool::Tool;
 use crate::compute::compute;
-use crate::query::Outline;
 
 const LIMIT: Parameter = Parameter::count("limit", 8, 100, "Operations");
 /// Memory for each span: its time, and an operation of its own.
@@ -38,6 +38,7 @@ async fn critical_path(call: Call) -> Result<Answer, QueryError> {
         let path = &outline.critical_path;
         let all: u64 = path.iter().map(|section| section.end - section.start).sum();
         let mut answer = Answer::new(&title(lookup.trace_id, &outline), found.message());
+        remarks(&mut answer, &outline);
         let services = shares(path, |row| spans[row].data.service);
         let named = services.iter().take(SERVICES_MAX).map(|share| {
             let name = &outline.services[spans[share.most.1].data.service as usize];
@@ -52,7 +53,7 @@ async fn critical_path(call: Call) -> Result<Answer, QueryError> {
                 duration(beyond)
             ));
         }
-        let operations = shares(path, |row| (spans[row].data.service, spans[row].data.name));
+        let operations = shares(path, |row| spans[row].data.operation());
         let shown = answer.add_all(operations.iter().take(limit).map(|share| line(&outline, share, all)));
         if let rest @ [_, ..] = &operations[shown..] {
             let share = percent(rest.iter().map(|share| share.nanos).sum(), all);
@@ -68,10 +69,10 @@ async fn critical_path(call: Call) -> Result<Answer, QueryError> {
 }
 
 fn line(outline: &Outline, &Share { nanos, spans, most: (most, row) }: &Share, all: u64) -> String {
-    let id = outline.tree.spans()[row].id;
+    let id = id_of(outline, row);
     let place = match spans {
-        1 => format!("span {id:016x}"),
-        _ => format!("{spans} spans, most ({}) in {id:016x}", duration(most)),
+        1 => format!("span {id}"),
+        _ => format!("{spans} spans, most ({}) in {id}", duration(most)),
     };
     let error = if outline.flags(row) & OutlineFlags::ERROR == 0 { "" } else { " ERROR" };
     let caller =

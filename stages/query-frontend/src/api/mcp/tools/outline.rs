@@ -6,7 +6,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
 use vivace_block::OutlineFlags;
-use vivace_human::folding::{self, Line};
+use vivace_human::folding::{Folding, Line};
+use vivace_human::outline::Outline;
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_traceql::ast::Kind;
 
@@ -18,9 +19,6 @@ use crate::api::mcp::data::data;
 use crate::api::mcp::measure::{counted, duration, time};
 use crate::api::mcp::tool::Tool;
 use crate::compute::compute_over;
-use crate::query::{Labels, Outline};
-
-type Folding<'a> = folding::Folding<'a, Labels>;
 
 const SPAN_ID: Parameter = Parameter::text("span_id", "Only this span and those below it");
 const OFFSET: Parameter = Parameter::position(
@@ -53,12 +51,16 @@ async fn outline(call: Call) -> Result<Answer, QueryError> {
             let row = outline.tree.spans().iter().position(|span| span.id.to_be_bytes() == *id.as_bytes());
             row.ok_or_else(|| absent(&found, format!("there is no span {id} in trace {}", lookup.trace_id)))
         };
-        let folding = Folding::new(&outline.tree, &outline.critical_path, span_id.map(row_of).transpose()?);
+        let folding = Folding::new(&outline, span_id.map(row_of).transpose()?);
         let mut answer = Answer::new(&title(lookup.trace_id, &outline), found.message());
         let limit = call.arguments.number(LIMIT);
-        if call.arguments.text(OFFSET).is_some() {
-            children(&mut answer, &outline, &folding, call.arguments.number(OFFSET), limit);
+        let offset = call.arguments.number(OFFSET);
+        // Proxies fill in offset=0, which asks for a list only where the tree cannot show all.
+        let needs_list = offset > 0 || span_id.is_some() || outline.tree.roots().count() > 1;
+        if call.arguments.text(OFFSET).is_some() && needs_list {
+            children(&mut answer, &outline, &folding, offset, limit);
         } else {
+            remarks(&mut answer, &outline);
             origins(&mut answer, &outline, &folding);
             tree(&mut answer, &outline, &folding, limit);
         }
@@ -69,29 +71,38 @@ async fn outline(call: Call) -> Result<Answer, QueryError> {
 
 /// The first line of an answer about a trace.
 pub(super) fn title(id: TraceId, outline: &Outline) -> String {
-    let rows = 0..outline.tree.spans().len();
-    let failed = rows.clone().filter(|row| outline.flags(*row) & OutlineFlags::ERROR != 0).count();
+    let failed = outline.count(OutlineFlags::ERROR);
     format!(
         "trace {id} at {} took {}: {} of {}, {failed} failed.",
         time(UnixNanos(outline.time.start)),
         duration(outline.time.end - outline.time.start),
-        counted(rows.len(), "span"),
+        counted(outline.span_count(), "span"),
         counted(outline.services.len(), "service"),
     )
 }
 
+/// Adds what happened after the response, and what was adjusted.
+pub(super) fn remarks(answer: &mut Answer, outline: &Outline) {
+    let timing = outline.timing(data).map(|timing| format!("Timing: {timing}."));
+    answer.add_all(timing.into_iter().chain(outline.notes(data)));
+}
+
 /// The service and the name of a span.
 pub(super) fn operation(outline: &Outline, row: usize) -> String {
-    format!(
-        "{} {}",
-        data(&outline.services[outline.tree.spans()[row].data.service as usize]),
-        name(outline, row)
-    )
+    format!("{} {}", data(outline.service(row)), name(outline, row))
+}
+
+/// The id of a span, or what stands in its place for a wait.
+pub(super) fn id_of(outline: &Outline, row: usize) -> String {
+    match outline.flags(row) & OutlineFlags::WAIT {
+        0 => format!("{:016x}", outline.tree.spans()[row].id),
+        _ => "(no span)".to_owned(),
+    }
 }
 
 fn name(outline: &Outline, row: usize) -> String {
     match outline.flags(row) & OutlineFlags::HIDDEN {
-        0 => data(&outline.names[outline.tree.spans()[row].data.name as usize]),
+        0 => data(outline.label(row)),
         _ => "(hidden)".to_owned(),
     }
 }
@@ -110,8 +121,12 @@ fn origins(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>) {
     let lines = operations.iter().take(ORIGINS_MAX).map(|&(Reverse(callers), row, spans)| {
         let (id, operation) = (outline.tree.spans()[row].id, operation(outline, row));
         let others = if spans > 1 { format!(" (one of {spans})") } else { String::new() };
+        let reason = match outline.reason(row) {
+            "" => String::new(),
+            reason => format!(" with {}", data(reason)),
+        };
         format!(
-            "An error began in {id:016x} {operation}{others}; {} above it failed.",
+            "An error began in {id:016x} {operation}{others}{reason}; {} above it failed.",
             counted(callers, "span")
         )
     });
@@ -134,11 +149,10 @@ fn tree(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>, limit: us
         }
         chosen.truncate((chosen.len() * 4 / 5).max(1));
     }
-    let all = folding.rows().len();
-    if chosen.len() < all {
+    let (all, folded) = (folding.spans_besides(0..0), folding.spans_besides(chosen.into_iter()));
+    if folded > 0 {
         answer.leave_out(format!(
-            "{} of {all} spans, which are folded; span_id opens a span, and with offset=0 lists all its children",
-            all - chosen.len()
+            "{folded} of {all} spans, which are folded; span_id opens a span, and with offset=0 lists all its children"
         ));
     }
 }
@@ -170,18 +184,22 @@ fn line(outline: &Outline, folding: &Folding<'_>, depth: usize, line: &Line) -> 
                 && outline.tree.parent(row).is_some_and(|it| spans[it].data.service == span.data.service);
             let label = if same { name(outline, row) } else { operation(outline, row) };
             let after = duration(span.start - outline.time.start);
-            let mut text = format!("{:016x} +{after} {} {label}", span.id, duration(span.duration()));
+            let mut text = format!("{} +{after} {} {label}", id_of(outline, row), duration(span.duration()));
             let kind = Kind::from_number(outline.kind(row).into());
             let is_error = flags & OutlineFlags::ERROR != 0;
             let words = [
                 (!matches!(kind, Kind::Unspecified | Kind::Internal), kind.name()),
                 (sums.critical > 0, "*"),
                 (is_error, "ERROR"),
+                (!outline.reason(row).is_empty(), &data(outline.reason(row))),
                 (flags & OutlineFlags::EVENTS != 0, "+events"),
                 (flags & OutlineFlags::LINKS != 0, "+links"),
                 (flags & OutlineFlags::ORPHAN != 0, "(its parent is missing)"),
             ];
             text.extend(words.into_iter().filter(|(applies, _)| *applies).flat_map(|(_, word)| [" ", word]));
+            if let Some(rows) = outline.attempts_until(row) {
+                text += &format!(" (last of {})", outline.attempts_summary(rows, data));
+            }
             if closed && sums.spans > 1 {
                 text += &format!(" [{} below{}]", sums.spans - 1, failed(sums.errors - u32::from(is_error)));
             }
@@ -190,13 +208,13 @@ fn line(outline: &Outline, folding: &Folding<'_>, depth: usize, line: &Line) -> 
         Line::Fold(ref fold) => {
             let what =
                 if fold.alike { operation(outline, fold.longest) } else { "of other names".to_owned() };
-            let below = fold.sums.spans as usize - fold.siblings;
+            let below = (fold.sums.spans as usize).saturating_sub(fold.siblings);
             let below = if below == 0 { String::new() } else { format!(", {below} below") };
             let (longest, errors) = (&spans[fold.longest], failed(fold.sums.errors));
             let (count, total, most) = (fold.siblings, duration(fold.duration), duration(longest.duration()));
             format!(
-                "[{count} more {what}: {total} together, longest {:016x} {most}{below}{errors}]",
-                longest.id
+                "[{count} more {what}: {total} together, longest {} {most}{below}{errors}]",
+                id_of(outline, fold.longest)
             )
         }
     }

@@ -1,12 +1,14 @@
 //! The tool `search`.
 
-use vivace_model::UnixNanos;
+use vivace_human::outline::outlasts_root;
+use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, Label, TraceSummary};
 use vivace_traceql::ast::{Kind, Literal, Status};
 
 use crate::QueryError;
 use crate::api::common::hints::Outcome;
+use crate::api::common::lookup::Lookup;
 use crate::api::common::requests::{TracesRequest, trace_order};
 use crate::api::mcp::answer::Answer;
 use crate::api::mcp::arguments::Parameter;
@@ -29,6 +31,9 @@ const SPANS: Parameter = Parameter::count("spans", 2, 20, "Matching spans shown 
 const ATTRIBUTES_MAX: usize = 10;
 /// A trace gets no further lines beyond this size, so that several fit into an answer.
 const TRACE_BYTES: usize = 4 << 10;
+/// The first traces of a list are looked up for the reasons of their errors, unless they are large.
+const LOOKUPS_MAX: usize = 10;
+const LOOKUP_SPANS_MAX: u64 = 10_000;
 
 pub(super) const SEARCH: Tool = Tool {
     name: "search",
@@ -54,33 +59,53 @@ async fn search(call: Call) -> Result<Answer, QueryError> {
     let title = format!("{} {}, the {order} first.", counted(traces.len(), "trace"), during(&range));
     let mut answer = Answer::new(&title, damage::message(&found.damaged));
     answer.hints(&call.hints(&request.query, Outcome::Count(traces.len())).await?);
-    answer.list(
-        traces.iter().map(lines),
-        traces.len(),
-        "traces, for lack of room; ask for fewer spans or attributes",
-    );
+    let mut listed: Vec<String> = traces.iter().map(lines).collect();
+    for (trace, lines) in traces.iter().zip(&mut listed).take(LOOKUPS_MAX) {
+        lines.extend(failure(&call, trace).await.map(|failure| format!("\n  error in {failure}")));
+    }
+    answer.list(listed, traces.len(), "traces, for lack of room; ask for fewer spans or attributes");
     if found.traces.len() > limit {
         answer.leave_out("more traces that match; raise limit, or narrow query or the time range");
     }
     Ok(answer)
 }
 
+/// Where the error of a trace began, and why.
+async fn failure(call: &Call, trace: &FoundTrace) -> Option<String> {
+    let services = &trace.summary.as_ref()?.services;
+    let spans: u64 = services.iter().map(|service| u64::from(service.spans)).sum();
+    if spans > LOOKUP_SPANS_MAX || services.iter().all(|service| service.errors == 0) {
+        return None;
+    }
+    let trace_id = TraceId::new(&trace.trace_id).ok()?;
+    let lookup = Lookup { tenants: call.tenants.clone(), trace_id, range: None, crop: false };
+    match call.outline(&lookup, 1).await {
+        Ok((_found, outline, _memory)) => outline.failure(data),
+        Err(error) => Some(format!("a span that could not be fetched: {}", data(&error.refusal().1))),
+    }
+}
+
 fn lines(trace: &FoundTrace) -> String {
     let none = TraceSummary::default();
-    let TraceSummary { start, end, root, services } = trace.summary.as_ref().unwrap_or(&none);
+    let summary @ TraceSummary { root, services, .. } = trace.summary.as_ref().unwrap_or(&none);
+    let (start, nanos) = summary.start_and_duration();
+    let of_root = root.as_ref().and_then(|root| root.duration).filter(|root| outlasts_root(nanos, *root));
+    let of_root = of_root.map(|nanos| format!(" (its root {})", duration(nanos))).unwrap_or_default();
+    let succeeded = root.as_ref().is_some_and(|root| root.failed == Some(false));
     let root = root
         .as_ref()
         .map_or("no root".to_owned(), |root| format!("{} {}", data(&root.service), data(&root.name)));
     let spans = counted(services.iter().map(|service| u64::from(service.spans)).sum::<u64>(), "span");
     let failed = match services.iter().map(|service| u64::from(service.errors)).sum::<u64>() {
         0 => String::new(),
+        errors if succeeded => format!(", {errors} failed but not the root"),
         errors => format!(", {errors} failed"),
     };
     let matched: u64 = trace.spansets.iter().map(|spanset| u64::from(spanset.matched)).sum();
-    let (id, at, took) =
-        (hex::encode(&trace.trace_id), time(UnixNanos(*start)), duration(end.saturating_sub(*start)));
-    let mut text = format!("trace {id} at {at} took {took}: {root}, {spans}{failed}, {matched} matching");
-    for line in trace.spansets.iter().flat_map(|spanset| spanset_lines(spanset, *start)) {
+    let (id, at, took) = (hex::encode(&trace.trace_id), time(UnixNanos(start)), duration(nanos));
+    let mut text =
+        format!("trace {id} at {at} took {took}{of_root}: {root}, {spans}{failed}, {matched} matching");
+    for line in trace.spansets.iter().flat_map(|spanset| spanset_lines(spanset, start)) {
         if text.len() > TRACE_BYTES {
             return text + "\n  (no room for its other spans)";
         }

@@ -10,8 +10,9 @@ use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use vivace_block::Excerpt;
+use vivace_human::outline::WaitRows;
 
-use self::outline_format::OutlineAnswer;
+use self::outline_format::{Format, OutlineAnswer};
 use super::joined;
 use super::trace_handlers::v2_response;
 use crate::QueryError;
@@ -46,26 +47,27 @@ async fn outline(
     headers: HeaderMap,
 ) -> Result<Response, QueryError> {
     let lookup = uncropped(&api, &id, &uri, &headers)?;
-    let as_json = match Params::of(&uri)?.get("format") {
-        None => joined(&headers, &header::ACCEPT).contains("application/json"),
-        Some("json") => true,
-        Some("binary") => false,
+    let params = Params::of(&uri)?;
+    let waits = if params.flag("waits")? { WaitRows::Included } else { WaitRows::Omitted };
+    let format = match params.get("format") {
+        None if joined(&headers, &header::ACCEPT).contains("application/json") => Format::Json,
+        Some("json") => Format::Json,
+        None | Some("binary") => Format::Binary,
         Some(other) => {
             return Err(QueryError::Invalid(format!("format must be json or binary, not {other:?}")));
         }
     };
-    let query = Box::pin(api.queries.finder.outline(lookup.queries(Excerpt::Outline), visible.filter()));
+    let format = if params.flag("summary")? { Format::Summary } else { format };
+    let query =
+        Box::pin(api.queries.finder.outline(lookup.queries(Excerpt::Outline), visible.filter(), waits));
     let (found, outline) = lookup.limited(&api, query).await?;
     if found.spans == 0 {
         return absent(&api, found, format!("there is no trace {}", lookup.trace_id));
     }
     let description = description_headers(&api, &found);
     let answer = OutlineAnswer { outline, trace_id: lookup.trace_id, message: found.message() };
-    let mut response = written(found.spans, found.permit, move |out| match as_json {
-        true => answer.write_json(out),
-        false => answer.write_binary(out),
-    })?;
-    if !as_json {
+    let mut response = written(found.spans, found.permit, move |out| answer.write(format, out))?;
+    if format == Format::Binary {
         let content_type = HeaderValue::from_static(OUTLINE);
         response.headers_mut().insert(header::CONTENT_TYPE, content_type);
     }

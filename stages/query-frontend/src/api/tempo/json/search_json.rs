@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use vivace_proto::internal::TraceSummary;
 use vivace_proto::tempopb::{
     Exemplar, InstantSeries, MetadataMetrics, QueryInstantResponse, QueryRangeResponse, Sample,
     SearchMetrics, SearchResponse, SearchTagValuesResponse, SearchTagValuesV2Response, SearchTagsResponse,
@@ -40,8 +41,8 @@ impl WriteFields for SearchLine {
     const END: &[u8] = b"\n";
 
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
-        let mut durations = self.durations.iter().copied();
-        object.full_list("traces", &self.answer.traces, |out, found| trace(out, found, durations.next()))?;
+        let mut summaries = self.summaries.iter();
+        object.full_list("traces", &self.answer.traces, |out, found| trace(out, found, summaries.next()))?;
         search_metrics(object.field("metrics")?, &self.answer.metrics.unwrap_or_default())?;
         if self.done {
             object.field("done")?.write_all(b"true")?;
@@ -102,15 +103,25 @@ impl WriteFields for QueryInstantResponse {
     }
 }
 
-fn trace<W: Write>(out: &mut W, trace: &TraceSearchMetadata, nanos: Option<u64>) -> io::Result<()> {
+fn trace<W: Write>(
+    out: &mut W,
+    trace: &TraceSearchMetadata,
+    summary: Option<&TraceSummary>,
+) -> io::Result<()> {
     Object::write(out, |object| {
         object.string("traceID", &trace.trace_id)?;
         object.string("rootServiceName", &trace.root_service_name)?;
         object.string("rootTraceName", &trace.root_trace_name)?;
         object.u64("startTimeUnixNano", trace.start_time_unix_nano)?;
         object.u32("durationMs", trace.duration_ms)?;
-        if let Some(nanos) = nanos {
-            write!(object.field("durationNanos")?, "\"{nanos}\"")?;
+        if let Some(summary) = summary {
+            write!(object.field("durationNanos")?, "\"{}\"", summary.start_and_duration().1)?;
+            if let Some(nanos) = summary.root.as_ref().and_then(|root| root.duration) {
+                write!(object.field("rootDurationNanos")?, "\"{nanos}\"")?;
+            }
+            if let Some(failed) = summary.root.as_ref().and_then(|root| root.failed) {
+                write!(object.field("rootFailed")?, "{failed}")?;
+            }
         }
         if let Some(set) = &trace.span_set {
             span_set(object.field("spanSet")?, set)?;

@@ -24,9 +24,9 @@ pub(crate) fn search_response(found: TracesResult) -> SearchResponse {
 pub(crate) struct SearchLine {
     #[prost(message, required, tag = 1)]
     pub(crate) answer: SearchResponse,
-    /// Nanoseconds, for each trace.
-    #[prost(uint64, repeated, tag = 2)]
-    pub(crate) durations: Vec<u64>,
+    /// For each trace, its times and those of its root.
+    #[prost(message, repeated, tag = 2)]
+    pub(crate) summaries: Vec<TraceSummary>,
     /// It is the last line.
     #[prost(bool, tag = 3)]
     pub(crate) done: bool,
@@ -37,15 +37,19 @@ pub(crate) struct SearchLine {
 
 /// The answer of a search so far, or the final one.
 pub(crate) fn search_line(found: TracesResult, done: bool) -> SearchLine {
-    let duration =
-        |trace: &FoundTrace| trace.summary.as_ref().map_or(0, |it| it.end.saturating_sub(it.start));
-    let durations = found.traces.iter().map(duration).collect();
+    let summary = |trace: &FoundTrace| TraceSummary {
+        services: Vec::new(),
+        ..trace.summary.clone().unwrap_or_default()
+    };
+    let summaries = found.traces.iter().map(summary).collect();
     let message = damage::message(&found.damaged).unwrap_or_default();
-    SearchLine { answer: search_response(found), durations, done, message }
+    SearchLine { answer: search_response(found), summaries, done, message }
 }
 
 fn trace(found: FoundTrace) -> TraceSearchMetadata {
-    let TraceSummary { start, end, root, services } = found.summary.unwrap_or_default();
+    let summary = found.summary.unwrap_or_default();
+    let (start, duration) = summary.start_and_duration();
+    let TraceSummary { root, services, .. } = summary;
     let (root_service_name, root_trace_name) =
         root.map_or_else(|| (NO_ROOT.to_owned(), String::new()), |root| (root.service, root.name));
     let span_sets: Vec<_> = found.spansets.into_iter().map(span_set).collect();
@@ -58,7 +62,7 @@ fn trace(found: FoundTrace) -> TraceSearchMetadata {
         root_service_name,
         root_trace_name,
         start_time_unix_nano: start,
-        duration_ms: u32::try_from(end.saturating_sub(start) / 1_000_000).unwrap_or(u32::MAX),
+        duration_ms: u32::try_from(duration / 1_000_000).unwrap_or(u32::MAX),
         // Clients that find it read no other spanset.
         span_set: if span_sets.len() == 1 { span_sets.first().cloned() } else { None },
         service_stats: stats.collect(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use vivace_traceql::SeriesMerger;
-use vivace_traceql::ast::Literal;
+use vivace_traceql::ast::{Kind, Literal};
 
 use super::targets::{Key, count_answered, key_of};
 use crate::QueryError;
@@ -19,6 +19,8 @@ pub(super) const CALLER: &str = "parent.resource.service.name";
 pub(crate) struct Children {
     /// Spans by the service of their parent and their own, if these differ.
     pub(crate) edges: BTreeMap<(Name, Name), Timings>,
+    /// How many of them are consumers.
+    pub(super) consumed: BTreeMap<(Name, Name), u64>,
     /// Calls that have a child, by their target.
     pub(super) answered: BTreeMap<Key, u64>,
 }
@@ -26,7 +28,8 @@ pub(crate) struct Children {
 /// The same of one period.
 #[derive(Default, Serialize, Deserialize)]
 struct Period {
-    edges: Vec<((Name, Name), Timings)>,
+    /// Consumers are apart from the other spans of an edge.
+    edges: Vec<((Name, Name), bool, Timings)>,
     answered: Vec<(Key, u64)>,
 }
 
@@ -36,13 +39,16 @@ impl Children {
         let spans =
             scanner.spans(if scanner.visible.filter().is_some() { "{ } > { }" } else { "{ }" }).await?;
         let mut scan = Scan::default();
-        let timer = Timer::new(&mut scan, &spans, &[CALLER, SERVICE]);
+        let timer = Timer::new(&mut scan, &spans, &[CALLER, SERVICE, "kind"]);
         let answered = count_answered(scanner, &mut scan).await?;
         scanner.run_by_periods(&scan, move |merger| periods(merger, timer, answered), Self::add).await
     }
 
     fn add(&mut self, period: Period) {
-        for (edge, timings) in period.edges {
+        for (edge, is_consumer, timings) in period.edges {
+            if is_consumer {
+                *self.consumed.entry(edge.clone()).or_default() += timings.spans();
+            }
             self.edges.entry(edge).or_default().add(&timings);
         }
         for (target, calls) in period.answered {
@@ -53,13 +59,15 @@ impl Children {
 
 fn periods(merger: &SeriesMerger, timer: Timer, answered: usize) -> BTreeMap<u32, Period> {
     let between = |labels: &[Literal]| match labels {
-        [from, to] if from != to && *from != Literal::Nil => Some((Name::of(from), Name::of(to))),
+        [from, to, kind] if from != to && *from != Literal::Nil => {
+            Some(((Name::of(from), Name::of(to)), *kind == Literal::Kind(Kind::Consumer)))
+        }
         _ => None,
     };
     let mut periods: BTreeMap<u32, Period> = BTreeMap::new();
-    for (edge, intervals) in timer.by_interval(merger, between) {
+    for ((edge, is_consumer), intervals) in timer.by_interval(merger, between) {
         for (interval, timings) in intervals {
-            periods.entry(interval).or_default().edges.push((edge.clone(), timings));
+            periods.entry(interval).or_default().edges.push((edge.clone(), is_consumer, timings));
         }
     }
     for tally in merger.tallies(answered) {

@@ -1,7 +1,6 @@
 //! Finds what services call but what sends no spans: databases, queues, the servers of others.
 //! Owns: the attributes that name a target, and the conditions that find its calls.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_traceql::SeriesMerger;
@@ -14,14 +13,15 @@ use crate::api::common::summaries::timings::{Timer, Timings};
 
 const CALL: &str = "kind = client || kind = producer";
 const DATABASE: &str = "database";
+pub(super) const EXTERNAL: &str = "external";
 /// The first of these attributes that a call has names its target, and says what kind that is.
 const NAMING: [(&str, &str); 6] = [
     ("span.db.system.name", DATABASE),
     ("span.db.system", DATABASE),
     ("span.messaging.system", "queue"),
-    ("span.service.peer.name", "external"),
-    ("span.peer.service", "external"),
-    ("span.server.address", "external"),
+    ("span.service.peer.name", EXTERNAL),
+    ("span.peer.service", EXTERNAL),
+    ("span.server.address", EXTERNAL),
 ];
 
 /// Something that is called and sends no spans.
@@ -43,6 +43,11 @@ pub(super) type Key = (String, String);
 /// An index in [`NAMING`], and a value of that attribute as in queries.
 type Naming = (usize, String);
 
+/// The condition for client spans that have none of the naming attributes.
+pub(super) fn unnamed_calls() -> String {
+    format!("kind = client{}", NAMING.map(|(attribute, _)| format!(" && {attribute} = nil")).concat())
+}
+
 /// Counts the calls that have children, with labels for [`key_of`].
 pub(super) async fn count_answered(scanner: &Scanner, scan: &mut Scan) -> Result<usize, QueryError> {
     let answered = scanner.spans(&format!("{{ ({CALL}) && span:childCount > 0 }}")).await?;
@@ -57,7 +62,7 @@ impl TargetTimer {
         Ok(Self(Timer::new(scan, &calls, &by)))
     }
 
-    /// All databases, and what else leaves most of its calls without a child. Those with most calls come first.
+    /// All databases, and what else leaves most of its calls without a child.
     pub(super) fn targets(&self, merger: &SeriesMerger, answered: &BTreeMap<Key, u64>) -> Vec<Target> {
         let mut callers: BTreeMap<Key, Vec<_>> = BTreeMap::new();
         let by_caller = self.0.groups(merger, |labels| key_of(labels).zip(labels.last().map(Name::of)));
@@ -73,9 +78,7 @@ impl TargetTimer {
             let (condition, callers) = (conditions.of(&key), callers.remove(&key).unwrap_or_default());
             Target { name: key.0, kind: key.1, condition, calls, callers }
         };
-        let mut targets: Vec<_> = all.into_iter().map(target).collect();
-        targets.sort_by_cached_key(|target| Reverse(target.calls.spans()));
-        targets
+        all.into_iter().map(target).collect()
     }
 }
 

@@ -3,14 +3,22 @@
 
 use std::io::{self, BufWriter, Write};
 
+use vivace_human::outline::Outline;
 use vivace_model::TraceId;
 
 use crate::api::common::json::{self, Object};
-use crate::query::Outline;
 
 const VERSION: u32 = 1;
 /// Columns start at multiples of this, so that browsers can view them as typed arrays without a copy.
 const ALIGNMENT: usize = 8;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Format {
+    Binary,
+    Json,
+    /// JSON without anything about single rows.
+    Summary,
+}
 
 /// An outline, and what its header says.
 pub(super) struct OutlineAnswer {
@@ -48,6 +56,14 @@ impl NumberType {
 }
 
 impl OutlineAnswer {
+    pub(super) fn write(&self, format: Format, out: &mut impl Write) -> io::Result<()> {
+        match format {
+            Format::Binary => self.write_binary(out),
+            Format::Json => self.write_json(out),
+            Format::Summary => Object::write(out, |object| self.summary(object)),
+        }
+    }
+
     /// The columns that both forms have.
     fn columns(&self) -> Vec<Column<'_>> {
         use NumberType::{F64, I32, U8, U32};
@@ -68,6 +84,8 @@ impl OutlineAnswer {
             column("selfTime", F64, spans.len(), |row| tree.self_time(row)),
             column("service", U32, spans.len(), |row| spans[row].data.service),
             column("name", U32, spans.len(), |row| spans[row].data.name),
+            column("label", U32, spans.len(), |row| spans[row].data.label),
+            column("reason", U32, spans.len(), |row| spans[row].data.reason),
             column("kind", U8, spans.len(), |row| outline.kind(row)),
             column("flags", U8, spans.len(), |row| outline.flags(row)),
             column("criticalSpan", U32, path.len(), |section| path[section].row),
@@ -76,8 +94,8 @@ impl OutlineAnswer {
         ]
     }
 
-    /// The fields that both forms have.
-    fn head<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+    /// The fields about the whole trace.
+    fn summary<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
         let time = &self.outline.time;
         object.u32("version", VERSION)?;
         object.string("traceId", &self.trace_id.to_string())?;
@@ -85,10 +103,28 @@ impl OutlineAnswer {
         write!(object.field("startUnixNano")?, "\"{}\"", time.start)?;
         write!(object.field("durationNanos")?, "{}", time.end - time.start)?;
         object.string("message", self.message.as_deref().unwrap_or_default())?;
+        object.string("timing", &self.outline.timing(str::to_owned).unwrap_or_default())?;
+        object.string("failure", &self.outline.failure(str::to_owned).unwrap_or_default())?;
+        object.full_list("notes", &self.outline.notes(str::to_owned), |out, note| json::string(out, note))
+    }
+
+    /// The fields that both forms with columns have.
+    fn head<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        self.summary(object)?;
+        if let Some(row) = self.outline.origin() {
+            write!(object.field("origin")?, "{row}")?;
+        }
+        object.full_list("attempts", &self.outline.attempts, |out, rows| {
+            Object::write(out, |object| {
+                object.full_list("rows", rows, |out, row| write!(out, "{row}"))?;
+                object.string("summary", &self.outline.attempts_summary(rows, str::to_owned))
+            })
+        })?;
+        object.full_list("texts", &self.outline.texts, |out, text| json::string(out, text))?;
         object.full_list("services", &self.outline.services, |out, service| json::string(out, service))
     }
 
-    pub(super) fn write_json(&self, out: &mut impl Write) -> io::Result<()> {
+    fn write_json(&self, out: &mut impl Write) -> io::Result<()> {
         Object::write(out, |object| {
             self.head(object)?;
             object.full_list("names", &self.outline.names, |out, name| json::string(out, name))?;
@@ -109,7 +145,7 @@ impl OutlineAnswer {
         })
     }
 
-    pub(super) fn write_binary(&self, out: &mut impl Write) -> io::Result<()> {
+    fn write_binary(&self, out: &mut impl Write) -> io::Result<()> {
         let (spans, names) = (self.outline.tree.spans(), &self.outline.names);
         let ends = names.iter().scan(0, |end, name| {
             *end += name.len();

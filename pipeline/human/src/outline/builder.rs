@@ -1,0 +1,246 @@
+//! Collects the fragments of a trace, as spans or as columns, and keeps each text once.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+
+use vivace_model::OutlineFlags;
+use vivace_model::conventions::{Description, SpanFields};
+use vivace_model::schema::LARGE_VALUE_BYTES;
+use vivace_model::span_tree::{CLIENT, SERVER, Section, TreeSpan};
+use vivace_proto::internal::OutlineColumns;
+use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::common::any_value::Value;
+use vivace_proto::otlp::trace::{ResourceSpans, Span};
+
+use super::rows::{Labels, Row};
+
+/// Memory for a span: itself, its place in the tree, and two sections of the critical path.
+const SPAN_BYTES: usize = size_of::<Row>() + 16 + 2 * size_of::<Section>();
+/// Memory for a distinct text besides its bytes.
+const TEXT_BYTES: usize = 96;
+
+/// The spans so far, with duplicates.
+#[derive(Debug)]
+pub struct OutlineBuilder {
+    spans: Vec<Row>,
+    names: Texts,
+    services: Texts,
+    texts: Texts,
+}
+
+/// A fragment is damaged.
+#[derive(Debug, thiserror::Error)]
+#[error("its columns do not fit together")]
+pub struct InvalidColumns;
+
+impl Default for OutlineBuilder {
+    fn default() -> Self {
+        let mut texts = Texts::default();
+        texts.number("");
+        Self { spans: Vec::new(), names: Texts::default(), services: Texts::default(), texts }
+    }
+}
+
+impl OutlineBuilder {
+    /// The memory that the outline will take.
+    #[must_use]
+    pub const fn bytes(&self) -> usize {
+        self.spans.len() * SPAN_BYTES + self.names.bytes + self.services.bytes + self.texts.bytes
+    }
+
+    /// Adds spans as queriers send them.
+    ///
+    /// # Errors
+    /// If the columns differ in length, or name a row or text that is not there.
+    pub fn add_columns(&mut self, columns: &OutlineColumns) -> Result<(), InvalidColumns> {
+        let OutlineColumns {
+            ids, parent_ids, starts, durations, names, services, kinds, flags, texts, ..
+        } = columns;
+        let lengths = [
+            parent_ids.len(),
+            starts.len(),
+            durations.len(),
+            names.len(),
+            services.len(),
+            kinds.len(),
+            flags.len(),
+        ];
+        if lengths.iter().any(|length| *length != ids.len()) {
+            return Err(InvalidColumns);
+        }
+        let (mut name_of, mut service_of) = (self.names.numbering(texts), self.services.numbering(texts));
+        let first = self.spans.len();
+        for (row, &id) in ids.iter().enumerate() {
+            let (service, name) = (service_of(services[row])?, name_of(names[row])?);
+            let data = Labels { service, name, flags: flags[row], ..Labels::default() };
+            let (start, end) = (starts[row], starts[row].saturating_add(durations[row]));
+            self.spans.push(TreeSpan { id, parent_id: parent_ids[row], start, end, kind: kinds[row], data });
+        }
+        let mut text_of = self.texts.numbering(texts);
+        for described in &columns.descriptions {
+            let data = &mut self.spans.get_mut(first + described.row as usize).ok_or(InvalidColumns)?.data;
+            (data.label, data.reason) = (text_of(described.label)?, text_of(described.reason)?);
+            (data.queue, data.target) = (text_of(described.queue)?, described.target);
+        }
+        Ok(())
+    }
+
+    /// Adds full spans. Of `hidden` ones it keeps ids, times and the service.
+    pub fn add_spans(&mut self, resources: &[ResourceSpans], hidden: bool) {
+        for group in resources {
+            let service = match group.resource.as_ref().and_then(|it| value(&it.attributes, "service.name")) {
+                Some(Value::StringValue(name)) => name,
+                _ => "",
+            };
+            for span in group.scope_spans.iter().flat_map(|scope| &scope.spans) {
+                let labels = match hidden {
+                    true => Labels {
+                        name: self.names.number(""),
+                        flags: OutlineFlags::HIDDEN,
+                        ..Labels::default()
+                    },
+                    false => self.labels_of(span),
+                };
+                self.spans.push(placed(span, Labels { service: self.services.number(service), ..labels }));
+            }
+        }
+    }
+
+    fn labels_of(&mut self, span: &Span) -> Labels {
+        let code = span.status.as_ref().map_or(0, |status| status.code);
+        let flags = OutlineFlags::of(code, !span.events.is_empty(), !span.links.is_empty());
+        let (kind, failed) = (u8::try_from(span.kind).unwrap_or(0), flags & OutlineFlags::ERROR != 0);
+        let Description { label, reason, queue, target } =
+            Description::of(&span.name, kind, failed, &Sent(span));
+        let [label, reason, queue] = [label, reason, queue].map(|text| self.texts.number(&text));
+        Labels {
+            name: self.names.number(&span.name),
+            label,
+            reason,
+            queue,
+            target,
+            flags,
+            ..Labels::default()
+        }
+    }
+
+    /// The spans by start, and their sorted names, services and texts.
+    pub(super) fn sorted(self) -> (Vec<Row>, [Vec<String>; 3]) {
+        let Self { mut spans, names, services, texts } = self;
+        let [(names, name_of), (services, service_of), (texts, text_of)] =
+            [names, services, texts].map(Texts::sorted);
+        for (TreeSpan { data, .. }, source) in spans.iter_mut().zip(0..) {
+            (data.name, data.service) = (name_of[data.name as usize], service_of[data.service as usize]);
+            for text in [&mut data.label, &mut data.reason, &mut data.queue] {
+                *text = text_of[*text as usize];
+            }
+            data.source = source;
+        }
+        forget_hidden_kinds(&mut spans);
+        // The spans of each block are sorted, and a stable sort only merges such runs.
+        spans.sort_by(|a, b| {
+            let rest = |span: &Row| (span.end, span.parent_id, span.kind, span.data);
+            (a.start, a.id).cmp(&(b.start, b.id)).then_with(|| rest(a).cmp(&rest(b)))
+        });
+        (spans, [names, services, texts])
+    }
+}
+
+/// A span as a message.
+struct Sent<'a>(&'a Span);
+
+impl SpanFields for Sent<'_> {
+    fn attribute(&self, key: &str) -> Option<Cow<'_, str>> {
+        text(&self.0.attributes, key)
+    }
+
+    fn event_attribute(&self, key: &str) -> Option<Cow<'_, str>> {
+        self.0.events.iter().rev().find_map(|event| text(&event.attributes, key))
+    }
+
+    fn status_message(&self) -> &str {
+        self.0.status.as_ref().map_or("", |status| &status.message)
+    }
+}
+
+fn value<'a>(attributes: &'a [KeyValue], key: &str) -> Option<&'a Value> {
+    attributes.iter().find(|attribute| attribute.key == key)?.value.as_ref()?.value.as_ref()
+}
+
+fn text<'a>(attributes: &'a [KeyValue], key: &str) -> Option<Cow<'a, str>> {
+    match value(attributes, key)? {
+        Value::StringValue(text) if text.len() <= LARGE_VALUE_BYTES => Some(text.into()),
+        Value::IntValue(number) => Some(number.to_string().into()),
+        // Jaeger's clients for Node send every number so.
+        Value::DoubleValue(number) => Some(number.to_string().into()),
+        _ => None,
+    }
+}
+
+/// The span as it would come in columns.
+fn placed(span: &Span, data: Labels) -> Row {
+    let number = |id: &[u8]| id.try_into().map_or(0, u64::from_be_bytes);
+    let start = span.start_time_unix_nano;
+    TreeSpan {
+        id: number(&span.span_id),
+        parent_id: number(&span.parent_span_id),
+        start,
+        end: span.end_time_unix_nano.clamp(start, start.saturating_add(i64::MAX as u64)),
+        kind: u8::try_from(span.kind).unwrap_or(0),
+        data,
+    }
+}
+
+/// The critical path depends on kinds, so it would tell those of hidden spans. They stay only where they are structure:
+/// for a client and a server that share an id.
+fn forget_hidden_kinds(spans: &mut [Row]) {
+    let is_hidden = |span: &Row| span.data.flags & OutlineFlags::HIDDEN != 0;
+    if !spans.iter().any(is_hidden) {
+        return;
+    }
+    let halves = spans.iter().filter(|span| span.kind == CLIENT || span.kind == SERVER);
+    let mut halves: Vec<(u64, u8)> = halves.map(|span| (span.id, span.kind)).collect();
+    halves.sort_unstable();
+    for span in spans.iter_mut().filter(|span| is_hidden(span)) {
+        let has = |kind| halves.binary_search(&(span.id, kind)).is_ok();
+        if !(has(CLIENT) && has(SERVER)) {
+            span.kind = 0;
+        }
+    }
+}
+
+/// Distinct texts, numbered as they come.
+#[derive(Debug, Default)]
+struct Texts {
+    numbers: HashMap<String, u32>,
+    bytes: usize,
+}
+
+impl Texts {
+    fn number(&mut self, text: &str) -> u32 {
+        self.numbers.get(text).copied().unwrap_or_else(|| {
+            let number = self.numbers.len() as u32;
+            self.numbers.insert(text.to_owned(), number);
+            self.bytes += text.len() + TEXT_BYTES;
+            number
+        })
+    }
+
+    /// Numbers the texts of a fragment by their positions, and looks each up only once.
+    fn numbering(&mut self, texts: &[String]) -> impl FnMut(u32) -> Result<u32, InvalidColumns> {
+        let mut numbers = vec![None; texts.len()];
+        move |position| {
+            let number = numbers.get_mut(position as usize).ok_or(InvalidColumns)?;
+            Ok(*number.get_or_insert_with(|| self.number(&texts[position as usize])))
+        }
+    }
+
+    /// The texts in their order, and the position of each number in it.
+    fn sorted(self) -> (Vec<String>, Vec<u32>) {
+        let mut texts: Vec<(String, u32)> = self.numbers.into_iter().collect();
+        texts.sort_unstable();
+        let mut positions = vec![0; texts.len()];
+        texts.iter().zip(0..).for_each(|((_, number), position)| positions[*number as usize] = position);
+        (texts.into_iter().map(|(text, _)| text).collect(), positions)
+    }
+}

@@ -1,0 +1,63 @@
+//! Finds the time that messages waited: from the end of the span that sent one to the start of its consumer.
+
+use std::collections::HashMap;
+
+use vivace_model::OutlineFlags;
+use vivace_model::span_tree::{CLOCK_RESOLUTION, CONSUMER, SpanTree};
+
+use super::rows::{Labels, Row};
+
+/// A wait is shown if it takes more than one N-th of the trace.
+const WAIT_ONE_IN: u64 = 20;
+
+/// Whether waits are rows of the tree.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WaitRows {
+    /// Each is a sibling before its consumer.
+    Included,
+    /// Every row is a span.
+    Omitted,
+}
+
+/// Nanoseconds, and the position of the queue among the texts.
+pub(super) type Wait = (u64, u32);
+
+/// Also returns the longest wait.
+pub(super) fn add_waits(
+    tree: SpanTree<Labels>,
+    texts: &mut Vec<String>,
+    rows: WaitRows,
+) -> (SpanTree<Labels>, Option<Wait>) {
+    let time = tree.time_range();
+    let least = CLOCK_RESOLUTION.max((time.end - time.start) / WAIT_ONE_IN);
+    let waits = (0..tree.spans().len()).filter_map(|row| wait_before(&tree, row));
+    let mut waits: Vec<Row> = waits.filter(|wait| wait.duration() > least).collect();
+    let longest = waits.iter().map(|wait| (wait.duration(), wait.data.queue)).max();
+    if waits.is_empty() || rows == WaitRows::Omitted {
+        return (tree, longest);
+    }
+    let mut labels = HashMap::new();
+    for Row { data, .. } in &mut waits {
+        data.label = *labels.entry(data.queue).or_insert_with(|| {
+            texts.push(format!("wait in the queue {}", texts[data.queue as usize]).trim_end().to_owned());
+            texts.len() as u32 - 1
+        });
+    }
+    let mut spans = tree.into_spans();
+    spans.append(&mut waits);
+    (SpanTree::new(spans), longest)
+}
+
+fn wait_before(tree: &SpanTree<Labels>, row: usize) -> Option<Row> {
+    let (consumer, sender) = (&tree.spans()[row], &tree.spans()[tree.parent(row)?]);
+    let Labels { service, name, queue, .. } = consumer.data;
+    let queue = if queue == 0 { sender.data.queue } else { queue };
+    (consumer.kind == CONSUMER && sender.kind != CONSUMER).then(|| Row {
+        // Links to a row need an id that is the same for each request.
+        id: !consumer.id,
+        start: sender.end,
+        end: consumer.start,
+        data: Labels { service, name, queue, flags: OutlineFlags::WAIT, ..Labels::default() },
+        ..*consumer
+    })
+}

@@ -1,0 +1,44 @@
+//! What an outline keeps of a span.
+
+use vivace_model::OutlineFlags;
+use vivace_model::span_tree::TreeSpan;
+
+pub(super) type Row = TreeSpan<Labels>;
+
+/// What a row has besides its place. Texts are positions in the lists of the outline.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Labels {
+    /// In `services`.
+    pub service: u32,
+    /// In `names`.
+    pub name: u32,
+    /// In `texts`; 0 if the name says it all.
+    pub label: u32,
+    /// In `texts`.
+    pub reason: u32,
+    pub(super) queue: u32,
+    pub(super) target: u32,
+    pub(super) flags: u8,
+    /// How many spans were added before it. It is the last field, so that it only orders equal spans.
+    pub(super) source: u32,
+}
+
+impl Labels {
+    /// The same for rows that do the same.
+    #[must_use]
+    pub const fn operation(&self) -> [u32; 3] {
+        [self.service, self.label, if self.label == 0 { self.name } else { 0 }]
+    }
+
+    /// Whether it has one of these [`OutlineFlags`].
+    #[must_use]
+    pub const fn has(&self, flags: u8) -> bool {
+        self.flags & flags != 0
+    }
+
+    /// Whether its status is an error.
+    #[must_use]
+    pub const fn failed(&self) -> bool {
+        self.has(OutlineFlags::ERROR)
+    }
+}

@@ -1,0 +1,158 @@
+//! Traces with wrong clocks, copies, queues and retries.
+
+use vivace_model::UnixNanos;
+use vivace_model::span_time::start_at_arrival;
+use vivace_model::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
+use vivace_proto::internal::{OutlineColumns, OutlineDescription};
+
+use super::*;
+
+const MS: u64 = 1_000_000;
+const NOW: u64 = 1_800_000_000_000 * MS;
+
+/// A fragment with one span. Times are milliseconds after [`NOW`].
+fn span(service: &str, kind: u8, (id, parent): (u64, u64), (start, duration): (i64, u64)) -> OutlineColumns {
+    OutlineColumns {
+        ids: vec![id],
+        parent_ids: vec![parent],
+        starts: vec![NOW.wrapping_add_signed(start * MS.cast_signed())],
+        durations: vec![duration * MS],
+        names: vec![1],
+        services: vec![1],
+        kinds: vec![kind],
+        flags: vec![0],
+        texts: vec![String::new(), service.into()],
+        descriptions: vec![OutlineDescription::default()],
+    }
+}
+
+fn failed(mut span: OutlineColumns, reason: &str) -> OutlineColumns {
+    (span.flags[0], span.descriptions[0].reason) = (OutlineFlags::ERROR, 2);
+    span.texts.push(reason.into());
+    span
+}
+
+fn limited(spans: &[OutlineColumns], spans_max: usize) -> Outline {
+    let mut builder = OutlineBuilder::default();
+    spans.iter().for_each(|span| builder.add_columns(span).unwrap());
+    Outline::new(builder, spans_max, WaitRows::Included)
+}
+
+/// A request of 220 ms with the id 1, and these spans.
+fn request(spans: &[OutlineColumns]) -> Outline {
+    limited(&[spans, &[span("web", SERVER, (1, 0), (0, 220))]].concat(), usize::MAX)
+}
+
+fn starts(outline: &Outline) -> Vec<u64> {
+    outline.tree.spans().iter().map(|span| (span.start - NOW) / MS).collect()
+}
+
+#[test]
+fn a_server_with_another_clock_moves_into_its_client_with_its_own_spans_only() {
+    for skew in [300, -300] {
+        let outline = request(&[
+            span("web", CLIENT, (2, 1), (10, 200)),
+            span("api", SERVER, (3, 2), (12 + skew, 196)),
+            span("api", CLIENT, (4, 3), (14 + skew, 190)),
+            span("db", SERVER, (5, 4), (15, 100)),
+        ]);
+        assert_eq!(starts(&outline), [0, 10, 12, 14, 15]);
+        let note = "The clock of api seems to be 300 ms off: moved 2 spans to fit the caller.";
+        assert_eq!(outline.notes(str::to_owned), [note]);
+    }
+}
+
+#[test]
+fn a_server_stays_if_its_client_gave_up_or_did_not_wait() {
+    let client = span("web", CLIENT, (2, 1), (10, 100));
+    for (client, duration) in [(failed(client.clone(), "timeout"), 50), (client, 500)] {
+        let outline = request(&[client, span("api", SERVER, (3, 2), (150, duration))]);
+        assert_eq!((starts(&outline), outline.notes(str::to_owned)), (vec![0, 10, 150], vec![]));
+    }
+}
+
+#[test]
+fn a_missing_or_absurd_time_does_not_stretch_the_trace() {
+    let (arrival, year_one) = (start_at_arrival(UnixNanos(NOW + 5000 * MS)), 11_651_379_494_838_206_464);
+    for (start, duration) in
+        [(0, 0), (0, NOW), (NOW / MS, 5), (NOW / 2, MS), (year_one, 0), (NOW, u64::MAX), (arrival, 0)]
+    {
+        let odd = OutlineColumns {
+            starts: vec![start],
+            durations: vec![duration],
+            ..span("web", 1, (2, 1), (0, 0))
+        };
+        let outline = request(&[odd, span("web", 1, (3, 2), (7, 0))]);
+        assert_eq!((starts(&outline), outline.time.end), (vec![0, 0, 7], NOW + 220 * MS), "{start}");
+        assert!(outline.notes(str::to_owned)[0].starts_with("1 span had no plausible"), "{start}");
+    }
+}
+
+#[test]
+fn copies_and_parts_are_one_row_but_other_spans_of_the_id_are_not() {
+    let call = |time| span("web", CLIENT, (2, 1), time);
+    let part = OutlineColumns { starts: vec![0], ..failed(span("", 0, (2, 0), (0, 0)), "late") };
+    let outline = request(&[part, call((10, 5)), call((10, 80))]);
+    assert_eq!((outline.span_count(), outline.tree.self_time(1), outline.reason(1)), (2, 80 * MS, "late"));
+    assert_eq!(outline.sources(1).collect::<Vec<_>>(), [2, 0, 1]);
+    assert_eq!(
+        outline.notes(str::to_owned),
+        ["1 span arrived more than once with different content: merged."]
+    );
+    let apart =
+        request(&[call((10, 80)), call((10, 80)), span("web", SERVER, (2, 1), (10, 70)), call((100, 9))]);
+    assert_eq!((apart.span_count(), apart.notes(str::to_owned)), (4, vec![]));
+}
+
+#[test]
+fn the_wait_in_a_queue_is_a_row_but_no_span() {
+    let outline =
+        request(&[span("web", PRODUCER, (2, 1), (99, 1)), span("mail", CONSUMER, (3, 2), (19_500, 450))]);
+    assert_eq!((starts(&outline), outline.span_count()), (vec![0, 99, 100, 19_500], 3));
+    assert_eq!(outline.label(2), "wait in the queue");
+    assert_eq!(outline.timing(str::to_owned).unwrap(), "answered in 220 ms; 19.4 s in a queue");
+}
+
+#[test]
+fn only_the_same_call_after_a_failure_is_an_attempt() {
+    let call = |id, start| span("web", CLIENT, (id, 1), (start, 10));
+    let retried = request(&[failed(call(2, 0), "HTTP 503"), failed(call(3, 10), "HTTP 503"), call(4, 30)]);
+    let rows = retried.attempts_until(3).unwrap();
+    assert_eq!(retried.attempts_summary(rows, str::to_owned), "3 attempts, 2 × HTTP 503");
+    let mut other_url = call(3, 10);
+    other_url.descriptions[0].target = 7;
+    for rest in [vec![call(3, 5)], vec![other_url], vec![call(3, 10), call(4, 20)]] {
+        assert!(request(&[rest, vec![failed(call(2, 0), "")]].concat()).attempts.is_empty());
+    }
+}
+
+#[test]
+fn the_origin_is_neither_a_survived_nor_a_cancelled_call() {
+    let call = |id, time, reason| failed(span("web", CLIENT, (id, 1), time), reason);
+    let server = failed(span("pay", SERVER, (5, 3), (21, 20)), "");
+    let outline = request(&[
+        call(2, (0, 5), "miss"),
+        call(3, (20, 30), "HTTP 500"),
+        call(4, (20, 31), "cancelled"),
+        server,
+    ]);
+    assert_eq!(outline.failure(str::to_owned).unwrap(), "pay: HTTP 500");
+}
+
+#[test]
+fn the_limit_keeps_the_first_spans_and_counts_no_duplicates() {
+    let spans = [3, 1, 2, 1].map(|id| span("a", 0, (id, 0), (u64::cast_signed(id), 1)));
+    for (spans_max, expected) in [(3, (vec![1, 2, 3], false)), (2, (vec![1, 2], true))] {
+        let outline = limited(&spans, spans_max);
+        assert_eq!((starts(&outline), outline.truncated), expected);
+    }
+}
+
+#[test]
+fn columns_that_do_not_fit_together_are_an_error() {
+    let mut wrong = [(); 3].map(|()| span("a", 0, (1, 0), (0, 1)));
+    wrong[0].flags.clear();
+    wrong[1].names[0] = 2;
+    wrong[2].descriptions[0].row = 1;
+    assert!(wrong.iter().all(|columns| OutlineBuilder::default().add_columns(columns).is_err()));
+}

@@ -1,0 +1,136 @@
+//! Describes a span as a person would, by OpenTelemetry's semantic conventions, old and new.
+//! Owns: which attributes name a call, a queue and the reason of a failure. Does not own: reading attributes.
+
+mod statement;
+#[cfg(test)]
+mod tests;
+mod url;
+
+use std::borrow::Cow;
+
+pub use self::url::host_of;
+use crate::span_tree::{CLIENT, CONSUMER, PRODUCER};
+
+type Keys = &'static [&'static str];
+
+const STATEMENT: Keys = &["db.query.text", "db.statement"];
+const ROUTE: Keys = &["http.route", "url.template"];
+const URL: Keys = &["url.full", "http.url", "url.path", "http.target", "http.path"];
+const HOST: Keys = &["server.address", "net.peer.name", "http.host"];
+const QUEUE: Keys = &["messaging.destination.name", "messaging.destination", "message_bus.destination"];
+const ERROR: Keys = &["error.message", "error", "error.type"];
+const RPC_STATUS: Keys = &["rpc.response.status_code", "rpc.grpc.status_code"];
+const HTTP_STATUS: Keys = &["http.response.status_code", "http.status_code"];
+/// Attributes of events. The second of each is OpenTracing's.
+const EXCEPTION: [Keys; 2] = [&["exception.type", "error.kind"], &["exception.message", "error.object"]];
+
+const METHODS: [&str; 9] = ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "CONNECT", "TRACE"];
+/// The status codes of gRPC, in the order of their numbers.
+const GRPC_CODES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS \
+    PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE UNIMPLEMENTED INTERNAL UNAVAILABLE \
+    DATA_LOSS UNAUTHENTICATED";
+/// Characters of a text in a description.
+const CHARS_MAX: usize = 200;
+
+/// All span attributes that a description may read.
+pub fn attribute_keys() -> impl Iterator<Item = &'static str> {
+    [STATEMENT, ROUTE, URL, HOST, QUEUE, ERROR, RPC_STATUS, HTTP_STATUS].into_iter().flatten().copied()
+}
+
+/// A span, as a message or as a row of columns. Attributes are strings or numbers; large values count as absent.
+pub trait SpanFields {
+    /// The value of a span attribute.
+    fn attribute(&self, key: &str) -> Option<Cow<'_, str>>;
+    /// The value in the last event that has this attribute.
+    fn event_attribute(&self, key: &str) -> Option<Cow<'_, str>>;
+    /// Empty if there is none.
+    fn status_message(&self) -> &str;
+}
+
+/// What the attributes of a span add to its name. Each text is one short line, or empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Description {
+    /// Replaces the name: a SQL statement without its literals, or a method with host and route.
+    pub label: String,
+    /// Why the span failed.
+    pub reason: String,
+    /// The destination of a producer or consumer.
+    pub queue: String,
+    /// A hash of a client's exact statement or URL, which tells a retry from the next call of a loop; 0 without one.
+    pub target: u32,
+}
+
+impl Description {
+    /// Describes a span. `kind` is OTLP's number.
+    pub fn of(name: &str, kind: u8, failed: bool, span: &impl SpanFields) -> Self {
+        let queue = matches!(kind, PRODUCER | CONSUMER).then(|| first(span, QUEUE)).flatten();
+        let target = (kind == CLIENT).then(|| first(span, STATEMENT).or_else(|| first(span, URL))).flatten();
+        Self {
+            label: line(&label(name, kind, span).unwrap_or_default()),
+            reason: line(&failed.then(|| reason(span)).flatten().unwrap_or_default()),
+            queue: line(&queue.unwrap_or_default()),
+            target: target.unwrap_or_default().bytes().fold(0, hash_byte),
+        }
+    }
+}
+
+/// A step of FNV-1a. All processes must hash alike.
+fn hash_byte(hash: u32, byte: u8) -> u32 {
+    (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+}
+
+fn first(span: &impl SpanFields, keys: Keys) -> Option<Cow<'_, str>> {
+    keys.iter().find_map(|key| span.attribute(key).filter(|value| !value.is_empty()))
+}
+
+fn line(text: &str) -> String {
+    let line = text.trim().lines().next().unwrap_or_default();
+    line.char_indices()
+        .nth(CHARS_MAX)
+        .map_or_else(|| line.to_owned(), |(end, _)| format!("{}…", &line[..end]))
+}
+
+fn label(name: &str, kind: u8, span: &impl SpanFields) -> Option<String> {
+    if kind == CLIENT
+        && let Some(statement) = first(span, STATEMENT)
+    {
+        return statement::without_literals(&statement);
+    }
+    let bare = name.strip_prefix("HTTP ").unwrap_or(name);
+    let method = METHODS.iter().find(|method| method.eq_ignore_ascii_case(bare))?;
+    let address = first(span, URL).unwrap_or_default();
+    let (authority, path) = url::split(&address);
+    let host = match (kind, authority) {
+        (CLIENT, "") => first(span, HOST).unwrap_or_default(),
+        (CLIENT, _) => authority.into(),
+        _ => "".into(),
+    };
+    let route = first(span, ROUTE).unwrap_or_else(|| url::without_ids(path).into());
+    (!host.is_empty() || !route.is_empty()).then(|| format!("{method} {host}{route}"))
+}
+
+fn reason(span: &impl SpanFields) -> Option<String> {
+    let parts = EXCEPTION.iter().filter_map(|keys| keys.iter().find_map(|key| span.event_attribute(key)));
+    let exception = parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": ");
+    let message = span.status_message().trim();
+    let is_telling =
+        |text: &str| !matches!(text, "" | "true" | "false" | "_OTHER") && text.parse::<i64>().is_err();
+    if is_telling(message) && !exception.ends_with(message) {
+        return Some(message.to_owned());
+    }
+    if !exception.is_empty() {
+        return Some(exception);
+    }
+    let errors = || ERROR.iter().filter_map(|key| span.attribute(key)).map(Cow::into_owned);
+    let number = || errors().chain([message.to_owned()]).find(|text| text.parse::<i64>().is_ok());
+    errors().find(|text| is_telling(text)).or_else(|| status_code(span)).or_else(number)
+}
+
+/// The status code of a protocol, unless it means success.
+fn status_code(span: &impl SpanFields) -> Option<String> {
+    if let Some(code) = first(span, RPC_STATUS).filter(|code| !matches!(&**code, "0" | "OK")) {
+        let name = code.parse().ok().and_then(|number| GRPC_CODES.split(' ').nth(number));
+        return Some(format!("RPC {}", name.unwrap_or(&code)));
+    }
+    first(span, HTTP_STATUS).filter(|code| !code.starts_with('2')).map(|code| format!("HTTP {code}"))
+}

@@ -1,0 +1,63 @@
+//! Which span waited for which. Self time and the critical path both follow from it, so they agree.
+
+use super::{CLIENT, CLOCK_RESOLUTION, CONSUMER, SERVER, SpanTree, TreeSpan};
+
+/// A child that ends after its parent was waited for all the same, if at most one N-th of it lies beyond: clocks
+/// differ, and a cancelled call ends a moment after its caller.
+const BEYOND_ONE_IN: u64 = 10;
+/// Ancestors that are asked whether they waited for a span. The limit keeps deep traces linear.
+const ANCESTORS_MAX: usize = 32;
+
+impl<T> SpanTree<T> {
+    /// The row that waited for this one. That is its parent, unless it outlives the parent. An internal span, such as
+    /// that of a middleware, may return before the work that it started; then the nearest ancestor that lasted waited.
+    #[must_use]
+    pub fn awaited_by(&self, row: usize) -> Option<usize> {
+        let span = &self.spans[row];
+        let next = |above: &usize| {
+            self.parent(*above).filter(|_| self.spans[*above].kind < SERVER && span.kind != CONSUMER)
+        };
+        let mut ancestors = std::iter::successors(self.parent(row), next).take(ANCESTORS_MAX);
+        ancestors.find(|above| waits_for(&self.spans[*above], span))
+    }
+
+    /// Nanoseconds of a span during which it waited for no other. Goes through the children.
+    #[must_use]
+    pub fn self_time(&self, row: usize) -> u64 {
+        let span = &self.spans[row];
+        let mut awaited: Vec<_> = self.awaited(row).map(|child| &self.spans[child]).collect();
+        awaited.sort_by_key(|child| child.start);
+        let (mut own, mut covered_until) = (0, span.start);
+        for child in awaited {
+            own += child.start.min(span.end).saturating_sub(covered_until);
+            covered_until = covered_until.max(child.end);
+        }
+        own + span.end.saturating_sub(covered_until)
+    }
+
+    /// The rows that this one waited for.
+    pub(super) fn awaited(&self, row: usize) -> impl Iterator<Item = usize> {
+        let first = self.adopted.partition_point(|(ancestor, _)| (*ancestor as usize) < row);
+        let adopted = self.adopted[first..].iter().take_while(move |(ancestor, _)| *ancestor as usize == row);
+        let children =
+            self.children(row).filter(move |child| waits_for(&self.spans[row], &self.spans[*child]));
+        children.chain(adopted.map(|(_, descendant)| *descendant as usize))
+    }
+
+    pub(super) fn adoptions(&self) -> Vec<(u32, u32)> {
+        let adoption = |row: usize| {
+            let ancestor = self.awaited_by(row).filter(|above| Some(*above) != self.parent(row))?;
+            Some((ancestor as u32, row as u32))
+        };
+        let mut adopted: Vec<_> = (0..self.spans.len()).filter_map(adoption).collect();
+        adopted.sort_unstable();
+        adopted
+    }
+}
+
+/// A child that outlives its parent is asynchronous. But a client does nothing else than wait, also if it gives up
+/// before its server does.
+fn waits_for<T>(parent: &TreeSpan<T>, child: &TreeSpan<T>) -> bool {
+    let tolerance = (child.duration() / BEYOND_ONE_IN).max(CLOCK_RESOLUTION.min(child.duration() / 2));
+    (parent.kind == CLIENT && child.kind != CONSUMER) || child.end.saturating_sub(parent.end) <= tolerance
+}
