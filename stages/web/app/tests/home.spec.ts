@@ -12,14 +12,17 @@ test("without spans it tells how to send one, and comes alive when that is done"
   await expectAccessible(page);
   execFileSync("sh", ["-ec", String(await page.locator("pre").last().textContent())], { stdio: "pipe" });
   await expect(page.getByRole("table", { name: "Services" })).toContainText("terminal");
-  await expect(page.getByText("Nothing failed in this time.")).toBeVisible();
+  await expect(page.getByText("No request failed in this time.")).toBeVisible();
   await page.getByRole("link", { name: "hello" }).click();
   await expect(page.locator(".facts")).toContainText("1.00 s · 1 span");
 });
 
 test("its numbers are those of the API, and two clicks lead to why a service is slow", async ({ page, demo }) => {
   await page.goto(`${demo.server.url}/?${demo.times}`);
-  const { services, seconds } = await demo.server.api<Services>("metrics/services", demo.range);
+  const { services, seconds } = await demo.server.api<Services>("metrics/services", {
+    ...demo.range,
+    extrapolate: "true",
+  });
   const cells = services.flatMap(({ requests, errors, p50, p95 }) => [
     rate(requests / seconds),
     percent(errors / requests),

@@ -1,20 +1,21 @@
 // The map of services and its table of calls.
 
 import type { ServiceMap } from "../src/api/summaries";
-import { count, duration, percent, rate } from "../src/format";
+import { count, digits, duration, percent, rate } from "../src/format";
 import { answerOnce, expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
 
 const ROUTE = "metrics/service-map";
 
 test("map and table have the numbers of the API, and lead to the traces", async ({ page, demo }) => {
-  const map = await demo.server.api<ServiceMap>(ROUTE, demo.range);
+  const map = await demo.server.api<ServiceMap>(ROUTE, { ...demo.range, extrapolate: "true" });
   const query = (): string | null => new URL(page.url()).searchParams.get("q");
   await page.goto(`${demo.server.url}/services?${demo.times}`);
   await expect(page.locator(".node")).toHaveCount(map.nodes.length);
   await expect(page.locator("td.number")).toHaveText(
-    map.edges.flatMap(({ requests, errors, p50, p95 }) => [
+    map.edges.flatMap(({ from, requests, errors, p50, p95 }) => [
       count(requests),
       rate(requests / map.seconds),
+      digits(requests / Number(map.nodes.find(({ name }) => name === from)?.requests)),
       percent(errors / requests),
       duration(Number(p50)),
       duration(Number(p95)),

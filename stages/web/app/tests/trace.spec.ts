@@ -236,11 +236,11 @@ test("spans without a start, a name or a key break no view, and Esc does not lea
     otlp(traceId(6), [root, { id: 2, parent: 1, service: "odd", name: "timeless", from: -now, to: 5 }], now),
   );
   await page.goto(`${server.url}/trace/${traceId(6)}?span=${spanId(1)}`);
-  await expect(page.locator("[data-state=partial]")).toContainText("no start time");
+  await expect(page.locator("[data-state=adjusted]")).toContainText("no plausible start");
   await expect(panel(page)).toContainText("keyless");
   const exclude = await panel(page).getByRole("link", { name: "Exclude" }).first().getAttribute("href");
   expect(new URL(String(exclude), server.url).searchParams.get("q")).toBe('{ span.k != "v" || span.k = nil }');
   await expectAccessible(page, ["scrollable-region-focusable"]);
   await page.keyboard.press("Escape");
-  await expect(page.locator(".results tbody tr")).toContainText(/without a name.*unknown/);
+  await expect(page.locator(".results tbody tr")).toContainText(/without a name.*10.0 ms/);
 });

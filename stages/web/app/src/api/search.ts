@@ -16,9 +16,11 @@ export interface FoundTrace {
   traceID: string;
   rootServiceName?: string;
   rootTraceName?: string;
-  /** Absent if a span has no start. */
+  /** Absent if no span has a start. */
   startTimeUnixNano?: string;
   durationNanos: string;
+  rootDurationNanos?: string;
+  rootFailed?: boolean;
   spanSets: { spans: FoundSpan[]; matched?: number }[];
   serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
 }
@@ -67,6 +69,12 @@ export async function search({ range, ...asked }: Search, signal: AbortSignal, r
 
 export const startOf = (trace: FoundTrace): number => Number(trace.startTimeUnixNano ?? 0) / 1e6;
 export const durationOf = (trace: FoundTrace): number => Number(trace.durationNanos ?? 0);
+
+/** The duration of the request, if the trace took a tenth and 5 ms longer: the rule of `outlasts_root` in Rust. */
+export function shorterRootOf(trace: FoundTrace): number | undefined {
+  const root = Number(trace.rootDurationNanos);
+  return durationOf(trace) > root * 1.1 + 5e6 ? root : undefined;
+}
 
 export function countOf(trace: FoundTrace, what: "spanCount" | "errorCount"): number {
   return Object.values(trace.serviceStats ?? {}).reduce((sum, service) => sum + (service[what] ?? 0), 0);

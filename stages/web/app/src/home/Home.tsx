@@ -12,12 +12,14 @@ import { isFailing } from "../services/calls";
 import { createNewest, Earlier } from "../ui/Earlier";
 import { Service, Time, useTitle } from "../ui/parts";
 import { Request, serviceOf } from "../ui/Request";
-import { Empty, Loaded, Partial } from "../ui/states";
+import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
 import { Welcome } from "./Welcome";
 import "./home.css";
 
 const ROWS = 10;
-const FAILED = "{ status = error }";
+const FAILED = "{ nestedSetParent < 0 && status = error }";
+/** Errors that the request survived, and those whose root span is missing. */
+const OTHER_ERRORS = `${FAILED} !>> { nestedSetParent >= 0 && status = error }`;
 
 function Sparkline(props: { values: number[] }): JSX.Element {
   const points = (): string => {
@@ -107,9 +109,11 @@ function ServiceTable(props: { answer: Services }): JSX.Element {
 
 function Requests(props: { title: string; q: string; order: Search["order"]; none: string }): JSX.Element {
   const found = createLoad(
-    () => ({ q: `${props.q} | select(statusMessage)`, order: props.order, range: range(), limit: ROWS }),
+    () => ({ q: props.q, order: props.order, range: range(), limit: ROWS }),
     (asked, signal) => search(asked, signal),
   );
+  // Lists of errors need the room for their reasons.
+  const hasService = (): boolean => props.order === "slowest";
   const more = () => (props.order === "slowest" ? { order: props.order } : { q: props.q });
   return (
     <section>
@@ -126,9 +130,11 @@ function Requests(props: { title: string; q: string; order: Search["order"]; non
               <thead>
                 <tr>
                   <th class="name">Request</th>
-                  <th class="wide service">Service</th>
+                  <Show when={hasService()}>
+                    <th class="wide service">Service</th>
+                  </Show>
                   <th class="number">Start</th>
-                  <th class="number">Duration</th>
+                  <th class="number">Trace took</th>
                 </tr>
               </thead>
               <tbody>
@@ -138,9 +144,11 @@ function Requests(props: { title: string; q: string; order: Search["order"]; non
                       <td class="cut">
                         <Request trace={trace()} />
                       </td>
-                      <td class="cut wide">
-                        <Service name={serviceOf(trace())} />
-                      </td>
+                      <Show when={hasService()}>
+                        <td class="cut wide">
+                          <Service name={serviceOf(trace())} />
+                        </td>
+                      </Show>
                       <td class="number soft">
                         <Time millis={startOf(trace())} />
                       </td>
@@ -180,6 +188,7 @@ export default function Home(): JSX.Element {
         {(answer) => (
           <>
             <Partial message={answer().message} />
+            <Extrapolated when={answer().extrapolated} />
             <Show when={!isEmpty()} fallback={nothing()}>
               <div class="home">
                 <section>
@@ -193,7 +202,13 @@ export default function Home(): JSX.Element {
                 </section>
                 <div>
                   <Requests title="Slowest traces" q="{ }" order="slowest" none="None in this time." />
-                  <Requests title="Failed requests" q={FAILED} order="newest" none="Nothing failed in this time." />
+                  <Requests title="Failed requests" q={FAILED} order="newest" none="No request failed in this time." />
+                  <Requests
+                    title="Recovered and other errors"
+                    q={OTHER_ERRORS}
+                    order="newest"
+                    none="None in this time."
+                  />
                 </div>
               </div>
             </Show>

@@ -215,13 +215,13 @@ function containing(parts: string[], known: Known): string[] {
   return names.map((name) => `${name} =~ ${pattern(parts)}`);
 }
 
+/** From Zipkin, a status code is a string. */
 function statusCode(code: string, known: Known): string[] {
   const names = present(["span.http.response.status_code", "span.http.status_code"], known);
   const hundred = Number(code[0]) * 100;
   return (names.length ? names : ["span.http.response.status_code"]).map((name) => {
-    if (!/x/i.test(code)) return `${name} = ${code}`;
-    const range = `${name} >= ${hundred} && ${name} < ${hundred + 100}`;
-    return names.length > 1 ? `(${range})` : range;
+    if (!/x/i.test(code)) return `${name} = ${code} || ${name} = "${code}"`;
+    return `(${name} >= ${hundred} && ${name} < ${hundred + 100}) || ${name} =~ "${code[0]}.."`;
   });
 }
 

@@ -41,7 +41,7 @@ export function Results(props: { traces: FoundTrace[]; query: string; isSlowest:
             <th class="number" classList={{ wide: hasMatches() }}>
               Start
             </th>
-            <th class="number">{hasMatches() ? "Trace took" : "Duration"}</th>
+            <th class="number">Trace took</th>
             <td class="wide length" />
           </tr>
         </thead>

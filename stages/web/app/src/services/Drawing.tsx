@@ -150,7 +150,7 @@ function Arrow(props: { edge: Edge; place: Layout["edges"][number]; seconds: num
   return (
     <g>
       <path class="reach" d={props.place.line} />
-      <path class="line" d={props.place.line} />
+      <path class="line" d={props.place.line} stroke-dasharray={props.edge.queued ? "4 4" : undefined} />
       <path class="head" d={props.place.head} />
       <g transform={`translate(${props.place.label.x} ${props.place.label.y - 0.5})`}>
         <text y="-5" text-anchor="middle">

@@ -11,7 +11,7 @@ import { Failed, Service, Time } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 import { fetchTrace } from "./fetchTrace";
 import type { Trace } from "./layout";
-import { labelOf, millisOf, nameOf, serviceOf } from "./outline";
+import { labelOf, millisOf, nameOf, serviceOf, spanCount } from "./outline";
 import { operationsOf } from "./sums";
 import { createView } from "./view";
 import { Waterfall } from "./Waterfall";
@@ -163,7 +163,7 @@ function Pair(props: { traces: [Trace, Trace] }): JSX.Element {
                   "This trace"
                 )}{" "}
                 <span class="soft">
-                  {duration(trace.durationNanos)} · {counted(trace.spans, "span")} ·{" "}
+                  {duration(trace.durationNanos)} · {counted(spanCount(trace), "span")} ·{" "}
                   <Time millis={millisOf(trace, 0)} />
                 </span>
               </h2>

@@ -4,19 +4,35 @@ import { createMemo, ErrorBoundary, For, type JSX, Show } from "solid-js";
 import { href, MINUTE } from "../address";
 import { peers } from "../api/summaries";
 import { hexOfBase64 } from "../api/values";
-import { count, duration } from "../format";
+import { count, duration, utc } from "../format";
 import { createLoad } from "../load";
 import { Copy, Service } from "../ui/parts";
 import { Failure, Loaded } from "../ui/states";
 import { Attributes, LongText, searchHref } from "./Attributes";
-import { itemsOf, type Trace } from "./layout";
-import { FAILED, HIDDEN, has, idOf, KINDS, labelOf, millisOf, nameOf, ORPHAN, serviceOf } from "./outline";
-import { isClosedGroup, slowestOf } from "./rows";
+import type { Trace } from "./layout";
+import {
+  FAILED,
+  HIDDEN,
+  has,
+  idOf,
+  KINDS,
+  labelOf,
+  MOVED,
+  millisOf,
+  nameOf,
+  ORPHAN,
+  reasonOf,
+  serviceOf,
+  WAIT,
+} from "./outline";
+import { exampleOf, groupSummary, isClosedGroup } from "./rows";
 import { type Details, fetchSpan, grouped, offsetOf } from "./spans";
 import type { TraceView } from "./view";
 
 /** Fewer peers say nothing. */
 const PEERS_MIN = 5;
+const ABOUT_WAIT = "The message waited from the end of the span that sent it to the start of its consumer.";
+const ABOUT_HIDDEN = "This span is hidden from you. Only its service and its times are shown.";
 
 /** A key that is held down asks only for the span at which it ends. */
 function settled(): Promise<void> {
@@ -65,14 +81,21 @@ function Content(props: { trace: Trace; details: Details }): JSX.Element {
   const { trace, details } = props;
   const millis = millisOf(trace, trace.start[details.row]!);
   const isFailed = has(trace, details.row, FAILED);
+  const sentStart = offsetOf(trace, { timeUnixNano: details.startTimeUnixNano });
   const linkHref = (link: NonNullable<Details["links"]>[number]): string =>
     href(`trace/${hexOfBase64(link.traceId ?? "")}`, { span: hexOfBase64(link.spanId ?? "") });
   return (
     <>
       <Show when={isFailed || details.status?.message}>
         <div class="message" classList={{ error: isFailed }}>
-          <LongText name="stacktrace" text={details.status?.message || "Failed, without a message"} />
+          <LongText
+            name="stacktrace"
+            text={details.status?.message || reasonOf(trace, details.row) || "Failed, without a message"}
+          />
         </div>
+      </Show>
+      <Show when={has(trace, details.row, MOVED)}>
+        <p class="notice">Its time was adjusted. It was sent with the start {utc(millisOf(trace, sentStart))}.</p>
       </Show>
       <For each={grouped(details.attributes)}>
         {(group) => (
@@ -88,7 +111,7 @@ function Content(props: { trace: Trace; details: Details }): JSX.Element {
             <h3>
               Event {event.name}{" "}
               <Show when={event.timeUnixNano}>
-                <span class="soft">after {duration(offsetOf(trace, event) - trace.start[details.row]!)}</span>
+                <span class="soft">after {duration(offsetOf(trace, event) - sentStart)}</span>
               </Show>
             </h3>
             <Attributes attributes={event.attributes} scope="event" millis={millis} />
@@ -129,10 +152,11 @@ function Content(props: { trace: Trace; details: Details }): JSX.Element {
 export function Panel(props: { view: TraceView; ref: (element: HTMLElement) => void }): JSX.Element {
   const { trace, selected, folding } = props.view;
   const group = createMemo(() => (isClosedGroup(trace, folding(), selected()) ? trace.group[selected()] : undefined));
-  const span = createMemo(() => (group() === undefined ? selected() : slowestOf(trace, group()!)));
-  const isHidden = (): boolean => has(trace, span(), HIDDEN);
+  const span = createMemo(() => (group() === undefined ? selected() : exampleOf(trace, group()!)));
+  const isWait = (): boolean => has(trace, span(), WAIT);
+  const hasDetails = (): boolean => !has(trace, span(), HIDDEN | WAIT);
   const load = createLoad(
-    () => (isHidden() ? undefined : span()),
+    () => (hasDetails() ? span() : undefined),
     (span, signal) => settled().then(() => fetchSpan(trace, span, signal)),
   );
   // Never the attributes of one span below the name of another.
@@ -142,20 +166,18 @@ export function Panel(props: { view: TraceView; ref: (element: HTMLElement) => v
       <h2 tabindex={labelOf(trace, span()).length > 80 ? 0 : undefined}>{labelOf(trace, span())}</h2>
       <Show when={group() !== undefined}>
         <p>
-          {count(itemsOf(trace.members, group()!).length)} times, {duration(trace.groupTime[group()!]!)} in all. The
-          slowest:
+          {groupSummary(trace, group()!)}, {duration(trace.groupTime[group()!]!)} in all. The{" "}
+          {trace.attempts[group()!] ? "last" : "slowest"}:
         </p>
       </Show>
       <p class="soft">
         <Service name={serviceOf(trace, span())} /> {KINDS[trace.kind[span()]!]} ·{" "}
+        {trace.label[span()] && !isWait() ? `${nameOf(trace, span())} · ` : ""}
         <b>{duration(trace.duration[span()]!)}</b>
         {trace.end[span()] === span() + 1 ? "" : `, ${duration(trace.selfTime[span()]!)} its own`} · starts at{" "}
         {duration(trace.start[span()]!)}
       </p>
-      <Show
-        when={!isHidden()}
-        fallback={<p class="notice">This span is hidden from you. Only its service and its times are shown.</p>}
-      >
+      <Show when={hasDetails()} fallback={<p class="notice">{isWait() ? ABOUT_WAIT : ABOUT_HIDDEN}</p>}>
         <Peers trace={trace} span={span()} />
         <Show when={has(trace, span(), ORPHAN)}>
           <p class="notice">Its parent has not arrived, was not sent, or is its own descendant.</p>

@@ -14,7 +14,7 @@ import { Flame } from "./Flame";
 import { fetchTrace, idInAddress, isTraceId } from "./fetchTrace";
 import type { Trace as Data } from "./layout";
 import { Minimap } from "./Minimap";
-import { idOf, labelOf, millisOf, ORPHAN, spanOf } from "./outline";
+import { countWith, FAILED, HIDDEN, has, idOf, labelOf, millisOf, ORPHAN, spanCount, spanOf } from "./outline";
 import { Panel } from "./Panel";
 import { nextError, openingSpan } from "./rows";
 import { sharesOf } from "./sums";
@@ -30,10 +30,7 @@ const SERVICES_MAX = 12;
 function keepInAddress(view: TraceView): void {
   const { trace, selected, folding } = view;
   const [from = 0, to = 0] = (param("zoom") ?? "").split("-").map(Number);
-  const firstStart = (): number =>
-    trace.start.reduce((least, start) => (start > 0 && start < least ? start : least), trace.durationNanos);
   if (to > from) view.setZoom({ from, to });
-  else if (trace.startUnixNano === "0") view.setZoom({ from: firstStart(), to: trace.durationNanos });
   view.setOnlyCritical(param("only") === "critical");
   const follow = (id: string | undefined): void => {
     const span = id === idOf(trace, selected()) ? undefined : spanOf(trace, id);
@@ -76,6 +73,21 @@ function Download(props: { id: string }): JSX.Element {
   );
 }
 
+/** What happened, if the duration alone would mislead or something failed. */
+function Story(props: { trace: Data }): JSX.Element {
+  const { timing, failure } = props.trace;
+  const outcome = has(props.trace, 0, FAILED | HIDDEN | ORPHAN) ? "Error" : "Succeeded despite an error";
+  const parts = [timing?.replace(/^answered/, "Answered"), failure && `${outcome} in ${failure}`];
+  const text = parts.filter(Boolean).join(" · ");
+  return (
+    <Show when={text}>
+      <p class="story" title={text}>
+        {text}
+      </p>
+    </Show>
+  );
+}
+
 function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
   const { trace, folding } = props.view;
   const shares = sharesOf(trace);
@@ -99,11 +111,12 @@ function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
           <Download id={trace.traceId} />
         </span>
       </div>
+      <Story trace={trace} />
       <div class="facts">
         <span>
           <b>{duration(trace.durationNanos)}</b>{" "}
           <span class="soft">
-            · {counted(trace.spans, "span")} · <Time millis={millisOf(trace, 0)} />
+            · {counted(spanCount(trace), "span")} · <Time millis={millisOf(trace, 0)} />
           </span>
         </span>
         <Show when={trace.errors}>
@@ -129,7 +142,8 @@ function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
               aria-pressed={folding().services.has(service)}
               onClick={() => props.view.toggleService(service)}
             >
-              <Service name={trace.services[service]!} /> <span class="soft">{Math.round(share * 100)} %</span>
+              <Service name={trace.services[service]!} />{" "}
+              <span class="soft">{share ? `${Math.round(share * 100)} %` : ""}</span>
             </button>
           )}
         </For>
@@ -145,8 +159,7 @@ function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
 
 /** What is wrong with the spans that were sent. */
 function flawOf(trace: Data): string | undefined {
-  if (trace.startUnixNano === "0") return "A span has no start time, so the trace seems to begin in 1970.";
-  const orphans = trace.flags.reduce((sum, flags) => sum + (flags & ORPHAN ? 1 : 0), 0);
+  const orphans = countWith(trace, ORPHAN);
   if (orphans === 0) return undefined;
   return `The parent of ${counted(orphans, "span")} is missing: it may still run, was not sent, or has a wrong id.`;
 }
@@ -179,6 +192,11 @@ function Shown(props: { trace: Data }): JSX.Element {
     <div class="trace">
       <Heading view={view} toError={toError} />
       <Partial message={trace.message ?? flawOf(trace)} />
+      <Show when={trace.notes.length}>
+        <p class="notice" data-state="adjusted">
+          <b>Adjusted.</b> {trace.notes.join(" ")}
+        </p>
+      </Show>
       <Show when={param("view") !== "beside"} fallback={<Beside trace={trace} />}>
         <div class="halves">
           <Switch>

@@ -7,7 +7,7 @@ import { createSize, Dot, Failed } from "../ui/parts";
 import { type Shapes, shapesOf, ticksOf } from "./bars";
 import { paletteOf, prepared } from "./canvas";
 import { itemsOf } from "./layout";
-import { FAILED, HIDDEN, has, labelOf, ORPHAN, serviceOf } from "./outline";
+import { FAILED, HIDDEN, has, labelOf, ORPHAN, reasonOf, serviceOf, WAIT } from "./outline";
 import { isClosedGroup, rowOf } from "./rows";
 import type { TraceView } from "./view";
 
@@ -24,6 +24,9 @@ function Row(props: { view: TraceView; row: number; indent: (level: number) => n
   const isGroup = createMemo(() => isClosedGroup(trace, folding(), span()));
   const members = (): Uint32Array | undefined =>
     trace.group[span()]! < 0 ? undefined : itemsOf(trace.members, trace.group[span()]!);
+  const unit = (): string => (trace.attempts[trace.group[span()]!] ? "attempts" : "times");
+  const namesService = (): boolean =>
+    trace.service[trace.parent[span()]!] !== trace.service[span()] && !has(trace, span(), WAIT);
   const open = (): boolean | undefined => props.view.isOpen(span());
   const label = createMemo(() => labelOf(trace, span()));
   const toggle = (event: Event, act: (span: number) => void): void => {
@@ -50,15 +53,18 @@ function Row(props: { view: TraceView; row: number; indent: (level: number) => n
           <Failed />
         </Show>
         <span class="cut">
-          <bdi classList={{ concealed: has(trace, span(), HIDDEN) }}>{shortName(label())}</bdi>{" "}
+          <bdi classList={{ concealed: has(trace, span(), HIDDEN | WAIT) }}>{shortName(label())}</bdi>{" "}
           <span class="soft">
-            {trace.service[trace.parent[span()]!] === trace.service[span()] ? "" : serviceOf(trace, span())}
+            {namesService() ? serviceOf(trace, span()) : ""}
             {has(trace, span(), ORPHAN) ? ", parent missing" : ""}
           </span>
+          <Show when={!isGroup() && !trace.failedBelow[span()] && reasonOf(trace, span())}>
+            {(reason) => <bdi class="error"> {reason()}</bdi>}
+          </Show>
         </span>
         <Show when={isGroup() || members()?.[0] === span()}>
           <span class="times" onClick={(event) => toggle(event, isGroup() ? props.view.unfold : props.view.closeGroup)}>
-            {isGroup() ? `${count(members()!.length)} times` : `fold ${count(members()!.length)}`}
+            {isGroup() ? `${count(members()!.length)} ${unit()}` : `fold ${count(members()!.length)}`}
           </span>
         </Show>
       </div>
@@ -96,12 +102,15 @@ function Bars(props: { view: TraceView; shown: number[]; width: number; ticks: n
       const span = rows().spans[row] ?? 0;
       const { bars, critical } = shapes(span);
       context.fillStyle = colors().services[trace.service[span]!]!;
+      // Nothing runs during a wait.
+      context.globalAlpha = has(trace, span, WAIT) ? 0.3 : 1;
       context.beginPath();
       // A gap keeps the members of a group apart.
       const gap = bars.length > 2 ? 1 : 0;
       for (let run = 0; run < bars.length; run += 2)
         context.roundRect(bars[run]!, at * ROW + 6, Math.max(bars[run + 1]! - gap, 2), 10, bars[run + 1]! > 4 ? 2 : 0);
       context.fill();
+      context.globalAlpha = 1;
       context.fillStyle = colors().ink;
       for (let run = 0; run < critical.length; run += 2)
         context.fillRect(critical[run]!, at * ROW + 18, critical[run + 1]!, 2);

@@ -46,7 +46,12 @@ async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
     worker.onerror = () => resolve(undefined);
   });
   try {
-    const response = await request(`traces/${traceId}/outline`, {}, signal, "application/vnd.vivace.outline");
+    const response = await request(
+      `traces/${traceId}/outline`,
+      { waits: "true" },
+      signal,
+      "application/vnd.vivace.outline",
+    );
     const buffer = await response.arrayBuffer();
     worker.postMessage(buffer, [buffer]);
     const laidOut = await answer;

@@ -16,7 +16,10 @@ export interface Layout {
   end: Uint32Array;
   /** 1 if a descendant failed. */
   failedBelow: Uint8Array;
-  /** Siblings of one service and name are a group, without those in which anything failed; -1: in none. */
+  /**
+   * The first groups are the `attempts` of the outline. The others are siblings of one service and label, without
+   * those in which anything failed. -1: in none.
+   */
   group: Int32Array;
   members: Buckets;
   /** The sum of the durations of each group. */
@@ -47,13 +50,17 @@ function bucketsOf(keys: Int32Array | Uint32Array, count: number): Buckets {
 function groupsOf(outline: Outline, end: Uint32Array, failedBelow: Uint8Array): [Int32Array, number] {
   const group = new Int32Array(outline.spans).fill(-1);
   let groups = 0;
+  for (const { rows } of outline.attempts) {
+    for (const row of rows) group[row] = groups;
+    groups++;
+  }
   // -1 is the parent of the roots.
   for (let parent = -1; parent < outline.spans; parent++) {
     const last = end[parent] ?? outline.spans;
     if (last - parent <= GROUP_MIN) continue;
     const alike = new Map<number, number[]>();
     for (let child = parent + 1; child < last; child = end[child]!) {
-      if (outline.flags[child]! & FAILED || failedBelow[child]) continue;
+      if (group[child]! >= 0 || outline.flags[child]! & FAILED || failedBelow[child]) continue;
       const operation = operationOf(outline, child);
       alike.get(operation)?.push(child) ?? alike.set(operation, [child]);
     }

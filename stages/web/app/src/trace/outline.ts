@@ -3,6 +3,10 @@
 export const FAILED = 1;
 export const HIDDEN = 2;
 export const ORPHAN = 4;
+export const MOVED = 32;
+export const MERGED = 64;
+/** The row is not a span, but the wait of a message in a queue. */
+export const WAIT = 128;
 export const KINDS = ["", "internal", "server", "client", "producer", "consumer"];
 
 const ARRAYS = { u8: Uint8Array, i32: Int32Array, u32: Uint32Array, f64: Float64Array };
@@ -14,6 +18,14 @@ interface Header {
   durationNanos: number;
   message?: string;
   services: string[];
+  /** Labels and reasons; the first is empty. */
+  texts: string[];
+  timing?: string;
+  failure?: string;
+  notes: string[];
+  /** The row in which the error began. */
+  origin?: number;
+  attempts: { rows: number[]; summary: string }[];
 }
 
 /** Times are nanoseconds since the start of the trace. */
@@ -25,6 +37,8 @@ export interface Outline extends Header {
   selfTime: Float64Array;
   service: Uint32Array;
   name: Uint32Array;
+  label: Uint32Array;
+  reason: Uint32Array;
   nameBytes: Uint8Array;
   nameOffsets: Uint32Array;
   kind: Uint8Array;
@@ -56,14 +70,25 @@ export function nameOf(outline: Outline, span: number): string {
 export const serviceOf = (outline: Outline, span: number): string => outline.services[outline.service[span]!]!;
 export const has = (outline: Outline, span: number, flag: number): boolean => (outline.flags[span]! & flag) !== 0;
 
-/** The name, or why there is none. */
+export const reasonOf = (outline: Outline, span: number): string => outline.texts[outline.reason[span]!]!;
+
+export const countWith = (outline: Outline, flag: number): number =>
+  outline.flags.reduce((sum, flags) => sum + (flags & flag ? 1 : 0), 0);
+export const spanCount = (outline: Outline): number => outline.spans - countWith(outline, WAIT);
+
+/** The statement or route, else the name, or why there is none. */
 export function labelOf(outline: Outline, span: number): string {
-  return has(outline, span, HIDDEN) ? "hidden" : nameOf(outline, span) || "without a name";
+  return has(outline, span, HIDDEN)
+    ? "hidden"
+    : outline.texts[outline.label[span]!] || nameOf(outline, span) || "without a name";
 }
 
-/** The same number for spans of the same service and name. */
+/** The same number for spans of the same service and label. */
 export function operationOf(outline: Outline, span: number): number {
-  return outline.name[span]! * outline.services.length + outline.service[span]!;
+  return (
+    (outline.label[span] || outline.texts.length + outline.name[span]!) * outline.services.length +
+    outline.service[span]!
+  );
 }
 
 export function idOf(outline: Outline, span: number): string {

@@ -16,6 +16,9 @@ function traceOf(spans: Span[]): Trace {
   const outline = {
     spans: spans.length,
     services: ["a", "b"],
+    texts: [""],
+    attempts: [],
+    label: new Uint32Array(spans.length),
     parent: Int32Array.from(spans, (span) => span[0]),
     name: Uint32Array.from(spans, (span) => span[1]),
     service: Uint32Array.from(spans, (span) => span[1] % 2),

@@ -1,7 +1,8 @@
 // Which spans have a row in the waterfall, and which one it opens on.
 
+import { count } from "../format";
 import { itemsOf, type Trace } from "./layout";
-import { FAILED } from "./outline";
+import { FAILED, has, WAIT } from "./outline";
 
 export interface Folding {
   /** Spans whose descendants are hidden. */
@@ -28,18 +29,18 @@ export function rowsOf(trace: Trace, folding: Folding): Rows {
   const { parent, end, service, group, sections } = trace;
   const [spans, level] = [new Uint32Array(trace.spans), new Uint32Array(trace.spans)];
   const hasRow = new Uint8Array(trace.groupTime.length);
-  let count = 0;
+  let shown = 0;
   for (let span = 0; span < trace.spans; ) {
     const above = parent[span]!;
     const isInner = above >= 0 && service[above] === service[span] && folding.services.has(service[span]!);
     const isClosed = !isInner && isClosedGroup(trace, folding, span);
     const isAside = folding.onlyCritical && sections.offsets[span] === sections.offsets[end[span]!];
     level[span] = above < 0 ? 0 : level[above]! + (isInner ? 0 : 1);
-    if (!isAside && !isInner && !(isClosed && hasRow[group[span]!]!++)) spans[count++] = span;
+    if (!isAside && !isInner && !(isClosed && hasRow[group[span]!]!++)) spans[shown++] = span;
     if (isClosed && !isAside) hasRow[group[span]!] = 1;
     span = isAside || isClosed || (!isInner && folding.folded.has(span)) ? end[span]! : span + 1;
   }
-  return { spans: spans.subarray(0, count), level };
+  return { spans: spans.subarray(0, shown), level };
 }
 
 /** The row of a span, or else the last row before it. */
@@ -75,22 +76,39 @@ function best(from: number, to: number, score: (span: number) => number): number
   return found;
 }
 
-export function slowestOf(trace: Trace, group: number): number {
+/** `25 times`, or `8 attempts, 7 × HTTP 503`. */
+export function groupSummary(trace: Trace, group: number): string {
+  return trace.attempts[group]?.summary ?? `${count(itemsOf(trace.members, group).length)} times`;
+}
+
+/** The span that stands for a group: the last attempt, or the slowest. */
+export function exampleOf(trace: Trace, group: number): number {
   const members = itemsOf(trace.members, group);
+  if (trace.attempts[group]) return members.at(-1)!;
   return members[best(0, members.length, (at) => trace.duration[members[at]!]!)!]!;
 }
 
+/** A span, or the first attempt of the retried call that it lies in. */
+function outsideAttempts(trace: Trace, span: number): number {
+  let found = span;
+  for (let at = span; at >= 0; at = trace.parent[at]!) found = trace.attempts[trace.group[at]!]?.rows[0] ?? found;
+  return found;
+}
+
 /**
- * Where the story is, among the spans below `within` or among all: the error that came first and has none below it;
- * without errors, the span that was waited for longest. Many quick calls in a row count as one.
+ * Where the story is, among the spans below `within` or among all: the origin of the error; without errors, the
+ * longest wait, for a span or in a queue. Many quick calls in a row count as one.
  */
 export function openingSpan(trace: Trace, within: number | undefined): number {
   const [from, to] = within === undefined ? [0, trace.spans] : [within, trace.end[within]!];
+  if (trace.origin !== undefined && trace.origin >= from && trace.origin < to)
+    return outsideAttempts(trace, trace.origin);
   const isOrigin = (span: number): boolean => (trace.flags[span]! & FAILED) !== 0 && !trace.failedBelow[span];
   const origin = best(from, to, (span) => (isOrigin(span) ? -(trace.start[span]! + trace.duration[span]!) : -Infinity));
-  if (origin !== undefined) return origin;
+  if (origin !== undefined) return outsideAttempts(trace, origin);
   // Beside the critical path, self time decides.
-  const weight = (span: number): number => trace.criticalTime[span]! + trace.selfTime[span]! / 1e6;
+  const weight = (span: number): number =>
+    has(trace, span, WAIT) ? trace.duration[span]! : trace.criticalTime[span]! + trace.selfTime[span]! / 1e6;
   const single = best(from, to, weight)!;
   // By span: the outermost group that it lies in.
   const [inside, weights] = [new Int32Array(to - from), new Float64Array(trace.groupTime.length)];

@@ -2,7 +2,7 @@
 
 import { getJson } from "../api/http";
 import type { KeyValue } from "../api/values";
-import { idOf, KINDS, type Outline } from "./outline";
+import { has, idOf, KINDS, MERGED, nameOf, type Outline } from "./outline";
 
 export interface SpanEvent {
   timeUnixNano?: string;
@@ -11,7 +11,9 @@ export interface SpanEvent {
 }
 
 interface Span {
+  name?: string;
   kind?: string;
+  startTimeUnixNano?: string;
   status?: { message?: string };
   attributes?: KeyValue[];
   events?: SpanEvent[];
@@ -45,8 +47,25 @@ export async function fetchSpan(outline: Outline, row: number, signal: AbortSign
       spans.map((span) => ({ ...span, row, scope, resource: resource?.attributes })),
     ),
   );
-  // A client and its server may have the same id.
-  return all.find((span) => span.kind === `SPAN_KIND_${KINDS[outline.kind[row]!]?.toUpperCase()}`) ?? all[0]!;
+  // A client and its server may have the same id, and a span may have come in parts.
+  const kind = `SPAN_KIND_${KINDS[outline.kind[row]!]?.toUpperCase()}`;
+  const ofKind = all.filter((span) => span.kind === kind || !span.kind);
+  const main = ofKind.find((span) => span.name === nameOf(outline, row)) ?? ofKind[0] ?? all[0]!;
+  const isCopy = (span: Span): boolean =>
+    has(outline, row, MERGED) || span.startTimeUnixNano === main.startTimeUnixNano;
+  const copies = ofKind.filter((span) => span !== main && isCopy(span));
+  const merged = <T>(items: (span: Span) => T[] | undefined): T[] => [
+    ...new Map(
+      [main, ...copies].flatMap((span) => items(span) ?? []).map((item) => [JSON.stringify(item), item]),
+    ).values(),
+  ];
+  if (copies.length === 0) return main;
+  return {
+    ...main,
+    attributes: merged((span) => span.attributes),
+    events: merged((span) => span.events),
+    links: merged((span) => span.links),
+  };
 }
 
 const GROUPS: [string, RegExp][] = [

@@ -1,10 +1,11 @@
 // A trace in a list, by its root span.
 
-import { type JSX, Show } from "solid-js";
+import { createEffect, createSignal, type JSX, onCleanup, Show } from "solid-js";
 import { href } from "../address";
-import { countOf, type FoundTrace } from "../api/search";
+import { failureOf } from "../api/failures";
+import { countOf, type FoundTrace, shorterRootOf } from "../api/search";
 import { attribute } from "../api/values";
-import { shortName } from "../format";
+import { duration, shortName } from "../format";
 import { Failed } from "./parts";
 
 const hasRoot = (trace: FoundTrace): boolean => trace.rootServiceName !== "<root span not yet received>";
@@ -15,7 +16,29 @@ export function traceHref(trace: FoundTrace, atMatch: boolean): string {
   return href(`trace/${trace.traceID.padStart(32, "0")}`, { match });
 }
 
-/** The link of a row. If the search has selected the message of an error, that follows the name. */
+/** The message that the search selected, or else the origin of the error, which is fetched once the row is in view. */
+function Reason(props: { trace: FoundTrace }): JSX.Element {
+  const [[seen, setSeen], [text, setText]] = [createSignal(false), createSignal<string>()];
+  const observer = new IntersectionObserver((entries) => entries.some((it) => it.isIntersecting) && setSeen(true));
+  onCleanup(() => observer.disconnect());
+  createEffect(() => {
+    const selected = attribute(props.trace.spanSets[0]?.spans[0]?.attributes, "statusMessage");
+    setText(selected);
+    if (selected || !seen()) return;
+    const control = new AbortController();
+    onCleanup(() => control.abort());
+    failureOf(props.trace, control.signal)
+      .catch((error: Error) => `reason not fetched: ${error.message}`)
+      .then((failure) => control.signal.aborted || setText(failure));
+  });
+  return (
+    <span class="soft" title={text()} ref={(element) => observer.observe(element)}>
+      {text()}
+    </span>
+  );
+}
+
+/** The link of a row, with the reason of an error, or the duration of a request that its trace outlasted. */
 export function Request(props: { trace: FoundTrace; atMatch?: boolean }): JSX.Element {
   const name = (): string | undefined => props.trace.rootTraceName;
   return (
@@ -23,9 +46,12 @@ export function Request(props: { trace: FoundTrace; atMatch?: boolean }): JSX.El
       <bdi classList={{ soft: !name() }}>
         {shortName(name() ?? "") || (hasRoot(props.trace) ? "without a name" : "without a root span")}
       </bdi>
+      <Show when={shorterRootOf(props.trace)}>{(nanos) => <span class="soft"> took {duration(nanos())}</span>}</Show>
       <Show when={countOf(props.trace, "errorCount") > 0}>
-        <Failed />
-        <span class="soft">{attribute(props.trace.spanSets[0]?.spans[0]?.attributes, "statusMessage")}</span>
+        <Show when={props.trace.rootFailed === false} fallback={<Failed />}>
+          <span class="soft"> · OK despite </span>
+        </Show>
+        <Reason trace={props.trace} />
       </Show>
     </a>
   );

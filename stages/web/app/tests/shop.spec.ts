@@ -1,0 +1,25 @@
+// Traces of real auto-instrumentation: integration-tests/shop.
+
+import { readFileSync } from "node:fs";
+import { expect, expectAccessible, test } from "./fixtures";
+
+const RECORDED = new URL("../../../../integration-tests/shop/recorded/otlp.json", import.meta.url);
+
+test("lists and traces name a loop, an exception, retries and a queue", async ({ page, start }) => {
+  const server = await start([], { COMPACTOR_RETENTION: "0s" });
+  await server.send(JSON.parse(readFileSync(RECORDED, "utf8")));
+  const first = await server.api<{ startUnixNano: string }>("traces/1/outline", { summary: "true" });
+  const from = Math.floor(Number(first.startUnixNano) / 1e6) - 1000;
+  await page.goto(`${server.url}/?from=${from}&to=${from + 600_000}`);
+  const list = (name: string) => page.getByRole("table", { name }).locator("[data-row]");
+  await expect(list("Failed requests")).toHaveText([/payments: KeyError: 'no exchange rate for XPF'/]);
+  await expect(list("Recovered")).toHaveText([/OK despite payments: HTTP 503/]);
+  await expect(list("Slowest").first()).toHaveText(/took [\d.]+ ms/);
+  const openings = [/SELECT product FROM items.*25 times/, /KeyError/, /charge.*\d+ attempts/, /queue receipts/];
+  for (const [at, row] of openings.entries()) {
+    await page.goto(`${server.url}/trace/${at + 1}`);
+    await expect(page.locator("[aria-selected=true]")).toHaveText(row);
+  }
+  await expect(page.locator(".story")).toHaveText(/Answered in [\d.]+ ms; [\d.]+ s in the queue receipts/);
+  await expectAccessible(page);
+});
