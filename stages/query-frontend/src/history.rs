@@ -7,6 +7,7 @@
 
 mod call;
 mod connection;
+mod dialect;
 mod gap;
 mod messages;
 mod pieces;
@@ -31,8 +32,8 @@ use vivace_proto::internal::search::Kind;
 use vivace_runtime::RefusalLog;
 
 use self::call::Call;
-use self::connection::Connection;
 pub use self::connection::check_history_files;
+use self::connection::{Connection, keeps_tenants_apart};
 pub(crate) use self::gap::{Cause, Gap};
 use crate::metrics::GapLabels;
 use crate::view::Views;
@@ -160,7 +161,9 @@ impl History {
     where
         F: Future<Output = Result<T, Gap>>,
     {
-        self.check_redactions()?;
+        self.check_redactions(tenants)?;
+        let listed: Vec<_> =
+            self.config.history_tenants.iter().filter_map(|name| name.parse().ok()).collect();
         let (began, limit) = QUERY.try_with(|it| *it).unwrap_or((Instant::now(), self.config.query_timeout));
         // The rest is for Vivace's part.
         let time = self.config.history_timeout.min(limit / 3 * 2);
@@ -182,6 +185,12 @@ impl History {
         // Boxed: queries without history would carry its state, too.
         let work = Box::pin(async {
             let call = self.connection.call(tenants, (memory, bytes_max), &self.metrics).await?;
+            // In a Tempo without tenants, all listed tenants read the same traces.
+            if let Err(gap) = self.check_redactions(&listed)
+                && !keeps_tenants_apart(&call).await?
+            {
+                return Err(gap);
+            }
             let found = requests(call.clone()).await?;
             let (gap, memory) = call.finish();
             Ok(Earlier { found, gap, memory })
@@ -195,10 +204,11 @@ impl History {
         answer
     }
 
-    /// The ledger knows that traces were removed, but not which. Tempo may have them.
-    fn check_redactions(&self) -> Result<(), Gap> {
+    /// The ledger knows whose traces were removed, but not which. Tempo may have them.
+    fn check_redactions(&self, tenants: &[TenantId]) -> Result<(), Gap> {
         let view = self.views.current().map_err(|error| Gap::new(Cause::Failed, error.text()))?;
-        let redacted = view.partitions().iter().any(|state| state.redacted().is_some());
+        let redacted =
+            view.partitions().iter().any(|state| tenants.iter().any(|own| state.may_have_redacted(own)));
         if redacted && !self.config.history_despite_redactions {
             return Err(Gap::new(
                 Cause::Forbidden,

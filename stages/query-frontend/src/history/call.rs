@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use reqwest::{Client, StatusCode, Url, header};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
+use vivace_human::read_duration;
 use vivace_memory::Permit;
 use vivace_model::{ByteSize, TenantId, causes};
 
@@ -21,6 +22,8 @@ use crate::metrics::{HistoryKindLabels, HistoryLabels};
 const MEMORY_FACTOR: usize = 5;
 /// Requests of one query at the same time.
 const REQUESTS_AT_ONCE: usize = 4;
+/// A note of this length gets no further reasons, as it is also a header.
+const REASONS_BYTES_MAX: usize = 500;
 /// Parts into which a query is divided for Tempo's limits of time ranges.
 pub(super) const PARTS_MAX: usize = 64;
 
@@ -32,6 +35,11 @@ pub(super) enum Version {
 }
 
 impl Version {
+    /// Whether it is Tempo itself, which has limits and faults that Vivace has not.
+    pub(super) const fn is_tempo(self) -> bool {
+        matches!(self, Self::Tempo(..))
+    }
+
     /// What is no number is a weekly build or one of the main branch.
     pub(super) fn of_tempo(text: &str) -> Self {
         let mut numbers = text.trim_start_matches('v').split('.').map(str::parse);
@@ -85,7 +93,11 @@ impl Call {
 
     /// Notes that an answer is used although it is not all.
     pub(super) fn partial(&self, reason: String) {
-        self.received.lock().gap.get_or_insert(Gap::new(Cause::Partial, reason));
+        match &mut self.received.lock().gap {
+            Some(gap) if gap.reason.contains(&reason) || gap.reason.len() > REASONS_BYTES_MAX => {}
+            Some(gap) => gap.reason = format!("{}; {reason}", gap.reason),
+            none => *none = Some(Gap::new(Cause::Partial, reason)),
+        }
     }
 
     /// What the answers lack, and their memory.
@@ -176,11 +188,13 @@ pub(super) fn refusal(status: StatusCode, body: &[u8]) -> Gap {
         300..400 | 404 => (Cause::Failed, "URL"),
         _ => (Cause::Failed, ""),
     };
+    let range_max =
+        text.split_once("maximum allowed duration of ").and_then(|(_, limit)| read_duration(limit));
     // A proxy answers with a page.
     let text = if text.is_empty() || text.starts_with('<') { String::new() } else { format!(": {text}") };
     let advice =
         if advice.is_empty() { String::new() } else { format!(" (VIVACE_QUERY_FRONTEND_HISTORY_{advice})") };
-    Gap::new(cause, format!("Tempo has answered {status}{text}{advice}"))
+    Gap { range_max, ..Gap::new(cause, format!("Tempo has answered {status}{text}{advice}")) }
 }
 
 fn unreached(error: reqwest::Error) -> Gap {

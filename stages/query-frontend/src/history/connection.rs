@@ -89,8 +89,12 @@ impl Connection {
         let client = self.client().map_err(|problem| Gap::new(Cause::Failed, problem))?;
         let call = new(client.clone());
         let version = version(&call).await?;
-        if self.needs_tenants {
-            check_tenants(&call).await?;
+        if self.needs_tenants && !keeps_tenants_apart(&call).await? {
+            return Err(Gap::new(
+                Cause::Forbidden,
+                "Tempo does not keep tenants apart; name those that may read all of it in \
+                 VIVACE_QUERY_FRONTEND_HISTORY_TENANTS",
+            ));
         }
         *self.checked.lock() = Some((Instant::now(), client, version));
         Ok(call.of_version(version))
@@ -126,15 +130,11 @@ async fn version(call: &Call) -> Result<Version, Gap> {
 }
 
 /// A Tempo without tenants ignores their header, and would give all its spans to each.
-async fn check_tenants(call: &Call) -> Result<(), Gap> {
+pub(super) async fn keeps_tenants_apart(call: &Call) -> Result<bool, Gap> {
     let parameters = [("scope", "intrinsic".to_owned())];
     match call.without_tenants().get("status", &["search", "tags"], &parameters).await? {
-        (StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, _) => Ok(()),
-        (StatusCode::OK, _) => Err(Gap::new(
-            Cause::Forbidden,
-            "Tempo does not keep tenants apart; name those that may read all of it in \
-             VIVACE_QUERY_FRONTEND_HISTORY_TENANTS",
-        )),
+        (StatusCode::BAD_REQUEST | StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, _) => Ok(true),
+        (StatusCode::OK, _) => Ok(false),
         (status, body) => Err(refusal(status, &body)),
     }
 }

@@ -1,11 +1,15 @@
 //! Why an answer lacks what Tempo has, or some of it.
 
+use std::time::Duration;
+
 /// Something that is missing of Tempo's part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Gap {
     pub(crate) cause: Cause,
     /// For the caller: it has no address and no credential.
     pub(crate) reason: String,
+    /// The longest time range of metrics, if Tempo has refused a longer one.
+    pub(super) range_max: Option<Duration>,
 }
 
 /// The kinds of gaps.
@@ -25,7 +29,7 @@ pub(crate) enum Cause {
 
 impl Gap {
     pub(crate) fn new(cause: Cause, reason: impl Into<String>) -> Self {
-        Self { cause, reason: reason.into() }
+        Self { cause, reason: reason.into(), range_max: None }
     }
 
     pub(super) fn unreadable(problem: impl std::fmt::Display) -> Self {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use vivace_model::UnixNanos;
 use vivace_traceql::Grid;
 
-use super::call::PARTS_MAX;
+use super::call::{PARTS_MAX, Version};
 use super::gap::{Cause, Gap};
 
-const MILLISECOND: u64 = 1_000_000;
+pub(super) const MILLISECOND: u64 = 1_000_000;
 /// Cells that are asked for at most, unless the grid itself has more intervals.
 const CELLS_MAX: u64 = 4096;
 /// Cells of one request; Tempo refuses more than 10,000.
@@ -30,14 +30,15 @@ pub(super) fn pieces(
     grid: Grid,
     time: Range<u64>,
     exact_end: bool,
-    length_max: Duration,
+    (length_max, version): (Duration, Version),
 ) -> Result<Vec<Piece>, Gap> {
     let length_max = nanos(length_max);
     // Tempo's steps end at multiples of their length. Those of other grids are put together of shorter ones.
     let step = gcd(grid.start, grid.step).max(1);
     let cells = time.start.next_multiple_of(step)..(time.end - u64::from(exact_end)) / step * step;
-    // Tempo adds a step at each end before it checks the length.
-    let each = (length_max / step).saturating_sub(2).min(REQUEST_CELLS_MAX) * step;
+    // Tempo 2 may add a step at each end before it checks the length.
+    let added = if version < Version::Tempo(3, 0) { 2 } else { 0 };
+    let each = (length_max / step).saturating_sub(added).min(REQUEST_CELLS_MAX) * step;
     let has_steps = grid.intervals > 1
         && step.is_multiple_of(MILLISECOND)
         && each > 0
@@ -72,7 +73,9 @@ pub(super) fn windows(
         if windows.len() == PARTS_MAX {
             return Err(too_long("time range"));
         }
-        let start = first.max(end.saturating_sub(length_max.as_secs()));
+        // A last, incomplete second is a window of its own: its traces after the end could fill the limit.
+        let length = if end > time.end.as_secs() { 1 } else { length_max.as_secs() };
+        let start = first.max(end.saturating_sub(length));
         windows.push([("start", start.to_string()), ("end", end.to_string())]);
         end = start;
     }
@@ -102,16 +105,26 @@ mod tests {
     #[test]
     fn a_step_that_straddles_the_switch_is_an_instant_query() {
         let grid = Grid::range(6000 * S, 9000 * S, 60 * S);
-        let found = pieces(grid, grid.start..7230 * S, true, Duration::from_secs(900)).unwrap();
+        let found =
+            pieces(grid, grid.start..7230 * S, true, (Duration::from_secs(900), Version::Tempo(2, 9)))
+                .unwrap();
         let found: Vec<_> =
             found.iter().map(|it| (it.time.start / S, it.time.end / S, it.step.is_some())).collect();
         assert_eq!(found, [(5940, 6720, true), (6720, 7200, true), (7200, 7230, false)]);
     }
 
     #[test]
+    fn a_week_by_hours_takes_a_request_for_each_day() {
+        let grid = Grid { start: 3600 * S, step: 3600 * S, intervals: 168 };
+        let limit = (crate::Config::default().history_metrics_range_max, Version::Tempo(3, 0));
+        assert_eq!(pieces(grid, grid.start..169 * 3600 * S, false, limit).unwrap().len(), 7);
+    }
+
+    #[test]
     fn steps_that_tempo_cannot_count_are_refused() {
         let grid = Grid { start: 6000 * S + 1, step: 10 * S, intervals: 256 };
-        let gap = pieces(grid, grid.start..8000 * S, true, Duration::from_secs(3600)).unwrap_err();
+        let gap = pieces(grid, grid.start..8000 * S, true, (Duration::from_secs(3600), Version::Tempo(3, 0)))
+            .unwrap_err();
         assert_eq!(gap.cause, Cause::Unsupported);
     }
 
@@ -120,12 +133,13 @@ mod tests {
         fn pieces_cover_the_time_once(
             (start, step, intervals) in (1000..2000_u64, 1..400_u64, 1..40_u32),
             (from, to) in (0.0..1.0_f64, 0.0..1.0_f64),
-            (exact_end, length_max) in (any::<bool>(), 600..5000_u64),
+            (exact_end, length_max, major) in (any::<bool>(), 600..5000_u64, 2..4_u32),
         ) {
             let grid = Grid { start: start * S, step: step * S, intervals };
             let at = |share: f64| (start + (share * (step * u64::from(intervals)) as f64) as u64) * S;
             let time = at(from.min(to))..at(from.max(to)) + S;
-            let Ok(pieces) = pieces(grid, time.clone(), exact_end, Duration::from_secs(length_max)) else {
+            let limit = (Duration::from_secs(length_max), Version::Tempo(major, 0));
+            let Ok(pieces) = pieces(grid, time.clone(), exact_end, limit) else {
                 return Ok(());
             };
             let mut next = time.start;

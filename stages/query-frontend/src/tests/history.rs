@@ -1,7 +1,9 @@
 //! A query-frontend with history must answer as one that has all spans. Here the old system is another query-frontend;
-//! `tempo` has one that answers as Tempo does.
+//! `stand_in` has one that answers as Tempo 3.1 does, and `tempo` the shapes of older versions.
 
 mod guards;
+mod quirks;
+mod stand_in;
 mod tempo;
 
 use std::ops::Range;
@@ -61,13 +63,17 @@ fn trace_of(number: u64) -> String {
 }
 
 async fn filled(numbers: Range<u64>, options: Options) -> Fixture {
+    filled_with(numbers.map(span).collect(), options).await
+}
+
+async fn filled_with(spans: Vec<Span>, options: Options) -> Fixture {
     let querier = vivace_querier::Config { owner_wait: Duration::ZERO, ..Default::default() };
     let tenant = if options.multitenancy { "one".parse().unwrap() } else { TenantId::default() };
     let fixture = Fixture::new(Options { querier, ..options }).await;
     for partition in (0..PARTITIONS).map(Partition) {
         let is_here =
-            |span: &Span| partition_of(&span.trace_id[..].try_into().unwrap(), PARTITIONS) == partition;
-        let spans = traces(numbers.clone().map(span).filter(is_here).collect());
+            |span: &&Span| partition_of(&span.trace_id[..].try_into().unwrap(), PARTITIONS) == partition;
+        let spans = traces(spans.iter().filter(is_here).cloned().collect());
         fixture.ingest_as(partition, PARTITIONS, &tenant, 1, &spans).await;
     }
     fixture.refresh().await;

@@ -166,6 +166,35 @@ async fn what_tempo_would_misread_or_cannot_add_is_not_passed_on() {
     assert_eq!(server.requests.lock().len(), 0);
 }
 
+async fn redact(new: &Fixture) {
+    let chain = new.chain(Partition(0));
+    let state = chain.load().await.unwrap();
+    let (inputs, removed) = (vec![state.live()[0].id], state.live()[0].rows);
+    let body =
+        EntryBody::Redacted { inputs, outputs: vec![], removed, duplicates: 0, reason: "asked".into() };
+    chain.append(&state, &Proposal::new(body, [7; 16])).await.unwrap();
+    new.refresh().await;
+}
+
+#[tokio::test]
+async fn a_redaction_ends_history_only_for_those_who_could_read_its_traces() {
+    for multitenancy in [true, false] {
+        let old = filled(OLD, Options { multitenancy, ..Options::default() }).await;
+        let server = Old::serve(old.router.clone()).await;
+        let config = Config { history_tenants: vec!["one".into(), "two".into()], ..server.config(UNTIL) };
+        let new = filled(NEW, Options { config, multitenancy: true, ..Options::default() }).await;
+        redact(&new).await;
+        for (tenant, is_ended) in [("one", true), ("two", !multitenancy)] {
+            let (_, message) = counted(&new, &[("x-scope-orgid", tenant)]).await;
+            assert_eq!(
+                (message.contains("redacted"), message.is_empty()),
+                (is_ended, !is_ended),
+                "{message}"
+            );
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_redaction_ends_history_until_it_is_confirmed() {
     let old = filled(OLD, Options::default()).await;
@@ -173,13 +202,7 @@ async fn a_redaction_ends_history_until_it_is_confirmed() {
     for (history_despite_redactions, status) in [(false, 503), (true, 200)] {
         let config = Config { history_despite_redactions, ..server.config(UNTIL) };
         let new = filled(NEW, Options { config, ..Options::default() }).await;
-        let chain = new.chain(Partition(0));
-        let state = chain.load().await.unwrap();
-        let (inputs, removed) = (vec![state.live()[0].id], state.live()[0].rows);
-        let body =
-            EntryBody::Redacted { inputs, outputs: vec![], removed, duplicates: 0, reason: "asked".into() };
-        chain.append(&state, &Proposal::new(body, [7; 16])).await.unwrap();
-        new.refresh().await;
+        redact(&new).await;
         let answer = new.get(&format!("/api/traces/{}", trace_of(0)), &[]).await;
         assert_eq!(answer.status, status, "{}", answer.text());
         assert_eq!(answer.text().contains("HISTORY_DESPITE_REDACTIONS"), !history_despite_redactions);

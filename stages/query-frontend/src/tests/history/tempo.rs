@@ -38,6 +38,9 @@ async fn metrics(
         let text = "metrics query time range exceeds the maximum allowed duration of 30m0s";
         return Err((StatusCode::BAD_REQUEST, text.into()));
     }
+    if asked["q"].contains("span.missing != nil") {
+        return Ok(Json(json!({})));
+    }
     let series = [("error", 2), ("unset", 0)].map(|(status, code)| {
         let spans = OLD.map(span).filter(|span| span.status.as_ref().unwrap().code == code);
         let starts: Vec<_> = spans.map(|span| span.start_time_unix_nano).collect();
@@ -45,7 +48,9 @@ async fn metrics(
         let text = |key: &str, text: &str| json!({"key": key, "value": {"stringValue": text}});
         // Sorted by name, not as in the query.
         let labels = [text("span.missing", "nil"), text("status", status)];
-        let Some(step) = step else { return json!({"labels": labels, "value": count(start, end)}) };
+        let Some(step) = step else {
+            return json!({"labels": labels, "value": count(start + u64::from(minor >= 9), end)});
+        };
         let sample = |time: u64| {
             let value = if minor >= 9 { count(time - step + 1, time) } else { count(time, time + step - 1) };
             let time = (time / 1_000_000).to_string();
@@ -173,19 +178,12 @@ async fn searches_are_read_in_the_shapes_of_old_versions() {
 }
 
 #[tokio::test]
-async fn a_limit_of_tempo_names_the_setting_and_other_labels_give_no_numbers() {
+async fn other_labels_give_no_numbers() {
     let server = Old::serve(tempo(9)).await;
-    let config = crate::Config {
-        history_metrics_range_max: std::time::Duration::from_secs(9000),
-        ..server.config(UNTIL)
-    };
-    let new = filled(super::NEW, Options { config, ..Options::default() }).await;
-    for (time, reason) in [(0..6000, "HISTORY_METRICS_RANGE_MAX"), (3000..4500, "has the label span.missing")]
-    {
-        let found = new.get(&path("/api/metrics/query", "{ } | count_over_time()", time), &[]).await.json();
-        assert!(
-            found["status"] == "PARTIAL" && found["message"].as_str().unwrap().contains(reason),
-            "{found}"
-        );
-    }
+    let path = path("/api/metrics/query", "{ } | count_over_time()", 3000..4500);
+    let found = server.successor(UNTIL).await.get(&path, &[]).await.json();
+    assert!(
+        found["status"] == "PARTIAL" && found.to_string().contains("has the label span.missing"),
+        "{found}"
+    );
 }
