@@ -177,6 +177,18 @@ impl Limits {
     pub fn of(&self, tenant: &TenantId) -> &TenantLimits {
         self.tenants.get(tenant).unwrap_or(&self.others)
     }
+
+    /// The limits of tenants without overrides.
+    #[must_use]
+    pub const fn others(&self) -> &TenantLimits {
+        &self.others
+    }
+
+    /// The limits of the tenants that have overrides.
+    #[must_use]
+    pub const fn tenants(&self) -> &BTreeMap<TenantId, TenantLimits> {
+        &self.tenants
+    }
 }
 
 impl TenantLimits {

@@ -13,6 +13,7 @@ mod connections;
 mod cors;
 mod guard;
 mod handshake;
+mod hosts;
 mod metrics;
 mod options;
 
@@ -30,6 +31,7 @@ use tracing::{debug, warn};
 
 pub use self::cors::{WebPages, is_origin};
 pub use self::guard::{Anonymous, ClientCertificate, Guard};
+pub use self::hosts::AllowedHosts;
 pub use self::metrics::ConnectionMetrics;
 pub use self::options::{ServerOptions, Timeouts, connections_per_listener};
 
@@ -70,11 +72,13 @@ impl Server {
         name: &'static str,
         listener: TcpListener,
         router: Router,
-        options: ServerOptions,
+        mut options: ServerOptions,
         metrics: ConnectionMetrics,
     ) -> Self {
         debug!(server = name, address = listener.local_addr().ok().map(display), "port is open");
         log_routes(name, &router);
+        let is_public = listener.local_addr().is_ok_and(|address| !address.ip().to_canonical().is_loopback());
+        options.hosts.take_if(|hosts| hosts.loopback_only && is_public);
         let settings = Arc::new(Settings::new(name, router, &options, metrics.clone()));
         Self { name, listener, options, metrics, settings, reserved: None }
     }
@@ -191,11 +195,12 @@ impl Server {
 /// Logs the routes that a port has from now on, at the level `debug`: for those who look for a route, and for the test
 /// that asks all of them who may see what. [`Server`] does it by itself for those that it begins with.
 pub fn log_routes(server: &str, router: &Router) {
-    debug!(server, routes = paths(router), "port has routes");
+    debug!(server, routes = route_paths(router), "port has routes");
 }
 
 /// The paths of all routes as they were declared, separated by spaces. Only the debug output of Axum has them.
-fn paths(router: &Router) -> String {
+#[must_use]
+pub fn route_paths(router: &Router) -> String {
     let text = format!("{router:?}");
     // What follows answers all other paths.
     let routes = text.split("fallback_router: ").next().unwrap_or_default();

@@ -6,6 +6,7 @@ mod answers;
 mod api;
 mod counting;
 mod damage;
+mod diffs;
 mod ends;
 mod fairness;
 mod faults;

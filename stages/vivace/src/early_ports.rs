@@ -52,15 +52,15 @@ impl EarlyPorts {
     ) -> StageRoutes {
         let [http, admin] = [Port::Http, Port::Admin].map(|port| LateRoutes::new(port.name()));
         let routes = StageRoutes { http, admin };
-        for (port, listener, first, late) in [
-            (
-                Port::Http,
-                self.http,
-                health_router(state.clone()).merge(moved_pages(self.admin_port)),
-                &routes.http,
-            ),
-            (Port::Admin, self.admin, admin_router(state), &routes.admin),
-        ] {
+        let http = health_router(state.clone()).merge(moved_pages(self.admin_port));
+        let admin =
+            admin_router(state).route("/status/usage-stats", get("Vivace reports no usage statistics\n"));
+        let listed = [(routes.http.clone(), http.clone()), (routes.admin.clone(), admin.clone())];
+        let endpoints = move || async move { listed.map(|(late, first)| late.endpoints(&first)).concat() };
+        let admin = admin.route("/status/endpoints", get(endpoints));
+        for (port, listener, first, late) in
+            [(Port::Http, self.http, http, &routes.http), (Port::Admin, self.admin, admin, &routes.admin)]
+        {
             let options = config.server(ports.guarded(port));
             let server = late.server(listener, first, options, ports.metrics.clone());
             supervisor.spawn_ordered(Phase::Serve as u8, port.name(), |shutdown| serve(server, shutdown));
@@ -69,18 +69,16 @@ impl EarlyPorts {
     }
 }
 
-/// The first release showed its settings to all clients. That address leads to the port of operators, so who may see
-/// them is decided there.
+/// Tempo has these pages on its HTTP port, and the first release had its settings there. They redirect to the admin
+/// port, so who may see them is decided there.
 fn moved_pages(admin_port: u16) -> Router {
     let redirect = move |uri: Uri, headers: HeaderMap| async move {
         let named = headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
         let host = uri.host().or(named.as_ref().map(Authority::host)).unwrap_or("localhost");
+        let page = uri.path_and_query().map_or("/", |page| page.as_str());
         let text = "this page is on the port of operators (VIVACE_ADMIN_LISTEN)\n";
-        (
-            StatusCode::TEMPORARY_REDIRECT,
-            [(header::LOCATION, format!("//{host}:{admin_port}/status/config"))],
-            text,
-        )
+        (StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, format!("//{host}:{admin_port}{page}"))], text)
     };
-    Router::new().route("/status/config", get(redirect))
+    let pages = ["config", "endpoints", "runtime_config", "overrides", "overrides/{tenant}", "usage-stats"];
+    pages.iter().fold(Router::new(), |router, page| router.route(&format!("/status/{page}"), get(redirect)))
 }

@@ -6,6 +6,7 @@
 mod api;
 mod config;
 mod keys;
+mod status_pages;
 mod stored;
 pub(crate) mod understood;
 mod user_overrides;
@@ -29,6 +30,7 @@ use vivace_runtime::{Environment, Readiness, Watched, from_yaml};
 
 pub(crate) use self::api::routes;
 pub(crate) use self::config::LimitsConfig;
+pub(crate) use self::status_pages::status_pages;
 use self::stored::StoredOverrides;
 use crate::settings::Settings;
 

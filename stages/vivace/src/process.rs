@@ -28,7 +28,7 @@ use vivace_storage::STORE_READ;
 
 use crate::early_ports::{EarlyPorts, StageRoutes};
 use crate::freed_pages::FreedPages;
-use crate::overrides::LimitSources;
+use crate::overrides::{LimitSources, status_pages};
 use crate::servers::Ports;
 use crate::settings::{ProcessConfig, Settings};
 use crate::stages::{Offers, Phase, STAGES, Stages, Wiring, names};
@@ -184,9 +184,10 @@ fn common(
     tls.register(&mut registry);
     access.register(&mut registry);
     let connections_max = connections_per_listener(listeners(settings, stages));
+    let hosts = settings.allowed_hosts();
     Ports {
         metrics: ConnectionMetrics::new(&mut registry),
-        options: ServerOptions { connections_max, tls: tls.clone(), ..ServerOptions::default() },
+        options: ServerOptions { connections_max, hosts, tls: tls.clone(), ..ServerOptions::default() },
         access: access.clone(),
         pages: web_pages(&settings.query_frontend),
     }
@@ -252,7 +253,7 @@ async fn start_stages(
     }
     let page = page_address(&wiring, http);
     log_endpoints(&wiring, http, &page);
-    let Wiring { settings, mut supervisor, clock, ports, queries, offers, .. } = wiring;
+    let Wiring { settings, mut supervisor, clock, ports, queries, offers, limits, .. } = wiring;
     // For the page, which tells where to send spans.
     let receivers = format!("{}/api/status/receivers", settings.query_frontend.http_api_prefix);
     let otlp_ports = json!({
@@ -277,7 +278,7 @@ async fn start_stages(
     let elsewhere = (StatusCode::NOT_FOUND, no_such_path(&settings, api.is_some()));
     let all = api.unwrap_or_default().layered(traced).merge(offers.pages);
     routes.http.set(servers::with_advice_for_senders(ports.access.serve(all).fallback(elsewhere), otlp));
-    routes.admin.set(offers.admin);
+    routes.admin.set(offers.admin.merge(status_pages(limits)));
     Ok(supervisor)
 }
 

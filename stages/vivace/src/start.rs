@@ -15,9 +15,10 @@ use tower::ServiceExt;
 use vivace_log::SharedLog;
 use vivace_runtime::{
     ConnectionMetrics, Dependency, Readiness, ReadinessCheck, Server, ServerOptions, SharedRegistry,
-    Supervisor, log_routes,
+    Supervisor, log_routes, route_paths,
 };
 
+use crate::kafka_tokens;
 use crate::monitored_log::{MonitoredLog, TrafficMetrics};
 use crate::settings::Settings;
 use crate::stages::{Phase, Stages};
@@ -61,6 +62,17 @@ impl LateRoutes {
         assert!(set.is_ok(), "a process starts once");
     }
 
+    /// A line for each route of the port: those of `first`, and the late ones once they are set.
+    pub(crate) fn endpoints(&self, first: &Router) -> String {
+        let paths: Vec<_> = self.routes.get().into_iter().chain([first]).map(route_paths).collect();
+        // The query API has each path with a doubled slash, too.
+        let paths =
+            paths.iter().flat_map(|paths| paths.split_whitespace()).filter(|path| !path.contains("//"));
+        let mut lines: Vec<_> = paths.map(|path| format!("{:5} {path}\n", self.port)).collect();
+        lines.sort();
+        lines.concat()
+    }
+
     async fn answer(self, request: Request) -> Response {
         match self.routes.get() {
             Some(routes) => match routes.clone().oneshot(request).await {
@@ -91,7 +103,8 @@ pub(crate) async fn open_log(
 ) -> Result<OpenLog> {
     let answers = Dependency::new("message log", "log", readiness.dependency("log"), &mut registry.lock());
     let metrics = vivace_log::Metrics::new(&mut registry.lock());
-    let log = settings.log().open(&settings.process.data_dir.join("log"), &metrics)?;
+    let tokens = kafka_tokens::start(&settings.kafka)?;
+    let log = settings.log().open(&settings.process.data_dir.join("log"), &metrics, tokens)?;
     let waiting = |reason: String| {
         answers.failed(&io::Error::other("the start waits for it"));
         starting.not_ready(reason);

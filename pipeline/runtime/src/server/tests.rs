@@ -7,7 +7,7 @@ mod tls;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::{ConnectionMetrics, Guard, Server as Listener, ServerOptions, WebPages, paths};
+use super::{ConnectionMetrics, Guard, Server as Listener, ServerOptions, WebPages, route_paths};
 use crate::{AdminState, Anonymous, BuildInfo, Readiness, Setting, admin_router, new_registry};
 use async_trait::async_trait;
 use axum::extract::Request;
@@ -230,6 +230,6 @@ fn every_route_is_named() {
         .layer(from_fn(|request: Request, next: Next| next.run(request)))
         .merge(Router::new().route("/b", get("")))
         .fallback(|| async {});
-    assert_eq!(paths(&routes), "/a /b /inner/{id} /service/{*call}");
-    assert_eq!(paths(&Router::new()), "");
+    assert_eq!(route_paths(&routes), "/a /b /inner/{id} /service/{*call}");
+    assert_eq!(route_paths(&Router::new()), "");
 }

@@ -2,10 +2,12 @@
 //! Owns: its paths, parameters and responses.
 //! Does not own: what all APIs have in common (`common`), running queries (`query`).
 
+mod diff;
 mod grpc;
 mod http;
 mod json;
 mod responses;
+mod simplified;
 
 use std::sync::Arc;
 

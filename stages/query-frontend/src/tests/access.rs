@@ -184,6 +184,8 @@ fn examples(path: &str) -> (bool, Vec<String>) {
         "/api/echo" | "/api/status/buildinfo" | "/api/status/services" | "/status/services" => {
             (false, vec![path.to_owned()])
         }
+        // It takes POST, and has a test of its own.
+        "/api/v2/traces/diff" => (true, Vec::new()),
         "/api/traces/{id}" => (true, vec![path.replace("{id}", TRACE_HEX)]),
         "/api/v2/traces/{id}" => {
             let path = path.replace("{id}", TRACE_HEX);
@@ -318,6 +320,28 @@ async fn nobody_sees_what_is_not_for_them() {
                 assert_eq!(status, 401, "{example} without credentials: {answer}");
             }
         }
+    }
+}
+
+#[tokio::test]
+async fn a_diff_shows_no_more_than_its_traces() {
+    let guarded = Guarded::new("").await;
+    let (id, mut other) = ([2; 16], bare(vec![text("team", format!("{SHOWN}team"))], 9));
+    other.scope_spans[0].spans[0].trace_id = id.to_vec();
+    let partition = vivace_model::partition_of(&id[..].try_into().unwrap(), PARTITIONS);
+    let other = TracesData { resource_spans: vec![other] };
+    guarded.fixture.ingest_as(partition, PARTITIONS, &"one".parse().unwrap(), 1, &other).await;
+    guarded.fixture.refresh().await;
+    let body = serde_json::json!({"base": {"traceId": hex::encode(id)}, "compare": {"traceId": TRACE_HEX}});
+    for (caller, tenant, _, seen) in CALLERS {
+        let request = Request::post("/api/v2/traces/diff").body(Body::from(body.to_string())).unwrap();
+        let (status, answer) = guarded.ask(Port::Http, request, Some(caller)).await;
+        let marks: Vec<_> = MARKS.into_iter().filter(|mark| answer.contains(mark)).collect();
+        assert_eq!(
+            (status, &marks[..]),
+            if tenant == "one" { (200, seen) } else { (404, &[][..]) },
+            "{answer}"
+        );
     }
 }
 

@@ -285,7 +285,7 @@ async fn tags_and_unknown_parameters_are_a_query() {
     for (query, expected) in [
         (
             "tags=service.name%3Dshop%20error%3Dtrue",
-            r#"{ status = error && .service.name =~ "(?i).*shop.*" }"#,
+            r#"{ status = error } && { .service.name =~ "(?i).*shop.*" }"#,
         ),
         ("service.name=shop&limit=7", r#"{ .service.name =~ "(?i).*shop.*" }"#),
         ("minDuration=100ms", "{ traceDuration >= 100ms }"),

@@ -336,3 +336,24 @@ tenants:
     let expected = format!("{understood}{} is valid, with 1 tenant\n", file.path().display());
     assert_eq!(check_file(file.path()).unwrap(), expected);
 }
+
+#[tokio::test]
+async fn status_pages_show_the_limits_in_force_but_no_secret() {
+    let file =
+        "overrides: { a: { shard_size: 3, metrics_generator: { remote_write_headers: { Key: hush } } } }";
+    let pages = status_pages(Watched::fixed(limits_of(file)));
+    for (page, status, part) in [
+        ("overrides", 200, r#"{"tenants":["a"]}"#),
+        ("overrides/a", 200, r#""shard_size":3"#),
+        ("overrides/b", 200, r#""shard_size":0"#),
+        ("overrides/a%20b", 400, "tenant"),
+        ("runtime_config", 200, r#""defaults":{"#),
+        ("runtime_config?mode=diff", 200, r#"{"overrides":{"a":{"shard_size":3}}}"#),
+        ("runtime_config?mode=all", 400, "mode must be"),
+    ] {
+        let request = Request::get(format!("/status/{page}")).body(Body::empty()).unwrap();
+        let (head, body) = pages.clone().oneshot(request).await.unwrap().into_parts();
+        let text = String::from_utf8(to_bytes(body, 1 << 20).await.unwrap().into()).unwrap();
+        assert!(head.status == status && text.contains(part) && !text.contains("hush"), "{page}: {text}");
+    }
+}

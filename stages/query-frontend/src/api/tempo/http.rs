@@ -14,6 +14,7 @@ use crate::api::common::serving::{Route, serve};
 use crate::api::common::{Api, summaries};
 
 mod accept;
+mod diff_handler;
 mod encoded_response;
 mod logfmt;
 mod outline_handlers;
@@ -26,7 +27,7 @@ fn table() -> Vec<Route> {
     tempo_routes().into_iter().chain(own.into_iter().flatten()).collect()
 }
 
-fn tempo_routes() -> [Route; 13] {
+fn tempo_routes() -> [Route; 14] {
     [
         ("/api/echo", get("echo")),
         ("/api/status/buildinfo", get(build_info)),
@@ -35,6 +36,7 @@ fn tempo_routes() -> [Route; 13] {
         ("/status/services", get(services)),
         ("/api/traces/{id}", get(trace_handlers::v1)),
         ("/api/v2/traces/{id}", get(trace_handlers::v2)),
+        ("/api/v2/traces/diff", diff_handler::route()),
         ("/api/search", get(search_handlers::traces)),
         ("/api/search/tags", get(search_handlers::tag_names_v1)),
         ("/api/v2/search/tags", get(search_handlers::tag_names_v2)),
@@ -50,7 +52,7 @@ pub(crate) fn paths() -> Vec<&'static str> {
     table().into_iter().map(|(path, _)| path).collect()
 }
 
-/// All routes, below the configured prefix. They accept GET only (405).
+/// All routes, below the configured prefix. All but the diff accept GET only (405).
 pub(crate) fn routes(api: &Arc<Api>) -> Routes {
     // The configured URL of a data source may end with a slash.
     let prefix = &api.config.http_api_prefix;

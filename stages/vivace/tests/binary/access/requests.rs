@@ -47,21 +47,18 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
     match route.strip_prefix('/').filter(|rest| rest.starts_with('/')).unwrap_or(route) {
         "/ready" => vec![with(vec![]), with(vec![("detail", String::new())])],
         "/api/overrides" => vec![with(vec![]), with(vec![("scope", "merged".into())])],
-        "/trace/{id}" | "/assets/{name}" => {
+        "/trace/{id}" | "/assets/{name}" | "/status/overrides/{tenant}" => {
             let path = route.replace("{id}", "7").replace("{name}", "licenses.txt");
-            vec![Request { path, ..Request::default() }]
+            vec![Request { path: path.replace("{tenant}", tenants[1].tenant.as_str()), ..Request::default() }]
         }
+        "/api/v2/traces/diff" => tenants.map(|words| diff(route, words)).into(),
         by_id if by_id.contains("/traces/{id}") => {
             let route = route.replace("{spanId}", &format!("{:016x}", now % 1000 + 1));
             let traces = tenants.map(|words| words.trace).into_iter().chain([SHARED_TRACE]);
             let path = |trace: u128| route.replace("{id}", &format!("{trace:032x}"));
             traces.map(|trace| Request { path: path(trace), ..Request::default() }).collect()
         }
-        "/api/search" => {
-            let more = ["{ } >> { }", "{ } | by(name) | count() > 0", "{ } | select(span.note)"];
-            let queries = filters.into_iter().chain(more.map(str::to_owned));
-            queries.map(|query| with(vec![("q", query), ("spss", "100".into())])).collect()
-        }
+        "/api/search" => searches(filters).map(with).collect(),
         "/api/search/tags" | "/api/v2/search/tags" => {
             let filtered = filters.into_iter().map(|filter| with(vec![("q", filter)]));
             filtered.chain([with(vec![])]).collect()
@@ -104,6 +101,23 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
         service if service.starts_with("/tempopb.StreamingQuerier/{") => streams(now),
         other if other.contains('{') => panic!("{other}: give it an example here, so that this test asks it"),
         _ => vec![with(vec![])],
+    }
+}
+
+/// The parameters of searches.
+fn searches(filters: [String; 2]) -> impl Iterator<Item = Vec<(&'static str, String)>> {
+    let more = ["{ } >> { }", "{ } | by(name) | count() > 0", "{ } | select(span.note)"];
+    filters.into_iter().chain(more.map(str::to_owned)).map(|query| vec![("q", query), ("spss", "100".into())])
+}
+
+/// Compares the trace that both tenants have with one of this tenant.
+fn diff(path: &str, words: &Words) -> Request {
+    let [base, compare] = [SHARED_TRACE, words.trace].map(|id| json!({"traceId": format!("{id:032x}")}));
+    let body = json!({"base": base, "compare": compare, "format": "trace-summary-v0-composed"});
+    Request {
+        path: path.into(),
+        body: Some(("application/json", body.to_string().into())),
+        ..Request::default()
     }
 }
 

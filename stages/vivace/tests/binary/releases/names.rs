@@ -63,6 +63,8 @@ async fn check_process(list: &Path) {
     let moved = process.get("/status/config").await.unwrap();
     assert_ne!(moved.url().authority(), process.ports()["http"].address, "only operators see settings");
     assert!(moved.text().await.unwrap().contains("VIVACE_DATA_DIR="));
+    let endpoints = process.get("/status/endpoints").await.unwrap().text().await.unwrap();
+    assert!(endpoints.contains("http  /api/search\n") && endpoints.contains("admin /ready\n"), "{endpoints}");
     process.stop().await;
     let (log, ports) = (process.log(), process.ports());
     assert_kept(list, "setting", |words| {

@@ -10,21 +10,23 @@ use super::invalid;
 use crate::QueryError;
 use crate::api::common::duration::go_duration;
 
-/// The TraceQL query for spans with all these attributes, in traces that took from `least` to `most`. A text matches if
-/// it contains the value. Zero is no limit, as in the messages of gRPC.
-pub(crate) fn query_of_tags(
+/// The TraceQL filters for traces that have all these attributes and took from `least` to `most`. They are to be joined
+/// by `&&`, so each attribute may be on another span. A text matches if it contains the value. Zero is no limit, as in
+/// the messages of gRPC.
+pub(crate) fn filters_of_tags(
     tags: &BTreeMap<String, String>,
     least: Option<Duration>,
     most: Option<Duration>,
-) -> Result<String, QueryError> {
+) -> Result<Vec<String>, QueryError> {
     let most = most.filter(|most| !most.is_zero());
     if least.zip(most).is_some_and(|(least, most)| most < least) {
         return Err(invalid("maxDuration must not be less than minDuration"));
     }
-    let mut conditions: Vec<_> = tags.iter().map(|(key, value)| condition(key, value)).collect();
+    let mut of_tags = tags.iter().map(|(key, value)| condition(key, value));
+    let mut conditions = Vec::from_iter(of_tags.next());
     conditions.extend(least.map(|least| format!("traceDuration >= {}", go_duration(least))));
     conditions.extend(most.map(|most| format!("traceDuration <= {}", go_duration(most))));
-    Ok(format!("{{ {} }}", conditions.join(" && ")))
+    Ok([conditions.join(" && ")].into_iter().chain(of_tags).map(|filter| format!("{{ {filter} }}")).collect())
 }
 
 fn condition(key: &str, value: &str) -> String {
@@ -83,8 +85,8 @@ mod tests {
 
     fn query(tags: &[(&str, &str)], least: Option<u64>, most: Option<u64>) -> Result<String, String> {
         let tags = tags.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        let query = query_of_tags(&tags, least.map(Duration::from_millis), most.map(Duration::from_millis));
-        query.map_err(|error| error.to_string())
+        let query = filters_of_tags(&tags, least.map(Duration::from_millis), most.map(Duration::from_millis));
+        query.map(|filters| filters.join(" && ")).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -96,7 +98,7 @@ mod tests {
                 &[("error", "true"), ("http.status_code", "500")],
                 Some(100),
                 Some(2500),
-                r#"{ status = error && (.http.status_code =~ "(?i).*500.*" || .http.status_code = 500) && traceDuration >= 100ms && traceDuration <= 2.5s }"#,
+                r#"{ status = error && traceDuration >= 100ms && traceDuration <= 2.5s } && { (.http.status_code =~ "(?i).*500.*" || .http.status_code = 500) }"#,
             ),
             (&[("name", "a \"b\"")], None, None, r#"{ name =~ "(?i).*a \"b\".*" }"#),
             (&[("root.name", "a.b(")], None, None, r#"{ rootName =~ "(?i).*a\\.b\\(.*" }"#),

@@ -1,6 +1,7 @@
-//! Which format a client accepts: JSON, protobuf, or lines of JSON.
+//! Which format a client accepts: JSON, simplified JSON, protobuf, or lines of JSON.
 
-use axum::http::{HeaderMap, header};
+use axum::http::{HeaderMap, HeaderValue, header};
+use axum::response::Response;
 
 use super::joined;
 
@@ -10,6 +11,21 @@ pub(super) const JSON_LINES: &str = "application/x-ndjson";
 /// Whether the client names lines of JSON.
 pub(super) fn accepts_lines(headers: &HeaderMap) -> bool {
     joined(headers, &header::ACCEPT).contains(JSON_LINES)
+}
+
+/// Whether the client names the simplified JSON for language models. As in Tempo, the other formats come first.
+pub(super) fn accepts_simplified(headers: &HeaderMap) -> bool {
+    let accept = joined(headers, &header::ACCEPT);
+    accept.contains("application/vnd.grafana.llm")
+        && [Format::Json, Format::Protobuf].iter().all(|other| !accept.contains(other.content_type()))
+}
+
+/// Gives a response the content type of simplified JSON.
+pub(super) fn as_simplified(mut response: Response) -> Response {
+    response
+        .headers_mut()
+        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/vnd.grafana.llm+json"));
+    response
 }
 
 /// The format of a response.

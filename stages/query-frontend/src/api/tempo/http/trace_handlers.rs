@@ -11,14 +11,14 @@ use vivace_block::Excerpt;
 use vivace_model::{TraceId, WorkBudget};
 use vivace_proto::tempopb::{PartialStatus, Trace, TraceByIdMetrics, TraceByIdResponse};
 
-use super::accept::Format;
+use super::accept::{Format, accepts_simplified, as_simplified};
 use crate::QueryError;
 use crate::api::common::Api;
 use crate::api::common::lookup::{Lookup, TRACE_NOT_FOUND, description_headers};
 use crate::api::common::params::Params;
 use crate::api::common::streamed_body::{SPANS_INLINE_MAX, written};
 use crate::api::common::visible::Visible;
-use crate::api::tempo::json;
+use crate::api::tempo::{json, simplified};
 use crate::compute::compute;
 use crate::memory_budget::MemoryPermit;
 use crate::query::{Hierarchy, TraceByIdResult, TraceFilter};
@@ -95,6 +95,9 @@ pub(super) async fn v2_response(
     };
     let mut response = match Format::of(headers) {
         Format::Protobuf => protobuf(answer, found.spans, found.permit).await?,
+        Format::Json if accepts_simplified(headers) => {
+            as_simplified(written(found.spans, found.permit, move |out| simplified::trace(out, &answer))?)
+        }
         Format::Json => {
             written(found.spans, found.permit, move |out| json::trace_by_id_response(out, &answer))?
         }
