@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - run: scripts/check-tools.sh
       - name: Known vulnerabilities, yanked and unmaintained crates
         run: .tools/check/bin/cargo-deny --locked check advisories
@@ -27,15 +27,15 @@ jobs:
       matrix:
         target: [check, nightly, simulate, matrix, drill, upgrades]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           fetch-depth: 0 # `make upgrades` builds an earlier commit
-      - uses: actions/setup-node@v4 # for the web page
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 22
-      - uses: Swatinem/rust-cache@v2
+          node-version: 22 # for the web page
+      - uses: Swatinem/rust-cache@c19371144df3bb44fab255c43d04cbc2ab54d1c4 # v2.9.1
       - run: make ${{ matrix.target }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         if: always() && (matrix.target == 'matrix' || matrix.target == 'drill')
         with:
           name: ${{ matrix.target }}

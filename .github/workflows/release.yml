@@ -18,8 +18,11 @@ jobs:
   version:
     runs-on: ubuntu-24.04
     timeout-minutes: 5
+    permissions:
+      contents: read
+      actions: read
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - name: The tag is the version, and that is new
         run: |
           if [ "$GITHUB_REF_NAME" != "v$(scripts/version.sh)" ]; then
@@ -27,6 +30,14 @@ jobs:
           fi
           if gh release view "$GITHUB_REF_NAME" >/dev/null 2>&1; then
             echo "::error::$GITHUB_REF_NAME is released. Nodes keep an image whose name they know: take a new version." && exit 1
+          fi
+        env:
+          GH_TOKEN: ${{ github.token }}
+      - name: CI has passed for this commit
+        run: |
+          passed=$(gh run list --workflow ci.yml --event push --commit "$(git rev-parse HEAD)" --status success --json databaseId --jq length)
+          if [ "$passed" = 0 ]; then
+            echo "::error::CI has not passed for $GITHUB_REF_NAME. Run this workflow again when it has." && exit 1
           fi
         env:
           GH_TOKEN: ${{ github.token }}
@@ -44,10 +55,10 @@ jobs:
     env:
       ARCHITECTURES: ${{ matrix.architecture }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-node@v4 # for the web page
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 22
+          node-version: 22 # for the web page
       - run: make package
       - run: make test-package
       - name: The image, of the same binary
@@ -56,7 +67,7 @@ jobs:
           .tools/chart/venv/bin/python -m pytest -q -c k8s/tests/pytest.ini compose/tests/test_image.py
           mkdir target/images
           podman save --format oci-archive --output "target/images/$ARCHITECTURES.tar" "vivace:$(scripts/version.sh)"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
           name: ${{ matrix.architecture }}
           path: |
@@ -73,8 +84,8 @@ jobs:
       packages: write
       id-token: write # Sigstore certifies that this workflow signed; there is no key to keep
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           path: target
           merge-multiple: true
