@@ -15,6 +15,7 @@ services:
     build: {context: ., dockerfile: Containerfile}
     command: [demo]
     environment:
+      VIVACE_ALLOWED_HOSTS: vivace
       VIVACE_KAFKA_BROKERS: kafka:9092
       VIVACE_STORAGE_URL: s3://traces
       AWS_ENDPOINT: http://s3:9000

@@ -9,7 +9,7 @@ use vivace_block::{BlockConfig, ReaderConfig};
 use vivace_log::{KafkaConfig, LocalConfig, LogConfig, TopicsConfig};
 use vivace_memory::MemoryConfig;
 use vivace_model::settings;
-use vivace_runtime::{ConfigError, Environment, ServerOptions, Setting, TelemetryConfig};
+use vivace_runtime::{AllowedHosts, ConfigError, Environment, ServerOptions, Setting, TelemetryConfig};
 use vivace_storage::CacheConfig;
 
 use crate::access;
@@ -59,6 +59,10 @@ settings! {
         /// Address, as `host:port`, by which other stages reach this process. Empty: the host name and the port of
         /// VIVACE_GRPC_LISTEN.
         advertise_address: String = String::new(),
+        /// Host names that requests may use besides IP addresses and local names, separated by commas:
+        /// `traces.example`, `*.example`, or `*` for any. Others get 403, against DNS rebinding. Empty: only ports on
+        /// loopback check names, and only without access control and TLS.
+        allowed_hosts: Vec<String> = Vec::new(),
         /// Require each request to name its tenant in `X-Scope-OrgID`. Otherwise there is one tenant.
         multitenancy_enabled: bool = false,
         /// YAML file with overrides for single tenants. Empty: no overrides.
@@ -148,6 +152,17 @@ impl Settings {
     /// Whether there is access control, TLS or multi-tenancy.
     pub(crate) fn restricts_senders(&self) -> bool {
         self.access.is_on() || self.tls.certificate_file.is_some() || self.process.multitenancy_enabled
+    }
+
+    /// The hosts that requests may name. A foreign web page has neither credentials nor a name in the certificate.
+    pub(crate) fn allowed_hosts(&self) -> Option<AllowedHosts> {
+        let ProcessConfig { allowed_hosts, advertise_address, .. } = &self.process;
+        let is_protected = self.access.is_on() || self.tls.certificate_file.is_some();
+        let advertised = advertise_address.rsplit_once(':').map(|(host, _)| host.to_owned());
+        let listed = allowed_hosts.iter().map(|name| name.trim().to_owned());
+        let names = listed.chain(advertised).chain([host_name()]).collect();
+        let loopback_only = allowed_hosts.is_empty();
+        (!(loopback_only && is_protected)).then_some(AllowedHosts { names, loopback_only })
     }
 
     /// The brokers of the topics that others fill; empty if there are none.
@@ -257,6 +272,11 @@ impl ProcessConfig {
                 "VIVACE_CONNECTIONS_MAX and VIVACE_CONNECTIONS_PER_ADDRESS_MAX must be at least one".into()
             );
         }
+        if let Some(wrong) = self.allowed_hosts.iter().find(|name| !AllowedHosts::is_pattern(name.trim())) {
+            return Err(format!(
+                "VIVACE_ALLOWED_HOSTS has {wrong:?}, which is not a host name without scheme and port"
+            ));
+        }
         if !self.advertise_address.is_empty() && !self.advertise_address.contains(':') {
             return Err("VIVACE_ADVERTISE_ADDRESS must be host:port".into());
         }
@@ -283,8 +303,11 @@ impl ProcessConfig {
         if !self.grpc_listen.ip().is_unspecified() {
             return self.grpc_listen.to_string();
         }
-        let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let name = name.trim();
-        format!("{}:{port}", if name.is_empty() { "localhost" } else { name })
+        format!("{}:{port}", host_name())
     }
+}
+
+fn host_name() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    if name.trim().is_empty() { "localhost" } else { name.trim() }.to_owned()
 }

@@ -1,4 +1,4 @@
-//! What a request has to pass before any route sees it: the rule about client certificates, then the guard of the port.
+//! What a request has to pass before any route sees it: the rules about hosts and client certificates, then the guard.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::guard::{ClientCertificate, Guard};
+use super::hosts::AllowedHosts;
 use super::options::ServerOptions;
 use crate::RefusalLog;
 use crate::admin::is_health_probe;
@@ -31,17 +32,18 @@ const DISCARD_TIME_MAX: Duration = Duration::from_secs(5);
 /// Puts the rules of the options before all routes, also those that do not exist.
 pub(super) fn admit_all(router: Router, options: &ServerOptions) -> Router {
     let (required, guard) = (options.tls.requires_certificate(), options.guard.clone());
-    if !required && guard.is_none() {
+    if !required && guard.is_none() && options.hosts.is_none() {
         return router;
     }
     let refusals = RefusalLog::new("requests without a client certificate refused");
-    let rules = Arc::new(Rules { required, guard, refusals });
+    let rules = Arc::new(Rules { hosts: options.hosts.clone(), required, guard, refusals });
     router.layer(from_fn(move |request: Request, next: Next| admit(Arc::clone(&rules), request, next)))
 }
 
 /// The rules of a port.
 #[derive(Debug)]
 struct Rules {
+    hosts: Option<AllowedHosts>,
     /// Clients must have a certificate.
     required: bool,
     guard: Option<Arc<dyn Guard>>,
@@ -49,7 +51,18 @@ struct Rules {
 }
 
 async fn admit(rules: Arc<Rules>, request: Request, next: Next) -> Response {
+    static FOREIGN_HOSTS: RefusalLog = RefusalLog::new("requests for a foreign host name refused");
     let (mut parts, body) = request.into_parts();
+    if let Some(host) = rules.hosts.as_ref().and_then(|hosts| hosts.refused(&parts))
+        && !is_health_probe(&parts)
+    {
+        let reason = format!(
+            "the host name \"{host:.253}\" is not allowed: use localhost, or add it to VIVACE_ALLOWED_HOSTS"
+        );
+        FOREIGN_HOSTS.warn(&reason);
+        discard(parts.version, body).await;
+        return (StatusCode::FORBIDDEN, format!("{reason}\n")).into_response();
+    }
     if rules.required && parts.extensions.get::<ClientCertificate>().is_none() && !is_health_probe(&parts) {
         if let Some(ConnectInfo(peer)) = parts.extensions.get::<ConnectInfo<SocketAddr>>() {
             rules.refusals.warn(&format!("{} shows no certificate", peer.ip()));

@@ -8,6 +8,7 @@ use tracing::{debug, warn};
 
 use super::cors::WebPages;
 use super::guard::Guard;
+use super::hosts::AllowedHosts;
 use crate::Tls;
 
 /// Largest head of a request, including its query.
@@ -87,6 +88,8 @@ pub struct ServerOptions {
     pub http2_frame_max: Option<u32>,
     /// How connections are encrypted.
     pub tls: Tls,
+    /// The hosts that requests may name; none: any.
+    pub hosts: Option<AllowedHosts>,
     /// Admits requests; none: all are admitted.
     pub guard: Option<Arc<dyn Guard>>,
     /// Web pages whose scripts may use the port; none: no page may.
@@ -116,6 +119,7 @@ impl Default for ServerOptions {
             http2_window: HTTP2_WINDOW,
             http2_frame_max: None,
             tls: Tls::default(),
+            hosts: None,
             guard: None,
             pages: None,
         }

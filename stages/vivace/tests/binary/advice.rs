@@ -69,6 +69,32 @@ async fn a_web_page_that_may_not_send_is_logged_with_the_setting() {
 }
 
 #[tokio::test]
+async fn a_web_page_that_points_its_name_at_loopback_is_refused_at_every_port() {
+    let test = async {
+        let client = Client::new();
+        for allowed in ["", "other.test, proxy.test"] {
+            let data = tempfile::tempdir().unwrap();
+            let mut process = Running::start(vivace(data.path()).env("VIVACE_ALLOWED_HOSTS", allowed)).await;
+            for (name, port) in process.ports().iter().filter(|(_, port)| !port.routes.is_empty()) {
+                let url = format!("http://{}/metrics", port.address);
+                for (request, host, is_refused) in [
+                    (client.get(&url), "page.test:3200", true),
+                    (client.post(&url).header("origin", "http://page.test"), "page.test", true),
+                    (client.get(&url), "proxy.test", allowed.is_empty()),
+                    (client.get(&url), "localhost:3200", false),
+                    (client.post(&url), "cluster-of-envoy", false),
+                ] {
+                    let status = request.header("host", host).send().await.unwrap().status();
+                    assert_eq!(status == 403, is_refused, "{host} at {name}: {status}");
+                }
+            }
+            wait_for_line(&mut process, ["VIVACE_ALLOWED_HOSTS", "page.test"]).await;
+        }
+    };
+    timeout(Duration::from_secs(120), test).await.unwrap();
+}
+
+#[tokio::test]
 async fn what_is_not_there_yet_says_why() {
     let data = tempfile::tempdir().unwrap();
     let blocks = || said(vivace(data.path()).args(["blocks", "--duckdb"]));
@@ -95,6 +121,7 @@ fn settings_are_taken_or_corrected_as_people_guess_them() {
         ("VIVACE_ADMIN_LISTEN", "3310", "VIVACE_ADMIN_LISTEN=127.0.0.1:3310"),
         ("VIVACE_HTTP_LISTEN", "70000", "expected a port, or IP:port"),
         ("VIVACE_HTTP_PORT", "3300", "did you mean VIVACE_HTTP_LISTEN"),
+        ("VIVACE_ALLOWED_HOSTS", "http://proxy.test", "without scheme and port"),
         ("VIVACE_RETENTION", "1d", "VIVACE_COMPACTOR_RETENTION"),
     ] {
         let text =
