@@ -107,7 +107,11 @@ def s3_address(move: Move) -> None:
 
 def gcs(move: Move) -> None:
     if endpoint := move.old.at(f"{TRACE}.gcs.endpoint"):
-        move.setting(endpoint, "config.GOOGLE_BASE_URL", re.sub(r"(/storage/v1)?/?$", "", str(endpoint.value)))
+        url = re.sub(r"(/storage/v1)?/?$", "", str(endpoint.value))
+        # A variable or a template may have the scheme in it.
+        move.setting(endpoint, "config.GOOGLE_BASE_URL", url if re.match(r"\w+://|\W|$", url) else f"https://{url}")
+        if url.startswith("http://"):
+            move.new.set("config.GOOGLE_ALLOW_HTTP", True)
 
 
 def azure(move: Move) -> None:

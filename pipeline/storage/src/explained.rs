@@ -66,7 +66,8 @@ impl Explanation {
         // Parameters are long, and may be secret.
         let request = request.split_once(" in ")?.0.split('?').next()?;
         if let Some(answer) = Answer::find(&text) {
-            let explained = format!("{request}: {answer}");
+            let advice = lasting_problem::suspicion(&answer).map(|advice| format!(". To do: {advice}"));
+            let explained = format!("{request}: {answer}{}", advice.unwrap_or_default());
             return Some(if answer.is_unsupported() {
                 Self::Unsupported(explained)
             } else if answer.is_refusal() {

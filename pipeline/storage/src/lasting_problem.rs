@@ -24,6 +24,8 @@ const EPERM: i32 = 1;
 const NO_TLS: &str = "wrong version number";
 /// OpenSSL's text about a certificate. The reason follows, in parentheses.
 const CERTIFICATE: &str = "certificate verify failed";
+/// The detail of Azure's `AuthenticationFailed` that means a wrong key.
+const WRONG_AZURE_KEY: &str = "is not the same as any computed signature";
 /// What MinIO's console answers.
 const CONSOLE: &str = "must be made to API port";
 /// What servers in Go and nginx answer to plain HTTP.
@@ -37,19 +39,26 @@ const ENDPOINT: &str = "set AWS_ENDPOINT to the address of the S3 server, withou
 /// to last. Services that give credentials refuse, too, such as while they start.
 pub(crate) fn find(url: &str, error: &Error) -> Option<String> {
     let text = causes(error);
+    let allow_http = variables_of(url, ["AWS_ALLOW_HTTP", "GOOGLE_ALLOW_HTTP", "AZURE_ALLOW_HTTP"]);
     let (problem, advice) = if let Some(answer) = Answer::find(&text) {
         // Only a listing has no kind of error for what is missing.
         let is_listing = matches!(error, Error::Generic { .. });
-        (format!("the server returns {answer}"), advice(url, &answer, is_listing)?)
+        let wrong_key =
+            text.contains(WRONG_AZURE_KEY).then(|| "correct AZURE_STORAGE_ACCOUNT_KEY".to_owned());
+        (format!("the server returns {answer}"), wrong_key.or_else(|| advice(url, &answer, is_listing))?)
     } else if cause::<NoListing>(error).is_some() {
         (NoListing.to_string(), address(url))
     } else if text.contains(BARE_REDIRECT) {
         ("the server says that the bucket is elsewhere".to_owned(), place(url))
     } else if text.contains(PLAIN_HTTP) {
-        ("its endpoint is plain HTTP".to_owned(), "use https://, or allow HTTP".to_owned())
+        (
+            "its endpoint is plain HTTP".to_owned(),
+            format!("use https://, or allow HTTP with {allow_http}=true"),
+        )
     } else if text.contains(NO_TLS) {
-        let advice = "correct the port in AWS_ENDPOINT, or use http:// there and AWS_ALLOW_HTTP=true";
-        ("the server does not speak TLS, but probably plain HTTP".to_owned(), advice.to_owned())
+        let advice =
+            format!("correct the port in {}, or use http:// there and {allow_http}=true", endpoint(url));
+        ("the server does not speak TLS, but probably plain HTTP".to_owned(), advice)
     } else if let Some((_, reason)) = text.split_once(CERTIFICATE) {
         certificate(reason)?
     } else if is_local(url) && is_forbidden(error) {
@@ -112,10 +121,34 @@ fn advice(url: &str, answer: &Answer<'_>, is_listing: bool) -> Option<String> {
         _ if answer.message.contains(CONSOLE) => {
             "use the port of the S3 API in AWS_ENDPOINT, not that of the console"
         }
-        _ if NEEDS_TLS.iter().any(|text| answer.message.contains(text)) => "use https:// in AWS_ENDPOINT",
+        _ if NEEDS_TLS.iter().any(|text| answer.message.contains(text)) => {
+            return Some(format!("use https:// in {}", endpoint(url)));
+        }
         _ => return None,
     };
     Some(advice.to_owned())
+}
+
+/// What to check after a refusal of Azure that may pass: it has the same codes for wrong settings as for a wrong clock
+/// or a role that is not in force yet.
+pub(crate) fn suspicion(answer: &Answer<'_>) -> Option<&'static str> {
+    match answer.code {
+        "AuthenticationFailed" | "InvalidAuthenticationInfo" => {
+            Some("check the credentials (AZURE_*) and this machine's clock")
+        }
+        "AuthorizationFailure" => {
+            Some("check the credentials (AZURE_*) and the network rules of the account")
+        }
+        "AuthorizationPermissionMismatch" => {
+            Some("give this identity the role Storage Blob Data Contributor; a new role takes some minutes")
+        }
+        _ => None,
+    }
+}
+
+/// The variable with the address of the server.
+fn endpoint(url: &str) -> &'static str {
+    variables_of(url, ["AWS_ENDPOINT", "GOOGLE_BASE_URL", "AZURE_STORAGE_ENDPOINT"])
 }
 
 /// What to change if something else than a bucket answers.
@@ -230,6 +263,15 @@ mod tests {
             let problem = answered("400 Bad Request", text).await.unwrap();
             assert!(problem.contains(advice), "{problem}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_signature_that_azure_calls_wrong_stays_wrong() {
+        let body = "<Error><Code>AuthenticationFailed</Code><AuthenticationErrorDetail>The MAC signature found in the \
+                    HTTP request 'a' is not the same as any computed signature.</AuthenticationErrorDetail></Error>";
+        assert!(
+            answered("403 Forbidden", body).await.unwrap().ends_with("correct AZURE_STORAGE_ACCOUNT_KEY")
+        );
     }
 
     /// The server looks for a file with the name of the bucket if that is in the endpoint, too.

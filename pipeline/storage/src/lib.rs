@@ -29,6 +29,8 @@ mod open;
 mod requests;
 #[cfg(feature = "process")]
 mod tagged;
+#[cfg(feature = "process")]
+mod variables;
 
 #[cfg(feature = "process")]
 pub use address::is_local;
@@ -42,6 +44,6 @@ pub use health::{CHECK_FOLDER, StoreHealth};
 #[cfg(feature = "process")]
 pub use monitored::MonitoredStore;
 #[cfg(feature = "process")]
-pub use open::{StorageError, base, check_url, open, open_counted, open_existing};
+pub use open::{StorageError, aws_credentials, base, check_url, open, open_counted, open_existing};
 #[cfg(feature = "process")]
 pub use requests::StoreRequests;

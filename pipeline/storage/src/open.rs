@@ -1,13 +1,12 @@
 //! The object store that the settings name.
-//! Owns: reading its URL and the clouds' variables, and how often a request is repeated. Does not own: what is kept
-//! there.
+//! Owns: reading its URL, and how often a request is repeated. Does not own: the clouds' `variables`.
 
 use std::error::Error;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AwsCredentialProvider};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
 use object_store::local::LocalFileSystem;
@@ -20,27 +19,16 @@ use crate::address::{LOCAL_FOLDER, folder_of, local, variables_of};
 use crate::explained::ExplainedStore;
 use crate::requests::{CountingConnector, StoreRequests};
 use crate::tagged::TaggedStore;
+use crate::variables::{AWS, AZURE, Cloud, GOOGLE, check_aws_credentials, has_any, of_process};
 
 /// How often a request is repeated before its error comes out, and for how long. Stages try again by themselves, for
 /// ever; a request that took minutes to fail would keep them from noticing that the store is down, and from stopping.
 const RETRIES_MAX: usize = 5;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(15);
-/// Variables of which one says how to sign requests to S3.
-const AWS_CREDENTIALS: [&str; 7] = [
-    "AWS_ACCESS_KEY_ID",
-    "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-    "AWS_METADATA_ENDPOINT",
-    "AWS_IMDSV1_FALLBACK",
-    "AWS_SKIP_SIGNATURE",
-];
-/// Variables with the address of the store. The first two are the same.
-const AWS_ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"];
-/// Variables with the addresses of services that give credentials. They may be plain HTTP.
-const AWS_SERVICES: [&str; 2] = ["AWS_ENDPOINT_URL_STS", "AWS_METADATA_ENDPOINT"];
 /// Where the address of a server belongs.
 const SERVER: &str = "the address of an S3 server belongs in AWS_ENDPOINT";
+const GOOGLE_CREDENTIAL_TYPES: &str = "GOOGLE_APPLICATION_CREDENTIALS must be the key of a service account, or unset on \
+                                       GKE; workload identity federation and impersonation are not supported";
 
 type Result<T> = std::result::Result<T, StorageError>;
 
@@ -101,17 +89,14 @@ fn open_plain(url: &str, data_dir: &Path, requests: &StoreRequests) -> Result<Ar
     }
     let parsed = Url::parse(url).map_err(StorageError::failed(opening(url)))?;
     let (scheme, prefix) = ObjectStoreScheme::parse(&parsed).map_err(StorageError::failed(opening(url)))?;
-    // The cloud libraries' own variables (AWS_ENDPOINT, AWS_ACCESS_KEY_ID, …), as users know them.
-    let variables = std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));
-    let store = cloud(&scheme, url, &variables.collect::<Vec<_>>(), requests)?;
+    let store = cloud(&scheme, url, &of_process(), requests)?;
     Ok(if prefix.as_ref().is_empty() { store } else { Arc::new(PrefixStore::new(store, prefix)) })
 }
 
 /// Sets a builder of the library up by the variables that it knows.
 macro_rules! built {
-    ($builder:ty, $url:expr, $variables:expr, $requests:expr) => {{
-        let builder = <$builder>::new()
+    ($builder:expr, $url:expr, $variables:expr, $requests:expr) => {{
+        let builder = $builder
             .with_url($url)
             .with_http_connector(CountingConnector($requests.clone()))
             .with_retry(RetryConfig {
@@ -125,7 +110,7 @@ macro_rules! built {
                 Err(_) => builder,
             }
         });
-        builder.build().map(|store| Arc::new(store) as Arc<dyn ObjectStore>)
+        builder.build()
     }};
 }
 
@@ -135,81 +120,65 @@ fn cloud(
     variables: &[(String, String)],
     requests: &StoreRequests,
 ) -> Result<Arc<dyn ObjectStore>> {
-    let of = |prefix: &str| -> Vec<_> {
-        // An empty variable is like none: the library would take it for an empty address.
-        let ours = |(name, value): &&(String, String)| {
-            !value.is_empty() && name.to_ascii_lowercase().starts_with(prefix)
-        };
-        variables.iter().filter(ours).collect()
-    };
+    let of = |cloud: Cloud| cloud.select(variables).map_err(StorageError::Settings);
     let built = match scheme {
         ObjectStoreScheme::AmazonS3 => {
-            let variables = of("aws_");
-            check_aws(&variables)?;
-            check_addresses(&variables)?;
-            match built!(AmazonS3Builder, url, variables, requests) {
+            let variables = of(AWS)?;
+            if let Err(problem) = check_aws_credentials(&variables)
+                && !has_any(&variables, &["AWS_SKIP_SIGNATURE"])
+            {
+                return Err(StorageError::Settings(format!(
+                    "VIVACE_STORAGE_URL is in S3, but {problem}; for a bucket that is open to all AWS_SKIP_SIGNATURE=true"
+                )));
+            }
+            match built!(AmazonS3Builder::new(), url, variables, requests).map(shared) {
                 Ok(store) => Ok(TaggedStore::around(store, &variables).map_err(StorageError::Settings)?),
                 failed => failed,
             }
         }
         ObjectStoreScheme::GoogleCloudStorage => {
-            built!(GoogleCloudStorageBuilder, url, of("google_"), requests)
+            match built!(GoogleCloudStorageBuilder::new(), url, of(GOOGLE)?, requests) {
+                Err(error) if error.to_string().contains("unknown variant") => {
+                    return Err(StorageError::failed(GOOGLE_CREDENTIAL_TYPES)(error));
+                }
+                built => built.map(shared),
+            }
         }
-        ObjectStoreScheme::MicrosoftAzure => built!(MicrosoftAzureBuilder, url, of("azure_"), requests),
+        ObjectStoreScheme::MicrosoftAzure => {
+            built!(MicrosoftAzureBuilder::new(), url, of(AZURE)?, requests).map(shared)
+        }
         _ => return Err(StorageError::Settings(unknown(url))),
     };
     let variables = variables_of(url, ["AWS_*", "GOOGLE_*", "AZURE_*"]);
     built.map_err(StorageError::failed(format!("{} with the variables {variables}", opening(url))))
 }
 
+fn shared(store: impl ObjectStore) -> Arc<dyn ObjectStore> {
+    Arc::new(store)
+}
+
 fn opening(url: &str) -> String {
     format!("failed to open VIVACE_STORAGE_URL {url:?}")
 }
 
-/// Without credentials the library would ask a metadata service that most networks do not have, at each request and for
-/// ever.
-fn check_aws(variables: &[&(String, String)]) -> Result<()> {
-    if variables.iter().any(|(name, _)| is_one_of(name, &AWS_CREDENTIALS)) {
-        return Ok(());
-    }
-    Err(StorageError::Settings(
-        "VIVACE_STORAGE_URL is in S3, but there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or \
-         AWS_WEB_IDENTITY_TOKEN_FILE with AWS_ROLE_ARN, or AWS_CONTAINER_CREDENTIALS_FULL_URI; for the role of a virtual \
-         machine AWS_METADATA_ENDPOINT=http://169.254.169.254; for a bucket that is open to all AWS_SKIP_SIGNATURE=true"
-            .into(),
-    ))
-}
-
-/// The library panics at an address without a scheme, and refuses plain HTTP at each request unless it is allowed.
-fn check_addresses(variables: &[&(String, String)]) -> Result<()> {
-    let allows_http = variables.iter().any(|(name, value)| {
-        is_one_of(name, &["AWS_ALLOW_HTTP"]) && is_one_of(value, &["1", "true", "on", "yes", "y"])
-    });
-    for (name, value) in variables {
-        let is_endpoint = is_one_of(name, &AWS_ENDPOINTS);
-        let scheme = Url::parse(value).map(|address| address.scheme().to_owned()).unwrap_or_default();
-        let is_address = is_endpoint || is_one_of(name, &AWS_SERVICES);
-        // Also without a scheme, as the message about that shows the value.
-        if is_address && value.contains('@') {
-            return Err(StorageError::Settings(format!("{name} must not have credentials in it")));
-        }
-        if is_address && !["http", "https"].contains(&scheme.as_str()) {
-            return Err(StorageError::Settings(format!(
-                "{name} {value:?} must begin with https:// or http://"
-            )));
-        }
-        if is_endpoint && scheme == "http" && !allows_http {
-            return Err(StorageError::Settings(format!(
-                "{name} {value:?} is plain HTTP, so blocks would be sent without encryption: use https://, or allow that \
-                 with AWS_ALLOW_HTTP=true"
-            )));
-        }
-    }
-    Ok(())
-}
-
-fn is_one_of(text: &str, known: &[&str]) -> bool {
-    known.iter().any(|known| known.eq_ignore_ascii_case(text))
+/// The credentials that a store in S3 would have, for other services of AWS. Temporary ones renew themselves.
+///
+/// # Errors
+/// Says what is wrong with the variables `AWS_*`.
+pub fn aws_credentials(region: &str) -> Result<AwsCredentialProvider> {
+    let all = of_process();
+    let mut variables = AWS.select(&all).map_err(StorageError::Settings)?;
+    check_aws_credentials(&variables).map_err(|problem| StorageError::Settings(problem.to_owned()))?;
+    // With it, the library wants the name of a real bucket.
+    variables.retain(|(name, _)| !name.eq_ignore_ascii_case("AWS_S3_EXPRESS"));
+    // The library has credentials only as a part of a store. This one gets no request.
+    let store = built!(
+        AmazonS3Builder::new().with_region(region),
+        "s3://unused",
+        variables,
+        StoreRequests::default()
+    );
+    Ok(Arc::clone(store.map_err(StorageError::failed("failed to use the variables AWS_*"))?.credentials()))
 }
 
 /// Refuses a URL that names no store, or has a secret in it: it is shown by logs and by `/status/config`.
@@ -354,6 +323,47 @@ mod tests {
     }
 
     #[test]
+    fn federated_credentials_of_google_get_advice() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, r#"{"type": "external_account"}"#).unwrap();
+        let variables = [("GOOGLE_APPLICATION_CREDENTIALS".into(), file.path().display().to_string())];
+        let opened =
+            cloud(&ObjectStoreScheme::GoogleCloudStorage, "gs://a", &variables, &StoreRequests::default());
+        assert_eq!(opened.unwrap_err().to_string(), GOOGLE_CREDENTIAL_TYPES);
+    }
+
+    /// Refuses one request, and returns its head.
+    async fn refuse(listener: &TcpListener) -> String {
+        let (mut connection, _) = listener.accept().await.unwrap();
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            head.push(connection.read_u8().await.unwrap());
+        }
+        let answer = b"HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
+        connection.write_all(answer).await.unwrap();
+        String::from_utf8(head).unwrap()
+    }
+
+    #[tokio::test]
+    async fn container_apps_of_azure_name_their_token_service() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let service = format!("http://{address}/msi/token");
+        let variables = [
+            ("AZURE_STORAGE_ACCOUNT_NAME".into(), "a".into()),
+            ("AZURE_STORAGE_ENDPOINT".into(), format!("https://{address}")),
+            ("IDENTITY_ENDPOINT".into(), service.clone()),
+        ];
+        let store =
+            cloud(&ObjectStoreScheme::MicrosoftAzure, "az://a", &variables, &StoreRequests::default())
+                .unwrap();
+        // Before any request, which would otherwise go to the metadata service of the machine.
+        assert!(format!("{store:?}").contains(&service));
+        let head = tokio::join!(store.list_with_delimiter(None), refuse(&listener)).1;
+        assert!(head.starts_with("GET /msi/token?"), "{head}");
+    }
+
+    #[test]
     fn a_folder_has_three_slashes() {
         for url in ["file://root/x", "file://localhost.other/x", "file://./x"] {
             let error = check_url(url).unwrap_err();
@@ -380,18 +390,8 @@ mod tests {
         .map(|(name, value)| (name.to_owned(), value.to_owned()));
         let store = cloud(&ObjectStoreScheme::AmazonS3, "s3://bucket", &variables, &StoreRequests::default());
         let (store, path) = (store.unwrap(), "a".into());
-        let refuse = async || {
-            let (mut connection, _) = listener.accept().await.unwrap();
-            let mut head = Vec::new();
-            while !head.ends_with(b"\r\n\r\n") {
-                head.push(connection.read_u8().await.unwrap());
-            }
-            let answer = b"HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
-            connection.write_all(answer).await.unwrap();
-            String::from_utf8(head).unwrap()
-        };
-        let small = tokio::join!(store.put(&path, "".into()), refuse()).1;
-        let large = tokio::join!(store.put_multipart(&path), refuse()).1;
+        let small = tokio::join!(store.put(&path, "".into()), refuse(&listener)).1;
+        let large = tokio::join!(store.put_multipart(&path), refuse(&listener)).1;
         for header in [
             "x-amz-storage-class: INTELLIGENT_TIERING\r",
             "x-amz-tagging: owner=traces&path=a%2Fb\r",

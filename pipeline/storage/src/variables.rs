@@ -1,0 +1,146 @@
+//! The environment variables of the three clouds.
+//! Owns: which of them reach the client library, and refusing values that it would panic or hang on.
+
+use reqwest::Url;
+
+/// Name and value.
+pub(crate) type Variable = (String, String);
+
+/// Variables of which one says how to sign requests to AWS.
+const AWS_CREDENTIALS: [&str; 6] = [
+    "AWS_ACCESS_KEY_ID",
+    "AWS_WEB_IDENTITY_TOKEN_FILE",
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
+    "AWS_METADATA_ENDPOINT",
+    "AWS_IMDSV1_FALLBACK",
+];
+
+/// The variables of one cloud.
+pub(crate) struct Cloud {
+    prefix: &'static str,
+    /// Addresses of the store.
+    endpoints: &'static [&'static str],
+    /// Addresses of services that give credentials. They may be plain HTTP.
+    services: &'static [&'static str],
+    /// Switches that allow an endpoint with plain HTTP.
+    allow_http: &'static [&'static str],
+}
+
+pub(crate) const AWS: Cloud = Cloud {
+    prefix: "AWS_",
+    endpoints: &["AWS_ENDPOINT", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"],
+    services: &["AWS_ENDPOINT_URL_STS", "AWS_METADATA_ENDPOINT", "AWS_CONTAINER_CREDENTIALS_FULL_URI"],
+    allow_http: &["AWS_ALLOW_HTTP"],
+};
+
+pub(crate) const GOOGLE: Cloud = Cloud {
+    prefix: "GOOGLE_",
+    endpoints: &["GOOGLE_BASE_URL"],
+    services: &[],
+    allow_http: &["GOOGLE_ALLOW_HTTP"],
+};
+
+pub(crate) const AZURE: Cloud = Cloud {
+    prefix: "AZURE_",
+    endpoints: &["AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"],
+    // Container Apps and App Service set the first.
+    services: &["IDENTITY_ENDPOINT", "AZURE_IDENTITY_ENDPOINT", "AZURE_MSI_ENDPOINT"],
+    allow_http: &["AZURE_ALLOW_HTTP", "AZURE_STORAGE_USE_EMULATOR"],
+};
+
+/// All variables of the process.
+pub(crate) fn of_process() -> Vec<Variable> {
+    let all = std::env::vars_os();
+    all.filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?))).collect()
+}
+
+impl Cloud {
+    /// The variables of this cloud; a later one overrides an earlier one with the same meaning.
+    pub(crate) fn select<'a>(&self, all: &'a [Variable]) -> Result<Vec<&'a Variable>, String> {
+        let has_prefix = |name: &str| name.to_ascii_uppercase().starts_with(self.prefix);
+        // An empty variable is like none: the library would take it for an empty address.
+        let ours = |(name, value): &&Variable| {
+            !value.is_empty() && (has_prefix(name) || is_one_of(name, self.services))
+        };
+        let mut variables: Vec<_> = all.iter().filter(ours).collect();
+        variables.sort_by_key(|(name, _)| has_prefix(name));
+        self.check_addresses(&variables)?;
+        Ok(variables)
+    }
+
+    /// The library panics at an address without a scheme, and refuses plain HTTP at each request unless it is allowed.
+    fn check_addresses(&self, variables: &[&Variable]) -> Result<(), String> {
+        let allows_http = variables.iter().any(|(name, value)| {
+            is_one_of(name, self.allow_http) && is_one_of(value, &["1", "true", "on", "yes", "y"])
+        });
+        for (name, value) in variables {
+            let is_endpoint = is_one_of(name, self.endpoints);
+            if !is_endpoint && !is_one_of(name, self.services) {
+                continue;
+            }
+            // Also without a scheme, as the message about that shows the value.
+            if value.contains('@') {
+                return Err(format!("{name} must not have credentials in it"));
+            }
+            match Url::parse(value).as_ref().map(Url::scheme) {
+                Ok("http") if is_endpoint && !allows_http => {
+                    return Err(format!(
+                        "{name} {value:?} is plain HTTP, so blocks would be sent without encryption: use https://, or \
+                         allow that with {}=true",
+                        self.allow_http[0]
+                    ));
+                }
+                Ok("http" | "https") => {}
+                _ => return Err(format!("{name} {value:?} must begin with https:// or http://")),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Without credentials the library would ask a metadata service that most networks do not have, at each request and for
+/// ever.
+pub(crate) fn check_aws_credentials(variables: &[&Variable]) -> Result<(), &'static str> {
+    if has_any(variables, &AWS_CREDENTIALS) {
+        return Ok(());
+    }
+    Err(
+        "there are no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE \
+         with AWS_ROLE_ARN, or AWS_CONTAINER_CREDENTIALS_FULL_URI; for the role of a virtual machine \
+         AWS_METADATA_ENDPOINT=http://169.254.169.254",
+    )
+}
+
+pub(crate) fn has_any(variables: &[&Variable], names: &[&str]) -> bool {
+    variables.iter().any(|(name, _)| is_one_of(name, names))
+}
+
+fn is_one_of(text: &str, known: &[&str]) -> bool {
+    known.iter().any(|known| known.eq_ignore_ascii_case(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn endpoints_of_all_clouds_need_a_scheme_and_plain_http_a_switch() {
+        for (cloud, name, switch) in [
+            (AWS, "AWS_ENDPOINT_URL", "AWS_ALLOW_HTTP"),
+            (GOOGLE, "GOOGLE_BASE_URL", "GOOGLE_ALLOW_HTTP"),
+            (AZURE, "AZURE_STORAGE_ENDPOINT", "AZURE_ALLOW_HTTP"),
+        ] {
+            let problem = |address: &str, allowed: &str| {
+                cloud.select(&[(name.into(), address.into()), (switch.into(), allowed.into())]).err()
+            };
+            let expected = format!("{name} \"localhost:1/a\" must begin with https:// or http://");
+            assert_eq!(problem("localhost:1/a", "true"), Some(expected));
+            assert!(problem("http://localhost:1", "").unwrap().ends_with(&format!("{switch}=true")));
+            assert_eq!(
+                (problem("http://localhost:1", "true"), problem("https://localhost:1", "")),
+                (None, None)
+            );
+        }
+    }
+}
