@@ -77,6 +77,12 @@ def test_keda_signs_in_as_the_stage_does() -> None:
         assert trigger["authenticationRef"] == {"name": "x-tempo-ingester"}
 
 
+def test_with_tokens_for_kafka_keda_needs_prometheus() -> None:
+    iam = {"kafka.securityProtocol": "sasl_ssl", "kafka.sasl": {"mechanism": "AWS_MSK_IAM"}}
+    assert "tokens for Kafka. Set keda.prometheus.serverAddress" in refusal(having(example("operators"), iam))
+    assert sorted(triggers(having(example("secure"), iam), "prometheus")) == STAGES
+
+
 def test_with_prometheus_every_stage_follows_what_waits_for_it() -> None:
     values = having(example("secure"), {"traces.kafka.topic": "spans", "querier.autoscaling.waitingThreshold": 2.5})
     found = triggers(values, "prometheus")

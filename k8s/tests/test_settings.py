@@ -6,7 +6,8 @@ import subprocess
 
 import pytest
 
-from chart import EXAMPLES, VIVACE, container, example, minimal, pods, render
+from chart import EXAMPLES, VIVACE, container, example, minimal, pods, refusal, render
+from trees import having
 
 OF_PODS = {"status.podIP": "10.0.0.1", "metadata.name": "x-vivace-ingester-7d9f-abcde"}
 
@@ -52,6 +53,18 @@ def test_settings_arrive():
         "VIVACE_TOPICS_PARTITIONS=32",
     ):
         assert line in lines
+
+
+def test_tokens_for_kafka_arrive() -> None:
+    oauth = {"mechanism": "OAUTHBEARER", "tokenUrl": "https://login.test/token", "scope": "a", "username": "client"}
+    for sasl in (oauth | {"tokenFile": "/run/token"}, {"mechanism": "AWS_MSK_IAM"}):
+        values = having(minimal(), {"kafka.securityProtocol": "sasl_ssl", "kafka.sasl": sasl})
+        ingester = environment_of(pods(render(values))["Deployment", "ingester"])
+        lines = run("config", environment=tuple(ingester.items())).stdout.splitlines()
+        for key, value in sasl.items():
+            assert f"VIVACE_KAFKA_SASL_{re.sub('(?=[A-Z])', '_', key).upper()}={value}" in lines
+    job = {"topics.create": "job", "serviceAccount.annotations": {"eks.amazonaws.com/role-arn": "arn"}}
+    assert "lacks the role for AWS_MSK_IAM" in refusal(having(values, job))
 
 
 def test_strimzi_makes_the_topics_that_stages_use():

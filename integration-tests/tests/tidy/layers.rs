@@ -3,7 +3,7 @@
 
 /// The crates, lowest layer first.
 const LAYERS: [&[&str]; 9] = [
-    &["vivace-compute", "vivace-allocator"],
+    &["vivace-compute", "vivace-allocator", "vivace-kafka-ffi"],
     &["vivace-proto", "vivace-arrow", "vivace-runtime"],
     &["vivace-model", "vivace-parquet", "vivace-sample"],
     &["vivace-memory", "vivace-otlp"],

@@ -36,7 +36,7 @@ kafka:
   # `plaintext`, `ssl`, `sasl_plaintext` or `sasl_ssl`.
   securityProtocol: ""
   sasl:
-    # `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`.
+    # `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`, or `AWS_MSK_IAM` with the role of the service account.
     mechanism: ""
     # User, if the Secret does not have it.
     username: ""
@@ -46,6 +46,12 @@ kafka:
     usernameKey: username
     # Key of the password in the Secret.
     passwordKey: password
+    # For `OAUTHBEARER`: the OAuth 2 token endpoint. User and password are the client's id and secret.
+    tokenUrl: ""
+    # Scopes to ask the token endpoint for, separated by spaces.
+    scope: ""
+    # For `OAUTHBEARER`: the path of a token in the pods. It replaces the secret or, without `tokenUrl`, goes to Kafka.
+    tokenFile: ""
   tls:
     # Existing Secret with the certificate authority of the brokers, and with a client certificate if they ask for one.
     existingSecret: ""

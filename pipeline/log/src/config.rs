@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use vivace_model::{ByteSize, Secret, settings};
+use vivace_model::{ByteSize, Secret, has_credentials, settings};
 
 use crate::record_limit::RECORD_OVERHEAD;
-use crate::{KafkaLog, LocalLog, LogError, Metrics, RecordLimit, Retention, SharedLog, TopicSpec};
+use crate::security::{SaslMechanism, SecurityProtocol};
+use crate::{KafkaLog, LocalLog, LogError, Metrics, RecordLimit, Retention, SharedLog, Tokens, TopicSpec};
 
 settings! {
     /// Settings of the embedded log, which is used while no Kafka brokers are set.
@@ -63,65 +64,6 @@ impl LocalConfig {
     }
 }
 
-/// Protocol for connections to the brokers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum SecurityProtocol {
-    /// Neither encrypted nor authenticated.
-    #[default]
-    Plaintext,
-    /// TLS, with a client certificate if one is set.
-    Ssl,
-    /// User and password over an open connection.
-    SaslPlaintext,
-    /// User and password over TLS.
-    SaslSsl,
-}
-
-impl SecurityProtocol {
-    /// What librdkafka calls it.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Plaintext => "plaintext",
-            Self::Ssl => "ssl",
-            Self::SaslPlaintext => "sasl_plaintext",
-            Self::SaslSsl => "sasl_ssl",
-        }
-    }
-
-    const fn is_sasl(self) -> bool {
-        matches!(self, Self::SaslPlaintext | Self::SaslSsl)
-    }
-}
-
-/// SASL mechanism.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum SaslMechanism {
-    /// Sent as they are.
-    #[default]
-    #[serde(rename = "PLAIN")]
-    Plain,
-    /// By a salted challenge with SHA-256.
-    #[serde(rename = "SCRAM-SHA-256")]
-    ScramSha256,
-    /// By a salted challenge with SHA-512.
-    #[serde(rename = "SCRAM-SHA-512")]
-    ScramSha512,
-}
-
-impl SaslMechanism {
-    /// What Kafka calls it.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Plain => "PLAIN",
-            Self::ScramSha256 => "SCRAM-SHA-256",
-            Self::ScramSha512 => "SCRAM-SHA-512",
-        }
-    }
-}
-
 /// How records are compressed on their way to Kafka and in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -157,12 +99,19 @@ settings! {
         brokers: String = String::new(),
         /// `plaintext`, `ssl`, `sasl_plaintext` or `sasl_ssl`.
         security_protocol: SecurityProtocol = SecurityProtocol::Plaintext,
-        /// `PLAIN`, `SCRAM-SHA-256` or `SCRAM-SHA-512`.
+        /// `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`, or `AWS_MSK_IAM` with the credentials in `AWS_*`.
         sasl_mechanism: SaslMechanism = SaslMechanism::Plain,
-        /// User for SASL.
+        /// User for SASL; with `OAUTHBEARER`, the client id.
         sasl_username: String = String::new(),
-        /// Password for SASL.
+        /// Password for SASL; with `OAUTHBEARER`, the client secret.
         sasl_password: Secret = Secret::default(),
+        /// With `OAUTHBEARER`: the OAuth 2 token endpoint, which is asked by the client credentials grant.
+        sasl_token_url: String = String::new(),
+        /// Scopes to ask the token endpoint for, separated by spaces.
+        sasl_scope: String = String::new(),
+        /// With `OAUTHBEARER`: a file with a token, which another program renews. The token endpoint gets it in place
+        /// of the client secret; without an endpoint, the brokers get it.
+        sasl_token_file: Option<PathBuf> = None,
         /// File with the certificate authorities for brokers. Empty: those of the system.
         ssl_ca_location: Option<PathBuf> = None,
         /// File with the client certificate, if brokers require one.
@@ -179,6 +128,10 @@ settings! {
         session_timeout: Duration = Duration::from_secs(15),
         /// How long a record may wait to be sent together with others.
         linger: Duration = Duration::from_millis(5),
+        /// Partitions that share a producer client, of which a process has at most 32. A client writes to five
+        /// partitions of a broker at a time, so lower this for brokers whose writes are slow.
+        #[unit = "partitions"]
+        partitions_per_producer: u32 = 16,
         /// `lz4`, `zstd`, `gzip` or `none`.
         compression: Compression = Compression::Lz4,
         /// Largest record. Brokers and topics have limits of their own (message.max.bytes), which this must not exceed.
@@ -212,6 +165,34 @@ impl KafkaConfig {
         self.message_bytes_max.unwrap_or(Self::USUAL_RECORD)
     }
 
+    /// Whether clients authenticate with [`Tokens`].
+    #[must_use]
+    pub const fn uses_tokens(&self) -> bool {
+        matches!(self.sasl_mechanism, SaslMechanism::OAuthBearer | SaslMechanism::AwsMskIam)
+    }
+
+    fn validate_sasl(&self) -> Result<(), &'static str> {
+        let (url, is_sasl) = (&self.sasl_token_url, self.security_protocol.is_sasl());
+        let (has_url, has_file) = (!url.is_empty(), self.sasl_token_file.is_some());
+        let (has_user, has_password) = (!self.sasl_username.is_empty(), !self.sasl_password.is_empty());
+        let is_http = url.starts_with("https://") || url.starts_with("http://");
+        Err(if self.uses_tokens() && !is_sasl {
+            "this VIVACE_KAFKA_SASL_MECHANISM needs VIVACE_KAFKA_SECURITY_PROTOCOL=sasl_ssl"
+        } else if (self.sasl_mechanism == SaslMechanism::OAuthBearer) != (has_url || has_file) {
+            "VIVACE_KAFKA_SASL_MECHANISM=OAUTHBEARER goes together with VIVACE_KAFKA_SASL_TOKEN_URL or \
+             VIVACE_KAFKA_SASL_TOKEN_FILE"
+        } else if has_url && (!is_http || has_credentials(url)) {
+            "VIVACE_KAFKA_SASL_TOKEN_URL must begin with https:// or http://, and have no credentials in it"
+        } else if has_url && (!has_user || has_password == has_file) {
+            "VIVACE_KAFKA_SASL_TOKEN_URL needs the client id in VIVACE_KAFKA_SASL_USERNAME, and either \
+             VIVACE_KAFKA_SASL_PASSWORD or VIVACE_KAFKA_SASL_TOKEN_FILE"
+        } else if !is_sasl || self.uses_tokens() || (has_user && has_password) {
+            return Ok(());
+        } else {
+            "VIVACE_KAFKA_SASL_USERNAME and VIVACE_KAFKA_SASL_PASSWORD are needed for SASL"
+        })
+    }
+
     /// The largest record that is sent.
     pub(crate) fn largest_record(&self) -> ByteSize {
         self.message_bytes_max.unwrap_or(ByteSize(RecordLimit::SUPPORTED.0 + RECORD_OVERHEAD))
@@ -222,12 +203,9 @@ impl KafkaConfig {
     /// # Errors
     /// One line that names the wrong variable.
     pub fn validate(&self) -> Result<(), String> {
-        if self.security_protocol.is_sasl()
-            && (self.sasl_username.is_empty() || self.sasl_password.is_empty())
-        {
-            return Err(
-                "VIVACE_KAFKA_SASL_USERNAME and VIVACE_KAFKA_SASL_PASSWORD are needed for SASL".into()
-            );
+        self.validate_sasl()?;
+        if self.partitions_per_producer == 0 {
+            return Err("VIVACE_KAFKA_PARTITIONS_PER_PRODUCER must be at least 1".into());
         }
         if self.ssl_certificate_location.is_some() != self.ssl_key_location.is_some() {
             return Err(
@@ -396,9 +374,10 @@ impl LogConfig {
     ///
     /// # Errors
     /// When the log cannot be opened or what it holds is damaged.
-    pub fn open(&self, dir: &Path, metrics: &Metrics) -> Result<SharedLog, LogError> {
+    pub fn open(&self, dir: &Path, metrics: &Metrics, tokens: Option<Tokens>) -> Result<SharedLog, LogError> {
         if self.is_kafka() {
-            let log: Arc<KafkaLog> = KafkaLog::for_readers(self.kafka.clone(), self.topics.partitions)?;
+            let log: Arc<KafkaLog> =
+                KafkaLog::for_readers(self.kafka.clone(), self.topics.partitions, tokens)?;
             Ok(log)
         } else {
             let log: Arc<LocalLog> = LocalLog::open(dir, self.local.clone(), metrics.clone())?;
@@ -447,6 +426,27 @@ mod tests {
         assert!(topics.validate().unwrap_err().contains("two topics"));
         let topics = TopicsConfig { owners: "a/b".into(), ..TopicsConfig::default() };
         assert!(topics.validate().unwrap_err().contains("'a/b'"));
+    }
+
+    #[test]
+    fn tokens_need_a_source_and_a_token_endpoint_needs_a_client() {
+        for (mechanism, url, file, problem) in [
+            ("AWS_MSK_IAM", "", None, None),
+            ("OAUTHBEARER", "", Some("/token"), None),
+            ("OAUTHBEARER", "https://login.test", Some("/token"), None),
+            ("OAUTHBEARER", "", None, Some("goes together")),
+            ("PLAIN", "https://login.test", None, Some("goes together")),
+            ("OAUTHBEARER", "login.test", None, Some("must begin")),
+            ("OAUTHBEARER", "https://a:b@login.test", None, Some("no credentials")),
+            ("OAUTHBEARER", "https://login.test", None, Some("and either")),
+        ] {
+            let config = serde_json::json!({"security_protocol": "sasl_ssl", "sasl_mechanism": mechanism,
+                "sasl_username": "vivace", "sasl_token_url": url, "sasl_token_file": file});
+            match (serde_json::from_value::<KafkaConfig>(config).unwrap().validate(), problem) {
+                (Err(found), Some(problem)) => assert!(found.contains(problem), "{found}"),
+                other => assert_eq!(other, (Ok(()), None), "{mechanism} {url}"),
+            }
+        }
     }
 
     #[test]

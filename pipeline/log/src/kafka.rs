@@ -10,6 +10,7 @@ mod producer;
 mod reader;
 #[cfg(test)]
 mod tests;
+mod tokens;
 mod topic_settings;
 mod topics;
 
@@ -20,7 +21,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use rdkafka::client::Client;
 use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::error::KafkaError;
 use rdkafka::producer::Producer as _;
 use rdkafka::{Offset as RdOffset, TopicPartitionList};
 use tokio::time::{Duration, Instant, sleep};
@@ -30,6 +33,7 @@ use self::client::{Failure, LogContext, partition_id};
 use self::member::KafkaMembership;
 use self::producer::Producer;
 use self::reader::KafkaReader;
+pub use self::tokens::{Token, TokenSource, Tokens};
 use crate::{
     KafkaConfig, Log, LogError, Membership, NewRecord, Reader, RecordLimit, Retention, TopicSpec,
     TopicStatus, Weakness,
@@ -50,6 +54,7 @@ pub struct KafkaLog {
 /// What readers need as well.
 struct Shared {
     config: KafkaConfig,
+    tokens: Option<Tokens>,
     producer: Producer,
     /// Idle clients that read what a group has committed, by group. They take no part in it. One whose request fails is
     /// replaced.
@@ -75,25 +80,38 @@ impl KafkaLog {
     /// # Errors
     /// When librdkafka refuses a setting.
     pub fn connect(config: KafkaConfig) -> Result<Arc<Self>, LogError> {
-        Self::for_readers(config, u32::MAX)
+        Self::for_readers(config, u32::MAX, None)
     }
 
-    /// Does the same with memory for so many readers. If a topic has more partitions, new readers fetch less.
-    pub(crate) fn for_readers(config: KafkaConfig, readers: u32) -> Result<Arc<Self>, LogError> {
-        Ok(Self::with(Producer::new(&config, true)?, config, readers))
+    /// Does the same with tokens, if the settings need any, and with memory for so many readers. If a topic has more
+    /// partitions, new readers fetch less.
+    ///
+    /// # Errors
+    /// When librdkafka refuses a setting.
+    pub fn for_readers(
+        config: KafkaConfig,
+        readers: u32,
+        tokens: Option<Tokens>,
+    ) -> Result<Arc<Self>, LogError> {
+        Ok(Self::with(Producer::new(&config, tokens.clone(), true)?, config, readers, tokens))
     }
 
     /// Does the same for topics that are only read. It needs no right to write, and must not be appended to.
     ///
     /// # Errors
     /// When librdkafka refuses a setting.
-    pub fn read_only(config: KafkaConfig, readers: u32) -> Result<Arc<Self>, LogError> {
-        Ok(Self::with(Producer::new(&config, false)?, config, readers))
+    pub fn read_only(
+        config: KafkaConfig,
+        readers: u32,
+        tokens: Option<Tokens>,
+    ) -> Result<Arc<Self>, LogError> {
+        Ok(Self::with(Producer::new(&config, tokens.clone(), false)?, config, readers, tokens))
     }
 
-    fn with(producer: Producer, config: KafkaConfig, readers: u32) -> Arc<Self> {
+    fn with(producer: Producer, config: KafkaConfig, readers: u32, tokens: Option<Tokens>) -> Arc<Self> {
         let shared = Shared {
             config,
+            tokens,
             producer,
             group_clients: Mutex::default(),
             in_sync_min: Mutex::default(),
@@ -109,11 +127,23 @@ impl KafkaLog {
     /// # Errors
     /// [`LogError::Unavailable`] if brokers do not answer, or do not allow the question.
     pub async fn retention(&self, topic: &str) -> Result<Retention, LogError> {
-        Ok(topic_settings::retention(&topics::settings(&self.shared.config, topic).await?))
+        Ok(topic_settings::retention(&topics::settings(&self.shared, topic).await?))
     }
 }
 
 impl Shared {
+    fn context(&self) -> LogContext {
+        LogContext::new(self.tokens.clone())
+    }
+
+    /// Gives the current token to a client that is not polled, and so does not ask for it in time. It may block.
+    fn give_token(&self, client: &Client<LogContext>) -> Result<(), KafkaError> {
+        let Some(tokens) = &self.tokens else { return Ok(()) };
+        let token = tokens.current().map_err(KafkaError::ClientCreation)?;
+        vivace_kafka_ffi::set_token(client, token)
+            .map_err(|error| KafkaError::ClientCreation(error.to_string()))
+    }
+
     fn note_partitions(&self, partitions: u32) {
         self.partitions.fetch_max(partitions, Ordering::Relaxed);
     }
@@ -129,13 +159,13 @@ impl Shared {
     async fn ask<T: Send + 'static>(
         self: &Arc<Self>,
         action: impl Into<String>,
-        request: impl FnOnce(&Self) -> Result<T, rdkafka::error::KafkaError> + Send + 'static,
+        request: impl FnOnce(&Self) -> Result<T, KafkaError> + Send + 'static,
     ) -> Result<T, Failure> {
         let (shared, action) = (Arc::clone(self), action.into());
         let answer = tokio::task::spawn_blocking(move || request(&shared)).await;
         match answer {
             Ok(result) => result.map_err(|error| Failure { action, error }),
-            Err(_) => Err(Failure { action, error: rdkafka::error::KafkaError::Canceled }),
+            Err(_) => Err(Failure { action, error: KafkaError::Canceled }),
         }
     }
 
@@ -235,7 +265,7 @@ impl Log for KafkaLog {
     }
 
     async fn join(&self, topic: &str, group: &str) -> Result<Box<dyn Membership>, LogError> {
-        Ok(Box::new(KafkaMembership::join(&self.shared.config, topic, group)?))
+        Ok(Box::new(KafkaMembership::join(&self.shared.config, self.shared.tokens.clone(), topic, group)?))
     }
 
     async fn committed(
@@ -248,9 +278,9 @@ impl Log for KafkaLog {
         let (topic, group) = (topic.to_owned(), group.to_owned());
         let read = self.shared.ask(action, move |shared| {
             let idle = shared.group_clients.lock().remove(&group);
-            let create =
-                || client::committed(&shared.config, &group).create_with_context(LogContext::default());
+            let create = || client::committed(&shared.config, &group).create_with_context(shared.context());
             let consumer = idle.map_or_else(create, Ok)?;
+            shared.give_token(consumer.client())?;
             let mut list = TopicPartitionList::with_capacity(1);
             list.add_partition(&topic, partition_id(partition));
             let list = consumer.committed_offsets(list, shared.config.request_timeout)?;

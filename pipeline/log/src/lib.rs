@@ -22,6 +22,7 @@ pub mod local;
 pub mod memory;
 mod metrics;
 mod record_limit;
+mod security;
 
 use std::fmt;
 use std::sync::Arc;
@@ -31,18 +32,16 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use vivace_model::{Offset, OffsetRange, Partition, UnixNanos};
 
-pub use config::{
-    Compression, KafkaConfig, LocalConfig, LogConfig, SaslMechanism, SecurityProtocol, TopicsConfig,
-    topic_name_valid,
-};
+pub use config::{Compression, KafkaConfig, LocalConfig, LogConfig, TopicsConfig, topic_name_valid};
 pub use error::LogError;
 pub use group_workers::{Commits, GroupOptions, GroupWork, GroupWorkers, StopSignal};
 pub use hint::Hint;
-pub use kafka::KafkaLog;
+pub use kafka::{KafkaLog, Token, TokenSource, Tokens};
 pub use local::LocalLog;
 pub use memory::MemoryLog;
 pub use metrics::Metrics;
 pub use record_limit::RecordLimit;
+pub use security::{SaslMechanism, SecurityProtocol};
 
 /// One record to append.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -180,3 +180,22 @@ async fn a_new_topic_takes_the_largest_span_and_an_older_one_says_its_limit() {
         assert!(read.iter().map(|it| &it.value).eq(records.iter().map(|it| &it.value)));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Kafka"]
+async fn every_producer_client_finds_new_partitions() {
+    let log = KafkaLog::connect(KafkaConfig { partitions_per_producer: 2, ..config() }).unwrap();
+    let spec =
+        TopicSpec { partitions: 3, ..spec(prefix("clients"), Retention::Time(Duration::from_secs(3600))) };
+    let append =
+        |at| log.append(&spec.name, vec![NewRecord { partition: Partition(at), ..record(None, b"v") }]);
+    log.ensure_topic(&spec).await.unwrap();
+    append(2).await.unwrap();
+    log.grow_topic(&spec.name, 4).await.unwrap();
+    let written = async {
+        while append(3).await.is_err() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(40), written).await.unwrap();
+}

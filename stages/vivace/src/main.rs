@@ -9,6 +9,7 @@ mod client;
 mod demo;
 mod early_ports;
 mod freed_pages;
+mod kafka_tokens;
 mod memory;
 mod monitored_log;
 mod operator;

@@ -21,9 +21,9 @@ use vivace_model::{Clock, Random, SystemClock, TenantId, UnixNanos};
 use vivace_operate::Bucket;
 
 pub(crate) use self::audit::CODE_UNKNOWN;
-use crate::print;
 use crate::settings::Settings;
 use crate::typed::shown;
+use crate::{kafka_tokens, print};
 
 /// The operator's commands.
 #[derive(Clone, Debug, Subcommand)]
@@ -78,7 +78,7 @@ fn log(settings: &Settings) -> Result<SharedLog> {
     if !config.is_kafka() && !dir.exists() {
         bail!("there is no embedded log in {}, and VIVACE_KAFKA_BROKERS is not set", dir.display());
     }
-    let opened = config.open(&dir, &vivace_log::Metrics::default());
+    let opened = config.open(&dir, &vivace_log::Metrics::default(), kafka_tokens::start(&config.kafka)?);
     // The errors of the embedded log name its folder.
     if config.is_kafka() { opened.context("failed to reach Kafka") } else { Ok(opened?) }
 }

@@ -3,7 +3,7 @@ nameOverride: ""
 fullnameOverride: ""
 global: {}
 image: {"registry": "", "repository": "vivace", "tag": "", "digest": "", "pullPolicy": "IfNotPresent", "pullSecrets": []}
-kafka: {"brokers": "", "securityProtocol": "", "sasl": {"mechanism": "", "username": "", "existingSecret": "", "usernameKey": "username", "passwordKey": "password"}, "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}
+kafka: {"brokers": "", "securityProtocol": "", "sasl": {"mechanism": "", "username": "", "existingSecret": "", "usernameKey": "username", "passwordKey": "password", "tokenUrl": "", "scope": "", "tokenFile": ""}, "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}
 topics: {"create": "start", "partitions": 16, "grow": true, "replication": 3, "retention": "24h", "strimzi": {"cluster": "", "namespace": ""}}
 storage: {"url": "", "region": "", "endpoint": "", "existingSecret": "", "virtualHostedStyle": false, "sse": {"type": "", "kmsKeyId": ""}, "accountName": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "insecureSkipVerify": false}}
 retention: ""

@@ -62,6 +62,8 @@
 {{- end }}
 {{- if and (eq .topics.create "job") (not .kafka.brokers) }}
 - "topics.create: job needs kafka.brokers."
+{{- else if and (eq .topics.create "job") (eq .kafka.sasl.mechanism "AWS_MSK_IAM") .serviceAccount.annotations }}
+- "topics.create: job runs before the service account exists, so it lacks the role for AWS_MSK_IAM. Use start."
 {{- else if and (eq .topics.create "strimzi") (not .topics.strimzi.cluster) }}
 - "topics.create: strimzi needs topics.strimzi.cluster, the name of the Kafka object."
 {{- end }}

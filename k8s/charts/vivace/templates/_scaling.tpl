@@ -138,6 +138,11 @@ secretTargetRef:
 {{- if gt (int .minReplicas) (int .maxReplicas) }}
 - {{ $key }}.minReplicas ({{ .minReplicas }}) is above maxReplicas ({{ .maxReplicas }}). Set both.
 {{- end }}
+{{- if and $keda (contains "type: kafka" $waiting) }}
+{{- if has (include "vivace.settings" $ | fromYaml).VIVACE_KAFKA_SASL_MECHANISM (list "OAUTHBEARER" "AWS_MSK_IAM") }}
+- {{ $key }} cannot give KEDA the tokens for Kafka. Set keda.prometheus.serverAddress.
+{{- end }}
+{{- end }}
 {{- $wakes := and $keda (or .triggers (contains "type: kafka" $waiting)) }}
 {{- if and (not (int .minReplicas)) (not $wakes) }}
 - "{{ $key }}.minReplicas is 0, and nothing would start the first pod. Set 1."

@@ -88,6 +88,9 @@ VIVACE_KAFKA_BROKERS: {{ toJson .kafka.brokers }}
 VIVACE_KAFKA_SECURITY_PROTOCOL: {{ toJson .kafka.securityProtocol }}
 {{- with .kafka.sasl }}
 VIVACE_KAFKA_SASL_MECHANISM: {{ toJson .mechanism }}
+VIVACE_KAFKA_SASL_TOKEN_URL: {{ toJson .tokenUrl }}
+VIVACE_KAFKA_SASL_SCOPE: {{ toJson .scope }}
+VIVACE_KAFKA_SASL_TOKEN_FILE: {{ toJson .tokenFile }}
 {{- if .existingSecret }}
 VIVACE_KAFKA_SASL_USERNAME: {secretKeyRef: {name: {{ .existingSecret }}, key: {{ .usernameKey }}}}
 VIVACE_KAFKA_SASL_PASSWORD: {secretKeyRef: {name: {{ .existingSecret }}, key: {{ .passwordKey }}}}

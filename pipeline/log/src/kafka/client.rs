@@ -1,10 +1,12 @@
 //! Configuration of librdkafka's clients, and the meaning of their errors.
 //! Owns: every librdkafka setting, by name. Does not own: the clients.
 
+use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rdkafka::client::OAuthToken;
 use rdkafka::config::{ClientConfig, RDKafkaLogLevel};
 use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
@@ -14,6 +16,7 @@ use tracing::{debug, error, info, warn};
 use vivace_model::{ByteSize, Offset, Partition};
 
 use super::brokers::{Brokers, STATISTICS_MILLIS};
+use super::tokens::Tokens;
 use crate::{KafkaConfig, LogError};
 
 /// Interval of a member's heartbeats. The default of 3 s would dominate the time of a rebalance, and one small request
@@ -36,7 +39,9 @@ fn common(config: &KafkaConfig) -> ClientConfig {
         // A restarted broker is back within seconds; the default of 10 s would add to that.
         .set("reconnect.backoff.max.ms", "1000")
         .set_log_level(RDKafkaLogLevel::Info);
-    if config.security_protocol.as_str().starts_with("sasl") {
+    if config.uses_tokens() {
+        client.set("sasl.mechanism", config.sasl_mechanism.as_str());
+    } else if config.security_protocol.is_sasl() {
         client
             .set("sasl.mechanism", config.sasl_mechanism.as_str())
             .set("sasl.username", &config.sasl_username)
@@ -88,6 +93,14 @@ pub(super) fn producer(config: &KafkaConfig, writes: bool) -> ClientConfig {
         .set("message.timeout.ms", delivery_time(config).as_millis().to_string())
         .set("queue.buffering.max.kbytes", (queue / 1024).max(1).to_string())
         .set("queue.buffering.max.messages", "1000000");
+    client
+}
+
+/// A producer beside the first. Nobody asks it about topics, so it must look for new partitions itself, and find them
+/// before distributors begin to write there.
+pub(super) fn further_producer(config: &KafkaConfig) -> ClientConfig {
+    let mut client = producer(config, true);
+    client.set("topic.metadata.refresh.interval.ms", "3000");
     client
 }
 
@@ -159,13 +172,26 @@ pub(super) fn member(config: &KafkaConfig, group: &str) -> ClientConfig {
     client
 }
 
-/// Forwards librdkafka's log to tracing, and keeps its statistics about brokers.
-#[derive(Clone, Debug, Default)]
+/// Forwards librdkafka's log to tracing, keeps its statistics about brokers, and gives it tokens.
+#[derive(Clone, Debug)]
 pub(super) struct LogContext {
     pub(super) brokers: Arc<Brokers>,
+    tokens: Option<Tokens>,
+}
+
+impl LogContext {
+    pub(super) fn new(tokens: Option<Tokens>) -> Self {
+        Self { brokers: Arc::default(), tokens }
+    }
 }
 
 impl ClientContext for LogContext {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
+
+    fn generate_oauth_token(&self, _config: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {
+        Ok(self.tokens.as_ref().ok_or("the log was opened without a source of tokens")?.current()?)
+    }
+
     fn stats_raw(&self, statistics: &[u8]) {
         self.brokers.note(statistics);
     }
@@ -199,7 +225,11 @@ impl ClientContext for LogContext {
         let is_harmless = code == Some(RDKafkaErrorCode::GroupAuthorizationFailed)
             // A reader was closed while it still connected to the coordinator of that group.
             || (reason.starts_with("GroupCoordinator") && reason.contains("handshake failed: Local:"));
-        if is_harmless || (connection && !CONNECTION_LINES.may_say()) {
+        let refused = code == Some(RDKafkaErrorCode::Authentication);
+        if is_harmless
+            || (connection && !CONNECTION_LINES.may_say())
+            || (refused && !AUTHENTICATION_LINES.may_say())
+        {
             debug!(target: "librdkafka", %error, reason, "client error");
         } else {
             warn!(target: "librdkafka", %error, reason, "client error");
@@ -209,6 +239,8 @@ impl ClientContext for LogContext {
 
 /// Limits lines about broken connections, which every client of the process reports repeatedly while a broker is down.
 static CONNECTION_LINES: LineLimiter = LineLimiter(Mutex::new(None));
+/// The same for credentials that brokers refuse.
+static AUTHENTICATION_LINES: LineLimiter = LineLimiter(Mutex::new(None));
 /// Interval of these lines.
 const CONNECTION_LINES_EVERY: Duration = Duration::from_secs(60);
 

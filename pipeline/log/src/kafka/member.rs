@@ -5,6 +5,7 @@
 //! Partitions are paused as soon as they are assigned, before anything is fetched.
 
 use std::collections::BTreeMap;
+use std::error::Error;
 use std::fmt;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::Mutex;
+use rdkafka::client::OAuthToken;
 use rdkafka::config::RDKafkaLogLevel;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
@@ -22,8 +24,8 @@ use tokio::sync::Notify;
 use tracing::{debug, warn};
 use vivace_model::{Offset, Partition};
 
-use super::brokers::Brokers;
 use super::client::{self, LogContext, at, unavailable};
+use super::tokens::Tokens;
 use crate::{Assignment, KafkaConfig, LogError, Membership};
 
 /// How soon the thread notices its shutdown.
@@ -87,7 +89,7 @@ impl Assigned {
 struct GroupContext {
     group: String,
     assigned: Arc<Assigned>,
-    brokers: Brokers,
+    client: LogContext,
     /// Another consumer has taken its place.
     replaced: AtomicBool,
 }
@@ -106,20 +108,26 @@ fn partitions(list: &TopicPartitionList) -> Vec<Partition> {
 }
 
 impl ClientContext for GroupContext {
+    const ENABLE_REFRESH_OAUTH_TOKEN: bool = true;
+
+    fn generate_oauth_token(&self, config: Option<&str>) -> Result<OAuthToken, Box<dyn Error>> {
+        self.client.generate_oauth_token(config)
+    }
+
     fn log(&self, level: RDKafkaLogLevel, facility: &str, text: &str) {
-        LogContext::default().log(level, facility, text);
+        self.client.log(level, facility, text);
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
         if error.rdkafka_error_code() == Some(RDKafkaErrorCode::GroupAuthorizationFailed) {
             warn!(target: "librdkafka", group = self.group, %error, reason, "client error");
         } else {
-            LogContext::default().error(error, reason);
+            self.client.error(error, reason);
         }
     }
 
     fn stats_raw(&self, statistics: &[u8]) {
-        self.brokers.note(statistics);
+        self.client.stats_raw(statistics);
     }
 }
 
@@ -159,6 +167,7 @@ type GroupConsumer = BaseConsumer<GroupContext>;
 /// Parameters for joining.
 struct Joining {
     config: KafkaConfig,
+    tokens: Option<Tokens>,
     topic: String,
     group: String,
     assigned: Arc<Assigned>,
@@ -170,7 +179,7 @@ impl Joining {
         let context = GroupContext {
             group: self.group.clone(),
             assigned: Arc::clone(&self.assigned),
-            brokers: Brokers::default(),
+            client: LogContext::new(self.tokens.clone()),
             replaced: AtomicBool::new(false),
         };
         let consumer: GroupConsumer =
@@ -200,10 +209,16 @@ impl fmt::Debug for KafkaMembership {
 }
 
 impl KafkaMembership {
-    pub(super) fn join(config: &KafkaConfig, topic: &str, group: &str) -> Result<Self, LogError> {
+    pub(super) fn join(
+        config: &KafkaConfig,
+        tokens: Option<Tokens>,
+        topic: &str,
+        group: &str,
+    ) -> Result<Self, LogError> {
         let assigned = Arc::<Assigned>::default();
         let joining = Joining {
             config: config.clone(),
+            tokens,
             topic: topic.to_owned(),
             group: group.to_owned(),
             assigned: Arc::clone(&assigned),
@@ -227,7 +242,7 @@ impl KafkaMembership {
     #[cfg(test)]
     pub(super) fn lose_brokers(&self) {
         let consumer = self.consumer.lock().upgrade().expect("it has not left");
-        consumer.context().brokers.lose();
+        consumer.context().client.brokers.lose();
     }
 
     /// Stops the thread, which then drops the last reference and leaves the group.
@@ -242,7 +257,7 @@ fn poll(joining: &Joining, mut consumer: Arc<GroupConsumer>, current: &Mutex<Wea
     let assigned = &joining.assigned;
     while !assigned.stop.load(Ordering::Acquire) {
         let mut wait = POLL;
-        if consumer.context().brokers.are_lost() {
+        if consumer.context().client.brokers.are_lost() {
             match joining.join() {
                 Ok(new) => {
                     warn!(group = joining.group, "group member has lost all brokers, rejoining");
@@ -255,11 +270,7 @@ fn poll(joining: &Joining, mut consumer: Arc<GroupConsumer>, current: &Mutex<Wea
                     drop(thread::spawn(move || drop(old)));
                 }
                 Err(error) => {
-                    warn!(
-                        group = joining.group,
-                        error = &error as &dyn std::error::Error,
-                        "cannot rejoin, retrying"
-                    );
+                    warn!(group = joining.group, error = &error as &dyn Error, "cannot rejoin, retrying");
                     wait = JOIN_PAUSE;
                 }
             }

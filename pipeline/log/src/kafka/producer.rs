@@ -1,13 +1,15 @@
 //! Appends to Kafka: idempotent, acknowledged by all replicas in sync.
-//! Owns: the limit of bytes in flight, and replacing a client that failed permanently.
+//! Owns: the limit of bytes in flight, which client writes a partition, and replacing a client that failed permanently.
 //! Does not own: batching and retries within the delivery timeout (librdkafka's).
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use futures::future::try_join_all;
-use parking_lot::RwLock;
+use parking_lot::Mutex;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::future_producer::{DeliveryFuture, OwnedDeliveryResult};
@@ -18,15 +20,24 @@ use vivace_model::{Offset, Partition};
 
 use super::brokers::Brokers;
 use super::client::{self, LogContext, drop_aside, partition_id, unavailable};
+use super::tokens::Tokens;
 use crate::{KafkaConfig, LogError, NewRecord};
 
 type Client = FutureProducer<LogContext>;
 
+/// Each client has a thread and a connection for each broker.
+const CLIENTS_MAX: u32 = 32;
+/// The limit of an idempotent client for each broker.
+const REQUESTS_IN_FLIGHT: usize = 5;
+
 pub(super) struct Producer {
     config: KafkaConfig,
+    tokens: Option<Tokens>,
     /// Otherwise its client only asks about topics.
     writes: bool,
-    current: RwLock<Current>,
+    /// By index, created at their first use. librdkafka sends a request for each partition, and five at a time to a
+    /// broker: with one client, an append to many partitions would wait for many writes in a row.
+    clients: Mutex<BTreeMap<u32, Current>>,
     bytes_in_flight: AtomicUsize,
 }
 
@@ -50,53 +61,87 @@ impl Drop for Reserved<'_> {
 }
 
 impl Producer {
-    pub(super) fn new(config: &KafkaConfig, writes: bool) -> Result<Self, LogError> {
-        let current = RwLock::new(create(config, writes)?);
-        Ok(Self { config: config.clone(), writes, current, bytes_in_flight: AtomicUsize::new(0) })
+    pub(super) fn new(config: &KafkaConfig, tokens: Option<Tokens>, writes: bool) -> Result<Self, LogError> {
+        let (config, clients) = (config.clone(), Mutex::default());
+        let producer = Self { config, tokens, writes, clients, bytes_in_flight: AtomicUsize::new(0) };
+        producer.working(0)?;
+        Ok(producer)
     }
 
-    /// The current client, also for requests that any client can make.
+    /// The first client, for requests that any client can make.
     pub(super) fn current(&self) -> Client {
-        self.working().client
+        self.working(0).expect("the first client exists from the start").client
     }
 
-    /// The brokers of the current client.
+    /// The brokers of each client.
     #[cfg(test)]
-    pub(super) fn brokers(&self) -> Arc<Brokers> {
-        Arc::clone(&self.current.read().brokers)
+    pub(super) fn brokers(&self) -> Vec<Arc<Brokers>> {
+        self.clients.lock().values().map(|current| Arc::clone(&current.brokers)).collect()
     }
 
-    fn working(&self) -> Current {
-        let current = self.current.read().clone();
+    /// A partition always has the same client, which keeps its records in order.
+    fn client_of(&self, record: &NewRecord) -> u32 {
+        record.partition.0 / self.config.partitions_per_producer % CLIENTS_MAX
+    }
+
+    fn working(&self, index: u32) -> Result<Current, LogError> {
+        let current = match self.clients.lock().entry(index) {
+            Entry::Occupied(entry) => entry.get().clone(),
+            Entry::Vacant(entry) => entry.insert(self.create(index)?).clone(),
+        };
         if !current.brokers.are_lost() {
-            return current;
+            return Ok(current);
         }
-        self.replace(&current, "it has lost its brokers");
+        self.replace(index, &current, "it has lost its brokers");
         // Those who wait for its answers have others to ask sooner.
         current.client.purge(PurgeConfig::default().queue().inflight());
         drop_aside(current);
-        self.current.read().clone()
+        Ok(self.clients.lock()[&index].clone())
     }
 
     pub(super) async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
         let _reserved = self.reserve(&records)?;
-        let current = self.working();
+        let mut used = BTreeMap::new();
         // librdkafka looks at its own timeout only once a second.
         let sent =
-            timeout(client::delivery_time(&self.config), send_all(&current.client, topic, &records)).await;
+            timeout(client::delivery_time(&self.config), self.send_all(topic, &records, &mut used)).await;
         let result = sent.unwrap_or_else(|_| {
-            let action = format!("failed to append to {topic} within VIVACE_KAFKA_DELIVERY_TIMEOUT");
+            let mut action = format!("failed to append to {topic} within VIVACE_KAFKA_DELIVERY_TIMEOUT");
+            if records.len() > REQUESTS_IN_FLIGHT * used.len() {
+                action += " (if brokers are up but slow, lower VIVACE_KAFKA_PARTITIONS_PER_PRODUCER)";
+            }
             Err(unavailable(action, KafkaError::MessageProduction(RDKafkaErrorCode::MessageTimedOut)))
         });
         if result.is_err() {
             // An idempotent producer whose sequence is broken (for example because the brokers lost it) refuses
             // everything from then on.
-            if let Some((code, reason)) = current.client.client().fatal_error() {
-                self.replace(&current, &format!("{code}: {reason}"));
+            for (index, current) in &used {
+                if let Some((code, reason)) = current.client.client().fatal_error() {
+                    self.replace(*index, current, &format!("{code}: {reason}"));
+                }
             }
-            drop_aside(current);
+            drop_aside(used);
         }
         result
+    }
+
+    async fn send_all(
+        &self,
+        topic: &str,
+        records: &[NewRecord],
+        used: &mut BTreeMap<u32, Current>,
+    ) -> Result<Vec<Offset>, LogError> {
+        // Enqueue all before waiting for the first, so that they are sent together.
+        let mut deliveries = Vec::with_capacity(records.len());
+        for record in records {
+            let index = self.client_of(record);
+            let current = match used.entry(index) {
+                Entry::Occupied(entry) => entry.into_mut(),
+                Entry::Vacant(entry) => entry.insert(self.working(index)?),
+            };
+            deliveries.push(delivered(send(&current.client, topic, record)?, topic, record));
+        }
+        try_join_all(deliveries).await
     }
 
     fn reserve(&self, records: &[NewRecord]) -> Result<Reserved<'_>, LogError> {
@@ -114,40 +159,35 @@ impl Producer {
         }
     }
 
-    fn replace(&self, broken: &Current, reason: &str) {
-        let mut current = self.current.write();
-        if !Arc::ptr_eq(&current.brokers, &broken.brokers) {
+    fn replace(&self, index: u32, broken: &Current, reason: &str) {
+        let mut clients = self.clients.lock();
+        if !Arc::ptr_eq(&clients[&index].brokers, &broken.brokers) {
             return; // Someone else was faster.
         }
         warn!(reason, "replacing a broken producer");
-        match create(&self.config, self.writes) {
-            Ok(new) => drop_aside(std::mem::replace(&mut *current, new)),
+        match self.create(index) {
+            Ok(new) => drop_aside(clients.insert(index, new)),
             Err(error) => warn!(error = &error as &dyn std::error::Error, "failed to replace the producer"),
         }
     }
-}
 
-fn create(config: &KafkaConfig, writes: bool) -> Result<Current, LogError> {
-    let context = LogContext::default();
-    let brokers = Arc::clone(&context.brokers);
-    let client = client::producer(config, writes).create_with_context(context);
-    let client = client.map_err(|error| unavailable("failed to set up a Kafka producer", error))?;
-    Ok(Current { client, brokers })
+    fn create(&self, index: u32) -> Result<Current, LogError> {
+        let context = LogContext::new(self.tokens.clone());
+        let brokers = Arc::clone(&context.brokers);
+        let config = match index {
+            0 => client::producer(&self.config, self.writes),
+            _ => client::further_producer(&self.config),
+        };
+        let client = config.create_with_context(context);
+        let client = client.map_err(|error| unavailable("failed to set up a Kafka producer", error))?;
+        Ok(Current { client, brokers })
+    }
 }
 
 /// Approximate size of a record in librdkafka's queue.
 fn size(record: &NewRecord) -> usize {
     let headers: usize = record.headers.iter().map(|(name, value)| name.len() + value.len()).sum();
     record.value.len() + record.key.as_ref().map_or(0, Bytes::len) + headers
-}
-
-async fn send_all(client: &Client, topic: &str, records: &[NewRecord]) -> Result<Vec<Offset>, LogError> {
-    // Enqueue all before waiting for the first, so that they are sent together.
-    let mut deliveries = Vec::with_capacity(records.len());
-    for record in records {
-        deliveries.push(delivered(send(client, topic, record)?, topic, record));
-    }
-    try_join_all(deliveries).await
 }
 
 fn send(client: &Client, topic: &str, record: &NewRecord) -> Result<DeliveryFuture, LogError> {

@@ -342,7 +342,7 @@ impl Reader for KafkaReader {
 }
 
 fn create(shared: &Shared) -> Result<StreamConsumer<LogContext>, LogError> {
-    let consumer = client::reader(&shared.reader_config()).create_with_context(LogContext::default());
+    let consumer = client::reader(&shared.reader_config()).create_with_context(shared.context());
     consumer.map_err(|error| unavailable("failed to set up a Kafka consumer", error))
 }
 

@@ -209,11 +209,11 @@ async fn clients_without_brokers_are_replaced() {
     let cluster = cluster(&[("t", 1)]);
     let log = KafkaLog::connect(config(&cluster)).unwrap();
     let record = || NewRecord { partition: Partition(0), key: None, headers: Vec::new(), value: "v".into() };
-    let brokers = log.shared.producer.brokers();
+    let brokers = log.shared.producer.brokers().remove(0);
     log.append("t", vec![record()]).await.unwrap();
     brokers.lose();
     assert_eq!(log.append("t", vec![record()]).await.unwrap(), [Offset(1)]);
-    assert!(!Arc::ptr_eq(&brokers, &log.shared.producer.brokers()), "by another client");
+    assert!(!Arc::ptr_eq(&brokers, &log.shared.producer.brokers()[0]), "by another client");
 
     // It is behind, and nothing comes between two looks.
     let mut reader = KafkaReader::open(Arc::clone(&log.shared), "t", Partition(0), Offset(0)).unwrap();
@@ -232,7 +232,7 @@ async fn clients_without_brokers_are_replaced() {
     }
     assert_eq!(reader.silence, silence, "it has all that there is");
 
-    let mut member = KafkaMembership::join(&log.shared.config, "t", "g").unwrap();
+    let mut member = KafkaMembership::join(&log.shared.config, None, "t", "g").unwrap();
     let mine = || vec![Partition(0)];
     assert_eq!(member.next().await.unwrap(), Assignment::Gained(mine()));
     member.lose_brokers();
@@ -302,8 +302,32 @@ async fn records_come_back_from_gzip() {
 #[tokio::test(flavor = "multi_thread")]
 async fn readers_of_more_partitions_share_the_same_memory() {
     let cluster = cluster(&[("t", 8)]);
-    let log = KafkaLog::for_readers(config(&cluster), 2).unwrap();
+    let log = KafkaLog::for_readers(config(&cluster), 2, None).unwrap();
     let planned = 2 * log.reader_bytes();
     assert_eq!(log.describe("t").await.unwrap(), TopicStatus { partitions: 8, unwritable: 0 });
     assert_eq!(8 * log.reader_bytes(), planned);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_partitions_are_written_by_several_clients_that_fail_alone() {
+    let cluster = cluster(&[("t", 64)]);
+    let log = KafkaLog::connect(config(&cluster)).unwrap();
+    let append = async |partitions: &[u32]| {
+        let record = |at: &u32| NewRecord {
+            partition: Partition(*at),
+            key: None,
+            headers: Vec::new(),
+            value: "v".into(),
+        };
+        log.append("t", partitions.iter().map(record).collect()).await.unwrap()
+    };
+    append(&[0, 15]).await;
+    assert_eq!(log.shared.producer.brokers().len(), 1);
+    assert_eq!(append(&[63, 0, 16, 63, 0]).await, [0, 1, 0, 1, 2].map(Offset));
+    let before = log.shared.producer.brokers();
+    before[1].lose();
+    assert_eq!(append(&[0, 16, 63]).await, [3, 1, 2].map(Offset));
+    let after = log.shared.producer.brokers();
+    let kept: Vec<_> = before.iter().zip(&after).map(|(old, new)| Arc::ptr_eq(old, new)).collect();
+    assert_eq!(kept, [true, false, true]);
 }

@@ -16,7 +16,7 @@ use vivace_model::Partition;
 use super::client::{self, LogContext, drop_aside, unavailable};
 use super::topic_settings::{self, Found};
 use super::{ASK_AGAIN, Shared};
-use crate::{KafkaConfig, LogError, TopicSpec, TopicStatus, Weakness};
+use crate::{LogError, Tokens, TopicSpec, TopicStatus, Weakness};
 
 /// Longest wait for the state of a topic.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(3);
@@ -42,7 +42,7 @@ pub(super) async fn ensure(shared: &Arc<Shared>, spec: &TopicSpec) -> Result<(),
             None if created => {}
             None if !shared.config.topics_create => return Err(LogError::TopicMissing(spec.name.clone())),
             None => {
-                create(&shared.config, spec).await?;
+                create(shared, spec).await?;
                 created = true;
                 continue;
             }
@@ -82,7 +82,7 @@ pub(super) async fn grow(shared: &Arc<Shared>, topic: &str, partitions: u32) -> 
             return Ok(());
         }
         if actual < partitions && !requested {
-            add(&shared.config, topic, partitions).await?;
+            add(shared, topic, partitions).await?;
             requested = true;
             continue;
         }
@@ -94,11 +94,19 @@ pub(super) async fn grow(shared: &Arc<Shared>, topic: &str, partitions: u32) -> 
     }
 }
 
-async fn add(config: &KafkaConfig, topic: &str, partitions: u32) -> Result<(), LogError> {
+/// A client for one task; `action` is what fails without it.
+async fn admin(shared: &Arc<Shared>, action: String) -> Result<AdminClient<LogContext>, LogError> {
+    let created = shared.ask(action, |shared| {
+        let admin: AdminClient<_> = client::admin(&shared.config).create_with_context(shared.context())?;
+        shared.give_token(admin.inner())?;
+        Ok(admin)
+    });
+    Ok(created.await?)
+}
+
+async fn add(shared: &Arc<Shared>, topic: &str, partitions: u32) -> Result<(), LogError> {
     let action = || format!("failed to add partitions to topic {topic}");
-    let admin: AdminClient<LogContext> = client::admin(config)
-        .create_with_context(LogContext::default())
-        .map_err(|error| unavailable(action(), error))?;
+    let (config, admin) = (&shared.config, admin(shared, action()).await?);
     let options = AdminOptions::new()
         .request_timeout(Some(config.request_timeout))
         .operation_timeout(Some(config.request_timeout));
@@ -145,7 +153,7 @@ pub(super) async fn status(shared: &Arc<Shared>, topic: &str) -> Result<TopicSta
 
 pub(super) async fn weaknesses(shared: &Arc<Shared>, spec: &TopicSpec) -> Result<Vec<Weakness>, LogError> {
     let topic = find(shared, &spec.name).await?.ok_or_else(|| LogError::TopicMissing(spec.name.clone()))?;
-    let found = settings(&shared.config, &spec.name).await?;
+    let found = settings(shared, &spec.name).await?;
     shared.in_sync_min.lock().insert(spec.name.clone(), topic_settings::in_sync_min(&found));
     shared
         .record_limits
@@ -187,15 +195,17 @@ async fn find_within(
             ready: partitions.iter().all(|partition| partition.leader() >= 0),
         }))
     });
-    Ok(found.await?)
+    // A client without a token does not connect, and librdkafka reports that as brokers that are down.
+    found.await.map_err(|failure| match shared.tokens.as_ref().and_then(Tokens::problem) {
+        Some(problem) => LogError::Unavailable { action: failure.action, source: problem.into() },
+        None => failure.into(),
+    })
 }
 
 /// The settings that a topic has.
-pub(super) async fn settings(config: &KafkaConfig, topic: &str) -> Result<Found, LogError> {
+pub(super) async fn settings(shared: &Arc<Shared>, topic: &str) -> Result<Found, LogError> {
     let action = || format!("failed to read the settings of topic {topic}");
-    let admin: AdminClient<LogContext> = client::admin(config)
-        .create_with_context(LogContext::default())
-        .map_err(|error| unavailable(action(), error))?;
+    let (config, admin) = (&shared.config, admin(shared, action()).await?);
     let options = AdminOptions::new().request_timeout(Some(config.request_timeout));
     let answers = admin.describe_configs([&ResourceSpecifier::Topic(topic)], &options).await;
     drop_aside(admin);
@@ -211,14 +221,12 @@ pub(super) async fn settings(config: &KafkaConfig, topic: &str) -> Result<Found,
 }
 
 /// Creates a topic with as many of its settings as the brokers accept.
-async fn create(config: &KafkaConfig, spec: &TopicSpec) -> Result<(), LogError> {
+async fn create(shared: &Arc<Shared>, spec: &TopicSpec) -> Result<(), LogError> {
     use RDKafkaErrorCode::{
         InvalidConfig, InvalidReplicationFactor, InvalidRequest, PolicyViolation, TopicAlreadyExists,
     };
     let action = || format!("failed to create topic {}", spec.name);
-    let admin: AdminClient<LogContext> = client::admin(config)
-        .create_with_context(LogContext::default())
-        .map_err(|error| unavailable(action(), error))?;
+    let (config, admin) = (&shared.config, admin(shared, action()).await?);
     let options = AdminOptions::new()
         .request_timeout(Some(config.request_timeout))
         .operation_timeout(Some(config.request_timeout));

@@ -7,9 +7,9 @@ use clap::Subcommand;
 use tracing::warn;
 use vivace_log::{KafkaLog, LogError, Retention, TopicSpec};
 
-use crate::print;
 use crate::settings::Settings;
 use crate::topics::{ensure_all, warn_of_weaknesses};
+use crate::{kafka_tokens, print};
 
 /// What to do with the topics.
 #[derive(Clone, Copy, Debug, Subcommand)]
@@ -27,7 +27,8 @@ pub(crate) async fn run(TopicsCommand::Ensure: TopicsCommand, settings: &Setting
     }
     // Stages may be forbidden to do what this command is there for.
     config.topics_create = true;
-    let log = KafkaLog::connect(config)?;
+    let tokens = kafka_tokens::start(&config)?;
+    let log = KafkaLog::for_readers(config, settings.topics.partitions, tokens)?;
     let counts = ensure_all(&*log, settings, |_| ()).await?.counts;
     warn_of_weaknesses(&*log, &settings.topics, counts).await;
     for spec in settings.topics.specs() {

@@ -12,6 +12,7 @@ use vivace_model::{ByteSize, Random};
 use vivace_runtime::{SharedRegistry, metrics_page};
 
 use super::{OtlpPorts, Phase, RunsOn, StageSpec, Wiring, demand};
+use crate::kafka_tokens;
 use crate::settings::Settings;
 
 /// Readers of topics that others fill: so many fetch so much at once, and more of them fetch less.
@@ -79,7 +80,8 @@ fn foreign_log(settings: &Settings) -> Result<SharedLog> {
         fetch_bytes_max: settings.kafka.fetch_bytes_max.min(FOREIGN_FETCH),
         ..settings.kafka.clone()
     };
-    Ok(KafkaLog::read_only(config, FOREIGN_READERS)?)
+    let tokens = kafka_tokens::start(&config)?;
+    Ok(KafkaLog::read_only(config, FOREIGN_READERS, tokens)?)
 }
 
 async fn start(wiring: &mut Wiring) -> Result<()> {

@@ -13,9 +13,9 @@ use vivace_metrics_generator::{Dependencies, FAIL_POINTS, Metrics, MetricsGenera
 use vivace_model::{ByteSize, Clock, Random, SystemClock};
 
 use super::{DryRun, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand};
-use crate::overrides;
 use crate::settings::Settings;
 use crate::store_check::open_for_dry_run;
+use crate::{kafka_tokens, overrides};
 
 /// Some 100,000 series, and what is known of the spans of five minutes, at 5,000 a second.
 const SERIES: ByteSize = ByteSize::mib(160);
@@ -96,7 +96,8 @@ async fn dry_run(settings: &Settings) -> Result<Vec<String>> {
             "VIVACE_KAFKA_BROKERS must be set: the embedded log can be read only by the process that has it open"
         );
     }
-    let log = log.open(&settings.process.data_dir, &vivace_log::Metrics::default())?;
+    let tokens = kafka_tokens::start(&log.kafka)?;
+    let log = log.open(&settings.process.data_dir, &vivace_log::Metrics::default(), tokens)?;
     let mut topics = settings.topics.clone();
     topics.partitions = log.describe(&topics.spans).await?.partitions;
     let store = open_for_dry_run(&settings.process)?;
