@@ -18,8 +18,7 @@ python+=("$PWD/.tools/chart/venv/bin/python")
 case "${1:-}" in
 test) exec "${python[@]}" -m pytest -q k8s/tests -m "cluster and not nightly" "${@:2}" ;;
 nightly)
-    [ -e .tools/chart/azurite/node_modules/.bin/azurite-blob ] || PATH="$PWD/.tools/node/bin:$PATH" \
-        npm install --prefix .tools/chart/azurite --ignore-scripts --no-audit --no-fund --loglevel=error azurite@3.35.0
+    scripts/azurite.sh
     exec "${python[@]}" -m pytest -q k8s/tests -m nightly "${@:2}"
     ;;
 shell) exec "${python[@]}" -m cluster "$binary" "${@:2}" ;;

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs what the tests with services need: the tools of `make test`, Prometheus, memcached, and a Python environment
-# with the OpenTelemetry SDK and readers of Parquet. It uses sudo. A second run does nothing.
+# Installs what the tests with services need: the tools of `make test`, Prometheus, memcached, a plugin for Kafka, and
+# a Python environment with the OpenTelemetry SDK and readers of Parquet. It uses sudo. A second run does nothing.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -8,6 +8,12 @@ scripts/debian-packages.sh javac:default-jdk-headless mvn:maven curl jq openssl
 scripts/test-tools.sh
 scripts/prometheus.sh
 scripts/python-packages.sh .tools/venv integration-tests/python/requirements.txt
+
+plugin=integration-tests/src/kafka/MskValidator.java
+if ! cmp -s $plugin .tools/kafka/plugins/installed.txt; then
+    javac -J-XX:TieredStopAtLevel=1 -proc:none -cp '.tools/kafka/*' -d .tools/kafka/plugins $plugin
+    cp $plugin .tools/kafka/plugins/installed.txt
+fi
 
 [ ! -e .tools/memcached/installed ] || exit 0
 rm -rf .tools/memcached

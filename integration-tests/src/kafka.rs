@@ -15,6 +15,7 @@ use self::java::{ClassList, java};
 use crate::ports::free_port;
 use crate::process::Process;
 use crate::tcp_proxy::TcpProxy;
+use crate::tools::tool;
 
 /// The JVM and the broker take 3 to 5 seconds; a busy machine several times that.
 const START_LIMIT: Duration = Duration::from_secs(90);
@@ -87,6 +88,8 @@ pub struct KafkaBroker {
     port: u16,
     starts: u32,
     lines: Vec<TcpProxy>,
+    /// It loads classes of ours, which do not belong in the archive of all brokers.
+    has_plugins: bool,
 }
 
 impl KafkaBroker {
@@ -120,6 +123,37 @@ impl KafkaBroker {
         Ok(broker)
     }
 
+    /// Starts a broker with two more listeners, which want SASL/OAUTHBEARER, and returns their addresses. The first
+    /// takes unsigned JWTs, the second tokens as Amazon MSK does. A session ends when its token expires.
+    ///
+    /// # Errors
+    /// When the tools are missing or the broker does not start.
+    pub async fn start_with_tokens() -> anyhow::Result<(Self, [String; 2])> {
+        let (port, jwt, msk) = (free_port()?, free_port()?, free_port()?);
+        let listeners = [("PLAINTEXT", port), ("JWT", jwt), ("MSK", msk)].map(|(name, port)| Listener {
+            name: name.into(),
+            port,
+            advertised: port,
+        });
+        let login = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;";
+        // A later line replaces an earlier one.
+        let settings = format!(
+            "{}
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,JWT:SASL_PLAINTEXT,MSK:SASL_PLAINTEXT
+sasl.enabled.mechanisms=OAUTHBEARER
+connections.max.reauth.ms=3600000
+listener.name.jwt.oauthbearer.sasl.jaas.config={login}
+listener.name.msk.oauthbearer.sasl.jaas.config={login}
+listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
+",
+            single(&listeners, free_port()?)
+        );
+        let mut broker = Self::prepare(CONTROLLER_ID, port, &settings).await?;
+        broker.has_plugins = true;
+        broker.run().await?;
+        Ok((broker, [jwt, msk].map(|port| format!("127.0.0.1:{port}"))))
+    }
+
     /// Makes the folder of a node.
     async fn prepare(id: usize, port: u16, settings: &str) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
@@ -138,7 +172,7 @@ impl KafkaBroker {
                 format!("version=1\nnode.id={id}\ncluster.id={CLUSTER_ID}\n"),
             )?;
         }
-        Ok(Self { process: None, folder, port, starts: 0, lines: Vec::new() })
+        Ok(Self { process: None, folder, port, starts: 0, lines: Vec::new(), has_plugins: false })
     }
 
     /// A client for the administration of topics.
@@ -211,7 +245,12 @@ impl KafkaBroker {
     async fn run(&mut self) -> anyhow::Result<()> {
         self.starts += 1;
         let mut command = java()?;
-        let classes = ClassList::record(&mut command)?;
+        let classes = if self.has_plugins {
+            command.arg("-cp").arg(std::env::join_paths([tool("kafka")?.join("*"), tool("kafka/plugins")?])?);
+            None
+        } else {
+            ClassList::record(&mut command)?
+        };
         command.arg("kafka.Kafka").arg(self.folder.path().join("server.properties"));
         let log = self.folder.path().join(format!("broker-{}.log", self.starts));
         let process = self.process.insert(Process::spawn("the kafka broker", &command, &log)?);

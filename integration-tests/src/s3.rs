@@ -4,8 +4,10 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::Request;
 use object_store::ObjectStore;
-use object_store::aws::AmazonS3Builder;
+use object_store::aws::{AmazonS3Builder, AwsAuthorizer, AwsCredential};
+use object_store::client::HttpClient;
 use object_store::prefix::PrefixStore;
 use tempfile::TempDir;
 
@@ -50,6 +52,24 @@ impl S3Server {
         server.process.running()?;
         eprintln!("s3: server answers on {}", server.endpoint());
         Ok(server)
+    }
+
+    /// Lets requests without a signature do everything in the bucket.
+    ///
+    /// # Errors
+    /// When the server refuses.
+    pub async fn open_to_all(&self) -> anyhow::Result<()> {
+        let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [{
+            "Effect": "Allow", "Principal": "*", "Action": "s3:*",
+            "Resource": [format!("arn:aws:s3:::{BUCKET}"), format!("arn:aws:s3:::{BUCKET}/*")],
+        }]});
+        let mut request =
+            Request::put(format!("{}/{BUCKET}?policy", self.endpoint())).body(policy.to_string().into())?;
+        let keys = AwsCredential { key_id: ACCESS_KEY.into(), secret_key: SECRET_KEY.into(), token: None };
+        AwsAuthorizer::new(&keys, "s3", "us-east-1").try_authorize(&mut request, None)?;
+        let status = HttpClient::new(reqwest::Client::new()).execute(request).await?.status();
+        anyhow::ensure!(status.is_success(), "the policy is refused with {status}");
+        Ok(())
     }
 
     /// `http://host:port`

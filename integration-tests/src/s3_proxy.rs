@@ -65,6 +65,7 @@ pub struct S3Proxy {
 #[derive(Clone, Debug)]
 struct Front {
     target: String,
+    rewrite: fn(&mut Request),
     http: reqwest::Client,
     fault: Arc<Mutex<Option<(Requests, S3Fault)>>>,
     failed_requests: Arc<Mutex<u64>>,
@@ -76,11 +77,20 @@ impl S3Proxy {
     /// # Errors
     /// When there is no free port.
     pub async fn start(target: &str) -> anyhow::Result<Self> {
+        Self::rewriting(target, |_| ()).await
+    }
+
+    /// Does the same, and changes each request first.
+    ///
+    /// # Errors
+    /// When there is no free port.
+    pub async fn rewriting(target: &str, rewrite: fn(&mut Request)) -> anyhow::Result<Self> {
         let port = free_port()?;
         let listener = TcpListener::bind(loopback(port)).await?;
         let (fault, failed_requests) = (Arc::default(), Arc::default());
         let front = Front {
             target: target.to_owned(),
+            rewrite,
             http: reqwest::Client::new(),
             fault: Arc::clone(&fault),
             failed_requests: Arc::clone(&failed_requests),
@@ -118,7 +128,8 @@ impl S3Proxy {
     }
 }
 
-async fn forward(State(front): State<Front>, request: Request) -> Response {
+async fn forward(State(front): State<Front>, mut request: Request) -> Response {
+    (front.rewrite)(&mut request);
     let fault = *front.fault.lock();
     let fault = fault.filter(|(requests, _)| concerns(*requests, &request)).map(|(_, fault)| fault);
     if fault.is_some() {

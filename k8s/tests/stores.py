@@ -96,7 +96,7 @@ def google(release: Release) -> Store:
 def azure(release: Release) -> Store:
     """Azurite, Microsoft's emulator, with a container for the release."""
     script = f"""export AZURITE_ACCOUNTS={AZURE_ACCOUNT}:{AZURE_KEY}
-        exec node "$TOOLS/chart/azurite/node_modules/.bin/azurite-blob" \\
+        exec node "$TOOLS/azurite/node_modules/.bin/azurite-blob" \\
         --blobHost 0.0.0.0 --location /tmp --disableProductStyleUrl --skipApiVersionCheck --disableTelemetry"""
     host = ensure(release.cluster, "azurite", 10000, script)
     account = {"AZURE_STORAGE_ACCOUNT_NAME": AZURE_ACCOUNT, "AZURE_STORAGE_ACCOUNT_KEY": AZURE_KEY}

@@ -5,6 +5,7 @@
 
 mod access;
 mod caches;
+mod clouds;
 mod cluster;
 mod drill;
 mod embedded;
@@ -12,6 +13,7 @@ mod foreign_topics;
 mod global_rates;
 mod grafana;
 mod kafka_and_s3;
+mod kafka_tokens;
 mod limits;
 mod main_job;
 mod matrix;
