@@ -4,8 +4,8 @@ use anyhow::Result;
 use serde_json::{Map, Value};
 
 use super::api::Api;
-use super::list;
 use super::terminal::{Line, Style, Terminal};
+use super::{list, response};
 
 /// Widths of the columns of numbers.
 const NUMBER: usize = 10;
@@ -16,7 +16,7 @@ const LABELS: usize = 3;
 pub(super) async fn run(api: &Api, terminal: Terminal) -> Result<String> {
     let slots = api.json(&["status", "metrics-generator"], &Vec::new()).await?;
     if api.json {
-        return Ok(format!("{slots:#}\n"));
+        return Ok(response::json(&slots));
     }
     let mut out = String::new();
     for slot in slots.as_array().map_or(&[][..], Vec::as_slice) {

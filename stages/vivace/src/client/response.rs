@@ -2,9 +2,16 @@
 
 use serde_json::Value;
 
-/// The unchanged response, with line breaks.
+use super::terminal::is_acted_on;
+
+/// The response, with line breaks. Characters that a terminal would act on are escaped, which keeps their meaning.
 pub(super) fn json(response: &Value) -> String {
-    format!("{response:#}\n")
+    let mut text = String::new();
+    for c in format!("{response:#}\n").chars() {
+        // Line breaks within strings are escaped already.
+        if c != '\n' && is_acted_on(c) { text += &format!("\\u{:04x}", u32::from(c)) } else { text.push(c) }
+    }
+    text
 }
 
 /// `name=value` of each, one after the other.

@@ -10,7 +10,7 @@ use vivace_traceql::ast::Attribute;
 use super::api::Api;
 use super::period::{Period, parameters};
 use super::terminal::{Line, Terminal};
-use super::{hints, list};
+use super::{hints, list, response};
 
 /// Names of attributes by scope, or the values of one.
 pub(super) async fn run(
@@ -45,7 +45,7 @@ pub(super) async fn run(
         }
     };
     if api.json {
-        return Ok(format!("{answer:#}\n"));
+        return Ok(response::json(&answer));
     }
     Ok(if name.is_none() { names(&answer, terminal) } else { values(&answer, terminal) })
 }

@@ -20,7 +20,7 @@ use self::tree::{Tree, View};
 use super::api::{Api, QUERY_API};
 use super::period::{Period, parameters};
 use super::terminal::{Line, Style, Terminal, printable};
-use super::{Options, list};
+use super::{Options, list, response};
 
 /// Arguments of `vivace trace`.
 #[derive(Args, Clone, Debug)]
@@ -49,7 +49,7 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(Stri
     let (id, fetched) = complete_id(&api, &pasted).await?;
     if api.json {
         let answer = api.json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?;
-        return Ok((format!("{answer:#}\n"), None));
+        return Ok((response::json(&answer), None));
     }
     let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };
     if !has_spans(&answer) {

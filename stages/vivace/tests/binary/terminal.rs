@@ -81,3 +81,27 @@ async fn a_slow_request_is_found_and_shown_without_traceql() {
     };
     timeout(LIMIT, check).await.unwrap();
 }
+
+#[tokio::test]
+async fn json_has_no_character_that_a_terminal_acts_on() {
+    let check = async {
+        let data = tempfile::tempdir().unwrap();
+        let process = Running::start(&mut vivace(data.path())).await;
+        let time = SystemClock.now().before(Duration::from_secs(120)).0.to_string();
+        let span = json!({"traceId": SLOW, "spanId": "0000000000000001", "name": "größe\u{9b}\u{202e}\u{7f}",
+            "startTimeUnixNano": time, "endTimeUnixNano": time});
+        let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
+        let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
+        assert_eq!(reqwest::Client::new().post(url).json(&body).send().await.unwrap().status(), 200);
+        let options = ["--json", "--endpoint", &process.ports()["http"].address];
+        for command in
+            [["trace", SLOW], ["query", "{}"], ["query", "{} | rate() by (name)"], ["tags", "name"]]
+        {
+            let output = vivace(data.path()).args(command).args(options).output().unwrap();
+            let text = String::from_utf8(output.stdout).unwrap();
+            assert!(text.contains(r#""größe\u009b\u202e\u007f""#), "{command:?}: {text}");
+            serde_json::from_str::<Value>(&text).unwrap();
+        }
+    };
+    timeout(LIMIT, check).await.unwrap();
+}
