@@ -14,6 +14,7 @@ count twice. These commands name the files that count now, each span once:
     vivace blocks --files     their paths, for pyarrow, polars, pandas, Spark
     vivace blocks --duckdb    SQL that makes them the view `spans` in DuckDB
 
+Spark needs spark.sql.legacy.parquet.nanosAsLong=true, since times are in nanoseconds.
 What the columns mean is in docs/blocks.md of Vivace's sources.
 ";
 
