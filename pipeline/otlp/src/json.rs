@@ -1,7 +1,7 @@
 //! Turns OTLP JSON into the protobuf of the same request, in one pass and without a tree of values in between.
 //! Owns: what JSON is accepted: all of proto3's mapping (either spelling of names, `null` as absent, numbers as text
-//! and text as numbers, `NaN`, enums by name, unknown fields skipped), with OTLP's exception that ids are hexadecimal.
-//! A span that cannot be read costs no other.
+//! and text as numbers, `NaN`, enums by name, unknown fields skipped), ids in hexadecimal or base64, and the older
+//! names and the envelopes of saved traces. A span that cannot be read costs no other.
 //! Does not own: whether ids, nesting and UTF-8 are right: `split` checks that for all formats.
 
 mod reader;
@@ -27,6 +27,16 @@ const SPAN_LEVELS: u32 = 4;
 pub(crate) const REASONS_MAX: usize = 3;
 /// Most of a wrong value that is shown.
 const SHOWN_MAX: usize = 40;
+/// Most lists and envelopes around a request.
+const ENVELOPES_MAX: u32 = 4;
+/// The keys under which Tempo's API v2 and Jaeger's API v3 return a request.
+const ENVELOPES: [&[u8]; 2] = [b"trace", b"result"];
+/// Names of Tempo's API v1 and of OTLP before 0.15, each with today's.
+const OLD_NAMES: [(&str, &str); 3] = [
+    ("batches", "resourceSpans"),
+    ("instrumentationLibrarySpans", "scopeSpans"),
+    ("instrumentationLibrary", "scope"),
+];
 
 /// A request in protobuf.
 #[derive(Debug, Default)]
@@ -39,6 +49,8 @@ pub struct Converted {
     pub half_characters: usize,
     /// Elements of lists that were `null`: in an array an empty value, elsewhere nothing.
     pub nulls: usize,
+    /// If there is no span: the first unknown key where spans could have been, in quotes.
+    pub unknown_key: Option<String>,
 }
 
 /// A span that could not be read, or a resource or scope with all spans under it.
@@ -50,17 +62,21 @@ pub struct Unreadable {
     pub error: JsonError,
 }
 
-/// The protobuf of a request in JSON.
+/// The protobuf of a request in JSON, or of several: in a list, or one after the other.
 ///
 /// # Errors
 /// [`JsonError`] if what is around spans, resources and scopes cannot be read.
 pub fn to_protobuf(json: &[u8]) -> Result<Converted, JsonError> {
     let converted = Converted { protobuf: Vec::with_capacity(json.len() / 2), ..Converted::default() };
-    let mut writer = Writer { json: Reader::new(json), converted, spans: 0, levels: 0 };
-    writer.put_fields(MessageKind::TracesData)?;
-    if writer.json.peek().is_some() {
-        return Err(writer.json.error("there is more than the request"));
+    let mut writer = Writer { json: Reader::new(json), converted, spans: 0, levels: 1 };
+    writer.put_requests(0)?;
+    while let Some(next) = writer.json.peek() {
+        if !matches!(next, b'{' | b'[') {
+            return Err(writer.json.error("there is more than the request"));
+        }
+        writer.put_requests(0)?;
     }
+    writer.converted.unknown_key.take_if(|_| writer.spans > 0);
     writer.converted.half_characters = writer.json.half_characters;
     Ok(writer.converted)
 }
@@ -76,6 +92,28 @@ struct Writer<'a> {
 }
 
 impl Writer<'_> {
+    /// Writes a request, or those in a list or an envelope. Requests that follow each other are one in protobuf.
+    fn put_requests(&mut self, depth: u32) -> Result<(), JsonError> {
+        let may_nest = depth < ENVELOPES_MAX;
+        if may_nest && self.json.peek() == Some(b'[') {
+            self.json.expect(b'[')?;
+            while self.json.next_member(b']')? {
+                self.put_requests(depth + 1)?;
+            }
+            return Ok(());
+        }
+        self.json.expect(b'{')?;
+        while self.json.next_member(b'}')? {
+            let name = self.json.name()?;
+            if may_nest && ENVELOPES.contains(&&*name) && self.json.peek() == Some(b'{') {
+                self.put_requests(depth + 1)?;
+            } else {
+                self.put_member(MessageKind::TracesData, &name)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Writes the members of an object as the fields of a message.
     fn put_fields(&mut self, kind: MessageKind) -> Result<(), JsonError> {
         if self.levels >= SPAN_LEVELS + NESTING_MAX {
@@ -86,13 +124,23 @@ impl Writer<'_> {
         self.json.expect(b'{')?;
         while self.json.next_member(b'}')? {
             let name = self.json.name()?;
-            match kind.fields().iter().find(|field| is_named(field, &name)) {
-                None | Some(Field { shape: Shape::Index, .. }) => self.json.skip()?,
-                Some(field) => self.put_field(field)?,
-            }
+            self.put_member(kind, &name)?;
         }
         self.levels -= 1;
         Ok(())
+    }
+
+    fn put_member(&mut self, kind: MessageKind, name: &[u8]) -> Result<(), JsonError> {
+        let field = |name: &[u8]| kind.fields().iter().find(|field| is_named(field.name, name));
+        let renamed = || field(OLD_NAMES.iter().find(|(old, _)| is_named(old, name))?.1.as_bytes());
+        match field(name).or_else(renamed) {
+            None if kind.contains_spans() => {
+                self.converted.unknown_key.get_or_insert_with(|| shown(name));
+                self.json.skip()
+            }
+            None | Some(Field { shape: Shape::Index, .. }) => self.json.skip(),
+            Some(field) => self.put_field(field),
+        }
     }
 
     /// Writes a value as a field, or each of its elements.
@@ -174,11 +222,12 @@ impl Writer<'_> {
     fn put_text(&mut self, field: &Field, text: &[u8]) -> Result<(), JsonError> {
         match field.shape {
             Shape::Text => self.put_bytes(field, text),
-            Shape::Hex => match hex::decode(text) {
+            // Ids of 8 and 16 bytes are padded in base64.
+            Shape::Hex if !text.ends_with(b"=") => match hex::decode(text) {
                 Ok(bytes) => self.put_bytes(field, &bytes),
                 Err(error) => return Err(self.wrong(field, format_args!("{}: {error}", shown(text)))),
             },
-            Shape::Base64 => match decode_base64(text) {
+            Shape::Hex | Shape::Base64 => match decode_base64(text) {
                 Ok(bytes) => self.put_bytes(field, &bytes),
                 Err(error) => return Err(self.wrong(field, format_args!("other than base64: {error}"))),
             },
@@ -251,9 +300,9 @@ impl Writer<'_> {
 }
 
 /// Whether `name` is the field's, in lowerCamelCase or as in the .proto file.
-fn is_named(field: &Field, name: &[u8]) -> bool {
+fn is_named(field: &str, name: &[u8]) -> bool {
     let mut given = name.iter().copied();
-    field.name.bytes().all(|expected| match given.next() {
+    field.bytes().all(|expected| match given.next() {
         Some(b'_') if expected.is_ascii_uppercase() => given.next() == Some(expected.to_ascii_lowercase()),
         Some(byte) => byte == expected,
         None => false,

@@ -15,6 +15,7 @@ mod check;
 mod expired;
 pub mod foreign;
 pub mod json;
+pub mod misplaced;
 mod rejected;
 mod repair;
 mod schema;

@@ -178,6 +178,11 @@ const fn many(number: u32, name: &'static str, shape: Shape) -> Field {
 }
 
 impl MessageKind {
+    /// Whether it is one of the messages around spans.
+    pub(crate) const fn contains_spans(self) -> bool {
+        matches!(self, Self::TracesData | Self::ResourceSpans | Self::ScopeSpans)
+    }
+
     /// Whether its strings are keys and values of attributes.
     pub(crate) const fn is_of_attribute(self) -> bool {
         matches!(self, Self::KeyValue | Self::AnyValue)

@@ -1,5 +1,6 @@
 //! What becomes of a span and a process of Jaeger. The modules below read them from each encoding.
 
+pub(super) mod download;
 pub(super) mod json;
 pub(super) mod protobuf;
 pub(super) mod thrift;

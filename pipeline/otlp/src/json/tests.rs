@@ -120,6 +120,24 @@ fn names_may_be_written_either_way() {
 }
 
 #[test]
+fn saved_traces_are_read_under_any_of_their_names() {
+    let plain = r#"{"resourceSpans":[{"scopeSpans":[{"scope":{"name":"s"},"spans":[{"spanId":"00000000000000ff"}]}]}]}"#;
+    let expected = to_protobuf(plain.as_bytes()).unwrap().protobuf;
+    for (json, requests) in [
+        (plain.replace("scope", "instrumentationLibrary"), 1),
+        (plain.replace("scopeSpans", "instrumentation_library_spans"), 1),
+        (plain.replace("resourceSpans", "batches"), 1),
+        (plain.replace("00000000000000ff", "AAAAAAAAAP8="), 1),
+        (format!(r#"{{"metrics":{{}},"trace":{plain}}}"#), 1),
+        (format!("{plain}\r\n{{\"resourceLogs\":[]}}\n{plain}\n"), 2),
+        (format!(r#"[{plain},{{"result":{plain}}}]"#), 2),
+    ] {
+        let converted = to_protobuf(json.as_bytes()).unwrap();
+        assert_eq!((converted.protobuf, converted.unknown_key), (expected.repeat(requests), None), "{json}");
+    }
+}
+
+#[test]
 fn indexes_of_strings_are_skipped() {
     let span = decode_span(r#"{"attributes":[{"keyStrindex":1,"value":{"stringValueStrindex":{}}}]}"#);
     assert_eq!(span.attributes[0].encode_to_vec(), nest(2, b""));
@@ -200,7 +218,7 @@ fn a_wrong_value_costs_its_span_alone() {
         assert!(error.starts_with(message) && error.contains(" at byte "), "{span}: {error}");
     }
     for json in
-        [&b"{} {}"[..], b"[]", b"", b"{", br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{}"#, b"\xff"]
+        [&b"{} x"[..], b"[[[[[]]]]]", b"", b"{", br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{}"#, b"\xff"]
     {
         assert!(to_protobuf(json).is_err(), "{json:?}");
     }

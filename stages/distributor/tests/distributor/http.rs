@@ -87,6 +87,22 @@ fn replace_content_type(request: reqwest::RequestBuilder, content_type: &str) ->
 }
 
 #[tokio::test]
+async fn a_body_with_other_content_and_no_span_is_refused_with_the_cause() {
+    let stage = Stage::start().await;
+    for (content_type, body, cause) in [
+        (JSON, r#"{"resourceLogs":[{}]}"#, "stores only traces"),
+        (JSON, r#"{"resourceSpans":[{"librarySpans":[{}]}]}"#, "librarySpans"),
+        (JSON, r#"[{"traceId":"01","id":"01"}]"#, "/api/v2/spans"),
+        (JSON, r#"{"data":["checkout"]}"#, "data"),
+        ("application/x-protobuf", "\x12\x01x", "has no field 2"),
+    ] {
+        let response = replace_content_type(stage.post(body), content_type).send().await.unwrap();
+        let (status, text) = (response.status(), response.text().await.unwrap());
+        assert!(status == 400 && text.contains("has no spans") && text.contains(cause), "{body}: {text}");
+    }
+}
+
+#[tokio::test]
 async fn an_empty_request_is_fine() {
     let stage = Stage::start().await;
     assert_eq!(stage.post("").send().await.unwrap().status(), 200);

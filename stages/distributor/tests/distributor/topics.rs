@@ -201,6 +201,18 @@ async fn a_missing_topic_is_waited_for_and_new_partitions_are_noticed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_record_counts_as_accepted_only_if_its_spans_are_stored() {
+    let old = r#"{"batches":[{"instrumentationLibrarySpans":[{"spans":[
+        {"traceId":"AAAAAAAAAAAAAAAAAAAAAg==","spanId":"AAAAAAAAAAI=","name":"span-2"}]}]}]}"#;
+    let logs = Logs::with_topic(1, 1).await;
+    logs.fill([record(0, old.into()), record(0, old.replace("batches", "other").into())]).await;
+    let running = logs.start(reading("in=otlp_json")).await;
+    pass(1).await;
+    assert_eq!((running.records("accepted"), running.records("invalid")), (Some(1), Some(1)));
+    assert_eq!(logs.stored(), names([2]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_unreadable_record_costs_no_other_and_a_restart_repeats_nothing() {
     let logs = Logs::with_topic(1, 1).await;
     let mut cut = otlp(9..=9);

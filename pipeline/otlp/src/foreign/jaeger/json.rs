@@ -32,7 +32,9 @@ pub(in crate::foreign) fn read_single_span<'a>(body: &'a [u8], request: &mut Req
             }
             b"tags" => read_tags(json, &mut span.tags)?,
             b"logs" => json.elements(|json| read_log(json, &mut span))?,
-            b"process" => span.origin.resource = request.resource(read_process(json, &mut span)?)?,
+            b"process" => {
+                span.origin.resource = request.resource(read_process(json, &mut span, read_tags)?)?
+            }
             _ => json.skip()?,
         }
         Ok(())
@@ -41,7 +43,11 @@ pub(in crate::foreign) fn read_single_span<'a>(body: &'a [u8], request: &mut Req
     span.add_with_scope(request)
 }
 
-fn read_process<'a, 's>(json: &mut Json<'a>, span: &'s mut Span<'a>) -> Outcome<&'s Tags<'a>> {
+pub(super) fn read_process<'a, 's>(
+    json: &mut Json<'a>,
+    span: &'s mut Span<'a>,
+    read_tags: fn(&mut Json<'a>, &mut Tags<'a>) -> Outcome,
+) -> Outcome<&'s Tags<'a>> {
     let mut service = Text::default();
     span.fields.clear();
     json.members(|json, name| match name {

@@ -1,0 +1,79 @@
+//! Each form in which a process returns a trace is an input, too.
+
+use std::time::UNIX_EPOCH;
+
+use reqwest::Client;
+use serde_json::{Value, json};
+
+use crate::running::{Running, vivace};
+
+const TRACE: &str = "5b8efff798038103d269b633813fc60c";
+const JSON: &str = "application/json";
+const PROTOBUF: &str = "application/x-protobuf";
+
+/// A trace that Jaeger's model has room for.
+fn request() -> Value {
+    let start = UNIX_EPOCH.elapsed().unwrap().as_secs() * 1_000_000_000;
+    let attributes = json!([
+        { "key": "a", "value": { "stringValue": "\"12\"\n" } },
+        { "key": "b", "value": { "intValue": i64::MAX } },
+        { "key": "c", "value": { "doubleValue": 2.0 } },
+        { "key": "d", "value": { "boolValue": true } },
+        { "key": "e", "value": { "bytesValue": "AP8=" } },
+    ]);
+    let resource = |service: &str, id: &str, parent: &str| {
+        json!({
+            "resource": { "attributes": [{ "key": "service.name", "value": { "stringValue": service } }] },
+            "scopeSpans": [{ "scope": { "name": "http", "version": "1" }, "spans": [{
+                "traceId": TRACE, "spanId": id, "parentSpanId": parent, "name": "GET", "kind": 2,
+                "startTimeUnixNano": start, "endTimeUnixNano": start + 5000, "attributes": attributes,
+                "events": [{ "name": "retry", "timeUnixNano": start + 1000 }],
+                "status": { "code": 2, "message": "sold out" },
+            }] }],
+        })
+    };
+    let (root, child) = ("00000000000000a1", "fbfffffffffffff2");
+    json!({ "resourceSpans": [resource("shop", root, ""), resource("stock", child, root)] })
+}
+
+#[tokio::test]
+async fn each_export_of_a_trace_is_stored_as_the_same_trace() {
+    let data = tempfile::tempdir().unwrap();
+    let settings = [("VIVACE_MULTITENANCY_ENABLED", "true"), ("VIVACE_ACCESS_TENANT_HEADER_TRUSTED", "true")];
+    let mut process = Running::start(vivace(data.path()).envs(settings)).await;
+    let (client, ports) = (Client::new(), process.ports());
+    let send = async |tenant: &str, content_type: &str, body: Vec<u8>| {
+        let request = client.post(format!("http://{}/v1/traces", ports["otlp_http"].address)).body(body);
+        let response = request
+            .header("x-scope-orgid", tenant)
+            .header("content-type", content_type)
+            .send()
+            .await
+            .unwrap();
+        assert_eq!(response.status(), 200, "{tenant}: {:?}", response.text().await);
+    };
+    let export = async |tenant: &str, path: &str, content_type: &str| {
+        let request = client.get(format!("http://{}{path}/{TRACE}", ports["http"].address));
+        let request =
+            request.header("x-scope-orgid", tenant).header("accept", content_type.replace("x-", ""));
+        request.send().await.unwrap().error_for_status().unwrap().bytes().await.unwrap().to_vec()
+    };
+    let stored = async |tenant: &str| String::from_utf8(export(tenant, "/api/traces", JSON).await).unwrap();
+    send("original", JSON, request().to_string().into()).await;
+    let mut terminal = vivace(data.path());
+    terminal.args(["trace", TRACE, "--json", "--tenant", "original", "--endpoint", &ports["http"].address]);
+    send("terminal", JSON, terminal.output().unwrap().stdout).await;
+    assert_eq!(stored("terminal").await, stored("original").await);
+    for (tenant, path, content_type) in [
+        ("v1", "/api/traces", JSON),
+        ("v1-protobuf", "/api/traces", PROTOBUF),
+        ("v2", "/api/v2/traces", JSON),
+        ("v2-protobuf", "/api/v2/traces", PROTOBUF),
+        ("jaeger-v3", "/jaeger/api/v3/traces", JSON),
+        ("jaeger", "/jaeger/api/traces", JSON),
+    ] {
+        send(tenant, content_type, export("original", path, content_type).await).await;
+        assert_eq!(stored(tenant).await, stored("original").await, "{tenant}");
+    }
+    process.stop().await;
+}
