@@ -8,7 +8,7 @@ use vivace_block::BlockError;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, Partition, WorkEnd, causes};
-use vivace_proto::internal::BLOCK_METADATA;
+use vivace_proto::internal::{BLOCK_METADATA, out_of_time};
 use vivace_runtime::{Injected, Panicked};
 use vivace_traceql::EvalError;
 
@@ -93,6 +93,9 @@ pub enum JobError {
         /// The limit.
         cpu_max: Duration,
     },
+    /// The owner needs more processor time than allowed.
+    #[error("{0}")]
+    OwnerOutOfTime(String),
     /// The owner refuses the query, and any other source would, too.
     #[error("{message}")]
     Owner {
@@ -130,9 +133,11 @@ impl JobError {
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         match self {
-            Self::Invalid(_) | Self::UnknownKind | Self::TooMuch { .. } | Self::OutOfTime { .. } => {
-                ErrorKind::Invalid
-            }
+            Self::Invalid(_)
+            | Self::UnknownKind
+            | Self::TooMuch { .. }
+            | Self::OutOfTime { .. }
+            | Self::OwnerOutOfTime(_) => ErrorKind::Invalid,
             Self::Owner { code, .. } | Self::Tail { code, .. } => match code {
                 Code::InvalidArgument | Code::OutOfRange => ErrorKind::Invalid,
                 Code::FailedPrecondition => ErrorKind::Fenced,
@@ -198,7 +203,7 @@ impl JobError {
                 Code::ResourceExhausted
             }
             (Self::TooMuch { .. } | Self::Memory(_) | Self::Search(EvalError::TooLarge(_)), _)
-            | (Self::OutOfTime { .. }, _) => Code::OutOfRange,
+            | (Self::OutOfTime { .. } | Self::OwnerOutOfTime(_), _) => Code::OutOfRange,
             (Self::Panicked { .. }, _) => Code::Internal,
             (_, ErrorKind::Invalid) => Code::InvalidArgument,
             (_, ErrorKind::Unavailable) => Code::Unavailable,
@@ -230,6 +235,9 @@ impl From<EvalError> for JobError {
 
 impl From<JobError> for Status {
     fn from(error: JobError) -> Self {
+        if matches!(error, JobError::OutOfTime { .. } | JobError::OwnerOutOfTime(_)) {
+            return out_of_time(causes(&error));
+        }
         let mut metadata = MetadataMap::new();
         if let Some(path) = error.unreadable_block() {
             metadata.insert_bin(BLOCK_METADATA, MetadataValue::from_bytes(path.as_bytes()));
@@ -250,6 +258,14 @@ mod tests {
         let status = Status::from(JobError::of_block("blocks/a.parquet", error));
         let path = status.metadata().get_bin(BLOCK_METADATA).map(|path| path.to_bytes().unwrap());
         (status.code(), path.map(|path| String::from_utf8(path.to_vec()).unwrap()))
+    }
+
+    #[test]
+    fn the_status_tells_processor_time_from_memory() {
+        let is_time = |error: JobError| vivace_proto::internal::is_out_of_time(&error.into());
+        assert!(is_time(JobError::OutOfTime { cpu_max: Duration::from_secs(1) }));
+        assert!(is_time(JobError::OwnerOutOfTime("too slow".into())));
+        assert!(!is_time(JobError::TooMuch { bytes_max: 1 }));
     }
 
     #[test]

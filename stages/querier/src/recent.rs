@@ -186,6 +186,9 @@ impl RecentSources {
                         return Err(JobError::NoBoundary { partition: from.partition, message });
                     }
                     // Another source would reject the query, too, or need as long. The log would take more memory.
+                    Err(status) if vivace_proto::internal::is_out_of_time(&status) => {
+                        return Err(JobError::OwnerOutOfTime(status.message().to_owned()));
+                    }
                     Err(status)
                         if matches!(
                             status.code(),

@@ -36,6 +36,9 @@ pub enum QueryError {
     /// The query or its answer exceeds a limit.
     #[error("{0}")]
     TooLarge(String),
+    /// The query needs more processor time than allowed.
+    #[error("{0}")]
+    OutOfTime(String),
     /// Too many queries at the same time.
     #[error("{0}")]
     Busy(&'static str),
@@ -113,7 +116,7 @@ impl QueryError {
             EvalError::Batch(_) => Self::Job(Status::data_loss(error.to_string())),
             EvalError::Ended(WorkEnd::Cancelled) => Self::Stopped,
             EvalError::Ended(WorkEnd::OutOfTime { .. }) => {
-                Self::TooLarge(format!("{error} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT): ask for less"))
+                Self::OutOfTime(format!("{error} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT): ask for less"))
             }
         }
     }
@@ -127,7 +130,8 @@ impl QueryError {
             | Self::NoTenant
             | Self::Tenant(_)
             | Self::Forbidden(_)
-            | Self::TooLarge(_) => ErrorKind::Invalid,
+            | Self::TooLarge(_)
+            | Self::OutOfTime(_) => ErrorKind::Invalid,
             Self::Ledger { source, .. } => source.kind(),
             Self::Memory(short) => short.kind(),
             Self::Damaged(_) => ErrorKind::Corrupt,
@@ -157,7 +161,7 @@ impl QueryError {
         match self {
             Self::NoTenant => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::TooLarge(_) => StatusCode::UNPROCESSABLE_ENTITY,
+            Self::TooLarge(_) | Self::OutOfTime(_) => StatusCode::UNPROCESSABLE_ENTITY,
             Self::Memory(short) if short.never => StatusCode::UNPROCESSABLE_ENTITY,
             Self::Busy(_) | Self::TenantBusy { .. } | Self::Memory(_) => StatusCode::TOO_MANY_REQUESTS,
             Self::Job(status) if status.code() == Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,

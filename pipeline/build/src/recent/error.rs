@@ -63,7 +63,7 @@ impl From<RecentError> for Status {
     fn from(error: RecentError) -> Self {
         let code = match &error {
             RecentError::Search(EvalError::Ended(WorkEnd::OutOfTime { cpu_max })) => {
-                return Self::out_of_range(format!(
+                return vivace_proto::internal::out_of_time(format!(
                     "the query needs more than {} of processor time for the recent data of a partition (VIVACE_INGESTER_ANSWER_CPU_MAX): narrow its conditions, or use fewer regular expressions",
                     humantime::format_duration(*cpu_max)
                 ));

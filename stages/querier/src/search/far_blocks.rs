@@ -2,6 +2,7 @@
 //! Owns: opening those that may have a trace. Does not own: for which traces.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -26,6 +27,7 @@ pub(crate) struct FarBlocks {
     concurrent: usize,
     filters: TraceFilters,
     opened: Mutex<Vec<Arc<Block>>>,
+    skipped_traces: AtomicBool,
 }
 
 impl FarBlocks {
@@ -36,7 +38,15 @@ impl FarBlocks {
             arriving_since: UnixNanos(far.arriving_since),
         };
         let (filters, reader) = (TraceFilters::new(Arc::clone(reader)), Arc::clone(reader));
-        Self { rule, blocks: far.blocks, reader, concurrent, filters, opened: Mutex::default() }
+        Self {
+            rule,
+            blocks: far.blocks,
+            reader,
+            concurrent,
+            filters,
+            opened: Mutex::default(),
+            skipped_traces: false.into(),
+        }
     }
 
     pub(super) const fn is_empty(&self) -> bool {
@@ -63,8 +73,14 @@ impl FarBlocks {
         self.blocks.iter().filter(in_range).map(|far| far.block.clone().unwrap_or_default())
     }
 
+    /// Notes that some traces were not looked for, so that the answer is marked as partial.
+    pub(super) fn skip_traces(&self) {
+        self.skipped_traces.store(true, Ordering::Relaxed);
+    }
+
     /// Adds what was read to the metrics.
     pub(super) fn count(&self, metrics: &mut SearchJobMetrics) {
+        metrics.far_traces_skipped |= self.skipped_traces.load(Ordering::Relaxed);
         self.filters.count(metrics);
         self.opened.lock().iter().for_each(|block| block.count(metrics));
     }

@@ -74,7 +74,9 @@ impl FarUnits<'_> {
         let mut long: Vec<u128> = long.into_iter().map(|trace| trace.id).collect();
         if let Some(all) = without_root.iter().map(|trace| trace.extent).reduce(Extent::merged) {
             let wide = rule.wide_range(all);
-            if self.blocks.within(Some(wide.clone())).map(|block| block.rows).sum::<u64>() > WIDE_ROWS_MAX {
+            let rows: u64 = self.blocks.within(Some(wide.clone())).map(|block| block.rows).sum();
+            if rows > WIDE_ROWS_MAX && without_root.len() > WITHOUT_ROOT_MAX {
+                self.blocks.skip_traces();
                 without_root.sort_by_key(|trace| !trace.is_candidate);
                 without_root.truncate(WITHOUT_ROOT_MAX);
             }

@@ -35,6 +35,8 @@ pub(super) const SECOND: u64 = 1_000_000_000;
 #[derive(Clone, Debug)]
 pub(super) struct Made {
     pub(super) trace: u8,
+    /// For more than 255 traces: it changes the second half of the id.
+    pub(super) series: u8,
     pub(super) id: u8,
     pub(super) parent: u8,
     /// Seconds.
@@ -45,7 +47,7 @@ pub(super) struct Made {
 }
 
 pub(super) fn made(trace: u8, id: u8, parent: u8, start: u64, name: &'static str) -> Made {
-    Made { trace, id, parent, start, name, service: "shop", number: i64::from(id) }
+    Made { trace, series: 0, id, parent, start, name, service: "shop", number: i64::from(id) }
 }
 
 fn text(key: &str, value: Value) -> KeyValue {
@@ -56,7 +58,7 @@ pub(super) fn encoded(spans: &[Made]) -> Bytes {
     let resource_spans = spans.iter().map(|made| {
         let start = START + made.start * SECOND;
         let span = Span {
-            trace_id: vec![made.trace; 16],
+            trace_id: [[made.trace; 8], [made.trace ^ made.series; 8]].concat(),
             span_id: vec![made.id; 8],
             parent_span_id: if made.parent == 0 { Vec::new() } else { vec![made.parent; 8] },
             name: made.name.into(),

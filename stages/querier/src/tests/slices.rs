@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use vivace_block::{BlockConfig, BlockLayout};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FarBlocks, FoundTrace, ScanBlock, Search, SearchJob, SearchJobMetrics};
+use vivace_proto::internal::{
+    BlockRef, FarBlock, FarBlocks, FoundTrace, ScanBlock, Search, SearchJob, SearchJobMetrics,
+};
 
 use super::fixture::{FakeIngester, Fixture};
 use super::search_jobs::{
@@ -206,6 +208,26 @@ async fn a_trace_is_found_by_a_row_before_or_after_the_range() {
         [sliced(&fixture, "steady", &steady(), 20).await, sliced(&fixture, "others", &others, 1).await];
     for (query, trace) in [("{ name = `late` } << { }", 100), ("{ name = `early` } << { }", 101)] {
         assert_eq!(ids(&found(&fixture, ranged(traces(query, 1), &(900..1200), &blocks)).await), [trace]);
+    }
+}
+
+#[tokio::test]
+async fn a_job_says_if_it_has_not_followed_all_traces_without_a_root() {
+    let fixture = Fixture::new(Config::default(), &[]).await;
+    let far = sliced(&fixture, "far", &[made(1, 1, 0, 100, "a")], 100).await.block.unwrap();
+    for (count, rows, is_partial) in [(256_u16, 3_000_000, false), (257, 1, false), (257, 3_000_000, true)] {
+        let child = |number: u16| Made { series: (number >> 8) as u8, ..made(number as u8, 2, 1, 9000, "b") };
+        let near =
+            sliced(&fixture, &format!("near {count}"), &(1..=count).map(child).collect::<Vec<_>>(), 100)
+                .await;
+        let mut job = ranged(series("{ } > { name = `b` } | count_over_time()"), &(8000..10_000), &[near]);
+        let block = Some(BlockRef { rows, ..far.clone() });
+        job.far.as_mut().unwrap().blocks.push(FarBlock {
+            block,
+            start_min: START,
+            end_max: START + 200 * SECOND,
+        });
+        assert_eq!(run(&fixture, job).await.1.far_traces_skipped, is_partial, "{count} traces, {rows} rows");
     }
 }
 

@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 use tracing::field::Empty;
 use tracing::{Instrument, debug, info_span};
 use vivace_compute::Turns;
-use vivace_proto::internal::BLOCK_METADATA;
+use vivace_proto::internal::{BLOCK_METADATA, is_out_of_time};
 use vivace_runtime::GrpcClient;
 
 use super::{LoadGuard, Queriers};
@@ -136,7 +136,9 @@ impl Dispatcher {
                 Code::FailedPrecondition => return Err(JobFailure::Stale(status.message().to_owned())),
                 // The job exceeds a limit of queriers, so it would fail everywhere.
                 Code::OutOfRange => {
-                    return Err(JobFailure::Query(QueryError::TooLarge(status.message().to_owned())));
+                    let error =
+                        if is_out_of_time(&status) { QueryError::OutOfTime } else { QueryError::TooLarge };
+                    return Err(JobFailure::Query(error(status.message().to_owned())));
                 }
                 // These errors are the same everywhere.
                 Code::InvalidArgument | Code::DataLoss => {

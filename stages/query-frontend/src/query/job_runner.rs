@@ -65,6 +65,7 @@ pub(crate) struct JobRunner<'a> {
     cached_jobs: usize,
     /// Partitions that are left out.
     refused: Vec<Arc<Damaged>>,
+    far_traces_skipped: bool,
 }
 
 /// A partition of a tenant. If the search needs full traces, of all its tenants: a trace may be in several.
@@ -143,6 +144,7 @@ impl<'a> JobRunner<'a> {
             recent_jobs: 0,
             cached_jobs: 0,
             refused: Vec::new(),
+            far_traces_skipped: false,
         };
         let mut states = Vec::new();
         for state in view.partitions() {
@@ -350,6 +352,7 @@ impl<'a> JobRunner<'a> {
             Ok(answer) => {
                 self.slots += usize::from(load == JobLoad::Blocks);
                 self.shards[shard].totals.count(&answer.metrics, job.finds());
+                self.far_traces_skipped |= answer.metrics.far_traces_skipped;
                 let SearchJobAnswer { found, permit, .. } = answer;
                 Ok(Some(RunnerEvent::JobDone { shard, purpose: job.purpose, found, permit }))
             }
@@ -400,12 +403,13 @@ impl<'a> JobRunner<'a> {
         Ok(())
     }
 
-    /// Blocks and partitions that could not be read, so their data is missing.
+    /// What the answer lacks: unreadable blocks and partitions, and spans that were not looked for.
     pub(crate) fn damaged(&self) -> Vec<Arc<Damaged>> {
         let mut damaged = self.refused.clone();
         for shard in self.shards.iter().filter_map(|shard| shard.planned.as_ref()) {
             damaged.extend(shard.damaged.iter().cloned());
         }
+        damaged.extend(self.far_traces_skipped.then(|| Arc::new(Damaged::far_traces())));
         damaged
     }
 

@@ -21,6 +21,12 @@ use crate::{Metrics, QueryError};
 const DAMAGED_BLOCKS: HeaderName = HeaderName::from_static("x-vivace-damaged-blocks");
 /// Header that says why an answer lacks spans of the old Tempo.
 const HISTORY_GAP: HeaderName = HeaderName::from_static("x-vivace-history-gap");
+/// Header that says why else an answer is partial.
+const WARNING: HeaderName = HeaderName::from_static("x-vivace-warning");
+
+const FAR_TRACES: &str = "the answer may be partial: so many traces lack their root span that only some were followed \
+    beyond the time range; use a shorter range, or set VIVACE_QUERY_FRONTEND_TRACE_SLACK_WITHOUT_ROOT=0s if roots \
+    are never sent";
 
 /// A query with more damaged blocks in one partition fails: something larger is broken.
 const DAMAGED_MAX: usize = 64;
@@ -43,10 +49,10 @@ pub(crate) fn ledger_problem(error: &LedgerError) -> String {
     }
 }
 
-/// A file that is missing in an answer, or the part of the old Tempo.
+/// What is missing in an answer: a file, the part of the old Tempo, or spans that were not looked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Damaged {
-    /// The file that cannot be read; empty for Tempo.
+    /// The file that cannot be read; empty if something else is missing.
     pub(crate) path: String,
     /// How to repair it.
     advice: String,
@@ -56,6 +62,20 @@ impl Damaged {
     /// Tempo's part, with a sentence that says why.
     pub(crate) const fn history(note: String) -> Self {
         Self { path: String::new(), advice: note }
+    }
+
+    /// Spans of traces without a root that lie far from the time range.
+    pub(crate) fn far_traces() -> Self {
+        Self { path: String::new(), advice: FAR_TRACES.to_owned() }
+    }
+
+    /// The header that reports it.
+    fn header(&self) -> HeaderName {
+        match self.advice.as_str() {
+            _ if self.is_file() => DAMAGED_BLOCKS,
+            FAR_TRACES => WARNING,
+            _ => HISTORY_GAP,
+        }
     }
 
     const fn is_file(&self) -> bool {
@@ -169,9 +189,15 @@ impl Damage {
 
 /// Says what is missing in an answer; none if it is complete.
 pub(crate) fn message(damaged: &[Arc<Damaged>]) -> Option<String> {
-    let (files, history): (Vec<_>, Vec<_>) = damaged.iter().partition(|it| it.is_file());
-    let history = history.first().map(ToString::to_string);
-    files_message(&files).into_iter().chain(history).reduce(|a, b| format!("{a}; {b}"))
+    let files: Vec<_> = damaged.iter().filter(|it| it.is_file()).collect();
+    let notes = notes(damaged).map(Damaged::to_string);
+    files_message(&files).into_iter().chain(notes).reduce(|a, b| format!("{a}; {b}"))
+}
+
+/// The first of each kind that is no file.
+fn notes(damaged: &[Arc<Damaged>]) -> impl Iterator<Item = &Damaged> {
+    let first = move |header| damaged.iter().map(Arc::as_ref).find(|it| it.header() == header);
+    [HISTORY_GAP, WARNING].into_iter().filter_map(first)
 }
 
 /// The same as an error, for a trace that was not found: it is not known to be missing.
@@ -183,10 +209,10 @@ pub(crate) fn error(damaged: &[Arc<Damaged>]) -> Option<QueryError> {
 /// The same as headers.
 pub(crate) fn headers(damaged: &[Arc<Damaged>]) -> impl Iterator<Item = (HeaderName, HeaderValue)> + use<> {
     let ascii = |c: char| if c.is_ascii_graphic() { c } else { ' ' };
-    let note =
-        damaged.iter().find(|it| !it.is_file()).map(|it| it.advice.chars().map(ascii).collect::<String>());
-    let note = note.and_then(|note| HeaderValue::from_str(&note).ok()).map(|note| (HISTORY_GAP, note));
-    paths(damaged).map(|paths| (DAMAGED_BLOCKS, paths)).into_iter().chain(note)
+    let value =
+        |note: &Damaged| HeaderValue::try_from(note.advice.chars().map(ascii).collect::<String>()).ok();
+    let notes: Vec<_> = notes(damaged).filter_map(|note| Some((note.header(), value(note)?))).collect();
+    paths(damaged).map(|paths| (DAMAGED_BLOCKS, paths)).into_iter().chain(notes)
 }
 
 fn files_message(damaged: &[&Arc<Damaged>]) -> Option<String> {

@@ -20,6 +20,8 @@ const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
 const DAMAGED_BLOCKS: &str = "x-vivace-damaged-blocks";
 /// Header that says why a response lacks spans of the old Tempo.
 const HISTORY_GAP: &str = "x-vivace-history-gap";
+/// Says why else an answer is partial.
+const WARNING: &str = "x-vivace-warning";
 /// How a server begins its answer to a request without a tenant.
 const NO_TENANT: &str = "no org id";
 
@@ -141,8 +143,10 @@ impl Api {
                 printable(&files)
             ));
         }
-        if let Some(gap) = answer.headers().get(HISTORY_GAP).and_then(|gap| gap.to_str().ok()) {
-            crate::print_error(&format!("vivace: {gap}"));
+        for note in
+            [HISTORY_GAP, WARNING].into_iter().filter_map(|name| answer.headers().get(name)?.to_str().ok())
+        {
+            crate::print_error(&format!("vivace: {note}"));
         }
         let body = answer.bytes().await.map_err(|error| self.unreached(&error))?;
         if status != StatusCode::OK {

@@ -111,6 +111,13 @@ pub(crate) struct SearchJobAnswer {
 }
 
 impl SearchJobAnswer {
+    /// An empty answer, with memory for results that take `bytes` while they are encoded.
+    pub(crate) fn reserved(budget: &MemoryBudget, bytes: usize) -> Result<Self, QueryError> {
+        let mut answer = Self::default();
+        budget.reserve(&mut answer.permit, bytes, DECODED_FACTOR)?;
+        Ok(answer)
+    }
+
     /// Adds the results of other blocks.
     pub(crate) fn merge(&mut self, other: Self) {
         let Self { found, metrics, permit } = other;
@@ -123,6 +130,7 @@ impl SearchJobAnswer {
         self.metrics.bytes_read += metrics.bytes_read;
         self.metrics.spans_inspected += metrics.spans_inspected;
         self.metrics.traces_inspected += metrics.traces_inspected;
+        self.metrics.far_traces_skipped |= metrics.far_traces_skipped;
         JobCosts::add(&mut self.metrics.costs, metrics.costs);
     }
 }
