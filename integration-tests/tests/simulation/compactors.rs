@@ -8,7 +8,6 @@ use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use vivace_block::BlockConfig;
 use vivace_compactor::{Compactor, CompactorError, Config, Dependencies, Random, StoreClock};
 use vivace_model::Limits;
 use vivace_runtime::{Readiness, Watched};
@@ -93,7 +92,7 @@ impl Compactors {
         let clock_trusted = world.plan.sabotage == Some(Sabotage::TomorrowIsNow);
         let config =
             Config { group: format!("compactor {index}"), clock_trusted, ..world.plan.compactor.clone() };
-        let compactor = Compactor::new(config, BlockConfig::default(), world.topics.clone(), dependencies);
+        let compactor = Compactor::new(config, world.plan.block.clone(), world.topics.clone(), dependencies);
         let compactor = compactor.expect("the settings are valid");
         let check = Readiness::new(CancellationToken::new()).check("compactor");
         let shutdown = CancellationToken::new();

@@ -11,7 +11,6 @@ use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
-use vivace_block::BlockConfig;
 use vivace_ingester::{Dependencies, Ingester, IngesterError, Random, RecentData};
 use vivace_memory::Governor;
 use vivace_proto::internal::recent_server::Recent;
@@ -100,7 +99,7 @@ impl Node {
         let (config, topics) = (world.plan.ingester.clone(), world.topics.clone());
         let check = readiness.check("ingester");
         let ingester =
-            Ingester::new(config, BlockConfig::default(), topics, dependencies, self.address(), check);
+            Ingester::new(config, world.plan.block.clone(), topics, dependencies, self.address(), check);
         let ingester = ingester.expect("the settings are valid");
         *self.service.ingester.lock() = Some(ingester.recent());
         let shutdown = CancellationToken::new();

@@ -9,7 +9,6 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, sleep, timeout_at};
-use vivace_block::BlockConfig;
 use vivace_build::Dependencies;
 use vivace_log::LogError;
 use vivace_memory::Governor;
@@ -152,7 +151,7 @@ impl Operator {
             fetch_bytes_max: config.fetch_bytes_max,
         };
         let topics = world.topics.clone();
-        let replayer = Replayer::new(limits, BlockConfig::default(), topics, dependencies);
+        let replayer = Replayer::new(limits, world.plan.block.clone(), topics, dependencies);
         let request = ReplayRequest {
             partition,
             offsets,
@@ -203,7 +202,7 @@ impl Operator {
         self.commands += 1;
         let world = Arc::clone(&self.world);
         let limits = RedactLimits::default();
-        let redactor = Redactor::new(world.bucket(self.commands), BlockConfig::default(), limits);
+        let redactor = Redactor::new(world.bucket(self.commands), world.plan.block.clone(), limits);
         let wanted = match world.plan.sabotage {
             Some(Sabotage::RedactionsMiss) => BTreeSet::from([TraceId::from_bytes([7; 16])]),
             Some(Sabotage::RedactionsGoTooFar) => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use vivace_block::BlockConfig;
 use vivace_model::ByteSize;
 
 use crate::sabotage::Sabotage;
@@ -18,9 +19,12 @@ pub(crate) struct Plan {
     pub(crate) writers: usize,
     pub(crate) readers: usize,
     pub(crate) traces: usize,
+    /// Whether one trace follows another, so that merges can copy slices. Otherwise most traces are in each block.
+    pub(crate) sequential: bool,
     /// Duration of writes and faults.
     pub(crate) storm: Duration,
     pub(crate) ingester: vivace_ingester::Config,
+    pub(crate) block: BlockConfig,
     /// Compactors that all work on every partition.
     pub(crate) compactors: usize,
     pub(crate) compactor: vivace_compactor::Config,
@@ -86,6 +90,7 @@ impl Plan {
             writers: dice.random_range(1..=3),
             readers: 2,
             traces: dice.random_range(3..=12),
+            sequential: sabotage.is_none() && seed % 2 == 1,
             storm: Duration::from_secs(dice.random_range(15..=40)),
             ingester: vivace_ingester::Config {
                 rows_max: dice.random_range(5..=80),
@@ -107,6 +112,7 @@ impl Plan {
                     }
                 }
             },
+            block: block(seed),
             compactor: compactor(seed),
             store: store_faults(&mut dice),
             log: log_faults(&mut dice),
@@ -120,6 +126,17 @@ impl Plan {
             redacts,
             garbage: one_of(&mut dice, &[0, 0, 5, 20]) as f64 / 100.0,
         }
+    }
+}
+
+/// Blocks of a few dozen rows have several slices and pages, and merges copy slices.
+fn block(seed: u64) -> BlockConfig {
+    let mut dice = dice(seed, "block");
+    let mut one_of = |choices: &[usize]| *choices.choose(&mut dice).expect("some choices");
+    BlockConfig {
+        slice_rows: one_of(&[2, 8, 32]),
+        page_rows_max: one_of(&[8, 64, 65_536]),
+        ..BlockConfig::default()
     }
 }
 

@@ -50,6 +50,8 @@ pub(crate) struct Outcome {
     /// Merges in the ledger, and those that were dropped because another compactor was faster.
     merges: u64,
     merges_lost: u64,
+    /// Rows of slices that merges copied.
+    copied: u64,
     /// Requests that ingesters answered; queriers found other results in the log.
     recent: u64,
     retries: u64,
@@ -64,12 +66,12 @@ pub(crate) struct Outcome {
 impl std::fmt::Debug for Outcome {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { acknowledged, stored_rows, entries, blocks, rejected, .. } = self;
-        let Self { merges, merges_lost, lost, replays, redactions, .. } = self;
+        let Self { merges, merges_lost, copied, lost, replays, redactions, .. } = self;
         let Self { conflicts, retries, panics, recent, searched, answered, failed, .. } = self;
         write!(
             f,
             "{acknowledged} spans acknowledged, {stored_rows} rows in {blocks} blocks of {entries} entries, {rejected} \
-             records rejected, {lost} lost, {conflicts} conflicts, {retries} retries, {panics} panics, {merges} merges, {merges_lost} lost, {replays} replays, {redactions} redactions, {answered} questions answered ({recent} by \
+             records rejected, {lost} lost, {conflicts} conflicts, {retries} retries, {panics} panics, {merges} merges, {merges_lost} lost, {copied} rows copied, {replays} replays, {redactions} redactions, {answered} questions answered ({recent} by \
              ingesters), {failed} failed, {searched} searches in the calm"
         )
     }
@@ -88,6 +90,7 @@ impl Outcome {
         self.conflicts += other.conflicts;
         self.merges += other.merges;
         self.merges_lost += other.merges_lost;
+        self.copied += other.copied;
         self.recent += other.recent;
         self.retries += other.retries;
         self.panics += other.panics;
@@ -101,6 +104,7 @@ impl Outcome {
         assert!(self.conflicts > 0, "no two ingesters ever worked on one partition: {self:?}");
         assert!(self.merges > 0, "nothing was ever merged: {self:?}");
         assert!(self.merges_lost > 0, "no two compactors ever did the same: {self:?}");
+        assert!(self.copied > 0, "no merge ever copied a slice: {self:?}");
         assert!(self.retries > 0, "log and store never failed: {self:?}");
         assert!(self.panics > 0, "nothing ever panicked: {self:?}");
         assert!(self.recent > self.answered / 2, "ingesters hardly ever answered: {self:?}");
@@ -170,6 +174,7 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     let compactors = compactors.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
     let mut outcome = reckon(world, &mut nodes, (compactors, operator), &paths).await;
     outcome.merges_lost = world.jobs("lost");
+    outcome.copied = world.copied_rows();
     outcome.conflicts = world.counted("conflicts");
     outcome.retries = world.counted("retries");
     outcome.panics = world.counted("panics");

@@ -192,6 +192,11 @@ impl World {
         self.summed(&format!("vivace_compactor_jobs_total{{outcome=\"{outcome}\"}}"))
     }
 
+    /// Number of rows that merges have copied.
+    pub(crate) fn copied_rows(&self) -> u64 {
+        self.summed("vivace_compactor_copied_spans_total")
+    }
+
     fn summed(&self, name: &str) -> u64 {
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &self.registry).expect("a string takes it");

@@ -12,7 +12,7 @@ use vivace_log::{Log, NewRecord};
 use vivace_model::{TenantId, TraceId};
 
 use crate::plan::dice;
-use crate::spans::value;
+use crate::spans::{TraceKey, value};
 use crate::world::World;
 
 /// Most attempts to send a record.
@@ -30,7 +30,7 @@ pub(crate) async fn write(world: Arc<World>, index: usize, until: Instant) {
             records.push(if dice.random_bool(world.plan.garbage) {
                 garbage(&world, &mut dice)
             } else {
-                record(&world, &mut dice)
+                record(&world, running_traces(&world, until), &mut dice)
             });
         }
         send(&world, index, &mut dice, records).await;
@@ -41,7 +41,8 @@ pub(crate) async fn write(world: Arc<World>, index: usize, until: Instant) {
 /// Sends some records after the faults.
 pub(crate) async fn write_once(world: &World) {
     let mut dice = dice(world.plan.seed, "morning");
-    let records: Vec<_> = world.model.traces.iter().map(|_| record(world, &mut dice)).collect();
+    let records: Vec<_> =
+        world.model.traces.iter().map(|_| record(world, &world.model.traces, &mut dice)).collect();
     send(world, usize::MAX, &mut dice, records).await;
 }
 
@@ -76,14 +77,19 @@ async fn send(world: &World, index: usize, dice: &mut ChaCha8Rng, records: Vec<O
     }
 }
 
-fn record(world: &World, dice: &mut ChaCha8Rng) -> Outgoing {
+/// The traces that get spans now.
+fn running_traces(world: &World, until: Instant) -> &[TraceKey] {
+    let traces = &world.model.traces[..];
+    let turn = (until - Instant::now()).as_secs() as usize % traces.len();
+    if world.plan.sequential { &traces[turn..=turn] } else { traces }
+}
+
+fn record(world: &World, traces: &[TraceKey], dice: &mut ChaCha8Rng) -> Outgoing {
     let partitions = world.plan.partitions;
-    let first = world.model.traces.choose(dice).expect("there are traces").clone();
+    let first = traces.choose(dice).expect("there are traces").clone();
     let partition = first.partition(partitions);
-    let beside = |trace: &&crate::spans::TraceKey| {
-        trace.tenant == first.tenant && trace.partition(partitions) == partition
-    };
-    let traces: Vec<_> = world.model.traces.iter().filter(beside).collect();
+    let beside = |trace: &&TraceKey| trace.tenant == first.tenant && trace.partition(partitions) == partition;
+    let traces: Vec<_> = traces.iter().filter(beside).collect();
     let count = dice.random_range(1..=5);
     let spans: Vec<_> = (0..count)
         .map(|_| (traces.choose(dice).expect("at least the first").id, world.model.fresh_span()))

@@ -50,7 +50,9 @@ pub use collect::series::sketch::quantile;
 pub use collect::{Batch, Collector, NeededRows, SpanTimes};
 pub use error::EvalError;
 pub use extensions::{mark_extended, mark_extrapolated, unmark_extended};
-pub use finish::{FinishOptions, Finished, Sampling, Series, SeriesMerger, Tally, ValueCounts, finish, instant};
+pub use finish::{
+    FinishOptions, Finished, Sampling, Series, SeriesMerger, Tally, ValueCounts, finish, instant,
+};
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;
 pub use merge::{TagsMerger, TraceOrder, TracesMerger, merge_summary};

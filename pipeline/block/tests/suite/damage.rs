@@ -1,5 +1,6 @@
-//! Damaged files: an error or rows, never a panic, never a hang.
+//! Damaged files: an error or the right rows, never a panic, never a hang.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -9,47 +10,106 @@ use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaD
 use parquet::file::statistics::Statistics;
 use proptest::prelude::*;
 use vivace_block::schema::{self, AttributeScope};
-use vivace_block::{BlockConfig, BlockError, BlockReader, Metrics, ReaderConfig, to_traces_data};
+use vivace_block::{BlockConfig, BlockError, BlockReader, BlockScan, Metrics, ReaderConfig, to_traces_data};
 use vivace_model::ErrorKind;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
+use vivace_proto::otlp::trace::TracesData;
 
 use crate::support::blocks::{file, stored, trace_id, traces};
+use crate::support::rows::rows;
 
 fn intact() -> &'static [u8] {
     static FILE: OnceLock<Vec<u8>> = OnceLock::new();
-    FILE.get_or_init(|| {
-        let config = BlockConfig { page_rows_max: 16, row_group_rows_max: 60, ..BlockConfig::default() };
-        file(&traces(20, 6), &config)
-    })
+    FILE.get_or_init(|| file_of(&traces(20, 6)))
 }
 
-/// Looks up every trace. Damage must be reported, unless the returned rows are unaffected.
-fn look_up(bytes: Vec<u8>, file_bytes: u64) {
+fn file_of(data: &TracesData) -> Vec<u8> {
+    file(data, &BlockConfig { page_rows_max: 16, row_group_rows_max: 60, ..BlockConfig::default() })
+}
+
+/// What the reads of a file return that do not report damage.
+#[derive(Default)]
+struct Answers {
+    traces: BTreeMap<u32, TracesData>,
+    scans: BTreeMap<String, String>,
+}
+
+fn unless_corrupt<T>(read: Result<T, BlockError>) -> Option<T> {
+    read.inspect_err(|error| assert_eq!(error.kind(), ErrorKind::Corrupt, "{error:?}")).ok()
+}
+
+/// Looks up every trace, and scans.
+fn answers(bytes: Vec<u8>, file_bytes: u64, with_rows: bool) -> Answers {
     let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime starts");
     runtime.block_on(async {
         let path = Path::from("damaged");
         let (store, _) = stored(&path, bytes).await;
         let reader =
             BlockReader::new(store as Arc<dyn ObjectStore>, ReaderConfig::default(), Metrics::default());
+        let mut answers = Answers::default();
         for number in 1..=41 {
-            match reader.trace(&path, file_bytes, &trace_id(number)).await {
-                Ok(found) => {
-                    if let Err(error) = to_traces_data(&found.batches) {
-                        assert_eq!(error.kind(), ErrorKind::Corrupt, "{error:?}");
-                    }
-                }
-                Err(error) => assert_eq!(error.kind(), ErrorKind::Corrupt, "{error:?}"),
-            }
+            let found = reader.trace(&path, file_bytes, &trace_id(number)).await;
+            let trace = unless_corrupt(found.and_then(|found| to_traces_data(&found.batches)));
+            answers.traces.extend(trace.map(|trace| (number, trace)));
         }
-        if let Err(error) = scan(&reader, &path, file_bytes).await {
-            assert_eq!(error.kind(), ErrorKind::Corrupt, "{error:?}");
+        if let Some(block) = unless_corrupt(reader.open(&path, file_bytes).await) {
+            answers.scans = scan(&block, with_rows).await;
         }
-    });
+        answers
+    })
 }
 
-/// Reads everything that a scan can read: batches of the selected rows, or an error.
-async fn scan(reader: &BlockReader, path: &Path, file_bytes: u64) -> Result<(), BlockError> {
-    let block = reader.open(path, file_bytes).await?;
+/// Each read reports damage, or returns what the intact file does. Filters, indexes and the footer have no checksum:
+/// damage there may hide spans and values, but a lookup returns no span of another trace.
+fn look_up(bytes: Vec<u8>, file_bytes: u64) {
+    let is_metadata_intact = bytes.iter().zip(intact()).skip(pages_end()).all(|(a, b)| a == b);
+    compare(&answers(bytes, file_bytes, is_metadata_intact), is_metadata_intact);
+}
+
+fn compare(found: &Answers, is_metadata_intact: bool) {
+    static RIGHT: OnceLock<Answers> = OnceLock::new();
+    let right = RIGHT.get_or_init(|| answers(intact().to_vec(), intact().len() as u64, true));
+    let ids = |trace: &TracesData| -> Vec<_> {
+        let scopes = trace.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
+        scopes
+            .flat_map(|scope| &scope.spans)
+            .map(|span| (span.trace_id.clone(), span.span_id.clone()))
+            .collect()
+    };
+    for (number, trace) in &found.traces {
+        let right = &right.traces[number];
+        assert!(ids(trace).iter().all(|id| ids(right).contains(id)), "trace {number} has a foreign span");
+        assert!(!is_metadata_intact || trace == right, "trace {number} differs: {trace:?}");
+    }
+    for (read, answer) in found.scans.iter().filter(|_| is_metadata_intact) {
+        assert_eq!(*answer, right.scans[read], "{read}");
+    }
+}
+
+/// Where the metadata begins.
+fn pages_end() -> usize {
+    static END: OnceLock<usize> = OnceLock::new();
+    *END.get_or_init(|| page_ends().into_iter().map(|(end, _)| end).max().expect("there are pages"))
+}
+
+/// Sabotage: as if a reader had served damaged values.
+#[test]
+fn the_comparison_notices_one_wrong_value() {
+    let notices = |change: fn(&mut vivace_proto::otlp::trace::Span), is_metadata_intact: bool| {
+        let mut data = traces(20, 6);
+        change(&mut data.resource_spans[0].scope_spans[0].spans[70]);
+        let bytes = file_of(&data);
+        let found = answers(bytes.clone(), bytes.len() as u64, true);
+        std::panic::catch_unwind(|| compare(&found, is_metadata_intact)).is_err()
+    };
+    assert!(!notices(|_| (), true));
+    assert!(notices(|span| span.end_time_unix_nano += 1, true));
+    assert!(notices(|span| span.span_id[0] ^= 1, false));
+}
+
+/// Reads everything that a scan can read. Returns the answers by their questions; rows only `with_rows`, as
+/// printing them needs an intact schema.
+async fn scan(block: &BlockScan, with_rows: bool) -> BTreeMap<String, String> {
     let leaf = |column, test| Condition::Leaf(column, test);
     let attribute = |key: &str| ScanColumn::Attribute(AttributeScope::Span, key.to_owned());
     let conditions = [
@@ -68,32 +128,39 @@ async fn scan(reader: &BlockReader, path: &Path, file_bytes: u64) -> Result<(), 
             .into(),
         ..Projection::default()
     };
-    let mut first = Ok(());
-    let mut note = |error: Option<BlockError>| {
-        if let (Ok(()), Some(error)) = (&first, error) {
-            first = Err(error);
-        }
-    };
-    note(block.may_contain(&trace_id(2)).await.err());
+    let mut answers = BTreeMap::new();
+    let mut note = |read: String, answer| answers.extend(unless_corrupt(answer).map(|answer| (read, answer)));
+    note("filter".into(), block.may_contain(&trace_id(2)).await.map(shown));
     for group in 0..block.row_groups() {
-        for condition in &conditions {
-            note(block.may_match(group, condition, None).await.err());
+        for (number, condition) in conditions.iter().enumerate() {
+            note(
+                format!("condition {number} in {group}"),
+                block.may_match(group, condition, None).await.map(shown),
+            );
         }
-        note(block.runs(group).await.err());
-        note(block.check_unread(group).await.err());
-        let rows = block.rows(group);
-        let some = [0..rows.min(1), rows.min(20)..rows.min(40)];
+        note(format!("runs of {group}"), block.runs(group).await.map(shown));
+        unless_corrupt(block.check_unread(group).await);
+        let count = block.rows(group);
+        let some = [0..count.min(1), count.min(20)..count.min(40)];
         for (projection, ranges) in
             [(&all, None), (&all, Some(&some[..])), (&one, None), (&one, Some(&some[..]))]
         {
-            let expected = ranges.map_or(rows, |ranges| ranges.iter().map(|range| range.len()).sum());
-            match block.columns(group, projection, ranges).await {
-                Ok(batch) => assert_eq!(batch.num_rows(), expected),
-                Err(error) => note(Some(error)),
-            }
+            let expected = ranges.map_or(count, |ranges| ranges.iter().map(|range| range.len()).sum());
+            let batch = block
+                .columns(group, projection, ranges)
+                .await
+                .inspect(|batch| assert_eq!(batch.num_rows(), expected));
+            note(
+                format!("{projection:?} of {ranges:?} in {group}"),
+                batch.map(|batch| if with_rows { shown(rows(&batch, projection)) } else { String::new() }),
+            );
         }
     }
-    first
+    answers
+}
+
+fn shown(answer: impl std::fmt::Debug) -> String {
+    format!("{answer:?}")
 }
 
 fn fixed(name: &str) -> Option<&'static str> {
@@ -213,10 +280,10 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn flipped_bytes(flips in prop::collection::vec((any::<prop::sample::Index>(), 1_u8..), 1..6)) {
+    fn flipped_bytes(flips in prop::collection::vec((any::<prop::sample::Index>(), 1_u8..), 1..6), only_pages: bool) {
         let mut bytes = intact().to_vec();
         for (index, flip) in flips {
-            let at = index.index(bytes.len());
+            let at = index.index(if only_pages { pages_end() } else { bytes.len() });
             bytes[at] ^= flip;
         }
         look_up(bytes, intact().len() as u64);

@@ -97,9 +97,8 @@ proptest! {
             assert_eq!(normal(&to_traces_data(&batches).unwrap()), normal(&data));
             assert_eq!(all_rows(&batches, &layouts), rows(&single_block, &everything()));
             assert_eq!(outcome.rows_in - outcome.duplicates, single_block.num_rows() as u64);
-            if outcome.copied == 0 {
-                batches.iter().for_each(check_columns);
-            }
+            let unconverted = batches.iter().filter(|batch| !uses_its_columns(batch));
+            assert!(unconverted.map(RecordBatch::num_rows).sum::<usize>() as u64 <= outcome.copied);
             let description = blocks.description(&outcome).await;
             assert!(description.iter().all(|level| level == "1"), "{description:?}");
         });
@@ -190,7 +189,7 @@ impl KeepTraces for Kept {
 
 /// No overflow item has a column that could store it. Attributes of resources and scopes that may have been folded are
 /// not checked: a merge leaves them as they are.
-fn check_columns(batch: &RecordBatch) {
+fn uses_its_columns(batch: &RecordBatch) -> bool {
     for scope in AttributeScope::ALL {
         let Some(list) = batch.column_by_name(scope.overflow()) else { continue };
         let list = list.as_list::<i32>();
@@ -217,10 +216,13 @@ fn check_columns(batch: &RecordBatch) {
                     DataType::Int64 => int.is_valid(item),
                     _ => continue,
                 };
-                assert!(!same_type || column.is_valid(row), "{} of row {row}", keys.value(item));
+                if same_type && column.is_null(row) {
+                    return false;
+                }
             }
         }
     }
+    true
 }
 
 /// Keys with a column in small blocks may have none in a large one, and the type of a column may change to a more
