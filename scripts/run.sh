@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 
 if [ ! -e "${CARGO_TARGET_DIR:-target}/release/vivace" ]; then
     # The processor time of docs/building.md#what-it-takes, and an estimate of the longest chain of crates.
-    work_minutes=22 chain_minutes=4
+    work_minutes=24 chain_minutes=4
     cores="$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)"
     minutes=$((work_minutes / cores > chain_minutes ? work_minutes / cores : chain_minutes))
     echo "The first build takes $minutes to $((2 * minutes)) minutes on this $cores-core machine. Later starts take seconds." >&2

@@ -31,7 +31,7 @@ run_tests() {
     install_tools "$1"
     case "$1" in
     rust) "${nextest[@]}" ;;
-    examples) cargo test --workspace --doc --locked --no-fail-fast --quiet ;;
+    examples) cargo test --workspace --doc --locked --no-fail-fast --quiet | sed -E '/^$|^running 0 |^test result: ok. 0 passed/d' ;;
     page) scripts/web.sh unit ;;
     main-job) "${with_services[@]}" --filterset 'test(/^main_job::/)' ;;
     simulation)
