@@ -26,12 +26,16 @@ RUN = ("podman", "--runtime=runc", "run", "--rm", "--network=host", "--read-only
 RUN += ("--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096")
 # How long a program may take to do what it should, on a busy machine.
 PATIENCE = 120
+# Below the ephemeral range: the kernel may give one of those to another process before the service listens.
+PORTS = iter(range(26000, 32000))
 
 
-def free_port():
-    with socket.socket() as listener:
-        listener.bind(("127.0.0.1", 0))
-        return listener.getsockname()[1]
+def free_port() -> int:
+    """A port that is free now, and that no other service is given."""
+    while True:
+        with socket.socket() as listener, contextlib.suppress(OSError):
+            listener.bind(("127.0.0.1", next(PORTS)))
+            return listener.getsockname()[1]
 
 
 def fetch(url, **request):
@@ -63,7 +67,10 @@ class Services(contextlib.ExitStack):
 
     def address(self, service, port):
         """Where a port of a service is to be found here."""
-        return f"127.0.0.1:{self.ports.setdefault((service, int(port)), free_port())}"
+        key = (service, int(port))
+        if key not in self.ports:
+            self.ports[key] = free_port()
+        return f"127.0.0.1:{self.ports[key]}"
 
     def local(self, service, text):
         """The text of a setting of a service with the addresses that hold here."""

@@ -43,9 +43,11 @@ async fn the_python_client_finds_what_a_slow_trace_waited_for() {
                 trace.resource_spans.iter().flat_map(|it| &it.scope_spans).flat_map(|it| &it.spans);
             let id: vivace_model::SpanId = got["span"].as_str().unwrap().parse().unwrap();
             let name = &spans.find(|span| span.span_id == id.as_bytes()).expect("it is in the trace").name;
-            for tool in ["critical_path", "span_details", "trace_outline"] {
-                assert!(answer(tool).contains(&format!("«{name}»")), "{name} in {}", answer(tool));
-            }
+            assert!(answer("span_details").contains(&format!("«{name}»")), "{name} in {got}");
+            // A row has its service, and then its statement, route or name.
+            let row = answer("critical_path").lines().find(|row| row.contains(got["span"].as_str().unwrap()));
+            let label = row.and_then(|row| row.split(['«', '»']).nth(3)).expect("the span has a row");
+            assert!(answer("trace_outline").contains(&format!("«{label}»")), "{label} in {got}");
         }
     })
     .await;

@@ -185,7 +185,7 @@ async fn errors_are_statuses_in_the_format_of_the_request() {
     assert_eq!(response.status(), 400);
     assert_eq!(json_of(response).await, json!({"code": 3, "message": message, "details": []}));
 
-    for (content_type, body) in [("application/x-protobuf", "\u{7f}"), (JSON, "{"), (JSON, "[]")] {
+    for (content_type, body) in [("application/x-protobuf", "\u{7f}"), (JSON, "{"), (JSON, "[5]")] {
         let response = replace_content_type(stage.post(body), content_type).send().await.unwrap();
         assert_eq!(response.status(), 400, "{content_type} {body}");
     }
