@@ -99,6 +99,19 @@ impl Level {
 }
 
 impl BinaryOp {
+    /// The comparison with its operands exchanged; none for patterns and other operators.
+    #[must_use]
+    pub const fn flipped(self) -> Option<Self> {
+        Some(match self {
+            Self::Equal | Self::NotEqual => self,
+            Self::Less => Self::Greater,
+            Self::LessOrEqual => Self::GreaterOrEqual,
+            Self::Greater => Self::Less,
+            Self::GreaterOrEqual => Self::LessOrEqual,
+            _ => return None,
+        })
+    }
+
     /// `+ - * / % ^`
     #[must_use]
     pub fn is_arithmetic(self) -> bool {

@@ -85,7 +85,7 @@ fn comparison(op: BinaryOp, left: &FieldExpr, right: &FieldExpr, negated: bool) 
     match (constant(left)?, constant(right)?) {
         (Some(left), Some(right)) => Ok(Node::Constant(constants(op, &left, &right, negated)?)),
         (None, Some(literal)) => with_constant(left, op, &literal, negated),
-        (Some(literal), None) => match flipped(op) {
+        (Some(literal), None) => match op.flipped() {
             Some(op) => with_constant(right, op, &literal, negated),
             None => Err(EvalError::Query(format!("the right side of {op} must be a string"))),
         },
@@ -163,18 +163,6 @@ fn id_literal(attribute: &Attribute, op: BinaryOp, literal: &Literal) -> Literal
         }
         other => other.clone(),
     }
-}
-
-/// The operator with its sides changed; none for patterns.
-const fn flipped(op: BinaryOp) -> Option<BinaryOp> {
-    Some(match op {
-        BinaryOp::Less => BinaryOp::Greater,
-        BinaryOp::LessOrEqual => BinaryOp::GreaterOrEqual,
-        BinaryOp::Greater => BinaryOp::Less,
-        BinaryOp::GreaterOrEqual => BinaryOp::LessOrEqual,
-        BinaryOp::Matches | BinaryOp::NotMatches => return None,
-        other => other,
-    })
 }
 
 /// The value of an expression without attributes; none if it has any, or is true or false only by a comparison.

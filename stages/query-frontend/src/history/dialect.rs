@@ -71,7 +71,7 @@ impl Dialect {
             FieldExpr::Binary { op, left, right } => {
                 self.filter(left);
                 self.filter(right);
-                match (&**left, &**right, mirrored(*op)) {
+                match (&**left, &**right, op.flipped()) {
                     (FieldExpr::Attribute(of), FieldExpr::Literal(value), Some(_)) => {
                         *filter = self.comparison(of, *op, value)
                     }
@@ -133,16 +133,4 @@ fn in_other_type(op: BinaryOp, value: &Literal) -> Vec<(BinaryOp, Literal)> {
         }
         _ => Vec::new(),
     }
-}
-
-/// The comparison with its operands exchanged; none for other operators.
-const fn mirrored(op: BinaryOp) -> Option<BinaryOp> {
-    Some(match op {
-        BinaryOp::Equal | BinaryOp::NotEqual => op,
-        BinaryOp::Less => BinaryOp::Greater,
-        BinaryOp::LessOrEqual => BinaryOp::GreaterOrEqual,
-        BinaryOp::Greater => BinaryOp::Less,
-        BinaryOp::GreaterOrEqual => BinaryOp::LessOrEqual,
-        _ => return None,
-    })
 }

@@ -9,7 +9,7 @@ mod question;
 use std::ops::Range;
 use std::time::Duration;
 
-use vivace_model::TenantId;
+use vivace_model::{TenantId, Weight};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{FoundSeries, PartialSeries, Search, Weighting};
 use vivace_traceql::Grid;
@@ -26,7 +26,7 @@ use super::{Earlier, History, check_search};
 /// Tempo refuses more attributes in `by()`.
 const KEYS_MAX: usize = 5;
 /// Weighted counts are millionths of spans.
-const WEIGHT_UNIT: f64 = 1e6;
+const WEIGHT_UNIT: f64 = Weight::ONE.millionths() as f64;
 /// Adding up a cell takes about as long as decoding this many bytes.
 const CELL_BYTES: usize = 40;
 

@@ -21,8 +21,8 @@ use crate::{Metrics, QueryError};
 const DAMAGED_BLOCKS: HeaderName = HeaderName::from_static("x-vivace-damaged-blocks");
 /// Header that says why an answer lacks spans of the old Tempo.
 const HISTORY_GAP: HeaderName = HeaderName::from_static("x-vivace-history-gap");
-/// Header that says why else an answer is partial.
-const WARNING: HeaderName = HeaderName::from_static("x-vivace-warning");
+/// Header that says why else an answer is partial. Most of Jaeger's messages have no field for that.
+pub(crate) const WARNING: HeaderName = HeaderName::from_static("x-vivace-warning");
 
 const FAR_TRACES: &str = "the answer may be partial: so many traces lack their root span that only some were followed \
     beyond the time range; use a shorter range, or set VIVACE_QUERY_FRONTEND_TRACE_SLACK_WITHOUT_ROOT=0s if roots \
@@ -56,26 +56,19 @@ pub(crate) struct Damaged {
     pub(crate) path: String,
     /// How to repair it.
     advice: String,
+    /// The header that reports it.
+    header: HeaderName,
 }
 
 impl Damaged {
     /// Tempo's part, with a sentence that says why.
     pub(crate) const fn history(note: String) -> Self {
-        Self { path: String::new(), advice: note }
+        Self { path: String::new(), advice: note, header: HISTORY_GAP }
     }
 
     /// Spans of traces without a root that lie far from the time range.
     pub(crate) fn far_traces() -> Self {
-        Self { path: String::new(), advice: FAR_TRACES.to_owned() }
-    }
-
-    /// The header that reports it.
-    fn header(&self) -> HeaderName {
-        match self.advice.as_str() {
-            _ if self.is_file() => DAMAGED_BLOCKS,
-            FAR_TRACES => WARNING,
-            _ => HISTORY_GAP,
-        }
+        Self { path: String::new(), advice: FAR_TRACES.to_owned(), header: WARNING }
     }
 
     const fn is_file(&self) -> bool {
@@ -94,7 +87,7 @@ impl Damaged {
                 block.id
             )
         };
-        Self { path: block.path().to_string(), advice }
+        Self { path: block.path().to_string(), advice, header: DAMAGED_BLOCKS }
     }
 
     /// A partition with a damaged chain, so its blocks are unknown.
@@ -104,7 +97,11 @@ impl Damaged {
             other => other.to_string(),
         };
         let advice = error.advice().unwrap_or("`vivace audit` says why");
-        Self { path, advice: format!("all of partition {partition} is left out; {advice}") }
+        Self {
+            path,
+            advice: format!("all of partition {partition} is left out; {advice}"),
+            header: DAMAGED_BLOCKS,
+        }
     }
 }
 
@@ -196,7 +193,7 @@ pub(crate) fn message(damaged: &[Arc<Damaged>]) -> Option<String> {
 
 /// The first of each kind that is no file.
 fn notes(damaged: &[Arc<Damaged>]) -> impl Iterator<Item = &Damaged> {
-    let first = move |header| damaged.iter().map(Arc::as_ref).find(|it| it.header() == header);
+    let first = move |header| damaged.iter().map(Arc::as_ref).find(|it| it.header == header);
     [HISTORY_GAP, WARNING].into_iter().filter_map(first)
 }
 
@@ -211,7 +208,7 @@ pub(crate) fn headers(damaged: &[Arc<Damaged>]) -> impl Iterator<Item = (HeaderN
     let ascii = |c: char| if c.is_ascii_graphic() { c } else { ' ' };
     let value =
         |note: &Damaged| HeaderValue::try_from(note.advice.chars().map(ascii).collect::<String>()).ok();
-    let notes: Vec<_> = notes(damaged).filter_map(|note| Some((note.header(), value(note)?))).collect();
+    let notes: Vec<_> = notes(damaged).filter_map(|note| Some((note.header.clone(), value(note)?))).collect();
     paths(damaged).map(|paths| (DAMAGED_BLOCKS, paths)).into_iter().chain(notes)
 }
 

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::http::{Extensions, HeaderMap, HeaderName, HeaderValue};
+use axum::http::{Extensions, HeaderMap, HeaderValue};
 use parking_lot::Mutex;
 use vivace_model::{TenantId, UnixNanos};
 
@@ -13,9 +13,8 @@ use crate::api::common::Api;
 use crate::api::common::duration::go_duration;
 use crate::api::common::summaries::scanner::{Scanner, Summarized};
 use crate::api::common::visible::Visible;
+use crate::view::damage::WARNING;
 
-/// Says why an answer is partial: most of Jaeger's messages have no field for that.
-const WARNING: HeaderName = HeaderName::from_static("x-vivace-warning");
 /// Proxies and clients refuse long headers.
 const HEADER_BYTES_MAX: usize = 1 << 10;
 const WARNINGS_MAX: usize = 16;

@@ -4,10 +4,10 @@
 
 use std::collections::{HashMap, VecDeque};
 
+use vivace_block::service_of;
 use vivace_human::outline::{Outline, OutlineBuilder, WaitRows};
 use vivace_model::span_tree::{SpanTree, TreeSpan};
 use vivace_proto::otlp::common::KeyValue;
-use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{Span, TracesData};
 
 use crate::api::tempo::simplified::{attributes_of, spans_of};
@@ -28,11 +28,7 @@ pub(super) struct Content<'a> {
 pub(super) fn tree(trace: &TracesData) -> Tree<'_> {
     let contents = trace.resource_spans.iter().flat_map(|group| {
         let resource = attributes_of(group);
-        let service = resource.iter().find(|it| it.key == "service.name");
-        let service = match service.and_then(|it| it.value.as_ref()?.value.as_ref()) {
-            Some(Value::StringValue(name)) => name.as_str(),
-            _ => "",
-        };
+        let service = service_of(resource);
         spans_of(group).map(move |span| Content { service, resource, span })
     });
     let (contents, mut builder) = (Vec::from_iter(contents), OutlineBuilder::default());
