@@ -17,6 +17,7 @@ const LAYERS: [&[&str]; 9] = [
         "vivace-compactor",
         "vivace-metrics-generator",
         "vivace-operate",
+        "vivace-cli",
         "vivace-probe",
         "vivace-web",
     ],

@@ -17,7 +17,7 @@ use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_runtime::LogWriter;
 use vivace_sample::{Options, Shop};
 
-use crate::client::ENDPOINT_DEFAULT;
+use vivace_cli::ENDPOINT_DEFAULT;
 
 /// How often traces are sent.
 const PACE: Duration = Duration::from_millis(500);

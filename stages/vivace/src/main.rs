@@ -5,7 +5,6 @@
 
 mod access;
 mod blocks_readme;
-mod client;
 mod demo;
 mod early_ports;
 mod freed_pages;
@@ -29,11 +28,9 @@ mod status;
 mod store_check;
 mod tls;
 mod topics;
-mod typed;
 mod version;
 
 use std::error::Error;
-use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::slice;
@@ -42,12 +39,12 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 use vivace_allocator as _;
+use vivace_cli::{ClientCommand, print, print_error, tempo_comparison};
 use vivace_model::causes;
 use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry, render};
 use vivace_storage::lasting_problem;
 
 use crate::access::AccessCommand;
-use crate::client::{ClientCommand, tempo_comparison};
 use crate::operator::OperatorCommand;
 use crate::process::Process;
 use crate::settings::Settings;
@@ -145,25 +142,11 @@ pub(crate) fn explain(error: &anyhow::Error) -> String {
     lasting_problem(error).map_or_else(|| causes(error), ToOwned::to_owned)
 }
 
-#[allow(clippy::print_stderr, reason = "errors of commands go to stderr")]
-pub(crate) fn print_error(line: &str) {
-    eprintln!("{line}");
-}
-
-/// Prints the output of a command.
-pub(crate) fn print(text: &str) -> Result<()> {
-    match io::stdout().write_all(text.as_bytes()) {
-        // The reader has closed the pipe.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        written => Ok(written?),
-    }
-}
-
 fn start(command: Command, log: &LogWriter) -> Result<ExitCode> {
     match command {
-        Command::Ask(command) => ask(client::run(command)),
+        Command::Ask(command) => ask(vivace_cli::run(command)),
         Command::CompareWithTempo(arguments) => block_on(tempo_comparison::run(arguments)),
-        Command::Stage(StageCommand { status: Some(options), .. }) => ask(client::show_status(options)),
+        Command::Stage(StageCommand { status: Some(options), .. }) => ask(vivace_cli::show_status(options)),
         Command::Config { check_overrides: Some(file) } => {
             print(&overrides::check_file(&file)?).map(|()| ExitCode::SUCCESS)
         }
@@ -240,4 +223,25 @@ fn start_with_settings(command: Command, log: &LogWriter) -> Result<ExitCode> {
     queries.shutdown_background();
     runtime.shutdown_timeout(BLOCKING_WAIT);
     ended.map(|()| ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, CommandFactory};
+    use vivace_cli::ENDPOINT_VARIABLE;
+
+    #[test]
+    fn the_variable_is_the_address_of_the_query_api_alone() {
+        fn list(command: &Command, found: &mut Vec<String>) {
+            let mut variables = command.get_arguments().filter_map(|argument| argument.get_env());
+            if variables.any(|variable| variable == ENDPOINT_VARIABLE) {
+                found.push(command.get_name().to_owned());
+            }
+            command.get_subcommands().for_each(|command| list(command, found));
+        }
+        let mut found = Vec::new();
+        list(&crate::Arguments::command(), &mut found);
+        found.sort();
+        assert_eq!(found, ["compare-with-tempo", "probe", "query", "tags", "trace"]);
+    }
 }

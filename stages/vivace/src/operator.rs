@@ -22,7 +22,7 @@ use vivace_operate::Bucket;
 
 pub(crate) use self::audit::CODE_UNKNOWN;
 use crate::settings::Settings;
-use crate::typed::shown;
+use vivace_cli::times::shown;
 use crate::{kafka_tokens, print};
 
 /// The operator's commands.

@@ -10,7 +10,7 @@ use tonic::transport::{Channel, Endpoint};
 use vivace_model::{Secret, has_credentials, settings};
 use vivace_runtime::{ConnectReceiver, OwnTraces, OwnTracesOptions};
 
-use crate::client::Certificates;
+use vivace_cli::Certificates;
 use crate::tls::TlsConfig;
 use crate::version::BUILD;
 
@@ -64,7 +64,7 @@ impl OwnTracesConfig {
         if self.endpoint.is_empty() {
             return None;
         }
-        let (endpoint, certificates) = (self.endpoint.clone(), Certificates::of_process(tls));
+        let (endpoint, certificates) = (self.endpoint.clone(), Certificates::of_files(tls.ca_file.as_deref(), tls.certificate_file.as_deref(), tls.key_file.as_deref()));
         Some(OwnTraces::new(OwnTracesOptions {
             service: stage.map_or_else(|| "vivace".to_owned(), |stage| format!("vivace-{stage}")),
             instance,
@@ -146,7 +146,7 @@ mod tests {
     #[tokio::test]
     async fn certificates_are_for_https_only() {
         let missing = TlsConfig { ca_file: Some("/nowhere.pem".into()), ..TlsConfig::default() };
-        let certificates = Certificates::of_process(&missing);
+        let certificates = Certificates::of_files(missing.ca_file.as_deref(), None, None);
         assert!(connect("http://localhost:4317", &certificates).is_ok());
         let error = connect("https://localhost:4317", &certificates).unwrap_err();
         assert!(format!("{error:#}").contains("/nowhere.pem"), "{error:#}");

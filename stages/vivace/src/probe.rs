@@ -21,7 +21,7 @@ use vivace_runtime::{
 };
 
 use self::target::Target;
-use crate::client::{Certificates, ENDPOINT_VARIABLE};
+use vivace_cli::{Certificates, ENDPOINT_VARIABLE};
 use crate::servers;
 use crate::version::BUILD;
 
@@ -51,7 +51,7 @@ pub(crate) struct Arguments {
     rate: f64,
     /// Stop after this time, such as `5m`. Exit code 0: nothing was lost, duplicated or miscounted. By default it runs
     /// until SIGTERM or Ctrl-C.
-    #[arg(long = "for", value_parser = crate::typed::duration)]
+    #[arg(long = "for", value_parser = vivace_cli::times::duration)]
     duration: Option<Duration>,
     /// Where its metrics are served over HTTP. Default: `127.0.0.1:3201`, or a free port if that is in use.
     #[arg(long)]

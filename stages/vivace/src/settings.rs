@@ -131,8 +131,8 @@ impl Settings {
     pub(crate) fn load(mut environment: Environment) -> Result<(Self, Vec<Setting>), ConfigError> {
         // An empty variable, for example from a script, would put the data wherever the process was started.
         environment.refuse_empty("VIVACE_DATA_DIR")?;
-        environment.leave_out(crate::client::ENDPOINT_VARIABLE);
-        environment.leave_out(crate::client::TOKEN_VARIABLE);
+        environment.leave_out(vivace_cli::ENDPOINT_VARIABLE);
+        environment.leave_out(vivace_cli::TOKEN_VARIABLE);
         RETIRED.iter().for_each(|(variable, _)| environment.leave_out(variable));
         listen_by_default(&mut environment);
         any_range_on_one_machine(&mut environment);

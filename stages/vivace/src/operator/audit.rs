@@ -38,7 +38,7 @@ pub(crate) struct Arguments {
     deep: bool,
     /// How long the files of replaced blocks must exist after the replacement; by default 10 minutes, or
     /// VIVACE_COMPACTOR_GRACE if that is less.
-    #[arg(long, value_parser = crate::typed::duration)]
+    #[arg(long, value_parser = vivace_cli::times::duration)]
     grace: Option<Duration>,
     /// Compare chains with the topic, too. Default: with Kafka; the embedded log can be read only while Vivace is
     /// stopped.

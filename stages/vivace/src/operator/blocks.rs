@@ -10,7 +10,7 @@ use vivace_operate::{BlockFilter, duckdb, files, live_blocks};
 use super::{ago, bucket, bytes, print, shown, tenant};
 use crate::print_error;
 use crate::settings::Settings;
-use crate::typed;
+use vivace_cli::times;
 
 /// Arguments of the list.
 #[derive(clap::Args, Clone, Debug)]
@@ -22,13 +22,13 @@ pub(crate) struct Arguments {
     #[arg(long)]
     partition: Option<u32>,
     /// Only blocks that may have spans of this last period, such as `2h`.
-    #[arg(long, value_parser = typed::period, conflicts_with_all = ["start", "end"])]
+    #[arg(long, value_parser = times::period, conflicts_with_all = ["start", "end"])]
     since: Option<Duration>,
     /// Start of the period, such as `now-1h`, `yesterday 14:05` or a Unix time.
-    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    #[arg(long, value_parser = times::time, allow_hyphen_values = true)]
     start: Option<UnixNanos>,
     /// End of the period.
-    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    #[arg(long, value_parser = times::time, allow_hyphen_values = true)]
     end: Option<UnixNanos>,
     /// Print the ledger's metadata of the blocks, as JSON.
     #[arg(long, conflicts_with_all = ["files", "duckdb"])]

@@ -40,7 +40,7 @@ pub(crate) struct Arguments {
     reason: String,
     /// Delay before the old files are deleted, for running queries. By default a minute, or until every query-frontend
     /// must have read the ledger if that is later.
-    #[arg(long, value_parser = crate::typed::duration)]
+    #[arg(long, value_parser = vivace_cli::times::duration)]
     grace: Option<Duration>,
     /// Most traces to remove.
     #[arg(long, default_value_t = 100_000)]

@@ -13,7 +13,7 @@ use super::{ago, bucket, bytes, log, print};
 use crate::memory;
 use crate::settings::Settings;
 use crate::stages::INGESTER;
-use crate::typed;
+use vivace_cli::times;
 
 /// Arguments of a replay.
 #[derive(clap::Args, Clone, Debug)]
@@ -28,13 +28,13 @@ pub(crate) struct Arguments {
     #[arg(long, conflicts_with = "until")]
     to_offset: Option<u64>,
     /// Records of this last period, such as `2h`, by the log's timestamps.
-    #[arg(long, value_parser = typed::period, conflicts_with = "start")]
+    #[arg(long, value_parser = times::period, conflicts_with = "start")]
     since: Option<Duration>,
     /// Records from this time on, such as `now-1h`, `yesterday 14:05` or a Unix time.
-    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    #[arg(long, value_parser = times::time, allow_hyphen_values = true)]
     start: Option<UnixNanos>,
     /// Records before this time.
-    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    #[arg(long, value_parser = times::time, allow_hyphen_values = true)]
     until: Option<UnixNanos>,
     /// Only show what would be replaced.
     #[arg(long)]

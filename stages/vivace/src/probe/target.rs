@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 use reqwest::Url;
 
-use crate::client::{QUERY_API, parse_address};
+use vivace_cli::{QUERY_API, parse_address};
 
 const API_PORT: u16 = 3200;
 const OTLP_PORT: u16 = 4317;

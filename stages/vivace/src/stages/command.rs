@@ -4,7 +4,7 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command, Error, FromArgMatches, Subcommand};
 
 use super::{DryRun, STAGES, StageSpec};
-use crate::client::Options;
+use vivace_cli::Options;
 
 const DRY_RUN: &str = "dry-run";
 const STATUS: &str = "status";

@@ -23,7 +23,7 @@ use super::bar::{Axis, CRITICAL};
 use super::details;
 use super::layout::{Layout, Rows, TIME_COLUMNS, guides};
 use super::node::{Node, nodes_of};
-use crate::typed::shown;
+use crate::times::shown;
 
 /// Spans of a folded trace.
 const SPANS_MAX: usize = 40;

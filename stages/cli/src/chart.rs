@@ -6,7 +6,7 @@ use vivace_traceql::Grid;
 
 use super::measure::{Unit, duration};
 use super::terminal::{Line, Style, Terminal};
-use crate::typed::shown;
+use crate::times::shown;
 
 /// Bars of 0 to 8 eighths of a character.
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];

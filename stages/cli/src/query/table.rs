@@ -9,7 +9,7 @@ use super::super::list;
 use super::super::measure::{counted, rounded_duration};
 use super::super::response::{attributes, integer};
 use super::super::terminal::{Line, Style, Terminal, shortened};
-use crate::typed::{local, shown};
+use crate::times::{local, shown};
 
 /// The service of a trace without its root, as the API names it.
 const NO_ROOT: &str = "<root span not yet received>";

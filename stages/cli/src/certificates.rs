@@ -2,7 +2,7 @@
 //! The variables are those of the process, so what it has in its environment works for its client, too.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
@@ -12,10 +12,8 @@ use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use tonic::transport::{Certificate, ClientTlsConfig, Identity};
 use vivace_model::Secret;
 
-use crate::tls::TlsConfig;
-
 /// Environment variable for `--token`.
-pub(crate) const TOKEN_VARIABLE: &str = "VIVACE_TOKEN";
+pub const TOKEN_VARIABLE: &str = "VIVACE_TOKEN";
 
 /// What errors call the files. They may be options of a command, or settings of a process.
 const CA: &str = "--ca (VIVACE_TLS_CA_FILE)";
@@ -24,7 +22,7 @@ const KEY: &str = "--key (VIVACE_TLS_KEY_FILE)";
 
 /// Files in PEM, and a secret.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct Certificates {
+pub struct Certificates {
     /// File (PEM) with the authorities that sign the server's certificate. Default: that of the variable
     /// `VIVACE_TLS_CA_FILE`, or the authorities of the system.
     #[arg(long, env = "VIVACE_TLS_CA_FILE", hide_env = true, value_name = "FILE")]
@@ -42,11 +40,10 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
-    /// Those of the process.
-    pub(crate) fn of_process(config: &TlsConfig) -> Self {
-        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
-        let TlsConfig { certificate_file, key_file, ca_file, .. } = config;
-        Self { ca: path(ca_file), certificate: path(certificate_file), key: path(key_file), token: None }
+    /// The files that the TLS settings of a process name.
+    pub fn of_files(ca: Option<&Path>, certificate: Option<&Path>, key: Option<&Path>) -> Self {
+        let text = |path: Option<&Path>| path.map(|path| path.display().to_string());
+        Self { ca: text(ca), certificate: text(certificate), key: text(key), token: None }
     }
 
     /// For a server that is no Vivace.
@@ -55,7 +52,7 @@ impl Certificates {
     }
 
     /// The secret, unless it is empty.
-    pub(crate) fn token(&self) -> Option<&Secret> {
+    pub fn token(&self) -> Option<&Secret> {
         self.token.as_ref().filter(|token| !token.is_empty())
     }
 
@@ -63,7 +60,7 @@ impl Certificates {
     ///
     /// # Errors
     /// If a file cannot be used.
-    pub(crate) fn for_http(&self, mut client: ClientBuilder) -> Result<ClientBuilder> {
+    pub fn for_http(&self, mut client: ClientBuilder) -> Result<ClientBuilder> {
         if let Some(authorities) = read(CA, self.ca.as_deref())? {
             let authorities = reqwest::Certificate::from_pem_bundle(&authorities);
             client = client
@@ -87,7 +84,7 @@ impl Certificates {
     ///
     /// # Errors
     /// If a file cannot be used.
-    pub(crate) fn for_grpc(&self) -> Result<ClientTlsConfig> {
+    pub fn for_grpc(&self) -> Result<ClientTlsConfig> {
         let mut tls = match read(CA, self.ca.as_deref())? {
             Some(authorities) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(authorities)),
             None => ClientTlsConfig::new().with_enabled_roots(),

@@ -7,7 +7,6 @@ use anyhow::{Context, Result, anyhow, bail};
 use reqwest::{Client, StatusCode, Url, header};
 use serde_json::Value;
 use vivace_model::TenantId;
-use vivace_query_frontend::HISTORY_HEADER;
 
 use super::certificates::TOKEN_VARIABLE;
 use super::terminal::printable;
@@ -26,7 +25,7 @@ const WARNING: &str = "x-vivace-warning";
 const NO_TENANT: &str = "no org id";
 
 /// The query API.
-pub(crate) const QUERY_API: Endpoint =
+pub const QUERY_API: Endpoint =
     Endpoint { name: "the query API", default: ENDPOINT_DEFAULT, option: "--endpoint or VIVACE_ENDPOINT" };
 /// What a process tells its operators.
 pub(super) const OPERATORS: Endpoint =
@@ -34,7 +33,7 @@ pub(super) const OPERATORS: Endpoint =
 
 /// What commands ask, and how people give its address.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Endpoint {
+pub struct Endpoint {
     name: &'static str,
     default: &'static str,
     option: &'static str,
@@ -42,7 +41,7 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// The address that was given. An empty text means the default, like an empty setting.
-    pub(crate) fn address(self, given: &str) -> Result<Url> {
+    pub fn address(self, given: &str) -> Result<Url> {
         let text = if given.trim().is_empty() { self.default } else { given.trim() };
         parse_address(text, self.default, self.option)
     }
@@ -132,7 +131,7 @@ impl Api {
             request = request.header(TenantId::HEADER, tenant);
         }
         if !self.history {
-            request = request.header(HISTORY_HEADER, "off");
+            request = request.header("x-vivace-history", "off");
         }
         let answer = request.send().await.map_err(|error| self.unreached(&error))?;
         let status = answer.status();
@@ -201,7 +200,7 @@ impl Api {
 }
 
 /// An address with or without `http://`. The error has an example, and names the option.
-pub(crate) fn parse_address(text: &str, example: &str, option: &str) -> Result<Url> {
+pub fn parse_address(text: &str, example: &str, option: &str) -> Result<Url> {
     let scheme = if text.contains("://") { "" } else { "http://" };
     match Url::parse(&format!("{scheme}{text}")) {
         Ok(url) if ["http", "https"].contains(&url.scheme()) => Ok(url),

@@ -11,9 +11,9 @@ use serde_json::Value;
 use vivace_proto::tempopb::{Trace, TraceByIdResponse};
 use vivace_traceql::ast::{Body, Literal};
 
-use crate::client::api::{Api, Parameters};
-use crate::client::list;
-use crate::client::response::{attributes, integer, number};
+use crate::api::{Api, Parameters};
+use crate::list;
+use crate::response::{attributes, integer, number};
 
 /// Tempo returns any traces if there are more, so the time of a search is shortened until there are fewer.
 const TEMPO_LIMIT: usize = 500;

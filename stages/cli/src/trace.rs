@@ -24,7 +24,7 @@ use super::{Options, list, response};
 
 /// Arguments of `vivace trace`.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct TraceOptions {
+pub struct TraceOptions {
     /// The trace's id in any spelling, a text that has it, such as its address or a `traceparent`, or the first digits
     /// of an id of the last hour.
     id: String,

@@ -25,31 +25,31 @@ static ZONE: LazyLock<TimeZone> = LazyLock::new(|| match TimeZone::try_system() 
 });
 
 /// A time; without an offset it is local.
-pub(crate) fn time(text: &str) -> Result<UnixNanos> {
+pub fn time(text: &str) -> Result<UnixNanos> {
     read_time(text, *NOW, &ZONE).map_err(|error| anyhow!("it {error}"))
 }
 
 /// A duration with its unit.
-pub(crate) fn duration(text: &str) -> Result<Duration> {
+pub fn duration(text: &str) -> Result<Duration> {
     // As in settings, a year has 365.25 days here.
     let duration = humantime::parse_duration(text).ok().or_else(|| read_duration(text));
     duration.context("it must be a duration with its unit, such as 500ms, 1.5s, 15m or 2h30m")
 }
 
 /// A period or a step: a duration, or seconds.
-pub(crate) fn period(text: &str) -> Result<Duration> {
+pub fn period(text: &str) -> Result<Duration> {
     duration(text).or_else(|error| read_seconds_or_duration(text).ok_or(error))
 }
 
 /// A time in the zone of the terminal.
-pub(crate) fn local(at: UnixNanos) -> ZonedDateTime {
+pub fn local(at: UnixNanos) -> ZonedDateTime {
     Timestamp::from_nanosecond(at.0.into())
         .expect("64 bits of nanoseconds end in 2554")
         .to_zoned_datetime(ZONE.clone())
 }
 
 /// Local time to the second, as in RFC 3339.
-pub(crate) fn shown(at: UnixNanos) -> String {
+pub fn shown(at: UnixNanos) -> String {
     let at = local(at);
     let format = if at.offset().is_zero() { "%Y-%m-%dT%H:%M:%SZ" } else { "%Y-%m-%dT%H:%M:%S%:z" };
     at.strftime(format).to_string()

@@ -9,7 +9,7 @@ use vivace_model::UnixNanos;
 use super::api::Api;
 use super::list;
 use super::terminal::{Line, Style, Terminal, printable};
-use crate::typed::shown;
+use crate::times::shown;
 
 /// How the server's sentences bring a query.
 const BEFORE_QUERY: [(&str, &str, &str); 2] =

@@ -78,7 +78,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::client::{Options, QUERY_API};
+    use crate::{Options, QUERY_API};
 
     #[tokio::test]
     async fn an_empty_name_is_refused_without_a_request() {

@@ -19,7 +19,7 @@ use super::terminal::{Line, Style, Terminal};
 use super::{Certificates, Options, response};
 
 /// The exit code if something could not be compared.
-pub(crate) const CODE_NOT_COMPARED: u8 = 2;
+pub const CODE_NOT_COMPARED: u8 = 2;
 /// Both need a moment until they have all spans, and Tempo's metrics leave out the last 30 seconds.
 const TOO_RECENT: Duration = Duration::from_secs(60);
 const SPANS_BY_SERVICE: &str = "{ } | count_over_time() by(resource.service.name)";
@@ -30,7 +30,7 @@ const LISTED_MAX: usize = 5;
 
 /// Arguments of the command.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Arguments {
+pub struct Arguments {
     /// Address of Tempo's HTTP API, such as `http://tempo:3200`; with `name:password@` for basic authentication.
     tempo_url: String,
     /// Searches and metrics queries of your own, such as those of your dashboards.
@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
 }
 
 /// Prints the table, and returns the exit code.
-pub(crate) async fn run(arguments: Arguments) -> Result<ExitCode> {
+pub async fn run(arguments: Arguments) -> Result<ExitCode> {
     let Arguments { tempo_url, queries, period, tolerance, tempo_tenant, tempo_ca, tempo_token, options } =
         arguments;
     let address = parse_address(tempo_url.trim(), "http://tempo:3200", "TEMPO_URL")?;

@@ -21,14 +21,14 @@ use super::response::{integer, json};
 use super::series::{self, MetricsQuery};
 use super::terminal::{Line, Style, Terminal, printable};
 use super::{hints, list};
-use crate::typed;
+use crate::times;
 
 /// Spans of each trace that a query in TraceQL shows.
 const SPANS_DEFAULT: u32 = 3;
 
 /// Arguments of a query.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct QueryOptions {
+pub struct QueryOptions {
     /// The query, such as `{ status = error } | select(resource.service.name)` or `{ } | rate() by (name)`. By default
     /// all spans match.
     traceql: Option<String>,
@@ -39,7 +39,7 @@ pub(crate) struct QueryOptions {
     #[arg(long, value_name = "NAME")]
     operation: Option<String>,
     /// Only spans that took longer, such as `500ms`.
-    #[arg(long, alias = "min-duration", value_name = "DURATION", value_parser = typed::duration)]
+    #[arg(long, alias = "min-duration", value_name = "DURATION", value_parser = times::duration)]
     slower_than: Option<Duration>,
     /// Only spans that failed.
     #[arg(long)]
@@ -56,7 +56,7 @@ pub(crate) struct QueryOptions {
     #[arg(long)]
     spans: Option<u32>,
     /// Interval of a metrics query, such as `30s`; by default it fits the period.
-    #[arg(long, value_parser = typed::period)]
+    #[arg(long, value_parser = times::period)]
     step: Option<Duration>,
 }
 

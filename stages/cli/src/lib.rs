@@ -14,28 +14,31 @@ mod query;
 mod response;
 mod series;
 mod tags;
-pub(crate) mod tempo_comparison;
+pub mod tempo_comparison;
 mod terminal;
+pub mod times;
 mod trace;
+
+use std::io::{self, Write};
 
 use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
 use self::api::{Api, OPERATORS};
-pub(crate) use self::api::{QUERY_API, parse_address};
-pub(crate) use self::certificates::{Certificates, TOKEN_VARIABLE};
+pub use self::api::{QUERY_API, parse_address};
+pub use self::certificates::{Certificates, TOKEN_VARIABLE};
 use self::period::Period;
 use self::terminal::{Line, Style, Terminal};
 
 /// Environment variable with the address of the query API, for all commands that ask it and no others.
-pub(crate) const ENDPOINT_VARIABLE: &str = "VIVACE_ENDPOINT";
+pub const ENDPOINT_VARIABLE: &str = "VIVACE_ENDPOINT";
 /// The default server.
-pub(crate) const ENDPOINT_DEFAULT: &str = "http://localhost:3200";
+pub const ENDPOINT_DEFAULT: &str = "http://localhost:3200";
 
 /// The server, and the format of the output.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct Options {
+pub struct Options {
     /// Address of the query API. Default: that of the variable `VIVACE_ENDPOINT`, or `http://localhost:3200`.
     #[arg(long, env = ENDPOINT_VARIABLE, hide_env = true)]
     endpoint: Option<String>,
@@ -51,7 +54,7 @@ pub(crate) struct Options {
 
 impl Options {
     /// Adds the arguments to a command that asks the port for operators.
-    pub(crate) fn for_operators(command: clap::Command) -> clap::Command {
+    pub fn for_operators(command: clap::Command) -> clap::Command {
         let help = "Address of its port for operators. Default: `http://localhost:3210`";
         // The variable is the address of another port.
         Self::augment_args(command).mut_arg("endpoint", |endpoint| endpoint.env(None::<&str>).help(help))
@@ -60,7 +63,7 @@ impl Options {
 
 /// Commands of the client.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub(crate) enum ClientCommand {
+pub enum ClientCommand {
     /// Finds traces by options or by a TraceQL query, or draws the series of a metrics query.
     ///
     /// For example: `vivace query --service checkout --slower-than 500ms --errors --slowest`. The TraceQL that options
@@ -100,7 +103,7 @@ pub(crate) enum ClientCommand {
 }
 
 /// Runs a command and prints its output.
-pub(crate) async fn run(command: ClientCommand) -> Result<()> {
+pub async fn run(command: ClientCommand) -> Result<()> {
     let terminal = Terminal::of_stdout();
     let (shown, page) = match command {
         ClientCommand::Query { query, options } => {
@@ -123,7 +126,7 @@ pub(crate) async fn run(command: ClientCommand) -> Result<()> {
 }
 
 /// Prints the status of a metrics-generator, which its port for operators tells.
-pub(crate) async fn show_status(options: Options) -> Result<()> {
+pub async fn show_status(options: Options) -> Result<()> {
     let shown = generator_status::run(&Api::new(OPERATORS, &options)?, Terminal::of_stdout()).await?;
     crate::print(&shown)
 }
@@ -133,24 +136,17 @@ fn list<'a>(answer: &'a Value, name: &str) -> &'a [Value] {
     answer.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
 }
 
-#[cfg(test)]
-mod tests {
-    use clap::{Command, CommandFactory};
+/// Prints a line to standard error.
+#[allow(clippy::print_stderr, reason = "errors of commands go to stderr")]
+pub fn print_error(line: &str) {
+    eprintln!("{line}");
+}
 
-    use super::*;
-
-    #[test]
-    fn the_variable_is_the_address_of_the_query_api_alone() {
-        fn list(command: &Command, found: &mut Vec<String>) {
-            let mut variables = command.get_arguments().filter_map(|argument| argument.get_env());
-            if variables.any(|variable| variable == ENDPOINT_VARIABLE) {
-                found.push(command.get_name().to_owned());
-            }
-            command.get_subcommands().for_each(|command| list(command, found));
-        }
-        let mut found = Vec::new();
-        list(&crate::Arguments::command(), &mut found);
-        found.sort();
-        assert_eq!(found, ["compare-with-tempo", "probe", "query", "tags", "trace"]);
+/// Prints the output of a command.
+pub fn print(text: &str) -> Result<()> {
+    match io::stdout().write_all(text.as_bytes()) {
+        // The reader has closed the pipe.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        written => Ok(written?),
     }
 }

@@ -8,23 +8,23 @@ use clap::Args;
 use vivace_model::UnixNanos;
 
 use super::api::Parameters;
-use crate::typed::{self, shown};
+use crate::times::{self, shown};
 
 /// Default length of a period.
 const HOUR: Duration = Duration::from_secs(3600);
 
 /// Each of these can be given alone, or any two together.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct Period {
+pub struct Period {
     /// Length, such as `15m` or `2h`: up to now, from --start on, or up to --end.
-    #[arg(long, value_parser = typed::period)]
+    #[arg(long, value_parser = times::period)]
     since: Option<Duration>,
     /// Start, such as `now-1h`, `14:05`, `yesterday 14:05`, `2026-01-31` or a Unix time. Times are local unless they
     /// have an offset. The end is now by default.
-    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    #[arg(long, value_parser = times::time, allow_hyphen_values = true)]
     start: Option<UnixNanos>,
     /// End. The start is an hour before by default.
-    #[arg(long, value_parser = typed::time, allow_hyphen_values = true)]
+    #[arg(long, value_parser = times::time, allow_hyphen_values = true)]
     end: Option<UnixNanos>,
 }
 
