@@ -23,7 +23,7 @@ async function type(page: Page, text: string): Promise<void> {
 test("words become TraceQL that can be edited, and an id opens its trace", async ({ page, demo }) => {
   await open(page, `${demo.server.url}/?${demo.times}`);
   await type(page, "Chekout slow\n");
-  const { services } = await demo.server.api<Services>("metrics/services", demo.range);
+  const { services } = await demo.server.api<Services>("metrics/services", { ...demo.range, extrapolate: "true" });
   const slow = slowerThan(CHECKOUT, services.find(({ name }) => name === "checkout")?.p95);
   expect(slow).toMatch(/ && duration >= [\d.]+m?s \}$/);
   await expect(page.getByRole("region", { name: "What was understood" })).toContainText(slow);
