@@ -2,7 +2,7 @@
 # A lane fails if its command fails or runs no test. The lanes after it still run.
 # shellcheck shell=bash
 
-lanes_passed="" lanes_failed="" tests_passed=0
+lanes_passed="" lanes_failed="" failures="" tests_passed=0
 
 # Usage: lane NAME COMMAND...
 lane() {
@@ -16,15 +16,16 @@ lane() {
     # The summaries of `cargo test`, nextest, pytest, Vitest and Playwright.
     passed="$(sed -nE 's/^test result: ok\. ([0-9]+) passed.*/\1/p; s/^ *Summary .*: ([0-9]+) passed.*/\1/p
         s/^([0-9]+) passed.* in .*/\1/p; s/^ +(Tests +)?([0-9]+) passed \(.*/\2/p' "$log" | awk '{ sum += $1 } END { print sum + 0 }')"
-    rm "$log"
     if [ "$status" -ne 0 ]; then
         lanes_failed+=", $1"
+        failures+="== the end of the failed lane $1"$'\n'"$(tail -n 8 "$log")"$'\n'
     elif [ "$passed" -eq 0 ]; then
         lanes_failed+=", $1 (ran no test)"
     else
         lanes_passed+=", $1 $passed"
         tests_passed=$((tests_passed + passed))
     fi
+    rm "$log"
 }
 
 # Starts a command that only computes, at the lowest priority, beside a lane that mostly waits.
@@ -45,8 +46,9 @@ replay() {
     return "$(cat "$1.status")"
 }
 
-# Prints the last line, and fails if a lane has failed.
+# Prints the last line, and fails if a lane has failed. The names of failed tests are repeated above it.
 print_result() {
+    printf %s "$failures"
     echo "${lanes_failed:+FAILED: ${lanes_failed#, }. }Passed: $tests_passed tests${lanes_passed:+ (${lanes_passed#, })}."
     [ -z "$lanes_failed" ]
 }
