@@ -18,7 +18,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 pub use self::reader::JsonError;
 pub(crate) use self::reader::Reader;
 use crate::check::NESTING_MAX;
-use crate::schema::{Field, MessageKind, Shape};
+use crate::schema::{Field, MessageKind, Shape, resource_spans, scope_spans, traces_data};
 use crate::wire::{begin_message, end_message, put_bytes, put_fixed32, put_fixed64, put_number};
 
 /// Messages from the request to a span.
@@ -28,9 +28,13 @@ pub(crate) const REASONS_MAX: usize = 3;
 /// Most of a wrong value that is shown.
 const SHOWN_MAX: usize = 40;
 /// Most lists and envelopes around a request.
-const ENVELOPES_MAX: u32 = 4;
+pub(crate) const ENVELOPES_MAX: u32 = 4;
 /// The keys under which Tempo's API v2 and Jaeger's API v3 return a request.
-const ENVELOPES: [&[u8]; 2] = [b"trace", b"result"];
+pub(crate) const ENVELOPES: [&[u8]; 2] = [b"trace", b"result"];
+/// The keys of OTLP's other signals, which a collector writes into the same file as traces.
+pub const OTHER_SIGNALS: [&str; 3] = ["resourceLogs", "resourceMetrics", "resourceProfiles"];
+/// What senders of misplaced spans are told.
+pub const SPANS_PATH: &str = "OTLP has spans in resourceSpans[].scopeSpans[].spans";
 /// Names of Tempo's API v1 and of OTLP before 0.15, each with today's.
 const OLD_NAMES: [(&str, &str); 3] = [
     ("batches", "resourceSpans"),
@@ -51,6 +55,24 @@ pub struct Converted {
     pub nulls: usize,
     /// If there is no span: the first unknown key where spans could have been, in quotes.
     pub unknown_key: Option<String>,
+    /// Whether the body has downloads of Jaeger's UI, which `foreign` reads.
+    pub has_jaeger_downloads: bool,
+    /// Number of spans in OTLP JSON.
+    pub spans: usize,
+}
+
+impl Converted {
+    /// Adds the spans that another reader found in the same body.
+    pub fn append(&mut self, other: Self) {
+        self.protobuf.reserve_exact(other.protobuf.len());
+        self.protobuf.extend(other.protobuf);
+        self.half_characters += other.half_characters;
+        self.nulls += other.nulls;
+        for Unreadable { spans, error } in other.unreadable {
+            let spans = spans.map(|spans| self.spans + spans.start..self.spans + spans.end);
+            self.unreadable.push(Unreadable { spans, error });
+        }
+    }
 }
 
 /// A span that could not be read, or a resource or scope with all spans under it.
@@ -68,7 +90,7 @@ pub struct Unreadable {
 /// [`JsonError`] if what is around spans, resources and scopes cannot be read.
 pub fn to_protobuf(json: &[u8]) -> Result<Converted, JsonError> {
     let converted = Converted { protobuf: Vec::with_capacity(json.len() / 2), ..Converted::default() };
-    let mut writer = Writer { json: Reader::new(json), converted, spans: 0, levels: 1 };
+    let mut writer = Writer { json: Reader::new(json), converted, misplaced: None, levels: 1 };
     writer.put_requests(0)?;
     while let Some(next) = writer.json.peek() {
         if !matches!(next, b'{' | b'[') {
@@ -76,7 +98,10 @@ pub fn to_protobuf(json: &[u8]) -> Result<Converted, JsonError> {
         }
         writer.put_requests(0)?;
     }
-    writer.converted.unknown_key.take_if(|_| writer.spans > 0);
+    if writer.converted.spans > 0 || writer.converted.has_jaeger_downloads {
+        writer.converted.unknown_key = None;
+        writer.reject_misplaced();
+    }
     writer.converted.half_characters = writer.json.half_characters;
     Ok(writer.converted)
 }
@@ -85,8 +110,8 @@ pub fn to_protobuf(json: &[u8]) -> Result<Converted, JsonError> {
 struct Writer<'a> {
     json: Reader<'a>,
     converted: Converted,
-    /// Number of spans so far.
-    spans: usize,
+    /// Number of spans below unknown keys, and where the first is.
+    misplaced: Option<(usize, JsonError)>,
     /// Messages around what comes next.
     levels: u32,
 }
@@ -107,6 +132,9 @@ impl Writer<'_> {
             let name = self.json.name()?;
             if may_nest && ENVELOPES.contains(&&*name) && self.json.peek() == Some(b'{') {
                 self.put_requests(depth + 1)?;
+            } else if *name == *b"data" && self.json.has_jaeger_traces() {
+                self.converted.has_jaeger_downloads = true;
+                self.json.skip()?;
             } else {
                 self.put_member(MessageKind::TracesData, &name)?;
             }
@@ -134,13 +162,54 @@ impl Writer<'_> {
         let field = |name: &[u8]| kind.fields().iter().find(|field| is_named(field.name, name));
         let renamed = || field(OLD_NAMES.iter().find(|(old, _)| is_named(old, name))?.1.as_bytes());
         match field(name).or_else(renamed) {
-            None if kind.contains_spans() => {
-                self.converted.unknown_key.get_or_insert_with(|| shown(name));
-                self.json.skip()
-            }
+            None if kind.contains_spans() => self.skip_unknown(name),
             None | Some(Field { shape: Shape::Index, .. }) => self.json.skip(),
             Some(field) => self.put_field(field),
         }
+    }
+
+    /// Skips the value of an unknown key around spans, and counts the spans in it.
+    fn skip_unknown(&mut self, name: &[u8]) -> Result<(), JsonError> {
+        self.converted.unknown_key.get_or_insert_with(|| shown(name));
+        // Logs and exemplars have trace ids, too.
+        if OTHER_SIGNALS.iter().any(|signal| is_named(signal, name)) {
+            return self.json.skip();
+        }
+        let spans = self.count_spans(2 * (ENVELOPES_MAX + SPAN_LEVELS))?.max(is_trace_id(name).into());
+        if spans > 0 {
+            let reason = || format!("the key {} is unknown here: {SPANS_PATH}", shown(name));
+            self.misplaced.get_or_insert_with(|| (0, self.json.error(reason()))).0 += spans;
+        }
+        Ok(())
+    }
+
+    /// Skips a value, and counts its outermost objects with a trace id.
+    fn count_spans(&mut self, levels: u32) -> Result<usize, JsonError> {
+        let (open, close) = match self.json.peek() {
+            Some(b'{') if levels > 0 => (b'{', b'}'),
+            Some(b'[') if levels > 0 => (b'[', b']'),
+            _ => return self.json.skip().map(|()| 0),
+        };
+        self.json.expect(open)?;
+        let (mut within, mut is_span) = (0, false);
+        while self.json.next_member(close)? {
+            is_span |= open == b'{' && is_trace_id(&self.json.name()?);
+            within += self.count_spans(levels - 1)?;
+        }
+        Ok(if is_span { 1 } else { within })
+    }
+
+    /// Writes an unreadable span for each misplaced one, so that the answer counts them as rejected.
+    fn reject_misplaced(&mut self) {
+        let Some((count, error)) = self.misplaced.take() else { return };
+        let Converted { protobuf, unreadable, spans, .. } = &mut self.converted;
+        let resource = begin_message(protobuf, traces_data::RESOURCE_SPANS);
+        let scope = begin_message(protobuf, resource_spans::SCOPE_SPANS);
+        (0..count).for_each(|_| put_bytes(protobuf, scope_spans::SPANS, &[0]));
+        end_message(protobuf, scope);
+        end_message(protobuf, resource);
+        unreadable.push(Unreadable { spans: Some(*spans..*spans + count), error });
+        *spans += count;
     }
 
     /// Writes a value as a field, or each of its elements.
@@ -190,13 +259,13 @@ impl Writer<'_> {
     /// Writes an object as a message. A span, resource or scope that cannot be read becomes one that nobody can read.
     fn put_message(&mut self, number: u32, kind: MessageKind) -> Result<(), JsonError> {
         let (position, levels) = (self.json.position(), self.levels);
-        let (first_span, noted) = (self.spans, self.converted.unreadable.len());
+        let (first_span, noted) = (self.converted.spans, self.converted.unreadable.len());
         let start = begin_message(&mut self.converted.protobuf, number);
         let written = self.put_fields(kind);
-        self.spans += usize::from(kind == MessageKind::Span);
+        self.converted.spans += usize::from(kind == MessageKind::Span);
         let mut known = None;
         if matches!(kind, MessageKind::ResourceSpans | MessageKind::ScopeSpans | MessageKind::Span) {
-            known = Some(first_span..self.spans);
+            known = Some(first_span..self.converted.spans);
         }
         if let Err(error) = written {
             if !matches!(kind, MessageKind::Resource | MessageKind::Scope | MessageKind::Span) {
@@ -307,6 +376,10 @@ fn is_named(field: &str, name: &[u8]) -> bool {
         Some(byte) => byte == expected,
         None => false,
     }) && given.next().is_none()
+}
+
+fn is_trace_id(name: &[u8]) -> bool {
+    is_named("traceId", name) || name == b"traceID"
 }
 
 /// The beginning of a wrong value.

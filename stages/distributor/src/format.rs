@@ -27,8 +27,14 @@ pub(crate) const PATHS: &[(&str, &Endpoint)] = &[
     ("/api/traces", &JAEGER),
 ];
 
-pub(crate) static OTLP: Endpoint =
-    Endpoint { formats: &[(PROTOBUF, Format::OtlpProtobuf), (JSON, Format::OtlpJson)], is_lenient: false };
+pub(crate) static OTLP: Endpoint = Endpoint {
+    formats: &[
+        (PROTOBUF, Format::OtlpProtobuf),
+        (JSON, Format::OtlpJson),
+        ("application/x-ndjson", Format::OtlpJson),
+    ],
+    is_lenient: false,
+};
 
 pub(crate) static ZIPKIN_V2: Endpoint = Endpoint {
     formats: &[
@@ -178,22 +184,21 @@ fn from_json(body: &[u8], arrival: UnixNanos, permit: &mut RequestPermit) -> Res
     // The protobuf is at most a little larger than its JSON, and its buffer grows by doubling.
     permit.grow(2 * body.len())?;
     let malformed = |error| RequestError::Malformed(format!("malformed OTLP JSON: {error}"));
-    let converted = json::to_protobuf(body).map_err(malformed)?;
+    let mut converted = json::to_protobuf(body).map_err(malformed)?;
+    if converted.has_jaeger_downloads {
+        let downloads = translate(Foreign::JaegerDownload, body, arrival, permit)?;
+        permit.grow(downloads.protobuf.len())?;
+        converted.append(downloads);
+    }
     let Some(key) = &converted.unknown_key else { return Ok(converted) };
     let advice = match key.trim_matches('"') {
-        "resourceLogs" | "resourceMetrics" | "resourceProfiles" => "Vivace stores only traces",
+        key if json::OTHER_SIGNALS.contains(&key) => "Vivace stores only traces",
         "traceId" | "id" => {
             "send Zipkin's JSON to /api/v2/spans, and OTLP in resourceSpans[].scopeSpans[].spans"
         }
-        _ => "OTLP has spans in resourceSpans[].scopeSpans[].spans",
+        _ => json::SPANS_PATH,
     };
-    match translate(Foreign::JaegerDownload, body, arrival, permit) {
-        Ok(download) if !download.protobuf.is_empty() => Ok(download),
-        Ok(_) | Err(RequestError::Malformed(_)) => Err(RequestError::Malformed(format!(
-            "the body has no spans, but the unknown key {key}: {advice}"
-        ))),
-        Err(refusal) => Err(refusal),
-    }
+    Err(RequestError::Malformed(format!("the body has no spans, but the unknown key {key}: {advice}")))
 }
 
 fn translate(

@@ -204,6 +204,23 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Whether the next value is a list of traces in the JSON of Jaeger's query API.
+    pub(crate) fn has_jaeger_traces(&self) -> bool {
+        let mut ahead = Self { half_characters: 0, ..*self };
+        let mut search = || {
+            ahead.expect(b'[')?;
+            ahead.expect(b'{')?;
+            while ahead.next_member(b'}')? {
+                if *ahead.name()? == *b"spans" {
+                    return Ok(true);
+                }
+                ahead.skip()?;
+            }
+            Ok::<_, JsonError>(false)
+        };
+        search() == Ok(true)
+    }
+
     fn skip_text(&mut self) -> Result<(), JsonError> {
         self.at += 1;
         self.plain_text()?;

@@ -103,6 +103,28 @@ async fn a_body_with_other_content_and_no_span_is_refused_with_the_cause() {
 }
 
 #[tokio::test]
+async fn each_span_of_a_mixed_body_is_stored_or_counted_as_rejected() {
+    let otlp = serde_json::to_string(&many(1)).unwrap();
+    let jaeger = r#"{"data":[{"traceID":"1","spans":[{"traceID":"1","spanID":"2","operationName":"a"}]}]}"#;
+    let misplaced =
+        r#"{"resourceSpans":[{"spans":[{"links":[{"traceId":"1"}],"traceId":"1"},{"trace_id":"1"}]}]}"#;
+    let logs = r#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"traceId":"1"}]}]}]}"#;
+    for (body, stored, rejected) in [
+        (format!("{jaeger}\n{otlp}\r\n{jaeger}\n{logs}"), 3, 0),
+        (format!("[{jaeger},{jaeger}]"), 2, 0),
+        (format!("{misplaced}\n{otlp}"), 1, 2),
+        (format!(r#"[{jaeger},{{"traceId":"01","id":"01"}}]"#), 1, 1),
+    ] {
+        let stage = Stage::start().await;
+        let request = replace_content_type(stage.post(body.clone()), "application/x-ndjson");
+        let answer = &json_of(request.send().await.unwrap()).await["partialSuccess"];
+        assert_eq!(stage.log.spans().await.len(), stored, "{body}");
+        assert_eq!(answer["rejectedSpans"].as_str().unwrap_or("0"), rejected.to_string(), "{body}");
+        assert_eq!(answer.to_string().contains("is unknown here"), rejected > 0, "{answer}");
+    }
+}
+
+#[tokio::test]
 async fn an_empty_request_is_fine() {
     let stage = Stage::start().await;
     assert_eq!(stage.post("").send().await.unwrap().status(), 200);

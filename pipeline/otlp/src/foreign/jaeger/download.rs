@@ -7,7 +7,7 @@ use crate::foreign::memory::List;
 use crate::foreign::request::Request;
 use crate::foreign::tags::{Tags, Text};
 use crate::foreign::{ids, spans};
-use crate::json::decode_base64;
+use crate::json::{ENVELOPES, ENVELOPES_MAX, decode_base64};
 
 /// The id of a process within its trace, and the number of its resource.
 type Process<'a> = (Text<'a>, usize);
@@ -17,11 +17,27 @@ pub(in crate::foreign) fn read_traces<'a>(body: &'a [u8], request: &mut Request<
     request.budget().take(body.len())?;
     let mut json = Json::new(body, request.budget())?;
     let (mut span, mut processes) = (Span::new(request.budget()), List::new(request.budget()));
-    json.members(|json, name| match name {
-        b"data" => json.elements(|json| read_trace(json, &mut span, &mut processes, request)),
-        _ => json.skip(),
-    })?;
+    while json.reader.peek().is_some() {
+        find_traces(&mut json, 0, &mut |json| read_trace(json, &mut span, &mut processes, request))?;
+    }
     json.finish(&mut request.converted)
+}
+
+/// Calls `read` for each trace of a download, or of those in a list or an envelope. OTLP beside them is skipped.
+fn find_traces<'a>(
+    json: &mut Json<'a>,
+    depth: u32,
+    read: &mut dyn FnMut(&mut Json<'a>) -> Outcome,
+) -> Outcome {
+    match json.reader.peek().filter(|_| depth <= ENVELOPES_MAX) {
+        Some(b'[') => json.elements(|json| find_traces(json, depth + 1, read)),
+        Some(b'{') => json.members(|json, name| match name {
+            b"data" if json.reader.has_jaeger_traces() => json.elements(&mut *read),
+            _ if ENVELOPES.contains(&name) => find_traces(json, depth + 1, read),
+            _ => json.skip(),
+        }),
+        _ => json.skip(),
+    }
 }
 
 /// Reads the trace twice, because its processes follow its spans.
