@@ -34,7 +34,7 @@ impl TaggedStore {
     /// Says which variable is wrong.
     pub(crate) fn around(
         inner: Arc<dyn ObjectStore>,
-        variables: &[&(String, String)],
+        variables: &[(String, String)],
     ) -> Result<Arc<dyn ObjectStore>, String> {
         let value = |wanted: &str| {
             variables.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)

@@ -16,12 +16,15 @@ const AWS_CREDENTIALS: [&str; 6] = [
     "AWS_IMDSV1_FALLBACK",
 ];
 
+/// How messages name the endpoint in the key of a Google service account.
+const GCS_BASE_URL: &str = "the service account's gcs_base_url";
+
 /// The variables of one cloud.
 pub(crate) struct Cloud {
     prefix: &'static str,
-    /// Addresses of the store.
+    /// URLs of the store.
     endpoints: &'static [&'static str],
-    /// Addresses of services that give credentials. They may be plain HTTP.
+    /// URLs of services that give credentials. They may be plain HTTP.
     services: &'static [&'static str],
     /// Switches that allow an endpoint with plain HTTP.
     allow_http: &'static [&'static str],
@@ -37,7 +40,7 @@ pub(crate) const AWS: Cloud = Cloud {
 pub(crate) const GOOGLE: Cloud = Cloud {
     prefix: "GOOGLE_",
     endpoints: &["GOOGLE_BASE_URL"],
-    services: &[],
+    services: &[GCS_BASE_URL],
     allow_http: &["GOOGLE_ALLOW_HTTP"],
 };
 
@@ -57,24 +60,27 @@ pub(crate) fn of_process() -> Vec<Variable> {
 
 impl Cloud {
     /// The variables of this cloud; a later one overrides an earlier one with the same meaning.
-    pub(crate) fn select<'a>(&self, all: &'a [Variable]) -> Result<Vec<&'a Variable>, String> {
+    pub(crate) fn select(&self, all: &[Variable]) -> Result<Vec<Variable>, String> {
         let has_prefix = |name: &str| name.to_ascii_uppercase().starts_with(self.prefix);
-        // An empty variable is like none: the library would take it for an empty address.
-        let ours = |(name, value): &&Variable| {
+        // Secrets and `.env` files bring line ends and spaces along, on which the library panics.
+        let trimmed = all.iter().map(|(name, value)| (name.clone(), value.trim().to_owned()));
+        // An empty variable is like none: the library would take it for an empty URL.
+        let ours = |(name, value): &Variable| {
             !value.is_empty() && (has_prefix(name) || is_one_of(name, self.services))
         };
-        let mut variables: Vec<_> = all.iter().filter(ours).collect();
+        let mut variables: Vec<_> = trimmed.filter(ours).collect();
         variables.sort_by_key(|(name, _)| has_prefix(name));
-        self.check_addresses(&variables)?;
+        self.check_urls(&variables)?;
         Ok(variables)
     }
 
-    /// The library panics at an address without a scheme, and refuses plain HTTP at each request unless it is allowed.
-    fn check_addresses(&self, variables: &[&Variable]) -> Result<(), String> {
+    /// The library panics at a URL without a scheme, and refuses plain HTTP at each request unless it is allowed.
+    fn check_urls(&self, variables: &[Variable]) -> Result<(), String> {
         let allows_http = variables.iter().any(|(name, value)| {
             is_one_of(name, self.allow_http) && is_one_of(value, &["1", "true", "on", "yes", "y"])
         });
-        for (name, value) in variables {
+        let of_keys: Vec<_> = variables.iter().filter_map(url_in_service_account).collect();
+        for (name, value) in variables.iter().chain(&of_keys) {
             let is_endpoint = is_one_of(name, self.endpoints);
             if !is_endpoint && !is_one_of(name, self.services) {
                 continue;
@@ -82,6 +88,9 @@ impl Cloud {
             // Also without a scheme, as the message about that shows the value.
             if value.contains('@') {
                 return Err(format!("{name} must not have credentials in it"));
+            }
+            if let Some(wrong) = value.chars().find(|c| !c.is_ascii_graphic() || "<>`{}\"\\".contains(*c)) {
+                return Err(format!("{name} {value:?} is not a URL: it has the character {wrong:?}"));
             }
             match Url::parse(value).as_ref().map(Url::scheme) {
                 Ok("http") if is_endpoint && !allows_http => {
@@ -91,7 +100,7 @@ impl Cloud {
                         self.allow_http[0]
                     ));
                 }
-                Ok("http" | "https") => {}
+                Ok("http" | "https") if value.contains("://") && !value.contains(":///") => {}
                 _ => return Err(format!("{name} {value:?} must begin with https:// or http://")),
             }
         }
@@ -99,9 +108,20 @@ impl Cloud {
     }
 }
 
+/// The endpoint that a key for an emulator names. The library reports a key that cannot be read.
+fn url_in_service_account((name, value): &Variable) -> Option<Variable> {
+    let key = match name.to_ascii_uppercase().as_str() {
+        "GOOGLE_SERVICE_ACCOUNT_KEY" => value.clone(),
+        "GOOGLE_SERVICE_ACCOUNT" | "GOOGLE_SERVICE_ACCOUNT_PATH" => std::fs::read_to_string(value).ok()?,
+        _ => return None,
+    };
+    let key: serde_json::Value = serde_json::from_str(&key).ok()?;
+    Some((GCS_BASE_URL.to_owned(), key["gcs_base_url"].as_str()?.to_owned()))
+}
+
 /// Without credentials the library would ask a metadata service that most networks do not have, at each request and for
 /// ever.
-pub(crate) fn check_aws_credentials(variables: &[&Variable]) -> Result<(), &'static str> {
+pub(crate) fn check_aws_credentials(variables: &[Variable]) -> Result<(), &'static str> {
     if has_any(variables, &AWS_CREDENTIALS) {
         return Ok(());
     }
@@ -112,7 +132,7 @@ pub(crate) fn check_aws_credentials(variables: &[&Variable]) -> Result<(), &'sta
     )
 }
 
-pub(crate) fn has_any(variables: &[&Variable], names: &[&str]) -> bool {
+pub(crate) fn has_any(variables: &[Variable], names: &[&str]) -> bool {
     variables.iter().any(|(name, _)| is_one_of(name, names))
 }
 
@@ -123,6 +143,20 @@ fn is_one_of(text: &str, known: &[&str]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_url_reaches_the_library_that_it_would_panic_on() {
+        let select = |name: &str, value: &str| GOOGLE.select(&[(name.into(), value.into())]);
+        assert_eq!(
+            select("GOOGLE_BASE_URL", " https://localhost:1 \r\n").unwrap()[0].1,
+            "https://localhost:1"
+        );
+        for wrong in ["https://localhost/a b", "https://${HOST}", "https:/localhost", "https:///localhost"] {
+            assert!(select("GOOGLE_BASE_URL", wrong).unwrap_err().starts_with("GOOGLE_BASE_URL"), "{wrong}");
+        }
+        let key = select("GOOGLE_SERVICE_ACCOUNT_KEY", r#"{"gcs_base_url":"localhost:1"}"#);
+        assert!(key.unwrap_err().contains(r#"gcs_base_url "localhost:1" must begin"#));
+    }
 
     #[test]
     fn endpoints_of_all_clouds_need_a_scheme_and_plain_http_a_switch() {
