@@ -12,13 +12,15 @@ use std::time::Duration;
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use tracing::error;
-use vivace_block::schema::{DURATION_NANOS, START_TIME, STATUS_CODE};
-use vivace_block::{ASSEMBLE_COLUMNS, KeepTraces, unfolded};
 use vivace_ledger::BlockMeta;
+use vivace_merge::KeepTraces;
 use vivace_model::scan::{Projection, TraceRuns};
+use vivace_model::schema::{DURATION_NANOS, START_TIME, STATUS_CODE};
+use vivace_model::span_time::timed_range;
 use vivace_model::{Limits, MatchingTraces, RetentionLimits, SlowTraces, TenantId, UnixNanos};
 use vivace_proto::internal::{Search, TracesKind, search};
 use vivace_runtime::Watched;
+use vivace_spans::{ASSEMBLE_COLUMNS, unfolded};
 use vivace_traceql::{ScanPlan, Spans};
 
 /// OTLP's number of an error.
@@ -147,12 +149,9 @@ impl Retention {
         };
         let lifetimes = (0..traces.len()).map(|trace| {
             let rows = traces.rows_of(trace);
-            let (mut first, mut last) = (u64::MAX, 0);
-            for row in rows.clone() {
-                let start = starts[row].cast_unsigned();
-                first = first.min(start);
-                last = last.max(start.wrapping_add(durations[row].cast_unsigned()).max(start));
-            }
+            let spans = rows.clone().map(|row| (starts[row].cast_unsigned(), durations[row].cast_unsigned()));
+            let end = spans.clone().map(|(start, nanos)| start.wrapping_add(nanos).max(start)).max();
+            let (first, last) = timed_range(spans);
             let mut longest = self.keep.unwrap_or(Duration::MAX);
             if let Some(time) = self.errors.filter(|_| codes[rows].contains(&ERROR)) {
                 longest = longest.max(time);
@@ -165,7 +164,7 @@ impl Retention {
             if let Some((_, time)) = matching.as_ref().filter(|(selected, _)| selected[trace]) {
                 longest = longest.max(*time);
             }
-            Lifetime { end: UnixNanos(last), keep: longest }
+            Lifetime { end: UnixNanos(end.unwrap_or(0)), keep: longest }
         });
         Ok(lifetimes.collect())
     }
