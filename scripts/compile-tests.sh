@@ -4,7 +4,7 @@
 set -eu
 
 case "${CARGO_CRATE_NAME:-} $* " in
-    "simulation "* | "oracle "* | "suite "* | "vivace_block "* | "vivace_parquet "*) ;;
+    "simulation "* | "oracle "* | "suite "* | "vivace_block "* | "vivace_spans "* | "vivace_parquet "*) ;;
     *" --test "*) set -- "$@" -C opt-level=0 ;;
 esac
 exec "$@"

@@ -12,15 +12,14 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use vivace_allocator as _;
 use vivace_bench::Payload;
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, Description, DuplicateFilter, Metrics, OpenBlock, ReaderConfig,
-    write_block,
-};
+use vivace_block::{BlockReader, Metrics, ReaderConfig, write_block};
 use vivace_log::{Log, MemoryLog, NewRecord, Retention, SharedLog, TopicSpec, TopicsConfig};
+use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{
     Limits, Offset, OffsetRange, Partition, Sharding, TenantId, TenantShard, TraceId, UnixNanos,
 };
 use vivace_otlp::{RecordLimits, split};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 const SPANS: usize = 120_000;
 const START: u64 = 1_779_494_400_000_000_000;

@@ -5,11 +5,12 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_block::{BlockReader, ReaderConfig, to_traces_data};
+use vivace_block::{BlockReader, ReaderConfig};
 use vivace_ledger::{BlockMeta, Entry, EntryBody, Rejected};
 use vivace_log::Record;
 use vivace_model::{Offset, OffsetRange, Partition, TenantId};
 use vivace_operate::{AuditOptions, Auditor, Verdict};
+use vivace_spans::to_traces_data;
 
 use crate::model::Known;
 use crate::spans::numbers_in;

@@ -5,8 +5,8 @@ use std::time::Duration;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
-use vivace_block::BlockConfig;
 use vivace_model::ByteSize;
+use vivace_spans::BlockConfig;
 
 use crate::sabotage::Sabotage;
 

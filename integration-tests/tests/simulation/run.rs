@@ -7,10 +7,10 @@ use std::time::Duration;
 use futures::future::join3;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use vivace_block::BlockLayout;
 use vivace_ledger::LayoutFile;
 use vivace_log::Log;
 use vivace_model::Offset;
+use vivace_model::block::BlockLayout;
 
 use crate::audit::{audit, audit_as_operators};
 use crate::chaos::Chaos;

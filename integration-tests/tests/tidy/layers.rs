@@ -2,13 +2,15 @@
 //! a stage, and TraceQL never uses storage. Dependencies of tests are free.
 
 /// The crates, lowest layer first.
-const LAYERS: [&[&str]; 9] = [
+const LAYERS: &[&[&str]] = &[
     &["vivace-compute", "vivace-allocator", "vivace-kafka-ffi"],
     &["vivace-proto", "vivace-arrow", "vivace-runtime"],
     &["vivace-model", "vivace-parquet", "vivace-sample"],
-    &["vivace-memory", "vivace-otlp"],
+    &["vivace-api", "vivace-memory", "vivace-otlp"],
+    &["vivace-trace"],
+    &["vivace-spans"],
     &["vivace-storage", "vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
-    &["vivace-build", "vivace-access", "vivace-human"],
+    &["vivace-block-builder", "vivace-merge", "vivace-access", "vivace-human"],
     &[
         "vivace-distributor",
         "vivace-ingester",

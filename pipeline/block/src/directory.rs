@@ -5,11 +5,10 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use vivace_model::schema::{DURATION_NANOS, START_TIME, TRACE_ID};
 use vivace_parquet::{
     Chunk, Decoded, Extension, FooterRowGroup, flat_leaf, footer_within, gather_filters, walk_footer,
 };
-
-use crate::schema::{DURATION_NANOS, START_TIME, TRACE_ID};
 
 /// A stored directory. Other bytes would need another UUID.
 pub(crate) const EXTENSION: Extension =

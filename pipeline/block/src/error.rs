@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use object_store::path::Path;
 use vivace_model::{ErrorKind, TooNew};
+use vivace_spans::ColumnError;
 
 /// Why a block could not be written or read. Cheap to clone: all callers that wait for one read get its error.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -39,24 +40,9 @@ pub enum BlockError {
         /// The format.
         source: TooNew,
     },
-    /// A column does not have the type of the block's schema.
-    #[error("column {column} is {actual} but must be {expected}")]
-    ColumnType {
-        /// Name of the column.
-        column: String,
-        /// Expected type.
-        expected: &'static str,
-        /// Actual type.
-        actual: String,
-    },
-    /// A column has an invalid value.
-    #[error("column {column} holds a value that cannot be: {reason}")]
-    Value {
-        /// Name of the column.
-        column: String,
-        /// What is wrong with the value.
-        reason: String,
-    },
+    /// A column is invalid.
+    #[error(transparent)]
+    Column(#[from] ColumnError),
     /// A file could not be written, or the store did not confirm it.
     #[error("failed to write block {path}")]
     Write {
@@ -88,8 +74,7 @@ impl BlockError {
             Self::Missing { .. } | Self::Read { .. } | Self::Write { .. } => ErrorKind::Unavailable,
             Self::Corrupt { .. }
             | Self::TooNew { .. }
-            | Self::ColumnType { .. }
-            | Self::Value { .. }
+            | Self::Column(_)
             | Self::Keep { .. }
             | Self::Encode { .. } => ErrorKind::Corrupt,
         }
@@ -101,12 +86,12 @@ impl BlockError {
     }
 
     /// The encoder failed.
-    pub(crate) fn encode(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+    pub fn encode(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Encode { source: Arc::from(source.into()) }
     }
 
     /// A value in `column` is wrong.
-    pub(crate) fn value(column: &str, reason: impl Into<String>) -> Self {
-        Self::Value { column: column.to_owned(), reason: reason.into() }
+    pub fn value(column: &str, reason: impl Into<String>) -> Self {
+        Self::Column(ColumnError::Value { column: column.to_owned(), reason: reason.into() })
     }
 }

@@ -108,7 +108,7 @@ mod tests {
             created: UnixNanos(77),
         };
         let stats = BlockStats { rows: 8, traces: 2, start_min: UnixNanos(1), end_max: UnixNanos(6) };
-        let mut pairs = key_values(crate::BlockLayout::ByTime, &description, &stats);
+        let mut pairs = key_values(vivace_model::block::BlockLayout::ByTime, &description, &stats);
         assert_eq!(parse(&pairs), Ok((description, stats)));
         assert_eq!((version(&pairs), version(&[])), (Some(FORMAT_VERSION), None));
         pairs[5].value = Some("x".into());

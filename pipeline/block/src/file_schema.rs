@@ -13,10 +13,9 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray, StringArray};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Int32Type, Schema};
 use arrow::error::ArrowError;
+use vivace_model::schema::{AttributeScope, KIND, STATUS_CODE, dictionary};
 use vivace_parquet::{Column, EncodedColumn};
-
-use crate::large_values::{with_views, without_views};
-use crate::schema::{AttributeScope, KIND, STATUS_CODE, dictionary};
+use vivace_spans::{with_views, without_views};
 
 /// Suffixes of column names by type. Text columns have one only if their key ends like a suffix.
 const INT: &str = ":int";
@@ -105,7 +104,7 @@ pub(crate) fn named_as_in_memory(schema: &Schema) -> Schema {
 }
 
 /// Name of a column in a file.
-pub(crate) fn file_name(column: &str, data_type: &DataType) -> String {
+pub fn file_name(column: &str, data_type: &DataType) -> String {
     let end = end_of(data_type);
     let typed = column.rsplit_once(':').is_some_and(|(_, last)| {
         // Some readers ignore the case of names.

@@ -29,19 +29,17 @@ use vivace_compute::ReadCosts;
 use vivace_memory::Governor;
 use vivace_model::TraceId;
 use vivace_parquet::Fetched;
+use vivace_spans::{Excerpt, lacks_services};
 
 pub use self::config::ReaderConfig;
 use self::description_cache::DescriptionCache;
-pub(crate) use self::file_source::caught;
-use self::file_source::{Counters, FileSource, blocking};
+use self::file_source::{Counters, FileSource, blocking, caught};
 use self::index::OpenFile;
-pub use self::scan::BlockScan;
 use self::scan::ScanCache;
-pub(crate) use self::scan::{LoadedGroup, LoadedRows};
+pub use self::scan::{BlockScan, LoadedGroup, LoadedRows};
 use self::small_files::SmallFiles;
 use self::trace_rows::{Lookup, LookupGroup};
-use crate::excerpt::lacks_services;
-use crate::{BlockError, Excerpt, Metrics};
+use crate::{BlockError, Metrics};
 
 /// Row groups of a block that are read concurrently. Most traces are in one.
 const ROW_GROUPS_AT_ONCE: usize = 2;

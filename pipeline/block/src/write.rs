@@ -2,8 +2,6 @@
 //! Owns: which encodings and bloom filters columns get, columns for other readers, and the file's metadata.
 //! Does not own: encoding (`vivace_parquet`), the columns (`columns`, `schema`), where the file goes.
 
-#[cfg(test)]
-mod first_version;
 mod json;
 mod writer;
 
@@ -21,14 +19,14 @@ use parquet::file::properties::{
 };
 use parquet::schema::types::ColumnPath;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
+use vivace_model::schema::{DURATION_NANOS, PARENT_SPAN_ID, SPAN_ID, START_TIME, TRACE_ID};
 use vivace_parquet::{BOUND_LENGTH_MAX, Column, DICTIONARY_BYTES_MAX, RowGroupWriter};
+use vivace_spans::slices::Slicer;
+use vivace_spans::{BlockConfig, EncodedBatch, HighCardinalityColumn, SealedBlock};
 
-pub(crate) use self::writer::BlockWriter;
-use crate::columns::{EncodedBatch, HighCardinalityColumn, SealedBlock};
+pub use self::writer::BlockWriter;
+use crate::BlockError;
 use crate::file_schema::{derived, file_name};
-use crate::schema::{DURATION_NANOS, PARENT_SPAN_ID, SPAN_ID, START_TIME, TRACE_ID};
-use crate::slices::Slicer;
-use crate::{BlockConfig, BlockError};
 
 /// The newest version of the file format.
 pub(crate) const FORMAT_VERSION: u32 = version_of(BlockLayout::ByTime);
@@ -85,14 +83,15 @@ pub(crate) fn key_values(
 
 /// Properties of the rows that must be known before writing starts.
 #[derive(Clone, Debug)]
-pub(crate) struct FileShape {
-    pub(crate) layout: BlockLayout,
+pub struct FileShape {
+    /// How traces are divided into row groups.
+    pub layout: BlockLayout,
     /// Maximum rows of a row group.
-    pub(crate) group_rows: usize,
+    pub group_rows: usize,
     /// Upper bound of the distinct trace ids of a row group.
-    pub(crate) traces: u64,
+    pub traces: u64,
     /// Columns that get a bloom filter.
-    pub(crate) high_cardinality: Vec<HighCardinalityColumn>,
+    pub high_cardinality: Vec<HighCardinalityColumn>,
 }
 
 /// Encodes a sealed block. CPU-bound: about 0.6 s per million spans.
@@ -125,11 +124,12 @@ pub fn write_block(
 }
 
 /// Writes a row group column by column.
-pub(crate) struct BlockRowGroupWriter<'a, W: Write>(RowGroupWriter<'a, W>);
+#[derive(Debug)]
+pub struct BlockRowGroupWriter<'a, W: Write>(RowGroupWriter<'a, W>);
 
 impl<W: Write + Send> BlockRowGroupWriter<'_, W> {
     /// Writes the next column, and the additional column that files derive from it.
-    pub(crate) fn column(&mut self, field: &Field, column: &Column) -> Result<(), ParquetError> {
+    pub fn column(&mut self, field: &Field, column: &Column) -> Result<(), ParquetError> {
         let derived = derived(field.name(), column)?;
         match column {
             Column::Array(array) if array.data_type().is_nested() => {
@@ -150,7 +150,7 @@ impl<W: Write + Send> BlockRowGroupWriter<'_, W> {
     }
 
     /// Closes the row group after its last column.
-    pub(crate) fn close(self) -> Result<(), ParquetError> {
+    pub fn close(self) -> Result<(), ParquetError> {
         self.0.close()
     }
 }

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use futures::{StreamExt, stream};
 use tracing::warn;
-use vivace_block::{BlockLayout, BlockReader, Metrics, ReaderConfig};
+use vivace_block::{BlockReader, Metrics, ReaderConfig};
 use vivace_ledger::BlockMeta;
+use vivace_model::block::BlockLayout;
 use vivace_model::{ByteSize, causes};
 
 use crate::Bucket;

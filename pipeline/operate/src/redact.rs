@@ -1,6 +1,6 @@
 //! Removes whole traces from live blocks, for privacy requests.
 //! Owns: finding the traces and their blocks, rewriting the blocks, listing the result, deleting the old files.
-//! Does not own: rewriting a block (`vivace_block::merge`), telling readers about the entries. Recent data and the
+//! Does not own: rewriting a block (`vivace_merge`), telling readers about the entries. Recent data and the
 //! records in the topic are not affected.
 //! Guarantee: when [`Redactor::remove`] returns, no live block has a span of the redacted traces, and no other trace
 //! has lost a span. After an error each block is either unchanged or without these traces.
@@ -13,9 +13,11 @@ use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
 use tracing::info;
-use vivace_block::{BlockConfig, BlockReader, MergeLimits, Metrics, ReaderConfig};
+use vivace_block::{BlockReader, Metrics, ReaderConfig};
 use vivace_ledger::{BlockMeta, LayoutKeeper, PartitionState, delete_files};
+use vivace_merge::MergeLimits;
 use vivace_model::{Partition, TenantId, TraceId};
+use vivace_spans::BlockConfig;
 
 use crate::{Bucket, OperateError};
 

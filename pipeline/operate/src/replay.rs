@@ -2,7 +2,7 @@
 //! replay`.
 //! Owns: which blocks are replaced, reading and building, the entry that switches readers, and continuing with a
 //! recreated topic.
-//! Does not own: decoding, sealing, uploading (`vivace_build`, as in ingesters), rules of the entry (the ledger).
+//! Does not own: decoding, sealing, uploading (`vivace_block_builder`, as in ingesters), rules of the entry (the ledger).
 //! Guarantee: readers see either the old blocks or the new ones, while ingest continues. On failure the chain is
 //! unchanged and new files are deleted, unless the outcome of the append is unknown.
 
@@ -19,8 +19,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{Error as StoreError, ObjectStoreExt};
 use tracing::{debug, info};
-use vivace_block::BlockConfig;
-use vivace_build::{
+use vivace_block_builder::{
     BlockBuilder, BuildError, Dependencies, RetryObserver, TopicMatch, compare_topic, find_start, hint,
 };
 use vivace_ledger::{
@@ -28,6 +27,7 @@ use vivace_ledger::{
 };
 use vivace_log::{LogError, TopicsConfig};
 use vivace_model::{BlockId, ByteSize, ErrorKind, Offset, OffsetRange, Partition, causes};
+use vivace_spans::BlockConfig;
 
 use self::plan::PlanRequest;
 pub use self::plan::ReplayPlan;

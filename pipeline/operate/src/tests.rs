@@ -12,16 +12,15 @@ use std::time::Duration;
 use object_store::memory::InMemory;
 use object_store::{ObjectStore, ObjectStoreExt, PutPayload};
 use prost::Message;
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, Description, DuplicateFilter, Metrics, OpenBlock, ReaderConfig,
-    SealedBlock, as_newer_version, to_traces_data, write_block,
-};
+use vivace_block::{BlockReader, Metrics, ReaderConfig, as_newer_version, write_block};
 use vivace_ledger::{BlockMeta, EntryBody, PartitionState, Proposal};
+use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{
     BlockId, Clock, ManualClock, Offset, OffsetRange, Partition, Random, Sharding, TenantId, TraceId,
     UnixNanos,
 };
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, SealedBlock, to_traces_data};
 
 use crate::*;
 

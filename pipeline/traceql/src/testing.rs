@@ -5,8 +5,8 @@
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, Float64Type, Int32Type, Int64Type};
 use prost::Message;
-use vivace_block::{BlockConfig, BlockLayout, DuplicateFilter, OpenBlock};
 use vivace_model::TenantId;
+use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test, TraceRuns};
 use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::internal::search::Kind;
@@ -15,6 +15,7 @@ use vivace_proto::otlp::common::any_value::Value as Otlp;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 use crate::ast::{Attribute, FieldExpr, Target};
 use crate::{EvalError, Lists, ScanPlan, Selected, Spans, Value, parse_lenient_filter};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use vivace_block::MergeLimits;
 use vivace_ledger::RETIRED_KEEP;
+use vivace_merge::MergeLimits;
 use vivace_model::{ByteSize, MatchingTraces, RetentionLimits, SlowTraces, settings};
 
 use crate::retention::TraceFilter;

@@ -10,14 +10,15 @@ use object_store::path::Path;
 use tokio::time::{Duration, Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use vivace_block::{
-    BlockConfig, BlockError, Description, KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, merge,
-};
+use vivace_block::BlockError;
 use vivace_ledger::{
     Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, block_path, delete_files,
 };
+use vivace_merge::{KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, merge};
+use vivace_model::block::Description;
 use vivace_model::{BlockId, OffsetRange, UnixNanos};
 use vivace_runtime::caught;
+use vivace_spans::BlockConfig;
 
 use crate::error::{JobError, causes};
 use crate::fail_points;

@@ -4,7 +4,7 @@
 //! Does not own: merging (the block), the chain of entries (the ledger), what a class of traces means (TraceQL).
 //! Guarantee: readers see each span once, as one entry replaces blocks and files stay for a grace period. If two
 //! compactors do the same work, one wins and the other drops its output. No file is deleted that a ledger names or may
-//! come to name. Memory is bounded by settings (see [`vivace_block::merge`]).
+//! come to name. Memory is bounded by settings (see [`vivace_merge`]).
 
 mod clock_guard;
 mod config;
@@ -32,10 +32,10 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
-use vivace_block::BlockConfig;
 use vivace_log::TopicsConfig;
 pub use vivace_model::Random;
 use vivace_runtime::ReadinessCheck;
+use vivace_spans::BlockConfig;
 
 pub use clock_guard::StoreClock;
 pub use config::Config;

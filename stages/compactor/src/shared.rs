@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use object_store::ObjectStore;
 use tokio::sync::Semaphore;
-use vivace_block::{BlockConfig, BlockReader, ReaderConfig};
+use vivace_block::{BlockReader, ReaderConfig};
 use vivace_ledger::{Chain, LayoutKeeper, PartitionState};
 use vivace_log::{Commits, SharedLog, TopicsConfig};
 use vivace_memory::Governor;
 use vivace_model::{ByteSize, Clock, Limits, Partition};
 use vivace_runtime::Watched;
+use vivace_spans::BlockConfig;
 
 use crate::clock_guard::{ClockGuard, StoreClock};
 use crate::failed_blocks::SetAsideBlocks;

@@ -7,12 +7,14 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_block::schema::{DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
-use vivace_block::{BlockError, BlockReader, BlockScan, KeepTraces, assemble, trace_extents};
+use vivace_block::{BlockError, BlockReader, BlockScan};
 use vivace_ledger::BlockMeta;
+use vivace_merge::KeepTraces;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Projection, TimeRange, TraceRuns, ran_during};
+use vivace_model::schema::{DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
 use vivace_model::{BlockId, UnixNanos};
+use vivace_spans::{assemble, trace_extents};
 
 use crate::retention::{RetentionFilter, end_of};
 
@@ -205,5 +207,8 @@ fn same_trace(a: &Fragment, b: &Fragment) -> bool {
 /// Unlike [`BlockScan::extents`], with exact ends.
 async fn extents(scan: &BlockScan, group: usize, runs: &TraceRuns) -> Result<Vec<Extent>, BlockError> {
     let fixed = [START_TIME, DURATION_NANOS, NESTED_SET_PARENT].into();
-    trace_extents(&scan.columns(group, &Projection { fixed, ..Projection::default() }, None).await?, runs)
+    Ok(trace_extents(
+        &scan.columns(group, &Projection { fixed, ..Projection::default() }, None).await?,
+        runs,
+    )?)
 }

@@ -12,12 +12,12 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
-use vivace_block::DuplicateFilter;
-use vivace_build::{
+use vivace_block_builder::{
     Backoff, BufferMemory, BuildError, Content, FrozenSet, Poison, RecentBuffer, Segment, decode, try_decode,
 };
 use vivace_log::{LogError, Reader, Record};
 use vivace_model::{ErrorKind, Partition};
+use vivace_spans::DuplicateFilter;
 
 use crate::fail_points;
 use crate::memory_budget::{PartitionMemory, Pressure};

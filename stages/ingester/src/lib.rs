@@ -1,7 +1,7 @@
 //! The ingester turns the records of its partitions into blocks, and serves recent data until it is in a View.
 //! Owns: membership of the consumer group, one pipeline per assigned partition, when a segment is stored, the memory
 //! budget of recent data, the search for records that cannot be stored, the status.
-//! Does not own: the steps from a record to a listed block, and answers from recent data (`vivace_build`); the log, the
+//! Does not own: the steps from a record to a listed block, and answers from recent data (`vivace_block_builder`); the log, the
 //! gRPC server.
 //! Guarantee: a record is in the blocks of one ledger entry, or named there as rejected or lost, even after crashes and
 //! while two ingesters believe to own its partition. An offset is committed only after every earlier span is queryable.
@@ -30,13 +30,13 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
-use vivace_block::BlockConfig;
-pub use vivace_build::RecentData;
-use vivace_build::{BlockBuilder, RecentBuffers, RecentCounters, RecentStore};
+pub use vivace_block_builder::RecentData;
+use vivace_block_builder::{BlockBuilder, RecentBuffers, RecentCounters, RecentStore};
 use vivace_log::{Commits, TopicsConfig};
 use vivace_model::Partition;
 pub use vivace_model::Random;
 use vivace_runtime::ReadinessCheck;
+use vivace_spans::BlockConfig;
 
 pub use config::Config;
 pub use error::IngesterError;

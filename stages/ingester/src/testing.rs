@@ -11,7 +11,7 @@ use prost::Message;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Status};
-use vivace_block::{BlockConfig, BlockReader, ReaderConfig, to_traces_data};
+use vivace_block::{BlockReader, ReaderConfig};
 use vivace_ledger::{Chain, Entry, PartitionState};
 use vivace_log::memory::{MemoryHandle, MemoryLog};
 use vivace_log::{Log, NewRecord, Record, TopicsConfig};
@@ -22,6 +22,7 @@ use vivace_proto::internal::RecentTraceRequest;
 use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
 use vivace_runtime::Readiness;
+use vivace_spans::{BlockConfig, to_traces_data};
 use vivace_storage::{Faults, FaultyStore};
 
 use crate::shared::Shared;

@@ -17,7 +17,6 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::Request;
 use vivace_allocator as _;
-use vivace_block::BlockConfig;
 use vivace_ingester::{Config, Dependencies, Ingester, Metrics, Random, RecentData};
 use vivace_log::memory::{MemoryHandle, MemoryLog};
 use vivace_log::{Log, NewRecord, TopicsConfig};
@@ -27,6 +26,7 @@ use vivace_proto::internal::RecentTraceRequest;
 use vivace_proto::internal::recent_server::Recent;
 use vivace_runtime::Readiness;
 use vivace_sample::{Options, Shop};
+use vivace_spans::BlockConfig;
 
 const PARTITION: Partition = Partition(0);
 /// Requests of 300 spans.

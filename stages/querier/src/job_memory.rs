@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use vivace_block::Footprint;
 use vivace_compute::{Turn, Turns};
 use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
+use vivace_spans::Footprint;
 
 use crate::JobError;
 

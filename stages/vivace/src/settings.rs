@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tracing::warn;
-use vivace_block::{BlockConfig, ReaderConfig};
+use vivace_block::ReaderConfig;
 use vivace_log::{KafkaConfig, LocalConfig, LogConfig, TopicsConfig};
 use vivace_memory::MemoryConfig;
 use vivace_model::settings;
 use vivace_runtime::{AllowedHosts, ConfigError, Environment, ServerOptions, Setting, TelemetryConfig};
+use vivace_spans::BlockConfig;
 use vivace_storage::CacheConfig;
 
 use crate::access;

@@ -214,7 +214,7 @@ mod tests {
         let left = store.list_with_delimiter(Some(&Path::from(CHECK_FOLDER))).await.unwrap();
         assert_eq!(left.objects.len(), 0);
         let layout = vivace_ledger::LayoutFile::new(store).read().await.unwrap();
-        assert_eq!(layout, Some(vivace_block::BlockLayout::ByTime));
+        assert_eq!(layout, Some(vivace_model::block::BlockLayout::ByTime));
     }
 
     /// As SeaweedFS 4.09 does, the server refuses writers only if the file was there before they began.

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use arrow::datatypes::SchemaRef;
 use parquet::arrow::parquet_to_arrow_schema;
 use parquet::file::metadata::ParquetMetaDataReader;
+use vivace_model::schema::TRACE_ID;
 use vivace_parquet::{Decoded, FileColumns, flat_leaf};
 
 use crate::file_schema::{in_memory, is_derived, named_as_in_memory};
-use crate::schema::TRACE_ID;
 
 /// All that the columns of a block depend on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

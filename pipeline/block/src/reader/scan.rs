@@ -32,12 +32,14 @@ use vivace_compute::ReadCosts;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
+use vivace_model::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
 use vivace_model::{TraceId, UnixNanos};
 use vivace_parquet::Fetched;
+use vivace_spans::{any_folded, extents_by, trace_extents, unfolded};
 
 use self::elements::{Unneeded, lacks_large};
 use self::group::{Group, LastUsed};
-pub(crate) use self::loaded_row_group::{LoadedGroup, LoadedRows};
+pub use self::loaded_row_group::{LoadedGroup, LoadedRows};
 pub(super) use self::scan_cache::ScanCache;
 use super::BlockReader;
 use super::description_cache::DescriptionCache;
@@ -45,11 +47,8 @@ use super::file_source::{Counters, FileSource, blocking};
 use super::filter::BlockFilter;
 use super::index::OpenFile;
 use super::small_files::SmallFiles;
-use crate::columns::{any_folded, unfolded};
-use crate::extents::extents_by;
-use crate::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
 use crate::write::version_of;
-use crate::{BlockError, Metrics, file_metadata, trace_extents};
+use crate::{BlockError, Metrics, file_metadata};
 
 /// If no span of a row group takes longer, extents go by its longest span, and durations are not read.
 const BRIEF: Duration = Duration::from_secs(30);
@@ -132,12 +131,12 @@ impl BlockScan {
     }
 
     /// Path of the block's file.
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.block.path
     }
 
     /// The attribute columns, with the number of rows that have a value.
-    pub(crate) async fn promoted(&self) -> Result<Vec<(Field, u64)>, BlockError> {
+    pub async fn promoted(&self) -> Result<Vec<(Field, u64)>, BlockError> {
         let mut promoted: Vec<_> = self.block.attributes().map(|(column, ..)| (column, 0_u64)).collect();
         for number in 0..self.row_groups() {
             let group = Group::load(&self.block, number).await?;
@@ -318,7 +317,7 @@ impl BlockScan {
     /// schema. Dictionaries may repeat a value.
     ///
     /// # Errors
-    /// See [`Self::may_contain`]; [`BlockError::Value`] if the ranges are invalid.
+    /// See [`Self::may_contain`]; [`BlockError::Column`] if the ranges are invalid.
     pub fn columns<'a>(
         &'a self,
         group: usize,

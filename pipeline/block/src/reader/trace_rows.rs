@@ -7,14 +7,14 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, Schema};
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 use vivace_model::TraceId;
+use vivace_model::schema::{RESOURCE_ATTRIBUTES, SPAN_ID, TRACE_ID};
 use vivace_parquet::{Column, ColumnDecoder, Decoded, Fetched, RowGroup};
+use vivace_spans::{Excerpt, complete};
 
 use super::index::BlockIndex;
 use super::ranges::{joined, joined_if};
 use super::trace_runs::{ids, trace_runs};
-use crate::complete::complete;
-use crate::schema::{RESOURCE_ATTRIBUTES, SPAN_ID, TRACE_ID};
-use crate::{Excerpt, Metrics};
+use crate::Metrics;
 
 /// Maximum rows of a batch, so that the strings of a column stay below 2 GiB.
 const BATCH_ROWS_MAX: usize = 16_384;

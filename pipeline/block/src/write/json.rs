@@ -9,10 +9,10 @@ use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringBuilder, StructArr
 use arrow::datatypes::{Field, Int8Type};
 use arrow::error::ArrowError;
 use hashbrown::HashMap;
+use vivace_model::schema::value_type;
 use vivace_otlp::value::AnyValue;
-
-use crate::columns::{NULL, dictionary_column};
-use crate::schema::value_type;
+use vivace_parquet::NULL;
+use vivace_spans::dictionary_column;
 
 /// A list column with JSON added to its attributes; none if nothing has to be added.
 pub(super) fn with_json(array: &ArrayRef) -> Result<Option<ArrayRef>, ArrowError> {
@@ -88,12 +88,15 @@ mod tests {
     use arrow::array::StringArray;
     use arrow::datatypes::{DataType, Int32Type};
     use prost::Message;
+    use vivace_model::TenantId;
+    use vivace_model::block::BlockLayout;
     use vivace_proto::otlp::common::any_value::Value;
     use vivace_proto::otlp::common::{AnyValue as Any, ArrayValue, KeyValue, KeyValueList};
+    use vivace_proto::otlp::trace::span::Event;
+    use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+    use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
     use super::*;
-    use crate::columns::{ItemBuilder, list};
-    use crate::schema::attribute_fields;
 
     fn any(value: Value) -> Any {
         Any { value: Some(value) }
@@ -132,14 +135,24 @@ mod tests {
     #[test]
     fn it_is_put_beside_the_strings_once() {
         let message = array().encode_to_vec();
-        let mut items = ItemBuilder::default();
-        for _ in 0..2 {
-            items.append("text", AnyValue::String(b"t"), None);
-            items.append("number", AnyValue::Int(1), None);
-            items.append("array", AnyValue::Array(&message), None);
-            items.append("bytes", AnyValue::Bytes(&message), None);
-        }
-        let lists: ArrayRef = Arc::new(list(attribute_fields(), [3, 0, 5].into_iter(), items.finish()));
+        let values = [
+            Value::StringValue("t".into()),
+            Value::IntValue(1),
+            Value::ArrayValue(array()),
+            Value::BytesValue(message),
+        ];
+        let attributes =
+            values.map(|value| KeyValue { key: "k".into(), value: Some(any(value)), key_strindex: 0 });
+        let event = Event { attributes: attributes.into(), ..Event::default() };
+        let events = vec![event.clone(), Event::default(), event];
+        let spans = vec![Span { trace_id: vec![1; 16], span_id: vec![2; 8], events, ..Span::default() }];
+        let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
+        let data =
+            TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] };
+        let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
+        assert_eq!(block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1)).spans, 1);
+        let batches = block.seal(BlockLayout::ById).batches();
+        let lists = Arc::clone(&batches[0]["events"].as_list::<i32>().values().as_struct()["attributes"]);
         let with = with_json(&lists).unwrap().unwrap();
         let items = with.as_list::<i32>().values().as_struct();
         let strings = items.column_by_name("string").unwrap().as_dictionary::<Int32Type>();

@@ -9,23 +9,22 @@ use arrow::datatypes::SchemaRef;
 use parquet::errors::ParquetError;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_parquet::{FileWriter, StoredRowGroup};
+use vivace_spans::{BlockConfig, EncodedBatch};
 
 use super::{BlockRowGroupWriter, FileShape, key_values, properties};
-use crate::BlockConfig;
-use crate::columns::EncodedBatch;
 use crate::directory::arrange_tail;
 use crate::file_schema::of_file;
 
 /// Writes one block. Bloom filters, indexes and the footer are kept in memory until the end.
 #[derive(Debug)]
-pub(crate) struct BlockWriter {
+pub struct BlockWriter {
     file: FileWriter<SharedBuffer>,
     layout: BlockLayout,
 }
 
 impl BlockWriter {
     /// Starts a file with this schema, and reserves `capacity` bytes.
-    pub(crate) fn new(
+    pub fn new(
         schema: &SchemaRef,
         shape: &FileShape,
         config: &BlockConfig,
@@ -42,32 +41,32 @@ impl BlockWriter {
     }
 
     /// Writes a batch as a row group.
-    pub(crate) fn write(&mut self, batch: &EncodedBatch) -> Result<(), ParquetError> {
+    pub fn write(&mut self, batch: &EncodedBatch) -> Result<(), ParquetError> {
         self.group()?.batch(batch)
     }
 
     /// Appends a row group of another block.
-    pub(crate) fn copy(&mut self, group: StoredRowGroup) -> Result<(), ParquetError> {
+    pub fn copy(&mut self, group: StoredRowGroup) -> Result<(), ParquetError> {
         self.file.copy(group)
     }
 
     /// Starts a row group.
-    pub(crate) fn group(&mut self) -> Result<BlockRowGroupWriter<'_, impl Write + Send>, ParquetError> {
+    pub fn group(&mut self) -> Result<BlockRowGroupWriter<'_, impl Write + Send>, ParquetError> {
         self.file.row_group().map(BlockRowGroupWriter)
     }
 
     /// Bytes written so far, including released ones.
-    pub(crate) fn written(&self) -> usize {
+    pub fn written(&self) -> usize {
         self.file.bytes_written()
     }
 
     /// Column chunks written so far.
-    pub(crate) fn chunks(&self) -> usize {
+    pub fn chunks(&self) -> usize {
         self.file.chunks()
     }
 
     /// Releases the bytes that were written since the last call, except for the last few.
-    pub(crate) fn take(&self) -> Vec<u8> {
+    pub fn take(&self) -> Vec<u8> {
         let mut buffer = self.file.inner().0.lock().unwrap_or_else(PoisonError::into_inner);
         // The next row group takes about as much.
         let next = Vec::with_capacity(buffer.len());
@@ -75,11 +74,7 @@ impl BlockWriter {
     }
 
     /// Completes the file and returns the remaining bytes.
-    pub(crate) fn finish(
-        self,
-        description: &Description,
-        stats: &BlockStats,
-    ) -> Result<Vec<u8>, ParquetError> {
+    pub fn finish(self, description: &Description, stats: &BlockStats) -> Result<Vec<u8>, ParquetError> {
         let buffer = self.file.finish(key_values(self.layout, description, stats))?;
         let mut tail = buffer.0.into_inner().unwrap_or_else(PoisonError::into_inner);
         if self.layout == BlockLayout::ByTime {

@@ -6,11 +6,11 @@ use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::Int32Type;
 use proptest::prelude::*;
 use prost::Message;
-use vivace_block::schema::{self, AttributeScope};
-use vivace_block::{BlockConfig, BlockError, DuplicateFilter, OpenBlock, assemble, to_traces_data};
 use vivace_model::TenantId;
 use vivace_model::scan::{Projection, TraceRuns};
+use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::otlp::trace::TracesData;
+use vivace_spans::{BlockConfig, ColumnError, DuplicateFilter, OpenBlock, assemble, to_traces_data};
 
 use crate::support::otlp::{normal, traces_data};
 use crate::support::rows::{everything, rows};
@@ -110,7 +110,7 @@ fn required_columns_are_checked() {
         let fixed = needed.into_iter().filter(|name| *name != absent).collect();
         let batch = open.scan(&Projection { fixed, ..Projection::default() }, None).unwrap();
         let error = assemble(&[(&batch, &all(&batch))]).unwrap_err();
-        assert!(matches!(&error, BlockError::Value { column, .. } if column == absent), "{error:?}");
+        assert!(matches!(&error, ColumnError::Value { column, .. } if column == absent), "{error:?}");
     }
     let batch = open.scan(&everything(), None).unwrap();
     let beyond = 0..2_usize;

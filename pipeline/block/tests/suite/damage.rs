@@ -9,11 +9,12 @@ use object_store::path::Path;
 use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaDataReader};
 use parquet::file::statistics::Statistics;
 use proptest::prelude::*;
-use vivace_block::schema::{self, AttributeScope};
-use vivace_block::{BlockConfig, BlockError, BlockReader, BlockScan, Metrics, ReaderConfig, to_traces_data};
+use vivace_block::{BlockError, BlockReader, BlockScan, Metrics, ReaderConfig};
 use vivace_model::ErrorKind;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
+use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::otlp::trace::TracesData;
+use vivace_spans::{BlockConfig, to_traces_data};
 
 use crate::support::blocks::{file, stored, trace_id, traces};
 use crate::support::rows::rows;

@@ -7,10 +7,11 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::bloom_filter::Sbbf;
-use vivace_block::schema::NAME;
-use vivace_block::{BlockConfig, BlockError, BlockReader, BlockScan, Metrics, ReaderConfig};
+use vivace_block::{BlockError, BlockReader, BlockScan, Metrics, ReaderConfig};
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
+use vivace_model::schema::NAME;
 use vivace_model::{ByteSize, UnixNanos};
+use vivace_spans::BlockConfig;
 
 use crate::support::blocks::{WatchedStore, file, stored, trace_id, traces};
 

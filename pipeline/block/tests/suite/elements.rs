@@ -5,13 +5,14 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray, RecordBatch};
 use object_store::ObjectStore;
 use object_store::path::Path;
-use vivace_block::schema::{EVENTS, LARGE, LINKS};
-use vivace_block::{BlockConfig, BlockReader, BlockScan, Metrics, ReaderConfig};
+use vivace_block::{BlockReader, BlockScan, Metrics, ReaderConfig};
 use vivace_model::ByteSize;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
+use vivace_model::schema::{EVENTS, LARGE, LINKS};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue};
 use vivace_proto::otlp::trace::span::{Event, Link};
+use vivace_spans::BlockConfig;
 
 use crate::support::blocks::{file, stored, traces};
 

@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use proptest::prelude::*;
 use prost::Message;
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, EventKey, Excerpt, ExcerptEncoder, Metrics, OutlineFlags,
-    ReaderConfig, RecordBatch, service_of,
-};
-use vivace_model::{ByteSize, SpanId, TraceId};
+use vivace_block::{BlockReader, Metrics, ReaderConfig};
+use vivace_model::block::BlockLayout;
+use vivace_model::{ByteSize, OutlineFlags, SpanId, TraceId};
 use vivace_proto::internal::OutlineFragment;
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_spans::{BlockConfig, EventKey, Excerpt, ExcerptEncoder, service_of};
 
 use crate::round_trip::{config, only, open};
 use crate::support::blocks::{file, stored, trace_id, traces};

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use arrow::array::{AsArray, RecordBatch, StringArray};
 use arrow::datatypes::DataType;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
-use vivace_block::BlockConfig;
-use vivace_block::schema::SPAN_ATTRIBUTES;
+use vivace_model::schema::SPAN_ATTRIBUTES;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_spans::BlockConfig;
 
 use crate::support::blocks::file;
 

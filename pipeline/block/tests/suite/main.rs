@@ -9,6 +9,7 @@ mod directory;
 mod elements;
 mod excerpts;
 mod file_schema;
+mod first_version;
 mod merge;
 mod open_block;
 mod pages;

@@ -10,12 +10,14 @@ use object_store::ObjectStoreExt;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use proptest::prelude::*;
 use tokio::runtime::Builder;
-use vivace_block::BlockLayout::{ById, ByTime};
-use vivace_block::schema::{self, AttributeScope, value_type};
-use vivace_block::{BlockConfig, BlockLayout, KeepTraces, MergeLimits, MergeOutcome, to_traces_data};
+use vivace_merge::{KeepTraces, MergeLimits, MergeOutcome};
+use vivace_model::block::BlockLayout;
+use vivace_model::block::BlockLayout::{ById, ByTime};
 use vivace_model::scan::TraceRuns;
+use vivace_model::schema::{self, AttributeScope, value_type};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::TracesData;
+use vivace_spans::{BlockConfig, to_traces_data};
 
 use crate::support::merges::{Blocks, LARGE, data, open, span};
 use crate::support::otlp::{normal, traces_data};

@@ -3,14 +3,15 @@
 use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{Float64Type, Int32Type, Int64Type, TimestampNanosecondType};
 use prost::Message;
-use vivace_block::{BlockConfig, BlockLayout, DuplicateFilter, Footprint, OpenBlock, schema, to_traces_data};
-use vivace_model::{TenantId, TraceId};
+use vivace_model::block::BlockLayout;
+use vivace_model::{TenantId, TraceId, schema};
 use vivace_otlp::wire::put_bytes_header;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_spans::{BlockConfig, DuplicateFilter, Footprint, OpenBlock, to_traces_data};
 
 use crate::support::otlp::normal;
 

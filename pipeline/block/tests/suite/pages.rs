@@ -7,12 +7,14 @@ use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
-use vivace_block::schema::{AttributeScope, DURATION_NANOS};
-use vivace_block::{BlockConfig, BlockLayout, BlockReader, Metrics, ReaderConfig};
+use vivace_block::{BlockReader, Metrics, ReaderConfig};
+use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, ScanColumn, Test};
+use vivace_model::schema::{AttributeScope, DURATION_NANOS};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::TracesData;
+use vivace_spans::BlockConfig;
 
 use crate::support::blocks::{file, file_laid_out, stored, traces};
 

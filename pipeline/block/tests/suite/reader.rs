@@ -8,10 +8,9 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use prometheus_client::encoding::text;
 use prometheus_client::registry::Registry;
-use vivace_block::{
-    BlockConfig, BlockError, BlockReader, Metrics, ReaderConfig, TraceRows, as_newer_version, to_traces_data,
-};
+use vivace_block::{BlockError, BlockReader, Metrics, ReaderConfig, TraceRows, as_newer_version};
 use vivace_model::{ByteSize, ErrorKind, causes};
+use vivace_spans::{BlockConfig, to_traces_data};
 
 use crate::support::blocks::{WatchedStore, file, stored, trace_id, traces};
 

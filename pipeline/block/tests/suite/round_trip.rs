@@ -8,15 +8,14 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use proptest::prelude::*;
 use prost::Message;
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, DuplicateFilter, Metrics, OpenBlock, ReaderConfig, TraceCombiner,
-    to_traces_data,
-};
+use vivace_block::{BlockReader, Metrics, ReaderConfig};
+use vivace_model::block::BlockLayout;
 use vivace_model::{ByteSize, TenantId, TraceId};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue, KeyValueList};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, TraceCombiner, to_traces_data};
 
 use crate::support::blocks::{file, stored};
 use crate::support::otlp::{normal, traces_data};

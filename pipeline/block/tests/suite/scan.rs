@@ -10,15 +10,14 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use proptest::prelude::*;
 use prost::Message;
-use vivace_block::schema::{self, AttributeScope};
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, BlockScan, DuplicateFilter, Footprint, Metrics, OpenBlock,
-    ReaderConfig, to_traces_data,
-};
+use vivace_block::{BlockReader, BlockScan, Metrics, ReaderConfig};
 use vivace_compute::Flow;
+use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test, TimeRange, TraceRuns};
+use vivace_model::schema::{self, AttributeScope};
 use vivace_model::{ByteSize, TenantId, UnixNanos};
 use vivace_proto::otlp::trace::TracesData;
+use vivace_spans::{BlockConfig, DuplicateFilter, Footprint, OpenBlock, to_traces_data};
 
 use crate::support::blocks::{file, file_laid_out, stored, trace_id, traces};
 use crate::support::otlp::{normal, traces_data};

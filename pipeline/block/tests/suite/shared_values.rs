@@ -9,17 +9,19 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use prost::Message;
-use vivace_block::schema::{self, AttributeScope, value_type};
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, DuplicateFilter, Footprint, Merge, MergeInput, MergeLimits,
-    Metrics, OpenBlock, ReaderConfig, decode_batches, encode_batch, merge, to_traces_data, write_block,
-};
+use vivace_block::{BlockReader, Metrics, ReaderConfig, write_block};
+use vivace_merge::{Merge, MergeInput, MergeLimits, merge};
+use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
+use vivace_model::schema::{self, AttributeScope, value_type};
 use vivace_model::{TenantId, TraceId};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_spans::{
+    BlockConfig, DuplicateFilter, Footprint, OpenBlock, decode_batches, encode_batch, to_traces_data,
+};
 
 use crate::support::merges::description;
 use crate::support::otlp::normal;

@@ -4,20 +4,20 @@ use std::error::Error;
 use std::ops::Range;
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
 use parquet::file::metadata::PageIndexPolicy;
-use vivace_block::BlockLayout::{ById, ByTime};
-use vivace_block::{
-    BlockConfig, BlockError, KeepTraces, Merge, MergeInput, MergeLimits, MergeOutcome, RecordBatch, merge,
-    to_traces_data, trace_extents,
-};
+use vivace_block::BlockError;
+use vivace_merge::{KeepTraces, Merge, MergeInput, MergeLimits, MergeOutcome, merge};
+use vivace_model::block::BlockLayout::{ById, ByTime};
 use vivace_model::scan::TraceRuns;
 use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_spans::{BlockConfig, to_traces_data, trace_extents};
 
 use crate::support::merges::{Blocks, LARGE, data, description, span};
 use crate::support::otlp::normal;
@@ -75,7 +75,7 @@ async fn merged(blocks: &Blocks, limits: MergeLimits, spans: Vec<Span>) -> Merge
     let outcome = blocks.merge(&config(), limits, None).await;
     let batches = blocks.read(&outcome).await;
     assert_eq!(normal(&to_traces_data(&batches).unwrap()), normal(&data(spans)));
-    let fragments: usize = batches.iter().map(|batch| vivace_block::trace_runs(batch).unwrap().len()).sum();
+    let fragments: usize = batches.iter().map(|batch| vivace_spans::trace_runs(batch).unwrap().len()).sum();
     assert_eq!(fragments, usize::from(TRACES));
     outcome
 }

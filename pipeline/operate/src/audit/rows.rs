@@ -4,11 +4,12 @@
 
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::{Int64Type, TimestampNanosecondType};
-use vivace_block::schema::{DURATION_NANOS, START_TIME};
-use vivace_block::{BlockError, BlockLayout, BlockScan};
+use vivace_block::{BlockError, BlockScan};
 use vivace_ledger::BlockMeta;
 use vivace_model::TraceId;
+use vivace_model::block::BlockLayout;
 use vivace_model::scan::TraceRuns;
+use vivace_model::schema::{DURATION_NANOS, START_TIME};
 
 /// What the row groups so far had.
 #[derive(Default)]

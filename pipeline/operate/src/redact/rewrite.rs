@@ -6,14 +6,14 @@ use std::iter::repeat_n;
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::array::RecordBatch;
 use object_store::path::Path;
-use vivace_block::{
-    Description, KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, RecordBatch, merge,
-};
 use vivace_ledger::{
     Appended, BlockMeta, EntryBody, LedgerError, PartitionState, block_path, delete_files, retry_after,
 };
+use vivace_merge::{KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, merge};
 use vivace_model::BlockId;
+use vivace_model::block::Description;
 use vivace_model::scan::TraceRuns;
 
 use super::{Ids, Redactor};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use tracing::warn;
-use vivace_block::DuplicateFilter;
-use vivace_build::{BlockBuilder, BuildError, FrozenSet, Poison, RangeReader, Segment, decode};
+use vivace_block_builder::{BlockBuilder, BuildError, FrozenSet, Poison, RangeReader, Segment, decode};
 use vivace_ledger::{BlockMeta, EntryBody, Fingerprint, PartitionState, Rejected};
 use vivace_log::LogError;
 use vivace_model::{ErrorKind, Offset, OffsetRange, Partition, UnixNanos};
+use vivace_spans::DuplicateFilter;
 
 use super::{ReplayError, Replayer};
 

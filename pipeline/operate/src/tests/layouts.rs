@@ -1,8 +1,8 @@
 //! Audits and redactions of both layouts.
 
-use vivace_block::BlockLayout::{ById, ByTime};
-use vivace_block::{Merge, MergeInput, MergeLimits, merge};
 use vivace_ledger::{LayoutFile, block_path};
+use vivace_merge::{Merge, MergeInput, MergeLimits, merge};
+use vivace_model::block::BlockLayout::{ById, ByTime};
 
 use super::*;
 

@@ -1,13 +1,13 @@
 //! Writes random traces to blocks.
 
 use prost::Message;
-use vivace_block::{BlockConfig, DuplicateFilter, OpenBlock};
 use vivace_model::TenantId;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span as OtlpSpan, Status, TracesData};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 use crate::trace::{Attributes, SentValue, Span, Trace};
 

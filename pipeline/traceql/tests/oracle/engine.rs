@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use arrow::array::{AsArray, RecordBatch, RecordBatchOptions, UInt32Array};
-use vivace_block::{ASSEMBLE_COLUMNS, OpenBlock, SealedBlock, assemble};
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::TRACE_ID;
 use vivace_proto::internal::search_job_part::Found;
+use vivace_spans::{ASSEMBLE_COLUMNS, OpenBlock, SealedBlock, assemble};
 use vivace_traceql::{Batch, Collector, EvalError, ScanPlan, Selected, Spans};
 
 /// A block, open or sealed.

@@ -2,7 +2,8 @@
 
 use proptest::prelude::*;
 use proptest::sample::select;
-use vivace_block::{BlockConfig, BlockLayout};
+use vivace_model::block::BlockLayout;
+use vivace_spans::BlockConfig;
 
 use crate::blocks::{open, spans};
 use crate::engine::Block;

@@ -1,11 +1,12 @@
 use std::time::Duration;
 
-use vivace_block::{BlockConfig, BlockLayout, DuplicateFilter, OpenBlock, trace_runs};
+use vivace_model::block::BlockLayout;
 use vivace_model::scan::Projection;
 use vivace_model::{Overrides, RetentionOverrides, TenantLimits, TenantOverrides};
 use vivace_proto::otlp::common::{AnyValue, KeyValue, any_value};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::Status;
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, trace_runs};
 
 use super::*;
 use crate::Config;
@@ -66,7 +67,7 @@ fn the_longest_class_of_a_trace_counts() {
         let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
         block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));
         let everything = Projection {
-            fixed: [vivace_block::schema::TRACE_ID, START_TIME, DURATION_NANOS, STATUS_CODE, "name"].into(),
+            fixed: [vivace_model::schema::TRACE_ID, START_TIME, DURATION_NANOS, STATUS_CODE, "name"].into(),
             ..Projection::default()
         };
         let batch = block.scan(&everything, None).unwrap();

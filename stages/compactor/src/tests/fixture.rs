@@ -11,14 +11,12 @@ use prost::Message;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, Description, DuplicateFilter, OpenBlock, ReaderConfig,
-    to_traces_data, write_block,
-};
+use vivace_block::{BlockReader, ReaderConfig, write_block};
 use vivace_ledger::invariants::{ChainCheck, check_chain};
 use vivace_ledger::{BlockMeta, Chain, Entry, EntryBody, LayoutFile, LayoutKeeper, PartitionState, Proposal};
 use vivace_log::memory::MemoryLog;
 use vivace_log::{Log, NewRecord, TopicsConfig};
+use vivace_model::block::{BlockLayout, Description};
 use vivace_model::scan::Projection;
 use vivace_model::{
     BlockId, ByteSize, Clock, Limits, Offset, OffsetRange, Overrides, Partition, RetentionLimits, Sharding,
@@ -26,6 +24,7 @@ use vivace_model::{
 };
 use vivace_proto::otlp::trace::TracesData;
 use vivace_runtime::{Readiness, Watched};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, to_traces_data};
 use vivace_storage::{Faults, FaultyStore};
 
 use crate::testing::{days, spans};
@@ -225,7 +224,7 @@ impl Fixture {
             ReaderConfig::default(),
             vivace_block::Metrics::default(),
         );
-        let fixed = [vivace_block::schema::TRACE_ID, "span_id", vivace_block::schema::START_TIME];
+        let fixed = [vivace_model::schema::TRACE_ID, "span_id", vivace_model::schema::START_TIME];
         let projection = Projection { fixed: fixed.into(), ..Projection::default() };
         let mut found = Vec::new();
         for block in self.state().await.live() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
-use vivace_block::BlockLayout::{ById, ByTime};
+use vivace_model::block::BlockLayout::{ById, ByTime};
 
 use super::fixture::{Fixture, paused};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use object_store::ObjectStoreExt;
-use vivace_block::BlockLayout;
+use vivace_model::block::BlockLayout;
 use vivace_model::{MatchingTraces, RetentionLimits, SlowTraces};
 use vivace_proto::otlp::trace::Status;
 

@@ -12,10 +12,11 @@ use prost::Message;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use reqwest::Client;
-use vivace_block::{BlockConfig, BlockLayout, DuplicateFilter, OpenBlock};
 use vivace_log::NewRecord;
 use vivace_model::TenantId;
+use vivace_model::block::BlockLayout;
 use vivace_sample::{Options, Shop};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 use crate::support::Stage;
 

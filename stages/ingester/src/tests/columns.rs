@@ -4,14 +4,14 @@ use std::time::Duration;
 use arrow::array::{AsArray, RecordBatch};
 use futures::TryStreamExt;
 use tonic::{Code, Request, Status};
-use vivace_block::decode_batches;
-use vivace_block::schema::{SPAN_ID, TRACE_ID};
+use vivace_model::schema::{SPAN_ID, TRACE_ID};
 use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
     RecentColumnsRequest, Search, SeriesKind, SummariesKind, TagValuesKind, TracesKind,
 };
 use vivace_proto::otlp::trace::Span;
+use vivace_spans::decode_batches;
 use vivace_storage::Faults;
 
 use crate::Config;

@@ -1,11 +1,11 @@
 use futures::TryStreamExt;
 use prost::Message;
 use tonic::Request;
-use vivace_block::Excerpt;
 use vivace_model::SpanId;
 use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::internal::{OutlineFragment, RecentTracePart, RecentTraceRequest};
 use vivace_proto::otlp::trace::TracesData;
+use vivace_spans::Excerpt;
 
 use crate::testing::{P, Rig, config, span};
 

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_block::BlockLayout::{self, ById, ByTime};
 use vivace_block::{BlockReader, Metrics, ReaderConfig};
 use vivace_ledger::LayoutFile;
+use vivace_model::block::BlockLayout::{self, ById, ByTime};
 
 use crate::testing::{Rig, config};
 

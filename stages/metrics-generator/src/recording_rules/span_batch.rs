@@ -1,12 +1,12 @@
 //! Spans that wait until queries read them as columns.
-//! Owns: when there are enough. Does not own: columns (vivace-block).
+//! Owns: when there are enough. Does not own: columns (vivace-spans).
 
 use arrow::array::RecordBatch;
-use vivace_block::{BlockConfig, DuplicateFilter, OpenBlock, trace_runs};
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{START_TIME, TRACE_ID};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_otlp::view::RequestWriter;
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, trace_runs};
 
 use crate::spans::SpanView;
 

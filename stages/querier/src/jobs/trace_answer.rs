@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use tonic::Status;
-use vivace_block::{BlockError, Excerpt, ExcerptEncoder, RecordBatch};
+use vivace_block::BlockError;
 use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
 use vivace_model::Offset;
 use vivace_proto::internal::{JobMetrics, PartStream, TraceJobPart};
 use vivace_proto::parts::PART_BYTES_MAX;
+use vivace_spans::{Excerpt, ExcerptEncoder};
 
 /// Encoded spans of a trace, within a byte limit.
 #[derive(Debug)]

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use vivace_block::{BlockReader, Footprint, TraceRows};
+use vivace_block::{BlockReader, TraceRows};
 use vivace_memory::Governor;
 use vivace_model::{TraceId, WorkBudget};
 use vivace_proto::internal::{BlockRef, JobCosts};
+use vivace_spans::Footprint;
 
 use super::trace_answer::TraceAnswer;
 use crate::compute::compute_over;

@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use vivace_block::{BlockReader, Excerpt};
+use vivace_block::BlockReader;
 use vivace_memory::Governor;
 use vivace_model::{TenantId, TraceId, WorkBudget};
 use vivace_proto::internal::TraceJob;
 use vivace_proto::internal::trace_job::Source;
+use vivace_spans::Excerpt;
 
 use super::trace_answer::TraceAnswer;
 use super::trace_in_blocks;

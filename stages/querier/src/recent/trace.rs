@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use tonic::{Request, Status};
-use vivace_block::Excerpt;
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, TraceId, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentService, RecentTracePart, RecentTraceRequest};
+use vivace_spans::Excerpt;
 
 use super::{RecentQuery, RecentStart};
 use crate::jobs::TraceAnswer;

@@ -5,10 +5,10 @@
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use tonic::{Request, Status};
-use vivace_block::{decode_batches, trace_runs};
 use vivace_model::scan::{TraceRuns, TraceShare};
 use vivace_model::{Offset, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentColumnsPart, RecentColumnsRequest, RecentService, Search};
+use vivace_spans::{decode_batches, trace_runs};
 
 use super::sinks::RowSink;
 use crate::JobError;

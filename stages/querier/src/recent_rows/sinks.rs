@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use vivace_block::Footprint;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::TraceRuns;
+use vivace_spans::Footprint;
 
 use crate::JobError;
 use crate::search::{ScanUnit, Search, SearchState};

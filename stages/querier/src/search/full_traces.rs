@@ -1,7 +1,7 @@
 //! Searches that need full traces, over all scan units of a partition.
 //! Owns: which traces lie in one unit, and assembling the others.
 //! Does not own: which traces may match (`candidates`), the meaning of a query (vivace-traceql), how fragments are
-//! assembled (vivace-block).
+//! assembled (vivace-spans).
 //! Guarantee: a full trace has its spans in all units of the candidates, each once, whatever their times are.
 //! Memory:
 //! - the ids and times of all traces
@@ -14,9 +14,9 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use vivace_block::{ASSEMBLE_COLUMNS, assemble};
 use vivace_model::WorkBudget;
 use vivace_model::scan::{Projection, TraceRuns};
+use vivace_spans::{ASSEMBLE_COLUMNS, assemble};
 use vivace_traceql::{Collector, EvalError};
 
 use super::candidates::{self, Candidates, Sources};

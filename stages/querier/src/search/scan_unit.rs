@@ -11,11 +11,12 @@ use std::time::Duration;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use futures::{StreamExt, TryStreamExt, stream};
-use vivace_block::{BlockError, BlockReader, BlockScan, trace_extents};
+use vivace_block::{BlockError, BlockReader, BlockScan};
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
 use vivace_model::{UnixNanos, WorkBudget};
 use vivace_proto::internal::{BlockRef, JobCosts, ScanBlock, SearchJobMetrics};
+use vivace_spans::trace_extents;
 use vivace_traceql::EvalError;
 
 use super::tag_names;

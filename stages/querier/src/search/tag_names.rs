@@ -9,7 +9,7 @@ use arrow::array::{
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
-use vivace_block::schema::{AttributeScope, item};
+use vivace_model::schema::{AttributeScope, item};
 
 /// A row that has attributes of these names. Each name comes with the list column for attributes without a column of
 /// their own.
@@ -49,7 +49,7 @@ fn one_list(member: &str, values: ArrayRef) -> Result<ArrayRef, ArrowError> {
 
 #[cfg(test)]
 mod tests {
-    use vivace_block::schema::{EVENTS, SPAN_ATTRIBUTES};
+    use vivace_model::schema::{EVENTS, SPAN_ATTRIBUTES};
 
     use super::*;
 

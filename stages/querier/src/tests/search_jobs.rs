@@ -5,13 +5,11 @@ use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 use prost::Message;
 use tonic::Code;
-use vivace_block::schema::{AttributeScope, fixed_fields};
-use vivace_block::{
-    BlockConfig, BlockLayout, Description, DuplicateFilter, OpenBlock, decode_batches, encode_batch,
-    write_block,
-};
+use vivace_block::write_block;
 use vivace_memory::{Governor, Part};
+use vivace_model::block::{BlockLayout, Description};
 use vivace_model::scan::Projection;
+use vivace_model::schema::{AttributeScope, fixed_fields};
 use vivace_model::{ByteSize, Offset, OffsetRange, Sharding, TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
@@ -23,6 +21,7 @@ use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, decode_batches, encode_batch};
 
 use super::fixture::{FakeIngester, Fixture, PARTITION};
 use crate::Config;

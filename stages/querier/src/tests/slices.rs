@@ -3,11 +3,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use vivace_block::{BlockConfig, BlockLayout};
+use vivace_model::block::BlockLayout;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
     BlockRef, FarBlock, FarBlocks, FoundTrace, ScanBlock, Search, SearchJob, SearchJobMetrics,
 };
+use vivace_spans::BlockConfig;
 
 use super::fixture::{FakeIngester, Fixture};
 use super::search_jobs::{

@@ -2,14 +2,14 @@ use bytes::Bytes;
 use object_store::path::Path;
 use object_store::{ObjectStoreExt, PutPayload};
 use tonic::{Code, Request};
-use vivace_block::{
-    BlockConfig, BlockLayout, Description, DuplicateFilter, OpenBlock, as_newer_version, write_block,
-};
+use vivace_block::{as_newer_version, write_block};
+use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{Offset, OffsetRange, Sharding, TenantId, UnixNanos};
 use vivace_proto::internal::querier_server::Querier as _;
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{BlockRef, BlocksSource, RecentSource, TraceJob};
 use vivace_runtime::hook_fail_points;
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 use super::fixture::{Fixture, PARTITION, encoded};
 use crate::{Config, FAIL_POINTS};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use object_store::ObjectStore;
-use vivace_block::BlockLayout;
 use vivace_ledger::{LayoutFile, LedgerError};
+use vivace_model::block::BlockLayout;
 use vivace_operate::{BlockFilter, Bucket, LayoutCounts, count_layouts, live_blocks};
 
 use super::{bucket, print};

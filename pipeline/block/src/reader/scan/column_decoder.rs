@@ -7,14 +7,14 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::{RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema};
 use vivace_model::scan::TraceRuns;
+use vivace_model::schema::{AttributeScope, fixed_fields};
 use vivace_parquet::{Column, ColumnDecoder, Decoded, Fetched, LeafCache};
+use vivace_spans::complete_column;
 
 use super::Block;
 use super::elements::{is_among, key_leaves, with_blanks};
 use super::group::Group;
-use crate::complete::complete_column;
 use crate::reader::trace_runs::trace_runs;
-use crate::schema::{AttributeScope, fixed_fields};
 
 /// Decodes the columns with these numbers into a batch, without the leaves `left_out`. With `element_keys`, events and
 /// links may lack their other attributes.
@@ -54,7 +54,7 @@ fn fixed(name: &str) -> Option<&'static FieldRef> {
 /// Checks the type of a promoted attribute's column.
 fn promoted(own: &FieldRef, found: Column) -> Decoded<(FieldRef, Column)> {
     let known = matches!(own.data_type(), DataType::Int64 | DataType::Float64 | DataType::Boolean)
-        || *own.data_type() == crate::schema::dictionary();
+        || *own.data_type() == vivace_model::schema::dictionary();
     if !known || AttributeScope::parse_column(own.name()).is_none() {
         return Err(format!("no column of a block is named {} and {}", own.name(), own.data_type()).into());
     }

@@ -8,6 +8,7 @@ use arrow::datatypes::DataType;
 use vivace_compute::ANY_SIZE;
 use vivace_model::indexed_keys;
 use vivace_model::scan::{Condition, ScanColumn, Test};
+use vivace_model::schema::{AttributeScope, EVENTS, LARGE, LARGE_VALUE_BYTES, NAME, START_TIME, value_type};
 use vivace_parquet::{Chunk, Decoded};
 
 use super::facts::{Fact, FactKey, Facts, KEY};
@@ -15,7 +16,6 @@ use super::group::Group;
 use crate::BlockError;
 use crate::reader::file_source::blocking;
 use crate::reader::ranges::{NO_ROWS, Rows, intersection, union};
-use crate::schema::{AttributeScope, EVENTS, LARGE, LARGE_VALUE_BYTES, NAME, START_TIME, value_type};
 
 /// Whether a matching value may exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,13 +11,13 @@ use arrow::array::{
 use arrow::datatypes::{DataType, Field, FieldRef, Int8Type};
 use vivace_model::indexed_keys;
 use vivace_model::scan::Projection;
+use vivace_model::schema::{EVENTS, FLAGS, LARGE, LINKS, NAME, item, value_type};
 use vivace_parquet::Decoded;
 
 use super::Block;
 use super::facts::KEY;
 use super::group::Group;
 use crate::BlockError;
-use crate::schema::{EVENTS, FLAGS, LARGE, LINKS, NAME, item, value_type};
 
 /// The lists, each with the member that is always read: it tells how many elements a row has.
 const LISTS: [(&str, &str); 2] = [(EVENTS, NAME), (LINKS, FLAGS)];

@@ -9,12 +9,12 @@ use arrow::array::{Array, StringArray};
 use bytes::Bytes;
 use parquet::basic::Type;
 use vivace_model::indexed_keys;
+use vivace_model::schema::FOLDED_KEY;
 use vivace_parquet::{BloomFilter, BloomKey, Decoded, Fetched, dictionary_strings};
 
 use super::group::Group;
 use crate::BlockError;
 use crate::reader::file_source::blocking;
-use crate::schema::FOLDED_KEY;
 
 /// The member of an attribute with its key.
 pub(super) const KEY: &str = "key";

@@ -14,14 +14,15 @@ use crate::BlockError;
 use crate::reader::file_source::caught;
 
 /// Selected rows of a loaded row group, decoded column by column.
-pub(crate) struct LoadedRows<'a> {
+#[expect(missing_debug_implementations, reason = "a decoder has no state worth printing")]
+pub struct LoadedRows<'a> {
     block: &'a Block,
     decoder: Decoder<'a>,
 }
 
 /// A row group in memory: its bytes, and the cached state of each leaf.
 #[derive(Debug)]
-pub(crate) struct LoadedGroup {
+pub struct LoadedGroup {
     group: Arc<Group>,
     list_bytes: usize,
     fetched: Arc<Fetched>,
@@ -33,7 +34,7 @@ impl BlockScan {
     ///
     /// # Errors
     /// See [`Self::may_contain`].
-    pub(crate) async fn load(&self, group: usize) -> Result<LoadedGroup, BlockError> {
+    pub async fn load(&self, group: usize) -> Result<LoadedGroup, BlockError> {
         let group = Group::load(&self.block, group).await?;
         let fetched = group.fetch(self.block.all_leaves(), &group.all_rows()).await?;
         let kept = self.block.all_leaves().map(|_| LeafCache::default()).collect();
@@ -43,12 +44,12 @@ impl BlockScan {
 
 impl LoadedGroup {
     /// Average bytes of a row's decoded lists.
-    pub(crate) const fn list_bytes(&self) -> usize {
+    pub const fn list_bytes(&self) -> usize {
         self.list_bytes
     }
 
     /// Selects rows by ascending ranges.
-    pub(crate) fn rows(&self, rows: Vec<Range<usize>>) -> LoadedRows<'_> {
+    pub fn rows(&self, rows: Vec<Range<usize>>) -> LoadedRows<'_> {
         let decoder = Decoder::new(&self.group, rows, &self.fetched, Some(&self.kept));
         LoadedRows { block: &self.group.block, decoder }
     }
@@ -56,7 +57,7 @@ impl LoadedGroup {
 
 impl<'a> LoadedRows<'a> {
     /// The columns of the block.
-    pub(crate) fn fields(&self) -> &'a Fields {
+    pub fn fields(&self) -> &'a Fields {
         self.block.fields()
     }
 
@@ -64,7 +65,7 @@ impl<'a> LoadedRows<'a> {
     ///
     /// # Errors
     /// [`BlockError::Corrupt`].
-    pub(crate) fn column(&mut self, column: usize) -> Result<Option<Column>, BlockError> {
+    pub fn column(&mut self, column: usize) -> Result<Option<Column>, BlockError> {
         let Self { block, decoder } = self;
         caught(&block.path, || Ok(decoder.column(column)?.map(|(_, found)| found)))
     }

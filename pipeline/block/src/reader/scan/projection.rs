@@ -4,12 +4,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use vivace_model::scan::Projection;
+use vivace_model::schema::{AttributeScope, EVENTS, FOLDED_KEY, LINKS};
 use vivace_parquet::Decoded;
 
 use super::facts::{Fact, FactKey, KEY};
 use super::group::Group;
 use crate::BlockError;
-use crate::schema::{AttributeScope, EVENTS, FOLDED_KEY, LINKS};
 
 /// Bytes of a value or dictionary key, with its validity.
 const VALUE_BYTES: usize = 8;

@@ -15,12 +15,14 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use prost::Message;
-use vivace_block::{BlockConfig, BlockLayout, Description, DuplicateFilter, OpenBlock, write_block};
+use vivace_block::write_block;
+use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{Offset, OffsetRange, Partition, Sharding, TenantId, TraceId, UnixNanos};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 /// An in-memory store that counts range requests.
 #[derive(Debug, Default)]

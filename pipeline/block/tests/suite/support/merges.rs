@@ -8,14 +8,14 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use prost::Message;
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, Description, DuplicateFilter, KeepTraces, Merge, MergeInput,
-    MergeLimits, MergeOutcome, Metrics, OpenBlock, ReaderConfig, merge, write_block,
-};
+use vivace_block::{BlockReader, Metrics, ReaderConfig, write_block};
+use vivace_merge::{KeepTraces, Merge, MergeInput, MergeLimits, MergeOutcome, merge};
+use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 use super::rows::everything;
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use proptest::prelude::*;
 use prost::Message;
-use vivace_block::schema::LARGE_VALUE_BYTES;
+use vivace_model::schema::LARGE_VALUE_BYTES;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList};
 use vivace_proto::otlp::resource::Resource;

@@ -2,8 +2,8 @@
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StructArray};
 use arrow::datatypes::{DataType, Float64Type, Int8Type, Int32Type, Int64Type, TimestampNanosecondType};
-use vivace_block::schema::{self, AttributeScope, value_type};
 use vivace_model::scan::{Projection, ScanColumn, TimeRange};
+use vivace_model::schema::{self, AttributeScope, value_type};
 
 /// A value of a column or of an overflow item.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

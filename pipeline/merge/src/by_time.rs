@@ -1,0 +1,203 @@
+//! Merges into files whose row groups are slices of time. Most row groups of the inputs are copied as they are stored.
+//! Owns: reading the inputs for the steps of the `plan`. Does not own: slicing rows anew (`slice_builder`), files.
+//! Guarantee: a trace is in one row group and one file, unless it is larger than a row group.
+//!
+//! Memory, at most:
+//! - 48 bytes for each trace of each input while the merge is planned, and 8 for each that is written anew;
+//! - for a window of `row_group_rows_max` rows, or one larger trace: encoded row groups with four times as many rows.
+//!   Of row groups that add less, the rows are decoded.
+
+mod plan;
+mod slice_builder;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::TimestampNanosecondType;
+use futures::{StreamExt, TryStreamExt, stream};
+use vivace_block::{BlockError, BlockScan, LoadedGroup};
+use vivace_model::block::{BlockLayout, BlockStats};
+use vivace_model::scan::{Projection, TraceRuns};
+use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME, TRACE_ID};
+use vivace_spans::slices::{Size, Slicer};
+use vivace_spans::{numbers, trace_runs};
+
+use self::plan::{Fragment, PlannedGroup, Step, TraceKeys};
+use self::slice_builder::SliceBuilder;
+use super::block_files::{BlockFiles, stats_of};
+use super::input_rows::{InputRange, InputRows};
+use super::merge_window::InputRow;
+use super::output_schema::OutputSchema;
+use super::outputs::{Outputs, RowCounts, compute};
+use super::pending_rows::gather_rows;
+use super::retry::retry;
+use crate::{KeepTraces, Merge};
+
+/// Row groups that are read concurrently.
+const READS_AT_ONCE: usize = 4;
+/// A row group of which a window needs less than one row in this many is not kept in memory for them.
+const KEPT_ONE_IN: usize = 4;
+
+/// A row group of an input.
+#[derive(Clone, Debug)]
+struct InputGroup {
+    scan: BlockScan,
+    number: usize,
+    /// See [`may_copy`]; and the outputs have all columns of its block.
+    may_copy: bool,
+}
+
+/// Whether a row group may be copied, as far as the directory of its block tells.
+pub(super) fn may_copy(scan: &BlockScan, group: usize, merge: &Merge) -> bool {
+    let keeps_all = |filter: &Arc<dyn KeepTraces>| {
+        scan.start_bounds(group).is_some_and(|(first, _)| filter.keeps_all_since(first))
+    };
+    scan.layout() == BlockLayout::ByTime
+        && !Slicer::new(&merge.config).is_small(Size { rows: scan.rows(group), bytes: 0 })
+        && merge.keep.as_ref().is_none_or(keeps_all)
+}
+
+/// Writes all rows of the inputs, but for the end of the last file. `fits` says of each input whether the outputs
+/// have all its columns.
+pub(super) async fn merge(
+    scans: Vec<BlockScan>,
+    fits: Vec<bool>,
+    files: BlockFiles,
+    outputs: &mut Outputs<'_>,
+) -> Result<(BlockFiles, RowCounts), BlockError> {
+    let mut groups = Vec::new();
+    for (scan, fits) in scans.iter().zip(fits) {
+        groups.extend((0..scan.row_groups()).map(|number| InputGroup {
+            scan: scan.clone(),
+            number,
+            may_copy: fits && may_copy(scan, number, &files.merge),
+        }));
+    }
+    let keys = TraceKeys::new(files.merge.description.created);
+    // Late spans make the first start of a row group much earlier than the rest.
+    groups.sort_by_key(|group| group.scan.start_bounds(group.number).map(|(_, last)| last));
+    let (target, steps) = (Arc::clone(&files.target), steps(&groups, keys, &files.merge).await?);
+    let mut builder = SliceBuilder::new(files);
+    for step in steps {
+        match step {
+            Step::Copy { group, stats } => builder = groups[group].copy(stats, builder, outputs).await?,
+            Step::Rewrite { fragments, holds } => {
+                let reads =
+                    fragments.into_iter().map(|(group, traces)| groups[group].read(traces, keys, &target));
+                let ranges =
+                    stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE).try_collect().await?;
+                (builder, ()) = compute(builder, move |builder| builder.feed(ranges, holds)).await?;
+                builder = outputs.write_all(builder, SliceBuilder::advance).await?;
+            }
+        }
+    }
+    Ok((builder.files, builder.counts))
+}
+
+/// Reads the trace ids of all row groups, and plans the merge.
+async fn steps(groups: &[InputGroup], keys: TraceKeys, merge: &Merge) -> Result<Vec<Step>, BlockError> {
+    let (slicer, has_filter) = (Slicer::new(&merge.config), merge.keep.is_some());
+    let reads = groups.iter().zip(0..).map(|(group, number)| group.survey(number, keys));
+    let mut surveys = stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE);
+    let (mut planned, mut fragments) = (Vec::new(), Vec::new());
+    while let Some((group, more)) = surveys.try_next().await? {
+        planned.push(group);
+        fragments.extend(more);
+    }
+    let trace_rows_max = merge.limits.trace_rows_max;
+    Ok(vivace_compute::run(move || plan::steps(&planned, fragments, slicer, trace_rows_max, has_filter))
+        .await)
+}
+
+impl InputGroup {
+    /// What the plan needs to know of the row group, which has this number there.
+    async fn survey(
+        &self,
+        planned: u32,
+        keys: TraceKeys,
+    ) -> Result<(PlannedGroup, Vec<Fragment>), BlockError> {
+        let row_bytes = retry(|| self.scan.list_bytes(self.number)).await?;
+        let (may_copy, mut columns) =
+            (self.may_copy, Projection { fixed: [TRACE_ID].into(), ..Projection::default() });
+        if may_copy {
+            columns.fixed.extend([SPAN_ID, START_TIME, DURATION_NANOS]);
+        }
+        let batch = retry(|| self.scan.columns(self.number, &columns, None)).await?;
+        let survey = move || {
+            let runs = Arc::new(trace_runs(&batch)?);
+            let may_copy = may_copy && !may_have_duplicates(&batch, &runs)?;
+            let stats = may_copy.then(|| stats_of(&batch, runs.len())).transpose()?;
+            let rows = |trace| runs.rows_of(trace).len() as u32;
+            let fragment = |(trace, id)| Fragment { trace: keys.of(id), group: planned, rows: rows(trace) };
+            Ok::<_, BlockError>((stats, runs.ids().iter().enumerate().map(fragment).collect(), runs))
+        };
+        let (mut stats, fragments, runs) = vivace_compute::run(survey).await?;
+        // Writing it anew mends a damaged filter.
+        if stats.is_some() && retry(|| self.scan.missed_trace(self.number, &runs)).await?.is_some() {
+            stats = None;
+        }
+        Ok((PlannedGroup { row_bytes, stats }, fragments))
+    }
+
+    /// Appends the row group to the current file.
+    async fn copy(
+        &self,
+        stats: BlockStats,
+        builder: SliceBuilder,
+        outputs: &mut Outputs<'_>,
+    ) -> Result<SliceBuilder, BlockError> {
+        let stored = retry(|| self.scan.stored(self.number)).await?;
+        let copy = move |builder: &mut SliceBuilder| {
+            builder.counts.copied += stats.rows;
+            builder.files.copy(stored, stats)
+        };
+        let (builder, written) = compute(builder, copy).await?;
+        outputs.write(written).await?;
+        Ok(builder)
+    }
+
+    /// The rows of the traces with these keys, which ascend.
+    async fn read(
+        &self,
+        traces: Vec<u64>,
+        keys: TraceKeys,
+        target: &Arc<OutputSchema>,
+    ) -> Result<InputRange, BlockError> {
+        let loaded = retry(|| self.scan.load(self.number)).await?;
+        let (rows, target) = (self.scan.rows(self.number), Arc::clone(target));
+        let is_selected = move |id: &[u8; 16]| traces.binary_search(&keys.of(id)).is_ok();
+        vivace_compute::run(move || select(loaded, rows, is_selected, &target)).await
+    }
+}
+
+/// Whether two spans have the same ids and start. An ingester drops a span only if it equals another byte for byte.
+fn may_have_duplicates(batch: &RecordBatch, runs: &TraceRuns) -> Result<bool, BlockError> {
+    let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
+    let ids = batch.column_by_name(SPAN_ID).and_then(|ids| ids.as_fixed_size_binary_opt());
+    let ids = ids.ok_or_else(|| BlockError::value(SPAN_ID, "the column is not there"))?;
+    let repeats = |row: usize| starts[row - 1] == starts[row] && ids.value(row - 1) == ids.value(row);
+    Ok((0..runs.len()).any(|trace| runs.rows_of(trace).skip(1).any(repeats)))
+}
+
+/// The rows of some traces of a row group with this number of rows.
+fn select(
+    loaded: LoadedGroup,
+    rows: usize,
+    is_selected: impl Fn(&[u8; 16]) -> bool,
+    target: &OutputSchema,
+) -> Result<InputRange, BlockError> {
+    let input = Arc::new(InputRows::stored(Arc::new(loaded), 0..rows)?);
+    let (mut ranges, mut start) = (Vec::new(), 0);
+    for trace in input.traces().chunk_by(|a, b| a == b) {
+        if is_selected(&trace[0]) {
+            ranges.push(start..start + trace.len());
+        }
+        start += trace.len();
+    }
+    if ranges.iter().map(Range::len).sum::<usize>() * KEPT_ONE_IN >= rows {
+        return Ok((input, ranges));
+    }
+    let selected: Vec<InputRow> = ranges.into_iter().flatten().map(|row| (0, row as u32)).collect();
+    Ok(InputRows::memory(gather_rows(&[input], &selected, target)?)?.all())
+}

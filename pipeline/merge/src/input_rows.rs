@@ -1,0 +1,209 @@
+//! Rows of an input. Ids, times and nested sets are in memory; other columns are decoded when they are written.
+//! Owns: access to both. Does not own: which rows, their order, and the columns of the output (`reconcile`).
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, UInt32Array, new_null_array};
+use arrow::compute::take;
+use arrow::datatypes::{DataType, Fields, Int32Type, Int64Type, TimestampNanosecondType};
+use vivace_block::{BlockError, LoadedGroup, LoadedRows};
+use vivace_model::schema::{
+    DURATION_NANOS, KIND, NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, PARENT_SPAN_ID, SPAN_ID,
+    START_TIME, TRACE_ID,
+};
+use vivace_parquet::Column;
+
+/// The columns that are kept in memory, and their indexes.
+const KEYS: [&str; 9] = [
+    TRACE_ID,
+    SPAN_ID,
+    PARENT_SPAN_ID,
+    START_TIME,
+    NESTED_SET_LEFT,
+    NESTED_SET_RIGHT,
+    NESTED_SET_PARENT,
+    KIND,
+    DURATION_NANOS,
+];
+const TRACE: usize = 0;
+const SPAN: usize = 1;
+const PARENT: usize = 2;
+const START: usize = 3;
+const NESTED: [usize; 3] = [4, 5, 6];
+const KINDS: usize = 7;
+const DURATION: usize = 8;
+
+/// Rows of an input, as ascending ranges of whole traces.
+pub(super) type InputRange = (Arc<InputRows>, Vec<Range<usize>>);
+
+/// Some rows of an input, sorted like a block.
+#[derive(Debug)]
+pub(super) struct InputRows {
+    keys: Vec<ArrayRef>,
+    rows: usize,
+    list_bytes: usize,
+    rest: OtherColumns,
+}
+
+/// Storage of the other columns.
+#[derive(Debug)]
+enum OtherColumns {
+    /// In an encoded row group, starting at this row.
+    Stored(Arc<LoadedGroup>, usize),
+    /// In a decoded batch.
+    Memory(RecordBatch),
+}
+
+impl InputRows {
+    /// Reads rows of a row group. CPU-bound.
+    pub(super) fn stored(group: Arc<LoadedGroup>, rows: Range<usize>) -> Result<Self, BlockError> {
+        let (start, count) = (rows.start, rows.len());
+        let mut stored = group.rows(vec![rows]);
+        let fields = stored.fields().iter().enumerate();
+        let keys = KEYS.map(|key| fields.clone().find(|(_, field)| field.name() == key));
+        let keys = keys.map(|found| found.map(|(column, _)| column));
+        let mut key = |column| {
+            let found = stored.column(column)?.map(Column::into_array).transpose();
+            found.map_err(BlockError::encode)
+        };
+        let keys = keys.map(|column| column.map_or(Ok(None), &mut key));
+        Self::new(keys, count, OtherColumns::Stored(group, start))
+    }
+
+    /// Rows of a batch that the merge has built.
+    pub(super) fn memory(batch: RecordBatch) -> Result<Self, BlockError> {
+        let keys = KEYS.map(|name| batch.column_by_name(name).map(Arc::clone));
+        Self::new(keys.map(Ok), batch.num_rows(), OtherColumns::Memory(batch))
+    }
+
+    fn new(
+        keys: [Result<Option<ArrayRef>, BlockError>; KEYS.len()],
+        rows: usize,
+        rest: OtherColumns,
+    ) -> Result<Self, BlockError> {
+        let key = |(array, name): (Result<Option<ArrayRef>, BlockError>, &str)| match array? {
+            Some(array) => Ok(array),
+            None if name == PARENT_SPAN_ID => Ok(new_null_array(&DataType::FixedSizeBinary(8), rows)),
+            None => Err(BlockError::value(name, "the column is not there")),
+        };
+        let keys = keys.into_iter().zip(KEYS).map(key).collect::<Result<Vec<_>, _>>()?;
+        let required = keys.iter().zip(KEYS).filter(|(_, name)| *name != PARENT_SPAN_ID);
+        if let Some((_, name)) = required.into_iter().find(|(array, _)| array.null_count() > 0) {
+            return Err(BlockError::value(name, "a row has no value"));
+        }
+        let list_bytes = match &rest {
+            OtherColumns::Stored(group, _) => group.list_bytes(),
+            OtherColumns::Memory(batch) => {
+                let lists = batch.columns().iter().filter(|array| array.data_type().is_nested());
+                lists.map(|array| array.get_array_memory_size()).sum::<usize>() / rows.max(1)
+            }
+        };
+        let source = Self { keys, rows, list_bytes, rest };
+        if !source.traces().is_sorted() {
+            return Err(BlockError::value(TRACE_ID, "rows are not sorted by it"));
+        }
+        Ok(source)
+    }
+
+    pub(super) const fn rows(&self) -> usize {
+        self.rows
+    }
+
+    /// All its rows, for a window.
+    pub(super) fn all(self) -> InputRange {
+        let rows = 0..self.rows;
+        (Arc::new(self), vec![rows])
+    }
+
+    /// Average bytes of a row's lists.
+    pub(super) const fn list_bytes(&self) -> usize {
+        self.list_bytes
+    }
+
+    pub(super) fn traces(&self) -> &[[u8; 16]] {
+        self.ids(TRACE)
+    }
+
+    pub(super) fn spans(&self) -> &[[u8; 8]] {
+        self.ids(SPAN)
+    }
+
+    /// The parent span id; none if it is absent or all zeros.
+    pub(super) fn parent(&self, row: usize) -> Option<[u8; 8]> {
+        let id = self.keys[PARENT].is_valid(row).then(|| self.ids::<8>(PARENT)[row]);
+        id.filter(|id| *id != [0; 8])
+    }
+
+    /// Start times: the bits of unsigned numbers in signed ones.
+    pub(super) fn starts(&self) -> &[i64] {
+        self.keys[START].as_primitive::<TimestampNanosecondType>().values()
+    }
+
+    /// Durations. Old blocks have negative ones for spans that end before they start.
+    pub(super) fn durations(&self) -> &[i64] {
+        self.keys[DURATION].as_primitive::<Int64Type>().values()
+    }
+
+    /// Left, right and parent numbers of the nested sets.
+    pub(super) fn nested(&self) -> [&[i32]; 3] {
+        NESTED.map(|key| &self.keys[key].as_primitive::<Int32Type>().values()[..])
+    }
+
+    /// Span kinds, as OTLP numbers.
+    pub(super) fn kinds(&self) -> &[i32] {
+        self.keys[KINDS].as_primitive::<Int32Type>().values()
+    }
+
+    fn ids<const N: usize>(&self, key: usize) -> &[[u8; N]] {
+        let ids = self.keys[key].as_fixed_size_binary();
+        &ids.value_data().as_chunks::<N>().0[..ids.len()]
+    }
+
+    /// The in-memory column `name` for all rows; none for other columns.
+    pub(super) fn key(&self, name: &str) -> Option<&ArrayRef> {
+        KEYS.iter().position(|key| *key == name).map(|key| &self.keys[key])
+    }
+
+    /// Selects rows by ascending ranges.
+    pub(super) fn some(&self, rows: &[Range<usize>]) -> SelectedRows<'_> {
+        match &self.rest {
+            OtherColumns::Stored(group, first) => {
+                let rows = rows.iter().map(|range| first + range.start..first + range.end);
+                SelectedRows::Stored(group.rows(rows.collect()))
+            }
+            OtherColumns::Memory(batch) => {
+                let rows = rows.iter().cloned().flatten().map(|row| row as u32);
+                SelectedRows::Memory(batch, rows.collect())
+            }
+        }
+    }
+}
+
+/// Selected rows of an input, decoded column by column.
+pub(super) enum SelectedRows<'a> {
+    Stored(LoadedRows<'a>),
+    Memory(&'a RecordBatch, UInt32Array),
+}
+
+impl<'a> SelectedRows<'a> {
+    /// The columns of the input.
+    pub(super) fn fields(&self) -> &'a Fields {
+        match self {
+            Self::Stored(rows) => rows.fields(),
+            Self::Memory(batch, _) => batch.schema_ref().fields(),
+        }
+    }
+
+    /// The column with this number; none if it has no value in the rows. CPU-bound.
+    pub(super) fn column(&mut self, column: usize) -> Result<Option<Column>, BlockError> {
+        let found = match self {
+            Self::Stored(rows) => rows.column(column)?,
+            Self::Memory(batch, rows) => {
+                let array = take(batch.column(column), rows, None).map_err(BlockError::encode)?;
+                Some(Column::Array(array))
+            }
+        };
+        Ok(found.filter(|found| found.filled() > 0))
+    }
+}

@@ -1,0 +1,200 @@
+//! Merges several blocks of one tenant and partition into one or a few.
+//! Owns: joining trace fragments, dropping duplicates, and writing the files.
+//! Does not own: which blocks to merge, file names, the ledger, retention rules.
+//! Guarantee: each input row is written, is a duplicate of a written row, or belongs to a trace that is not kept; the
+//! counts add up.
+//! A trace of more than `trace_rows_max` rows is written in parts, each with its own nested sets.
+//!
+//! ```text
+//! by_id:   reads all inputs side by side ─┐
+//!                                         ├─► merge_window ─► pending_rows ─► block_files ─► outputs
+//! by_time: plans, and reads windows ──────┘   (whole traces)  (a row group)      ▲
+//!            └────────────────────────── row groups as they are stored ──────────┘
+//! ```
+//!
+//! Memory, besides what `by_id` or `by_time` has of the inputs:
+//! - the current output row group, encoded (and decoded if a filter is set, or if it is the first of a file);
+//! - 24 MiB of an output file, and its footer, indexes and bloom filters.
+
+mod block_files;
+mod by_id;
+mod by_time;
+mod column_gatherer;
+mod find_duplicates;
+mod input_rows;
+mod merge_window;
+mod output_file;
+mod output_schema;
+mod outputs;
+mod pending_rows;
+mod reconcile;
+mod retry;
+
+use std::error::Error;
+use std::fmt;
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use futures::future::BoxFuture;
+use futures::{StreamExt, TryStreamExt, stream};
+use object_store::ObjectStore;
+use object_store::path::Path;
+use vivace_block::{BlockError, BlockReader, BlockScan};
+use vivace_model::UnixNanos;
+use vivace_model::block::{BlockLayout, BlockStats, Description};
+use vivace_model::scan::TraceRuns;
+use vivace_spans::BlockConfig;
+
+use self::block_files::BlockFiles;
+use self::output_schema::OutputSchema;
+use self::outputs::{Outputs, RowCounts};
+use self::retry::retry;
+
+/// Inputs that are opened concurrently.
+const OPENED_AT_ONCE: usize = 8;
+
+/// A block to merge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MergeInput {
+    /// Its path in the store.
+    pub path: Path,
+    /// Size of its file.
+    pub file_bytes: u64,
+}
+
+/// Limits of a merge.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MergeLimits {
+    /// Rows whose ids and times are read ahead, over all inputs of a merge by id: 68 bytes each.
+    pub input_rows_max: usize,
+    /// A trace with more rows is written in parts.
+    pub trace_rows_max: usize,
+    /// A file of this size gets no further row group.
+    pub file_bytes_max: u64,
+}
+
+/// Decides which traces are kept.
+pub trait KeepTraces: fmt::Debug + Send + Sync {
+    /// Whether each trace of the batch is kept. The batch has all columns of a block, with folded attributes: a query
+    /// needs them [`unfolded`](vivace_spans::unfolded).
+    ///
+    /// # Errors
+    /// Any error ends the merge.
+    fn keep(
+        &self,
+        batch: &RecordBatch,
+        traces: &TraceRuns,
+    ) -> Result<Vec<bool>, Box<dyn Error + Send + Sync>>;
+
+    /// Whether it is certain that every trace is kept that starts at this time or later. Row groups of such traces can
+    /// be copied.
+    fn keeps_all_since(&self, _start: UnixNanos) -> bool {
+        false
+    }
+}
+
+/// The inputs and parameters of a merge.
+#[derive(Clone, Debug)]
+pub struct Merge {
+    /// The blocks, all with the same tenant, partition and [`vivace_model::Sharding`].
+    pub inputs: Vec<MergeInput>,
+    /// The description written to the outputs.
+    pub description: Description,
+    /// How blocks are built.
+    pub config: BlockConfig,
+    /// The layout of the outputs. If any input is laid out by time, they are so, too.
+    pub layout: BlockLayout,
+    /// Its limits.
+    pub limits: MergeLimits,
+    /// Decides which traces are kept; none: all of them.
+    pub keep: Option<Arc<dyn KeepTraces>>,
+}
+
+/// A block that a merge wrote.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MergedBlock {
+    /// Its path in the store.
+    pub path: Path,
+    /// Size of the file.
+    pub bytes: u64,
+    /// Statistics of its spans.
+    pub stats: BlockStats,
+}
+
+/// Result of a merge. `rows_in` is the sum of the rows of `outputs`, `duplicates` and `dropped`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct MergeOutcome {
+    /// The blocks; none if no trace was kept.
+    pub outputs: Vec<MergedBlock>,
+    /// Number of input rows.
+    pub rows_in: u64,
+    /// Rows that were dropped as duplicates.
+    pub duplicates: u64,
+    /// Rows of traces that were not kept.
+    pub dropped: u64,
+    /// Rows of `outputs` whose row groups were copied as they were stored.
+    pub copied: u64,
+}
+
+/// Merges blocks. `name` gives the path of each output. On an error, or if the future is dropped, files may exist at
+/// these paths: delete them.
+///
+/// # Errors
+/// As [`BlockReader::trace`] for the inputs, [`BlockError::Write`] for the outputs, [`BlockError::Keep`].
+pub async fn merge(
+    reader: &BlockReader,
+    store: &Arc<dyn ObjectStore>,
+    merge: Merge,
+    mut name: impl FnMut() -> Path + Send,
+) -> Result<MergeOutcome, BlockError> {
+    merge_into(reader, merge, Outputs::new(store, &mut name)).await
+}
+
+/// Boxed and not generic, so that callers do not compile the merge again.
+fn merge_into<'a>(
+    reader: &'a BlockReader,
+    merge: Merge,
+    mut outputs: Outputs<'a>,
+) -> BoxFuture<'a, Result<MergeOutcome, BlockError>> {
+    Box::pin(async move {
+        let opened: Vec<_> =
+            merge.inputs.iter().map(|input| retry(|| reader.open(&input.path, input.file_bytes))).collect();
+        let scans: Vec<BlockScan> = stream::iter(opened).buffered(OPENED_AT_ONCE).try_collect().await?;
+        let outcome = run(scans, merge, &mut outputs).await;
+        if outcome.is_err() {
+            outputs.abort().await;
+        }
+        outcome
+    })
+}
+
+async fn run(
+    scans: Vec<BlockScan>,
+    mut merge: Merge,
+    outputs: &mut Outputs<'_>,
+) -> Result<MergeOutcome, BlockError> {
+    if scans.iter().any(|scan| scan.layout() == BlockLayout::ByTime) {
+        merge.layout = BlockLayout::ByTime;
+    }
+    let row_groups = || scans.iter().flat_map(|scan| (0..scan.row_groups()).map(move |group| (scan, group)));
+    let rows_in: u64 = row_groups().map(|(scan, group)| scan.rows(group) as u64).sum();
+    // A row group can be copied only if its columns stay, however rare they have become.
+    let copies = row_groups().any(|(scan, group)| by_time::may_copy(scan, group, &merge));
+    let rows_min = if copies { 0 } else { rows_in / merge.config.promote_one_in as u64 };
+    let mut columns = Vec::with_capacity(scans.len());
+    for scan in &scans {
+        columns.push(retry(|| scan.promoted()).await?);
+    }
+    let target = Arc::new(OutputSchema::choose(&columns, rows_min.max(1), merge.config.columns_max));
+    let (layout, fits) = (merge.layout, columns.iter().map(|own| target.includes(own)).collect());
+    let files = BlockFiles::new(target, merge, rows_in);
+    let (files, RowCounts { duplicates, dropped, copied }) = match layout {
+        BlockLayout::ById => by_id::merge(scans, files, outputs).await?,
+        BlockLayout::ByTime => by_time::merge(scans, fits, files, outputs).await?,
+    };
+    outputs.write_all(files, BlockFiles::finish).await?;
+    let outputs = std::mem::take(&mut outputs.complete);
+    let written: u64 = outputs.iter().map(|output| output.stats.rows).sum();
+    assert_eq!(written + duplicates + dropped, rows_in, "a merge accounts for every row");
+    Ok(MergeOutcome { outputs, rows_in, duplicates, dropped, copied })
+}

@@ -1,0 +1,175 @@
+//! Rows of the next row group, which still refer to their inputs.
+//! Owns: building their columns, and dropping traces that are not kept.
+//! Does not own: which rows, and when the row group is full.
+
+use std::error::Error;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int32Array, RecordBatch};
+use arrow::datatypes::FieldRef;
+use vivace_block::BlockError;
+use vivace_model::schema::{
+    NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, ROOT_SERVICE_NAME, ROOT_SPAN_NAME,
+};
+use vivace_parquet::Column;
+use vivace_spans::slices::Size;
+use vivace_spans::trace_runs;
+
+use super::column_gatherer::{ColumnGatherer, NO_ROW};
+use super::input_rows::InputRows;
+use super::merge_window::{InputRow, MergeWindow};
+use super::output_schema::OutputSchema;
+use crate::KeepTraces;
+
+/// Rows in output order.
+#[derive(Debug, Default)]
+pub(super) struct PendingRows {
+    inputs: Vec<Arc<InputRows>>,
+    /// For each input of the current window its number here, once it has one.
+    numbers: Vec<Option<u32>>,
+    rows: Vec<InputRow>,
+    nested: [Vec<i32>; 3],
+    /// The row of each trace's root span, see [`MergeWindow::roots`].
+    roots: Vec<u32>,
+    /// Approximate bytes of all rows' lists.
+    list_bytes: usize,
+}
+
+impl PendingRows {
+    pub(super) const fn size(&self) -> Size {
+        Size { rows: self.rows.len(), bytes: self.list_bytes }
+    }
+
+    /// The next rows are of another window than those before.
+    pub(super) fn begin_window(&mut self) {
+        self.numbers.clear();
+    }
+
+    /// Adds a trace of the current window, or a part of a large one.
+    pub(super) fn add(&mut self, window: &MergeWindow, rows: Range<usize>) {
+        let Self { inputs, numbers, .. } = self;
+        numbers.resize(window.inputs.len(), None);
+        let here = |&(input, row): &InputRow| {
+            let number = &mut numbers[input as usize];
+            let number = *number.get_or_insert_with(|| {
+                inputs.push(Arc::clone(&window.inputs[input as usize]));
+                inputs.len() as u32 - 1
+            });
+            (number, row)
+        };
+        let first = self.rows.len();
+        self.rows.extend(window.rows[rows.clone()].iter().map(here));
+        self.list_bytes += window.size(rows.clone()).bytes;
+        // The root span may be in another part.
+        let here = |root: &u32| rows.contains(&(*root as usize));
+        let root =
+            |root: &u32| if here(root) { (*root as usize - rows.start + first) as u32 } else { NO_ROW };
+        self.roots.extend(window.roots[rows.clone()].iter().map(root));
+        for (own, values) in self.nested.iter_mut().zip(&window.nested) {
+            own.extend_from_slice(&values[rows.clone()]);
+        }
+    }
+
+    /// The output columns in order. CPU-bound.
+    pub(super) fn columns<'a>(
+        &'a self,
+        target: &'a OutputSchema,
+    ) -> Result<impl Iterator<Item = Result<Column, BlockError>> + 'a, BlockError> {
+        let mut gather = ColumnGatherer::new(&self.inputs, &self.rows, target)?;
+        let column = move |(number, field): (usize, &FieldRef)| -> Result<Column, BlockError> {
+            let name = field.name().as_str();
+            let nested = [NESTED_SET_LEFT, NESTED_SET_RIGHT, NESTED_SET_PARENT];
+            if let Some(nested) = nested.iter().position(|nested| *nested == name) {
+                return Ok(Column::Array(Arc::new(Int32Array::from(self.nested[nested].clone()))));
+            }
+            let of_root = [ROOT_SERVICE_NAME, ROOT_SPAN_NAME].contains(&name);
+            gather.column(number, of_root.then_some(&self.roots[..]))
+        };
+        Ok(target.schema.fields().iter().enumerate().map(column))
+    }
+
+    /// All rows as a batch.
+    pub(super) fn batch(&self, target: &OutputSchema) -> Result<RecordBatch, BlockError> {
+        let arrays = self.columns(target)?.map(array).collect::<Result<_, _>>()?;
+        RecordBatch::try_new(Arc::clone(&target.schema), arrays).map_err(BlockError::encode)
+    }
+
+    /// Drops the traces that the filter does not keep, and returns the number of their rows. `batch` has all rows; the
+    /// first `checked` are known to be kept.
+    pub(super) fn drop_traces(
+        &mut self,
+        filter: &dyn KeepTraces,
+        batch: &RecordBatch,
+        checked: usize,
+    ) -> Result<u64, BlockError> {
+        if checked == batch.num_rows() {
+            return Ok(0);
+        }
+        let new = batch.slice(checked, batch.num_rows() - checked);
+        let runs = trace_runs(&new)?;
+        let kept = filter.keep(&new, &runs).map_err(|source| BlockError::Keep { source: source.into() })?;
+        if kept.len() != runs.len() {
+            let source: Box<dyn Error + Send + Sync> = "it decided about another number of traces".into();
+            return Err(BlockError::Keep { source: source.into() });
+        }
+        let mut keep = vec![true; batch.num_rows()];
+        for (trace, _) in kept.iter().enumerate().filter(|(_, kept)| !**kept) {
+            runs.rows_of(trace).for_each(|row| keep[checked + row] = false);
+        }
+        self.retain(&keep);
+        Ok((keep.len() - self.rows.len()) as u64)
+    }
+
+    /// Keeps only the rows for which `keep` is true.
+    fn retain(&mut self, keep: &[bool]) {
+        fn retain<T: Copy>(values: &mut Vec<T>, keep: &[bool]) {
+            let mut keep = keep.iter();
+            values.retain(|_| keep.next().copied().unwrap_or(true));
+        }
+        let mut kept = 0;
+        let mut place = |keep: &bool| {
+            let place = kept;
+            kept += u32::from(*keep);
+            place
+        };
+        let places: Vec<u32> = keep.iter().map(&mut place).collect();
+        retain(&mut self.rows, keep);
+        retain(&mut self.roots, keep);
+        let root = |root: &mut u32| *root = places.get(*root as usize).copied().unwrap_or(NO_ROW);
+        self.roots.iter_mut().for_each(root);
+        self.nested.iter_mut().for_each(|values| retain(values, keep));
+        self.list_bytes = self.list_bytes / keep.len().max(1) * self.rows.len();
+    }
+
+    /// A copy of the rows, so that their inputs, which may be much larger, can be dropped.
+    pub(super) fn in_memory(&self, target: &OutputSchema) -> Result<InputRows, BlockError> {
+        InputRows::memory(self.batch(target)?)
+    }
+
+    /// The same rows, [in memory](Self::in_memory).
+    pub(super) fn copied_out(self, target: &OutputSchema) -> Result<Self, BlockError> {
+        if self.rows.is_empty() {
+            return Ok(Self::default());
+        }
+        let (inputs, rows) = (vec![Arc::new(self.in_memory(target)?)], 0..self.rows.len() as u32);
+        let (rows, roots) = (rows.clone().map(|row| (0, row)).collect(), rows.collect());
+        Ok(Self { inputs, numbers: Vec::new(), rows, roots, ..self })
+    }
+}
+
+/// Gathers rows into a batch. Columns that depend on the full trace are not recomputed.
+pub(super) fn gather_rows(
+    inputs: &[Arc<InputRows>],
+    rows: &[InputRow],
+    target: &OutputSchema,
+) -> Result<RecordBatch, BlockError> {
+    let mut gather = ColumnGatherer::new(inputs, rows, target)?;
+    let columns = 0..target.schema.fields().len();
+    let arrays = columns.map(|column| array(gather.column(column, None))).collect::<Result<_, _>>()?;
+    RecordBatch::try_new(Arc::clone(&target.schema), arrays).map_err(BlockError::encode)
+}
+
+fn array(column: Result<Column, BlockError>) -> Result<ArrayRef, BlockError> {
+    column?.into_array().map_err(BlockError::encode)
+}

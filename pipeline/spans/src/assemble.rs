@@ -1,0 +1,143 @@
+//! Joins the rows of several projected batches into full traces.
+//! Owns: order and equality of spans, nested sets and root spans over all fragments.
+//! Does not own: which rows belong together, how columns are read.
+//! Guarantee: each span once, whatever fragments it is in; no value is lost.
+
+pub(crate) mod columns;
+mod fragment;
+pub(crate) mod type_conflicts;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, Int32Array, RecordBatch, RecordBatchOptions};
+use arrow::datatypes::{Field, Schema};
+use vivace_model::scan::TraceRuns;
+use vivace_model::schema::{
+    DURATION_NANOS, KIND, NAME, NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, PARENT_SPAN_ID,
+    ROOT_SERVICE_NAME, ROOT_SPAN_NAME, SPAN_ID, START_TIME, TRACE_ID, fixed_fields,
+};
+
+use self::columns::{gather, texts};
+use self::fragment::Fragment;
+use crate::ColumnError;
+use crate::nested_set::{Node, Numbering, STRUCTURE_COLUMNS};
+
+/// Columns that every batch must have. They also identify duplicates.
+pub const ASSEMBLE_COLUMNS: [&str; 7] =
+    [TRACE_ID, SPAN_ID, PARENT_SPAN_ID, START_TIME, DURATION_NANOS, KIND, NAME];
+
+/// A row: the number of its fragment, and the row number there.
+pub type RowRef = (usize, usize);
+
+/// Nested sets of all rows, and the root span of each row's trace.
+#[derive(Debug, Default)]
+struct Structure {
+    left: Vec<i32>,
+    right: Vec<i32>,
+    parent: Vec<i32>,
+    root: Vec<Option<RowRef>>,
+}
+
+/// Joins rows of batches that have the block's schema, sorted by trace id, start and span id:
+/// - Spans with equal id, parent, kind, name, start and duration are duplicates; one is kept.
+/// - Nested sets and root spans, if a batch has them, are computed over all spans of the trace.
+/// - Columns that a batch lacks are null in its rows.
+/// - If an attribute has several types, the most frequent one gets the column. Other values go to the overflow list.
+///
+/// # Errors
+/// [`ColumnError::Type`] or [`ColumnError::Value`] if a column is invalid, or if trace id, span id, parent span id
+/// or start is missing.
+pub fn assemble(
+    fragments: &[(&RecordBatch, &[Range<usize>])],
+) -> Result<(RecordBatch, TraceRuns), ColumnError> {
+    let batches: Vec<&RecordBatch> = fragments.iter().map(|(batch, _)| *batch).collect();
+    let spans = batches.iter().map(|batch| Fragment::new(batch)).collect::<Result<Vec<_>, _>>()?;
+    let selection = order(&spans, fragments)?;
+    let runs = TraceRuns::new(selection.iter().map(|&(fragment, row)| &spans[fragment].traces[row]));
+    let has = |name: &str| batches.iter().any(|batch| batch.column_by_name(name).is_some());
+    let structure = if STRUCTURE_COLUMNS.into_iter().any(has) {
+        structure(&spans, &selection, &runs)
+    } else {
+        Structure::default()
+    };
+    let (promoted, demoted) = type_conflicts::promoted(&batches, &selection)?;
+    let mut columns: Vec<(Field, ArrayRef)> = Vec::new();
+    for field in fixed_fields() {
+        let name = field.name().as_str();
+        let lists = demoted.lists(&batches, name, &selection)?;
+        if !has(name) && lists.is_none() {
+            continue;
+        }
+        let numbers = |values: &Vec<i32>| -> ArrayRef { Arc::new(Int32Array::from(values.clone())) };
+        let array = match (name, lists) {
+            (NESTED_SET_LEFT, _) => numbers(&structure.left),
+            (NESTED_SET_RIGHT, _) => numbers(&structure.right),
+            (NESTED_SET_PARENT, _) => numbers(&structure.parent),
+            (ROOT_SERVICE_NAME | ROOT_SPAN_NAME, _) => {
+                let arrays = columns::of(&batches, name, field.data_type())?;
+                texts(&arrays, structure.root.iter().copied())
+            }
+            (_, Some(lists)) => gather(name, &lists, field.data_type(), &selection)?,
+            (_, None) => {
+                gather(name, &columns::of(&batches, name, field.data_type())?, field.data_type(), &selection)?
+            }
+        };
+        let nullable = field.is_nullable() || array.null_count() > 0;
+        columns.push((field.with_nullable(nullable), array));
+    }
+    columns.extend(promoted);
+    let (fields, arrays): (Vec<Field>, Vec<ArrayRef>) = columns.into_iter().unzip();
+    let options = RecordBatchOptions::new().with_row_count(Some(selection.len()));
+    let batch = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options);
+    Ok((batch.map_err(ColumnError::batch)?, runs))
+}
+
+/// All rows in order, without duplicates.
+fn order(
+    spans: &[Fragment<'_>],
+    fragments: &[(&RecordBatch, &[Range<usize>])],
+) -> Result<Vec<RowRef>, ColumnError> {
+    let mut selection: Vec<RowRef> = Vec::new();
+    for (number, (batch, ranges)) in fragments.iter().enumerate() {
+        if ranges.iter().any(|range| range.end > batch.num_rows()) {
+            return Err(ColumnError::value("rows", "a range lies beyond the batch"));
+        }
+        selection.extend(ranges.iter().cloned().flatten().map(|row| (number, row)));
+    }
+    let key = |&(fragment, row): &RowRef| {
+        let fragment = &spans[fragment];
+        (fragment.traces[row], fragment.starts[row] as u64, fragment.spans[row])
+    };
+    selection.sort_unstable_by(|a, b| key(a).cmp(&key(b)).then_with(|| a.cmp(b)));
+    let mut kept: Vec<RowRef> = Vec::with_capacity(selection.len());
+    let mut group = 0;
+    for selected in selection {
+        if kept.get(group).is_none_or(|first| key(first) != key(&selected)) {
+            group = kept.len();
+        }
+        let own = spans[selected.0].identity(selected.1);
+        if kept[group..].iter().all(|&(fragment, row)| spans[fragment].identity(row) != own) {
+            kept.push(selected);
+        }
+    }
+    Ok(kept)
+}
+
+fn structure(spans: &[Fragment<'_>], selection: &[RowRef], runs: &TraceRuns) -> Structure {
+    let mut structure = Structure::default();
+    let mut numbering = Numbering::default();
+    for trace in 0..runs.len() {
+        let rows = &selection[runs.rows_of(trace)];
+        let nodes = rows.iter().map(|&(fragment, row)| {
+            let fragment = &spans[fragment];
+            let parent = fragment.parent(row).filter(|id| **id != [0; 8]);
+            Node { id: fragment.spans[row], parent: parent.copied(), kind: fragment.kind(row) }
+        });
+        let (left, right) = (&mut structure.left, &mut structure.right);
+        let root = numbering.number(nodes, left, right, &mut structure.parent);
+        let root = root.map(|position| rows[position]);
+        structure.root.resize(structure.root.len() + rows.len(), root);
+    }
+    structure
+}
