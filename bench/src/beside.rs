@@ -7,6 +7,7 @@ mod systems;
 mod table;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -112,7 +113,7 @@ impl Beside {
                 instance.stop().await?;
                 instance.start().await?;
                 let end = end / 1_000_000_000 - seconds;
-                let cell = self.search(&instance, search, (end - RANGE_SECONDS, end)).await;
+                let cell = self.search(&instance, search, &(end - RANGE_SECONDS..end)).await;
                 let row = format!("{}, {age}: first / repeated ms (traces)", search.name);
                 column.set(&row, &cell.unwrap_or_else(|error| format!("failed: {error:#}")));
             }
@@ -160,7 +161,7 @@ impl Beside {
         bail!("it was still busy after {BUSY_SECONDS_MAX} s")
     }
 
-    async fn search(&self, instance: &Instance, search: &Search, range: (u64, u64)) -> Result<String> {
+    async fn search(&self, instance: &Instance, search: &Search, range: &Range<u64>) -> Result<String> {
         let first = instance.client.search(search, range).await?;
         let mut repeated = Vec::new();
         for _ in 0..self.rounds {
@@ -178,7 +179,7 @@ async fn lookups(
     column: &mut Column,
 ) -> Result<()> {
     let mut traces: Vec<_> = sampled.iter().collect();
-    // Not by their first bytes, as neighbours would then share the pages of files.
+    // Sort ids by their last bytes, or consecutive lookups would share the pages of files.
     traces.sort_unstable_by_key(|(id, _)| u128::from_le_bytes(**id));
     let (mut millis, mut complete) = (Vec::new(), 0);
     for (id, spans) in traces {

@@ -1,5 +1,6 @@
 //! Measures queries by where they find what they read of blocks: in a slow S3 server, in memory, on disk, in memcached.
 
+use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
@@ -56,7 +57,7 @@ pub async fn measure_caches(
     [binary, data, cache]: [&Path; 3],
     settings: &[(String, String)],
     latency: Duration,
-    range: (u64, u64),
+    range: &Range<u64>,
 ) -> Result<CacheReport> {
     if cache.exists() {
         std::fs::remove_dir_all(cache)?;

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use reqwest::{Client, Url};
+use anyhow::Result;
 use rustix::process::{getpriority_process, setpriority_process};
 use tokio::runtime::{self, Handle, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
+use vivace_api::{Client, Request};
 use vivace_model::{Clock, SystemClock, TenantId};
 use vivace_sample::Options;
 
@@ -87,11 +87,10 @@ impl Noise {
         let clients = NoisyClients::start()?;
         let mut noise = JoinSet::new();
         for _ in 0..self.queries {
-            let url = url(server, "/api/metrics/query_range", &HEAVY)?;
+            let heavy = request(server, NOISY, "/api/metrics/query_range")?.query(&HEAVY);
             let ask_on = async move {
-                let client = Client::new();
                 loop {
-                    if ask(&client, &url, NOISY).await.is_err() {
+                    if heavy.send().await.is_err() {
                         sleep(Duration::from_millis(10)).await;
                     }
                 }
@@ -111,7 +110,7 @@ impl Noise {
             };
             noise.spawn_on(flood, clients.handle());
         }
-        // Until it is loud.
+        // Wait until the noisy tenant's load has built up.
         sleep(Duration::from_secs(2)).await;
         let options =
             LoadOptions { rate: Some(QUIET_SPANS_PER_SECOND), tenant: Some(QUIET), ..one_connection(server) };
@@ -154,7 +153,7 @@ impl NoisyClients {
 
 impl Drop for NoisyClients {
     fn drop(&mut self) {
-        // Waiting for its threads is not allowed here.
+        // An async context must not block on the runtime's threads.
         self.0.take().into_iter().for_each(Runtime::shutdown_background);
     }
 }
@@ -163,31 +162,19 @@ fn one_connection(server: &Server) -> LoadOptions {
     LoadOptions { endpoint: server.otlp(), connections: 1, in_flight: 1, rate: None, tenant: None }
 }
 
-fn url(server: &Server, path: &str, parameters: &[(&str, &str)]) -> Result<Url> {
-    let now = SystemClock.now().0 / 1_000_000_000;
-    let mut url = Url::parse_with_params(&format!("{}{path}", server.api()), parameters)?;
-    url.query_pairs_mut()
-        .append_pair("start", &(now - LOOKBACK).to_string())
-        .append_pair("end", &(now + LOOKBACK).to_string());
-    Ok(url)
-}
-
-/// Milliseconds until the whole answer is there.
-async fn ask(client: &Client, url: &Url, tenant: &str) -> Result<f64> {
-    let sent = Instant::now();
-    let answer = client.get(url.clone()).header(TenantId::HEADER, tenant).send().await?;
-    let status = answer.status();
-    let body = answer.bytes().await?;
-    ensure!(status.is_success(), "{url} gave {status}: {}", String::from_utf8_lossy(&body));
-    Ok(sent.elapsed().as_secs_f64() * 1e3)
+fn request(server: &Server, tenant: &str, path: &str) -> Result<Request> {
+    let now = SystemClock.now().as_secs();
+    // A new client, so that the tenants share no connection.
+    let request = Client::new(server.client().get("/").url().as_str())?.get(path);
+    Ok(request.header(TenantId::HEADER, tenant).during(&(now - LOOKBACK..now + LOOKBACK)))
 }
 
 /// Light queries, one after the other; their sorted latencies.
 async fn searches(server: &Server, seconds: f64) -> Result<Vec<f64>> {
-    let (client, url) = (Client::new(), url(server, "/api/search", &LIGHT)?);
+    let light = request(server, QUIET, "/api/search")?.query(&LIGHT);
     let (begun, mut latencies) = (Instant::now(), Vec::new());
     while begun.elapsed().as_secs_f64() < seconds {
-        latencies.push(ask(&client, &url, QUIET).await?);
+        latencies.push(light.send().await?.millis);
         sleep(QUIET_PAUSE).await;
     }
     latencies.sort_by(f64::total_cmp);

@@ -1,16 +1,15 @@
 //! What searches of one hour cost among twelve hours of traces, with and without traces that take all of them.
 
 use std::fmt::Write;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use bytes::Bytes;
 use clap::Args;
 use prost::Message;
-use reqwest::Url;
-use serde_json::Value;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
 use vivace_sample::Options;
 
@@ -23,7 +22,7 @@ const PERIODS: u64 = 24;
 /// When the first period begins: 2026-01-01T00:00:00Z.
 const BEGIN: u64 = 1_767_225_600 * SECOND;
 /// The range that is searched, in seconds: an hour that begins within a block.
-const RANGE: (u64, u64) = (BEGIN / SECOND + 8 * 3600 + 900, BEGIN / SECOND + 9 * 3600 + 900);
+const RANGE: Range<u64> = BEGIN / SECOND + 8 * 3600 + 900..BEGIN / SECOND + 9 * 3600 + 900;
 /// Spans of a trace of the shop, about.
 const TRACE_SPANS: u64 = 17;
 /// Starts of the server for each query; CPU time is counted in ticks of 10 ms.
@@ -92,7 +91,7 @@ impl LongTraces {
         let mut table = "first CPU ms  again CPU ms  found  spans of the first  query\n".to_owned();
         for query in QUERIES {
             let Report { first_cpu_ms, again_cpu_ms, found, spans } =
-                measure((binary, data), &settings, query, *rounds).await?;
+                measure(binary, data, &settings, query, *rounds).await?;
             writeln!(table, "{first_cpu_ms:>12.1} {again_cpu_ms:>13.2} {found:>6} {spans:>19}  {query}")?;
         }
         Ok(table)
@@ -147,28 +146,23 @@ fn job_spans(job: u8, period: u64) -> Vec<Span> {
 
 /// Runs a query in new processes, once and then `rounds` times more in each.
 async fn measure(
-    (binary, data): (&Path, &Path),
+    binary: &Path,
+    data: &Path,
     settings: &[(String, String)],
     query: &str,
     rounds: usize,
 ) -> Result<Report> {
-    let (mut first, mut again, mut answer) = (0.0, 0.0, Value::Null);
-    let client = reqwest::Client::new();
+    let (mut first, mut again, mut traces) = (0.0, 0.0, Vec::new());
     for _ in 0..STARTS {
         let server = Server::start(binary, data, settings).await?;
-        let range = [("start", RANGE.0.to_string()), ("end", RANGE.1.to_string())];
-        let mut url = Url::parse(&format!("{}/api/search", server.api()))?;
-        url.query_pairs_mut().append_pair("q", query).extend_pairs(range);
         for (sum, times) in [(&mut first, 1), (&mut again, rounds)] {
             let before = server.cpu()?.total();
             for _ in 0..times {
-                answer = client.get(url.clone()).send().await?.error_for_status()?.json().await?;
+                traces = server.client().search(query, RANGE).await?;
             }
             *sum += (server.cpu()?.total() - before) * 1e3 / (STARTS * times) as f64;
         }
     }
-    let traces = answer["traces"].as_array().context("no list of traces")?;
-    let services = traces.first().and_then(|trace| trace["serviceStats"].as_object());
-    let spans = services.into_iter().flatten().filter_map(|(_, stats)| stats["spanCount"].as_u64()).sum();
+    let spans = traces.first().map_or(0, |trace| trace.span_count());
     Ok(Report { first_cpu_ms: first, again_cpu_ms: again, found: traces.len(), spans })
 }

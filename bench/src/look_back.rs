@@ -1,12 +1,12 @@
 //! What first answers cost for five minutes of any age, and lookups by id, in merged blocks of many spans.
 
 use std::fmt::Write;
+use std::ops::Range;
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
-use reqwest::Url;
-use serde_json::Value;
+use vivace_api::messages::SearchResponse;
 use vivace_model::{Clock, SystemClock};
 
 use crate::stored::{Live, wait_merged};
@@ -76,12 +76,12 @@ impl LookBack {
             print(&self.fill().await?);
         }
         let live = Live::of(&self.data)?;
-        let Live { blocks, rows, bytes, range: (start, end) } = live;
+        let Live { blocks, rows, bytes, range: Range { start, end } } = live;
         let (minutes, per_span) = ((end - start) / 60, bytes as f64 / rows as f64);
         print(&format!(
             "{rows} spans of {minutes} minutes in {blocks} live blocks, {per_span:.2} bytes a span\n"
         ));
-        let ranges = ranges(live.range, &self.ago)?;
+        let ranges = ranges(start..end, &self.ago)?;
         print("| query | minutes ago | ms | CPU ms | ms / newest | CPU / newest | requests | MB | found |");
         print("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |");
         for case in queries() {
@@ -109,10 +109,10 @@ impl LookBack {
     }
 
     /// The rows of a query, one for each range; the first range is the newest.
-    async fn first_answers(&self, case: &SearchCase, ranges: &[(u64, (u64, u64))]) -> Result<String> {
+    async fn first_answers(&self, case: &SearchCase, ranges: &[(u64, Range<u64>)]) -> Result<String> {
         let (mut rows, mut newest) = (String::new(), None);
-        for &(ago, range) in ranges {
-            let cost = case.first_cost((&self.binary, &self.data), range, self.rounds.into()).await?;
+        for (ago, range) in ranges {
+            let cost = case.first_cost(&self.binary, &self.data, range, self.rounds.into()).await?;
             let newest = *newest.get_or_insert(cost);
             writeln!(
                 rows,
@@ -138,7 +138,7 @@ impl LookBack {
         let mut table = "\n| trace by id | p50 ms | p99 ms |\n| --- | ---: | ---: |".to_owned();
         for (name, trace_ids) in [("first", first), ("next", later)] {
             let count = trace_ids.len().min(LOOKUPS.1);
-            let found = Lookups { api: &server.api(), trace_ids, count }.run().await?;
+            let found = Lookups { api: server.client(), trace_ids, count }.run().await?;
             write!(table, "\n| the {name} {count} | {:.2} | {:.2} |", found.p50_ms, found.p99_ms)?;
         }
         Ok(table)
@@ -147,30 +147,24 @@ impl LookBack {
     /// Ids of traces of all ages in random order, from a process of their own. The shop's request ids are random, so
     /// those below a bound are an even sample.
     async fn trace_ids(&self, live: Live) -> Result<Vec<[u8; 16]>> {
-        let wanted = (LOOKUPS.0 + LOOKUPS.1) as u64 * 5 / 4;
-        let bound = (u64::MAX / (live.rows / TRACE_SPANS).max(1)).saturating_mul(wanted);
-        let parameters = [
-            ("q", format!(r#"{{ span.request.id < "req-{bound:016x}" }}"#)),
-            ("limit", (2 * wanted).to_string()),
-            ("start", live.range.0.to_string()),
-            ("end", live.range.1.to_string()),
-        ];
+        let requested = (LOOKUPS.0 + LOOKUPS.1) as u64 * 5 / 4;
+        let bound = (u64::MAX / (live.rows / TRACE_SPANS).max(1)).saturating_mul(requested);
+        let query = format!(r#"{{ span.request.id < "req-{bound:016x}" }}"#);
         let server = Server::start(&self.binary, &self.data, &unchanging()).await?;
-        let url = Url::parse_with_params(&format!("{}/api/search", server.api()), parameters)?;
-        let answer: Value = server.client().get(url).send().await?.error_for_status()?.json().await?;
-        let mut ids = Vec::new();
-        for trace in answer["traces"].as_array().context("no list of traces")? {
-            let id = trace["traceID"].as_str().context("a trace has no id")?;
-            ids.push(u128::from_str_radix(id, 16)?.to_be_bytes());
-        }
-        // Not by their first bytes, as neighbours would then share the pages of blocks.
+        let request =
+            server.client().get("/api/search").query(&[("q", query), ("limit", (2 * requested).to_string())]);
+        let answer: SearchResponse = request.during(&live.range).send().await?.json()?;
+        let ids =
+            answer.traces.iter().map(|trace| u128::from_str_radix(&trace.id, 16).map(u128::to_be_bytes));
+        let mut ids = ids.collect::<Result<Vec<_>, _>>()?;
+        // Sort ids by their last bytes, or consecutive lookups would share the pages of blocks.
         ids.sort_unstable_by_key(|id| u128::from_le_bytes(*id));
         Ok(ids)
     }
 }
 
 /// The newest range of the data and the older ones, in seconds, each with its minutes ago.
-fn ranges((start, end): (u64, u64), ago: &[u64]) -> Result<Vec<(u64, (u64, u64))>> {
+fn ranges(Range { start, end }: Range<u64>, ago: &[u64]) -> Result<Vec<(u64, Range<u64>)>> {
     let end = if end - start > RANGE_SECONDS { end - end % STEP_SECONDS } else { end };
     let oldest = end.saturating_sub(start + RANGE_SECONDS) / 60;
     let older = match (ago, oldest) {
@@ -180,7 +174,7 @@ fn ranges((start, end): (u64, u64), ago: &[u64]) -> Result<Vec<(u64, (u64, u64))
         _ => ago.to_vec(),
     };
     ensure!(older.iter().all(|ago| *ago <= oldest), "the data allows at most --ago {oldest}");
-    let range = |ago: u64| (ago, (end - ago * 60 - RANGE_SECONDS, end - ago * 60));
+    let range = |ago: u64| (ago, end - ago * 60 - RANGE_SECONDS..end - ago * 60);
     Ok([0].into_iter().chain(older).map(range).collect())
 }
 
@@ -191,8 +185,10 @@ mod tests {
     #[test]
     fn older_ranges_lie_within_the_data() {
         let ago = |minutes: u64, ago: &[u64]| {
-            let ranges = ranges((6000, 6003 + minutes * 60), ago).ok()?;
-            assert!(ranges.iter().skip(1).all(|(_, (start, end))| *start >= 6000 && end - start == 300));
+            let ranges = ranges(6000..6003 + minutes * 60, ago).ok()?;
+            assert!(
+                ranges.iter().skip(1).all(|(_, Range { start, end })| *start >= 6000 && end - start == 300)
+            );
             Some(ranges.iter().map(|(ago, _)| *ago).collect::<Vec<_>>())
         };
         assert_eq!(ago(2, &[]), Some(vec![0]));

@@ -4,16 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use reqwest::Url;
 use tokio::time::Instant;
+use vivace_api::messages::SearchResponse;
+use vivace_api::{Client, PROTOBUF, Request};
 
 use crate::{LoadOptions, Payload, quantile, send};
 
 /// Traces to look up, one after the other.
 #[derive(Debug)]
 pub struct Lookups<'a> {
-    /// `http://host:port` of the query API.
-    pub api: &'a str,
+    /// The query API.
+    pub api: &'a Client,
     /// Ids of existing traces.
     pub trace_ids: &'a [[u8; 16]],
     /// Number of lookups, cycling through the ids.
@@ -45,16 +46,12 @@ impl Lookups<'_> {
     /// # Errors
     /// If a response is not 200 or is empty: all these traces exist.
     pub async fn run(&self) -> Result<LookupReport> {
-        let client = reqwest::Client::new();
         let mut latencies = Vec::with_capacity(self.count);
         for id in self.trace_ids.iter().cycle().take(self.count) {
-            let url = format!("{}/api/traces/{}", self.api, hex::encode(id));
-            let sent = Instant::now();
-            let answer = client.get(&url).header("accept", "application/protobuf").send().await?;
-            let status = answer.status();
-            let body = answer.bytes().await?;
-            latencies.push(sent.elapsed().as_secs_f64() * 1e3);
-            ensure!(status.is_success() && !body.is_empty(), "{url} gave {status}, {} bytes", body.len());
+            let path = format!("/api/traces/{}", hex::encode(id));
+            let answer = self.api.get(&path).header("accept", PROTOBUF).send().await?;
+            ensure!(!answer.body.is_empty(), "{path} gave an empty answer");
+            latencies.push(answer.millis);
         }
         Ok(LookupReport::new(latencies))
     }
@@ -70,37 +67,26 @@ pub enum LookFor {
 }
 
 impl LookFor {
-    /// The URL of the lookup, and the text that the response must have; `None` if the trace has no unique attribute.
-    fn url(self, api: &str, payload: &Payload, now_unix_nano: u64) -> Option<Url> {
-        match self {
-            Self::Id => {
-                let id = payload.trace_ids.first()?;
-                Url::parse(&format!("{api}/api/traces/{}", hex::encode(id))).ok()
-            }
+    /// The lookup; `None` if the trace has no unique attribute.
+    fn request(self, api: &Client, payload: &Payload, now_unix_nano: u64) -> Option<Request> {
+        Some(match self {
+            Self::Id => api.get(&format!("/api/traces/{}", hex::encode(payload.trace_ids.first()?))),
             Self::Search => {
                 let query = format!(r#"{{ span.request.id = "{}" }}"#, payload.request_id.as_ref()?);
                 let now = now_unix_nano / 1_000_000_000;
-                let range = [("start", (now - 3600).to_string()), ("end", (now + 3600).to_string())];
-                Url::parse_with_params(
-                    &format!("{api}/api/search?limit=1"),
-                    [("q", query)].iter().chain(&range),
-                )
-                .ok()
+                api.get("/api/search")
+                    .query(&[("limit", "1"), ("q", &query)])
+                    .during(&(now - 3600..now + 3600))
             }
-        }
+        })
     }
 
     /// Whether the trace is found.
-    async fn found(self, client: &reqwest::Client, url: &Url) -> Result<bool> {
-        let answer = client.get(url.clone()).send().await?;
-        match self {
-            Self::Id => Ok(answer.status() == reqwest::StatusCode::OK),
-            Self::Search => {
-                ensure!(answer.status().is_success(), "{url} gave {}", answer.status());
-                let answer: serde_json::Value = serde_json::from_slice(&answer.bytes().await?)?;
-                Ok(answer["traces"].as_array().is_some_and(|traces| !traces.is_empty()))
-            }
-        }
+    async fn found(self, request: &Request) -> Result<bool> {
+        Ok(match self {
+            Self::Id => request.send_unchecked().await?.status.is_success(),
+            Self::Search => !request.send().await?.json::<SearchResponse>()?.traces.is_empty(),
+        })
     }
 }
 
@@ -111,21 +97,20 @@ impl LookFor {
 pub async fn freshness(
     look_for: LookFor,
     options: &LoadOptions,
-    api: &str,
+    api: &Client,
     seed: u64,
     now_unix_nano: u64,
     count: usize,
 ) -> Result<LookupReport> {
-    let client = reqwest::Client::new();
     let mut latencies = Vec::with_capacity(count);
     for round in 0..count as u64 {
         let payload = Payload::build(seed.wrapping_add(round), now_unix_nano, 1);
-        let Some(url) = look_for.url(api, &payload, now_unix_nano) else { continue };
+        let Some(request) = look_for.request(api, &payload, now_unix_nano) else { continue };
         let options = LoadOptions { connections: 1, in_flight: 1, rate: None, ..options.clone() };
         send(&Arc::new(payload), &options).await?;
         let acked = Instant::now();
-        while !look_for.found(&client, &url).await? {
-            ensure!(acked.elapsed() < Duration::from_secs(10), "{url} was not found within ten seconds");
+        while !look_for.found(&request).await? {
+            ensure!(acked.elapsed() < Duration::from_secs(10), "{} found nothing in 10 s", request.url());
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         latencies.push(acked.elapsed().as_secs_f64() * 1e3);

@@ -1,6 +1,7 @@
 //! `vivace-bench`: sends load, or runs all benchmarks against its own server and prints the results.
 #![allow(clippy::print_stdout, reason = "printing results is what this program is for")]
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Args, Parser, Subcommand};
 use vivace_allocator as _;
+use vivace_api::Client;
+use vivace_api::messages::TagsResponse;
 use vivace_bench::{
     Beside, Cost, Formats, LoadOptions, LongTraces, LookBack, LookFor, Lookups, Merges, MetricsReceiver,
     NOISY, Needles, Noise, Payload, QUIET, SearchCase, SearchReport, Server, cases, copy_to_s3, fresh,
@@ -185,7 +188,7 @@ async fn full_speed(binary: &Path, data: &Path, load: &LoadArguments, payload: &
     row("peak memory, MiB", server.peak_bytes()? as f64 / 1024.0 / 1024.0);
     row("bytes stored per span", stored.bytes as f64 / stored.rows as f64);
     row("blocks", stored.blocks as f64);
-    let lookups = Lookups { api: &server.api(), trace_ids: &payload.trace_ids, count: 1000 };
+    let lookups = Lookups { api: server.client(), trace_ids: &payload.trace_ids, count: 1000 };
     lookups.run().await?; // warms footers and filters
     let found = lookups.run().await?;
     row("trace by id from blocks, p50 ms", found.p50_ms);
@@ -209,12 +212,12 @@ async fn search(binary: &Path, data: &Path, rounds: usize) -> Result<()> {
     let held = stored(data)?;
     println!("{} spans in {} blocks, {} MiB", held.rows, held.blocks, held.bytes >> 20);
     let now = SystemClock.now().0 / 1_000_000_000;
-    let range = (now - 6 * 3600, now + 3600);
+    let range = &(now - 6 * 3600..now + 3600);
     // Result caches are off.
     let mut forgetful = settings("1h");
     forgetful.push(("VIVACE_QUERY_FRONTEND_RESULT_CACHE_BYTES".into(), "0".into()));
-    let worked_out = ask_all((binary, data), &forgetful, range, held.rows, rounds).await?;
-    let remembered = ask_all((binary, data), &settings("1h"), range, held.rows, rounds).await?;
+    let worked_out = ask_all(binary, data, &forgetful, range, held.rows, rounds).await?;
+    let remembered = ask_all(binary, data, &settings("1h"), range, held.rows, rounds).await?;
     println!(
         "{:<44} {:>9} {:>9} {:>9} {:>9} {:>9} {:>12} {:>9} {:>6} {:>9}",
         "query",
@@ -230,8 +233,8 @@ async fn search(binary: &Path, data: &Path, rounds: usize) -> Result<()> {
     );
     for ((case, report), (_, again)) in worked_out.iter().zip(remembered) {
         // The runs above have emptied the page cache.
-        case.first_cost((binary, data), range, 1).await?;
-        let first = case.first_cost((binary, data), range, FIRST_ROUNDS).await?;
+        case.first_cost(binary, data, range, 1).await?;
+        let first = case.first_cost(binary, data, range, FIRST_ROUNDS).await?;
         println!(
             "{:<44} {:>9.1} {:>9.1} {:>9.1} {:>9.1} {:>9.1} {:>12.0} {:>9.2} {:>6} {:>9.1}",
             case.name,
@@ -253,9 +256,9 @@ async fn caches(binary: &Path, data: &Path, latency: Duration) -> Result<()> {
     let mut forgetful = settings("1h");
     forgetful.push(("VIVACE_QUERY_FRONTEND_RESULT_CACHE_BYTES".into(), "0".into()));
     let now = SystemClock.now().0 / 1_000_000_000;
-    let range = (now - 6 * 3600, now + 3600);
+    let range = &(now - 6 * 3600..now + 3600);
     let server = Server::start(binary, data, &forgetful).await?;
-    let needles = Needles { request_id: some_value(&server.api(), "span.request.id", range).await? };
+    let needles = Needles { request_id: some_value(server.client(), "span.request.id", range).await? };
     server.kill()?;
     let (_s3, slow) = copy_to_s3(data).await?;
     forgetful.extend(slow);
@@ -274,14 +277,15 @@ async fn caches(binary: &Path, data: &Path, latency: Duration) -> Result<()> {
 
 /// Runs the list of queries against its own server.
 async fn ask_all(
-    (binary, data): (&Path, &Path),
+    binary: &Path,
+    data: &Path,
     settings: &[(String, String)],
-    range: (u64, u64),
+    range: &Range<u64>,
     rows: u64,
     rounds: usize,
 ) -> Result<Vec<(SearchCase, SearchReport)>> {
     let server = Server::start(binary, data, settings).await?;
-    let needles = Needles { request_id: some_value(&server.api(), "span.request.id", range).await? };
+    let needles = Needles { request_id: some_value(server.client(), "span.request.id", range).await? };
     let mut reports = Vec::new();
     for case in cases(&needles) {
         let report = case.run(&server, data, range, rows, rounds).await?;
@@ -301,7 +305,7 @@ async fn fairness(binary: &Path, data: &Path, seconds: f64, load: &LoadArguments
     let mut set = |name: &str, value: String| settings.push((name.to_owned(), value));
     set("VIVACE_MULTITENANCY_ENABLED", "true".into());
     set("VIVACE_ACCESS_TENANT_HEADER_TRUSTED", "true".into());
-    // Otherwise the queries would be asked once.
+    // The result cache would answer repeated queries.
     set("VIVACE_QUERY_FRONTEND_RESULT_CACHE_BYTES", "0".into());
     let server = Server::start(binary, data, &settings).await?;
     // Half an hour old, so that what is sent later is the newest.
@@ -342,13 +346,10 @@ async fn fairness(binary: &Path, data: &Path, seconds: f64, load: &LoadArguments
 }
 
 /// A value that some span has.
-async fn some_value(api: &str, tag: &str, range: (u64, u64)) -> Result<String> {
-    let (start, end) = range;
-    let url = format!("{api}/api/v2/search/tag/{tag}/values?limit=1000&start={start}&end={end}");
-    let answer: serde_json::Value = serde_json::from_slice(&reqwest::get(&url).await?.bytes().await?)?;
-    let values = answer["tagValues"].as_array().context("no list of values")?;
-    let value = values.get(values.len() / 2).and_then(|value| value["value"].as_str());
-    Ok(value.with_context(|| format!("nothing has {tag}"))?.to_owned())
+async fn some_value(api: &Client, tag: &str, range: &Range<u64>) -> Result<String> {
+    let request = api.get(&format!("/api/v2/search/tag/{tag}/values")).query(&[("limit", "1000")]);
+    let values = request.during(range).send().await?.json::<TagsResponse>()?.tag_values;
+    Ok(values.get(values.len() / 2).with_context(|| format!("no span has {tag}"))?.value.clone())
 }
 
 /// A moderate load, during which single traces are looked up as soon as they are acknowledged.
@@ -362,9 +363,9 @@ async fn moderate(binary: &Path, data: &Path, load: &LoadArguments) -> Result<()
     let options = LoadOptions { rate: Some(RATE), ..load.options(server.otlp()) };
     let probes = async {
         tokio::time::sleep(Duration::from_secs(2)).await;
-        let (api, now) = (server.api(), SystemClock.now().0);
-        let by_id = freshness(LookFor::Id, &options, &api, 1_000_000, now, PROBES).await?;
-        let by_search = freshness(LookFor::Search, &options, &api, 2_000_000, now, PROBES).await?;
+        let (api, now) = (server.client(), SystemClock.now().0);
+        let by_id = freshness(LookFor::Id, &options, api, 1_000_000, now, PROBES).await?;
+        let by_search = freshness(LookFor::Search, &options, api, 2_000_000, now, PROBES).await?;
         anyhow::Ok((by_id, by_search))
     };
     let (sent, fresh) = tokio::join!(send(&payload, &options), probes);
@@ -375,7 +376,7 @@ async fn moderate(binary: &Path, data: &Path, load: &LoadArguments) -> Result<()
     row("acknowledgement to found by id, p99 ms", fresh.p99_ms);
     row("acknowledgement to found by search, p50 ms", searched.p50_ms);
     row("acknowledgement to found by search, p99 ms", searched.p99_ms);
-    let lookups = Lookups { api: &server.api(), trace_ids: &payload.trace_ids, count: 1000 };
+    let lookups = Lookups { api: server.client(), trace_ids: &payload.trace_ids, count: 1000 };
     let found = lookups.run().await?;
     row("trace by id from recent data, p50 ms", found.p50_ms);
     row("trace by id from recent data, p99 ms", found.p99_ms);
@@ -416,9 +417,8 @@ async fn metrics(binary: &Path, data: &Path, load: &LoadArguments, payload: &Arc
 }
 
 async fn wait_counted(server: &Server, spans: usize) -> Result<()> {
-    let page = format!("{}/metrics", server.api());
     for _ in 0..120 {
-        let text = reqwest::get(&page).await?.text().await?;
+        let text = server.client().get("/metrics").send().await?.text();
         let counted =
             text.lines().find_map(|line| line.strip_prefix("vivace_metrics_generator_spans_total "));
         if counted.is_some_and(|counted| counted.parse() == Ok(spans)) {

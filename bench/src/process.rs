@@ -5,6 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use vivace_api::Client;
 use vivace_integration_tests::free_port;
 
 /// Clock ticks per second of `/proc/<pid>/stat`; 100 on every Linux that matters.
@@ -34,7 +35,7 @@ impl CpuSeconds {
 pub struct Server {
     child: Child,
     ports: [u16; 4],
-    client: reqwest::Client,
+    client: Client,
 }
 
 /// No blocks are written by age while recent data is measured, and no merges run; other settings are the defaults.
@@ -74,8 +75,9 @@ impl Server {
     /// # Errors
     /// When it can't be started or does not become ready.
     pub async fn start(binary: &Path, data: &Path, settings: &[(String, String)]) -> Result<Self> {
-        let (ports, client) = (free_ports()?, reqwest::Client::new());
+        let ports = free_ports()?;
         let listen = |index: usize| format!("127.0.0.1:{}", ports[index]);
+        let client = Client::new(&format!("http://{}", listen(2)))?;
         let child = Command::new(binary)
             .env("VIVACE_DATA_DIR", data)
             .env("VIVACE_DISTRIBUTOR_GRPC_LISTEN", listen(0))
@@ -90,13 +92,12 @@ impl Server {
             .spawn()
             .with_context(|| format!("failed to start {}", binary.display()))?;
         let mut server = Self { child, ports, client };
-        let ready = format!("{}/ready", server.api());
         for _ in 0..START_SECONDS_MAX * 20 {
             tokio::time::sleep(Duration::from_millis(50)).await;
             if let Some(status) = server.child.try_wait()? {
                 bail!("the server ended with {status}; see {}", data.with_extension("log").display());
             }
-            if server.client.get(&ready).send().await.is_ok_and(|answer| answer.status().is_success()) {
+            if server.client.get("/ready").send().await.is_ok() {
                 return Ok(server);
             }
         }
@@ -109,21 +110,14 @@ impl Server {
         format!("http://127.0.0.1:{}", self.ports[0])
     }
 
-    /// `http://host:port` of the query API.
-    #[must_use]
-    pub fn api(&self) -> String {
-        format!("http://127.0.0.1:{}", self.ports[2])
-    }
-
     /// A client that keeps its connection to this server.
-    pub(crate) const fn client(&self) -> &reqwest::Client {
+    pub const fn client(&self) -> &Client {
         &self.client
     }
 
     /// Runs a search that reads no block, so that the next request does not pay for the start of the process.
     pub(crate) async fn prime(&self) -> Result<()> {
-        let url = format!("{}/api/search?q=%7B%7D&start=1&end=2", self.api());
-        self.client.get(url).send().await?.error_for_status()?.bytes().await?;
+        self.client.search("{}", 1..2).await?;
         Ok(())
     }
 

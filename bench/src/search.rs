@@ -1,11 +1,11 @@
 //! Runs TraceQL queries against a server and measures them: the list of queries, latency, CPU time, bytes read.
 
+use std::ops::Range;
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
-use reqwest::Url;
-use serde_json::Value;
-use tokio::time::Instant;
+use anyhow::{Context, Result};
+use vivace_api::Response;
+use vivace_api::messages::{MetricsResponse, SearchResponse, TagsResponse};
 
 use crate::{Server, quantile, unchanging};
 
@@ -115,35 +115,20 @@ impl SearchCase {
         Self { name, path: "/api/metrics/query", parameters: vec![("q", query.to_owned())] }
     }
 
-    fn url(&self, api: &str, range: (u64, u64)) -> Result<Url> {
-        let mut url = Url::parse(&format!("{api}{}", self.path))?;
-        url.query_pairs_mut()
-            .extend_pairs(&self.parameters)
-            .append_pair("start", &range.0.to_string())
-            .append_pair("end", &range.1.to_string());
-        Ok(url)
+    /// Sends the query for a range of seconds since the epoch.
+    pub(crate) async fn send(&self, server: &Server, range: &Range<u64>) -> Result<Response> {
+        Ok(server.client().get(self.path).query(&self.parameters).during(range).send().await?)
     }
 
     /// Runs the query once, and returns what the server says about it.
-    pub(crate) async fn cost(&self, server: &Server, range: (u64, u64)) -> Result<Cost> {
-        let url = self.url(&server.api(), range)?;
-        let sent = Instant::now();
-        let answer = server.client().get(url).send().await?.error_for_status()?;
-        let timing = answer.headers().get("server-timing").cloned();
-        let body = answer.bytes().await?;
-        let millis = sent.elapsed().as_secs_f64() * 1e3;
-        let timing = timing.context("the answer does not say what it cost")?;
-        let timing = timing.to_str()?;
-        let value = |prefix: &str| {
-            let value = timing.split(", ").find_map(|cost| cost.strip_prefix(prefix));
-            value.with_context(|| format!("Server-Timing has no {prefix}"))
-        };
+    pub(crate) async fn cost(&self, server: &Server, range: &Range<u64>) -> Result<Cost> {
+        let answer = self.send(server, range).await?;
         Ok(Cost {
-            millis,
-            cpu_millis: value("cpu;dur=")?.parse()?,
-            requests: value("store_requests;val=")?.parse()?,
-            bytes: value("store_bytes;val=")?.parse()?,
-            found: found(&serde_json::from_slice(&body)?),
+            millis: answer.millis,
+            cpu_millis: answer.cost("cpu")?,
+            requests: answer.cost("store_requests")?,
+            bytes: answer.cost("store_bytes")?,
+            found: found(&answer)?,
         })
     }
 
@@ -154,8 +139,9 @@ impl SearchCase {
     /// When a server does not start or answer, or there are no rounds.
     pub async fn first_cost(
         &self,
-        (binary, data): (&Path, &Path),
-        range: (u64, u64),
+        binary: &Path,
+        data: &Path,
+        range: &Range<u64>,
         rounds: usize,
     ) -> Result<Cost> {
         let mut costs = Vec::new();
@@ -187,21 +173,17 @@ impl SearchCase {
         &self,
         server: &Server,
         data: &Path,
-        range: (u64, u64),
+        range: &Range<u64>,
         rows: u64,
         rounds: usize,
     ) -> Result<SearchReport> {
-        let client = reqwest::Client::new();
-        let url = self.url(&server.api(), range)?;
         forget(data)?;
-        let (cold_ms, _) = ask(&client, &url).await?;
-        let mut latencies = Vec::with_capacity(rounds);
-        let mut answer = Value::Null;
+        let mut answer = self.send(server, range).await?;
+        let (cold_ms, mut latencies) = (answer.millis, Vec::with_capacity(rounds));
         let before = server.cpu()?.total();
         for _ in 0..rounds {
-            let (took, found) = ask(&client, &url).await?;
-            latencies.push(took);
-            answer = found;
+            answer = self.send(server, range).await?;
+            latencies.push(answer.millis);
         }
         let cpu = (server.cpu()?.total() - before).max(0.01);
         latencies.sort_by(f64::total_cmp);
@@ -210,31 +192,18 @@ impl SearchCase {
             p50_ms: quantile(&latencies, 0.5),
             p95_ms: quantile(&latencies, 0.95),
             million_rows_per_core: rows as f64 * rounds as f64 / cpu / 1e6,
-            read_mib: bytes(&answer) / 1024.0 / 1024.0,
-            found: found(&answer),
+            read_mib: answer.json::<SearchResponse>()?.metrics.inspected_bytes.0 as f64 / 1024.0 / 1024.0,
+            found: found(&answer)?,
         })
     }
 }
 
-async fn ask(client: &reqwest::Client, url: &Url) -> Result<(f64, Value)> {
-    let sent = Instant::now();
-    let answer = client.get(url.clone()).send().await?;
-    let status = answer.status();
-    let body = answer.bytes().await?;
-    let took = sent.elapsed().as_secs_f64() * 1e3;
-    ensure!(status.is_success(), "{url} gave {status}: {}", String::from_utf8_lossy(&body));
-    Ok((took, serde_json::from_slice(&body).with_context(|| format!("{url} gave no JSON"))?))
-}
-
-/// Bytes that the answer says were read.
-fn bytes(answer: &Value) -> f64 {
-    let read = &answer["metrics"]["inspectedBytes"];
-    read.as_str().and_then(|text| text.parse().ok()).unwrap_or_default()
-}
-
-fn found(answer: &Value) -> usize {
-    let length = |name: &str| answer.get(name).and_then(Value::as_array).map_or(0, Vec::len);
-    length("traces") + length("series") + length("scopes") + length("tagValues")
+/// The number of results in a response of any kind.
+fn found(answer: &Response) -> Result<usize> {
+    let SearchResponse { traces, .. } = answer.json()?;
+    let MetricsResponse { series, .. } = answer.json()?;
+    let TagsResponse { scopes, tag_values, .. } = answer.json()?;
+    Ok(traces.len() + series.len() + scopes.len() + tag_values.len())
 }
 
 /// Drops the files below a folder from the page cache, as far as the system allows.

@@ -1,6 +1,7 @@
 //! What a data folder holds, by its ledger, and when a server has finished writing it.
 
 use std::collections::HashSet;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use serde_json::Value;
 
 use crate::Server;
 
-/// Seconds without a merge that is due, after which merges count as ended: compactors hear of new blocks by hints.
+/// Seconds without a merge that is due, after which merges count as ended: compactors hear of new blocks by
+/// notifications.
 const MERGES_IDLE_SECONDS: usize = 5;
 
 /// Sums over all blocks that ingesters have listed.
@@ -25,13 +27,13 @@ pub struct Stored {
 }
 
 /// Sums over the blocks that queries read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Live {
     pub(crate) blocks: usize,
     pub(crate) rows: u64,
     pub(crate) bytes: u64,
     /// Seconds since the epoch that cover all spans.
-    pub(crate) range: (u64, u64),
+    pub(crate) range: Range<u64>,
 }
 
 /// A block as an entry describes it. The ledger's own types are not used, as the server may be of any version.
@@ -61,7 +63,10 @@ impl Live {
             blocks: blocks.len(),
             rows: blocks.iter().map(|block| block.rows).sum(),
             bytes: blocks.iter().map(|block| block.bytes).sum(),
-            range: start.zip(end).with_context(|| format!("{} has no blocks", data.display()))?,
+            range: start
+                .zip(end)
+                .map(|(start, end)| start..end)
+                .with_context(|| format!("{} has no blocks", data.display()))?,
         })
     }
 }
@@ -132,10 +137,10 @@ pub async fn wait_stored(data: &Path, spans: u64) -> Result<Stored> {
 
 /// Waits until the compactor has no merge that is running or due.
 pub(crate) async fn wait_merged(server: &Server) -> Result<()> {
-    let (page, mut idle) = (format!("{}/metrics", server.api()), 0);
+    let mut idle = 0;
     for _ in 0..3600 {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let text = server.client().get(&page).send().await?.error_for_status()?.text().await?;
+        let text = server.client().get("/metrics").send().await?.text();
         let mut backlogs = text.lines().filter(|line| line.starts_with("vivace_compactor_backlog_blocks"));
         idle = if backlogs.all(|line| line.ends_with(" 0")) { idle + 1 } else { 0 };
         if idle == MERGES_IDLE_SECONDS {
@@ -171,6 +176,6 @@ mod tests {
                 .unwrap();
         }
         assert_eq!(stored(data.path()).unwrap(), Stored { blocks: 4, rows: 15, bytes: 750 });
-        assert_eq!(Live::of(data.path()).unwrap(), Live { blocks: 2, rows: 14, bytes: 700, range: (3, 9) });
+        assert_eq!(Live::of(data.path()).unwrap(), Live { blocks: 2, rows: 14, bytes: 700, range: 3..9 });
     }
 }

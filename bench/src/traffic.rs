@@ -27,7 +27,7 @@ pub(crate) struct Traffic {
     /// Span time that passes per span.
     span_nanos: u64,
     spans_wanted: u64,
-    /// Spans so far. In the end there are some more than wanted, which complete the last traces.
+    /// Spans so far. In the end there are some more than requested, which complete the last traces.
     pub(crate) spans: u64,
     /// Number of spans by trace id, of some traces of all ages.
     pub(crate) sampled: BTreeMap<[u8; 16], usize>,

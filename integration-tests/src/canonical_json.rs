@@ -35,7 +35,7 @@ struct Fields {
 
 impl Fields {
     fn new(what: &'static str, value: &Value) -> anyhow::Result<Self> {
-        let left = value.as_object().with_context(|| format!("{what} is no object but {value}"))?.clone();
+        let left = value.as_object().with_context(|| format!("{what} is not an object but {value}"))?.clone();
         Ok(Self { what, left })
     }
 
@@ -48,7 +48,7 @@ impl Fields {
         match self.left.remove(key) {
             None => Ok(String::new()),
             Some(Value::String(text)) => Ok(text),
-            Some(other) => bail!("{key} of {} is no string but {other}", self.what),
+            Some(other) => bail!("{key} of {} is not a string but {other}", self.what),
         }
     }
 
@@ -76,7 +76,7 @@ impl Fields {
         match self.left.remove(key) {
             None => Ok(Vec::new()),
             Some(Value::Array(list)) => list.iter().map(read).collect(),
-            Some(other) => bail!("{key} of {} is no array but {other}", self.what),
+            Some(other) => bail!("{key} of {} is not an array but {other}", self.what),
         }
     }
 
@@ -213,7 +213,7 @@ fn any_value(value: &Value) -> anyhow::Result<AnyValue> {
         "intValue" => Any::IntValue(fields.text(&kind)?.parse().context("intValue")?),
         "boolValue" => {
             let flag = fields.left.remove(&kind);
-            Any::BoolValue(flag.as_ref().and_then(Value::as_bool).context("boolValue is no boolean")?)
+            Any::BoolValue(flag.as_ref().and_then(Value::as_bool).context("boolValue is not a boolean")?)
         }
         "doubleValue" => Any::DoubleValue(double(&fields.left.remove(&kind).unwrap_or_default())?),
         "bytesValue" => Any::BytesValue(fields.bytes(&kind)?),

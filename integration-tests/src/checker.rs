@@ -7,11 +7,11 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::{Instant, sleep};
+use vivace_api::Client;
 use vivace_model::{SpanId, TraceId};
 
 use crate::acknowledged::Acknowledged;
 use crate::check::whole;
-use crate::client::TraceClient;
 
 /// Concurrent lookups.
 const CONCURRENCY: usize = 8;
@@ -22,7 +22,7 @@ const ERRORS_LIMIT: Duration = Duration::from_secs(60);
 /// Looks up acknowledged traces repeatedly while faults are injected.
 #[derive(Debug)]
 pub struct Checker {
-    client: TraceClient,
+    client: Client,
     noted: Arc<Acknowledged>,
     /// Traces that were complete earlier, with their acknowledged spans at that time.
     known: Vec<Expected>,
@@ -42,7 +42,7 @@ struct LookupResult {
 impl Checker {
     /// Looks up recorded traces with that client.
     #[must_use]
-    pub const fn new(client: TraceClient, noted: Arc<Acknowledged>) -> Self {
+    pub const fn new(client: Client, noted: Arc<Acknowledged>) -> Self {
         Self { client, noted, known: Vec::new(), checks: 0 }
     }
 

@@ -48,7 +48,7 @@ pub struct CpuTime {
     pub used: Duration,
     /// Periods in which they ran. 0 without a limit.
     pub periods: u64,
-    /// Those of them in which they used all that they may, and had to wait for the next one.
+    /// The periods in which the processes were throttled.
     pub throttled: u64,
 }
 
@@ -218,7 +218,7 @@ mod tests {
     #[ignore = "needs root and control groups"]
     fn who_takes_more_than_its_group_has_is_killed_and_counted() {
         let group = ControlGroup::create("greedy", 24 << 20).expect("a group");
-        // What the shell prints is where it is itself: inside from the start.
+        // The shell prints its own cgroup, which shows that it started inside.
         let (code, own) = run(&group, "cat /proc/self/cgroup");
         assert_eq!(code, Some(0));
         assert!(own.contains("-greedy"), "{own}");

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use vivace_probe::Api;
+use vivace_api::Client;
 
 use crate::acknowledged::Acknowledged;
 
@@ -29,7 +29,7 @@ pub struct Counter {
 
 #[derive(Debug)]
 struct CountLoop {
-    api: Api,
+    api: Client,
     seconds: Range<u64>,
     noted: Arc<Acknowledged>,
 }
@@ -38,10 +38,11 @@ impl Counter {
     /// Starts to count the spans of `seconds` (since the epoch) with the query API at `http://host:port`.
     ///
     /// # Errors
-    /// When that is no address.
+    /// If that is not a URL.
     pub fn start(base: &str, seconds: Range<u64>, noted: &Arc<Acknowledged>) -> anyhow::Result<Self> {
-        let count_loop =
-            CountLoop { api: Api::new(base, None, ERRORS_LIMIT)?, seconds, noted: Arc::clone(noted) };
+        let mut api = Client::new(base)?;
+        api.timeout = ERRORS_LIMIT;
+        let count_loop = CountLoop { api, seconds, noted: Arc::clone(noted) };
         let stop = CancellationToken::new();
         let mut task = JoinSet::new();
         task.spawn(count_loop.run(stop.clone()));

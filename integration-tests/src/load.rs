@@ -43,7 +43,7 @@ impl Load {
     /// Starts the senders, to OTLP over gRPC at `http://host:port`.
     ///
     /// # Errors
-    /// When that is no address.
+    /// If that is not a URL.
     pub fn start(address: &str, noted: &Arc<Acknowledged>, options: LoadOptions) -> anyhow::Result<Self> {
         let (mut tasks, stop) = (JoinSet::new(), CancellationToken::new());
         for index in 0..options.senders {
@@ -58,12 +58,12 @@ impl Load {
     /// # Errors
     /// When a sender had to give up, or finished before.
     pub async fn reached(&mut self, part: f64) -> anyhow::Result<()> {
-        let wanted = (self.options.spans as f64 * part) as usize;
-        while self.noted.span_count() < wanted {
+        let requested = (self.options.spans as f64 * part) as usize;
+        while self.noted.span_count() < requested {
             while let Some(ended) = self.tasks.try_join_next() {
                 ended??;
             }
-            ensure!(!self.tasks.is_empty(), "all senders are done before {wanted} spans");
+            ensure!(!self.tasks.is_empty(), "all senders are done before {requested} spans");
             sleep(Duration::from_millis(20)).await;
         }
         eprintln!("load: {} spans acknowledged", self.noted.span_count());
@@ -100,11 +100,11 @@ async fn send(
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let mut shop = Shop::new(Options { seed, ..Options::default() });
-    let wanted = options.spans.div_ceil(options.senders);
+    let requested = options.spans.div_ceil(options.senders);
     let pause = Duration::from_secs_f64(options.senders as f64 / options.spans_per_second as f64);
     let mut next = Instant::now();
     let mut sent = 0;
-    while sent < wanted && !stop.is_cancelled() {
+    while sent < requested && !stop.is_cancelled() {
         let request = shop.next_request();
         let spans = request.resource_spans.iter().flat_map(|group| &group.scope_spans);
         let spans = spans.map(|scoped| scoped.spans.len()).sum::<usize>();

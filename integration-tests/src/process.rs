@@ -150,7 +150,7 @@ impl Process {
         }
     }
 
-    /// Waits until a text appears in its output.
+    /// Waits until a string appears in its output.
     ///
     /// # Errors
     /// When it ends before, or `limit` passes.

@@ -34,7 +34,7 @@ impl Sender {
     /// A sender to `http://host:port`; it connects with its first request.
     ///
     /// # Errors
-    /// When that is no address.
+    /// If that is not a URL.
     pub fn new(address: &str, noted: &Arc<Acknowledged>) -> anyhow::Result<Self> {
         let endpoint = Endpoint::from_shared(address.to_owned())?.timeout(ANSWER_LIMIT);
         let client = TraceServiceClient::new(endpoint.connect_lazy());

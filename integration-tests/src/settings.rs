@@ -113,7 +113,7 @@ pub(crate) const ADVERTISE_ADDRESS: &str = "VIVACE_ADVERTISE_ADDRESS";
 /// Certificate of a process; with it, all its ports speak TLS.
 pub(crate) const TLS_CERTIFICATE_FILE: &str = "VIVACE_TLS_CERTIFICATE_FILE";
 
-/// The authorities that processes trust.
+/// The CAs that processes trust.
 pub(crate) const TLS_CA_FILE: &str = "VIVACE_TLS_CA_FILE";
 
 pub(crate) fn loopback(port: u16) -> String {

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 /// Name of the file that fills the disk.
 const BALLAST: &str = "ballast";
 /// Bytes by which it grows.
-const PIECE: [u8; 4096] = [1; 4096];
+const CHUNK: [u8; 4096] = [1; 4096];
 
 /// A small file system. Needs the right to mount: root, or sudo without a password.
 #[derive(Debug)]
@@ -44,7 +44,7 @@ impl SmallDisk {
     pub fn fill(&self) -> anyhow::Result<()> {
         let mut ballast = File::options().create(true).append(true).open(self.path().join(BALLAST))?;
         loop {
-            match ballast.write(&PIECE) {
+            match ballast.write(&CHUNK) {
                 Ok(_) => {}
                 Err(error) if error.kind() == ErrorKind::StorageFull => return Ok(()),
                 Err(error) => return Err(error).context("cannot fill the disk"),

@@ -12,9 +12,9 @@ use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 use reqwest::Certificate;
 use tempfile::TempDir;
+use vivace_api::Client;
 
 use crate::bounded::eventually;
-use crate::client::TraceClient;
 use crate::control_group::ControlGroup;
 use crate::ports::free_port;
 use crate::process::Process;
@@ -217,7 +217,7 @@ impl Vivace {
         }
     }
 
-    /// A client that trusts the authorities of its settings.
+    /// A client that trusts the CAs of its settings.
     fn http_client(&self) -> anyhow::Result<reqwest::Client> {
         let mut client = reqwest::Client::builder();
         if let Some(file) = self.options.settings.get(settings::TLS_CA_FILE) {
@@ -323,8 +323,8 @@ impl Vivace {
 
     /// A client of its API.
     #[must_use]
-    pub fn client(&self) -> TraceClient {
-        TraceClient::new(&self.api())
+    pub fn client(&self) -> Client {
+        Client::new(&self.api()).expect("a loopback address is a URL")
     }
 
     /// The folder where it keeps blocks and ledger, if no other storage was set.

@@ -1,13 +1,11 @@
 //! The same lookups and searches in the HTTP APIs of Tempo and of Jaeger.
 
+use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
-use anyhow::{Context, Result, ensure};
-use bytes::Bytes;
-use prost::Message;
-use reqwest::{RequestBuilder, StatusCode, Url};
+use anyhow::Result;
 use serde_json::{Value, json};
-use tokio::time::Instant;
+use vivace_api::PROTOBUF;
 use vivace_proto::otlp::trace::TracesData;
 
 /// Traces that a search asks for.
@@ -54,15 +52,13 @@ pub(super) const SEARCHES: [Search; 4] = [
 /// Asks one server.
 #[derive(Debug)]
 pub(super) struct Client {
-    pub(super) http: reqwest::Client,
-    /// The URL before `/api`.
-    pub(super) base: String,
+    pub(super) http: vivace_api::Client,
     pub(super) api: Api,
 }
 
 /// An answer, with the traces that a search found or the spans of a trace.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Answer {
+pub(super) struct Measurement {
     pub(super) millis: f64,
     pub(super) found: usize,
 }
@@ -71,8 +67,8 @@ impl Client {
     /// Changes to the newer search if the server lacks the older one, which was removed along with `/api/services`.
     pub(super) async fn detect(&mut self) -> Result<()> {
         if self.api == Api::Jaeger {
-            let body = self.http.get(format!("{}/api/services", self.base)).send().await?.bytes().await?;
-            if !serde_json::from_slice::<Value>(&body).is_ok_and(|answer| answer.get("data").is_some()) {
+            let services = self.http.get("/api/services").send_unchecked().await?;
+            if !services.json::<Value>().is_ok_and(|answer| answer.get("data").is_some()) {
                 self.api = Api::JaegerSummaries;
             }
         }
@@ -80,27 +76,28 @@ impl Client {
     }
 
     /// Looks up a trace. One that is not found has no spans.
-    pub(super) async fn trace(&self, id: &[u8; 16]) -> Result<Answer> {
-        let accept = if self.api == Api::Tempo { "application/protobuf" } else { "application/json" };
-        let request = self.http.get(format!("{}/api/traces/{}", self.base, hex::encode(id)));
-        let (millis, body) = timed(request.header("accept", accept)).await?;
-        let found = match body {
-            None => 0,
-            Some(body) if self.api == Api::Tempo => {
-                let resources = TracesData::decode(body)?.resource_spans;
-                resources
-                    .iter()
-                    .flat_map(|resource| &resource.scope_spans)
-                    .map(|scope| scope.spans.len())
-                    .sum()
-            }
-            Some(body) => length(&serde_json::from_slice::<Value>(&body)?["data"][0]["spans"]),
+    pub(super) async fn trace(&self, id: &[u8; 16]) -> Result<Measurement> {
+        let accept = if self.api == Api::Tempo { PROTOBUF } else { "application/json" };
+        let request = self.http.get(&format!("/api/traces/{}", hex::encode(id)));
+        let answer = request.header("accept", accept).send_unchecked().await?;
+        let millis = answer.millis;
+        let found = if answer.status == 404 {
+            0
+        } else if self.api == Api::Tempo {
+            let resources = answer.error_for_status()?.protobuf::<TracesData>()?.resource_spans;
+            resources.iter().flat_map(|it| &it.scope_spans).map(|scope| scope.spans.len()).sum()
+        } else {
+            length(&answer.error_for_status()?.json::<Value>()?["data"][0]["spans"])
         };
-        Ok(Answer { millis, found })
+        Ok(Measurement { millis, found })
     }
 
     /// Searches a range of seconds since the epoch.
-    pub(super) async fn search(&self, search: &Search, (start, end): (u64, u64)) -> Result<Answer> {
+    pub(super) async fn search(
+        &self,
+        search: &Search,
+        &Range { start, end }: &Range<u64>,
+    ) -> Result<Measurement> {
         let Search { service, condition, tag, duration_min, .. } = *search;
         let tags = tag.map(|(key, value)| json!({ key: value }).to_string());
         let jaeger = |names: [&'static str; 6], time: fn(u64) -> String| {
@@ -138,26 +135,9 @@ impl Client {
                 ("v3/trace-summaries", "summaries", jaeger(names, time))
             }
         };
-        let url = Url::parse_with_params(&format!("{}/api/{path}", self.base), parameters)?;
-        let (millis, body) = timed(self.http.get(url)).await?;
-        let answer: Value = serde_json::from_slice(&body.with_context(|| format!("404 at /api/{path}"))?)?;
-        Ok(Answer { millis, found: length(&answer[list]) })
+        let answer = self.http.get(&format!("/api/{path}")).query(&parameters).send().await?;
+        Ok(Measurement { millis: answer.millis, found: length(&answer.json::<Value>()?[list]) })
     }
-}
-
-/// Milliseconds to the last byte of the answer, and its body unless it is a 404.
-async fn timed(request: RequestBuilder) -> Result<(f64, Option<Bytes>)> {
-    let sent = Instant::now();
-    let answer = request.send().await?;
-    let status = answer.status();
-    let body = answer.bytes().await?;
-    let millis = sent.elapsed().as_secs_f64() * 1e3;
-    ensure!(
-        status.is_success() || status == StatusCode::NOT_FOUND,
-        "{status}: {}",
-        String::from_utf8_lossy(&body)
-    );
-    Ok((millis, status.is_success().then_some(body)))
 }
 
 /// Servers leave empty lists out.
@@ -179,10 +159,10 @@ mod tests {
         let routes = routes.route(&format!("/api/traces/{}", "01".repeat(16)), trace);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let base = format!("http://{}", listener.local_addr().unwrap());
-        let mut client = Client { http: reqwest::Client::new(), base, api: Api::Jaeger };
+        let mut client = Client { http: vivace_api::Client::new(&base).unwrap(), api: Api::Jaeger };
         let ask = async {
             client.detect().await.unwrap();
-            let search = client.search(&SEARCHES[1], (60, 360)).await;
+            let search = client.search(&SEARCHES[1], &(60..360)).await;
             [search, client.trace(&[1; 16]).await, client.trace(&[2; 16]).await]
                 .map(|answer| answer.unwrap().found)
         };

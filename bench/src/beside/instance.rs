@@ -38,9 +38,7 @@ impl Instance {
         let binary = binary.canonicalize().with_context(|| format!("failed to find {}", binary.display()))?;
         fresh(&folder)?;
         let ports = free_ports()?;
-        let http = reqwest::Client::builder().no_proxy().timeout(WAIT_MAX).build()?;
-        let client =
-            Client { http, base: format!("http://127.0.0.1:{}{}", ports[1], system.prefix), api: system.api };
+        let client = Client { http: connect(ports[1], system.prefix)?, api: system.api };
         let instance = Self { system, binary, folder, ports, child: None, client };
         if let Some(config) = system.config {
             std::fs::write(instance.folder.join("config.yaml"), instance.with_ports(config))?;
@@ -86,16 +84,15 @@ impl Instance {
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()?;
-        let ready = format!("http://127.0.0.1:{}{}", self.ports[1], self.system.ready);
+        let ready = connect(self.ports[1], "")?.get(self.system.ready);
         let started = Instant::now();
         while started.elapsed() < WAIT_MAX {
             sleep(Duration::from_millis(50)).await;
             if let Some(status) = child.try_wait()? {
                 bail!("it ended with {status}; see {}", log_path.display());
             }
-            let is_ready =
-                self.client.http.get(&ready).send().await.is_ok_and(|answer| answer.status().is_success());
-            // Some open their receiver after their API.
+            let is_ready = ready.send().await.is_ok();
+            // Some systems open their receiver after their API.
             if is_ready && tokio::net::TcpStream::connect(("127.0.0.1", self.ports[0])).await.is_ok() {
                 self.child = Some(child);
                 return Ok(());
@@ -146,4 +143,11 @@ fn disk_bytes(folder: &Path) -> Result<u64> {
         sum += if file.is_dir() { disk_bytes(&entry.path())? } else { file.len().min(file.blocks() * 512) };
     }
     Ok(sum)
+}
+
+fn connect(port: u16, prefix: &str) -> Result<vivace_api::Client> {
+    let http = reqwest::Client::builder().no_proxy().build()?;
+    let mut client = vivace_api::Client::with_http(http, &format!("http://127.0.0.1:{port}{prefix}"))?;
+    client.timeout = WAIT_MAX;
+    Ok(client)
 }

@@ -100,7 +100,7 @@ fn is_read(port: u16) -> Result<()> {
 /// Waits until the server has so many spans in its log. Dropped packets and spans show here.
 pub(super) async fn wait_acknowledged(server: &Server, spans: usize) -> Result<()> {
     eventually(ANSWER_LIMIT, || async {
-        let page = server.client().get(format!("{}/metrics", server.api())).send().await?.text().await?;
+        let page = server.client().get("/metrics").send().await?.text();
         let lines =
             page.lines().filter(|line| line.starts_with("vivace_distributor_acknowledged_spans_total"));
         let taken: usize = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok()).sum();

@@ -76,7 +76,7 @@ fn field(text: &str, key: &str) -> anyhow::Result<u64> {
         if let Some((name, value)) = line.split_once(' ')
             && name == key
         {
-            return value.trim().parse().with_context(|| format!("{line:?} is no number"));
+            return value.trim().parse().with_context(|| format!("{line:?} is not a number"));
         }
     }
     bail!("no {key} in {text:?}")

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use serde_json::Value;
 use vivace_integration_tests::{
     Acknowledged, Load, LoadOptions, Memcached, SHOP_SECONDS, SmallDisk, Vivace, VivaceOptions, bounded,
@@ -20,30 +20,22 @@ const WRITES: Duration = Duration::from_secs(1);
 /// The answer to a query that reads all blocks, and what it cost.
 struct Answer {
     found: Value,
-    costs: String,
+    response: vivace_api::Response,
 }
 
 impl Answer {
-    /// A number of the header `Server-Timing`.
-    fn cost(&self, name: &str) -> anyhow::Result<u64> {
-        let value = self.costs.split(", ").find_map(|cost| cost.strip_prefix(name)?.strip_prefix(";val="));
-        value.with_context(|| format!("no {name} in {}", self.costs))?.parse().context("no number")
+    fn cost(&self, name: &str) -> u64 {
+        self.response.cost(name).expect("the response has its costs")
     }
 }
 
 async fn ask(vivace: &Vivace) -> anyhow::Result<Answer> {
-    let mut url = reqwest::Url::parse(&format!("{}/api/metrics/query_range", vivace.api()))?;
-    url.query_pairs_mut()
-        .append_pair("q", "{ } | count_over_time() by (resource.service.name)")
-        .append_pair("step", "1m")
-        .append_pair("start", &SHOP_SECONDS.start.to_string())
-        .append_pair("end", &SHOP_SECONDS.end.to_string());
-    let answer = reqwest::get(url).await?.error_for_status()?;
-    let costs = answer.headers().get("server-timing").context("no costs")?.to_str()?.to_owned();
-    let mut found: Value = answer.json().await?;
-    let found = found["series"].take();
+    let parameters = [("q", "{ } | count_over_time() by (resource.service.name)"), ("step", "1m")];
+    let request = vivace.client().get("/api/metrics/query_range").query(&parameters);
+    let response = request.during(&SHOP_SECONDS).send().await?;
+    let found = response.json::<Value>()?["series"].take();
     ensure!(found.as_array().is_some_and(|series| !series.is_empty()), "nothing was found");
-    Ok(Answer { found, costs })
+    Ok(Answer { found, response })
 }
 
 /// A server with spans in blocks that stay as they are, started with empty memory.
@@ -80,23 +72,23 @@ async fn a_new_process_finds_in_memcached_what_another_one_read() {
             .set("VIVACE_CACHE_MEMCACHED_TIMEOUT", "2s");
         let mut vivace = with_blocks(options).await.expect("vivace has blocks");
         let first = ask(&vivace).await.expect("an answer");
-        assert!(first.cost("store_requests").unwrap() > 0, "{}", first.costs);
+        assert!(first.cost("store_requests") > 0, "{:?}", first.response);
         let deadline = tokio::time::Instant::now() + CACHED_LIMIT;
         loop {
             restart(&mut vivace).await.expect("it restarts");
             let again = ask(&vivace).await.expect("an answer");
             assert_eq!(again.found, first.found);
-            assert!(again.cost("memcached_bytes").unwrap() > 0, "{}", again.costs);
-            if again.cost("store_requests").unwrap() == 0 {
+            assert!(again.cost("memcached_bytes") > 0, "{:?}", again.response);
+            if again.cost("store_requests") == 0 {
                 break;
             }
-            assert!(tokio::time::Instant::now() < deadline, "still not all is cached: {}", again.costs);
+            assert!(tokio::time::Instant::now() < deadline, "still not all is cached: {:?}", again.response);
         }
         memcached.hang().expect("it runs");
         restart(&mut vivace).await.expect("it restarts");
         let without = ask(&vivace).await.expect("an answer");
         assert_eq!(without.found, first.found);
-        assert!(without.cost("store_requests").unwrap() > 0, "{}", without.costs);
+        assert!(without.cost("store_requests") > 0, "{:?}", without.response);
     })
     .await;
 }
@@ -116,9 +108,8 @@ async fn a_cache_on_a_full_disk_costs_only_speed() {
             let again = ask(&vivace).await.expect("an answer");
             assert_eq!(again.found, first.found);
         }
-        let metrics = format!("{}/metrics", vivace.api());
         let read = || async {
-            let text = reqwest::get(&metrics).await?.text().await?;
+            let text = vivace.client().get("/metrics").send().await?.text();
             ensure!(text.contains("vivace_cache_lookups_total{tier=\"Disk\""), "the disk was not asked");
             Ok(())
         };

@@ -18,7 +18,6 @@ use serde_json::json;
 use vivace_integration_tests::{
     Acknowledged, Checker, SHOP_SECONDS, Sender, Vivace, VivaceOptions, all_stored_once, bounded, eventually,
 };
-use vivace_probe::Api;
 use vivace_sample::{Options, Shop};
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -89,8 +88,7 @@ async fn life_cycle(vivace: &mut Vivace, bucket: &Bucket) -> Result<()> {
     wait_for_blocks(bucket, |sizes| matches!(sizes, [merged] if *merged > PART_BYTES)).await?;
     all_stored_once(&bucket.store, &sent, 1).await?;
     Checker::new(vivace.client(), Arc::clone(&sent)).check("all is merged", 5).await?;
-    let counted =
-        Api::new(&vivace.api(), None, LIMIT)?.count("{ } | count_over_time()", SHOP_SECONDS).await?;
+    let counted = vivace.client().count("{ } | count_over_time()", SHOP_SECONDS).await?;
     ensure!(counted == sent.span_count() as u64, "{counted} spans are counted");
     ensure!(http.get(&overrides).send().await?.json::<serde_json::Value>().await? == limits);
     vivace.sigterm().await?;

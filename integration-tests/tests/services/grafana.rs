@@ -22,24 +22,14 @@ const SECOND: u64 = 1_000_000_000;
 
 /// Queries a Vivace for the half hour that ends with its data.
 struct Grafana {
-    api: String,
-    http: reqwest::Client,
+    api: vivace_api::Client,
     now: u64,
 }
 
 impl Grafana {
-    async fn get(&self, path: &str, parameters: &[(&str, &str)]) -> (u16, String) {
-        let parameters = parameters.iter().map(|(name, value)| format!("{name}={}", encoded(value)));
-        let parameters = parameters.collect::<Vec<_>>().join("&");
-        let request = self.http.get(format!("{}{path}?{parameters}", self.api));
-        let answer = request.send().await.expect("an answer");
-        (answer.status().as_u16(), answer.text().await.expect("a body"))
-    }
-
     async fn json(&self, path: &str, parameters: &[(&str, &str)]) -> Value {
-        let (status, body) = self.get(path, parameters).await;
-        assert_eq!(status, 200, "{path} {parameters:?}: {body}");
-        serde_json::from_str(&body).expect("JSON")
+        let answer = self.api.get(path).query(parameters).send().await;
+        answer.and_then(|answer| answer.json()).unwrap_or_else(|error| panic!("{parameters:?}: {error}"))
     }
 
     fn times(&self) -> [String; 2] {
@@ -63,14 +53,6 @@ impl Grafana {
     }
 }
 
-/// As a value in a URL.
-fn encoded(text: &str) -> String {
-    let plain = |byte: &u8| byte.is_ascii_alphanumeric();
-    text.bytes()
-        .map(|byte| if plain(&byte) { char::from(byte).into() } else { format!("%{byte:02X}") })
-        .collect()
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary"]
 async fn grafana_is_answered_as_it_expects() {
@@ -82,7 +64,7 @@ async fn grafana_is_answered_as_it_expects() {
         for request in requests(now) {
             sender.send(request).await.expect("acknowledged");
         }
-        let grafana = Grafana { api: vivace.api(), http: reqwest::Client::new(), now };
+        let grafana = Grafana { api: vivace.client(), now };
         everything(&grafana, &vivace).await;
         // A stop stores what is open: afterwards all is in blocks.
         vivace.sigterm().await.expect("it stops well");
@@ -311,7 +293,8 @@ async fn invalid_queries(grafana: &Grafana) {
         ("/api/metrics/query_range", "{} | nonsense()"),
         ("/api/metrics/query_range", "{}"),
     ] {
-        let (status, body) = grafana.get(path, &[("q", query)]).await;
+        let answer = grafana.api.get(path).query(&[("q", query)]).send_unchecked().await.unwrap();
+        let (status, body) = (answer.status, answer.text());
         assert_eq!(status, 400, "{path} {query}: {body}");
         assert!(!body.is_empty() && !body.starts_with('{'), "{body}");
     }

@@ -28,14 +28,14 @@ use crate::limits::table::Results;
 #[ignore = "needs the binary, Kafka, S3, Prometheus, root and control groups"]
 async fn no_stage_takes_more_than_its_limits() {
     let results = Results::open();
-    let wanted = std::env::var("VIVACE_LIMITS").unwrap_or_default();
+    let requested = std::env::var("VIVACE_LIMITS").unwrap_or_default();
     let long = LONG.iter().chain(SIZING);
-    let rows: Vec<&Row> = match wanted.as_str() {
+    let rows: Vec<&Row> = match requested.as_str() {
         "" => SHORT.iter().collect(),
         "long" => long.collect(),
         parts => long.filter(|row| parts.split(',').any(|part| row.name.contains(part))).collect(),
     };
-    assert!(!rows.is_empty(), "no load is called {wanted}");
+    assert!(!rows.is_empty(), "no load is called {requested}");
     let is_chosen = std::env::var_os("VIVACE_TEST_BINARY").is_some();
     assert!(
         is_chosen || !rows.iter().any(|row| row.cpu_limited),

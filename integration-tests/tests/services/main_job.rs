@@ -7,7 +7,6 @@ use std::time::Duration;
 use vivace_integration_tests::{
     Acknowledged, Checker, Cluster, Load, LoadOptions, SHOP_SECONDS, all_stored_once, bounded,
 };
-use vivace_probe::Api;
 
 const TEST_LIMIT: Duration = Duration::from_secs(300);
 const PARTITIONS: u32 = 2;
@@ -30,7 +29,7 @@ async fn acknowledged_spans_are_stored_found_and_counted_once() {
         let store = cluster.store().expect("a store");
         all_stored_once(&store, &sent, PARTITIONS as usize).await.expect("each span is stored once");
         checker.check("all is stored", SAMPLE).await.expect("traces are complete");
-        let api = Api::new(&cluster.frontend.api(), None, TEST_LIMIT).expect("an address");
+        let api = cluster.frontend.client();
         let counted = api.count("{ } | count_over_time()", SHOP_SECONDS).await.expect("a count");
         assert_eq!(counted, sent.span_count() as u64);
         assert!(!api.search("{ status = error }", SHOP_SECONDS).await.expect("an answer").is_empty());

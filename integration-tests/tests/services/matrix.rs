@@ -31,15 +31,15 @@ const AUDIT_EVERY: usize = 8;
 #[ignore = "needs the binary, Kafka, S3 and Prometheus"]
 async fn every_acknowledged_span_is_found_once_whatever_fails() {
     let results = Results::open();
-    let wanted = std::env::var("VIVACE_MATRIX").unwrap_or_default();
-    let chosen = |cell: &Cell| match wanted.as_str() {
+    let requested = std::env::var("VIVACE_MATRIX").unwrap_or_default();
+    let chosen = |cell: &Cell| match requested.as_str() {
         "" => cell.telling(),
         "all" => true,
         "missing" => !results.good(*cell),
         parts => parts.split(',').any(|part| cell.to_string().contains(part)),
     };
     let cells: Vec<_> = Cell::all().filter(|cell| cell.possible().is_ok() && chosen(cell)).collect();
-    assert!(!cells.is_empty(), "no cell is called {wanted}");
+    assert!(!cells.is_empty(), "no cell is called {requested}");
     let limit = SNAPSHOT_LIMIT + CELL_LIMIT * u32::try_from(cells.len() + 2).expect("few cells");
     let body = async {
         let mut run = Run::start().await.expect("the cluster starts");

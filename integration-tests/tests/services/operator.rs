@@ -53,7 +53,7 @@ async fn a_damaged_bucket_is_found_and_built_anew() {
         run(&vivace, &["audit", "--deep"], 0).await;
         restart(&mut vivace).await;
         let mut checker = Checker::new(vivace.client(), Arc::clone(&noted));
-        checker.check("built anew", ALL).await.expect("whole");
+        checker.check("rebuilt", ALL).await.expect("whole");
         let store = vivace.store().expect("a store");
         all_stored_once(&store, &noted, 2).await.expect("stored once");
         let trace = noted.sample(1, 1)[0].to_string();

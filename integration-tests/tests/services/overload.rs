@@ -238,15 +238,13 @@ fn with_long_values(spans: u64, rng: &mut ChaCha8Rng) -> ExportTraceServiceReque
 async fn search(vivace: &Vivace, pattern: &str, patterns: usize) -> (u16, String) {
     let tests: Vec<_> = (0..patterns).map(|number| format!("span.user.id =~ `{pattern}{number}`")).collect();
     let query = format!("{{ {} }}", tests.join(" || "));
-    let url = reqwest::Url::parse_with_params(&format!("{}/api/search", vivace.api()), [("q", query)]);
-    let answer = reqwest::get(url.expect("an address")).await.expect("it answers");
-    (answer.status().as_u16(), answer.text().await.expect("the answer is whole"))
+    let request = vivace.client().get("/api/search").query(&[("q", query)]);
+    let answer = request.send_unchecked().await.expect("it answers");
+    (answer.status.as_u16(), answer.text())
 }
 
 async fn page(vivace: &Vivace, path: &str) -> String {
-    let answer = reqwest::get(format!("{}{path}", vivace.api())).await.expect("it answers");
-    assert!(answer.status().is_success(), "{path}: {}", answer.status());
-    answer.text().await.expect("the answer is whole")
+    vivace.client().get(path).send().await.expect("it answers").text()
 }
 
 async fn busy_threads(vivace: &Vivace) -> u64 {

@@ -73,14 +73,13 @@ async fn check(mut vivace: Vivace, endpoint: String) -> anyhow::Result<()> {
 
 /// Searches as a caller that wants the request to be traced (`01`) or not (`00`).
 async fn search(vivace: &Vivace, query: &str, flags: &str) -> anyhow::Result<Value> {
-    let url = reqwest::Url::parse_with_params(&format!("{}/api/search", vivace.api()), [("q", query)])?;
+    let request = vivace.client().get("/api/search").query(&[("q", query)]);
     let caller = format!("00-{TRACE}-b7ad6b7169203331-{flags}");
-    let answer = reqwest::Client::new().get(url).header("traceparent", caller).send().await?;
-    Ok(answer.error_for_status()?.json().await?)
+    Ok(request.header("traceparent", &caller).send().await?.json()?)
 }
 
 async fn spans_received(vivace: &Vivace) -> anyhow::Result<u64> {
-    let page = reqwest::get(format!("{}/metrics", vivace.api())).await?.text().await?;
+    let page = vivace.client().get("/metrics").send().await?.text();
     let mut values =
         page.lines().filter_map(|line| line.strip_prefix("vivace_distributor_spans_received_total "));
     Ok(values.next().context("no such metric")?.parse()?)

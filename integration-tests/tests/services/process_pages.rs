@@ -8,7 +8,7 @@ use vivace_integration_tests::{Vivace, eventually};
 const LIMIT: Duration = Duration::from_secs(90);
 
 pub(crate) async fn page(vivace: &Vivace, path: &str) -> Result<String> {
-    Ok(reqwest::get(format!("{}{path}", vivace.api())).await?.text().await?)
+    Ok(vivace.client().get(path).send_unchecked().await?.text())
 }
 
 /// Waits until a page has the text.

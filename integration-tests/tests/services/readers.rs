@@ -131,7 +131,7 @@ async fn readers_of_parquet_find_the_spans_of_the_blocks() {
         vivace.sigterm().await.expect("it stops well");
 
         let folder = vivace.storage_folder();
-        assert!(folder.join("blocks/README.txt").is_file(), "a text says how to read the folder");
+        assert!(folder.join("blocks/README.txt").is_file(), "a README says how to read the folder");
         let lists = [
             ("blocks --duckdb", "spans.sql"),
             ("blocks --duckdb --tenant nobody", "no_spans.sql"),

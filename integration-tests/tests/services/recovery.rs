@@ -11,7 +11,6 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use vivace_integration_tests::{Sender, Vivace, eventually};
 use vivace_model::{Clock, SystemClock};
-use vivace_probe::Api;
 
 const TEST_LIMIT: Duration = Duration::from_secs(600);
 const STEP_LIMIT: Duration = Duration::from_secs(120);
@@ -45,7 +44,7 @@ async fn send(distributor: &Vivace, spans: u64) -> Result<()> {
 
 /// Waits until a query counts exactly these spans. No query may count more.
 async fn counts(frontend: &Vivace, spans: u64) -> Result<()> {
-    let api = Api::new(&frontend.api(), None, STEP_LIMIT)?;
+    let api = frontend.client();
     let now = SystemClock.now().as_secs();
     eventually(STEP_LIMIT, async || {
         let count = api.count("{ } | count_over_time()", now - 3600..now + 60).await?;
@@ -56,10 +55,10 @@ async fn counts(frontend: &Vivace, spans: u64) -> Result<()> {
     .await
 }
 
-/// Waits until a page of a process has a text.
+/// Waits until a page of a process contains a string.
 async fn shows(vivace: &Vivace, path: &str, text: &str) -> Result<()> {
     eventually(STEP_LIMIT, async || {
-        let page = reqwest::get(format!("{}{path}", vivace.api())).await?.text().await?;
+        let page = vivace.client().get(path).send_unchecked().await?.text();
         ensure!(page.contains(text), "{path} lacks {text:?}: {page:.2000}");
         Ok(())
     })

@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use opentelemetry_proto::tonic::trace::v1::TracesData;
+use vivace_api::Client;
 use vivace_integration_tests::{
-    Canonical, TraceClient, Vivace, VivaceOptions, bounded, canonical, compare, eventually, stored_spans,
+    Canonical, Vivace, VivaceOptions, bounded, canonical, compare, eventually, every_format, stored_spans,
 };
 use vivace_model::{SpanId, TraceId};
 
@@ -70,10 +71,10 @@ async fn what_sdks_send_comes_back_equal() {
 }
 
 /// Fetches every trace in every format and compares it with the sent one.
-async fn come_back(client: &TraceClient, sent: &[Sent]) -> anyhow::Result<()> {
+async fn come_back(client: &Client, sent: &[Sent]) -> anyhow::Result<()> {
     for Sent { by, id, trace } in sent {
         eventually(FOUND_LIMIT, || async {
-            for (form, found) in client.every_form(*id).await? {
+            for (form, found) in every_format(client, *id).await? {
                 compare(trace, &found).with_context(|| format!("in {form}"))?;
             }
             Ok(())

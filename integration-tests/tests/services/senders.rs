@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use serde_json::json;
-use vivace_integration_tests::{TraceClient, Vivace, bounded};
+use vivace_integration_tests::{Vivace, bounded};
 
 use self::clients::{CLIENTS, Client};
 use self::collector::{Collector, Pipelines, sample, version};
@@ -31,7 +31,7 @@ const EXPORTED: [(&str, Format); 2] = [("json", Format::ZipkinV2Json), ("proto",
 /// Vivace and the collector, and a tee before each pair of their ports.
 struct Both {
     _vivace: Vivace,
-    api: TraceClient,
+    api: vivace_api::Client,
     ports: Ports,
     collector: Collector,
     tees: Vec<(Port, Tee)>,

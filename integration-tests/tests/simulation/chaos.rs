@@ -48,7 +48,7 @@ impl Chaos {
                 self.end_outage().await;
             }
             if Instant::now() >= next {
-                self.strike(nodes).await;
+                self.inject_fault(nodes).await;
                 next = Instant::now() + self.pause();
             }
         }
@@ -73,7 +73,7 @@ impl Chaos {
         Instant::now() + max.mul_f64(self.dice.random_range(0.0..=1.0))
     }
 
-    async fn strike(&mut self, nodes: &mut [Node]) {
+    async fn inject_fault(&mut self, nodes: &mut [Node]) {
         let victim = self.dice.random_range(0..nodes.len());
         let (topic, group) = (&self.world.topics.spans, &self.world.plan.ingester.group);
         let kinds = if self.world.plan.loses { 14 } else { 11 };
@@ -89,7 +89,7 @@ impl Chaos {
                 self.restarts.push((back, victim));
             }
             4 | 5 => {
-                self.world.journal.note(format_args!("partitions are dealt out anew"));
+                self.world.journal.note(format_args!("partitions are reassigned"));
                 self.world.handle.rebalance(topic, group);
             }
             6 | 7 => {

@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, sleep, timeout_at};
-use vivace_build::Dependencies;
+use vivace_block_builder::Dependencies;
 use vivace_log::LogError;
 use vivace_memory::Governor;
 use vivace_model::{ErrorKind, Offset, OffsetRange, Partition, Random, TraceId};
@@ -30,7 +30,7 @@ const CALM: Duration = Duration::from_secs(4);
 const KILLED_MAX: Duration = Duration::from_secs(3);
 /// Grace period for queries before the files of redacted blocks are deleted.
 const REDACTION_GRACE: Duration = Duration::from_secs(2);
-/// Interval at which readers check the ledger without hints.
+/// Interval at which readers check the ledger without notifications.
 const VIEW_MAX: Duration = Duration::from_secs(15);
 
 /// The operator.
@@ -141,7 +141,7 @@ impl Operator {
             clock: Arc::<crate::world::SimulatedClock>::clone(&world.clock),
             random: Arc::new(Random::seeded(world.plan.seed ^ (self.commands << 44))),
             memory: Governor::unlimited(),
-            metrics: vivace_build::Metrics::default(),
+            metrics: vivace_block_builder::Metrics::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
         };
         let config = &world.plan.ingester;
@@ -203,7 +203,7 @@ impl Operator {
         let world = Arc::clone(&self.world);
         let limits = RedactLimits::default();
         let redactor = Redactor::new(world.bucket(self.commands), world.plan.block.clone(), limits);
-        let wanted = match world.plan.sabotage {
+        let requested = match world.plan.sabotage {
             Some(Sabotage::RedactionsMiss) => BTreeSet::from([TraceId::from_bytes([7; 16])]),
             Some(Sabotage::RedactionsGoTooFar) => {
                 let mut traces = world.model.traces.iter().map(|trace| trace.id);
@@ -215,7 +215,7 @@ impl Operator {
         world.model.redaction_begins(trace);
         self.redacting = Some(trace.clone());
         let end = world.true_end(trace.partition(world.plan.partitions)).await;
-        let found = redactor.find(&Target::Traces(wanted), Some(&trace.tenant)).await;
+        let found = redactor.find(&Target::Traces(requested), Some(&trace.tenant)).await;
         let done = match found {
             Ok(found) => redactor.remove(&found, "a simulation").await,
             Err(error) => Err(error),

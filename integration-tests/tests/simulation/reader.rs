@@ -80,7 +80,7 @@ impl QueryPath {
         };
         let querier = Querier::new(vivace_querier::Config::default(), parts);
         let clock: Arc<dyn Clock> = Arc::<crate::world::SimulatedClock>::clone(&world.clock);
-        let parts = vivace_query_frontend::Dependencies {
+        let dependencies = vivace_query::Dependencies {
             views: ViewKeeper::new(store, &world.topics.spans, world.plan.partitions, Arc::clone(&clock)),
             clock,
             log,
@@ -88,15 +88,18 @@ impl QueryPath {
             ledger_topic: world.topics.ledger.clone(),
             limits: Watched::fixed(Limits::default()),
             querier: Some(querier.service()),
-            llm_mapping: vivace_query_frontend::LlmMapping::default(),
             client: GrpcClient::default(),
             multitenancy_enabled: true,
+            memory: Governor::unlimited(),
+            metrics: vivace_query::Metrics::new(&mut Registry::default()),
+        };
+        let frontend = QueryFrontend::new(vivace_query_frontend::Dependencies {
+            llm_mapping: vivace_query_frontend::LlmMapping::default(),
             build: BuildInfo::new("0"),
             services: Arc::new(String::new),
-            memory: Governor::unlimited(),
             metrics: vivace_query_frontend::Metrics::new(&mut Registry::default()),
-        };
-        let frontend = QueryFrontend::new(vivace_query_frontend::Config::default(), parts);
+            engine: vivace_query::Engine::new(vivace_query::Config::default(), dependencies),
+        });
         let readiness = Readiness::new(CancellationToken::new());
         let (first, second) = (readiness.check("querier"), readiness.check("query-frontend"));
         let router = frontend.routes().into();
@@ -104,9 +107,9 @@ impl QueryPath {
         tasks.spawn(
             async move { querier.run(first, CancellationToken::new()).await.expect("it never fails") },
         );
-        tasks.spawn(
-            async move { frontend.run(second, CancellationToken::new()).await.expect("it never fails") },
-        );
+        tasks.spawn(async move {
+            frontend.engine().run(second, CancellationToken::new()).await.expect("it never fails")
+        });
         Arc::new(Self { world: Arc::clone(world), router, readiness, _tasks: tasks })
     }
 

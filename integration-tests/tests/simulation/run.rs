@@ -109,7 +109,7 @@ impl Outcome {
         assert!(self.panics > 0, "nothing ever panicked: {self:?}");
         assert!(self.recent > self.answered / 2, "ingesters hardly ever answered: {self:?}");
         assert!(self.redactions > 0, "no trace was ever removed: {self:?}");
-        assert!(self.replays > 0, "no block was ever built anew: {self:?}");
+        assert!(self.replays > 0, "no block was ever rebuilt: {self:?}");
         assert!(self.lost > 0, "nothing was ever lost: {self:?}");
         assert!(self.rejected > 0, "nothing was ever rejected: {self:?}");
         assert!(self.answered > self.failed, "most questions had no answer: {self:?}");
@@ -172,7 +172,7 @@ async fn simulate(world: &Arc<World>) -> Outcome {
     chaos.end(&mut nodes).await;
     let compactors = compacting.join_next().await.expect("it was spawned");
     let compactors = compactors.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
-    let mut outcome = reckon(world, &mut nodes, (compactors, operator), &paths).await;
+    let mut outcome = reckon(world, &mut nodes, compactors, operator, &paths).await;
     outcome.merges_lost = world.jobs("lost");
     outcome.copied = world.copied_rows();
     outcome.conflicts = world.counted("conflicts");
@@ -200,7 +200,8 @@ async fn switch(world: &World) {
 async fn reckon(
     world: &World,
     nodes: &mut [Node],
-    (mut compactors, mut operator): (Compactors, Operator),
+    mut compactors: Compactors,
+    mut operator: Operator,
     paths: &[Arc<QueryPath>],
 ) -> Outcome {
     stored(world, nodes).await;

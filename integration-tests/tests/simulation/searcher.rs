@@ -111,10 +111,10 @@ fn expected(kind: SearchKind, spans: impl IntoIterator<Item = (TraceId, u64)>) -
         span_counts.insert(String::new(), spans.len() as u64);
         return span_counts;
     }
-    let wanted: BTreeSet<TraceId> =
+    let expected: BTreeSet<TraceId> =
         spans.iter().filter(|(_, number)| number % 7 == 3).map(|it| it.0).collect();
     for (trace, number) in spans {
-        if wanted.contains(&trace) && (kind == SearchKind::FullTraces || number % 7 == 3) {
+        if expected.contains(&trace) && (kind == SearchKind::FullTraces || number % 7 == 3) {
             *span_counts.entry(trace.to_string()).or_default() += 1;
         }
     }

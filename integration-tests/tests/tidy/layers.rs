@@ -11,6 +11,8 @@ const LAYERS: &[&[&str]] = &[
     &["vivace-spans"],
     &["vivace-storage", "vivace-log", "vivace-ledger", "vivace-block", "vivace-traceql"],
     &["vivace-block-builder", "vivace-merge", "vivace-access", "vivace-human"],
+    &["vivace-query"],
+    &["vivace-analysis"],
     &[
         "vivace-distributor",
         "vivace-ingester",

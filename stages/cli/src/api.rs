@@ -1,35 +1,30 @@
-//! Requests to the query API, and to the port for operators.
+//! The terminal's use of the API client: options, printed warnings, and errors that say which option to set.
 
 use std::error::Error;
 use std::io;
 
 use anyhow::{Context, Result, anyhow, bail};
-use reqwest::{Client, StatusCode, Url, header};
-use serde_json::Value;
-use vivace_model::TenantId;
+use reqwest::{StatusCode, Url};
+use serde::de::DeserializeOwned;
+use vivace_api::messages::SearchResponse;
+use vivace_api::{ApiError, Client, Response};
 
 use super::certificates::TOKEN_VARIABLE;
 use super::terminal::printable;
-use super::{ENDPOINT_DEFAULT, Options};
+use super::{ENDPOINT_DEFAULT, Options, response};
 
-/// Timeout of a request.
-const TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
-
-/// Header that names the files that a response lacks.
-const DAMAGED_BLOCKS: &str = "x-vivace-damaged-blocks";
-/// Header that says why a response lacks spans of the old Tempo.
-const HISTORY_GAP: &str = "x-vivace-history-gap";
-/// Says why else an answer is partial.
-const WARNING: &str = "x-vivace-warning";
 /// How a server begins its answer to a request without a tenant.
 const NO_TENANT: &str = "no org id";
 
 /// The query API.
-pub const QUERY_API: Endpoint =
-    Endpoint { name: "the query API", default: ENDPOINT_DEFAULT, option: "--endpoint or VIVACE_ENDPOINT" };
-/// What a process tells its operators.
-pub(super) const OPERATORS: Endpoint =
-    Endpoint { name: "operators", default: "http://localhost:3210", option: "--endpoint" };
+pub const QUERY_API: Endpoint = Endpoint {
+    name: "the port of the query API",
+    default: ENDPOINT_DEFAULT,
+    option: "--endpoint or VIVACE_ENDPOINT",
+};
+/// The admin port.
+pub(super) const ADMIN_PORT: Endpoint =
+    Endpoint { name: "the admin port", default: "http://localhost:3210", option: "--endpoint" };
 
 /// What commands ask, and how people give its address.
 #[derive(Clone, Copy, Debug)]
@@ -40,7 +35,7 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// The address that was given. An empty text means the default, like an empty setting.
+    /// The URL that was given. An empty string means the default, like an empty setting.
     pub fn address(self, given: &str) -> Result<Url> {
         let text = if given.trim().is_empty() { self.default } else { given.trim() };
         parse_address(text, self.default, self.option)
@@ -50,12 +45,10 @@ impl Endpoint {
 /// An endpoint of a server.
 #[derive(Debug)]
 pub(super) struct Api {
-    client: Client,
+    pub(super) client: Client,
     endpoint: Endpoint,
-    address: Url,
-    pub(super) tenant: Option<String>,
-    /// Whether answers may have parts of the old Tempo.
-    history: bool,
+    /// The server's URL, for messages.
+    name: String,
     /// Whether answers are to be printed as they are.
     pub(super) json: bool,
 }
@@ -66,107 +59,76 @@ pub(super) type Parameters = Vec<(&'static str, String)>;
 impl Api {
     pub(super) fn new(endpoint: Endpoint, options: &Options) -> Result<Self> {
         let address = endpoint.address(options.endpoint.as_deref().unwrap_or_default())?;
-        let client = options.certificates.for_http(Client::builder().timeout(TIMEOUT))?;
-        let client = client.build().context("failed to set up HTTP")?;
-        Ok(Self {
-            client,
-            endpoint,
-            address,
-            tenant: options.tenant.clone(),
-            history: true,
-            json: options.json,
-        })
+        let http = options.certificates.for_http(reqwest::Client::builder())?;
+        let mut client = Client::with_http(http.build().context("failed to set up HTTP")?, address.as_str())?;
+        client.tenant.clone_from(&options.tenant);
+        let name = without_credentials(address).as_str().trim_end_matches('/').to_owned();
+        Ok(Self { client, endpoint, name, json: options.json })
     }
 
-    /// Makes the server answer with its own spans alone.
-    pub(super) fn without_history(self) -> Self {
-        Self { history: false, ..self }
-    }
-
-    /// The server's name in error messages.
-    fn name(&self) -> &str {
-        self.address.as_str().trim_end_matches('/')
-    }
-
-    fn url(&self, path: &[&str], parameters: &Parameters) -> Url {
-        let mut url = self.address.clone();
-        if let Ok(mut segments) = url.path_segments_mut() {
-            segments.pop_if_empty().extend(path);
-        }
-        if !parameters.is_empty() {
-            url.query_pairs_mut().extend_pairs(parameters);
-        }
-        url
-    }
-
-    /// The address of a view of the web page, without credentials, as it is passed on; none for output as JSON.
+    /// The URL of a view of the web page; none if the output is JSON.
     pub(super) fn page(&self, path: &[&str], parameters: &Parameters) -> Option<Url> {
-        let tenant = self.tenant.iter().map(|tenant| ("tenant", tenant.clone()));
-        let mut url = self.url(path, &parameters.iter().cloned().chain(tenant).collect());
-        url.set_password(None).and_then(|()| url.set_username("")).ok()?;
-        (!self.json).then_some(url)
+        let tenant = self.client.tenant.as_ref().map(|tenant| ("tenant", tenant));
+        let request = self.client.get_segments(path).query(parameters).query(tenant.as_slice());
+        (!self.json).then(|| without_credentials(request.url().clone()))
     }
 
-    /// A JSON answer.
-    pub(super) async fn json(&self, path: &[&str], parameters: &Parameters) -> Result<Value> {
-        let body = self.get(path, parameters, "application/json").await?;
-        serde_json::from_slice(&body).context("the server's answer is no JSON")
+    /// Requests a message in JSON.
+    pub(super) async fn json<T: DeserializeOwned>(
+        &self,
+        path: &[&str],
+        parameters: &Parameters,
+    ) -> Result<T> {
+        Ok(self.get(path, parameters, "application/json").await?.json()?)
     }
 
-    /// The last of the lines of JSON that a search sends while it runs.
-    pub(super) async fn last_line(&self, path: &[&str], parameters: &Parameters) -> Result<Value> {
-        let body = self.get(path, parameters, "application/x-ndjson, application/json").await?;
-        let line = body.trim_ascii_end().rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
-        let answer: Value = serde_json::from_slice(line).context("the server's answer is no JSON")?;
-        if let Some(message) = answer["error"]["message"].as_str() {
-            bail!("{}", printable(message));
-        }
-        Ok(answer)
+    /// The server's response as `--json` prints it, with the fields that no type has.
+    pub(super) async fn raw_json(&self, path: &[&str], parameters: &Parameters) -> Result<String> {
+        Ok(response::json(&self.json(path, parameters).await?))
     }
 
-    /// An answer of any type. The path is given by its segments, so that any of them may hold a slash.
-    pub(super) async fn get(&self, path: &[&str], parameters: &Parameters, accept: &str) -> Result<Vec<u8>> {
-        let mut request = self.client.get(self.url(path, parameters)).header(header::ACCEPT, accept);
-        if let Some(tenant) = &self.tenant {
-            request = request.header(TenantId::HEADER, tenant);
+    /// The final result of a streamed search, the only kind that has exact durations.
+    pub(super) async fn search(&self, parameters: &Parameters) -> Result<SearchResponse> {
+        let response =
+            self.get(&["api", "search"], parameters, "application/x-ndjson, application/json").await?;
+        match response.last_line().json()? {
+            SearchResponse { error: Some(error), .. } => bail!("{}", printable(&error.message)),
+            answer => Ok(answer),
         }
-        if !self.history {
-            request = request.header("x-vivace-history", "off");
+    }
+
+    /// Sends a request, and prints the warnings of its response.
+    pub(super) async fn get(&self, path: &[&str], parameters: &Parameters, accept: &str) -> Result<Response> {
+        let request = self.client.get_segments(path).query(parameters).header("accept", accept);
+        let response = request.send_unchecked().await.map_err(|error| self.explain(error))?;
+        for warning in response.warnings() {
+            crate::print_error(&format!("vivace: {}", printable(&warning)));
         }
-        let answer = request.send().await.map_err(|error| self.unreached(&error))?;
-        let status = answer.status();
-        if let Some(files) = answer.headers().get(DAMAGED_BLOCKS) {
-            let files = String::from_utf8_lossy(files.as_bytes());
-            crate::print_error(&format!(
-                "vivace: the answer is partial, these files are damaged: {}",
-                printable(&files)
-            ));
+        response.error_for_status().map_err(|error| self.explain(error))
+    }
+
+    /// Adds advice to an error of the client.
+    pub(super) fn explain(&self, error: ApiError) -> anyhow::Error {
+        match error {
+            ApiError::Transport { source, .. } => self.unreached(&source),
+            ApiError::Refused { status, text, .. } => anyhow!(self.refused(status, &text)),
+            other => other.into(),
         }
-        for note in
-            [HISTORY_GAP, WARNING].into_iter().filter_map(|name| answer.headers().get(name)?.to_str().ok())
-        {
-            crate::print_error(&format!("vivace: {note}"));
-        }
-        let body = answer.bytes().await.map_err(|error| self.unreached(&error))?;
-        if status != StatusCode::OK {
-            bail!("{}", self.refused(status, &String::from_utf8_lossy(&body)));
-        }
-        Ok(body.into())
     }
 
     /// The error if there is no response, with advice.
     fn unreached(&self, error: &reqwest::Error) -> anyhow::Error {
-        let (endpoint, option, reason) = (self.name(), self.endpoint.option, innermost(error));
+        let (endpoint, option, reason) = (&self.name, self.endpoint.option, innermost(error));
         if error.is_connect() && endpoint.starts_with("https") {
             anyhow!(
-                "cannot connect to {endpoint} ({reason}). Does Vivace run there with TLS? Set --ca to the authority of its certificate, and --endpoint to a name that is in it."
+                "cannot connect to {endpoint} ({reason}). Does Vivace run there with TLS? Set --ca to the CA of its certificate, and --endpoint to a host name in that certificate."
             )
         } else if error.is_connect() {
             anyhow!("cannot connect to {endpoint} ({reason}). Is Vivace running? Set {option}.")
         } else if error.is_timeout() {
             anyhow!(
-                "{endpoint} did not answer within {} s. Ask for less, or for a shorter time.",
-                TIMEOUT.as_secs()
+                "{endpoint} did not answer within {} s. Narrow the query or its time range.",
+                self.client.timeout.as_secs()
             )
         } else {
             let tls = if endpoint.starts_with("https") {
@@ -180,7 +142,7 @@ impl Api {
 
     /// The error for a refused request, with advice.
     fn refused(&self, status: StatusCode, text: &str) -> String {
-        let (endpoint, text) = (self.name(), printable(text.trim()));
+        let (endpoint, text) = (&self.name, printable(text.trim()));
         match status {
             StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY if !text.is_empty() => {
                 text.into_owned()
@@ -191,7 +153,7 @@ impl Api {
             StatusCode::UNAUTHORIZED => format!("{endpoint} refuses: {text}. Set {TOKEN_VARIABLE}."),
             StatusCode::NOT_FOUND => {
                 let Endpoint { name, option, .. } = self.endpoint;
-                format!("{endpoint} does not know this request. Is it the port of {name}? Set {option}.")
+                format!("{endpoint} does not know this request. Is it {name}? Set {option}.")
             }
             _ if text.is_empty() => format!("{endpoint} answered {status}"),
             _ => format!("{endpoint} answered {status}: {text}"),
@@ -204,8 +166,14 @@ pub fn parse_address(text: &str, example: &str, option: &str) -> Result<Url> {
     let scheme = if text.contains("://") { "" } else { "http://" };
     match Url::parse(&format!("{scheme}{text}")) {
         Ok(url) if ["http", "https"].contains(&url.scheme()) => Ok(url),
-        _ => bail!("{text:?} is no address of a server, such as {example}: set {option}"),
+        _ => bail!("{text:?} is not the URL of a server, such as {example}: set {option}"),
     }
+}
+
+/// Messages and links get copied to other people.
+fn without_credentials(mut url: Url) -> Url {
+    url.set_password(None).and_then(|()| url.set_username("")).expect("an HTTP URL has a host");
+    url
 }
 
 /// The innermost cause, which is the most specific.
@@ -253,17 +221,17 @@ mod tests {
     #[tokio::test]
     async fn errors_are_one_line_that_says_what_to_do() {
         let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        let endpoint = Some(format!("http://{nobody}"));
+        let endpoint = Some(format!("http://me:secret@{nobody}"));
         let options = Options { endpoint, ..Options::default() };
         let api = Api::new(QUERY_API, &options).unwrap();
-        let error = api.json(&["api", "echo"], &Vec::new()).await.unwrap_err();
+        let error = api.raw_json(&["api", "echo"], &Vec::new()).await.unwrap_err();
         assert_eq!(
             format!("{error:#}"),
             format!(
                 "cannot connect to http://{nobody} (connection refused). Is Vivace running? Set --endpoint or VIVACE_ENDPOINT."
             )
         );
-        let status = Api::new(OPERATORS, &options).unwrap().json(&[], &Vec::new()).await.unwrap_err();
+        let status = Api::new(ADMIN_PORT, &options).unwrap().raw_json(&[], &Vec::new()).await.unwrap_err();
         assert!(status.to_string().ends_with("Is Vivace running? Set --endpoint."), "{status}");
         let refused = |status, text| api.refused(status, text);
         let no_tenant = TenantError::Missing.to_string();

@@ -23,17 +23,16 @@ const KEY: &str = "--key (VIVACE_TLS_KEY_FILE)";
 /// Files in PEM, and a secret.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Certificates {
-    /// File (PEM) with the authorities that sign the server's certificate. Default: that of the variable
-    /// `VIVACE_TLS_CA_FILE`, or the authorities of the system.
+    /// CA certificates (PEM) that verify the server. Default: `VIVACE_TLS_CA_FILE`, or the system's CAs.
     #[arg(long, env = "VIVACE_TLS_CA_FILE", hide_env = true, value_name = "FILE")]
     ca: Option<String>,
-    /// File (PEM) with a certificate to show to the server. Default: that of `VIVACE_TLS_CERTIFICATE_FILE`.
+    /// Client certificate (PEM) for mutual TLS. Default: `VIVACE_TLS_CERTIFICATE_FILE`.
     #[arg(long, env = "VIVACE_TLS_CERTIFICATE_FILE", hide_env = true, value_name = "FILE")]
     certificate: Option<String>,
-    /// File (PEM) with the key of that certificate. Default: that of `VIVACE_TLS_KEY_FILE`.
+    /// Private key (PEM) of the client certificate. Default: `VIVACE_TLS_KEY_FILE`.
     #[arg(long, env = "VIVACE_TLS_KEY_FILE", hide_env = true, value_name = "FILE")]
     key: Option<String>,
-    /// Secret of a credential, if the server has access control. Better set the variable `VIVACE_TOKEN`, which other
+    /// Bearer token, if the server has access control. Prefer the variable `VIVACE_TOKEN`, which other
     /// users of the machine do not see.
     #[arg(long, env = TOKEN_VARIABLE, hide_env = true, hide_env_values = true, value_name = "SECRET")]
     token: Option<Secret>,
@@ -46,7 +45,7 @@ impl Certificates {
         Self { ca: text(ca), certificate: text(certificate), key: text(key), token: None }
     }
 
-    /// For a server that is no Vivace.
+    /// For a server other than Vivace.
     pub(super) fn of_other(ca: Option<String>, token: Option<Secret>) -> Self {
         Self { ca, token, ..Self::default() }
     }
@@ -56,7 +55,7 @@ impl Certificates {
         self.token.as_ref().filter(|token| !token.is_empty())
     }
 
-    /// Gives them to a client of HTTP.
+    /// Configures an HTTP client with the certificates and the token.
     ///
     /// # Errors
     /// If a file cannot be used.
@@ -73,14 +72,14 @@ impl Certificates {
         }
         if let Some(token) = self.token() {
             let mut value = HeaderValue::from_str(&format!("Bearer {}", token.reveal()))
-                .context("--token has characters that no secret has")?;
+                .context("--token is not a valid header value")?;
             value.set_sensitive(true);
             client = client.default_headers(HeaderMap::from_iter([(AUTHORIZATION, value)]));
         }
         Ok(client)
     }
 
-    /// Makes the same for gRPC of them.
+    /// The TLS configuration of a gRPC client.
     ///
     /// # Errors
     /// If a file cannot be used.

@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 use std::slice;
 
-use serde_json::Value;
+use vivace_api::KeyValue;
+use vivace_api::messages::MetricsResponse;
 use vivace_traceql::ast::{FieldExpr, Intrinsic, Target};
 
-use super::list;
-use super::response::{attributes, number};
+use super::response::attributes;
 use super::terminal::{Line, Style, Terminal};
 
 /// Label that says what a series counts.
@@ -26,7 +26,12 @@ struct Comparison {
 
 /// Lists at most `limit` values: what share of the selection and of the baseline has them. What the selection is
 /// made by differs for certain, and is left out.
-pub(super) fn table(response: &Value, selection: &FieldExpr, limit: usize, terminal: Terminal) -> String {
+pub(super) fn table(
+    response: &MetricsResponse,
+    selection: &FieldExpr,
+    limit: usize,
+    terminal: Terminal,
+) -> String {
     let Comparison { spans, values } = Comparison::of(response, selection);
     let [selected, others] = spans;
     if spans == [0.0; 2] {
@@ -59,17 +64,17 @@ pub(super) fn table(response: &Value, selection: &FieldExpr, limit: usize, termi
 }
 
 /// Whether the selection names the attribute of this label. To have no status message goes with the status.
-fn is_implied(label: &Value, selection: &FieldExpr) -> bool {
+fn is_implied(label: &KeyValue, selection: &FieldExpr) -> bool {
     match selection {
         FieldExpr::Literal(_) => false,
         FieldExpr::Not(inner) | FieldExpr::Negate(inner) => is_implied(label, inner),
         FieldExpr::Binary { left, right, .. } => is_implied(label, left) || is_implied(label, right),
         FieldExpr::Attribute(attribute) => {
-            let key = label["key"].as_str().unwrap_or_default();
+            let key = label.key.as_str();
             match &attribute.target {
                 _ if attribute.parent => false,
                 Target::Intrinsic(Intrinsic::Status) if key == "statusMessage" => {
-                    label["value"]["stringValue"] == ""
+                    label.to_string() == r#"statusMessage="""#
                 }
                 Target::Intrinsic(intrinsic) => Intrinsic::from_name(key) == Some(*intrinsic),
                 Target::Unscoped(name) => key.split_once('.').is_some_and(|(_, rest)| rest == &**name),
@@ -81,15 +86,15 @@ fn is_implied(label: &Value, selection: &FieldExpr) -> bool {
 
 impl Comparison {
     /// Reads the response to an instant query.
-    fn of(response: &Value, selection: &FieldExpr) -> Self {
+    fn of(response: &MetricsResponse, selection: &FieldExpr) -> Self {
         let mut all = Self::default();
-        for series in list(response, "series") {
-            let labels = list(series, "labels");
-            let key = |label: &Value| label["key"].as_str().unwrap_or_default().to_owned();
-            let kind = labels.iter().find(|label| key(label) == META_TYPE);
-            let kind = kind.and_then(|label| label["value"]["stringValue"].as_str()).unwrap_or_default();
-            let Some(attribute) = labels.iter().find(|label| !key(label).starts_with("__")) else { continue };
-            let count = number(&series["value"]).unwrap_or_default();
+        for series in &response.series {
+            let kind = series.labels.iter().find(|label| label.key == META_TYPE).map(KeyValue::to_string);
+            let kind = kind.as_deref().and_then(|kind| kind.rsplit('=').next()).unwrap_or_default();
+            let Some(attribute) = series.labels.iter().find(|label| !label.key.starts_with("__")) else {
+                continue;
+            };
+            let count = series.value.0;
             for (side, (of_value, of_any)) in SIDES.into_iter().enumerate() {
                 if kind == of_value && !is_implied(attribute, selection) {
                     let value = attributes(slice::from_ref(attribute));
@@ -106,11 +111,12 @@ impl Comparison {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use vivace_traceql::ast::Literal;
 
     use super::*;
+    use crate::response::message;
 
     const ALL: FieldExpr = FieldExpr::Literal(Literal::Bool(true));
 
@@ -120,7 +126,7 @@ mod tests {
     }
 
     /// 10 spans of the selection and 1000 others, with a hundred versions that are as frequent in both.
-    fn response() -> Value {
+    fn response() -> MetricsResponse {
         let text = |text: &str| json!({"stringValue": text});
         let mut all = vec![
             series("baseline", "name", &text("GET /"), 900.0),
@@ -137,7 +143,7 @@ mod tests {
             all.push(series("baseline", "span.version", &version, 10.0));
             all.push(series("selection", "span.version", &version, 0.1));
         }
-        json!({"series": all})
+        message(json!({"series": all}))
     }
 
     #[test]
@@ -160,8 +166,9 @@ mod tests {
         let selection =
             vivace_traceql::parse_lenient_filter("{ status = error && .code = 503 && span.a = 1 }");
         let selection = selection.unwrap();
-        let implied =
-            |key, value| is_implied(&json!({"key": key, "value": {"stringValue": value}}), &selection);
+        let implied = |key, value| {
+            is_implied(&message(json!({"key": key, "value": {"stringValue": value}})), &selection)
+        };
         assert!(implied("status", "unset") && implied("statusMessage", "") && implied("span.code", "503"));
         assert!(
             implied("span.a", "1") && !implied("resource.a", "1") && !implied("statusMessage", "timeout")
@@ -175,8 +182,8 @@ mod tests {
             series("baseline", "name", &all, 7.0),
             series("baseline_total", "name", &json!({}), 7.0),
         ]});
-        let shown = table(&response, &ALL, 20, Terminal::default());
+        let shown = table(&message(response), &ALL, 20, Terminal::default());
         assert_eq!(shown, "nothing to compare: 0 spans are selected, 7 are not\n");
-        assert_eq!(table(&json!({}), &ALL, 20, Terminal::default()), "no data\n");
+        assert_eq!(table(&MetricsResponse::default(), &ALL, 20, Terminal::default()), "no data\n");
     }
 }

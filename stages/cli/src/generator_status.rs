@@ -1,11 +1,10 @@
 //! `vivace metrics-generator status`.
 
 use anyhow::Result;
-use serde_json::{Map, Value};
+use vivace_api::generator::{Failures, SlotStatus};
 
 use super::api::Api;
 use super::terminal::{Line, Style, Terminal};
-use super::{list, response};
 
 /// Widths of the columns of numbers.
 const NUMBER: usize = 10;
@@ -14,12 +13,12 @@ const LABELS: usize = 3;
 
 /// How far each slot is, what fails, and which tenants and labels take the series.
 pub(super) async fn run(api: &Api, terminal: Terminal) -> Result<String> {
-    let slots = api.json(&["status", "metrics-generator"], &Vec::new()).await?;
+    let (path, none) = (["status", "metrics-generator"], Vec::new());
     if api.json {
-        return Ok(response::json(&slots));
+        return api.raw_json(&path, &none).await;
     }
     let mut out = String::new();
-    for slot in slots.as_array().map_or(&[][..], Vec::as_slice) {
+    for slot in &api.json::<Vec<SlotStatus>>(&path, &none).await? {
         show(slot, terminal, &mut out);
     }
     if out.is_empty() {
@@ -28,51 +27,46 @@ pub(super) async fn run(api: &Api, terminal: Terminal) -> Result<String> {
     Ok(out)
 }
 
-fn show(slot: &Value, terminal: Terminal, out: &mut String) {
-    let late = slot["ticks_behind"].as_u64().unwrap_or_default();
+fn show(slot: &SlotStatus, terminal: Terminal, out: &mut String) {
+    let late = slot.ticks_behind;
     let style = if late > 1 { Style::Red } else { Style::Plain };
-    Line::new(&format!("slot {} to {}: ", slot["slot"], text(&slot["target"])))
+    Line::new(&format!("slot {} to {}: ", slot.slot, slot.target))
         .add(style, &format!("{late} ticks behind"))
-        .add(Style::Plain, &format!(", last one {} s ago, ", slot["lag_seconds"]))
-        .add(Style::Plain, &format!("{} records wait", slot["waiting_records"]))
+        .add(Style::Plain, &format!(", last one {} s ago, ", slot.lag_seconds))
+        .add(Style::Plain, &format!("{} records wait", slot.tick.waiting_records))
         .end(terminal, out);
     let mut problem = |what: &str| Line::new("  ").add(Style::Red, what).end(terminal, out);
-    if let Some(reason) = slot["problem"].as_str() {
+    if let Some(Failures { problem: Some(reason), .. }) = &slot.failures {
         problem(&format!("samples wait for the receiver: {reason}"));
     }
-    if let Some(reason) = slot["refusal"].as_str() {
-        problem(&format!("{} samples refused, last reason: {reason}", slot["refused_samples"]));
+    if let Some(Failures { refusal: Some(reason), refused_samples, .. }) = &slot.failures {
+        problem(&format!("{refused_samples} samples refused, last reason: {reason}"));
     }
-    for tenant in list(slot, "tenants_behind") {
-        problem(&format!("the receiver takes no samples of tenant {}", text(tenant)));
+    for tenant in &slot.tick.tenants_behind {
+        problem(&format!("the receiver takes no samples of tenant {tenant}"));
     }
-    let Some(tenants) = slot["tenants"].as_object().filter(|tenants| !tenants.is_empty()) else { return };
-    show_tenants(tenants, terminal, out);
+    if !slot.tenants.is_empty() {
+        show_tenants(slot, terminal, out);
+    }
 }
 
 /// A table, with the tenant that has the most series first.
-fn show_tenants(tenants: &Map<String, Value>, terminal: Terminal, out: &mut String) {
-    let mut tenants: Vec<_> = tenants.iter().collect();
-    tenants.sort_by_key(|(_, tenant)| std::cmp::Reverse(tenant["series"].as_u64()));
-    let width = tenants.iter().map(|(name, _)| name.chars().count()).max().unwrap_or_default().max(6);
+fn show_tenants(slot: &SlotStatus, terminal: Terminal, out: &mut String) {
+    let mut tenants: Vec<_> = slot.tenants.iter().map(|(name, tenant)| (name.as_str(), tenant)).collect();
+    tenants.sort_by_key(|(_, tenant)| std::cmp::Reverse(tenant.series));
+    let width = tenants.iter().map(|(name, _)| name.len()).max().unwrap_or_default().max(6);
     let head = format!("  {:width$}{:>NUMBER$}{:>NUMBER$}  largest labels", "tenant", "series", "overflow");
     Line::default().add(Style::Dim, &head).end(terminal, out);
     for (name, tenant) in tenants {
-        let count = |name: &str| tenant[name].as_u64().unwrap_or_default();
-        let labels = list(tenant, "labels").iter().take(LABELS);
-        let labels: Vec<_> =
-            labels.map(|label| format!("{} {}", text(&label["name"]), label["values"])).collect();
-        let overflow = count("overflowed");
+        let labels = tenant.labels.iter().take(LABELS);
+        let labels: Vec<_> = labels.map(|label| format!("{} {}", label.name, label.values)).collect();
+        let overflow = tenant.overflowed;
         let style = if overflow > 0 { Style::Red } else { Style::Plain };
-        Line::new(&format!("  {name:width$}{:>NUMBER$}", count("series")))
+        Line::new(&format!("  {name:width$}{:>NUMBER$}", tenant.series))
             .add(style, &format!("{overflow:>NUMBER$}"))
             .add(Style::Plain, &format!("  {}", labels.join(", ")))
             .end(terminal, out);
     }
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -80,6 +74,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::response::message;
 
     #[test]
     fn the_largest_tenant_and_all_problems_are_shown() {
@@ -94,7 +89,7 @@ mod tests {
             },
         });
         let mut out = String::new();
-        show(&slot, Terminal::default(), &mut out);
+        show(&message(slot), Terminal::default(), &mut out);
         let expected = [
             "slot 1 to prometheus-9090: 3 ticks behind, last one 47 s ago, 12 records wait",
             "  samples wait for the receiver: 503 Service Unavailable",

@@ -3,11 +3,10 @@
 use std::ops::Range;
 
 use anyhow::{Result, bail};
-use serde_json::Value;
+use vivace_api::messages::SearchResponse;
 use vivace_model::UnixNanos;
 
 use super::api::Api;
-use super::list;
 use super::terminal::{Line, Style, Terminal, printable};
 use crate::times::shown;
 
@@ -23,7 +22,7 @@ pub(super) fn wanted() -> (&'static str, String) {
 /// Checks a query. The error is the server's, with its advice; if it has none to give, that of our own parser.
 pub(super) async fn check(api: &Api, text: &str) -> Result<()> {
     let Err(own) = vivace_traceql::parse(text) else { return Ok(()) };
-    let asked = api.json(&["api", "search"], &vec![("q", text.to_owned())]).await;
+    let asked = api.raw_json(&["api", "search"], &vec![("q", text.to_owned())]).await;
     let is_about_query =
         |error: &String| ["parse error", "invalid query"].iter().any(|start| error.starts_with(start));
     match asked.err().map(|error| error.to_string()).filter(is_about_query) {
@@ -40,7 +39,7 @@ pub(super) fn searched(
     terminal: Terminal,
 ) -> String {
     let during = range.map(|range| format!("from {} to {}", shown(range.start), shown(range.end)));
-    let tenant = api.tenant.as_ref().map(|tenant| format!(" in the tenant {tenant}"));
+    let tenant = api.client.tenant.as_ref().map(|tenant| format!(" in the tenant {tenant}"));
     let line = format!(
         "searched {query} {}{}",
         during.as_deref().unwrap_or("at any time"),
@@ -54,8 +53,8 @@ pub(super) fn searched(
 /// The attribute that was meant by a name without values, if the server knows one.
 pub(super) async fn attribute_meant(api: &Api, name: &str) -> Option<String> {
     let parameters = vec![("q", format!("{{ {name} != nil }}")), ("limit", "1".to_owned()), wanted()];
-    let text = match api.json(&["api", "search"], &parameters).await {
-        Ok(answer) => list(&answer, "hints").first()?.as_str()?.to_owned(),
+    let text = match api.json::<SearchResponse>(&["api", "search"], &parameters).await {
+        Ok(answer) => answer.suggestions.first()?.clone(),
         Err(error) => error.to_string(),
     };
     let (meant, _) = text.split_once("Did you mean `{ ")?.1.split_once(" != nil }`?")?;
@@ -64,8 +63,8 @@ pub(super) async fn attribute_meant(api: &Api, name: &str) -> Option<String> {
 }
 
 /// The hints of an answer, to follow its results.
-pub(super) fn of(answer: &Value, terminal: Terminal) -> String {
-    list(answer, "hints").iter().filter_map(Value::as_str).map(|hint| laid_out(hint, terminal)).collect()
+pub(super) fn of(suggestions: &[String], terminal: Terminal) -> String {
+    suggestions.iter().map(|hint| laid_out(hint, terminal)).collect()
 }
 
 /// A query that the text suggests gets a line of its own, to be copied. No line is cut.
@@ -87,17 +86,16 @@ fn laid_out(text: &str, terminal: Terminal) -> String {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
     fn a_suggested_query_has_its_own_line_and_text_of_spans_does_not_act() {
-        let answer = json!({"hints": ["Recent names are \"\x1b[2J\".", "No such name. Did you mean `{ name = \"`?\" }`?"]});
+        let answer = ["Recent names are \"\x1b[2J\".", "No such name. Did you mean `{ name = \"`?\" }`?"]
+            .map(String::from);
         assert_eq!(
             of(&answer, Terminal { colors: false, columns: Some(10) }),
             "Recent names are \"\\u{1b}[2J\".\nNo such name.\nDid you mean:\n    { name = \"`?\" }\n"
         );
-        assert_eq!(of(&json!({}), Terminal::default()), "");
+        assert_eq!(of(&[], Terminal::default()), "");
     }
 }

@@ -23,9 +23,8 @@ use std::io::{self, Write};
 
 use anyhow::Result;
 use clap::Args;
-use serde_json::Value;
 
-use self::api::{Api, OPERATORS};
+use self::api::{ADMIN_PORT, Api};
 pub use self::api::{QUERY_API, parse_address};
 pub use self::certificates::{Certificates, TOKEN_VARIABLE};
 use self::period::Period;
@@ -39,7 +38,7 @@ pub const ENDPOINT_DEFAULT: &str = "http://localhost:3200";
 /// The server, and the format of the output.
 #[derive(Args, Clone, Debug, Default)]
 pub struct Options {
-    /// Address of the query API. Default: that of the variable `VIVACE_ENDPOINT`, or `http://localhost:3200`.
+    /// URL of the query API. Default: `VIVACE_ENDPOINT`, or `http://localhost:3200`.
     #[arg(long, env = ENDPOINT_VARIABLE, hide_env = true)]
     endpoint: Option<String>,
     /// Tenant, if multi-tenancy is on; several as `a|b`.
@@ -53,16 +52,17 @@ pub struct Options {
 }
 
 impl Options {
-    /// Adds the arguments to a command that asks the port for operators.
-    pub fn for_operators(command: clap::Command) -> clap::Command {
-        let help = "Address of its port for operators. Default: `http://localhost:3210`";
-        // The variable is the address of another port.
+    /// Adds the arguments to a command that asks the admin port.
+    pub fn for_admin_port(command: clap::Command) -> clap::Command {
+        let help = "URL of the process's admin port. Default: `http://localhost:3210`";
+        // VIVACE_ENDPOINT names the query API, not the admin port.
         Self::augment_args(command).mut_arg("endpoint", |endpoint| endpoint.env(None::<&str>).help(help))
     }
 }
 
 /// Commands of the client.
 #[derive(Clone, Debug, clap::Subcommand)]
+#[allow(missing_docs, reason = "flattened arguments have their own help")]
 pub enum ClientCommand {
     /// Finds traces by options or by a TraceQL query, or draws the series of a metrics query.
     ///
@@ -72,7 +72,7 @@ pub enum ClientCommand {
     /// Of `compare()`, it lists the attributes that differ most. Charts end a few seconds ago, as later spans may still
     /// arrive, and leave out series without any value.
     ///
-    /// Lines are cut at the width of the terminal, but not in pipes and files. The address of the same query on the
+    /// Lines are cut at the width of the terminal, but not in pipes and files. The URL of the same query on the
     /// web page goes to standard error.
     Query {
         #[command(flatten)]
@@ -86,7 +86,7 @@ pub enum ClientCommand {
     /// critical path: there the trace waited for it alone.
     ///
     /// In a terminal, a large trace is folded to its slow and failed spans, and lines are cut; in pipes and files they
-    /// are not. The address of the trace's web page goes to standard error.
+    /// are not. The URL of the trace's web page goes to standard error.
     Trace(trace::TraceOptions),
     /// Lists the names of attributes, or the values of one.
     Tags {
@@ -115,25 +115,20 @@ pub async fn run(command: ClientCommand) -> Result<()> {
             (tags::run(&api, name.as_deref(), &query, &period, terminal).await?, None)
         }
     };
-    crate::print(&shown)?;
-    // Not among the results, which scripts read.
+    print(&shown)?;
+    // This goes to stderr, because scripts read stdout.
     if let Some(page) = page {
         let mut note = String::new();
         Line::styled(Style::Dim, page.as_str()).end(Terminal::of_stderr(), &mut note);
-        crate::print_error(note.trim_end());
+        print_error(note.trim_end());
     }
     Ok(())
 }
 
-/// Prints the status of a metrics-generator, which its port for operators tells.
+/// Prints the status of a metrics-generator, from its admin port.
 pub async fn show_status(options: Options) -> Result<()> {
-    let shown = generator_status::run(&Api::new(OPERATORS, &options)?, Terminal::of_stdout()).await?;
-    crate::print(&shown)
-}
-
-/// A list in a response; empty if absent.
-fn list<'a>(answer: &'a Value, name: &str) -> &'a [Value] {
-    answer.get(name).and_then(Value::as_array).map_or(&[], Vec::as_slice)
+    let shown = generator_status::run(&Api::new(ADMIN_PORT, &options)?, Terminal::of_stdout()).await?;
+    print(&shown)
 }
 
 /// Prints a line to standard error.

@@ -34,7 +34,7 @@ impl Period {
         let range = match (self.since, self.start, self.end) {
             (None, None, None) => return Ok(None),
             (Some(_), Some(_), Some(_)) => {
-                bail!("--since, --start and --end are one too many: leave one out")
+                bail!("--since, --start and --end cannot all be set: leave one out")
             }
             (None, Some(start), end) => start..end.unwrap_or(after(now)),
             (Some(since), Some(start), None) => start..UnixNanos(start.0.saturating_add(nanos(since))),
@@ -42,7 +42,7 @@ impl Period {
         };
         if range.start >= range.end {
             bail!(
-                "the time must begin before it ends, but it is from {} to {}",
+                "the time range must begin before it ends, but it is from {} to {}",
                 shown(range.start),
                 shown(range.end)
             );

@@ -9,18 +9,17 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use clap::Args;
 use reqwest::Url;
-use serde_json::Value;
+use vivace_api::messages::SearchResponse;
 use vivace_human::SimpleSearch;
 use vivace_model::{Clock, SystemClock, UnixNanos};
 use vivace_traceql::ast::Body;
 
 use self::table::Table;
 use super::api::{Api, Parameters};
+use super::hints;
 use super::period::{Period, parameters};
-use super::response::{integer, json};
 use super::series::{self, MetricsQuery};
 use super::terminal::{Line, Style, Terminal, printable};
-use super::{hints, list};
 use crate::times;
 
 /// Spans of each trace that a query in TraceQL shows.
@@ -32,7 +31,7 @@ pub struct QueryOptions {
     /// The query, such as `{ status = error } | select(resource.service.name)` or `{ } | rate() by (name)`. By default
     /// all spans match.
     traceql: Option<String>,
-    /// Only spans of this service. This and the next three options are about one and the same span.
+    /// Only spans of this service. This and the next three options must match the same span.
     #[arg(long, value_name = "NAME")]
     service: Option<String>,
     /// Only spans of this name, such as `POST /checkout`.
@@ -49,10 +48,10 @@ pub struct QueryOptions {
     slowest: bool,
     #[command(flatten)]
     period: Period,
-    /// Most traces, series or differences to show.
+    /// Maximum number of traces, series or differences to show.
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
-    /// Most spans to show per trace. Default: 3 with a query, 1 with options alone.
+    /// Maximum number of spans to show per trace. Default: 3 with a query, 1 with options alone.
     #[arg(long)]
     spans: Option<u32>,
     /// Interval of a metrics query, such as `30s`; by default it fits the period.
@@ -60,7 +59,7 @@ pub struct QueryOptions {
     step: Option<Duration>,
 }
 
-/// Runs the query and renders the result; also returns its address on the web page.
+/// Runs the query and renders the result; also returns its URL on the web page.
 pub(super) async fn run(
     api: &Api,
     options: &QueryOptions,
@@ -72,10 +71,10 @@ pub(super) async fn run(
     hints::check(api, written).await?;
     let traceql = simple.narrow(written)?;
     if !simple.is_empty() {
-        // Not among the results, which scripts read.
+        // This goes to stderr, because scripts read stdout.
         crate::print_error(&printable(&traceql));
     }
-    // It tells which of the two kinds of answer to ask for.
+    // The parsed query decides between a search and a metrics request.
     let query = vivace_traceql::parse(&traceql)?;
     let now = SystemClock.now();
     if let Body::Metrics(_) = query.body {
@@ -95,17 +94,16 @@ pub(super) async fn run(
     parameters.push(("spss", options.spans.unwrap_or(SPANS_DEFAULT).to_string()));
     parameters.extend(order(options));
     if api.json {
-        return Ok((json(&api.json(&["api", "search"], &parameters).await?), None));
+        return Ok((api.raw_json(&["api", "search"], &parameters).await?, None));
     }
     parameters.push(hints::wanted());
-    // Only this form has exact durations.
-    let mut answer = api.last_line(&["api", "search"], &parameters).await?;
-    failures::add(api, &mut answer).await;
+    let answer = api.search(&parameters).await?;
+    let failures = failures::fetch(api, &answer.traces).await;
     let is_written = options.traceql.is_some();
     let spans =
         options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(!simple.is_empty()) });
-    let table = Table { terminal, spans: spans as usize, attributes: is_written, now };
-    let shown = traces(&answer, options, &hints::searched(api, &traceql, range.as_ref(), terminal), table);
+    let table = Table { terminal, spans: spans as usize, attributes: is_written, now, failures };
+    let shown = traces(&answer, options, &hints::searched(api, &traceql, range.as_ref(), terminal), &table);
     let range = range.unwrap_or(with_traces(options.period.range_or_hour(now)?, &answer));
     Ok((shown, api.page(&["search"], &page_parameters(&traceql, options, &range))))
 }
@@ -115,8 +113,8 @@ fn order(options: &QueryOptions) -> Option<(&'static str, String)> {
 }
 
 /// The range, widened to the traces that a search of all time has found: the page always has one.
-fn with_traces(range: Range<UnixNanos>, answer: &Value) -> Range<UnixNanos> {
-    let starts = list(answer, "traces").iter().map(|trace| integer(&trace["startTimeUnixNano"]));
+fn with_traces(range: Range<UnixNanos>, answer: &SearchResponse) -> Range<UnixNanos> {
+    let starts = answer.traces.iter().map(|trace| trace.start_time_unix_nano.0);
     starts.fold(range, |range, start| {
         range.start.min(UnixNanos(start))..range.end.max(UnixNanos(start.saturating_add(1)))
     })
@@ -129,8 +127,8 @@ fn page_parameters(traceql: &str, options: &QueryOptions, range: &Range<UnixNano
 }
 
 /// The traces, and what is missing.
-fn traces(answer: &Value, options: &QueryOptions, searched: &str, table: Table) -> String {
-    let (mut out, traces) = (String::new(), list(answer, "traces"));
+fn traces(answer: &SearchResponse, options: &QueryOptions, searched: &str, table: &Table) -> String {
+    let (mut out, traces) = (String::new(), &answer.traces);
     table.draw(traces, &mut out);
     if traces.is_empty() {
         out = format!("no traces found\n{searched}");
@@ -139,7 +137,7 @@ fn traces(answer: &Value, options: &QueryOptions, searched: &str, table: Table) 
         let line = format!("these are the {order} {}: --limit lists more", options.limit);
         Line::styled(Style::Dim, &line).end(table.terminal, &mut out);
     }
-    out + &series::partial(answer, table.terminal) + &hints::of(answer, table.terminal)
+    out + &series::partial(&answer.message, table.terminal) + &hints::of(&answer.suggestions, table.terminal)
 }
 
 #[cfg(test)]
@@ -147,16 +145,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::response::message;
 
     #[test]
     fn a_list_says_what_it_lacks() {
-        let table = Table { terminal: Terminal::default(), spans: 0, attributes: false, now: UnixNanos(0) };
+        let table = Table::default();
         let options = QueryOptions { limit: 1, slowest: true, ..QueryOptions::default() };
-        let none = traces(&json!({}), &options, "searched { }\n", table);
+        let none = traces(&SearchResponse::default(), &options, "searched { }\n", &table);
         assert_eq!(none, "no traces found\nsearched { }\n");
         let answer =
             json!({"traces": [{"rootServiceName": "<root span not yet received>"}], "message": "damage"});
-        let cut = traces(&answer, &options, "", table);
+        let cut = traces(&message(answer), &options, "", &table);
         assert!(
             cut.ends_with("(no root span)\nthese are the slowest 1: --limit lists more\npartial: damage\n"),
             "{cut}"
@@ -167,7 +166,7 @@ mod tests {
     fn the_page_shows_the_time_of_all_traces_that_were_found() {
         let options = QueryOptions { slowest: true, ..QueryOptions::default() };
         let answer = json!({"traces": [{"startTimeUnixNano": "2500000"}]});
-        let range = with_traces(UnixNanos(7_000_000)..UnixNanos(8_000_001), &answer);
+        let range = with_traces(UnixNanos(7_000_000)..UnixNanos(8_000_001), &message(answer));
         let expected = [("q", "{}"), ("from", "2"), ("to", "9"), ("order", "slowest")];
         assert_eq!(
             page_parameters("{}", &options, &range),

@@ -1,6 +1,7 @@
-//! Reads the JSON of responses, which is that of protobuf messages.
+//! Formats parts of responses for the terminal.
 
 use serde_json::Value;
+use vivace_api::KeyValue;
 
 use super::terminal::is_acted_on;
 
@@ -14,46 +15,13 @@ pub(super) fn json(response: &Value) -> String {
     text
 }
 
-/// `name=value` of each, one after the other.
-pub(super) fn attributes(labels: &[Value]) -> String {
-    let one = |label: &Value| {
-        let key = label["key"].as_str().unwrap_or_default();
-        let value = label["value"].as_object().and_then(|value| value.values().next());
-        match value {
-            Some(Value::String(text)) if text.is_empty() => format!("{key}=\"\""),
-            Some(Value::String(text)) => format!("{key}={text}"),
-            Some(other) => format!("{key}={other}"),
-            None => format!("{key}=nil"),
-        }
-    };
-    labels.iter().map(one).collect::<Vec<_>>().join(" ")
+/// `name=value` of each label, separated by spaces.
+pub(super) fn attributes(labels: &[KeyValue]) -> String {
+    labels.iter().map(KeyValue::to_string).collect::<Vec<_>>().join(" ")
 }
 
-/// An integer, which JSON writes as a string where it has 64 bits.
-pub(super) fn integer(value: &Value) -> u64 {
-    value.as_str().map_or_else(|| value.as_u64(), |text| text.parse().ok()).unwrap_or_default()
-}
-
-/// A number, which JSON writes as a string where it is infinite or none.
-pub(super) fn number(value: &Value) -> Option<f64> {
-    value.as_str().map_or_else(|| value.as_f64(), |text| text.parse().ok())
-}
-
+/// A message from its JSON.
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn values_of_all_types_are_shown() {
-        let labels = [
-            json!({"key": "a", "value": {"stringValue": "x y"}}),
-            json!({"key": "b", "value": {"stringValue": ""}}),
-            json!({"key": "c", "value": {"intValue": "7"}}),
-            json!({"key": "d", "value": {"boolValue": true}}),
-            json!({"key": "e", "value": {}}),
-        ];
-        assert_eq!(attributes(&labels), "a=x y b=\"\" c=7 d=true e=nil");
-    }
+pub(super) fn message<T: serde::de::DeserializeOwned>(json: Value) -> T {
+    serde_json::from_value(json).unwrap()
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Result;
-use serde_json::Value;
+use vivace_api::messages::{self, MetricsResponse};
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::{Body, FieldExpr, MetricsExpr, MetricsFunction, Query};
 use vivace_traceql::{Grid, default_step};
@@ -14,9 +14,9 @@ use super::api::Api;
 use super::chart::{self, Series};
 use super::measure::Unit;
 use super::period::parameters;
-use super::response::{attributes, integer, json, number};
+use super::response::attributes;
 use super::terminal::{Line, Style, Terminal};
-use super::{compare, hints, list};
+use super::{compare, hints};
 
 /// SDKs send spans every 5 s by default, so an interval lacks some until this long after its end.
 const ARRIVAL_NANOS: u64 = 5_000_000_000;
@@ -53,15 +53,16 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let mut parameters = parameters(Some(range));
     parameters.push(("q", (*text).to_owned()));
     if !api.json {
-        // A hint says so if spans were sampled.
+        // A suggestion says so if spans were sampled.
         parameters.extend([hints::wanted(), ("extrapolate", "true".to_owned())]);
     }
-    let notes = |response: &Value| {
-        let mut samples =
-            list(response, "series").iter().flat_map(|series| list(series, "samples").iter().chain([series]));
-        let is_empty = samples.all(|sample| number(&sample["value"]).is_none_or(|value| value == 0.0));
+    let notes = |response: &MetricsResponse| {
+        let samples = response.series.iter().flat_map(|series| &series.samples).map(|sample| sample.value);
+        let is_empty = samples.chain(response.series.iter().map(|series| series.value)).all(|it| it.0 == 0.0);
         let searched = is_empty.then(|| hints::searched(api, text, Some(range), terminal));
-        searched.unwrap_or_default() + &partial(response, terminal) + &hints::of(response, terminal)
+        searched.unwrap_or_default()
+            + &partial(&response.message, terminal)
+            + &hints::of(&response.suggestions, terminal)
     };
     if let Some(selection) = selection(query).filter(|_| !api.json) {
         // One count for the period: a chart for each value of each attribute would take thousands of lines.
@@ -71,19 +72,20 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let step = asked.step.and_then(|step| u64::try_from(step.as_nanos()).ok());
     let step = step.unwrap_or_else(|| default_step(range.end.0 - range.start.0));
     parameters.push(("step", Duration::from_nanos(step).as_secs_f64().to_string()));
-    let response = api.json(&["api", "metrics", "query_range"], &parameters).await?;
+    let path = ["api", "metrics", "query_range"];
     if api.json {
-        return Ok(json(&response));
+        return api.raw_json(&path, &parameters).await;
     }
+    let response = api.json(&path, &parameters).await?;
     let grid = Grid::range(range.start.0, range.end.0, step);
     let view = View { unit: Unit::of(query), grid, now: *now, limit: *limit };
     Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes(&response))
 }
 
 /// The line that says how exact quantiles are; empty if there are none, or the response says it itself.
-fn exactness(query: &Query, response: &Value, terminal: Terminal) -> String {
+fn exactness(query: &Query, response: &MetricsResponse, terminal: Terminal) -> String {
     let mut out = String::new();
-    let is_drawn = !list(response, "series").is_empty() && partial(response, terminal).is_empty();
+    let is_drawn = !response.series.is_empty() && response.message.is_empty();
     if is_drawn && matches!(&query.body, Body::Metrics(series) if has_quantiles(series)) {
         let exact = if query.wants_tempo_quantiles() { "as rough as Tempo's" } else { "within 2 %" };
         Line::default().add(Style::Dim, &format!("quantiles are {exact}")).end(terminal, &mut out);
@@ -111,17 +113,17 @@ const fn selection(query: &Query) -> Option<&FieldExpr> {
 }
 
 /// The line that says why a response is not complete; empty if it is.
-pub(super) fn partial(response: &Value, terminal: Terminal) -> String {
+pub(super) fn partial(message: &str, terminal: Terminal) -> String {
     let mut out = String::new();
-    if let Some(message) = response["message"].as_str().filter(|message| !message.is_empty()) {
+    if !message.is_empty() {
         Line::new("partial: ").add(Style::Plain, message).end(terminal, &mut out);
     }
     out
 }
 
-fn charts(response: &Value, view: View, terminal: Terminal) -> String {
+fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String {
     let View { unit, grid: all, now, limit } = view;
-    let found: Vec<_> = list(response, "series").iter().map(one_series).collect();
+    let found: Vec<_> = response.series.iter().map(one_series).collect();
     let mut grid = complete(all, now);
     let mut series = with_values(&found, grid, unit);
     let with_open = with_values(&found, all, unit);
@@ -181,27 +183,23 @@ fn highest(series: Vec<Series>, limit: usize) -> Vec<Series> {
     ranked.into_iter().map(|(_, series)| series).collect()
 }
 
-fn one_series(series: &Value) -> Series {
-    let labels = match list(series, "labels") {
+fn one_series(series: &messages::Series) -> Series {
+    let labels = match series.labels.as_slice() {
         [] => "all spans".to_owned(),
-        [label] if label["key"] == FUNCTION => {
-            label["value"]["stringValue"].as_str().unwrap_or_default().to_owned()
-        }
+        [label] if label.key == FUNCTION => label.to_string().split_off(FUNCTION.len() + "=".len()),
         labels => attributes(labels),
     };
-    let sample = |sample: &Value| {
-        // An interval without a value may be there as one that is no number.
-        let value = number(&sample["value"]).filter(|value| value.is_finite())?;
-        Some((integer(&sample["timestampMs"]), value))
-    };
-    Series { labels, samples: list(series, "samples").iter().filter_map(sample).collect() }
+    // The server may send NaN for an interval without a value.
+    let samples = series.samples.iter().filter(|sample| sample.value.0.is_finite());
+    Series { labels, samples: samples.map(|sample| (sample.timestamp_ms.0, sample.value.0)).collect() }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::response::message;
 
     const SECOND: u64 = 1_000_000_000;
 
@@ -219,12 +217,12 @@ mod tests {
     }
 
     fn shown(series: &[Value], view: View) -> String {
-        charts(&json!({"series": series}), view, Terminal::default())
+        charts(&message(json!({"series": series})), view, Terminal::default())
     }
 
     #[test]
     fn quantiles_say_how_exact_they_are() {
-        let response = json!({"series": [one("a", &[(100, 1.0)])]});
+        let response = message(json!({"series": [one("a", &[(100, 1.0)])]}));
         let of =
             |query: &str| exactness(&vivace_traceql::parse(query).unwrap(), &response, Terminal::default());
         let quantile = "{ } | quantile_over_time(duration, .9) | topk(1)";
@@ -246,13 +244,13 @@ mod tests {
             ],
         });
         let found = Series { labels: "name=x".into(), samples: vec![(100_000, 2.0), (120_000, 4.0)] };
-        assert_eq!(one_series(&series), found);
+        assert_eq!(one_series(&message(series.clone())), found);
         let drawn = shown(&[series], view());
         assert!(drawn.starts_with("name=x  mean 3 spans\n4 spans ┤"), "{drawn}");
         let of_function = json!({"labels": [{"key": FUNCTION, "value": {"stringValue": "rate"}}]});
-        assert_eq!(one_series(&of_function).labels, "rate");
-        assert_eq!(partial(&json!({"message": "cut"}), Terminal::default()), "partial: cut\n");
-        assert_eq!(partial(&json!({}), Terminal::default()), "");
+        assert_eq!(one_series(&message(of_function)).labels, "rate");
+        assert_eq!(partial("cut", Terminal::default()), "partial: cut\n");
+        assert_eq!(partial("", Terminal::default()), "");
     }
 
     #[test]

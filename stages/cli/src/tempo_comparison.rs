@@ -31,7 +31,7 @@ const LISTED_MAX: usize = 5;
 /// Arguments of the command.
 #[derive(Args, Clone, Debug)]
 pub struct Arguments {
-    /// Address of Tempo's HTTP API, such as `http://tempo:3200`; with `name:password@` for basic authentication.
+    /// URL of Tempo's HTTP API, such as `http://tempo:3200`; with `name:password@` for basic authentication.
     tempo_url: String,
     /// Searches and metrics queries of your own, such as those of your dashboards.
     #[arg(value_name = "QUERY")]
@@ -44,10 +44,10 @@ pub struct Arguments {
     /// Tenant in Tempo, if it is not that of --tenant.
     #[arg(long, value_name = "TENANT")]
     tempo_tenant: Option<String>,
-    /// File (PEM) with the authorities that sign Tempo's certificate.
+    /// CA certificates (PEM) that verify Tempo.
     #[arg(long, value_name = "FILE")]
     tempo_ca: Option<String>,
-    /// Bearer token for Tempo. Better set the variable `TEMPO_TOKEN`.
+    /// Bearer token for Tempo. Prefer the variable `TEMPO_TOKEN`.
     #[arg(long, env = "TEMPO_TOKEN", hide_env = true, hide_env_values = true, value_name = "SECRET")]
     tempo_token: Option<Secret>,
     #[command(flatten)]
@@ -67,13 +67,13 @@ pub async fn run(arguments: Arguments) -> Result<ExitCode> {
         ..Options::default()
     };
     let range = period.range_or_hour(SystemClock.now().before(TOO_RECENT))?;
-    let both = Both {
-        tempo: Api::new(QUERY_API, &of_tempo)?.without_history(),
-        vivace: Api::new(QUERY_API, &options)?.without_history(),
-        password: address.password().map(str::to_owned),
+    let mut both = Both {
+        tempo: Api::new(QUERY_API, &of_tempo)?,
+        vivace: Api::new(QUERY_API, &options)?,
         seconds: range.start.as_secs()..range.end.as_secs().max(range.start.as_secs() + 1),
         tolerance: tolerance / 100.0,
     };
+    (both.tempo.client.remote, both.vivace.client.remote) = (false, false);
     both.reach().await?;
     let (mut rows, mut ids) = (vec![both.metrics("spans by service", SPANS_BY_SERVICE).await], Vec::new());
     for query in SEARCHES.into_iter().chain(queries.iter().map(String::as_str)) {
@@ -138,7 +138,7 @@ fn table(title: &str, rows: &[Row], terminal: Terminal) -> String {
                 terminal,
             );
         }
-        // Not cut: its end says what to do.
+        // The error is not truncated, because its end says what to do.
         problem.iter().for_each(|problem| detail("", "", problem, terminal.uncut()));
     }
     out

@@ -9,23 +9,24 @@ mod tree;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use prost::Message;
 use reqwest::Url;
+use vivace_api::PROTOBUF;
+use vivace_api::messages::SearchResponse;
 use vivace_human::{PastedTrace, read_span_id};
 use vivace_model::{Clock, SpanId, SystemClock, TraceId};
 use vivace_proto::otlp::trace::ResourceSpans;
 use vivace_proto::tempopb::TraceByIdResponse;
 
 use self::tree::{Tree, View};
+use super::Options;
 use super::api::{Api, QUERY_API};
 use super::period::{Period, parameters};
 use super::terminal::{Line, Style, Terminal, printable};
-use super::{Options, list, response};
 
 /// Arguments of `vivace trace`.
 #[derive(Args, Clone, Debug)]
 pub struct TraceOptions {
-    /// The trace's id in any spelling, a text that has it, such as its address or a `traceparent`, or the first digits
+    /// The trace's id in any spelling, a string that has it, such as its URL or a `traceparent`, or the first digits
     /// of an id of the last hour.
     id: String,
     /// Show all attributes, events and links of all spans.
@@ -41,15 +42,14 @@ pub struct TraceOptions {
     options: Options,
 }
 
-/// Fetches a trace and draws it; also returns the address of its web page.
+/// Fetches a trace and draws it; also returns the URL of its web page.
 pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(String, Option<Url>)> {
     let TraceOptions { id: input, attributes, all, span, options } = asked;
-    let pasted = PastedTrace::read(&input).with_context(|| format!("{input:?} is no trace"))?;
+    let pasted = PastedTrace::read(&input).with_context(|| format!("{input:?} is not a trace id"))?;
     let api = Api::new(QUERY_API, &Options { endpoint: server_of(&input).or(options.endpoint), ..options })?;
     let (id, fetched) = complete_id(&api, &pasted).await?;
     if api.json {
-        let answer = api.json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?;
-        return Ok((response::json(&answer), None));
+        return Ok((api.raw_json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?, None));
     }
     let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };
     if !has_spans(&answer) {
@@ -69,13 +69,13 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(Stri
     Ok((shown, api.page(&["trace", &id.to_string()], &Vec::new())))
 }
 
-/// The server, if this is the address of a trace on its web page or in one of its APIs.
+/// The server, if this is the URL of a trace on its web page or in one of its APIs.
 fn server_of(input: &str) -> Option<String> {
     let address = input.trim().trim_matches(['"', '\'', '<', '>', ',']);
     let (before, id) = address.split(['?', '#']).next()?.trim_end_matches('/').rsplit_once('/')?;
     let server = before.strip_suffix("/trace").or_else(|| Some(before.rsplit_once("/api/")?.0))?;
     let is_address = !server.is_empty() && !server.contains(char::is_whitespace);
-    // In `http://jaeger` it is the host.
+    // In `http://jaeger`, "jaeger" is the host, not a path prefix.
     let server = server.strip_suffix("/jaeger").filter(|rest| !rest.ends_with('/')).unwrap_or(server);
     (is_address && id.bytes().all(|byte| byte.is_ascii_hexdigit())).then(|| server.to_owned())
 }
@@ -90,15 +90,13 @@ async fn complete_id(api: &Api, pasted: &PastedTrace) -> Result<(TraceId, Option
     }
     let mut parameters = parameters(Some(&Period::default().range_or_hour(SystemClock.now())?));
     parameters.extend([("q", query), ("limit", PastedTrace::PREFIX_LIMIT.to_string())]);
-    let answer = api.json(&["api", "search"], &parameters).await?;
-    let ids = list(&answer, "traces").iter().filter_map(|trace| trace["traceID"].as_str()?.parse().ok());
+    let answer: SearchResponse = api.json(&["api", "search"], &parameters).await?;
+    let ids = answer.traces.iter().filter_map(|trace| trace.id.parse().ok());
     Ok((pasted.only_of(&ids.collect::<Vec<_>>())?, None))
 }
 
 async fn fetch(api: &Api, id: TraceId) -> Result<TraceByIdResponse> {
-    let body =
-        api.get(&["api", "v2", "traces", &id.to_string()], &Vec::new(), "application/protobuf").await?;
-    TraceByIdResponse::decode(body.as_slice()).context("the server's answer is no trace")
+    Ok(api.get(&["api", "v2", "traces", &id.to_string()], &Vec::new(), PROTOBUF).await?.protobuf()?)
 }
 
 fn has_spans(answer: &TraceByIdResponse) -> bool {

@@ -32,10 +32,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
-use serde::Serialize;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info};
+use vivace_api::generator::Failures;
 use vivace_model::{Backoff, Secret, TenantId, causes};
 use vivace_runtime::RefusalLog;
 
@@ -101,21 +101,10 @@ pub(crate) struct RemoteWrite {
     pauses: Mutex<BTreeMap<TenantId, Instant>>,
 }
 
-/// What went wrong with a receiver since the process started, for people.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Failures {
-    /// Why it takes nothing at the moment; none if it does.
-    pub(crate) problem: Option<String>,
-    /// Samples that it will never take.
-    pub(crate) refused_samples: u64,
-    /// What it said to the last of them.
-    pub(crate) refusal: Option<String>,
-}
-
 /// What all requests for the samples of a tenant have in common.
 struct Requests<'a> {
     tenant: &'a TenantId,
-    /// They tell the receiver whose samples these are.
+    /// The headers that name the tenant to the receiver.
     headers: HeaderMap,
     /// Given up when the tenant has to wait, so that it holds up no others.
     place: Mutex<Option<SemaphorePermit<'a>>>,

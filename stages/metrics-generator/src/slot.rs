@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
+use vivace_api::generator::TickStatus;
 use vivace_log::{Log, Record};
 use vivace_memory::{Part, Permit};
 use vivace_model::{ErrorKind, Offset, Partition, TenantId, UnixNanos, causes};
@@ -29,7 +30,6 @@ use crate::retries::RetryContext;
 use crate::seek::{Counted, first_from, first_uncounted};
 use crate::shared::{NamedReceiver, Shared};
 use crate::state::SlotState;
-use crate::status::TickStatus;
 use crate::ticks::{INTERVAL, OpenTick, TickRecord, tick_before};
 
 /// A restart counts at most about so many ticks again.
@@ -56,7 +56,7 @@ pub(crate) struct Slot {
     metrics: SlotMetrics,
     delivery: Delivery,
     memory: Permit,
-    /// By this name it recognises its own ticks.
+    /// The name by which the slot recognises its own ticks.
     writer: String,
     records: BTreeMap<Partition, PartitionRecords>,
     /// Number of the tick after which the next snapshot is due.
@@ -215,7 +215,7 @@ impl Slot {
             let cut = match is_recorded {
                 true if offsets.is_empty() => continue,
                 true => Cut::Before(offsets.end),
-                // It belongs to another slot now.
+                // The partition belongs to another slot now.
                 false if partition.0 % self.shared.config.slots != self.number => continue,
                 false => Cut::At { tick: at, future, last: open.counted_last(partition) },
             };
@@ -296,7 +296,7 @@ impl Slot {
     /// Reserves the memory that the state has. If there is no more, the next tick begins no new series.
     fn account(&mut self, state: &mut SlotState) {
         let (bytes, was_full) = (state.bytes(), self.is_full);
-        // All of it again: what was settled above the limit must not pass for reserved.
+        // Reserve all of it again: bytes that `force_resize` put above the limit must not count as reserved.
         self.memory.shrink_to(0);
         let reserved = self.memory.grow(bytes);
         self.is_full = reserved.is_err();
@@ -309,7 +309,7 @@ impl Slot {
                 error, "no memory for new series: spans are counted in those of the overflow"
             );
         }
-        self.memory.settle(bytes);
+        self.memory.force_resize(bytes);
         state.is_full = self.is_full;
     }
 

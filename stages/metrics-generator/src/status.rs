@@ -2,70 +2,29 @@
 //! Owns: the status of each slot and receiver, as of the last tick, and its JSON, which `vivace metrics-generator
 //! status` reads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use serde::Serialize;
+use vivace_api::generator::{Failures, SlotStatus, TenantStatus, TickStatus};
 use vivace_model::{TenantId, UnixNanos};
 
-use crate::remote_write::Failures;
-use crate::tenant_metrics::TenantStatus;
 use crate::ticks::INTERVAL;
 
 /// The status of all slots that run in this process.
 #[derive(Debug, Default)]
-pub(crate) struct Status(Mutex<BTreeMap<SlotKey, SlotStatus>>);
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-struct SlotKey {
-    slot: u32,
-    target: String,
-}
-
-#[derive(Clone, Debug, Default, Serialize)]
-struct SlotStatus {
-    #[serde(flatten)]
-    tick: TickStatus,
-    /// As of the last minute.
-    tenants: BTreeMap<TenantId, TenantStatus>,
-}
-
-/// How far a slot is.
-#[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct TickStatus {
-    /// Time of the last tick whose samples were taken, in seconds since 1970.
-    pub(crate) tick: u64,
-    /// Records that waited when the last tick was counted.
-    pub(crate) waiting_records: i64,
-    /// Tenants whose samples the receiver does not take, although it takes those of others.
-    pub(crate) tenants_behind: BTreeSet<TenantId>,
-}
-
-/// One slot, as it is shown.
-#[derive(Serialize)]
-struct Shown<'a> {
-    #[serde(flatten)]
-    key: &'a SlotKey,
-    lag_seconds: u64,
-    ticks_behind: u64,
-    #[serde(flatten)]
-    failures: Option<Failures>,
-    #[serde(flatten)]
-    status: &'a SlotStatus,
-}
+pub(crate) struct Status(Mutex<BTreeMap<(u32, String), SlotStatus>>);
 
 impl Status {
     /// The status as JSON: a list of slots, each with its tenants. `failures` says what went wrong with a receiver.
     pub(crate) fn to_json(&self, now: UnixNanos, failures: impl Fn(&str) -> Option<Failures>) -> String {
-        let slots = self.0.lock();
-        let mut shown = Vec::new();
-        for (key, status) in slots.iter() {
-            let lag_seconds = now.as_secs().saturating_sub(status.tick.tick);
-            let ticks_behind = lag_seconds / INTERVAL.as_secs();
-            let failures = failures(&key.target);
-            shown.push(Shown { key, lag_seconds, ticks_behind, failures, status });
+        let mut slots = self.0.lock();
+        for status in slots.values_mut() {
+            status.lag_seconds = now.as_secs().saturating_sub(status.tick.tick);
+            status.ticks_behind = status.lag_seconds / INTERVAL.as_secs();
+            status.failures = failures(&status.target);
         }
-        serde_json::to_string_pretty(&shown).unwrap_or_else(|error| error.to_string())
+        serde_json::to_string_pretty(&Vec::from_iter(slots.values()))
+            .unwrap_or_else(|error| error.to_string())
     }
 
     /// The samples of a tick were taken.
@@ -73,18 +32,19 @@ impl Status {
         self.change(slot, target, |status| status.tick = tick);
     }
 
-    /// What the tenants have.
+    /// Sets the status of a slot's tenants.
     pub(crate) fn set_tenants(&self, slot: u32, target: &str, tenants: BTreeMap<TenantId, TenantStatus>) {
         self.change(slot, target, |status| status.tenants = tenants);
     }
 
     fn change(&self, slot: u32, target: &str, change: impl FnOnce(&mut SlotStatus)) {
-        change(self.0.lock().entry(SlotKey { slot, target: target.to_owned() }).or_default());
+        let new = || SlotStatus { slot, target: target.to_owned(), ..SlotStatus::default() };
+        change(self.0.lock().entry((slot, target.to_owned())).or_insert_with(new));
     }
 
     /// Another process runs the slot now.
     pub(crate) fn forget(&self, slot: u32) {
-        self.0.lock().retain(|key, _| key.slot != slot);
+        self.0.lock().retain(|_, status| status.slot != slot);
     }
 }
 

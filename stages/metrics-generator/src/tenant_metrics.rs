@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use vivace_api::generator::{LabelStatus, TenantStatus};
 use vivace_model::{GeneratorSettings, SpanNameSanitization, UnixNanos};
 
 use crate::filter_policies::FilterPolicies;
@@ -58,7 +59,7 @@ pub(crate) struct TenantMetrics {
     outside_slack: u64,
 }
 
-/// What is stored of it.
+/// The stored form of a tenant's metrics.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Stored {
@@ -89,39 +90,6 @@ pub(crate) struct Cursor {
     entity: usize,
 }
 
-/// What a tenant's metrics consist of, for people.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub(crate) struct TenantStatus {
-    /// Series, counted as the limits do.
-    pub(crate) series: u32,
-    /// How many there would be without limits, estimated.
-    pub(crate) series_demand: u64,
-    /// Combinations of label values.
-    pub(crate) entities: u32,
-    /// Spans since the process started that were counted in the series for what exceeds the limits.
-    pub(crate) overflowed: u64,
-    /// The same of values that were replaced because their labels have too many.
-    pub(crate) values_replaced: u64,
-    /// Spans since the process started that were left out because of their time.
-    pub(crate) outside_slack: u64,
-    /// Spans since the process started that are missing in the service graph: the other side of their request neither
-    /// came nor has a name.
-    pub(crate) unpaired_spans: u64,
-    /// Spans since the process started that did not wait for the other side as long as set, because too many waited.
-    pub(crate) hurried_spans: u64,
-    /// How many span names there are, or would be, without their changing parts.
-    pub(crate) span_name_patterns: usize,
-    /// The labels with the most values.
-    pub(crate) labels: Vec<LabelStatus>,
-}
-
-/// How many values a label has.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct LabelStatus {
-    pub(crate) name: String,
-    pub(crate) values: usize,
-}
-
 impl TenantMetrics {
     pub(crate) fn new(settings: Arc<GeneratorSettings>) -> Self {
         Self::from(Stored {
@@ -138,7 +106,7 @@ impl TenantMetrics {
         })
     }
 
-    /// Changes the settings. What they do not concern goes on.
+    /// Changes the settings. Series that they do not affect continue.
     pub(crate) fn apply(&mut self, settings: Arc<GeneratorSettings>) {
         self.settings = settings;
         self.prepare();
@@ -270,7 +238,7 @@ impl TenantMetrics {
         self.touched
     }
 
-    /// What there is, and which labels make it so much.
+    /// The tenant's series, and the labels that cause their cardinality.
     pub(crate) fn status(&self) -> TenantStatus {
         TenantStatus {
             series: self.limiter.series(),

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use reqwest::StatusCode;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, warn};
+use vivace_api::{ApiError, Client};
 use vivace_model::Clock;
 
-use crate::api::{Api, ApiError};
 use crate::journal::Journal;
 use crate::metrics::Metrics;
+use crate::sender::TENANT_ADVICE;
 use crate::spans::{Comparison, SLACK_SECONDS, Sent, count_query};
 
 /// Pauses between two attempts.
@@ -24,7 +26,7 @@ const FAULTS_MAX: usize = 20;
 /// Queries traces and checks the responses.
 #[derive(Debug)]
 pub(crate) struct Checker {
-    pub(crate) api: Api,
+    pub(crate) api: Client,
     pub(crate) journal: Journal,
     pub(crate) metrics: Metrics,
     pub(crate) clock: Arc<dyn Clock>,
@@ -136,8 +138,9 @@ impl Checker {
                 let id = sent.id.to_string();
                 // Tempo leaves out leading zeros in answers to searches.
                 let ours = |found: &str| found.trim_start_matches('0') == id.trim_start_matches('0');
-                let matched: u64 =
-                    found.iter().filter(|trace| ours(&trace.id)).map(|trace| trace.matched).sum();
+                let spansets =
+                    found.iter().filter(|trace| ours(&trace.id)).flat_map(|trace| &trace.span_sets);
+                let matched: u64 = spansets.map(|set| u64::from(set.matched)).sum();
                 let others = found.iter().filter(|trace| !ours(&trace.id)).count();
                 let spans = u64::from(sent.spans);
                 let narrow = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
@@ -155,6 +158,10 @@ impl Checker {
         self.metrics.errors.inc();
         debug!(error = error as &dyn Error, "no answer yet");
         self.failed(error);
+        if let (ApiError::Refused { status: StatusCode::UNAUTHORIZED, .. }, None) = (error, &self.api.tenant)
+        {
+            *self.last_error.lock() = format!("{error}; {TENANT_ADVICE}");
+        }
         let over = started.elapsed() > self.patience;
         if over {
             self.metrics.unanswered.inc();
@@ -188,7 +195,6 @@ mod tests {
     use axum::extract::State;
     use axum::routing::get;
     use prometheus_client::registry::Registry;
-    use reqwest::StatusCode;
     use tokio::net::TcpListener;
     use tokio::task::JoinSet;
     use vivace_model::{SystemClock, TraceId};
@@ -212,7 +218,7 @@ mod tests {
         let routes = routes.with_state(Arc::clone(spans));
         tasks.spawn(async move { axum::serve(listener, routes).await.unwrap() });
         Checker {
-            api: Api::new(&format!("http://{address}"), None, Duration::from_secs(60)).unwrap(),
+            api: Client::new(&format!("http://{address}")).unwrap(),
             journal: Journal::new(10, 10),
             metrics: Metrics::new(&mut Registry::default()),
             clock: Arc::new(SystemClock),

@@ -17,7 +17,7 @@ pub struct Config {
     pub otlp_token: Secret,
     /// The query API: `http://host:port`, or `https`.
     pub api: String,
-    /// Sends the queries.
+    /// The HTTP client for queries.
     pub client: Client,
     /// Tenant, where multi-tenancy is on.
     pub tenant: Option<String>,

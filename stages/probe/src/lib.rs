@@ -4,7 +4,6 @@
 //! Does not own: the process, ports and signals (the binary); injecting faults meanwhile (the tests).
 //! Guarantee: an answer that lacks an acknowledged span, or has one twice, counts as wrong; memory is bounded.
 
-mod api;
 mod check;
 mod config;
 mod journal;
@@ -13,7 +12,7 @@ mod probe;
 mod sender;
 mod spans;
 
-pub use api::{Api, ApiError, FoundTrace};
 pub use config::Config;
 pub use metrics::{Metrics, Tally};
 pub use probe::Probe;
+pub use sender::SetupError;

@@ -8,14 +8,14 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
+use vivace_api::Client;
 use vivace_model::{Clock, TraceId};
 
-use crate::api::{Api, ApiError};
 use crate::check::{Checker, Lookup, Verdict};
 use crate::config::Config;
 use crate::journal::Journal;
 use crate::metrics::{Metrics, Tally};
-use crate::sender::Sender;
+use crate::sender::{Sender, SetupError};
 use crate::spans::Sent;
 
 /// Interval of progress reports.
@@ -35,10 +35,12 @@ impl Probe {
     /// A prober that has sent nothing yet.
     ///
     /// # Errors
-    /// [`ApiError`] when an address or the tenant cannot be used.
-    pub fn new(config: Config, clock: Arc<dyn Clock>, metrics: Metrics) -> Result<Self, ApiError> {
-        let api = Api::new(&config.api, config.tenant.clone(), config.answer_timeout)?;
-        let api = api.with_client(config.client.clone());
+    /// [`SetupError`] when an address or the tenant cannot be used.
+    pub fn new(config: Config, clock: Arc<dyn Clock>, metrics: Metrics) -> Result<Self, SetupError> {
+        let mut api = Client::with_http(config.client.clone(), &config.api)?;
+        (api.tenant, api.timeout) = (config.tenant.clone(), config.answer_timeout);
+        // A trace that has not arrived yet must not be looked up in the remote source.
+        api.remote = false;
         let sender = Sender::new(&config)?;
         let checker = Checker {
             api,

@@ -7,10 +7,27 @@ use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::Trac
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
+use vivace_api::ApiError;
 use vivace_model::TenantId;
 
-use crate::api::{ApiError, TENANT_ADVICE};
 use crate::config::Config;
+
+/// Advice if a request without a tenant is refused as unauthorized.
+pub(crate) const TENANT_ADVICE: &str = "set --tenant (header X-Scope-OrgID)";
+
+/// Why the prober cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum SetupError {
+    /// An endpoint is not a URL.
+    #[error(transparent)]
+    Url(#[from] ApiError),
+    /// TLS cannot be set up.
+    #[error("the certificates for OTLP cannot be used")]
+    Certificates(#[source] tonic::transport::Error),
+    /// The tenant or the token has invalid characters.
+    #[error("the {0} is not a valid header value")]
+    Header(&'static str),
+}
 
 /// A trace that was not acknowledged.
 #[derive(Debug, thiserror::Error)]
@@ -30,22 +47,25 @@ pub(crate) struct Sender {
 }
 
 impl Sender {
-    pub(crate) fn new(config: &Config) -> Result<Self, ApiError> {
+    pub(crate) fn new(config: &Config) -> Result<Self, SetupError> {
         let Config { otlp: address, answer_timeout: timeout, tenant, .. } = config;
-        let wrong = || ApiError::Address(address.clone());
+        let wrong = || SetupError::Url(ApiError::Url(address.clone()));
         let mut endpoint = Endpoint::from_shared(address.clone()).map_err(|_| wrong())?;
         endpoint = match endpoint.uri().scheme_str() {
             None => return Err(wrong()),
-            Some("https") => endpoint.tls_config(config.otlp_tls.clone()).map_err(ApiError::Certificates)?,
+            Some("https") => {
+                endpoint.tls_config(config.otlp_tls.clone()).map_err(SetupError::Certificates)?
+            }
             Some(_) => endpoint,
         };
         let endpoint = endpoint.timeout(*timeout).connect_timeout(*timeout);
         // Without pings, a connection to a lost node would stay in use for a quarter of an hour.
         let endpoint = endpoint.http2_keep_alive_interval(*timeout).keep_alive_timeout(*timeout);
-        let tenant = tenant.as_deref().map(str::parse).transpose().map_err(|_| ApiError::Tenant)?;
+        let tenant =
+            tenant.as_deref().map(str::parse).transpose().map_err(|_| SetupError::Header("tenant"))?;
         let token = Some(&config.otlp_token).filter(|token| !token.is_empty());
         let authorization = token.map(|token| format!("Bearer {}", token.reveal()).parse());
-        let authorization = authorization.transpose().map_err(|_| ApiError::Token)?;
+        let authorization = authorization.transpose().map_err(|_| SetupError::Header("token"))?;
         let client = TraceServiceClient::new(endpoint.connect_lazy());
         Ok(Self { address: address.clone(), client, tenant, authorization })
     }
@@ -90,7 +110,7 @@ mod tests {
         let sender = |address: &str| Sender::new(&Config { otlp: address.into(), ..Config::default() });
         assert!(sender("http://127.0.0.1:4317").is_ok());
         for wrong in ["127.0.0.1:4317", "a b", ""] {
-            assert!(matches!(sender(wrong), Err(ApiError::Address(_))), "{wrong}");
+            assert!(matches!(sender(wrong), Err(SetupError::Url(_))), "{wrong}");
         }
     }
 }

@@ -14,8 +14,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
+use vivace_api::{ApiError, Client};
 use vivace_integration_tests::{Acknowledged, SHOP_SECONDS, whole};
-use vivace_probe::{Api, ApiError};
 use vivace_proto::tempopb::streaming_querier_client::StreamingQuerierClient;
 use vivace_proto::tempopb::{QueryRangeRequest, SearchRequest};
 
@@ -42,10 +42,8 @@ pub(crate) struct Tally {
 /// Queries one server.
 #[derive(Clone, Debug)]
 pub(crate) struct QueryClient {
-    api: Api,
-    http: reqwest::Client,
+    api: Client,
     grpc: StreamingQuerierClient<Channel>,
-    base: String,
     noted: Arc<Acknowledged>,
     tally: Arc<Mutex<Tally>>,
 }
@@ -60,14 +58,14 @@ pub(crate) struct RunningQueries {
 impl QueryClient {
     /// Queries the API at `http://host:port` for recorded spans.
     pub(crate) fn new(base: &str, noted: &Arc<Acknowledged>) -> anyhow::Result<Self> {
+        let mut api = Client::new(base)?;
+        api.timeout = ANSWER_LIMIT;
         Ok(Self {
-            api: Api::new(base, None, ANSWER_LIMIT)?,
-            http: reqwest::Client::builder().timeout(ANSWER_LIMIT).build()?,
+            api,
             // The same port speaks both.
             grpc: StreamingQuerierClient::new(
                 Endpoint::from_shared(base.to_owned())?.timeout(ANSWER_LIMIT).connect_lazy(),
             ),
-            base: base.to_owned(),
             noted: Arc::clone(noted),
             tally: Arc::default(),
         })
@@ -149,7 +147,7 @@ impl QueryClient {
             Query::Trace => self.trace().await,
             Query::Streamed(query) => self.streamed(query).await,
             Query::Other { path, parameters } => {
-                self.note(self.get(path, parameters).await);
+                self.note(self.api.get(path).query(parameters).send().await);
             }
         }
     }
@@ -191,20 +189,6 @@ impl QueryClient {
         let mut stream = self.grpc.clone().metrics_query_range(request).await?.into_inner();
         while stream.message().await?.is_some() {}
         Ok(())
-    }
-
-    async fn get(&self, path: &str, parameters: &[(&str, String)]) -> Result<(), ApiError> {
-        let reach = |source| ApiError::Reach { path: path.to_owned(), source };
-        let url = reqwest::Url::parse_with_params(&format!("{}{path}", self.base), parameters);
-        let url = url.map_err(|_| ApiError::Address(path.to_owned()))?;
-        let answer = self.http.get(url).send().await.map_err(reach)?;
-        let status = answer.status();
-        let body = answer.bytes().await.map_err(reach)?;
-        if status.is_success() {
-            return Ok(());
-        }
-        let text = String::from_utf8_lossy(&body).chars().take(300).collect();
-        Err(ApiError::Refused { path: path.to_owned(), status, text })
     }
 
     fn note<T>(&self, result: Result<T, ApiError>) -> Option<T> {
@@ -258,20 +242,22 @@ impl RunningQueries {
 fn code(error: &ApiError) -> String {
     match error {
         ApiError::Refused { status, .. } => status.as_u16().to_string(),
-        ApiError::Reach { source, .. } if source.is_timeout() => "no answer".to_owned(),
-        ApiError::Reach { .. } => "broken off".to_owned(),
+        ApiError::Transport { source, .. } if source.is_timeout() => "no answer".to_owned(),
+        ApiError::Transport { .. } => "broken off".to_owned(),
         ApiError::Partial { .. } => "partial".to_owned(),
         ApiError::Malformed { .. } => "malformed".to_owned(),
-        ApiError::Address(_) | ApiError::Tenant | ApiError::Token | ApiError::Certificates(_) => {
-            "not asked".to_owned()
-        }
+        ApiError::Url(_) => "not asked".to_owned(),
     }
 }
 
 #[test]
 fn every_error_has_a_code() {
-    let refused =
-        ApiError::Refused { path: "/".into(), status: reqwest::StatusCode::CONFLICT, text: "".into() };
+    let refused = ApiError::Refused {
+        path: "/".into(),
+        status: reqwest::StatusCode::CONFLICT,
+        code: None,
+        text: "".into(),
+    };
     assert_eq!(code(&refused), "409");
     assert_eq!(code(&ApiError::Partial { path: "/".into(), text: "more".into() }), "partial");
 }

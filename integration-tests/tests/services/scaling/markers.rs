@@ -15,9 +15,9 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
+use vivace_api::Client;
 use vivace_integration_tests::{Acknowledged, Sender};
 use vivace_model::{Clock, Partition, SystemClock, TraceId, partition_of};
-use vivace_probe::Api;
 
 /// Timeout of a marker.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -66,7 +66,7 @@ struct Marker {
     partitions: u32,
     every: Duration,
     sender: Sender,
-    api: Api,
+    api: Client,
     seen: Arc<Seen>,
     stop: CancellationToken,
 }
@@ -75,7 +75,8 @@ impl Markers {
     pub(crate) fn start(target: &Target<'_>) -> anyhow::Result<Self> {
         let noted = Arc::new(Acknowledged::default());
         let (seen, stop, mut tasks) = (Arc::<Seen>::default(), CancellationToken::new(), JoinSet::new());
-        let (sender, api) = (Sender::new(target.otlp, &noted)?, Api::new(target.api, None, PATIENCE)?);
+        let (sender, mut api) = (Sender::new(target.otlp, &noted)?, Client::new(target.api)?);
+        api.timeout = PATIENCE;
         for partition in (0..target.partitions).map(Partition) {
             let (sender, api) = (sender.clone(), api.clone());
             let (seen, stop) = (Arc::clone(&seen), stop.clone());

@@ -8,7 +8,8 @@ use anyhow::{Context, ensure};
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use serde_json::Value;
-use vivace_integration_tests::{Canonical, TraceClient, canonical, compare, eventually};
+use vivace_api::Client;
+use vivace_integration_tests::{Canonical, canonical, compare, eventually};
 use vivace_model::TraceId;
 
 use super::differences::{Difference, Family, explain, separate_shared};
@@ -29,11 +30,7 @@ pub(super) struct Outcome {
 
 impl Outcome {
     /// Fails if a trace differs from the `reference` in a way that has no name.
-    pub(super) async fn of(
-        vivace: &TraceClient,
-        family: Family,
-        reference: TracesData,
-    ) -> anyhow::Result<Self> {
+    pub(super) async fn of(vivace: &Client, family: Family, reference: TracesData) -> anyhow::Result<Self> {
         let mut outcome = Self::default();
         for Sent { id, trace: expected, .. } in by_trace("the collector", reference) {
             let found = fetch(vivace, id, spans(&expected).count()).await?;
@@ -45,7 +42,7 @@ impl Outcome {
 
     /// The same for a trace that the collector has refused. The `reference` is another run of the same client.
     pub(super) async fn of_refused(
-        vivace: &TraceClient,
+        vivace: &Client,
         id: TraceId,
         family: Family,
         reference: &TracesData,
@@ -79,7 +76,7 @@ impl Outcome {
 }
 
 /// Waits until a trace has so many spans.
-async fn fetch(vivace: &TraceClient, id: TraceId, wanted: usize) -> anyhow::Result<Canonical> {
+async fn fetch(vivace: &Client, id: TraceId, wanted: usize) -> anyhow::Result<Canonical> {
     eventually(FOUND_LIMIT, || async {
         let found = canonical(&vivace.trace(id).await?);
         let count = spans(&found).count();

@@ -8,7 +8,6 @@ use serde_json::json;
 use vivace_integration_tests::{
     KafkaBroker, Vivace, VivaceOptions, bounded, eventually, read_ledger, stored_spans,
 };
-use vivace_probe::Api;
 use vivace_sample::Options;
 
 use super::collector::{Collector, Pipelines, sample, version};
@@ -108,7 +107,7 @@ async fn stored_and_counted_once(vivace: &Vivace, sent: usize) -> anyhow::Result
     ensure!(stored.len() == sent, "{} of {sent} spans are in blocks", stored.len());
     ensure!(stored.values().all(|copies| *copies == 1), "a span is stored twice");
     let start = Options::default().start / 1_000_000_000;
-    let api = Api::new(&vivace.api(), None, COUNTED_LIMIT)?;
+    let api = vivace.client();
     let counted = api.count("{ } | count_over_time()", start - 600..start + 600).await?;
     ensure!(counted == sent as u64, "{counted} of {sent} spans are counted");
     Ok(())

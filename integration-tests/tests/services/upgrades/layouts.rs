@@ -11,7 +11,6 @@ use vivace_integration_tests::{
     Acknowledged, Checker, Counter, Load, LoadOptions, SHOP_SECONDS, Vivace, VivaceOptions, all_stored_once,
     bounded, eventually, live_versions, read_ledger,
 };
-use vivace_probe::Api;
 
 use super::{BLOCK_AGE, TEST_LIMIT, previous_binary};
 
@@ -157,7 +156,7 @@ impl Folder {
     }
 
     async fn count(&self) -> Result<u64> {
-        Ok(Api::new(&self.vivace.api(), None, WAIT)?.count(COUNT, SHOP_SECONDS).await?)
+        Ok(self.vivace.client().count(COUNT, SHOP_SECONDS).await?)
     }
 
     async fn check_and_stop(&mut self) -> Result<()> {

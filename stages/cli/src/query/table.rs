@@ -1,24 +1,23 @@
 //! The traces that a search has found, each with its matching spans.
 //! In a terminal the request comes first. In a pipe, the line of a trace begins with its id.
 
-use serde_json::Value;
+use std::collections::HashMap;
+
+use vivace_api::messages::{NO_ROOT, Spanset, Trace};
 use vivace_human::outline::outlasts_root;
 use vivace_model::UnixNanos;
 
-use super::super::list;
 use super::super::measure::{counted, rounded_duration};
-use super::super::response::{attributes, integer};
+use super::super::response::attributes;
 use super::super::terminal::{Line, Style, Terminal, shortened};
 use crate::times::{local, shown};
 
-/// The service of a trace without its root, as the API names it.
-const NO_ROOT: &str = "<root span not yet received>";
 /// Before the request: the mark of errors, and the duration.
 const MARGIN: usize = 11;
 const ID_COLUMNS: usize = 32;
 
 /// What is listed, and where.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Table {
     pub(super) terminal: Terminal,
     /// Most spans of each spanset.
@@ -26,11 +25,13 @@ pub(super) struct Table {
     /// Whether their attributes are shown.
     pub(super) attributes: bool,
     pub(super) now: UnixNanos,
+    /// The causes of failed traces, by trace id.
+    pub(super) failures: HashMap<String, String>,
 }
 
 /// A trace that was found.
 struct Row<'a> {
-    trace: &'a Value,
+    trace: &'a Trace,
     id: String,
     start: UnixNanos,
     took: String,
@@ -41,19 +42,14 @@ struct Row<'a> {
 }
 
 impl Table {
-    pub(super) fn draw(&self, traces: &[Value], out: &mut String) {
+    pub(super) fn draw(&self, traces: &[Trace], out: &mut String) {
         let rows: Vec<_> = traces.iter().map(Row::of).collect();
         let is_today = rows.iter().all(|row| local(row.start).date() == local(self.now).date());
         let format = if is_today { "%H:%M:%S" } else { "%Y-%m-%d %H:%M:%S" };
         let longest = rows.iter().map(|row| row.request(usize::MAX).columns()).max().unwrap_or(0);
         for row in &rows {
             match self.terminal.columns {
-                Some(columns) => row.draw(
-                    &local(row.start).strftime(format).to_string(),
-                    longest,
-                    (columns, self.terminal),
-                    out,
-                ),
+                Some(columns) => row.draw(format, longest, columns, self.terminal, out),
                 None => {
                     let Row { id, took, service, name, errors, .. } = row;
                     let mark = if *errors > 0 { " ✗" } else { "" };
@@ -61,10 +57,10 @@ impl Table {
                         .end(self.terminal, out);
                 }
             }
-            if let Some(remark) = row.remark() {
+            if let Some(remark) = row.remark(self.failures.get(&row.trace.id)) {
                 Line::new(&self.indent()).add(Style::Plain, &remark).end(self.terminal, out);
             }
-            for spanset in list(row.trace, "spanSets").iter().filter(|_| self.spans > 0) {
+            for spanset in row.trace.span_sets.iter().filter(|_| self.spans > 0) {
                 self.spanset(spanset, out);
             }
         }
@@ -74,26 +70,23 @@ impl Table {
         " ".repeat(if self.terminal.columns.is_some() { MARGIN } else { 4 })
     }
 
-    fn spanset(&self, spanset: &Value, out: &mut String) {
+    fn spanset(&self, spanset: &Spanset, out: &mut String) {
         let indent = self.indent();
-        let of_set = attributes(list(spanset, "attributes"));
+        let of_set = attributes(&spanset.attributes);
         if !of_set.is_empty() {
             Line::new(&indent).add(Style::Plain, &of_set).end(self.terminal, out);
         }
-        let spans = list(spanset, "spans");
-        let spans = &spans[..spans.len().min(self.spans)];
-        let hidden = integer(&spanset["matched"]).saturating_sub(spans.len() as u64);
+        let spans = &spanset.spans[..spanset.spans.len().min(self.spans)];
+        let hidden = u64::from(spanset.matched).saturating_sub(spans.len() as u64);
         for (position, span) in spans.iter().enumerate() {
-            let text = |name: &str| span[name].as_str().unwrap_or_default();
-            let took = rounded_duration(integer(&span["durationNanos"]));
-            let mut notes =
-                vec![if self.attributes { attributes(list(span, "attributes")) } else { String::new() }];
+            let took = rounded_duration(span.duration_nanos.0);
+            let mut notes = vec![if self.attributes { attributes(&span.attributes) } else { String::new() }];
             let is_last = position + 1 == spans.len();
             notes.extend((is_last && hidden > 0).then(|| format!("(+{hidden} more)")));
             let notes: String =
                 notes.iter().filter(|note| !note.is_empty()).flat_map(|note| ["  ", note]).collect();
             let line = match self.terminal.columns {
-                None => Line::new(&format!("{indent}{}  {took:>8}  {}{notes}", text("spanID"), text("name"))),
+                None => Line::new(&format!("{indent}{}  {took:>8}  {}{notes}", span.id, span.name)),
                 Some(columns) => {
                     let line = Line::styled(
                         Style::Dim,
@@ -101,7 +94,7 @@ impl Table {
                     );
                     let room = columns.saturating_sub(line.columns());
                     let room = room.saturating_sub(notes.chars().count()).max(room / 2);
-                    line.add(Style::Dim, &shortened(text("name"), room)).add(Style::Dim, &notes)
+                    line.add(Style::Dim, &shortened(&span.name, room)).add(Style::Dim, &notes)
                 }
             };
             line.end(self.terminal, out);
@@ -109,41 +102,33 @@ impl Table {
     }
 }
 
-/// A count of `serviceStats`, over all services.
-pub(super) fn total(trace: &Value, name: &str) -> u64 {
-    let services = trace["serviceStats"].as_object().into_iter().flat_map(|all| all.values());
-    services.map(|service| integer(&service[name])).sum()
-}
-
 impl<'a> Row<'a> {
-    fn of(trace: &'a Value) -> Self {
-        let text = |name: &str| trace[name].as_str().unwrap_or_default();
+    fn of(trace: &'a Trace) -> Self {
         // Earlier servers send only whole milliseconds.
-        let nanos =
-            integer(&trace["durationNanos"]).max(integer(&trace["durationMs"]).saturating_mul(1_000_000));
-        let (service, name) = match text("rootServiceName") {
+        let nanos = trace.duration_nanos.map_or(u64::from(trace.duration_ms) * 1_000_000, |nanos| nanos.0);
+        let (service, name) = match trace.root_service_name.as_str() {
             NO_ROOT => ("?", "(no root span)"),
-            service => (service, text("rootTraceName")),
+            service => (service, trace.root_trace_name.as_str()),
         };
         Self {
             trace,
-            id: format!("{:0>ID_COLUMNS$}", text("traceID")),
-            start: UnixNanos(integer(&trace["startTimeUnixNano"])),
+            id: format!("{:0>ID_COLUMNS$}", trace.id),
+            start: UnixNanos(trace.start_time_unix_nano.0),
             took: rounded_duration(nanos),
             service,
             name,
-            errors: total(trace, "errorCount"),
-            spans: total(trace, "spanCount"),
+            errors: trace.error_count(),
+            spans: trace.span_count(),
         }
     }
 
     /// How the request differs from its trace, and why something failed.
-    fn remark(&self) -> Option<String> {
-        let root = self.trace.get("rootDurationNanos").map(integer);
-        let root = root.filter(|root| outlasts_root(integer(&self.trace["durationNanos"]), *root));
+    fn remark(&self, failure: Option<&String>) -> Option<String> {
+        let root = self.trace.root_duration_nanos.map(|nanos| nanos.0);
+        let root = root.filter(|root| outlasts_root(self.trace.duration_nanos.unwrap_or_default().0, *root));
         let root = root.map(|nanos| format!("request took {}", rounded_duration(nanos)));
-        let outcome = if self.trace["rootFailed"] == false { "succeeded despite " } else { "" };
-        let failure = self.trace["failure"].as_str().map(|failure| format!("{outcome}{failure}"));
+        let outcome = if self.trace.root_failed == Some(false) { "succeeded despite " } else { "" };
+        let failure = failure.map(|failure| format!("{outcome}{failure}"));
         root.into_iter().chain(failure).reduce(|first, second| format!("{first}; {second}"))
     }
 
@@ -155,7 +140,8 @@ impl<'a> Row<'a> {
     }
 
     /// One line if the longest request leaves room for the id, else two.
-    fn draw(&self, time: &str, longest: usize, (columns, terminal): (usize, Terminal), out: &mut String) {
+    fn draw(&self, time_format: &str, longest: usize, columns: usize, terminal: Terminal, out: &mut String) {
+        let time = local(self.start).strftime(time_format).to_string();
         let room = columns.saturating_sub(MARGIN + 2 + time.len());
         let line = Line::styled(Style::Red, if self.errors > 0 { "✗" } else { " " })
             .add(Style::Bold, &format!("{:>8}  ", self.took))
@@ -176,6 +162,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::response::message;
 
     fn drawn(name: &str, columns: Option<usize>) -> String {
         let trace = json!({
@@ -188,7 +175,8 @@ mod tests {
         });
         let (terminal, now) = (Terminal { colors: false, columns }, UnixNanos::from_secs(1_700_000_100));
         let mut out = String::new();
-        Table { terminal, spans: 3, attributes: true, now }.draw(&[trace], &mut out);
+        Table { terminal, spans: 3, attributes: true, now, ..Table::default() }
+            .draw(&[message(trace)], &mut out);
         out
     }
 

@@ -1,19 +1,18 @@
 //! Asks Tempo and Vivace one question each, and finds the differences.
-//! Owns: what is no difference: the order of results, limits, traces at the edges of the time, spellings of labels.
+//! Owns: what does not count as a difference: the order of results, limits, traces at the edges of the time, spellings of labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use anyhow::{Context, Result, anyhow};
-use prost::Message;
 use serde::Serialize;
-use serde_json::Value;
+use vivace_api::messages::{self, MetricsResponse, SearchResponse};
+use vivace_api::{KeyValue, PROTOBUF};
+use vivace_proto::internal::label_value::Value;
 use vivace_proto::tempopb::{Trace, TraceByIdResponse};
 use vivace_traceql::ast::{Body, Literal};
 
 use crate::api::{Api, Parameters};
-use crate::list;
-use crate::response::{attributes, integer, number};
 
 /// Tempo returns any traces if there are more, so the time of a search is shortened until there are fewer.
 const TEMPO_LIMIT: usize = 500;
@@ -21,7 +20,6 @@ const SEARCH_SECONDS_MIN: u64 = 4;
 const VIVACE_LIMIT: usize = 20_000;
 /// Traces of each search that are also compared by id.
 const TRACES_PER_SEARCH: usize = 5;
-const PROTOBUF: &str = "application/protobuf";
 /// The client's advice is for Vivace.
 const ADVICE: [(&str, &str); 5] = [
     ("--endpoint or VIVACE_ENDPOINT", "the first argument"),
@@ -35,8 +33,6 @@ const ADVICE: [(&str, &str); 5] = [
 pub(super) struct Both {
     pub(super) tempo: Api,
     pub(super) vivace: Api,
-    /// In the address of Tempo; errors must not show it.
-    pub(super) password: Option<String>,
     pub(super) seconds: Range<u64>,
     /// A share of the larger number.
     pub(super) tolerance: f64,
@@ -62,7 +58,7 @@ pub(super) enum Verdict {
     /// Both have found nothing.
     Empty,
     Differs,
-    /// One has not answered.
+    /// One of the servers has not answered.
     Unknown,
 }
 
@@ -81,7 +77,7 @@ impl Both {
     /// Fails if one of them is not there.
     pub(super) async fn reach(&self) -> Result<()> {
         let (path, none) = (["api", "echo"], Vec::new());
-        self.of_tempo(self.tempo.get(&path, &none, "*/*").await)?;
+        of_tempo(self.tempo.get(&path, &none, "*/*").await)?;
         self.vivace.get(&path, &none, "*/*").await.context("Vivace").map(drop)
     }
 
@@ -107,7 +103,7 @@ impl Both {
         let compare = async {
             let path = ["api", "metrics", "query"];
             let tempo =
-                self.of_tempo(self.tempo.json(&path, &asked(query, &self.seconds)).await.and_then(values))?;
+                of_tempo(self.tempo.json(&path, &asked(query, &self.seconds)).await.and_then(values))?;
             let query = with_tempo_quantiles(query)?;
             let vivace = self.vivace.json(&path, &asked(&query, &self.seconds)).await.and_then(values);
             let vivace = vivace.context("Vivace")?;
@@ -131,10 +127,10 @@ impl Both {
                 [asked(query, seconds), vec![("limit", limit.to_string()), ("spss", "1".into())]];
             api.json(&["api", "search"], &parameters.concat()).await.map(|answer| found(&answer, seconds))
         };
-        let mut tempo = self.of_tempo(find(&self.tempo, TEMPO_LIMIT, seconds).await)?;
+        let mut tempo = of_tempo(find(&self.tempo, TEMPO_LIMIT, seconds).await)?;
         while tempo.len() >= TEMPO_LIMIT && seconds.end - seconds.start > SEARCH_SECONDS_MIN {
             seconds.start = seconds.end - SEARCH_SECONDS_MIN.max((seconds.end - seconds.start) / 4);
-            tempo = self.of_tempo(find(&self.tempo, TEMPO_LIMIT, seconds).await)?;
+            tempo = of_tempo(find(&self.tempo, TEMPO_LIMIT, seconds).await)?;
         }
         let vivace = find(&self.vivace, VIVACE_LIMIT, seconds).await.context("Vivace")?;
         let all: BTreeSet<_> =
@@ -160,7 +156,7 @@ impl Both {
         let compare = async {
             let (mut counts, mut differences) = ([0.0; 2], Vec::new());
             for id in &ids {
-                let tempo = self.of_tempo(spans(&self.tempo, id).await)?;
+                let tempo = of_tempo(spans(&self.tempo, id).await)?;
                 let vivace = spans(&self.vivace, id).await.context("Vivace")?;
                 let sizes = [tempo.len() as f64, vivace.len() as f64];
                 counts = [0, 1].map(|side| counts[side] + sizes[side]);
@@ -173,16 +169,12 @@ impl Both {
         };
         row(format!("spans of {} traces by id", ids.len()), compare.await)
     }
+}
 
-    fn of_tempo<T>(&self, answer: Result<T>) -> Result<T> {
-        answer.map_err(|error| {
-            let text =
-                ADVICE.iter().fold(format!("{error:#}"), |text, (own, other)| text.replace(own, other));
-            let hidden =
-                self.password.iter().fold(text, |text, password| text.replace(&format!(":{password}@"), "@"));
-            anyhow!("Tempo: {hidden}")
-        })
-    }
+/// Rewrites the advice of an error for Tempo's options.
+fn of_tempo<T>(answer: Result<T>) -> Result<T> {
+    let rewrite = |text| ADVICE.iter().fold(text, |text: String, (own, other)| text.replace(own, other));
+    answer.map_err(|error| anyhow!("Tempo: {}", rewrite(format!("{error:#}"))))
 }
 
 impl Difference {
@@ -221,50 +213,49 @@ fn with_tempo_quantiles(query: &str) -> Result<String> {
 }
 
 /// `name=value`. Tempo writes a whole double without a fraction.
-fn label(label: &Value) -> String {
-    match number(&label["value"]["doubleValue"]) {
-        Some(value) => format!("{}={value}", label["key"].as_str().unwrap_or_default()),
-        None => attributes(std::slice::from_ref(label)),
+fn label(label: &KeyValue) -> String {
+    match label.value() {
+        Some(Value::Float(value)) => format!("{}={value}", label.key),
+        _ => label.to_string(),
     }
 }
 
-/// The series of an instant query, by their labels. Tempo may leave out a label without a value, or write it as a text.
-fn values(answer: Value) -> Result<BTreeMap<String, f64>> {
-    if answer["status"] == "PARTIAL" {
-        return Err(anyhow!("the answer is partial: {}", answer["message"].as_str().unwrap_or_default()));
+/// The series of an instant query, by their labels. Tempo may leave out a label without a value, or write it as a string.
+fn values(answer: MetricsResponse) -> Result<BTreeMap<String, f64>> {
+    if answer.is_partial() {
+        return Err(anyhow!("the answer is partial: {}", answer.message));
     }
-    let series = list(&answer, "series").iter().map(|series| {
-        let labels = list(series, "labels").iter().map(label);
+    let series = answer.series.iter().map(|series| {
+        let labels = series.labels.iter().map(label);
         let labels: BTreeSet<_> =
             labels.filter(|it| !it.starts_with("__name__=") && !it.ends_with("=nil")).collect();
         let name =
             if labels.is_empty() { "without labels".to_owned() } else { Vec::from_iter(labels).join(" ") };
-        (name, number(&series["value"]).unwrap_or(0.0))
+        (name, series.value.0)
     });
     Ok(series.filter(|(_, value)| value.is_finite()).collect())
 }
 
 /// The traces of a search, each with whether it lies wholly within the time: the two differ on the others.
-fn found(answer: &Value, seconds: &Range<u64>) -> BTreeMap<String, bool> {
-    let trace = |trace: &Value| {
-        let start = integer(&trace["startTimeUnixNano"]) / 1_000_000;
-        let end = start.saturating_add(integer(&trace["durationMs"])).saturating_add(1);
-        let id = format!("{:0>32}", trace["traceID"].as_str().unwrap_or_default());
+fn found(answer: &SearchResponse, seconds: &Range<u64>) -> BTreeMap<String, bool> {
+    let trace = |trace: &messages::Trace| {
+        let start = trace.start_time_unix_nano.0 / 1_000_000;
+        let end = start.saturating_add(trace.duration_ms.into()).saturating_add(1);
+        let id = format!("{:0>32}", trace.id);
         (id, start / 1000 >= seconds.start && end / 1000 < seconds.end)
     };
-    list(answer, "traces").iter().map(trace).collect()
+    answer.traces.iter().map(trace).collect()
 }
 
 /// What both must agree on of each span. Not its id, which they change if a client and its server share it, and not
 /// its values, which Tempo shortens.
 async fn spans(api: &Api, id: &str) -> Result<Vec<(u64, u64, String, [usize; 5])>> {
     let trace = match api.get(&["api", "v2", "traces", id], &Vec::new(), PROTOBUF).await {
-        Ok(body) => TraceByIdResponse::decode(&*body).map(|answer| answer.trace.unwrap_or_default()),
+        Ok(body) => body.protobuf::<TraceByIdResponse>()?.trace.unwrap_or_default(),
         // Older versions of Tempo have only the first route.
-        Err(_) => Trace::decode(&*api.get(&["api", "traces", id], &Vec::new(), PROTOBUF).await?),
+        Err(_) => api.get(&["api", "traces", id], &Vec::new(), PROTOBUF).await?.protobuf::<Trace>()?,
     };
-    let scopes =
-        trace.context("the answer is no trace")?.resource_spans.into_iter().flat_map(|it| it.scope_spans);
+    let scopes = trace.resource_spans.into_iter().flat_map(|it| it.scope_spans);
     let spans = scopes.flat_map(|scope| scope.spans).map(|span| {
         let (kind, code) = (span.kind as usize, span.status.map_or(0, |status| status.code as usize));
         let numbers = [kind, code, span.attributes.len(), span.events.len(), span.links.len()];
@@ -280,12 +271,13 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::response::message;
 
     #[test]
     fn spellings_of_a_double_are_one_label() {
         for edge in [json!(512), json!(512.0)] {
             let labels = json!([{"key": "__bucket", "value": {"doubleValue": edge}}]);
-            let found = values(json!({"series": [{"labels": labels, "value": 3}]})).unwrap();
+            let found = values(message(json!({"series": [{"labels": labels, "value": 3}]}))).unwrap();
             assert_eq!(found, BTreeMap::from([("__bucket=512".to_owned(), 3.0)]));
         }
     }

@@ -1,0 +1,149 @@
+//! Builds and sends requests.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use reqwest::Url;
+use tokio::time::Instant;
+use vivace_model::{TenantId, TraceId};
+use vivace_proto::otlp::trace::TracesData;
+use vivace_proto::tempopb::TraceByIdResponse;
+
+use crate::error::ApiError;
+use crate::messages::{MetricsResponse, SearchResponse, Trace};
+use crate::response::Response;
+
+/// The media type of protobuf responses.
+pub const PROTOBUF: &str = "application/protobuf";
+/// The request header whose value `off` leaves the remote source out of an answer.
+pub const REMOTE_HEADER: &str = "x-vivace-history";
+
+/// A client of one server. Clones share their connections.
+#[derive(Clone, Debug)]
+pub struct Client {
+    http: reqwest::Client,
+    base: Url,
+    /// The tenant of all requests; several as `a|b`.
+    pub tenant: Option<String>,
+    /// Timeout of each request; two minutes by default.
+    pub timeout: Duration,
+    /// Whether answers may include the server's remote source, as they do by default.
+    pub remote: bool,
+}
+
+/// A GET request, which can be sent many times.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Request {
+    client: Client,
+    url: Url,
+    headers: Vec<(&'static str, String)>,
+}
+
+impl Client {
+    /// A client of the server at `http://host:port`, which a path prefix may follow.
+    pub fn new(base: &str) -> Result<Self, ApiError> {
+        Self::with_http(reqwest::Client::new(), base)
+    }
+
+    /// Like [`Self::new`], over an HTTP client that has certificates or credentials.
+    pub fn with_http(http: reqwest::Client, base: &str) -> Result<Self, ApiError> {
+        let url = Url::parse(base).ok().filter(|url| !url.cannot_be_a_base());
+        let base = url.ok_or_else(|| ApiError::Url(base.to_owned()))?;
+        Ok(Self { http, base, tenant: None, timeout: Duration::from_secs(120), remote: true })
+    }
+
+    /// A request for a percent-encoded path, such as `/api/search` or `/ready?detail`.
+    pub fn get(&self, path: &str) -> Request {
+        let (path, query) = path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
+        let mut request = self.get_segments(&[]);
+        request.url.set_path(&format!("{}{path}", self.base.path().trim_end_matches('/')));
+        request.url.set_query(query.or(self.base.query()));
+        request
+    }
+
+    /// A request for a path whose segments may contain any character.
+    pub fn get_segments(&self, path: &[&str]) -> Request {
+        let mut url = self.base.clone();
+        url.path_segments_mut().expect("the URL is a base").pop_if_empty().extend(path);
+        let tenant = self.tenant.clone().map(|tenant| (TenantId::HEADER, tenant));
+        let remote = (!self.remote).then(|| (REMOTE_HEADER, "off".to_owned()));
+        Request { client: self.clone(), url, headers: tenant.into_iter().chain(remote).collect() }
+    }
+
+    /// Looks up a trace; it has no spans if it does not exist. A partial trace is an error.
+    pub async fn trace(&self, id: TraceId) -> Result<TracesData, ApiError> {
+        let response = self.get(&format!("/api/v2/traces/{id}")).header("accept", PROTOBUF).send().await?;
+        match response.protobuf()? {
+            TraceByIdResponse { status: 1.., message, .. } => {
+                Err(ApiError::Partial { path: response.path, text: message })
+            }
+            TraceByIdResponse { trace: Some(trace), .. } => {
+                Ok(TracesData { resource_spans: trace.resource_spans })
+            }
+            _ => Err(response.malformed("it lacks the field `trace`, which Grafana requires")),
+        }
+    }
+
+    /// Searches for traces with matching spans.
+    pub async fn search(&self, query: &str, seconds: Range<u64>) -> Result<Vec<Trace>, ApiError> {
+        let response = self.get("/api/search").query(&[("q", query)]).during(&seconds).send().await?;
+        Ok(response.json::<SearchResponse>()?.traces)
+    }
+
+    /// The value of a metrics query with one series, or 0 without any. A partial answer is an error.
+    pub async fn count(&self, query: &str, seconds: Range<u64>) -> Result<u64, ApiError> {
+        let response = self.get("/api/metrics/query").query(&[("q", query)]).during(&seconds).send().await?;
+        let answer: MetricsResponse = response.json()?;
+        match answer.series.as_slice() {
+            _ if answer.is_partial() => Err(ApiError::Partial { path: response.path, text: answer.message }),
+            [] => Ok(0),
+            [only] => Ok(only.value.0 as u64),
+            _ => Err(response.malformed("it has several series")),
+        }
+    }
+}
+
+impl Request {
+    /// Adds query parameters.
+    pub fn query(mut self, parameters: &[(&str, impl AsRef<str>)]) -> Self {
+        for (name, value) in parameters {
+            self.url.query_pairs_mut().append_pair(name, value.as_ref());
+        }
+        self
+    }
+
+    /// Adds a time range, in seconds since the epoch.
+    pub fn during(self, seconds: &Range<u64>) -> Self {
+        self.query(&[("start", seconds.start.to_string()), ("end", seconds.end.to_string())])
+    }
+
+    /// Adds a header.
+    pub fn header(mut self, name: &'static str, value: &str) -> Self {
+        self.headers.push((name, value.to_owned()));
+        self
+    }
+
+    /// The URL, including any credentials of the client's base.
+    pub const fn url(&self) -> &Url {
+        &self.url
+    }
+
+    /// Sends the request. Any status but 200 is an error.
+    pub async fn send(&self) -> Result<Response, ApiError> {
+        self.send_unchecked().await?.error_for_status()
+    }
+
+    /// Sends the request, and returns a response of any status.
+    pub async fn send_unchecked(&self) -> Result<Response, ApiError> {
+        let request = self.client.http.get(self.url.clone()).timeout(self.client.timeout);
+        let request =
+            self.headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
+        let (path, sent) = (self.url.path().to_owned(), Instant::now());
+        let failed = |source| ApiError::Transport { path: path.clone(), source };
+        let mut response = request.send().await.map_err(failed)?;
+        let (status, headers) = (response.status(), std::mem::take(response.headers_mut()));
+        let body = response.bytes().await.map_err(failed)?;
+        Ok(Response { path, status, headers, body, millis: sent.elapsed().as_secs_f64() * 1e3 })
+    }
+}

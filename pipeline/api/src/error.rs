@@ -1,0 +1,21 @@
+//! Why a request failed.
+
+use reqwest::StatusCode;
+
+/// Why a request failed. Requests only read, so they may be sent again.
+#[derive(Debug, thiserror::Error)]
+#[allow(missing_docs, reason = "each message says what its fields are")]
+pub enum ApiError {
+    #[error("{0} is not the URL of a server")]
+    Url(String),
+    /// The server cannot be reached, the connection broke, or the request timed out.
+    #[error("failed to request {path}")]
+    Transport { path: String, source: reqwest::Error },
+    /// The server returned an error. Tempo, proxies and earlier releases send no `code`.
+    #[error("{path} answered {status}: {text:.500}")]
+    Refused { path: String, status: StatusCode, code: Option<String>, text: String },
+    #[error("{path} gave a partial answer: {text}")]
+    Partial { path: String, text: String },
+    #[error("{path} gave a malformed answer: {text}")]
+    Malformed { path: String, text: String },
+}

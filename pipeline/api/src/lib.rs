@@ -1,0 +1,16 @@
+//! The messages of the HTTP API, and its client, for the terminal, the prober, tests and benchmarks.
+//! Owns: building requests, reading responses into types, and errors. Does not own: TLS and credentials, which come
+//! with the caller's HTTP client; retries; advice for users.
+//! Guarantee: unknown fields are ignored and absent ones have defaults, so Tempo and other releases can be read.
+
+mod client;
+mod error;
+pub mod generator;
+pub mod messages;
+mod response;
+mod value;
+
+pub use client::{Client, PROTOBUF, REMOTE_HEADER, Request};
+pub use error::ApiError;
+pub use response::Response;
+pub use value::{KeyValue, Number};

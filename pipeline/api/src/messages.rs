@@ -1,0 +1,160 @@
+//! The JSON responses of searches, metrics queries and tag lookups: Tempo's fields, and those that Vivace adds.
+
+#![allow(missing_docs, reason = "proto/tempopb/tempo.proto describes Tempo's fields")]
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use crate::value::{KeyValue, Number};
+
+/// The service name of a trace that lacks its root span.
+pub const NO_ROOT: &str = "<root span not yet received>";
+
+/// The response of `/api/search`, or one line of it if it is streamed.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SearchResponse {
+    pub traces: Vec<Trace>,
+    pub metrics: Costs,
+    #[serde(rename = "hints")]
+    pub suggestions: Vec<String>,
+    /// Why a streamed answer is partial.
+    pub message: String,
+    /// Why a streamed search failed after its first line.
+    pub error: Option<StreamError>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct StreamError {
+    pub code: Option<String>,
+    pub message: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Costs {
+    pub inspected_bytes: Number<u64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Trace {
+    /// In hex, without leading zeros.
+    #[serde(rename = "traceID")]
+    pub id: String,
+    pub root_service_name: String,
+    pub root_trace_name: String,
+    pub start_time_unix_nano: Number<u64>,
+    pub duration_ms: u32,
+    /// Only streamed answers have this field and the next two.
+    pub duration_nanos: Option<Number<u64>>,
+    pub root_duration_nanos: Option<Number<u64>>,
+    pub root_failed: Option<bool>,
+    /// Old versions of Tempo send only this spanset.
+    pub span_set: Option<Spanset>,
+    pub span_sets: Vec<Spanset>,
+    pub service_stats: BTreeMap<String, Stats>,
+}
+
+impl Trace {
+    pub fn span_count(&self) -> u64 {
+        self.service_stats.values().map(|stats| u64::from(stats.span_count)).sum()
+    }
+
+    pub fn error_count(&self) -> u64 {
+        self.service_stats.values().map(|stats| u64::from(stats.error_count)).sum()
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Spanset {
+    pub spans: Vec<Span>,
+    pub matched: u32,
+    pub attributes: Vec<KeyValue>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Span {
+    #[serde(rename = "spanID")]
+    pub id: String,
+    pub name: String,
+    pub start_time_unix_nano: Number<u64>,
+    pub duration_nanos: Number<u64>,
+    pub attributes: Vec<KeyValue>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Stats {
+    pub span_count: u32,
+    pub error_count: u32,
+}
+
+/// The response of `/api/traces/{id}/outline?summary=true`.
+#[derive(Debug, Deserialize)]
+pub struct OutlineSummary {
+    /// Where the trace's error began, and its message.
+    pub failure: Option<String>,
+}
+
+/// The response of a range query or an instant query.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct MetricsResponse {
+    pub series: Vec<Series>,
+    pub metrics: Costs,
+    #[serde(rename = "hints")]
+    pub suggestions: Vec<String>,
+    pub status: String,
+    pub message: String,
+}
+
+impl MetricsResponse {
+    pub fn is_partial(&self) -> bool {
+        self.status == "PARTIAL"
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Series {
+    pub labels: Vec<KeyValue>,
+    pub samples: Vec<Sample>,
+    pub exemplars: Vec<Sample>,
+    /// The result of an instant query.
+    pub value: Number<f64>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct Sample {
+    pub labels: Vec<KeyValue>,
+    pub timestamp_ms: Number<u64>,
+    pub value: Number<f64>,
+}
+
+/// The response of `/api/v2/search/tags` or `/api/v2/search/tag/{name}/values`.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct TagsResponse {
+    pub scopes: Vec<Scope>,
+    pub tag_values: Vec<TagValue>,
+    pub metrics: Costs,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Scope {
+    pub name: String,
+    pub tags: Vec<String>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct TagValue {
+    pub r#type: String,
+    pub value: String,
+}
