@@ -4,7 +4,7 @@
 //! the store loses responses, the newest state of every partition in memory, and which layout of blocks the bucket
 //! wants ([`LayoutKeeper`]).
 //! Does not own: the content of blocks (only the names of their files), when to seal, merge or expire a block, recent
-//! data, the topic with hints.
+//! data, the topic with notifications.
 //! Guarantee: the chain of a partition has no gap and no overlap, and a proposal is in it at most once, whatever races
 //! happen and whatever responses are lost. The store must support create-only puts and read-after-write; listings may
 //! be stale.
@@ -24,8 +24,8 @@ mod operated;
 mod paths;
 #[cfg(test)]
 mod races;
+mod readme;
 mod retry;
-mod rules;
 mod snapshots;
 mod state;
 #[cfg(test)]
@@ -44,6 +44,7 @@ pub use layout_file::LayoutFile;
 pub use layout_keeper::LayoutKeeper;
 pub use metrics::Metrics;
 pub use paths::ledger_folder;
+pub use readme::write_blocks_readme;
 pub use retry::retry_after;
 pub use state::{PartitionState, RETIRED_KEEP, Retired, Totals};
 pub use view::View;

@@ -14,7 +14,7 @@ use prometheus_client::metrics::info::Info;
 use prometheus_client::registry::Registry;
 
 use crate::process_metrics::ProcessCollector;
-use crate::{Anonymous, BuildInfo, Readiness, Setting, render};
+use crate::{Anonymous, BuildInfo, Readiness};
 
 /// Where all metrics of the process are registered.
 pub type SharedRegistry = Arc<Mutex<Registry>>;
@@ -32,8 +32,8 @@ pub struct AdminState {
     pub readiness: Readiness,
     /// For `/status/version`.
     pub build: BuildInfo,
-    /// For `/status/config`.
-    pub settings: Arc<[Setting]>,
+    /// The body of `/status/config`.
+    pub settings: Arc<str>,
 }
 
 /// A registry with the metrics of the process and `vivace_build_info` in it.
@@ -41,7 +41,7 @@ pub struct AdminState {
 pub fn new_registry(build: &BuildInfo) -> SharedRegistry {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(ProcessCollector));
-    registry.register("vivace_build", "Which build this is", Info::new(build.labels().to_vec()));
+    registry.register("vivace_block_builder", "Which build this is", Info::new(build.labels().to_vec()));
     Arc::new(Mutex::new(registry))
 }
 
@@ -49,7 +49,7 @@ pub fn new_registry(build: &BuildInfo) -> SharedRegistry {
 pub fn admin_router(state: AdminState) -> Router {
     let config = Router::new().route(
         "/status/config",
-        get(|State(state): State<AdminState>| async move { render(&state.settings) }),
+        get(|State(state): State<AdminState>| async move { state.settings.to_string() }),
     );
     config.with_state(state.clone()).merge(health_router(state))
 }

@@ -26,7 +26,7 @@ use crate::lasting_problem::{self, cause};
 /// What an error of a store means.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Explanation {
-    /// It lasts until somebody changes something. The text says what.
+    /// The error is permanent. The message says what to change.
     #[error("{0}")]
     Lasting(String),
     /// The store has no such request.
@@ -51,7 +51,7 @@ pub fn lasting_problem<'a>(error: &'a (dyn StdError + 'static)) -> Option<&'a st
 
 /// Whether the store has no such request, so that it will never work.
 #[must_use]
-pub fn is_unsupported(error: &Error) -> bool {
+pub(crate) fn is_unsupported(error: &Error) -> bool {
     matches!(error, Error::NotImplemented { .. }) || matches!(cause(error), Some(Explanation::Unsupported(_)))
 }
 
@@ -98,7 +98,7 @@ impl ExplainedStore {
 }
 
 fn explained(url: &str, error: Error) -> Error {
-    // That something is not there, or there already, is a usual answer.
+    // "Not found" and "already exists" are expected answers.
     if !matches!(error, Error::NotFound { .. } | Error::AlreadyExists { .. } | Error::Precondition { .. }) {
         debug!(error = causes(&error), "request to the store failed");
     }

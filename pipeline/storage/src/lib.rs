@@ -13,6 +13,8 @@ mod answer;
 #[cfg(feature = "process")]
 mod cache;
 #[cfg(feature = "process")]
+mod conditional_writes;
+#[cfg(feature = "process")]
 mod explained;
 mod faulty;
 #[cfg(feature = "process")]
@@ -37,7 +39,9 @@ pub use address::is_local;
 #[cfg(feature = "process")]
 pub use cache::{CacheConfig, CacheMetrics, CachedStore, STORE_READ};
 #[cfg(feature = "process")]
-pub use explained::{ExplainedStore, is_unsupported, lasting_problem};
+pub use conditional_writes::{CHECK_WRITERS, check_conditional_writes};
+#[cfg(feature = "process")]
+pub use explained::{ExplainedStore, lasting_problem};
 pub use faulty::{FaultCounts, Faults, FaultyStore};
 #[cfg(feature = "process")]
 pub use health::{CHECK_FOLDER, StoreHealth};

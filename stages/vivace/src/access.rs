@@ -12,7 +12,7 @@ use crate::{print, print_error};
 /// Commands for credentials.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum AccessCommand {
-    /// Makes a secret for a caller. Prints it once on stderr, and on stdout the entry for the credentials file,
+    /// Creates a token for a caller. Prints it once on stderr, and on stdout the entry for the credentials file,
     /// which has only its hash.
     New {
         /// Name of the caller, also the user name of basic authentication.
@@ -35,7 +35,7 @@ pub(crate) fn run(command: AccessCommand) -> Result<()> {
     let AccessCommand::New { name, tenants, verbs, mask } = command;
     let (secret, entry) =
         new_entry(&name, &tenants, &verbs, mask.as_deref()).map_err(|problem| anyhow!(problem))?;
-    // Apart, so that `>>` writes no secret into the file.
+    // The secret goes to stderr, so that `>>` does not write it into the file.
     print_error(&format!("The secret, which is shown only now: {secret}"));
     print_error("The entry for the file that VIVACE_ACCESS_CREDENTIALS_FILE names:");
     print(&entry)

@@ -9,6 +9,7 @@ use anyhow::{Context, Result};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Endpoint;
 use tracing::warn;
+use vivace_cli::ENDPOINT_DEFAULT;
 use vivace_model::{Clock, TraceId, UnixNanos};
 use vivace_proto::otlp::collector::trace::ExportTraceServiceRequest;
 use vivace_proto::otlp::collector::trace::trace_service_client::TraceServiceClient;
@@ -16,8 +17,6 @@ use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_runtime::LogWriter;
 use vivace_sample::{Options, Shop};
-
-use vivace_cli::ENDPOINT_DEFAULT;
 
 /// How often traces are sent.
 const PACE: Duration = Duration::from_millis(500);

@@ -1,4 +1,4 @@
-//! The ports that are served while stages are still starting: for clients and probes, and for operators.
+//! The ports that are served while stages are still starting: the HTTP port and the admin port.
 //! Owns: which pages each has from the beginning. Does not own: the routes that stages add.
 
 use anyhow::Result;
@@ -21,7 +21,7 @@ use crate::start::LateRoutes;
 pub(crate) struct EarlyPorts {
     /// For clients, probes and Prometheus.
     pub(crate) http: TcpListener,
-    /// For operators.
+    /// The admin port.
     pub(crate) admin: TcpListener,
     admin_port: u16,
 }
@@ -76,7 +76,7 @@ fn moved_pages(admin_port: u16) -> Router {
         let named = headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
         let host = uri.host().or(named.as_ref().map(Authority::host)).unwrap_or("localhost");
         let page = uri.path_and_query().map_or("/", |page| page.as_str());
-        let text = "this page is on the port of operators (VIVACE_ADMIN_LISTEN)\n";
+        let text = "this page is on the admin port (VIVACE_ADMIN_LISTEN)\n";
         (StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, format!("//{host}:{admin_port}{page}"))], text)
     };
     let pages = ["config", "endpoints", "runtime_config", "overrides", "overrides/{tenant}", "usage-stats"];

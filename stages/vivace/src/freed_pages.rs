@@ -55,7 +55,7 @@ impl FreedPages {
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         while shutdown.run_until_cancelled(looks.tick()).await.is_some() {
             if allocator_stats().is_some_and(|stats| self.is_near(stats)) {
-                // Many pages take some milliseconds.
+                // Returning many pages takes milliseconds.
                 match tokio::task::spawn_blocking(return_pages).await {
                     Ok(Ok(())) => {}
                     Ok(Err(error)) => debug!(%error, "the allocator did not give all freed pages back"),

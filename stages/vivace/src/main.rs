@@ -4,7 +4,6 @@
 //! Does not own: what any stage does.
 
 mod access;
-mod blocks_readme;
 mod demo;
 mod early_ports;
 mod freed_pages;
@@ -41,13 +40,14 @@ use clap::{Parser, Subcommand};
 use vivace_allocator as _;
 use vivace_cli::{ClientCommand, print, print_error, tempo_comparison};
 use vivace_model::causes;
-use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry, render};
+use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry};
 use vivace_storage::lasting_problem;
 
 use crate::access::AccessCommand;
 use crate::operator::OperatorCommand;
 use crate::process::Process;
 use crate::settings::Settings;
+use crate::settings::sections::environment_file;
 use crate::stages::{STAGES, StageCommand, Stages};
 
 /// How long blocking threads may take to end after everything else.
@@ -71,13 +71,13 @@ enum Command {
     Demo,
     #[command(flatten)]
     Stage(StageCommand),
-    /// Prints every setting with its value, default, unit and meaning, as an environment file.
+    /// Prints every setting with its value, default, unit and meaning, as an environment file: the main ones first.
     Config {
         /// Only checks this overrides file, for example before it is rolled out.
         #[arg(long, value_name = "FILE")]
         check_overrides: Option<PathBuf>,
     },
-    /// Makes credentials for access control.
+    /// Creates credentials for access control.
     #[command(subcommand)]
     Access(AccessCommand),
     /// Prints the completion script for a shell: `source <(vivace completions bash)`.
@@ -94,7 +94,7 @@ enum Command {
     Probe(probe::Arguments),
     /// Asks Vivace and a Tempo that gets the same spans, and says where their answers differ.
     ///
-    /// It compares spans by service, some searches, traces by id, and your queries. The time ends a minute ago, unless
+    /// It compares spans by service, some searches, traces by id, and your queries. The range ends a minute ago, unless
     /// you give an end. Exit code 0: all are the same; 1: some differ; 2: some could not be compared.
     CompareWithTempo(tempo_comparison::Arguments),
     #[command(flatten)]
@@ -157,7 +157,7 @@ fn start(command: Command, log: &LogWriter) -> Result<ExitCode> {
     }
 }
 
-/// Those of a process with stages; other commands have none.
+/// Only a process with stages traces itself.
 fn own_traces(command: &Command, settings: &Settings) -> Option<OwnTraces> {
     let stage = match command {
         Command::All | Command::Demo => None,
@@ -180,7 +180,7 @@ fn block_on<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
 fn start_with_settings(command: Command, log: &LogWriter) -> Result<ExitCode> {
     let (settings, list) = Settings::load(Environment::of_process())?;
     if let Command::Config { .. } = command {
-        return print(&render(&list)).map(|()| ExitCode::SUCCESS);
+        return print(&environment_file(&list)).map(|()| ExitCode::SUCCESS);
     }
     let own_traces = own_traces(&command, &settings);
     init_telemetry(&settings.telemetry, log, own_traces.as_ref())?;
@@ -192,7 +192,7 @@ fn start_with_settings(command: Command, log: &LogWriter) -> Result<ExitCode> {
         return ended;
     }
     if let Command::Probe(arguments) = command {
-        let ended = runtime.block_on(probe::run(arguments, list));
+        let ended = runtime.block_on(probe::run(arguments));
         // A pending DNS request must not delay the exit.
         runtime.shutdown_background();
         return ended.map(|()| ExitCode::SUCCESS);
@@ -211,7 +211,7 @@ fn start_with_settings(command: Command, log: &LogWriter) -> Result<ExitCode> {
     let queries = queries.context("failed to start the async runtime of queries")?;
     let process = Process {
         settings,
-        list,
+        list: environment_file(&list),
         stages,
         demo,
         queries: queries.handle().clone(),

@@ -16,13 +16,13 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
+use vivace_cli::times::shown;
 use vivace_log::SharedLog;
 use vivace_model::{Clock, Random, SystemClock, TenantId, UnixNanos};
 use vivace_operate::Bucket;
 
 pub(crate) use self::audit::CODE_UNKNOWN;
 use crate::settings::Settings;
-use vivace_cli::times::shown;
 use crate::{kafka_tokens, print};
 
 /// The operator's commands.
@@ -89,7 +89,7 @@ fn ago(since: std::time::Duration) -> UnixNanos {
 }
 
 fn tenant(text: Option<&String>) -> Result<Option<TenantId>> {
-    text.map(|text| text.parse().with_context(|| format!("{text} is no name of a tenant"))).transpose()
+    text.map(|text| text.parse().with_context(|| format!("{text} is not a valid tenant name"))).transpose()
 }
 
 fn bytes(bytes: u64) -> String {

@@ -144,11 +144,11 @@ impl OverridesFile {
         };
         let mut unused = keys::unused_in_file(&file)?;
         let overrides: Overrides = match keys::without_unused_processors(&mut file) {
-            // Errors of the text say in which line they are.
+            // Errors from parsing the string have line numbers.
             None => from_yaml(text)?,
             Some(processors) => {
                 unused.insert(processors);
-                // JSON is YAML, too, where a number may stand for a text.
+                // JSON is YAML, too, where a number may stand for a string.
                 from_yaml(&file.to_string())?
             }
         };
@@ -198,7 +198,7 @@ fn check(own: &TenantOverrides) -> Result<(), String> {
         .map_err(|problem| format!("metrics_generator: {problem}"))
 }
 
-/// What holds for tenants without overrides.
+/// The limits of tenants without overrides.
 pub(crate) fn defaults(settings: &Settings) -> TenantLimits {
     let Settings { limits, compactor, .. } = settings;
     let mut defaults = TenantLimits {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use tonic::transport::{Channel, Endpoint};
+use vivace_cli::Certificates;
 use vivace_model::{Secret, has_credentials, settings};
 use vivace_runtime::{ConnectReceiver, OwnTraces, OwnTracesOptions};
 
-use vivace_cli::Certificates;
 use crate::tls::TlsConfig;
 use crate::version::BUILD;
 
@@ -64,7 +64,14 @@ impl OwnTracesConfig {
         if self.endpoint.is_empty() {
             return None;
         }
-        let (endpoint, certificates) = (self.endpoint.clone(), Certificates::of_files(tls.ca_file.as_deref(), tls.certificate_file.as_deref(), tls.key_file.as_deref()));
+        let (endpoint, certificates) = (
+            self.endpoint.clone(),
+            Certificates::of_files(
+                tls.ca_file.as_deref(),
+                tls.certificate_file.as_deref(),
+                tls.key_file.as_deref(),
+            ),
+        );
         Some(OwnTraces::new(OwnTracesOptions {
             service: stage.map_or_else(|| "vivace".to_owned(), |stage| format!("vivace-{stage}")),
             instance,
@@ -78,7 +85,7 @@ impl OwnTracesConfig {
 
     /// The headers; none if one is not valid.
     fn header_map(&self) -> Option<HeaderMap> {
-        // An empty variable is a list with one empty text.
+        // An empty variable is a list with one empty string.
         let given = self.headers.iter().map(Secret::reveal).filter(|header| !header.is_empty());
         let headers = given.map(|header| {
             let (name, value) = header.split_once('=')?;
@@ -90,7 +97,7 @@ impl OwnTracesConfig {
     }
 }
 
-/// Trusts the authorities of the system and those of our own certificates: the receiver may be a service elsewhere, or
+/// Trusts the CAs of the system and those of our own certificates: the receiver may be a service elsewhere, or
 /// Vivace.
 fn connect(endpoint: &str, certificates: &Certificates) -> Result<Channel> {
     let mut endpoint = Endpoint::from_shared(endpoint.to_owned())?.connect_timeout(CONNECT_WAIT);

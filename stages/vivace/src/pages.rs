@@ -22,6 +22,7 @@ use crate::freed_pages::FreedPages;
 use crate::memory;
 use crate::own_traces::OwnTracesConfig;
 use crate::settings::Settings;
+use crate::settings::sections::{Part, parts};
 use crate::stages::STAGES;
 use crate::tls::TlsConfig;
 use crate::version::BUILD;
@@ -52,18 +53,18 @@ fn cell(text: &str) -> String {
 #[test]
 fn the_page_of_settings_is_up_to_date() {
     let (_, settings) = Settings::load(Environment::new(Vec::new())).unwrap();
-    let mut rest = settings.as_slice();
     let mut page = String::new();
-    for &(title, count) in Settings::SECTIONS {
-        let (section, others) = rest.split_at(count);
-        rest = others;
-        write!(page, "\n## {title}\n\n| variable | default | meaning |\n| --- | --- | --- |\n").unwrap();
-        for Setting { variable, default, unit, meaning, .. } in section {
-            let default = format!("{default} {unit}");
-            writeln!(page, "| `{variable}` | {} | {} |", cell(default.trim()), cell(meaning)).unwrap();
+    for Part { title, introduction, sections } in parts(&settings) {
+        write!(page, "\n## {title}\n\n{introduction}\n").unwrap();
+        for (heading, section) in sections {
+            write!(page, "\n### {heading}\n\n| variable | default | meaning |\n| --- | --- | --- |\n")
+                .unwrap();
+            for Setting { variable, default, unit, meaning, .. } in section {
+                let default = format!("{default} {unit}");
+                writeln!(page, "| `{variable}` | {} | {} |", cell(default.trim()), cell(meaning)).unwrap();
+            }
         }
     }
-    assert!(rest.is_empty(), "no section has {rest:?}");
     check(SETTINGS_PAGE, |_| page);
 }
 

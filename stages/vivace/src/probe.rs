@@ -13,15 +13,15 @@ use clap::Args;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
+use vivace_cli::{Certificates, ENDPOINT_VARIABLE};
 use vivace_model::SystemClock;
 use vivace_probe::{Config, Metrics, Probe, Tally};
 use vivace_runtime::{
-    AdminState, ConnectionMetrics, Readiness, Server, ServerOptions, Setting, health_router, new_registry,
+    AdminState, ConnectionMetrics, Readiness, Server, ServerOptions, health_router, new_registry,
     shutdown_signal,
 };
 
 use self::target::Target;
-use vivace_cli::{Certificates, ENDPOINT_VARIABLE};
 use crate::servers;
 use crate::version::BUILD;
 
@@ -46,14 +46,14 @@ pub(crate) struct Arguments {
     /// Tenant, if multi-tenancy is on.
     #[arg(long)]
     tenant: Option<String>,
-    /// Traces in a second.
+    /// Traces per second.
     #[arg(long, default_value_t = 2.0)]
     rate: f64,
     /// Stop after this time, such as `5m`. Exit code 0: nothing was lost, duplicated or miscounted. By default it runs
     /// until SIGTERM or Ctrl-C.
     #[arg(long = "for", value_parser = vivace_cli::times::duration)]
     duration: Option<Duration>,
-    /// Where its metrics are served over HTTP. Default: `127.0.0.1:3201`, or a free port if that is in use.
+    /// Address to serve the prober's metrics on. Default: `127.0.0.1:3201`, or a free port if that is in use.
     #[arg(long)]
     listen: Option<SocketAddr>,
     #[command(flatten)]
@@ -64,7 +64,7 @@ pub(crate) struct Arguments {
 ///
 /// # Errors
 /// If it cannot start, if spans were lost, duplicated or miscounted, or if answers are missing.
-pub(crate) async fn run(arguments: Arguments, list: Vec<Setting>) -> Result<()> {
+pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     if !(arguments.rate > 0.0 && arguments.rate <= RATE_MAX) {
         bail!("--rate must be above 0 and at most {RATE_MAX}");
     }
@@ -94,7 +94,7 @@ pub(crate) async fn run(arguments: Arguments, list: Vec<Setting>) -> Result<()> 
     let readiness = Readiness::new(stop.clone());
     readiness.check("probe").ready();
     let connections = ConnectionMetrics::new(&mut registry.lock());
-    let routes = health_router(AdminState { registry, readiness, build: BUILD, settings: list.into() });
+    let routes = health_router(AdminState { registry, readiness, build: BUILD, settings: Arc::default() });
     let server = Server::new("probe", listener, routes, ServerOptions::default(), connections);
     let end = tokio::select! {
         biased;

@@ -21,8 +21,8 @@ use vivace_proto::owners::LOCAL_ADDRESS;
 use vivace_query_frontend::web_pages;
 use vivace_runtime::{
     AdminState, ConnectionMetrics, Dependency, FailPoint, GrpcClient, LogWriter, OwnTraces, Readiness,
-    Server, ServerOptions, Setting, SharedRegistry, Supervisor, Tls, arm_fail_points,
-    connections_per_listener, new_registry, shutdown_signal, traced,
+    Server, ServerOptions, SharedRegistry, Supervisor, Tls, arm_fail_points, connections_per_listener,
+    new_registry, shutdown_signal, traced,
 };
 use vivace_storage::STORE_READ;
 
@@ -41,7 +41,8 @@ use crate::{access, demo, memory, servers, start};
 #[derive(Debug)]
 pub(crate) struct Process {
     pub(crate) settings: Settings,
-    pub(crate) list: Vec<Setting>,
+    /// The settings as `vivace config` prints them.
+    pub(crate) list: String,
     pub(crate) stages: Stages,
     /// Also sends the traces of a small shop.
     pub(crate) demo: bool,
@@ -270,7 +271,7 @@ async fn start_stages(
         let options = settings.process.server(ports.guarded(Port::Grpc));
         let router = servers::with_advice_for_senders(servers::grpc_router(offers.grpc).await, otlp);
         let server = Server::new("grpc", listener, router, options, ports.metrics);
-        // Only queries come here.
+        // This port serves only queries, so it uses their runtime.
         let serve = |shutdown| servers::serve(server, shutdown);
         supervisor.spawn_on(&queries, Phase::Serve as u8, "grpc", serve);
     }

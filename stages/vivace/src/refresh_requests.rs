@@ -1,7 +1,7 @@
-//! How a command makes the process of the same data folder read the ledger. It cannot send a hint, because only one
-//! process can open the embedded log.
+//! How a command makes the process of the same data folder read the ledger. It cannot send a notification, because only
+//! one process can open the embedded log.
 //! Owns: the files `<data folder>/refresh-*`. The command writes one, and the process deletes it.
-//! Does not own: hints, which do the same on Kafka.
+//! Does not own: notifications, which do the same on Kafka.
 //! Guarantee: the process deletes a file only when its View has all entries that were there before the file. Until
 //! there is a file, it sends no request to the store.
 

@@ -62,7 +62,7 @@ pub(crate) fn with_advice_for_senders(router: Router, otlp: Option<[u16; 2]>) ->
 }
 
 async fn advise_sender(State(advice): State<Arc<str>>, request: Request, next: Next) -> Response {
-    // Few senders show responses.
+    // Log the advice, too: few senders show the response.
     static REFUSED: RefusalLog = RefusalLog::of_lost_data("spans were sent to the wrong port");
     let response = match request.uri().path() {
         "/v1/traces" => (StatusCode::NOT_FOUND, format!("{advice}\n")).into_response(),

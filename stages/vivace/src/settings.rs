@@ -1,5 +1,7 @@
 //! All settings of the process, read from the environment once.
 
+pub(crate) mod sections;
+
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -40,17 +42,17 @@ settings! {
         /// and endpoints come from the usual `AWS_*`, `GOOGLE_*` and `AZURE_*` variables. Empty: a folder in the data
         /// folder.
         storage_url: String = String::new(),
-        /// IP address of all ports whose own setting names none, but the port of operators. Empty: `127.0.0.1`, so that
+        /// IP address of all ports whose own setting names none, but the admin port. Empty: `127.0.0.1`, so that
         /// only this machine can connect, or `0.0.0.0` on Kafka, where stages call each other.
         listen_ip: Option<IpAddr> = None,
         /// Address to listen on for HTTP: query API, health, readiness and metrics; see VIVACE_LISTEN_IP.
         http_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 3200)),
         /// Address to listen on for gRPC: streaming query API, and requests of other stages; see VIVACE_LISTEN_IP.
         grpc_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 9095)),
-        /// Address to listen on for operators: settings in use, state of stages, metrics, health. Processes on the same
+        /// Address of the admin port: settings in use, state of stages, metrics, health. Processes on the same
         /// machine need different ones.
         admin_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 3210)),
-        /// Connections to each of these ports. When a port is full, the connection that has been idle for longest
+        /// Connections to each of the HTTP, gRPC and admin ports. When a port is full, the connection that has been idle for longest
         /// is closed for a new one. Health, readiness and metrics have reserved connections.
         #[unit = "connections"]
         connections_max: usize = ServerOptions::CONNECTIONS_MAX,
@@ -90,8 +92,7 @@ macro_rules! all_settings {
 
         impl Settings {
             /// The titles in order, each with the number of its settings.
-            #[cfg(test)]
-            pub(crate) const SECTIONS: &[(&str, usize)] = &[$(($title, <$config>::SETTINGS.len()),)*];
+            const SECTIONS: &[(&str, usize)] = &[$(($title, <$config>::SETTINGS.len()),)*];
 
             fn read(environment: &mut Environment) -> Result<Self, ConfigError> {
                 Ok(Self {
@@ -220,8 +221,7 @@ impl Settings {
     }
 }
 
-/// Who can reach the ports if no setting says it: this machine only, as long as everything runs in one process. Other
-/// stages must reach a stage of its own.
+/// Sets the default IP of the ports: loopback for a single process, and all interfaces on Kafka, where stages connect.
 fn listen_by_default(environment: &mut Environment) {
     let ip = match environment.value("VIVACE_LISTEN_IP") {
         // A wrong address is refused where it is read.
@@ -251,7 +251,7 @@ fn listen_by_default(environment: &mut Environment) {
     });
 }
 
-/// What one machine keeps, it can search, whatever the retention of each tenant is. The time limit of queries remains.
+/// Without Kafka, queries may cover any time range. The query timeout still applies.
 fn any_range_on_one_machine(environment: &mut Environment) {
     if environment.value("VIVACE_KAFKA_BROKERS").is_none_or(|brokers| brokers.trim().is_empty()) {
         environment.set_default("VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX", "0s");

@@ -1,5 +1,5 @@
 //! `/api/status/overview`: the state of the whole installation, for operators.
-//! Owns: the route, whether it answers, and how often its facts are gathered.
+//! Owns: the route, whether it answers, and how often its inputs are gathered.
 //! Does not own: who may call it (vivace-access), the JSON (`overview`).
 //! Guarantee: it answers within seconds whatever is down, and says what it could not find out.
 
@@ -28,7 +28,7 @@ use vivace_model::Clock;
 use vivace_query_frontend::QueryFrontend;
 use vivace_runtime::{GrpcClient, Readiness, SharedRegistry};
 
-use self::overview::{Facts, Overview};
+use self::overview::{Inputs, Overview};
 use self::samples::Samples;
 use self::sources::Sources;
 use crate::settings::Settings;
@@ -94,29 +94,29 @@ impl Status {
         if let Some((_, json)) = last.as_ref().filter(|(made, _)| made.elapsed() < KEEP) {
             return Ok(json.clone());
         }
-        let (mut facts, registry) = (self.gather().await, Arc::clone(&self.observed.registry));
+        let (mut inputs, registry) = (self.gather().await, Arc::clone(&self.observed.registry));
         // Goes through all metrics and all blocks.
         let json = spawn_blocking(move || -> Result<Bytes> {
             let mut page = String::new();
             text::encode(&mut page, &registry.lock()).context("failed to encode the metrics")?;
-            facts.samples.merge(Samples::of(&page));
-            Ok(serde_json::to_vec(&Overview::new(facts))?.into())
+            inputs.samples.merge(Samples::of(&page));
+            Ok(serde_json::to_vec(&Overview::new(inputs))?.into())
         });
         let json = json.await.context("failed to make the overview")??;
         *last = Some((Instant::now(), json.clone()));
         Ok(json)
     }
 
-    /// All facts but the metrics of this process.
-    async fn gather(&self) -> Facts {
+    /// All inputs but the metrics of this process.
+    async fn gather(&self) -> Inputs {
         let Observed { frontend, stages, partitions, log, readiness, clock, .. } = &self.observed;
-        // The ledger first: the log then ends no earlier than it.
-        let (states, count) = (frontend.partitions(), *partitions.borrow());
+        // Read the ledger first, so that the log's end is not before the ledger's.
+        let (states, count) = (frontend.engine().partitions(), *partitions.borrow());
         let (now, deadline) = (clock.now(), Instant::now() + TIMEOUT);
         let (log, (samples, missing)) = tokio::join!(
             log_state::read(log.as_ref(), &self.topics, count, now, deadline),
             self.sources.read(deadline),
         );
-        Facts { now, stages: stages.clone(), readiness: readiness.report(), states, log, samples, missing }
+        Inputs { now, stages: stages.clone(), readiness: readiness.report(), states, log, samples, missing }
     }
 }

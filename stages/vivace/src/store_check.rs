@@ -1,35 +1,23 @@
-//! Opens the object store, and checks that it accepts this process, and then that it can store a ledger: of several
-//! writers that create one file, only one may succeed (`If-None-Match: *`).
-//! Owns: the checks, and the file for them. Does not own: the ledger, which relies on this, and which problems last
-//! (vivace-storage).
+//! Opens the object store, and runs its checks at the start. Does not own: the checks (vivace-storage).
 //! Guarantee: once the stages run, no refused request ends the process, only a store that cannot keep a ledger.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
-use futures::future::join_all;
+use anyhow::{Result, bail};
+use object_store::ObjectStore;
 use object_store::memory::InMemory;
-use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, warn};
-use vivace_ledger::{LayoutKeeper, ledger_folder};
+use tracing::warn;
+use vivace_ledger::{LayoutKeeper, ledger_folder, write_blocks_readme};
 use vivace_model::{Backoff, Random, causes};
 use vivace_runtime::{Dependency, SharedRegistry, Supervisor};
-use vivace_storage::{
-    CHECK_FOLDER, MonitoredStore, StoreHealth, StoreRequests, is_unsupported, lasting_problem,
-};
+use vivace_storage::{MonitoredStore, StoreHealth, StoreRequests, check_conditional_writes, lasting_problem};
 
-use crate::blocks_readme::explain_blocks;
 use crate::settings::{ProcessConfig, Settings};
 use crate::stages::StageSpec;
 
-/// Writers that create the same file at the same time. Some stores refuse a second writer only if it comes later.
-const WRITERS: usize = 4;
-/// Time between attempts while the store does not answer.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
 /// How long a start waits for a store. One that refuses this process answers at once.
 const ANSWER_WAIT: Duration = Duration::from_secs(5);
 
@@ -84,7 +72,7 @@ pub(crate) async fn refuse_unusable(stages: &[&StageSpec], store: &dyn ObjectSto
     Ok(())
 }
 
-/// Checks that the store can store a ledger, gives a new bucket its layout, puts a text beside the blocks, and waits
+/// Checks that the store can store a ledger, gives a new bucket its layout, writes blocks/README.txt, and waits
 /// for `shutdown`.
 ///
 /// # Errors
@@ -97,67 +85,20 @@ pub(crate) async fn check_store(
 ) -> Result<()> {
     let check = async {
         let random = Random::from_system();
-        let created = create(store.as_ref(), &random).await?;
-        ensure!(
-            created <= 1,
-            "the object store lets several writers create the same file, although they say `If-None-Match: *`: spans \
-             would get lost. docs/buckets.md names stores that work"
-        );
-        // The text marks a bucket as used, so it comes last.
-        let mut pauses = Backoff::new(PAUSES.0, PAUSES.1);
-        while !layout.settle(&store).await {
+        check_conditional_writes(store.as_ref(), &random).await.map_err(anyhow::Error::msg)?;
+        // The README marks a bucket as used, so it comes last.
+        let mut pauses = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
+        while !layout.initialize(&store).await {
             tokio::time::sleep(pauses.next_with_jitter(&random)).await;
         }
-        explain_blocks(store.as_ref()).await;
-        Ok(())
+        write_blocks_readme(store.as_ref()).await;
+        anyhow::Ok(())
     };
     if let Some(checked) = shutdown.run_until_cancelled(check).await {
         checked?;
         shutdown.cancelled().await;
     }
     Ok(())
-}
-
-/// Lets all writers create a new file. Returns how many of them the store says did it.
-async fn create(store: &dyn ObjectStore, random: &Random) -> Result<usize> {
-    let (mut pauses, mut is_known) = (Backoff::new(PAUSES.0, PAUSES.1), false);
-    loop {
-        // The file of an earlier start would refuse all writers, whatever the store does about new ones.
-        let path = Path::from_iter([
-            CHECK_FOLDER.to_owned(),
-            format!("{:032x}", u128::from_be_bytes(random.bytes())),
-        ]);
-        let puts = (0..WRITERS).map(|_| store.put_opts(&path, "".into(), PutOptions::from(PutMode::Create)));
-        let (mut created, mut answered, mut failed) = (0, 0, None);
-        for put in join_all(puts).await {
-            match put {
-                Ok(_) => (created, answered) = (created + 1, answered + 1),
-                Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => answered += 1,
-                Err(error) if is_unsupported(&error) => bail!(
-                    "the object store cannot create a file only if it is absent (`If-None-Match: *`), so no span can be \
-                     stored: {error}. docs/buckets.md names stores that work"
-                ),
-                Err(error) => failed = Some(error),
-            }
-        }
-        if created > 0
-            && let Err(error) = store.delete(&path).await
-        {
-            debug!(%error, %path, "an empty file stays in the store");
-        }
-        if answered > 1 {
-            return Ok(created);
-        }
-        if let Some(error) = failed {
-            if is_known {
-                debug!(%error, "the store cannot be checked yet");
-            } else {
-                warn!(%error, "the store cannot be checked yet, trying again");
-                is_known = true;
-            }
-        }
-        tokio::time::sleep(pauses.next_with_jitter(random)).await;
-    }
 }
 
 #[cfg(test)]
@@ -168,12 +109,13 @@ mod tests {
 
     use axum::Router;
     use axum::http::{Method, StatusCode, Uri};
-    use object_store::RetryConfig;
     use object_store::aws::AmazonS3Builder;
+    use object_store::path::Path;
+    use object_store::{ObjectStoreExt, RetryConfig};
     use parking_lot::Mutex;
     use tokio::net::TcpListener;
     use tokio::sync::Barrier;
-    use vivace_storage::ExplainedStore;
+    use vivace_storage::{CHECK_FOLDER, CHECK_WRITERS, ExplainedStore};
 
     use super::*;
     use crate::stages::STAGES;
@@ -196,7 +138,7 @@ mod tests {
     async fn start(store: &Arc<dyn ObjectStore>) -> Result<()> {
         let shutdown = CancellationToken::new();
         let stop = async {
-            // The text is put last.
+            // The README is written last.
             while store.head(&vivace_ledger::blocks_readme()).await.is_err() {
                 tokio::task::yield_now().await;
             }
@@ -221,7 +163,8 @@ mod tests {
     #[tokio::test]
     async fn a_store_with_several_winners_is_refused_at_each_start() {
         let (listener, store) = s3().await;
-        let (files, all_began) = (Arc::new(Mutex::new(HashSet::new())), Arc::new(Barrier::new(WRITERS)));
+        let (files, all_began) =
+            (Arc::new(Mutex::new(HashSet::new())), Arc::new(Barrier::new(CHECK_WRITERS)));
         let server = Router::new().fallback(async move |method: Method, uri: Uri| {
             if method != Method::PUT {
                 return (StatusCode::NO_CONTENT, [("etag", "\"1\"")]);
@@ -281,7 +224,7 @@ mod tests {
         let requests = Arc::new(AtomicUsize::new(0));
         let seen = Arc::clone(&requests);
         let server = Router::new().fallback(async move || {
-            if seen.fetch_add(1, Ordering::Relaxed) < WRITERS {
+            if seen.fetch_add(1, Ordering::Relaxed) < CHECK_WRITERS {
                 refusal(StatusCode::FORBIDDEN, "AccessDenied")
             } else {
                 (StatusCode::OK, [("etag", "\"1\"")], String::new())
@@ -293,7 +236,7 @@ mod tests {
                 .unwrap_err()
                 .to_string();
             assert!(error.contains("If-None-Match"), "{error}");
-            assert!(requests.load(Ordering::Relaxed) >= 2 * WRITERS);
+            assert!(requests.load(Ordering::Relaxed) >= 2 * CHECK_WRITERS);
         };
         tokio::select! {
             served = async { axum::serve(listener, server).await } => panic!("no store: {served:?}"),

@@ -10,13 +10,13 @@ use vivace_runtime::{ClientCertificates, Tls, TlsOptions};
 settings! {
     /// Settings of TLS.
     pub struct TlsConfig: "VIVACE_TLS_" {
-        /// PEM file with the certificate of this process, followed by those between it and its authority. With it, all
+        /// PEM file with the certificate of this process, followed by its intermediate certificates. With it, all
         /// ports speak TLS only, and stages call each other by TLS. A file that changes is used within seconds, for new
         /// connections. Empty: no TLS.
         certificate_file: Option<PathBuf> = None,
         /// PEM file with the key of the certificate.
         key_file: Option<PathBuf> = None,
-        /// PEM file with the authorities that sign the certificates of clients and of other stages.
+        /// PEM file with the CAs that sign the certificates of clients and of other stages.
         ca_file: Option<PathBuf> = None,
         /// Whether clients show a certificate: `none`, `optional` or `required`. Where it is required, a client without
         /// one only gets `/live` and `/ready`.
@@ -33,7 +33,7 @@ impl TlsConfig {
         self.client_certificate != ClientCertificates::None
     }
 
-    /// Checks which settings are there. The command-line client has some of them, too, so the authorities may be alone.
+    /// Checks which settings are there. The command-line client has some of them, too, so a CA file alone is valid.
     pub(crate) fn validate(&self) -> Result<(), String> {
         if self.certificate_file.is_some() != self.key_file.is_some() {
             return Err("VIVACE_TLS_CERTIFICATE_FILE and VIVACE_TLS_KEY_FILE go together: set both".into());
@@ -43,7 +43,7 @@ impl TlsConfig {
         {
             return Err(
                 "VIVACE_TLS_CLIENT_CERTIFICATE needs VIVACE_TLS_CERTIFICATE_FILE, and VIVACE_TLS_CA_FILE \
-                 with the authorities that sign the certificates of clients"
+                 with the CAs that sign the certificates of clients"
                     .into(),
             );
         }
@@ -60,7 +60,7 @@ impl TlsConfig {
         };
         if calls && self.ca_file.is_none() {
             bail!(
-                "VIVACE_TLS_CA_FILE must name a file with the authorities that sign the certificates of stages, \
+                "VIVACE_TLS_CA_FILE must name a file with the CAs that sign the certificates of stages, \
                  which check each other's"
             );
         }

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use super::{ConnectionMetrics, Guard, Server as Listener, ServerOptions, WebPages, route_paths};
-use crate::{AdminState, Anonymous, BuildInfo, Readiness, Setting, admin_router, new_registry};
+use crate::{AdminState, Anonymous, BuildInfo, Readiness, admin_router, new_registry};
 use async_trait::async_trait;
 use axum::extract::Request;
 use axum::http::StatusCode;
@@ -75,13 +75,7 @@ fn state() -> AdminState {
         registry: new_registry(&build),
         readiness: Readiness::default(),
         build,
-        settings: Arc::new([Setting {
-            variable: "VIVACE_TEST_ROWS_MAX".to_owned(),
-            value: "7".to_owned(),
-            default: "9".to_owned(),
-            unit: "spans",
-            meaning: "How many.",
-        }]),
+        settings: "VIVACE_TEST_ROWS_MAX=7".into(),
     }
 }
 

@@ -43,7 +43,7 @@ pub(super) struct TokenEndpoint {
 
 impl TokenEndpoint {
     pub(super) fn new(config: &KafkaConfig) -> Result<Self> {
-        let url = config.sasl_token_url.parse().context("VIVACE_KAFKA_SASL_TOKEN_URL is no URL")?;
+        let url = config.sasl_token_url.parse().context("VIVACE_KAFKA_SASL_TOKEN_URL is not a URL")?;
         // A redirect would take the credentials elsewhere.
         Ok(Self { client: Client::builder().redirect(Policy::none()).build()?, url, config: config.clone() })
     }

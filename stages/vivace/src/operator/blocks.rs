@@ -4,13 +4,13 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
+use vivace_cli::times;
 use vivace_model::{Partition, UnixNanos};
 use vivace_operate::{BlockFilter, duckdb, files, live_blocks};
 
 use super::{ago, bucket, bytes, print, shown, tenant};
 use crate::print_error;
 use crate::settings::Settings;
-use vivace_cli::times;
 
 /// Arguments of the list.
 #[derive(clap::Args, Clone, Debug)]

@@ -1,6 +1,6 @@
 //! Tells query-frontends about entries that a command has appended.
-//! Owns: the way to them, and what the command then knows: from when on queries see the entries.
-//! Does not own: hints (`vivace_log`), requests in the data folder (`refresh_requests`).
+//! Owns: how they are notified, and the time from which queries see the entries.
+//! Does not own: notifications (`vivace_log`), requests in the data folder (`refresh_requests`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 use futures::future::join_all;
 use tracing::warn;
-use vivace_log::{Hint, LocalLog};
+use vivace_log::{LocalLog, Notification};
 use vivace_model::{Partition, Random};
 
 use super::log;
@@ -24,20 +24,20 @@ const READ_TIME: Duration = Duration::from_secs(10);
 pub(super) enum Readers {
     /// The embedded process has read the entries, or does not run.
     UpToDate,
-    /// Kafka has the hints. Nobody confirms that it has read them.
-    Hinted,
-    /// They find the entries when they look by themselves.
+    /// Kafka has the notifications. Nobody confirms that it has read them.
+    Notified,
+    /// Query-frontends find the entries at their next poll.
     NotReached,
 }
 
 impl Readers {
     /// Tells them that the partitions have these entries.
     pub(super) async fn tell(settings: &Settings, entries: &BTreeMap<Partition, u64>) -> Self {
-        let told = match settings.log().is_kafka() {
-            true => Self::send_hints(settings, entries).await,
+        let notified = match settings.log().is_kafka() {
+            true => Self::send_notifications(settings, entries).await,
             false => Self::ask_embedded(settings).await,
         };
-        told.unwrap_or_else(|error| {
+        notified.unwrap_or_else(|error| {
             warn!(
                 error = explain(&error),
                 "failed to notify readers, they will find the new entries themselves"
@@ -46,19 +46,24 @@ impl Readers {
         })
     }
 
-    /// How long after they were told a query may still begin without the entries.
+    /// How long after the notification a query may still begin without the entries.
     pub(super) fn lag_max(self, settings: &Settings) -> Duration {
         match self {
             Self::UpToDate => Duration::ZERO,
-            Self::Hinted | Self::NotReached => settings.query_frontend.view_refresh.saturating_add(READ_TIME),
+            Self::Notified | Self::NotReached => {
+                settings.query_frontend.view_refresh.saturating_add(READ_TIME)
+            }
         }
     }
 
-    async fn send_hints(settings: &Settings, entries: &BTreeMap<Partition, u64>) -> Result<Self> {
+    async fn send_notifications(settings: &Settings, entries: &BTreeMap<Partition, u64>) -> Result<Self> {
         let log = log(settings)?;
-        let hints = entries.iter().map(|(&partition, &sequence)| Hint { partition, sequence });
-        let sent = join_all(hints.map(|hint| hint.send(&*log, &settings.topics.ledger))).await;
-        Ok(if sent.contains(&false) { Self::NotReached } else { Self::Hinted })
+        let notifications =
+            entries.iter().map(|(&partition, &sequence)| Notification { partition, sequence });
+        let sent =
+            join_all(notifications.map(|notification| notification.send(&*log, &settings.topics.ledger)))
+                .await;
+        Ok(if sent.contains(&false) { Self::NotReached } else { Self::Notified })
     }
 
     async fn ask_embedded(settings: &Settings) -> Result<Self> {

@@ -20,7 +20,7 @@ const GRACE: Duration = Duration::from_secs(60);
 /// Arguments of a redaction.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Arguments {
-    /// The whole id of a trace, its `traceparent` or its address; can be repeated.
+    /// A full trace id, a `traceparent` or the URL of a trace; can be repeated.
     #[arg(long, required_unless_present = "query", conflicts_with = "query")]
     trace_id: Vec<String>,
     /// All traces with a span in a block that this TraceQL filter selects, such as `{ span.user.id = "17" }`.
@@ -42,7 +42,7 @@ pub(crate) struct Arguments {
     /// must have read the ledger if that is later.
     #[arg(long, value_parser = vivace_cli::times::duration)]
     grace: Option<Duration>,
-    /// Most traces to remove.
+    /// Maximum number of traces to remove.
     #[arg(long, default_value_t = 100_000)]
     traces_max: usize,
 }
@@ -99,9 +99,9 @@ fn visibility(readers: Readers, lag: Duration, now: UnixNanos) -> String {
     );
     match readers {
         Readers::UpToDate => format!("{DONE}\n"),
-        Readers::Hinted | Readers::NotReached if lag.is_zero() => format!("{DONE}, unless {UNLESS}\n"),
-        Readers::Hinted => {
-            format!("query-frontends were told, and follow within moments. One that misses it {until}\n")
+        Readers::Notified | Readers::NotReached if lag.is_zero() => format!("{DONE}, unless {UNLESS}\n"),
+        Readers::Notified => {
+            format!("query-frontends were notified, and follow within moments. One that misses it {until}\n")
         }
         Readers::NotReached => format!("no query-frontend has confirmed it: queries {until}\n"),
     }
@@ -193,7 +193,7 @@ mod tests {
     #[test]
     fn it_is_done_only_when_no_query_frontend_can_lag() {
         let now = UnixNanos::from_secs(1_780_000_000);
-        for readers in [Readers::Hinted, Readers::NotReached] {
+        for readers in [Readers::Notified, Readers::NotReached] {
             let early = visibility(readers, Duration::from_secs(70), now);
             assert!(
                 early.contains("until 2026-05-28T20:27:51Z") && !early.contains("from now on"),

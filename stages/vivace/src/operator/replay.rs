@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use vivace_build::{Dependencies, Metrics};
+use vivace_block_builder::{Dependencies, Metrics};
+use vivace_cli::times;
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Random, UnixNanos};
 use vivace_operate::{Bucket, ReplayLimits, ReplayPlan, ReplayRequest, Replayer, Salvaged};
 
@@ -13,7 +14,6 @@ use super::{ago, bucket, bytes, log, print};
 use crate::memory;
 use crate::settings::Settings;
 use crate::stages::INGESTER;
-use vivace_cli::times;
 
 /// Arguments of a replay.
 #[derive(clap::Args, Clone, Debug)]

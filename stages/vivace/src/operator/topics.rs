@@ -25,7 +25,7 @@ pub(crate) async fn run(TopicsCommand::Ensure: TopicsCommand, settings: &Setting
     if config.brokers.trim().is_empty() {
         bail!("VIVACE_KAFKA_BROKERS is not set, and the embedded log creates its topics by itself");
     }
-    // Stages may be forbidden to do what this command is there for.
+    // This command creates topics even if the stages may not.
     config.topics_create = true;
     let tokens = kafka_tokens::start(&config)?;
     let log = KafkaLog::for_readers(config, settings.topics.partitions, tokens)?;

@@ -120,7 +120,7 @@ impl StoredOverrides {
                 let theirs = self.read(next.number).await.and_then(|found| found.context("it was deleted"));
                 newest = theirs.map_err(ChangeError::Store)?;
             }
-            // An attempt that was not answered may have created it.
+            // An attempt without a response may have created the file.
             if created || newest == next {
                 self.advance(next.clone());
                 self.clean_up(next.number).await;
@@ -334,7 +334,7 @@ mod tests {
         reader.look().await;
         assert_eq!(dimensions(&reader.newest.current(), &tenant), ["a", "b", "c"]);
 
-        // Meanwhile the next version has come and gone.
+        // Meanwhile the next version was written and deleted.
         for name in ["d", "e"] {
             add(&writer, &tenant, name).await.unwrap();
         }

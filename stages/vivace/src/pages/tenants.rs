@@ -27,7 +27,7 @@ const OWN: [&str; 12] = [
     "metrics_generator.recording_rules",
 ];
 
-/// What holds without overrides, in the form of a file.
+/// The default limits, in the form of a file.
 fn defaults() -> Value {
     let (settings, _) = Settings::load(Environment::new(Vec::new())).unwrap();
     overrides::understood::as_file(&overrides::defaults(&settings))

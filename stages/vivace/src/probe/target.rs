@@ -3,7 +3,6 @@
 
 use anyhow::{Result, ensure};
 use reqwest::Url;
-
 use vivace_cli::{QUERY_API, parse_address};
 
 const API_PORT: u16 = 3200;

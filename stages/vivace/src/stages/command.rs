@@ -2,9 +2,9 @@
 
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command, Error, FromArgMatches, Subcommand};
+use vivace_cli::Options;
 
 use super::{DryRun, STAGES, StageSpec};
-use vivace_cli::Options;
 
 const DRY_RUN: &str = "dry-run";
 const STATUS: &str = "status";
@@ -51,7 +51,7 @@ impl Subcommand for StageCommand {
         program.subcommands(STAGES.iter().map(|stage| {
             let mut command = Command::new(stage.name).about(stage.about);
             if let Some(about) = stage.status {
-                command = command.subcommand(Options::for_operators(Command::new(STATUS)).about(about));
+                command = command.subcommand(Options::for_admin_port(Command::new(STATUS)).about(about));
             }
             match &stage.dry_run {
                 Some(dry_run) => {

@@ -35,7 +35,7 @@ pub(crate) static INGESTER: StageSpec = StageSpec {
     scale: |settings, shares| {
         let config = &mut settings.ingester;
         scale_all([&mut config.memory_bytes_max], shares, Claim::Guaranteed);
-        // What must hold between its settings (see `validate`).
+        // Keep the constraints between the stage's settings (see `validate`).
         let fetch_max = ByteSize(config.memory_bytes_max.0 / 4);
         config.fetch_bytes_max = config.fetch_bytes_max.min(fetch_max);
     },

@@ -23,7 +23,7 @@ const STATUS_PATH: &str = "/status/metrics-generator";
 
 pub(super) static METRICS_GENERATOR: StageSpec = StageSpec {
     name: "metrics-generator",
-    about: "Runs the metrics-generator: makes metrics of spans and writes them to Prometheus",
+    about: "Runs the metrics-generator: derives metrics from spans and writes them to Prometheus",
     phase: Phase::Store,
     runs_on: RunsOn::Ingest,
     own_ports: |_| 0,
@@ -37,11 +37,11 @@ pub(super) static METRICS_GENERATOR: StageSpec = StageSpec {
     register_metrics: |registry| drop(Metrics::new(registry)),
     start: |wiring| ready(start(wiring)).boxed_local(),
     dry_run: Some(DryRun {
-        help: "Only print what would be written of the newest spans. Changes nothing",
+        help: "Only print the metrics that the newest spans would produce. Changes nothing",
         run: |settings| dry_run(settings).boxed_local(),
     }),
     status: Some(
-        "Asks a running metrics-generator how far it is, and which tenants and labels take the series",
+        "Shows the lag of a running metrics-generator, and the tenants and labels with the most series",
     ),
 };
 
@@ -61,7 +61,7 @@ fn start(wiring: &mut Wiring) -> Result<()> {
         wiring.offers.admin = pages.route(STATUS_PATH, get((StatusCode::CONFLICT, off)));
         return Ok(());
     }
-    // Where it is one stage of many, the others go on without it.
+    // In a process with all stages, the others run without the generator.
     let name = METRICS_GENERATOR.name;
     let is_alone = wiring.stages.len() == 1;
     let readiness = if is_alone { wiring.readiness.check(name) } else { wiring.readiness.dependency(name) };

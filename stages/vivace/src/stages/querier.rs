@@ -27,7 +27,7 @@ pub(super) static QUERIER: StageSpec = StageSpec {
     runs_on: RunsOn::Queries,
     own_ports: |_| 0,
     serves_grpc: true,
-    // It reserves nothing for its readers of partitions without an owner: the room is left to them.
+    // Readers of partitions without an owner reserve no memory, so leave room for them.
     reads_spans: true,
     needs_store: true,
     writes_ledger: false,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use futures::FutureExt;
 use vivace_ledger::ViewKeeper;
 use vivace_memory::{Claim, Demand, Part};
-use vivace_query_frontend::{Dependencies, Metrics, QueryFrontend, check_history_files};
+use vivace_query_frontend::{Dependencies, Metrics, QueryFrontend};
 use vivace_runtime::serve_on_runtime;
 
 use super::{GROUPS, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, names, scale_all};
@@ -39,7 +39,7 @@ pub(super) static QUERY_FRONTEND: StageSpec = StageSpec {
         ];
         scale_all(sizes, shares, Claim::Elastic);
     },
-    register_metrics: |registry| drop(Metrics::new(registry)),
+    register_metrics: |registry| drop((vivace_query::Metrics::new(registry), Metrics::new(registry))),
     start: |wiring| ready(start(wiring)).boxed_local(),
     dry_run: None,
     status: None,
@@ -57,11 +57,11 @@ fn demands(settings: &Settings) -> Vec<Demand> {
 
 fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     let Settings { query_frontend, topics, process, .. } = wiring.settings.clone();
-    check_history_files(&query_frontend).map_err(anyhow::Error::msg)?;
+    vivace_query::check_history_files(&query_frontend).map_err(anyhow::Error::msg)?;
     let stages = wiring.stages;
     let store = Arc::clone(&wiring.queries_store);
     let views = ViewKeeper::new(store, &topics.spans, topics.partitions, Arc::clone(&wiring.clock));
-    let dependencies = Dependencies {
+    let dependencies = vivace_query::Dependencies {
         views: views.clone(),
         log: Arc::clone(&wiring.log),
         partitions: wiring.partitions.clone(),
@@ -71,14 +71,17 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
         client: wiring.client.clone(),
         clock: Arc::clone(&wiring.clock),
         multitenancy_enabled: process.multitenancy_enabled,
+        memory: Arc::clone(&wiring.memory),
+        metrics: vivace_query::Metrics::new(&mut wiring.registry.lock()),
+    };
+    let frontend = QueryFrontend::new(Dependencies {
         build: BUILD,
         llm_mapping: vivace_query_frontend::LlmMapping::load(&query_frontend.llm_file)
             .map_err(anyhow::Error::msg)?,
         services: Arc::new(move || names(stages)),
-        memory: Arc::clone(&wiring.memory),
         metrics: Metrics::new(&mut wiring.registry.lock()),
-    };
-    let frontend = QueryFrontend::new(query_frontend, dependencies);
+        engine: vivace_query::Engine::new(query_frontend, dependencies),
+    });
     let overrides = overrides::routes(&wiring.settings, Arc::clone(&wiring.limit_sources));
     let observed = Observed {
         frontend: frontend.clone(),
@@ -105,7 +108,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
                 shutdown.run_until_cancelled(requests.answer(&views)).await;
             }
         };
-        tokio::join!(frontend.run(ready, shutdown.clone()), Box::pin(answer)).0
+        tokio::join!(frontend.engine().run(ready, shutdown.clone()), Box::pin(answer)).0
     });
     Ok(())
 }

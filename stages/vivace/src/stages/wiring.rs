@@ -71,7 +71,7 @@ pub(crate) struct Offers {
     pub(crate) api: Option<Routes>,
     /// Other pages for the HTTP port.
     pub(crate) pages: Routes,
-    /// Pages for operators, for a port of their own.
+    /// Routes of the admin port.
     pub(crate) admin: Router,
     /// Where the distributor listens.
     pub(crate) otlp: Option<OtlpPorts>,

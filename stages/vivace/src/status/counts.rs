@@ -77,7 +77,7 @@ pub(super) fn refusals(samples: &Samples) -> Vec<Refusal> {
         let refusal = |(reason, count): (&str, u64)| Refusal { what, reason: reason.to_owned(), count };
         refusals.extend(samples.series(metric).map(refusal));
     }
-    // Nobody knows how many spans a request had that was refused unread.
+    // A request that was refused unread has no span count.
     for (outcome, count) in samples.series(metrics::SPAN_REQUESTS) {
         if !NOT_REFUSED.contains(&outcome) {
             refusals.push(Refusal { what: "spans", reason: format!("{outcome} (whole requests)"), count });

@@ -1,4 +1,4 @@
-//! The answer of `/api/status/overview`, as a pure function of the facts. docs/api/status.md describes it.
+//! The answer of `/api/status/overview`, as a pure function of the inputs. docs/api/status.md describes it.
 //! Guarantee: what is unknown is null, never zero, and `missing` says why.
 
 use std::collections::{BTreeMap, HashMap};
@@ -19,7 +19,7 @@ const CLASS_BYTES_MAX: [u64; 5] = [1 << 20, 4 << 20, 16 << 20, 64 << 20, 256 << 
 
 /// What was found out.
 #[derive(Debug)]
-pub(super) struct Facts {
+pub(super) struct Inputs {
     pub(super) now: UnixNanos,
     pub(super) stages: Vec<&'static str>,
     pub(super) readiness: ReadinessReport,
@@ -95,8 +95,8 @@ struct TenantRow {
 }
 
 impl Overview {
-    pub(super) fn new(facts: Facts) -> Self {
-        let Facts { now, stages, readiness, states, log, samples, missing } = facts;
+    pub(super) fn new(inputs: Inputs) -> Self {
+        let Inputs { now, stages, readiness, states, log, samples, missing } = inputs;
         let blocks = || states.iter().flat_map(PartitionState::live).map(|block| &**block);
         let mut overview = Self {
             version: BUILD.version,
@@ -247,7 +247,7 @@ mod tests {
             missing: Vec::new(),
         };
         let (stages, readiness, samples) = (vec!["query-frontend"], readiness.report(), Samples::of(page));
-        json!(Overview::new(Facts {
+        json!(Overview::new(Inputs {
             now: UnixNanos(0),
             stages,
             readiness,

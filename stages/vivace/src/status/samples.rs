@@ -66,7 +66,7 @@ impl Samples {
 
     fn add(&mut self, metric: Metric, labels: String, value: f64) {
         let known = self.0.entry(metric).or_default().entry(labels).or_default();
-        // While a partition moves, two processes tell about it.
+        // While a partition moves, two processes report it.
         *known = if metric.labels == ["partition"] { known.max(value) } else { *known + value };
     }
 

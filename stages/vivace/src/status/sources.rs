@@ -78,7 +78,7 @@ impl Sources {
 
     /// The addresses of other processes with their names, and a sentence for each name that has none.
     async fn addresses(&self, deadline: Instant) -> (BTreeMap<SocketAddr, String>, Vec<String>) {
-        // A name that takes long must leave time to ask the others.
+        // A slow DNS lookup must leave time for the other sources.
         let deadline = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
         let found = join_all(self.names.iter().map(|name| within(deadline, resolve(name)))).await;
         let (mut addresses, mut missing) = (BTreeMap::new(), Vec::new());

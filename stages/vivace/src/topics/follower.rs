@@ -92,7 +92,8 @@ impl Follower {
             health.note(&topics.spans, &spans);
             log.forget_old_failures();
             if let Ok(spans) = spans {
-                // Spans are stored without hints, too. Those who write and read hints report their errors.
+                // Spans are stored without notifications, too. Those who write and read notifications report their
+                // errors.
                 let ledger = ledger.map_or(partitions.counts().ledger, |ledger| ledger.partitions);
                 partitions.note(Counts { spans: spans.partitions, ledger });
                 for (topic, count) in [(&topics.spans, spans.partitions), (&topics.ledger, ledger)] {

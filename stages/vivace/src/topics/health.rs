@@ -9,7 +9,7 @@ use vivace_log::{LogError, TopicStatus};
 use vivace_model::causes;
 use vivace_runtime::{Dependency, ReadinessCheck};
 
-/// A distributor stays ready for so long without Kafka: the election of a leader must not close all ways in.
+/// A distributor stays ready for so long without Kafka: the election of a leader must not stop all ingestion.
 const GRACE: Duration = Duration::from_secs(10);
 
 /// The health of the log.

@@ -28,7 +28,7 @@ impl Counts {
 /// The numbers of partitions that stages follow.
 #[derive(Debug)]
 pub(super) struct Partitions {
-    /// It never falls, as the blocks of a partition outlive its topic.
+    /// The count never falls, as the blocks of a partition outlive its topic.
     pub(super) read: watch::Sender<u32>,
     pub(super) written: watch::Sender<u32>,
     /// What the log said last, and since when it has said so.

@@ -3,12 +3,12 @@
 use std::process::Command;
 use std::time::Duration;
 
-use reqwest::{Client, Method};
+use reqwest::Method;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::running::{Running, vivace};
+use crate::running::{Running, http, vivace};
 
 /// Both streams of a command.
 fn said(command: &mut Command) -> String {
@@ -24,7 +24,7 @@ async fn wait_for_line(process: &mut Running, parts: [&str; 2]) {
 
 async fn preflight(process: &Running) {
     let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
-    let request = Client::new().request(Method::OPTIONS, url).header("origin", "http://page.example");
+    let request = http().request(Method::OPTIONS, url).header("origin", "http://page.example");
     request.header("access-control-request-method", "POST").send().await.unwrap();
 }
 
@@ -36,7 +36,7 @@ async fn senders_at_the_wrong_port_learn_the_right_one() {
         let ports = process.ports();
         let port = |name: &str| format!("port {}", ports[name].address.rsplit_once(':').unwrap().1);
         let post = async |at: &str, path: &str| {
-            Client::new().post(format!("http://{}{path}", ports[at].address)).send().await.unwrap()
+            http().post(format!("http://{}{path}", ports[at].address)).send().await.unwrap()
         };
         for wrong in ["otlp_grpc", "http", "grpc"] {
             let text = post(wrong, "/v1/traces").await.text().await.unwrap();
@@ -71,7 +71,7 @@ async fn a_web_page_that_may_not_send_is_logged_with_the_setting() {
 #[tokio::test]
 async fn a_web_page_that_points_its_name_at_loopback_is_refused_at_every_port() {
     let test = async {
-        let client = Client::new();
+        let client = http();
         for allowed in ["", "other.test, proxy.test"] {
             let data = tempfile::tempdir().unwrap();
             let mut process = Running::start(vivace(data.path()).env("VIVACE_ALLOWED_HOSTS", allowed)).await;

@@ -2,10 +2,9 @@
 
 use std::time::UNIX_EPOCH;
 
-use reqwest::Client;
 use serde_json::{Value, json};
 
-use crate::running::{Running, vivace};
+use crate::running::{Running, http, vivace};
 
 const TRACE: &str = "5b8efff798038103d269b633813fc60c";
 const JSON: &str = "application/json";
@@ -41,7 +40,7 @@ async fn each_export_of_a_trace_is_stored_as_the_same_trace() {
     let data = tempfile::tempdir().unwrap();
     let settings = [("VIVACE_MULTITENANCY_ENABLED", "true"), ("VIVACE_ACCESS_TENANT_HEADER_TRUSTED", "true")];
     let mut process = Running::start(vivace(data.path()).envs(settings)).await;
-    let (client, ports) = (Client::new(), process.ports());
+    let (client, ports) = (http(), process.ports());
     let send = async |tenant: &str, content_type: &str, body: Vec<u8>| {
         let request = client.post(format!("http://{}/v1/traces", ports["otlp_http"].address)).body(body);
         let response = request

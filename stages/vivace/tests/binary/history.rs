@@ -21,8 +21,7 @@ async fn send(process: &Running, first: u64, numbers: Range<u64>) {
     let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]});
     let spans: Vec<_> = numbers.map(span).collect();
     let body = json!({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]});
-    let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
-    assert_eq!(reqwest::Client::new().post(url).json(&body).send().await.unwrap().status(), 200);
+    process.send_spans(&body).await;
 }
 
 fn said(output: &Output) -> (Option<i32>, String) {

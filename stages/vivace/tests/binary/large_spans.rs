@@ -2,11 +2,11 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use reqwest::{Client, Url};
+use reqwest::Url;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use crate::running::{Running, vivace};
+use crate::running::{Running, http, vivace};
 
 const TRACE: &str = "5b8efff798038103d269b633813fc60c";
 const KEY: &str = "llm.input_messages.1.message.content";
@@ -23,7 +23,7 @@ async fn send(process: &Running, prompt: &str) -> String {
     };
     let body =
         json!({ "resourceSpans": [{ "scopeSpans": [{ "spans": [span(1, "hello"), span(2, prompt)] }] }] });
-    let request = Client::new().post(format!("http://{}/v1/traces", process.ports()["otlp_http"].address));
+    let request = http().post(format!("http://{}/v1/traces", process.ports()["otlp_http"].address));
     let response = request.header("content-type", "application/json").body(body.to_string()).send().await;
     let answer = json_of(response.unwrap()).await;
     answer["partialSuccess"]["errorMessage"].as_str().unwrap_or_default().to_owned()
@@ -40,7 +40,8 @@ async fn check(process: &Running, prompt: &str) {
     let query = "{ span.llm.input_messages.*.message.content =~ \".*refund.*\" }";
     let url = format!("http://{}/api/search", process.ports()["http"].address);
     let found =
-        json_of(reqwest::get(Url::parse_with_params(&url, [("q", query)]).unwrap()).await.unwrap()).await;
+        json_of(http().get(Url::parse_with_params(&url, [("q", query)]).unwrap()).send().await.unwrap())
+            .await;
     let value = &found["traces"][0]["spanSets"][0]["spans"][0]["attributes"][0]["value"]["stringValue"];
     assert!(*value == format!("{}…", &prompt[..64 << 10]), "{:.200}", found.to_string());
     for path in [format!("/api/v2/traces/{TRACE}"), format!("/api/traces/{TRACE}/spans/{:016x}", 2)] {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use vivace_model::{Clock, SystemClock};
 
-use crate::running::{Running, vivace};
+use crate::running::{Running, http, vivace};
 
 const RECORDED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../integration-tests/shop/recorded");
 const LIMIT: Duration = Duration::from_secs(240);
@@ -35,7 +35,7 @@ struct Server<'a> {
 impl<'a> Server<'a> {
     async fn start(data: &'a Path) -> Self {
         let settings = [("VIVACE_COMPACTOR_RETENTION", "0s"), ("VIVACE_QUERY_FRONTEND_MCP_ENABLED", "true")];
-        Self { process: Running::start(vivace(data).envs(settings)).await, data, client: Client::new() }
+        Self { process: Running::start(vivace(data).envs(settings)).await, data, client: http() }
     }
 
     async fn post(&self, [port, path, content_type]: Receiver, body: impl Into<reqwest::Body>) -> String {

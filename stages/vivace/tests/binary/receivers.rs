@@ -9,7 +9,7 @@ use reqwest::{Certificate, Client, RequestBuilder};
 use tokio::time::{sleep, timeout};
 use vivace_access::{Verb, new_entry};
 
-use crate::running::{Running, vivace};
+use crate::running::{Running, http, vivace};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const TCP_PORTS: [&str; 4] = ["zipkin", "jaeger_grpc", "jaeger_http", "jaeger_sampling"];
@@ -19,7 +19,7 @@ const PACKET: &[u8] =
     b"\x82\x81\x01\x09emitBatch\x1c\x1c\x18\x04shop\0\x19\x1c\x16\x04\x26\x04\x28\x09of-jaeger\0\0\0";
 
 fn post(process: &Running, path: &str) -> RequestBuilder {
-    Client::new().post(format!("http://{}{path}", process.ports()["zipkin"].address)).body(ZIPKIN)
+    http().post(format!("http://{}{path}", process.ports()["zipkin"].address)).body(ZIPKIN)
 }
 
 /// The port of compact thrift, as the start names it.
@@ -37,13 +37,13 @@ fn send_packet(process: &Running) {
 /// Waits until a trace has a span of this name.
 async fn found(process: &Running, trace: u8, name: &str, tenant: &str) {
     let url = format!("http://{}/api/traces/{trace}", process.ports()["http"].address);
-    let ask = async || Client::new().get(&url).header("x-scope-orgid", tenant).send().await?.text().await;
+    let ask = async || http().get(&url).header("x-scope-orgid", tenant).send().await?.text().await;
     let wait = async {
         while !ask().await.unwrap().contains(name) {
             sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(LIMIT, wait).await.unwrap_or_else(|_| panic!("no {name}: {}", process.log()));
+    timeout(LIMIT, wait).await.unwrap_or_else(|_| panic!("no {name}"));
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ fn certificate(folder: &Path) -> Certificate {
 #[tokio::test]
 async fn with_tls_all_speak_it_and_udp_is_off() {
     let data = tempfile::tempdir().unwrap();
-    let client = Client::builder().tls_certs_only([certificate(data.path())]).build().unwrap();
+    let client = Client::builder().timeout(LIMIT).tls_certs_only([certificate(data.path())]).build().unwrap();
     let mut command = vivace(&data.path().join("data"));
     command.env("VIVACE_TLS_CERTIFICATE_FILE", data.path().join("certificate.pem"));
     let mut process =

@@ -24,8 +24,7 @@ async fn stored() -> tempfile::TempDir {
             "startTimeUnixNano": start.to_string(), "endTimeUnixNano": (start + 1000).to_string()})
     };
     let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span(SECRET), span(OTHER)]}]}]});
-    let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
-    assert_eq!(reqwest::Client::new().post(url).json(&body).send().await.unwrap().status(), 200);
+    process.send_spans(&body).await;
     process.stop().await;
     data
 }

@@ -1,23 +1,35 @@
 //! A process on ports of the system's choosing, which its log names.
+//! Guarantee: each request and each wait has a limit, and a test that fails shows the process's log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Command};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use reqwest::Client;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::NamedTempFile;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
+
+const WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// The client of all tests, since a new one reads all of the system's CA certificates. It keeps no connections: they
+/// end with the runtime of their test.
+pub(crate) fn http() -> Client {
+    static CLIENT: LazyLock<Client> =
+        LazyLock::new(|| Client::builder().pool_max_idle_per_host(0).timeout(WAIT_MAX).build().unwrap());
+    CLIENT.clone()
+}
 
 /// Runs until it is stopped or dropped.
 pub(crate) struct Running {
     child: Child,
     log: NamedTempFile,
-    /// Kept, since a new client reads all of the system's CA certificates.
-    client: Client,
+    /// When waits for its start, or for its exit, fail.
+    deadline: Instant,
 }
 
 impl Drop for Running {
@@ -25,6 +37,9 @@ impl Drop for Running {
         // It may have ended.
         drop(self.child.kill());
         drop(self.child.wait());
+        if std::thread::panicking() {
+            eprintln!("{}", fs::read_to_string(&self.log).unwrap_or_default());
+        }
     }
 }
 
@@ -65,13 +80,19 @@ impl Running {
         }
         command.env("VIVACE_DISTRIBUTOR_HTTP_LISTEN", otlp_http);
         command.env("VIVACE_LOG_LEVEL", "info,vivace_runtime=debug").env("VIVACE_LOG_FORMAT", "json");
-        let client = Client::builder().pool_max_idle_per_host(0).build().unwrap();
-        Self { child: command.stderr(log.reopen().unwrap()).spawn().unwrap(), log, client }
+        Self {
+            child: command.stderr(log.reopen().unwrap()).spawn().unwrap(),
+            log,
+            deadline: Instant::now() + WAIT_MAX,
+        }
     }
 
-    /// Fails if it has ended.
+    /// Fails if the process has ended, or the wait takes too long.
     pub(crate) async fn wait_a_moment(&mut self) {
-        assert_eq!(self.child.try_wait().unwrap(), None, "{}", self.log());
+        assert_eq!(self.child.try_wait().unwrap(), None, "the process has ended");
+        if Instant::now() > self.deadline {
+            panic!("timed out; /ready says {:?}", self.get("/ready").await.unwrap().text().await);
+        }
         sleep(Duration::from_millis(20)).await;
     }
 
@@ -88,20 +109,27 @@ impl Running {
 
     /// Asks the port of the query API.
     pub(crate) async fn get(&self, path: &str) -> reqwest::Result<reqwest::Response> {
-        self.client.get(format!("http://{}{path}", self.ports()["http"].address)).send().await
+        http().get(format!("http://{}{path}", self.ports()["http"].address)).send().await
+    }
+
+    /// Sends OTLP in JSON.
+    pub(crate) async fn send_spans(&self, body: &Value) {
+        let url = format!("http://{}/v1/traces", self.ports()["otlp_http"].address);
+        assert_eq!(http().post(url).json(body).send().await.unwrap().status(), 200);
     }
 
     /// Stops it as an operator does.
     pub(crate) async fn stop(&mut self) {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
-        // Without blocking the thread, so that the time limit of the test holds.
+        self.deadline = Instant::now() + WAIT_MAX;
         let ended = loop {
+            assert!(Instant::now() < self.deadline, "the process does not exit after SIGTERM");
             match self.child.try_wait().unwrap() {
                 Some(ended) => break ended,
                 None => sleep(Duration::from_millis(20)).await,
             }
         };
-        assert!(ended.success(), "{ended}: {}", self.log());
+        assert!(ended.success(), "{ended}");
     }
 
     pub(crate) fn log(&self) -> String {

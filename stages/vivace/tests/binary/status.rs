@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use vivace_access::{Verb, new_entry};
 use vivace_model::{Clock, SystemClock};
 
-use crate::running::{Running, vivace};
+use crate::running::{Running, http, vivace};
 
 const LIMIT: Duration = Duration::from_secs(120);
 const PATH: &str = "/api/status/overview";
@@ -36,7 +36,7 @@ vivace_probe_found_by_search_seconds_bucket{le="+Inf"} 100
 /// Sends a body as OTLP in JSON, and returns the status.
 async fn send(process: &Running, secret: &str, body: String) -> u16 {
     let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
-    let request = reqwest::Client::new().post(url).header("content-type", "application/json");
+    let request = http().post(url).header("content-type", "application/json");
     request.bearer_auth(secret).body(body).send().await.unwrap().status().as_u16()
 }
 
@@ -130,7 +130,7 @@ async fn other_processes_are_added_up_or_named() {
             format!("{},http://{stage},{stage},{silent},{cut},{wrong}", other.ports()["http"].address);
         let process = Running::start(guarded("own").env(SOURCES, sources)).await;
 
-        let ask = reqwest::Client::new().get(format!("http://{}{PATH}", process.ports()["http"].address));
+        let ask = http().get(format!("http://{}{PATH}", process.ports()["http"].address));
         let ask = ask.bearer_auth(&secret);
         // On a busy machine, others than the silent one may be late, too.
         let found = loop {

@@ -24,8 +24,7 @@ async fn send(process: &Running, second: u64) {
     let resource = json!({"attributes": [{"key": "service.name", "value": {"stringValue": "the \"shop\""}}]});
     let spans = json!([{"spans": [span(SLOW, 700), span(QUICK, 1)]}]);
     let body = json!({"resourceSpans": [{"resource": resource, "scopeSpans": spans}]});
-    let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
-    assert_eq!(reqwest::Client::new().post(url).json(&body).send().await.unwrap().status(), 200);
+    process.send_spans(&body).await;
 }
 
 #[tokio::test]
@@ -42,9 +41,9 @@ async fn a_slow_request_is_found_and_shown_without_traceql() {
         };
         let options =
             ["query", "--service", "the \"shop\"", "--slower-than", "500ms", "--errors", "--slowest"];
-        let [found, told] = run(&options);
+        let [found, stderr] = run(&options);
         let traceql = r#"{ resource.service.name = "the \"shop\"" && duration > 500ms && status = error }"#;
-        assert_eq!(told.lines().next(), Some(traceql));
+        assert_eq!(stderr.lines().next(), Some(traceql));
         let local = jiff::Timestamp::from_second(second.cast_signed() + 19_800).unwrap().strftime("%FT%T");
         assert!(
             found.starts_with(&format!("{SLOW}  {local}+05:30    701 ms  the \"shop\": POST /pay ✗\n")),
@@ -58,14 +57,14 @@ async fn a_slow_request_is_found_and_shown_without_traceql() {
         );
 
         for start in [local.to_string(), format!("{second}000"), "-1h".into(), "yesterday 14:05".into()] {
-            let [found, told] = run(&["query", "--start", &start]);
-            assert!(found.contains(QUICK) && found.contains("1.9 ms"), "{start}: {found}{told}");
+            let [found, stderr] = run(&["query", "--start", &start]);
+            assert!(found.contains(QUICK) && found.contains("1.9 ms"), "{start}: {found}{stderr}");
         }
         for id in [format!("00-{SLOW}-0000000000000001-01"), format!("trace_id={SLOW},"), SLOW[..8].into()] {
-            let [drawn, told] = run(&["trace", &id]);
+            let [drawn, stderr] = run(&["trace", &id]);
             assert!(
                 drawn.contains(SLOW) && drawn.contains("HTTP 503") && !drawn.contains('\x1b'),
-                "{drawn}{told}"
+                "{drawn}{stderr}"
             );
         }
         let [none, _] = run(&["query", "{ duration < 1 }", "--since", "30d"]);
@@ -91,8 +90,7 @@ async fn json_has_no_character_that_a_terminal_acts_on() {
         let span = json!({"traceId": SLOW, "spanId": "0000000000000001", "name": "größe\u{9b}\u{202e}\u{7f}",
             "startTimeUnixNano": time, "endTimeUnixNano": time});
         let body = json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]});
-        let url = format!("http://{}/v1/traces", process.ports()["otlp_http"].address);
-        assert_eq!(reqwest::Client::new().post(url).json(&body).send().await.unwrap().status(), 200);
+        process.send_spans(&body).await;
         let options = ["--json", "--endpoint", &process.ports()["http"].address];
         for command in
             [["trace", SLOW], ["query", "{}"], ["query", "{} | rate() by (name)"], ["tags", "name"]]

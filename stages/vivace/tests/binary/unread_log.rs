@@ -61,8 +61,10 @@ fn fetch(address: SocketAddr, path: &str) -> Option<String> {
 #[test]
 fn a_process_whose_output_nobody_reads_answers_and_stops() {
     let mut process = start();
+    let mut attempts = 0..2400;
     while fetch(process.http, "/ready").is_none_or(|answer| !answer.starts_with("HTTP/1.1 200")) {
         assert_eq!(process.child.try_wait().unwrap(), None, "it ended");
+        assert!(attempts.next().is_some(), "it does not become ready");
         // A pause: nobody sends.
         assert!(sync_channel::<()>(0).1.recv_timeout(Duration::from_millis(50)).is_err());
     }

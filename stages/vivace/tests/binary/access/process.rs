@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::requests::Request;
-use crate::running::{Port, Running, vivace};
+use crate::running::{Port, Running, http, vivace};
 
 /// Headers that are not the same each time: the time, and offsets, which all tenants share (docs/security.md).
 const CHANGING: [&str; 2] = ["date", "x-vivace-complete-through"];
@@ -52,7 +52,7 @@ impl Process {
             // So that the metrics-generator runs. Nothing listens there.
             .env("VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL", "http://127.0.0.1:1/api/v1/write");
         let running = Running::start(&mut command).await;
-        let mut process = Self { ports: running.ports(), running, client: Client::new() };
+        let mut process = Self { ports: running.ports(), running, client: http() };
         // The first refusal has a line of its own, which comes after those of the start.
         let request = Request { path: "/metrics".into(), ..Request::default() };
         assert!(process.ask("http", &request, None).await.is_refused());

@@ -16,7 +16,7 @@ use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
 use tokio::time::timeout;
 
-use super::elsewhere::{ELSEWHERE, HARMLESS, NOT_RUN};
+use super::elsewhere::{ELSEWHERE, NOT_RUN, SAFE_TO_RUN};
 use super::shell::{Statement, statements};
 use super::{Block, ROOT, blocks, shop};
 use crate::running::{Running, vivace};
@@ -241,8 +241,8 @@ fn needs_more(words: &[String]) -> bool {
 }
 
 fn known(words: &[String]) -> Result<()> {
-    let is_harmless = words.first().is_none_or(|first| HARMLESS.contains(&name_of(first)));
-    ensure!(is_harmless || needs_more(words), "no test runs {}: see manual/elsewhere.rs", words[0]);
+    let is_safe = words.first().is_none_or(|first| SAFE_TO_RUN.contains(&name_of(first)));
+    ensure!(is_safe || needs_more(words), "no test runs {}: see manual/elsewhere.rs", words[0]);
     Ok(())
 }
 

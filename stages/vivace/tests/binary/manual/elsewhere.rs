@@ -33,5 +33,5 @@ pub(super) const ELSEWHERE: &[(&str, &str)] = &[
 pub(super) const NOT_RUN: &[&str] = &["aws", "cargo", "cosign", "kafka-configs.sh", "make", "sha256sum"];
 
 /// Programs that do nothing but print, or write into the current folder.
-pub(super) const HARMLESS: &[&str] =
+pub(super) const SAFE_TO_RUN: &[&str] =
     &[":", "curl", "date", "grep", "head", "jq", "openssl", "printf", "source", "vivace"];

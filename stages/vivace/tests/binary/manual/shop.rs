@@ -7,7 +7,7 @@ use prost::Message;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_sample::{Options, Shop};
 
-use crate::running::{Running, vivace};
+use crate::running::{Running, http, vivace};
 
 const TRACES: usize = 1500;
 /// The traces take five minutes, and the last has ended long before the test asks.
@@ -24,7 +24,7 @@ pub(super) async fn open(data: &Path) -> (Running, Vec<TracesData>) {
     for some in traces.chunks(100) {
         // Messages of protobuf that follow each other are one, with all their resources.
         let body: Vec<u8> = some.iter().flat_map(Message::encode_to_vec).collect();
-        let request = reqwest::Client::new().post(&url).header("content-type", "application/x-protobuf");
+        let request = http().post(&url).header("content-type", "application/x-protobuf");
         assert_eq!(request.body(body).send().await.unwrap().status(), 200);
     }
     (process, traces)

@@ -10,7 +10,7 @@ use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_proto::otlp::trace::{Span as Sent, TracesData};
 
 use super::{blocks, shop};
-use crate::running::Running;
+use crate::running::{Running, http};
 
 /// The range of all queries.
 const SECONDS: f64 = 3600.0;
@@ -170,7 +170,7 @@ async fn ask(process: &Running, question: usize, query: &str) -> Answer {
     let path = if question <= 14 { "search" } else { "metrics/query" };
     let url = format!("http://{}/api/{path}", process.ports()["http"].address);
     let url = Url::parse_with_params(&url, [("q", query), ("since", "1h"), ("limit", "2000")]).unwrap();
-    let body = reqwest::get(url).await.unwrap().text().await.unwrap();
+    let body = http().get(url).send().await.unwrap().text().await.unwrap();
     let answer: Value = serde_json::from_str(&body).unwrap_or_else(|_| panic!("{query}: {body}"));
     assert!(question != 10 || body.contains("shop.order.products"), "it shows what was selected");
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();

@@ -1,9 +1,9 @@
 //! Writes a text file next to the blocks, for people who find the folder and want to read the files.
-//! Owns: the text, and that it is put there once. Does not own: where that is (the ledger).
 
 use object_store::{Error, ObjectStore, PutMode, PutOptions};
 use tracing::warn;
-use vivace_ledger::blocks_readme;
+
+use crate::block_meta::blocks_readme;
 
 const TEXT: &str = "\
 Spans of Vivace, as Parquet files that any reader opens.
@@ -18,13 +18,13 @@ Spark needs spark.sql.legacy.parquet.nanosAsLong=true, since times are in nanose
 What the columns mean is in docs/blocks.md of Vivace's sources.
 ";
 
-/// Puts the text into the store if it is not there.
-pub(crate) async fn explain_blocks(store: &dyn ObjectStore) {
+/// Writes `blocks/README.txt` unless it exists.
+pub async fn write_blocks_readme(store: &dyn ObjectStore) {
     match store.put_opts(&blocks_readme(), TEXT.into(), PutOptions::from(PutMode::Create)).await {
         Ok(_) | Err(Error::AlreadyExists { .. }) => {}
         // The process ends early, for example because a port is in use.
         Err(Error::JoinError { source }) if source.is_cancelled() => {}
-        Err(error) => warn!(%error, "cannot put a text beside the blocks; the next start tries again"),
+        Err(error) => warn!(%error, "cannot write blocks/README.txt; the next start tries again"),
     }
 }
 
@@ -39,10 +39,10 @@ mod tests {
     async fn it_is_put_once() {
         let store = InMemory::new();
         let text = async || store.get(&blocks_readme()).await.unwrap().bytes().await.unwrap();
-        explain_blocks(&store).await;
+        write_blocks_readme(&store).await;
         assert_eq!(text().await, TEXT);
         store.put(&blocks_readme(), "a person's own".into()).await.unwrap();
-        explain_blocks(&store).await;
+        write_blocks_readme(&store).await;
         assert_eq!(text().await, "a person's own");
     }
 }
