@@ -1,0 +1,118 @@
+//! Admission control: a query waits for its permit, and ends at its deadline.
+//! Guarantee: a tenant with many queries does not keep others waiting.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::time::{Instant, timeout};
+use tracing::field::Empty;
+use tracing::{Instrument, info_span};
+use vivace_compute::{ANY_SIZE, FairPermit};
+use vivace_runtime::shortened;
+use vivace_traceql::ast::FieldExpr;
+use vivace_traceql::{compile_bytes, parse_lenient_filter};
+
+use crate::caller::Deadline;
+use crate::{Caller, Engine, Metrics, ParsedQuery, QueryError, compute_over};
+
+/// How long a query waits for its permit.
+const QUERY_WAIT_MAX: Duration = Duration::from_secs(10);
+
+impl Engine {
+    /// Runs `work` as one query: all requests of the caller that it gets share one permit and one deadline. `text` is
+    /// what Vivace's own traces show of the query.
+    pub fn as_one_query<'a, T, F>(
+        &'a self,
+        caller: &'a Caller,
+        text: &str,
+        work: impl FnOnce(Caller) -> F + Send + 'a,
+    ) -> BoxFuture<'a, Result<T, QueryError>>
+    where
+        T: 'a,
+        F: Future<Output = Result<T, QueryError>> + Send + 'a,
+    {
+        if caller.deadline.is_some() {
+            return Box::pin(work(caller.clone()));
+        }
+        // The planner records the other fields.
+        let span = info_span!("query", text = shortened(text), jobs = Empty, blocks = Empty, bytes = Empty);
+        Box::pin(self.admit(caller, work).instrument(span))
+    }
+
+    /// Parses a user's query.
+    pub fn parse<'a>(
+        &'a self,
+        caller: &'a Caller,
+        text: &'a str,
+    ) -> BoxFuture<'a, Result<ParsedQuery, QueryError>> {
+        Box::pin(self.parse_with(caller, text, ParsedQuery::parse))
+    }
+
+    /// Parses as much as is valid of a filter that a user is still typing.
+    pub async fn parse_filter(&self, caller: &Caller, text: &str) -> Result<Option<FieldExpr>, QueryError> {
+        Box::pin(self.parse_with(caller, text, |text| Ok(parse_lenient_filter(&text)))).await
+    }
+
+    /// Regular expressions may take long to compile, so a text that has some waits for a permit like a query.
+    async fn parse_with<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        text: &str,
+        parse: fn(String) -> Result<T, QueryError>,
+    ) -> Result<T, QueryError> {
+        let (bytes, text) = (compile_bytes(text), text.to_owned());
+        let parsed = compute_over(bytes, move || parse(text));
+        if bytes == ANY_SIZE && caller.deadline.is_none() {
+            self.admit(caller, |_| parsed).await
+        } else {
+            parsed.await
+        }
+    }
+
+    async fn admit<T, F>(&self, caller: &Caller, work: impl FnOnce(Caller) -> F) -> Result<T, QueryError>
+    where
+        F: Future<Output = Result<T, QueryError>>,
+    {
+        let limit = self.query_timeout(caller);
+        let deadline = Some(Deadline { began: Instant::now(), limit });
+        let run = async {
+            let _permit = self.permit(self.concurrent_max(caller)).await?;
+            let _running = Running::new(&self.dispatcher.metrics);
+            // Boxed: the state of a query is large.
+            Box::pin(work(Caller { deadline, ..caller.clone() })).await
+        };
+        let late = |_| QueryError::Timeout(humantime::format_duration(limit));
+        caller.tenant_context().run(timeout(limit, run)).await.map_err(late)?
+    }
+
+    /// Waits for the permit of a query whose tenant may run `concurrent_max`.
+    async fn permit(&self, concurrent_max: usize) -> Result<FairPermit, QueryError> {
+        let refused =
+            "too many queries at the same time (VIVACE_QUERY_FRONTEND_QUERIES_MAX), try again later";
+        let waited =
+            "query waited too long for its turn (VIVACE_QUERY_FRONTEND_QUERIES_RUNNING_MAX), try again later";
+        match timeout(QUERY_WAIT_MAX, self.running.acquire_within(concurrent_max, 1)).await {
+            Ok(permit) => permit.map_err(|_| QueryError::Busy(refused)),
+            Err(_) if self.running.acquired_by_tenant() >= concurrent_max => {
+                Err(QueryError::TenantBusy { concurrent_max })
+            }
+            Err(_) => Err(QueryError::Busy(waited)),
+        }
+    }
+}
+
+/// Counts a running query until it is dropped.
+struct Running<'a>(&'a Metrics);
+
+impl<'a> Running<'a> {
+    fn new(metrics: &'a Metrics) -> Self {
+        metrics.queries_running.inc();
+        Self(metrics)
+    }
+}
+
+impl Drop for Running<'_> {
+    fn drop(&mut self) {
+        self.0.queries_running.dec();
+    }
+}

@@ -1,0 +1,104 @@
+//! The request for an aggregate. It is plain data, so that a planner can see what each grouping needs.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use vivace_model::UnixNanos;
+use vivace_traceql::Grid;
+use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
+
+/// Groupings of the spans that started in one time range. They share their passes over the data.
+#[derive(Clone, Debug)]
+pub struct Aggregate {
+    pub(super) groupings: Vec<Grouping>,
+    /// The tenant's limit for metrics queries applies to it.
+    pub range: Range<UnixNanos>,
+    /// The spans of this time before the range count, too.
+    pub lookback: Duration,
+    /// The intervals of each group; none: a single one.
+    pub grid: Option<Grid>,
+    /// Whether a sampled span counts for all the spans that it stands for.
+    pub extrapolate: bool,
+    /// Groups of each grouping that a job returns; none: as many as series of a metrics query.
+    pub job_groups_max: Option<usize>,
+}
+
+/// Which spans are grouped by what, and what is measured of each group.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Grouping {
+    /// The engine adds the caller's mask.
+    pub spans: Pipeline,
+    /// Empty: one group. Under a mask, [`Attribute::parent_service`] leaves out the spans without a visible parent.
+    pub by: Vec<Attribute>,
+    /// What is measured.
+    pub measures: Measures,
+}
+
+/// The measures of a group besides its count. The spans should have a number in each attribute that is measured; the
+/// count may leave out the others.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Measures {
+    /// The number of failed spans.
+    pub errors: bool,
+    /// The sum of this attribute.
+    pub sum: Option<Attribute>,
+    /// The minimum of this attribute.
+    pub min: Option<Attribute>,
+    /// The maximum of this attribute.
+    pub max: Option<Attribute>,
+    /// A sketch of the durations, for quantiles.
+    pub sketch: bool,
+    /// One span as an example. Older queriers and the remote source may have none.
+    pub exemplar: bool,
+}
+
+/// Names a grouping in the result of its aggregate.
+#[derive(Clone, Copy, Debug)]
+pub struct GroupingId(pub(super) usize);
+
+impl Aggregate {
+    /// An aggregate without groupings.
+    pub const fn new(range: Range<UnixNanos>) -> Self {
+        let (groupings, lookback) = (Vec::new(), Duration::ZERO);
+        Self { groupings, range, lookback, grid: None, extrapolate: false, job_groups_max: None }
+    }
+
+    /// Adds a grouping.
+    pub fn group(&mut self, spans: Pipeline, by: &[Attribute], measures: Measures) -> GroupingId {
+        self.groupings.push(Grouping { spans, by: by.to_vec(), measures });
+        GroupingId(self.groupings.len() - 1)
+    }
+
+    /// Adds a grouping that only counts.
+    pub fn count(&mut self, spans: Pipeline, by: &[Attribute]) -> GroupingId {
+        self.group(spans, by, Measures::COUNT)
+    }
+
+    /// The range with its lookback, in Unix nanoseconds.
+    pub(super) fn time(&self) -> Range<u64> {
+        self.range.start.before(self.lookback).0..self.range.end.0
+    }
+
+    /// The same groupings of another time.
+    pub(super) fn during(&self, time: Range<u64>, grid: Option<Grid>) -> Self {
+        let range = UnixNanos(time.start)..UnixNanos(time.end);
+        Self { range, lookback: Duration::ZERO, grid, ..self.clone() }
+    }
+}
+
+impl Measures {
+    /// Only the count.
+    pub const COUNT: Self =
+        Self { errors: false, sum: None, min: None, max: None, sketch: false, exemplar: false };
+
+    /// Errors, and the minimum, maximum and sketch of durations.
+    pub fn latency() -> Self {
+        let duration = Some(Attribute::from(Intrinsic::Duration));
+        Self { errors: true, min: duration.clone(), max: duration, sketch: true, ..Self::COUNT }
+    }
+
+    /// The earliest start and the latest end.
+    pub fn times() -> Self {
+        Self { min: Some(Intrinsic::StartTime.into()), max: Some(Intrinsic::EndTime.into()), ..Self::COUNT }
+    }
+}

@@ -1,0 +1,193 @@
+//! What the engine returns: a value, what it lacks, and what it cost.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use futures::future::BoxFuture;
+use vivace_proto::internal::JobCosts;
+
+use crate::{MemoryPermit, QueryError};
+
+/// What an answer says if its quantiles come from buckets instead of sketches.
+const APPROXIMATE: &str = "quantiles are within a factor of 1.5, not within 2 %: there are too many series and steps \
+                                for their memory, or Tempo or an older querier has counted some";
+
+/// What an answer says if sampled spans were extrapolated.
+pub const ESTIMATED: &str =
+    "These numbers are estimates: each sampled span counts for all the spans that it stands for.";
+
+/// What an answer says if some spans could not be extrapolated.
+const UNWEIGHTED: &str =
+    "not all spans are extrapolated: Tempo or an older querier has counted some only once";
+
+/// What an answer says of [`Warnings::far_traces`].
+pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack their root span that only some were followed \
+    beyond the time range; use a shorter range, or set VIVACE_QUERY_FRONTEND_TRACE_SLACK_WITHOUT_ROOT=0s if roots \
+    are never sent";
+
+/// Damaged files that a message names.
+const NAMED_MAX: usize = 3;
+
+/// An answer that is on its way. Boxed, so that other crates do not compile the engine's futures again.
+pub(crate) type Reply<'a, T> = BoxFuture<'a, Result<Answer<T>, QueryError>>;
+
+/// The answer to a request.
+#[derive(Debug, Default)]
+pub struct Answer<T> {
+    /// What was found.
+    pub value: T,
+    /// Why the value is partial or approximate.
+    pub warnings: Warnings,
+    /// What the query covered and cost, as far as the caller may know.
+    pub totals: Totals,
+    /// The memory of the value. Keep it until the value is encoded.
+    pub memory: MemoryPermit,
+}
+
+impl<T> Answer<T> {
+    /// A complete answer that cost nothing.
+    pub fn new(value: T) -> Self {
+        Answer::default().map(|()| value)
+    }
+
+    /// The same answer with a converted value.
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Answer<U> {
+        let Self { value, warnings, totals, memory } = self;
+        Answer { value: convert(value), warnings, totals, memory }
+    }
+
+    /// Takes over the warnings, totals and memory of another answer, and returns its value.
+    pub fn absorb<U>(&mut self, other: Answer<U>) -> U {
+        self.warnings.merge(other.warnings);
+        self.totals.add(&other.totals);
+        self.memory.merge(other.memory);
+        other.value
+    }
+}
+
+/// Why an answer is partial or approximate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Warnings {
+    /// Which limit has cut the answer.
+    pub truncated: Option<String>,
+    /// Quantiles come from buckets instead of sketches.
+    pub approximate: bool,
+    /// Some sampled spans were counted once instead of being extrapolated.
+    pub unweighted: bool,
+    /// Files whose spans are missing.
+    pub damaged: BTreeSet<DamagedFile>,
+    /// Why spans of the remote source are missing.
+    pub remote: Option<String>,
+    /// Some traces without a root were not followed beyond the time range.
+    pub far_traces: bool,
+}
+
+impl Warnings {
+    /// Adds the warnings of another answer. Of two reasons of one kind, the first stays.
+    pub fn merge(&mut self, other: Self) {
+        self.truncated = self.truncated.take().or(other.truncated);
+        self.approximate |= other.approximate;
+        self.unweighted |= other.unweighted;
+        self.damaged.extend(other.damaged);
+        self.remote = self.remote.take().or(other.remote);
+        self.far_traces |= other.far_traces;
+    }
+
+    /// Whether the answer is complete and exact.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Whether some spans that may match were not read.
+    pub fn lacks_spans(&self) -> bool {
+        !self.damaged.is_empty() || self.remote.is_some() || self.far_traces
+    }
+
+    /// All warnings in one line, if there are any.
+    pub fn message(&self) -> Option<String> {
+        let reasons = [
+            self.truncated.clone(),
+            self.approximate.then(|| APPROXIMATE.to_owned()),
+            self.unweighted.then(|| UNWEIGHTED.to_owned()),
+            (!self.damaged.is_empty()).then(|| self.damage_message()),
+            self.remote.clone(),
+            self.far_traces.then(|| FAR_TRACES.to_owned()),
+        ];
+        reasons.into_iter().flatten().reduce(|a, b| format!("{a}; {b}"))
+    }
+
+    /// Turns warnings into an error. A trace that a partial answer lacks is not known to be missing.
+    pub fn require_complete(&self) -> Result<(), QueryError> {
+        match self.message() {
+            None => Ok(()),
+            Some(message) if self.truncated.is_some() => Err(QueryError::TooLarge(message)),
+            Some(message) if self.damaged.is_empty() => Err(QueryError::Remote(message)),
+            Some(message) => Err(QueryError::Damaged(message)),
+        }
+    }
+
+    fn damage_message(&self) -> String {
+        let named: Vec<_> = self.damaged.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+        let more = match self.damaged.len() - named.len() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        format!("spans are missing because these files are damaged: {}{more}", named.join(", "))
+    }
+}
+
+/// A block or a ledger entry that cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct DamagedFile {
+    /// Its path in the bucket.
+    pub path: String,
+    /// How to repair it.
+    pub(crate) advice: String,
+}
+
+impl fmt::Display for DamagedFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.path, self.advice)
+    }
+}
+
+/// What a query covered and cost.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// Blocks in the time range.
+    pub blocks: u64,
+    /// The size of these blocks.
+    pub block_bytes: u64,
+    /// Planned jobs.
+    pub jobs: u64,
+    /// Jobs that have answered.
+    pub jobs_completed: u64,
+    /// Bytes that queriers read.
+    pub bytes_inspected: u64,
+    /// Spans that queriers looked at.
+    pub spans_inspected: u64,
+    /// Traces that queriers looked at.
+    pub traces_inspected: u64,
+    /// Processor time and reads of the queriers.
+    pub costs: Option<JobCosts>,
+}
+
+impl Totals {
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.blocks += other.blocks;
+        self.block_bytes += other.block_bytes;
+        self.jobs += other.jobs;
+        self.jobs_completed += other.jobs_completed;
+        self.bytes_inspected += other.bytes_inspected;
+        self.spans_inspected += other.spans_inspected;
+        self.traces_inspected += other.traces_inspected;
+        JobCosts::add(&mut self.costs, other.costs);
+    }
+
+    /// What a caller may know who does not see all spans: nothing that depends on what hidden ones contain. All answers
+    /// to such callers have these.
+    pub(crate) fn without_contents(self) -> Self {
+        let Self { blocks, jobs, jobs_completed, .. } = self;
+        Self { blocks, jobs, jobs_completed, ..Self::default() }
+    }
+}

@@ -1,0 +1,113 @@
+//! Who sends a query: the tenants, the mask and the deadline.
+//! Guarantee: search jobs are planned only from a [`Restricted`] query, and the mask is private to this crate, so no
+//! API and no analysis can leave it out.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use vivace_compute::{ANY_SIZE, TenantContext};
+use vivace_model::TenantId;
+use vivace_traceql::ast::{Attribute, FieldExpr, Query};
+use vivace_traceql::{LimitError, VisibleSpans, compile_bytes};
+
+use crate::{ParsedQuery, QueryError};
+
+/// The sender of a query. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub(crate) tenants: Arc<[TenantId]>,
+    /// The spans that the caller may see; none: all.
+    pub(crate) mask: Option<Arc<VisibleSpans>>,
+    /// Whether the remote source may be queried.
+    pub(crate) remote: bool,
+    /// Set once the query is admitted.
+    pub(crate) deadline: Option<Deadline>,
+}
+
+/// When a query began, and how long it may take.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    pub(crate) began: Instant,
+    pub(crate) limit: Duration,
+}
+
+/// A query that selects only spans that its caller may see, and its text for queriers.
+pub(crate) struct Restricted {
+    pub(crate) query: Query,
+    pub(crate) text: String,
+}
+
+impl Caller {
+    /// A caller who reads these distinct tenants, and sees the spans that match the mask; without one, all spans.
+    pub fn new(tenants: Vec<TenantId>, mask: Option<Arc<VisibleSpans>>) -> Self {
+        Self { tenants: tenants.into(), mask, remote: true, deadline: None }
+    }
+
+    /// The same caller, answered without the remote source.
+    #[must_use]
+    pub fn without_remote(&self) -> Self {
+        Self { remote: false, ..self.clone() }
+    }
+
+    /// The same caller, for queries whose results stay inside the engine.
+    pub(crate) fn without_mask(&self) -> Self {
+        Self { mask: None, ..self.clone() }
+    }
+
+    /// The tenants whose spans are read.
+    pub fn tenants(&self) -> &[TenantId] {
+        &self.tenants
+    }
+
+    /// Whether some spans may be hidden from the caller.
+    pub const fn is_masked(&self) -> bool {
+        self.mask.is_some()
+    }
+
+    /// The context for fair scheduling. Work for several tenants counts for the first.
+    pub fn tenant_context(&self) -> TenantContext {
+        TenantContext::of(self.tenants.first().map_or("", TenantId::as_str))
+    }
+
+    /// Applies the mask to a query.
+    pub(crate) fn restrict(&self, parsed: ParsedQuery) -> Result<Restricted, QueryError> {
+        let parsed = parsed.validated()?;
+        let (query, text) = match &self.mask {
+            Some(mask) => mask.limit(parsed.query)?,
+            None => (parsed.query, parsed.text),
+        };
+        Ok(Restricted { query, text })
+    }
+
+    /// Applies the mask to the filter of a tag lookup.
+    pub(crate) fn restrict_filter(&self, mut filter: Option<FieldExpr>) -> Result<Restricted, QueryError> {
+        if let Some(mask) = &self.mask {
+            filter = Some(mask.limit_filter(filter)?);
+        }
+        let text = filter.as_ref().map_or_else(String::new, |filter| format!("{{ {filter} }}"));
+        Ok(Restricted { query: Query::of_filter(filter), text })
+    }
+
+    /// Refuses an attribute whose values may be those of hidden spans.
+    pub(crate) fn check(&self, attribute: &Attribute) -> Result<(), QueryError> {
+        if self.is_masked() && attribute.reveals_other_spans() {
+            return Err(LimitError::OtherSpans(attribute.written.to_string()).into());
+        }
+        Ok(())
+    }
+
+    /// About how many bytes compiling the restricted query goes through. A mask may have regular expressions.
+    pub(crate) fn compile_bytes(&self, text: &str) -> usize {
+        if self.is_masked() { ANY_SIZE } else { compile_bytes(text) }
+    }
+}
+
+impl From<LimitError> for QueryError {
+    fn from(error: LimitError) -> Self {
+        match error {
+            LimitError::OtherSpans(_) => Self::Forbidden(error.to_string()),
+            LimitError::TooLong(_) => Self::Invalid(error.to_string()),
+        }
+    }
+}

@@ -1,0 +1,303 @@
+//! Settings of the query-frontend.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use reqwest::Url;
+use serde::{Deserialize, Serialize};
+use vivace_model::{ByteSize, TenantId, UnixNanos, has_credentials, settings};
+use vivace_runtime::is_origin;
+
+settings! {
+    /// Settings of the query-frontend.
+    pub struct Config: "VIVACE_QUERY_FRONTEND_" {
+        /// Queriers as host:port; a name stands for all its addresses. Empty: the querier of this process.
+        queriers: Vec<String> = Vec::new(),
+        /// Path before `/api`, such as `/tempo`.
+        http_api_prefix: String = String::new(),
+        /// Origins of web pages whose scripts may use the API, such as `https://grafana.example` or
+        /// `https://*.example`; `*`: all. Empty: none.
+        cors_origins: Vec<String> = Vec::new(),
+        /// Version of Tempo that `/api/status/buildinfo` names. Grafana before 12.4 enables features by it: streaming
+        /// searches from 2.2.0 on, streaming metrics from 2.7.0 on.
+        tempo_version: String = "2.9.0".to_owned(),
+        /// Jaeger's API lists the services and operations that had spans within this time, and searches this far back
+        /// if no start is given; at most as far as searches may.
+        jaeger_lookback: Duration = Duration::from_secs(72 * 3600),
+        /// Folder with the built files of Jaeger UI, which is then served at `/jaeger/`. Empty: none.
+        jaeger_ui_folder: PathBuf = PathBuf::new(),
+        /// Whether `X-Scope-OrgID` may name several tenants, as `a|b`, whose data are read together.
+        multi_tenant_queries_enabled: bool = false,
+        /// Whether `/api/mcp` answers agents by the Model Context Protocol. Its tools only read, with the access and
+        /// the limits of the API.
+        mcp_enabled: bool = false,
+        /// Whether `/api/status/overview` answers, which tells about all tenants. Empty: it does, unless there are
+        /// several tenants and no access control.
+        status_enabled: Option<bool> = None,
+        /// Other processes whose metrics `/api/status/overview` adds to those of this one: their HTTP ports as
+        /// host:port; a name stands for all its addresses. A prober, which has neither TLS nor access control, as
+        /// `http://host:port`.
+        status_sources: Vec<String> = Vec::new(),
+        /// How often the ledger is read even if no notification arrives. While notifications cannot be read, it is read
+        /// every ten seconds.
+        view_refresh: Duration = Duration::from_secs(120),
+        /// Timeout of a query.
+        query_timeout: Duration = Duration::from_secs(30),
+        /// Queries that run or wait at the same time; more are refused, first those of the tenant with most.
+        #[unit = "queries"]
+        queries_max: usize = 256,
+        /// Queries that run at the same time; others wait up to ten seconds for their turn. If all are of other
+        /// tenants, a query does not wait: there may be twice as many.
+        #[unit = "queries"]
+        queries_running_max: usize = 32,
+        /// Jobs of one query at the same time.
+        #[unit = "jobs"]
+        query_jobs_max: usize = 32,
+        /// Jobs of all queries at the same time; more wait, and tenants take turns. Of several tenants there may be
+        /// twice as many.
+        #[unit = "jobs"]
+        jobs_in_flight_max: usize = 512,
+        /// Blocks in one job.
+        #[unit = "blocks"]
+        job_blocks_max: usize = 16,
+        /// Spans in the blocks of one search job; a larger block gets a job of its own.
+        #[unit = "spans"]
+        job_rows_max: u64 = 500_000,
+        /// Answer of a query that needs a damaged or missing block: `partial`: the data of all others, marked as
+        /// partial; `error`: an error.
+        damaged_blocks: DamagedBlocks = DamagedBlocks::Partial,
+        /// Look for a trace only in the partition that its id hashes to. Disable it if the topic has records of other
+        /// producers that are not keyed by trace id.
+        partition_pruning: bool = true,
+        /// Spans in the answer for one trace.
+        #[unit = "spans"]
+        trace_spans_max: usize = 250_000,
+        /// Size of one trace, as OTLP bytes.
+        trace_bytes_max: ByteSize = ByteSize::mib(128),
+        /// Trace fragments of all queries in memory at the same time, as OTLP bytes; at this limit queries are refused.
+        /// In memory they take about three times as much.
+        bytes_in_flight_max: ByteSize = ByteSize::mib(256),
+        /// Longest time range of a search; 0: any. Default on Kafka: 7days. A search without a time range covers all
+        /// data.
+        search_range_max: Duration = Duration::from_secs(168 * 3600),
+        /// Longest time range of a metrics query; 0: any. Default on Kafka: 1day.
+        metrics_range_max: Duration = Duration::from_secs(24 * 3600),
+        /// Points in a series of a metrics query.
+        #[unit = "points"]
+        metrics_points_max: u64 = 10_000,
+        /// Series in one answer; further series are left out, and the answer says so.
+        #[unit = "series"]
+        series_max: usize = 10_000,
+        /// Memory for the results that one query merges: series with their labels and steps, names and values, traces.
+        /// A query that needs more is refused (422).
+        group_bytes_max: ByteSize = ByteSize::mib(128),
+        /// Names of attributes in one scope, or values of one attribute, in an answer.
+        #[unit = "tags"]
+        tags_max: usize = 10_000,
+        /// Total size of the blocks that one search may cover; 0: any. A larger search is refused before it begins.
+        search_bytes_max: ByteSize = ByteSize(0),
+        /// Jobs of one search. A larger search is refused before it begins.
+        #[unit = "jobs"]
+        search_jobs_max: usize = 100_000,
+        /// Size of the answer of a search.
+        answer_bytes_max: ByteSize = ByteSize::mib(64),
+        /// Searches look this far around a trace for its other spans. A trace that takes more than half as long is
+        /// looked for in all blocks.
+        trace_slack: Duration = Duration::from_secs(30 * 60),
+        /// The same for a trace that lacks its root. 0 suits systems whose roots are not sent.
+        trace_slack_without_root: Duration = Duration::from_secs(24 * 3600),
+        /// Gives the labels of fields Tempo's names: `by(span:name)` gives `name`. Otherwise a label is spelled as in
+        /// the query.
+        tempo_labels: bool = false,
+        /// YAML file with prices of language models, and more names of their attributes. It is read at the start.
+        /// Empty: the built-in names, and no prices.
+        llm_file: PathBuf = PathBuf::new(),
+        /// Memory for cached search results of single blocks; 0: no cache.
+        result_cache_bytes: ByteSize = ByteSize::mib(64),
+        /// URL of the Tempo that Vivace replaces, such as `http://tempo-query-frontend:3200`. Queries ask it
+        /// for times before `HISTORY_UNTIL`. Empty: none.
+        history_url: String = String::new(),
+        /// The time of the switch, such as `2026-03-01T00:00:00Z`: Vivace has all spans that began since then.
+        history_until: String = String::new(),
+        /// The tenants that have history; empty: all. Without multi-tenancy: the tenants of Tempo that are read.
+        history_tenants: Vec<String> = Vec::new(),
+        /// How long a query waits for Tempo, at most two thirds of its time. Then its answer is partial.
+        history_timeout: Duration = Duration::from_secs(20),
+        /// Longest time range of a search in Tempo. Longer ones are divided.
+        history_search_range_max: Duration = Duration::from_secs(168 * 3600),
+        /// Longest time range of a metrics query in Tempo. Longer ones are divided, also if Tempo names a lower limit.
+        history_metrics_range_max: Duration = Duration::from_secs(24 * 3600),
+        /// Name for basic authentication at Tempo.
+        history_username: String = String::new(),
+        /// File with the password of that name or, without a name, with a bearer token.
+        history_secret_file: PathBuf = PathBuf::new(),
+        /// CA certificates (PEM) that verify Tempo. Empty: the system's CAs.
+        history_ca_file: PathBuf = PathBuf::new(),
+        /// Client certificate (PEM) for mutual TLS with Tempo.
+        history_certificate_file: PathBuf = PathBuf::new(),
+        /// Private key (PEM, PKCS #8) of that client certificate.
+        history_key_file: PathBuf = PathBuf::new(),
+        /// Ask Tempo although `vivace redact` has removed traces. Set it once they are removed from Tempo, too.
+        history_despite_redactions: bool = false,
+    }
+}
+
+/// Answer of a query that needs a damaged block.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DamagedBlocks {
+    /// The data of all other blocks and recent data, marked as partial.
+    #[default]
+    Partial,
+    /// An error.
+    Error,
+}
+
+impl Config {
+    /// Checks rules that types do not express.
+    ///
+    /// # Errors
+    /// Says which setting is wrong and why.
+    pub fn validate(&self) -> Result<(), String> {
+        let check = |right: bool, field: &str, rule: &str| {
+            if right { Ok(()) } else { Err(format!("{}{field} {rule}", Self::PREFIX)) }
+        };
+        let port =
+            |address: &String| address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
+        check(self.queriers.iter().all(port), "QUERIERS", "must be a list of host:port")?;
+        let source = |source: &String| port(source) && !source.trim_start_matches("http://").contains('/');
+        check(
+            self.status_sources.iter().all(source),
+            "STATUS_SOURCES",
+            "must be a list of host:port or http://host:port",
+        )?;
+        let prefix = &self.http_api_prefix;
+        check(
+            prefix.is_empty()
+                || prefix.starts_with('/') && !prefix.ends_with('/') && !prefix.contains(['{', '}', '*']),
+            "HTTP_API_PREFIX",
+            "must begin with / and not end with it",
+        )?;
+        check(
+            self.cors_origins.iter().all(|origin| is_origin(origin)),
+            "CORS_ORIGINS",
+            "must be a list of origins, such as https://grafana.example, or *",
+        )?;
+        let numbers = self.tempo_version.split('.').map(str::parse::<u32>);
+        check(
+            numbers.clone().count() == 3 && numbers.clone().all(|number| number.is_ok()),
+            "TEMPO_VERSION",
+            "must be three numbers, such as 2.9.0",
+        )?;
+        check(!self.jaeger_lookback.is_zero(), "JAEGER_LOOKBACK", "must be more than 0")?;
+        check(!self.view_refresh.is_zero(), "VIEW_REFRESH", "must be more than 0")?;
+        check(!self.query_timeout.is_zero(), "QUERY_TIMEOUT", "must be more than 0")?;
+        check(self.queries_max > 0, "QUERIES_MAX", "must be at least 1")?;
+        check(self.queries_running_max > 0, "QUERIES_RUNNING_MAX", "must be at least 1")?;
+        check(self.group_bytes_max.0 > 0, "GROUP_BYTES_MAX", "must be more than 0")?;
+        check(self.query_jobs_max > 0, "QUERY_JOBS_MAX", "must be at least 1")?;
+        check(self.job_blocks_max > 0, "JOB_BLOCKS_MAX", "must be at least 1")?;
+        check(self.jobs_in_flight_max > 0, "JOBS_IN_FLIGHT_MAX", "must be at least 1")?;
+        check(self.metrics_points_max > 0, "METRICS_POINTS_MAX", "must be at least 1")?;
+        check(self.series_max > 0, "SERIES_MAX", "must be at least 1")?;
+        check(self.tags_max > 0, "TAGS_MAX", "must be at least 1")?;
+        check(self.search_jobs_max > 0, "SEARCH_JOBS_MAX", "must be at least 1")?;
+        check(self.answer_bytes_max.0 > 0, "ANSWER_BYTES_MAX", "must be more than 0")?;
+        check(self.trace_spans_max > 0, "TRACE_SPANS_MAX", "must be at least 1")?;
+        check(self.trace_bytes_max.0 > 0, "TRACE_BYTES_MAX", "must be more than 0")?;
+        check(
+            self.bytes_in_flight_max >= self.trace_bytes_max,
+            "BYTES_IN_FLIGHT_MAX",
+            "must not be less than TRACE_BYTES_MAX",
+        )?;
+        self.validate_history(check)
+    }
+
+    fn validate_history(&self, check: impl Fn(bool, &str, &str) -> Result<(), String>) -> Result<(), String> {
+        if self.history_url.is_empty() {
+            return Ok(());
+        }
+        let rule = "must have no password: put that into HISTORY_SECRET_FILE";
+        check(!has_credentials(&self.history_url), "HISTORY_URL", rule)?;
+        let rule = "must be an address such as http://tempo-query-frontend:3200";
+        check(self.history_address().is_some(), "HISTORY_URL", rule)?;
+        let rule = "must be the time of the switch, such as 2026-03-01T00:00:00Z";
+        check(self.history_end().is_some(), "HISTORY_UNTIL", rule)?;
+        let tenants = self.history_tenants.iter().all(|name| name.parse::<TenantId>().is_ok());
+        check(tenants, "HISTORY_TENANTS", "must be names of tenants, with commas between several")?;
+        check(!self.history_timeout.is_zero(), "HISTORY_TIMEOUT", "must be more than 0")?;
+        let rule = "must be at least 1m";
+        check(self.history_search_range_max.as_secs() >= 60, "HISTORY_SEARCH_RANGE_MAX", rule)?;
+        check(self.history_metrics_range_max.as_secs() >= 60, "HISTORY_METRICS_RANGE_MAX", rule)?;
+        let is_set = |path: &PathBuf| !path.as_os_str().is_empty();
+        let has_password = self.history_username.is_empty() || is_set(&self.history_secret_file);
+        check(has_password, "HISTORY_USERNAME", "needs a password in HISTORY_SECRET_FILE")?;
+        let both = is_set(&self.history_certificate_file) == is_set(&self.history_key_file);
+        check(both, "HISTORY_CERTIFICATE_FILE", "and HISTORY_KEY_FILE must be set together")
+    }
+
+    /// [`Self::history_url`], if it is valid.
+    pub(crate) fn history_address(&self) -> Option<Url> {
+        Url::parse(&self.history_url).ok().filter(|url| ["http", "https"].contains(&url.scheme()))
+    }
+
+    /// [`Self::history_until`], if it is valid.
+    pub(crate) fn history_end(&self) -> Option<UnixNanos> {
+        let time: jiff::Timestamp = self.history_until.trim().parse().ok()?;
+        u64::try_from(time.as_nanosecond()).ok().map(UnixNanos)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_is_valid() {
+        assert_eq!(Config::default().validate(), Ok(()));
+    }
+
+    #[test]
+    fn history_needs_an_address_without_a_password_and_a_time_with_its_zone() {
+        let of = |url: &str, until: &str| Config {
+            history_url: url.into(),
+            history_until: until.into(),
+            ..Config::default()
+        };
+        let right = of("https://a/tempo", "1970-01-01T02:00:01+02:00");
+        assert_eq!((right.validate(), right.history_end()), (Ok(()), Some(UnixNanos::from_secs(1))));
+        for (url, until, named) in [
+            ("tempo:3200", "2026-03-01T00:00:00Z", "HISTORY_URL must be"),
+            ("http://me:secret@a", "2026-03-01T00:00:00Z", "HISTORY_URL must have no password"),
+            ("http://a", "", "HISTORY_UNTIL"),
+            ("http://a", "2026-03-01T00:00:00", "HISTORY_UNTIL"),
+        ] {
+            let message = of(url, until).validate().unwrap_err();
+            assert!(message.contains(named), "{message}");
+        }
+    }
+
+    #[test]
+    fn wrong_settings_are_named() {
+        let wrong = |config: Config| config.validate().unwrap_err();
+        let queriers = vec!["a:1".into(), "b".into()];
+        let message = wrong(Config { queriers, ..Config::default() });
+        assert_eq!(message, "VIVACE_QUERY_FRONTEND_QUERIERS must be a list of host:port");
+        for source in ["ingester", "https://ingester:3200", "ingester:3200/metrics"] {
+            let message = wrong(Config { status_sources: vec![source.into()], ..Config::default() });
+            assert!(message.contains("STATUS_SOURCES"), "{source}: {message}");
+        }
+        for prefix in ["tempo", "/tempo/", "/{x}"] {
+            let message = wrong(Config { http_api_prefix: prefix.into(), ..Config::default() });
+            assert!(message.contains("HTTP_API_PREFIX"), "{prefix}: {message}");
+        }
+        for version in ["", "2.9", "v2.9.0", "2.9.0.1"] {
+            let message = wrong(Config { tempo_version: version.into(), ..Config::default() });
+            assert!(message.contains("TEMPO_VERSION"), "{version}: {message}");
+        }
+        let message = wrong(Config { cors_origins: vec!["a/b".into()], ..Config::default() });
+        assert!(message.contains("CORS_ORIGINS"), "{message}");
+        let message = wrong(Config { bytes_in_flight_max: ByteSize::mib(1), ..Config::default() });
+        assert!(message.contains("BYTES_IN_FLIGHT_MAX"), "{message}");
+    }
+}

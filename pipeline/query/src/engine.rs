@@ -1,0 +1,194 @@
+//! The engine: its parts, and the task that keeps them up to date. Its entry points are in `search`, `trace` and
+//! `aggregate`.
+
+use std::convert::Infallible;
+use std::fmt;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use vivace_compute::FairSemaphore;
+use vivace_ledger::{PartitionState, ViewKeeper};
+use vivace_log::SharedLog;
+use vivace_memory::Governor;
+use vivace_model::{Clock, Limits, UnixNanos};
+use vivace_proto::internal::QuerierService;
+use vivace_runtime::{GrpcClient, ReadinessCheck, Watched};
+
+use crate::cache::{CacheKey, ResultCache};
+use crate::memory_budget::MemoryBudget;
+use crate::queriers::{Dispatcher, Queriers};
+use crate::remote::RemoteSource;
+use crate::view::Views;
+use crate::view::damage::Damage;
+use crate::{Caller, Config, Metrics};
+
+/// Runs queries.
+#[derive(Debug)]
+pub struct Engine {
+    pub(crate) config: Config,
+    pub(crate) limits: Watched<Limits>,
+    pub(crate) views: Arc<Views>,
+    pub(crate) dispatcher: Dispatcher,
+    pub(crate) damage: Damage,
+    pub(crate) cache: ResultCache,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) memory: Arc<Governor>,
+    pub(crate) remote: Option<RemoteSource>,
+    pub(crate) running: FairSemaphore,
+    multitenancy: bool,
+    log: SharedLog,
+    ledger_topic: String,
+}
+
+/// The dependencies of an engine.
+pub struct Dependencies {
+    /// Keeps the View of the spans topic. May be shared with other stages of the process.
+    pub views: ViewKeeper,
+    /// The number of partitions of the spans topic, which may grow.
+    pub partitions: watch::Receiver<u32>,
+    /// For the notifications about new ledger entries.
+    pub log: SharedLog,
+    /// Topic of the notifications; it has as many partitions as the spans topic.
+    pub ledger_topic: String,
+    /// The querier of this process; used if the settings name no others.
+    pub querier: Option<QuerierService>,
+    /// Connects to queriers in other processes.
+    pub client: GrpcClient,
+    /// The limits of tenants: of queries, and for shuffle sharding.
+    pub limits: Watched<Limits>,
+    /// For time ranges relative to now.
+    pub clock: Arc<dyn Clock>,
+    /// Whether requests must name a tenant.
+    pub multitenancy_enabled: bool,
+    /// Where memory is reserved.
+    pub memory: Arc<Governor>,
+    /// What is counted.
+    pub metrics: Metrics,
+}
+
+impl Engine {
+    /// An engine that refuses queries until [`Self::run`] has read the ledger.
+    pub fn new(config: Config, dependencies: Dependencies) -> Self {
+        let Dependencies { views, partitions, limits, memory, metrics, .. } = dependencies;
+        let queriers = match dependencies.querier {
+            Some(local) if config.queriers.is_empty() => Queriers::fixed(vec![local]),
+            _ => Queriers::remote(config.queriers.clone(), dependencies.client),
+        };
+        let budget = MemoryBudget::new(config.bytes_in_flight_max.as_usize(), Arc::clone(&memory));
+        let views = Arc::new(Views::new(views, partitions, limits.clone(), metrics.clone()));
+        let running_max = config.queries_running_max.min(config.queries_max);
+        Self {
+            dispatcher: Dispatcher::new(queriers, budget, metrics.clone(), config.jobs_in_flight_max),
+            damage: Damage::new(config.damaged_blocks, metrics.clone()),
+            remote: RemoteSource::new(&config, dependencies.multitenancy_enabled, &views, &memory, &metrics),
+            cache: ResultCache::new(&config, &memory, metrics),
+            running: FairSemaphore::new(running_max, config.queries_max - running_max),
+            multitenancy: dependencies.multitenancy_enabled,
+            clock: dependencies.clock,
+            log: dependencies.log,
+            ledger_topic: dependencies.ledger_topic,
+            config,
+            limits,
+            views,
+            memory,
+        }
+    }
+
+    /// The settings, without the limits of tenants.
+    pub const fn config(&self) -> &Config {
+        &self.config
+    }
+
+    /// Where answers reserve their memory.
+    pub const fn memory(&self) -> &Arc<Governor> {
+        &self.memory
+    }
+
+    /// Whether multi-tenancy is enabled.
+    pub const fn has_tenants(&self) -> bool {
+        self.multitenancy
+    }
+
+    /// The time by the engine's clock.
+    pub fn now(&self) -> UnixNanos {
+        self.clock.now()
+    }
+
+    /// The name of the spans topic.
+    pub fn topic(&self) -> &str {
+        self.views.topic()
+    }
+
+    /// The cache key for the result of an encoded request whose time range begins at `start`.
+    pub(crate) fn cache_key(&self, caller: &Caller, start: UnixNanos, request: &[u8]) -> CacheKey {
+        CacheKey::new(caller, self.remote.as_ref().is_some_and(|it| it.covers(caller, start)), request)
+    }
+
+    /// The states of the partitions that queries work with. Those whose ledger cannot be used are left out, and all
+    /// until it was read once.
+    #[must_use]
+    pub fn partitions(&self) -> Vec<PartitionState> {
+        let views = &self.views;
+        let Ok(view) = views.current() else { return Vec::new() };
+        view.partitions().iter().filter(|state| views.refused(state.partition()).is_none()).cloned().collect()
+    }
+
+    /// Refreshes the View and the list of queriers until shutdown. Ready when the ledger was read and a querier is
+    /// known.
+    ///
+    /// # Errors
+    /// None: failures are retried.
+    pub fn run(
+        self: Arc<Self>,
+        ready: ReadinessCheck,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, Result<(), Infallible>> {
+        Box::pin(async move {
+            let queriers = &self.dispatcher.queriers;
+            let views = &self.views;
+            tokio::join!(
+                views.follow(&self.log, &self.ledger_topic, self.config.view_refresh, &ready, &shutdown),
+                queriers.follow(&shutdown),
+                async {
+                    tokio::select! {
+                        biased;
+                        () = shutdown.cancelled() => {}
+                        () = self.announce(&ready) => {}
+                    }
+                },
+            );
+            Ok(())
+        })
+    }
+
+    /// Updates the readiness when the number of queriers or the refused partitions change.
+    async fn announce(&self, ready: &ReadinessCheck) {
+        let views = &self.views;
+        views.loaded().await;
+        let mut refusals = views.refusals();
+        let mut known = self.dispatcher.queriers.known();
+        loop {
+            let count = *known.borrow_and_update();
+            self.dispatcher.metrics.queriers.set(i64::try_from(count).unwrap_or(i64::MAX));
+            match views.all_refused() {
+                Some(problem) => ready.not_ready(problem),
+                None if count == 0 => ready.not_ready("no querier found"),
+                None => ready.ready(),
+            }
+            tokio::select! {
+                biased;
+                Ok(()) = known.changed() => {}
+                Ok(()) = refusals.changed() => {}
+                else => return,
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Dependencies {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Dependencies").field("views", &self.views).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,160 @@
+//! Errors of queries.
+
+use tonic::{Code, Status};
+use vivace_ledger::LedgerError;
+use vivace_memory::MemoryExhausted;
+use vivace_model::{ErrorKind, Partition, TenantError, WorkEnd, causes};
+use vivace_runtime::Panicked;
+use vivace_traceql::{EvalError, ParseError};
+
+/// Why a query has no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum QueryError {
+    /// The request is invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// The text of the query is no valid TraceQL.
+    #[error("{problem}{}{advice}", if advice.is_empty() { "" } else { ". " })]
+    Unparsed {
+        /// What the parser says.
+        problem: String,
+        /// What to write instead; may be empty. It may have names and values of spans.
+        advice: String,
+    },
+    /// The request names no tenant.
+    #[error("{}", TenantError::Missing)]
+    NoTenant,
+    /// The name of a tenant is not valid.
+    #[error("{0}")]
+    Tenant(TenantError),
+    /// The credential of the caller does not permit the query.
+    #[error("{0}")]
+    Forbidden(String),
+    /// The query or its answer exceeds a limit.
+    #[error("{0}")]
+    TooLarge(String),
+    /// The query needs more processor time than allowed.
+    #[error("{0}")]
+    OutOfTime(String),
+    /// Too many queries at the same time.
+    #[error("{0}")]
+    Busy(&'static str),
+    /// The tenant runs as many queries as it may.
+    #[error(
+        "the tenant runs {concurrent_max} queries already, as many as it may at the same time (max_concurrent_queries), try again later"
+    )]
+    TenantBusy {
+        /// The limit.
+        concurrent_max: usize,
+    },
+    /// Memory is short.
+    #[error(transparent)]
+    Memory(#[from] MemoryExhausted),
+    /// The ledger has not been read yet.
+    #[error("still starting: the ledger has not been read yet")]
+    Starting,
+    /// The ledger cannot be read.
+    #[error("failed to read the ledger of partition {partition}")]
+    Ledger {
+        /// The partition.
+        partition: Partition,
+        /// The cause.
+        source: LedgerError,
+    },
+    /// Each View was too old when the queriers used it.
+    #[error(
+        "partition {partition} was queried {rounds} times, each time its ledger had moved on meanwhile: {message}"
+    )]
+    Stale {
+        /// The partition.
+        partition: Partition,
+        /// How often the partition was planned.
+        rounds: usize,
+        /// The last error of a querier.
+        message: String,
+    },
+    /// A block is damaged, and an answer without it is useless or not allowed.
+    #[error("{0}")]
+    Damaged(String),
+    /// The answer would come from the remote source alone, and that has failed.
+    #[error("{0}")]
+    Remote(String),
+    /// A job failed on all queriers that were tried.
+    #[error("job failed: {}", .0.message())]
+    Job(Status),
+    /// No answer in time.
+    #[error("query was not answered within {0}")]
+    Timeout(humantime::FormattedDuration),
+    /// The work on the query panicked.
+    #[error("internal error: the query {0}")]
+    Panicked(Panicked),
+    /// The query was stopped by a shutdown.
+    #[error("query was stopped")]
+    Stopped,
+}
+
+impl From<ParseError> for QueryError {
+    fn from(error: ParseError) -> Self {
+        Self::Unparsed { problem: error.to_string(), advice: String::new() }
+    }
+}
+
+impl QueryError {
+    /// A querier sent results of another kind than requested.
+    pub fn unexpected_answer() -> Self {
+        Self::Job(Status::data_loss("querier sent results of another kind than requested"))
+    }
+
+    /// Evaluating spans or merging results in this process failed.
+    pub(crate) fn of_evaluation(error: EvalError) -> Self {
+        match error {
+            EvalError::Query(text) => Self::Invalid(text),
+            EvalError::TooLarge(_) => Self::TooLarge(error.to_string()),
+            EvalError::Batch(_) => Self::Job(Status::data_loss(error.to_string())),
+            EvalError::Ended(WorkEnd::Cancelled) => Self::Stopped,
+            EvalError::Ended(WorkEnd::OutOfTime { .. }) => {
+                Self::OutOfTime(format!("{error} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT): ask for less"))
+            }
+        }
+    }
+
+    /// The kind of the error: what the caller should do.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Invalid(_)
+            | Self::Unparsed { .. }
+            | Self::NoTenant
+            | Self::Tenant(_)
+            | Self::Forbidden(_)
+            | Self::TooLarge(_)
+            | Self::OutOfTime(_) => ErrorKind::Invalid,
+            Self::Ledger { source, .. } => source.kind(),
+            Self::Memory(short) => short.kind(),
+            Self::Damaged(_) => ErrorKind::Corrupt,
+            Self::Job(status)
+                if matches!(
+                    status.code(),
+                    Code::DataLoss | Code::InvalidArgument | Code::Internal | Code::Unimplemented
+                ) =>
+            {
+                ErrorKind::Corrupt
+            }
+            Self::Panicked(_) => ErrorKind::Corrupt,
+            Self::Busy(_)
+            | Self::TenantBusy { .. }
+            | Self::Starting
+            | Self::Stale { .. }
+            | Self::Remote(_)
+            | Self::Job(_)
+            | Self::Timeout(_)
+            | Self::Stopped => ErrorKind::Unavailable,
+        }
+    }
+
+    /// The error and its causes in one line.
+    #[must_use]
+    pub fn text(&self) -> String {
+        causes(self)
+    }
+}

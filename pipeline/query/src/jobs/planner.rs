@@ -1,0 +1,290 @@
+//! Plans the jobs of a search in one partition.
+//! Pure: everything comes from one state of the ledger, so that blocks and recent data fit together.
+
+use std::cmp::Reverse;
+use std::collections::HashSet;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use vivace_ledger::{BlockMeta, PartitionState};
+use vivace_model::reach::{Extent, Reach, ReachRule};
+use vivace_model::{TenantId, UnixNanos};
+use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::{
+    FarBlock, FarBlocks, JointSearch, ScanBlock, Search, SearchJob, SummariesKind, TracesKind,
+};
+use vivace_traceql::CompiledQuery;
+
+use super::trace_planner::{block_ref, recent_source};
+use crate::caller::Restricted;
+use crate::view::PlannedPartition;
+use crate::{Caller, Config, QueryError};
+
+/// A search of one or more tenants.
+#[derive(Clone, Debug)]
+pub(crate) struct SearchQuery {
+    pub(crate) caller: Caller,
+    /// The search; each job fills in its tenant.
+    pub(crate) search: Search,
+    pub(crate) blocks: Window,
+    /// The search needs full traces.
+    pub(crate) full_traces: bool,
+}
+
+impl SearchQuery {
+    /// Queriers get the query as text. Here it is compiled only to learn whether it needs full traces.
+    pub(crate) fn new(
+        caller: &Caller,
+        restricted: &Restricted,
+        range: Option<Range<UnixNanos>>,
+        kind: Kind,
+    ) -> Result<Self, QueryError> {
+        let compiled = CompiledQuery::compile(&restricted.query, &kind)
+            .map_err(|error| QueryError::Invalid(error.to_string()))?;
+        let blocks = range.map_or(Window::Any, Window::Of);
+        let (query, (start, end)) = (restricted.text.clone(), blocks.bounds());
+        let search = Search { tenant: String::new(), query, start, end, kind: Some(kind) };
+        Ok(Self { caller: caller.clone(), search, blocks, full_traces: compiled.needs_full_trace() })
+    }
+}
+
+/// Which blocks a search reads.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Window {
+    /// Blocks of any time.
+    Any,
+    /// Blocks with spans of this time.
+    Of(Range<UnixNanos>),
+    /// Blocks with spans since then; the newest blocks if there are none.
+    Since(UnixNanos),
+}
+
+impl Window {
+    /// The same range, extended at both ends.
+    pub(crate) fn widened(&self, by: Duration) -> Self {
+        match self {
+            Self::Of(range) => Self::Of(widened(range, by)),
+            Self::Any | Self::Since(_) => self.clone(),
+        }
+    }
+
+    /// As in protobuf messages: both 0 for any time.
+    fn bounds(&self) -> (u64, u64) {
+        match self {
+            Self::Of(range) => (range.start.0, range.end.0),
+            Self::Any | Self::Since(_) => (0, 0),
+        }
+    }
+}
+
+fn widened(range: &Range<UnixNanos>, by: Duration) -> Range<UnixNanos> {
+    range.start.before(by)..range.end.after(by)
+}
+
+/// What the jobs of one partition are planned with.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Planner<'a> {
+    pub(crate) query: &'a SearchQuery,
+    pub(crate) shard: usize,
+    /// Several only if the search needs full traces.
+    pub(crate) tenants: &'a [TenantId],
+    pub(crate) planned: &'a PlannedPartition,
+    pub(crate) config: &'a Config,
+    pub(crate) rule: &'a ReachRule,
+}
+
+/// A planned job.
+#[derive(Clone, Debug)]
+pub(crate) struct PlannedJob {
+    /// The shard that it belongs to.
+    pub(crate) shard: usize,
+    pub(crate) purpose: Purpose,
+    /// Newest first.
+    pub(crate) blocks: Vec<Arc<BlockMeta>>,
+    /// Blocks that are read only for traces that reach far.
+    pub(crate) far: Vec<Arc<BlockMeta>>,
+    /// Whether it also reads recent data.
+    pub(crate) recent: bool,
+}
+
+/// What a job is for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// Finds results.
+    Find,
+    /// Returns summaries of these traces, with their spans as far as this.
+    Summaries(Arc<[[u8; 16]]>, Reach),
+}
+
+impl PlannedJob {
+    /// The latest start of any span that it can find.
+    pub(crate) fn newest(&self) -> UnixNanos {
+        let blocks = self.blocks.iter().map(|block| block.end_max).max();
+        if self.recent { UnixNanos(u64::MAX) } else { blocks.unwrap_or_default() }
+    }
+
+    /// Whether it searches blocks.
+    pub(crate) fn reads_blocks(&self) -> bool {
+        self.finds() && !self.blocks.is_empty()
+    }
+
+    pub(crate) fn finds(&self) -> bool {
+        self.purpose == Purpose::Find
+    }
+}
+
+impl Planner<'_> {
+    /// The jobs that find results: one if the search needs full traces, otherwise several, newest first.
+    pub(crate) fn find_jobs(&self) -> Vec<PlannedJob> {
+        let Self { query, shard, config, .. } = *self;
+        let job =
+            |blocks, recent| PlannedJob { shard, purpose: Purpose::Find, blocks, far: Vec::new(), recent };
+        if query.full_traces {
+            let blocks = self.blocks(&query.blocks.widened(config.trace_slack));
+            let far = match query.blocks {
+                Window::Of(_) => self.other_blocks(&Window::Any, &blocks),
+                Window::Any | Window::Since(_) => Vec::new(),
+            };
+            return vec![PlannedJob { far, ..job(blocks, true) }];
+        }
+        let mut jobs = vec![job(Vec::new(), true)];
+        // The newest traces are most often in the newest block. With a cache, each block is a job of its own, so that
+        // blocks older than the newest traces are still skipped.
+        let newest = matches!(query.search.kind, Some(Kind::Traces(_)));
+        let cached = config.result_cache_bytes.0 > 0;
+        let blocks_max = if newest && cached { 1 } else { config.job_blocks_max };
+        let mut group = Vec::new();
+        let mut rows = 0_u64;
+        for block in self.blocks(&query.blocks) {
+            let first = newest && jobs.len() == 1;
+            let full = first || rows.saturating_add(block.rows) > config.job_rows_max;
+            if !group.is_empty() && (full || group.len() == blocks_max) {
+                jobs.push(job(std::mem::take(&mut group), false));
+                rows = 0;
+            }
+            rows = rows.saturating_add(block.rows);
+            group.push(block);
+        }
+        if !group.is_empty() {
+            jobs.push(job(group, false));
+        }
+        jobs
+    }
+
+    /// A job for the summaries of some traces, of which these extents are known.
+    pub(crate) fn summaries_job(&self, traces: &[([u8; 16], Extent)], reach: Reach) -> PlannedJob {
+        let near = |extent: Extent| widened(&extent.range(), self.config.trace_slack);
+        let (mut blocks, mut far) = (Vec::new(), Vec::new());
+        if let Some(all) = traces.iter().map(|(_, extent)| *extent).reduce(Extent::merged) {
+            blocks = self.blocks(&Window::Of(near(all)));
+            blocks.retain(|block| traces.iter().any(|(_, extent)| block.overlaps(&near(*extent))));
+            // Newer blocks of the range were searched before these traces were found, so their filters are at hand.
+            let end = match self.query.blocks.widened(self.config.trace_slack) {
+                Window::Of(range) => range.end,
+                Window::Any | Window::Since(_) => UnixNanos(u64::MAX),
+            };
+            let wide = self.rule.wide_range(all);
+            let window = match reach {
+                Reach::Near => Window::Of(all.range().start..end),
+                Reach::Wide => Window::Of(wide.start..wide.end.max(end)),
+                Reach::Everywhere => Window::Any,
+            };
+            far = self.other_blocks(&window, &blocks);
+        }
+        let mut ids: Vec<_> = traces.iter().map(|(id, _)| *id).collect();
+        ids.sort_unstable();
+        let purpose = Purpose::Summaries(ids.into(), reach);
+        PlannedJob { shard: self.shard, purpose, blocks, far, recent: true }
+    }
+
+    /// A job as a protobuf message. `limit` is the number of traces.
+    pub(crate) fn message(&self, job: &PlannedJob, limit: u32) -> SearchJob {
+        let Self { query, tenants, .. } = *self;
+        let name = |tenant: &TenantId| tenant.as_str().to_owned();
+        let mut search =
+            Search { tenant: tenants.first().map(name).unwrap_or_default(), ..query.search.clone() };
+        let wide = query.blocks.widened(self.config.trace_slack).bounds();
+        match &job.purpose {
+            Purpose::Summaries(ids, _) => {
+                let trace_ids = ids.iter().map(|id| id.to_vec()).collect();
+                search.kind = Some(Kind::Summaries(SummariesKind { trace_ids }));
+                search.query.clear();
+                (search.start, search.end) = wide;
+            }
+            Purpose::Find => {
+                if let Some(Kind::Traces(kind) | Kind::SlowestTraces(kind)) = &mut search.kind {
+                    *kind = TracesKind { limit, ..*kind };
+                }
+            }
+        }
+        let joint = (tenants.len() > 1).then(|| {
+            let joint =
+                JointSearch { search: Some(search.clone()), tenants: tenants.iter().map(name).collect() };
+            search.kind = None;
+            joint
+        });
+        let block =
+            |block: &Arc<BlockMeta>| ScanBlock { block: Some(block_ref(block)), row_groups: Vec::new() };
+        let (read_start, read_end) = if query.full_traces { wide } else { (0, 0) };
+        SearchJob {
+            search: Some(search),
+            blocks: job.blocks.iter().map(block).collect(),
+            recent: job.recent.then(|| recent_source(self.planned)),
+            read_start,
+            read_end,
+            far: (query.full_traces || !job.far.is_empty()).then(|| far_blocks(&job.far, self.rule)),
+            joint,
+        }
+    }
+
+    /// The blocks of a window that can be read, newest first.
+    fn blocks(&self, window: &Window) -> Vec<Arc<BlockMeta>> {
+        let of_tenant = |tenant| blocks_of(window, tenant, &self.planned.state, self.config);
+        let mut blocks: Vec<_> = self.tenants.iter().flat_map(of_tenant).collect();
+        blocks.retain(|block| self.planned.reads(block));
+        blocks.sort_by_key(|block| Reverse(block.end_max));
+        blocks
+    }
+
+    /// The blocks of a window that are not among `near`.
+    fn other_blocks(&self, window: &Window, near: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMeta>> {
+        let near: HashSet<_> = near.iter().map(|block| block.id).collect();
+        self.blocks(window).into_iter().filter(|block| !near.contains(&block.id)).collect()
+    }
+}
+
+fn blocks_of(
+    window: &Window,
+    tenant: &TenantId,
+    state: &PartitionState,
+    config: &Config,
+) -> Vec<Arc<BlockMeta>> {
+    match window {
+        Window::Any => state.blocks(tenant, None).cloned().collect(),
+        Window::Of(range) => state.blocks(tenant, Some(range.clone())).cloned().collect(),
+        Window::Since(start) => {
+            let since: Vec<_> = state.blocks(tenant, Some(*start..UnixNanos(u64::MAX))).cloned().collect();
+            if since.is_empty() {
+                state.blocks(tenant, None).take(config.job_blocks_max).cloned().collect()
+            } else {
+                since
+            }
+        }
+    }
+}
+
+fn far_blocks(blocks: &[Arc<BlockMeta>], rule: &ReachRule) -> FarBlocks {
+    let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+    let far = |block: &Arc<BlockMeta>| FarBlock {
+        block: Some(block_ref(block)),
+        start_min: block.start_min.0,
+        end_max: block.end_max.0,
+    };
+    FarBlocks {
+        blocks: blocks.iter().map(far).collect(),
+        long: nanos(rule.long),
+        slack_without_root: nanos(rule.slack_without_root),
+        arriving_since: rule.arriving_since.0,
+    }
+}

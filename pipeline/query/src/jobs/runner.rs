@@ -1,0 +1,434 @@
+//! Runs the jobs of one search: newest first, several at the same time.
+//! Owns: the order of jobs, the number of jobs at the same time, planning a partition again when its View was too old.
+//! Does not own: merging results, and deciding when there are enough.
+//! Guarantee: the results of a partition come from one state of its ledger, except those dropped by `ShardReset`.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tonic::Code;
+use tracing::Span;
+use vivace_model::reach::ReachRule;
+use vivace_model::{ByteSize, Partition, TenantId, UnixNanos};
+use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::search_job_part::Found;
+use vivace_proto::internal::{JobCosts, SearchJobMetrics};
+
+use super::planner::{PlannedJob, Planner, Purpose, SearchQuery};
+use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
+use crate::view::PlannedPartition;
+use crate::{Answer, Config, Engine, MemoryPermit, QueryError, Totals, Warnings};
+
+/// What the search has to handle next.
+#[derive(Debug)]
+pub(crate) enum RunnerEvent {
+    /// A job has its answer.
+    JobDone { shard: usize, purpose: Purpose, found: Vec<Found>, permit: MemoryPermit },
+    /// All results of a shard are void: it is searched again.
+    ShardReset { shard: usize },
+}
+
+/// The jobs of a search. Dropping it stops those that run.
+pub(crate) struct JobRunner<'a> {
+    engine: &'a Engine,
+    query: &'a SearchQuery,
+    /// Limit of the size of all blocks.
+    bytes_max: ByteSize,
+    rule: ReachRule,
+    shards: Vec<Shard<'a>>,
+    /// Newest first.
+    waiting: VecDeque<PlannedJob>,
+    running: FuturesUnordered<BoxFuture<'a, TaskResult>>,
+    /// The latest start of spans that each running search of blocks or recent data can find, by job number.
+    reading: HashMap<u64, UnixNanos>,
+    jobs_begun: u64,
+    /// Limits requests to queriers: a job of several blocks sends several.
+    permits: Arc<Semaphore>,
+    /// Jobs that search blocks at the same time. It grows with each answer, so that a search that ends early reads
+    /// little in vain.
+    slots: usize,
+    /// While recent data is searched, no more than this many jobs search blocks altogether: it may have enough traces.
+    early_jobs: usize,
+    /// Jobs that search blocks now.
+    reading_jobs: usize,
+    /// Jobs that search only recent data now.
+    recent_jobs: usize,
+    /// Running jobs whose results are cached.
+    cached_jobs: usize,
+    /// All warnings but damaged blocks, which the shards have.
+    warnings: Warnings,
+}
+
+/// A partition of a tenant. If the search needs full traces, of all its tenants: a trace may be in several.
+struct Shard<'a> {
+    tenants: &'a [TenantId],
+    partition: Partition,
+    /// None while its state is refreshed.
+    planned: Option<PlannedPartition>,
+    /// Stops its jobs; replaced when the shard is searched again.
+    stop: CancellationToken,
+    /// How often the shard was searched again.
+    generation: u64,
+    limit: u32,
+    totals: Totals,
+}
+
+/// Why a shard is planned again.
+enum ReplanReason {
+    View(String),
+    /// A block of the View is missing in the store.
+    Block(UnreadableBlock),
+}
+
+enum TaskResult {
+    Job(Box<FinishedJob>),
+    Planned(usize, Box<Result<PlannedPartition, QueryError>>),
+}
+
+/// What a job costs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum JobLoad {
+    /// It searches blocks.
+    Blocks,
+    /// Its results are cached.
+    Cached,
+    /// It searches recent data.
+    Recent,
+    /// It returns summaries.
+    Summaries,
+}
+
+struct FinishedJob {
+    number: u64,
+    generation: u64,
+    job: PlannedJob,
+    load: JobLoad,
+    /// None if it was stopped.
+    result: Option<Result<SearchJobAnswer, JobFailure>>,
+}
+
+impl<'a> JobRunner<'a> {
+    /// Plans all partitions. `limit` is the number of traces, `slots` the initial number of jobs that search blocks at
+    /// the same time.
+    pub(crate) fn new(
+        engine: &'a Engine,
+        query: &'a SearchQuery,
+        limit: u32,
+        slots: usize,
+    ) -> Result<Self, QueryError> {
+        let view = engine.views.current()?;
+        let Config { trace_slack, trace_slack_without_root, .. } = engine.config;
+        let mut run = Self {
+            engine,
+            query,
+            bytes_max: engine.search_bytes_max(&query.caller),
+            rule: ReachRule::new(trace_slack, trace_slack_without_root, engine.clock.now()),
+            shards: Vec::new(),
+            waiting: VecDeque::new(),
+            running: FuturesUnordered::new(),
+            reading: HashMap::new(),
+            jobs_begun: 0,
+            permits: Arc::new(Semaphore::new(engine.config.query_jobs_max.min(Semaphore::MAX_PERMITS))),
+            slots,
+            early_jobs: if matches!(query.search.kind, Some(Kind::Traces(_))) { slots } else { usize::MAX },
+            reading_jobs: 0,
+            recent_jobs: 0,
+            cached_jobs: 0,
+            warnings: Warnings::default(),
+        };
+        let mut states = Vec::new();
+        for state in view.partitions() {
+            match engine.views.refused(state.partition()) {
+                None => states.push(state),
+                Some(error) => {
+                    run.warnings.damaged.insert(engine.damage.exclude_partition(state.partition(), error)?);
+                }
+            }
+        }
+        for tenants in query.caller.tenants.chunks(if query.full_traces { usize::MAX } else { 1 }) {
+            for &state in &states {
+                run.shards.push(Shard {
+                    tenants,
+                    partition: state.partition(),
+                    planned: None,
+                    stop: CancellationToken::new(),
+                    generation: 0,
+                    limit,
+                    totals: Totals::default(),
+                });
+                run.plan(run.shards.len() - 1, PlannedPartition::new(state.clone()))?;
+            }
+        }
+        let Totals { jobs, blocks, block_bytes, .. } = run.sum();
+        let span = Span::current();
+        span.record("jobs", jobs as i64).record("blocks", blocks as i64).record("bytes", block_bytes as i64);
+        Ok(run)
+    }
+
+    pub(crate) const fn shards(&self) -> usize {
+        self.shards.len()
+    }
+
+    /// Among how many partitions the traces of a tenant are spread, as far as the blocks of the search tell.
+    pub(crate) fn spread(&self) -> usize {
+        let tenants = self.shards.chunk_by(|a, b| a.tenants == b.tenants);
+        let with_blocks =
+            |shards: &[Shard<'_>]| shards.iter().filter(|shard| shard.totals.blocks > 0).count();
+        tenants.map(with_blocks).min().unwrap_or(0)
+    }
+
+    /// Sets the number of traces that jobs return, before the first one starts.
+    pub(crate) fn set_limit(&mut self, limit: u32) {
+        self.shards.iter_mut().for_each(|shard| shard.limit = limit);
+    }
+
+    pub(crate) const fn rule(&self) -> ReachRule {
+        self.rule
+    }
+
+    /// The tenants and the partition of a shard.
+    pub(crate) fn place(&self, shard: usize) -> (&[TenantId], Partition) {
+        (self.shards[shard].tenants, self.shards[shard].partition)
+    }
+
+    /// What plans the jobs of a shard; nothing while its state is refreshed.
+    pub(crate) fn planner(&self, shard: usize) -> Option<Planner<'_>> {
+        let Shard { tenants, planned, .. } = &self.shards[shard];
+        let (query, config, rule) = (self.query, &self.engine.config, &self.rule);
+        Some(Planner { query, shard, tenants, planned: planned.as_ref()?, config, rule })
+    }
+
+    /// Runs jobs until one has an answer or a shard is reset; none if no needed job is left. `is_needed` gets the
+    /// latest start of spans that a job can find. Jobs are sorted by it, so the first that is not needed ends the
+    /// search.
+    pub(crate) async fn next(
+        &mut self,
+        is_needed: impl Fn(UnixNanos) -> bool + Send,
+    ) -> Result<Option<RunnerEvent>, QueryError> {
+        loop {
+            self.start(&is_needed);
+            match self.running.next().await {
+                None => return Ok(None),
+                Some(TaskResult::Planned(shard, planned)) => self.plan(shard, (*planned)?)?,
+                Some(TaskResult::Job(end)) => {
+                    if let Some(step) = self.job_finished(*end)? {
+                        return Ok(Some(step));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Whether all jobs of a shard have their answers, so that its results are final.
+    pub(crate) fn is_finished(&self, shard: usize) -> bool {
+        let Shard { planned, totals, .. } = &self.shards[shard];
+        planned.is_some() && totals.jobs_completed == totals.jobs
+    }
+
+    /// The latest start of any span that was not read yet; none if all were.
+    pub(crate) fn unread(&self) -> Option<UnixNanos> {
+        let replanned = self.shards.iter().any(|shard| shard.planned.is_none());
+        // Jobs are sorted, newest first.
+        let waiting = self.waiting.iter().find(|job| job.finds()).map(PlannedJob::newest);
+        let all = waiting.into_iter().chain(self.reading.values().copied());
+        all.chain(replanned.then_some(UnixNanos(u64::MAX))).max()
+    }
+
+    /// Adds a job in front of all others.
+    pub(crate) fn add(&mut self, job: PlannedJob) {
+        self.waiting.push_front(job);
+    }
+
+    /// Searches a shard again, for more traces.
+    pub(crate) fn restart(&mut self, shard: usize, limit: u32) -> Result<(), QueryError> {
+        self.stop_jobs(shard);
+        self.shards[shard].limit = limit;
+        match self.shards[shard].planned.take() {
+            Some(planned) => self.plan(shard, planned),
+            None => Ok(()),
+        }
+    }
+
+    /// An answer with the warnings and the totals so far, as the caller may know them.
+    pub(crate) fn answer<T>(&self, value: T) -> Answer<T> {
+        let mut warnings = self.warnings.clone();
+        let planned = self.shards.iter().filter_map(|shard| shard.planned.as_ref());
+        warnings.damaged.extend(planned.flat_map(|planned| &planned.damaged).cloned());
+        let totals = if self.query.caller.is_masked() { self.sum().without_contents() } else { self.sum() };
+        Answer { warnings, totals, ..Answer::new(value) }
+    }
+
+    fn sum(&self) -> Totals {
+        let mut sum = Totals::default();
+        self.shards.iter().for_each(|shard| sum.add(&shard.totals));
+        sum
+    }
+
+    fn plan(&mut self, shard: usize, planned: PlannedPartition) -> Result<(), QueryError> {
+        self.shards[shard].planned = Some(planned);
+        let jobs = self.planner(shard).map(|planner| planner.find_jobs()).unwrap_or_default();
+        let totals = &mut self.shards[shard].totals;
+        let blocks = || jobs.iter().flat_map(|job| &job.blocks);
+        totals.blocks = blocks().count() as u64;
+        totals.block_bytes = blocks().map(|block| block.bytes).sum();
+        totals.jobs = jobs.len() as u64;
+        totals.jobs_completed = 0;
+        self.engine.check(&self.sum(), self.bytes_max, self.query.caller.is_masked())?;
+        self.enqueue(jobs);
+        Ok(())
+    }
+
+    /// Sorts the jobs that find results; added jobs stay in front.
+    fn enqueue(&mut self, jobs: Vec<PlannedJob>) {
+        let added = self.waiting.iter().filter(|job| !job.finds()).count();
+        let mut all: Vec<_> = self.waiting.drain(added..).chain(jobs).collect();
+        all.sort_by_key(|job| std::cmp::Reverse(job.newest()));
+        self.waiting.extend(all);
+    }
+
+    fn start(&mut self, is_needed: impl Fn(UnixNanos) -> bool) {
+        let engine = self.engine;
+        while self.running.len() < engine.config.query_jobs_max {
+            let Some(job) = self.waiting.front().filter(|job| !job.finds() || is_needed(job.newest())) else {
+                return;
+            };
+            let Some(planner) = self.planner(job.shard) else {
+                self.waiting.pop_front();
+                continue; // it was added by a state that is not there any more
+            };
+            let Shard { stop, generation, limit, .. } = &self.shards[job.shard];
+            let message = planner.message(job, *limit);
+            let load = match job.reads_blocks() {
+                true if engine.cache.contains(job, &message) => JobLoad::Cached,
+                true => JobLoad::Blocks,
+                false if job.finds() => JobLoad::Recent,
+                false => JobLoad::Summaries,
+            };
+            if load == JobLoad::Blocks {
+                // Wait for cached results and recent data: they may show that no block has to be read.
+                let is_early = self.recent_jobs > 0;
+                if self.cached_jobs > 0
+                    || self.reading_jobs >= self.slots
+                    || (is_early && self.early_jobs == 0)
+                {
+                    return;
+                }
+                self.early_jobs -= usize::from(is_early);
+            }
+            let (number, generation, stop) = (self.jobs_begun, *generation, stop.clone());
+            let permits = Arc::clone(&self.permits);
+            let Some(job) = self.waiting.pop_front() else { return };
+            self.jobs_begun += 1;
+            if job.finds() {
+                self.reading.insert(number, job.newest());
+            }
+            self.reading_jobs += usize::from(load == JobLoad::Blocks);
+            self.recent_jobs += usize::from(load == JobLoad::Recent);
+            self.cached_jobs += usize::from(load == JobLoad::Cached);
+            let run = async move {
+                let result = stop.run_until_cancelled(engine.answer(&job, message, &permits)).await;
+                TaskResult::Job(Box::new(FinishedJob { number, generation, job, load, result }))
+            };
+            self.running.push(run.boxed());
+        }
+    }
+
+    fn job_finished(&mut self, end: FinishedJob) -> Result<Option<RunnerEvent>, QueryError> {
+        let FinishedJob { number, generation, job, load, result } = end;
+        let shard = job.shard;
+        self.reading.remove(&number);
+        self.reading_jobs -= usize::from(load == JobLoad::Blocks);
+        self.recent_jobs -= usize::from(load == JobLoad::Recent);
+        self.cached_jobs -= usize::from(load == JobLoad::Cached);
+        let Some(result) = result.filter(|_| generation == self.shards[shard].generation) else {
+            return Ok(None);
+        };
+        match result {
+            Ok(answer) => {
+                self.slots += usize::from(load == JobLoad::Blocks);
+                self.shards[shard].totals.count(&answer.metrics, job.finds());
+                self.warnings.far_traces |= answer.metrics.far_traces_skipped;
+                let SearchJobAnswer { found, permit, .. } = answer;
+                Ok(Some(RunnerEvent::JobDone { shard, purpose: job.purpose, found, permit }))
+            }
+            Err(JobFailure::Query(error)) => Err(client_error(error)),
+            Err(JobFailure::Stale(message)) => Ok(Some(self.replan(shard, ReplanReason::View(message)))),
+            Err(JobFailure::Block(block)) if block.missing => {
+                Ok(Some(self.replan(shard, ReplanReason::Block(block))))
+            }
+            Err(JobFailure::Block(block)) => self.retry_without_block(job, &block).map(|()| None),
+        }
+    }
+
+    /// Searches a shard again, with its newest state.
+    fn replan(&mut self, shard: usize, reason: ReplanReason) -> RunnerEvent {
+        self.stop_jobs(shard);
+        let engine = self.engine;
+        if let Some(planned) = self.shards[shard].planned.take() {
+            let replanned = async move {
+                let (views, metrics) = (&engine.views, &engine.dispatcher.metrics);
+                let planned = match reason {
+                    ReplanReason::View(message) => planned.replan(views, metrics, message).await,
+                    ReplanReason::Block(block) => {
+                        planned.without_block(views, metrics, &engine.damage, block).await
+                    }
+                };
+                TaskResult::Planned(shard, Box::new(planned))
+            };
+            self.running.push(replanned.boxed());
+        }
+        RunnerEvent::ShardReset { shard }
+    }
+
+    /// Runs a job again without a damaged block. Other results stay valid: the state is the same.
+    fn retry_without_block(
+        &mut self,
+        mut job: PlannedJob,
+        block: &UnreadableBlock,
+    ) -> Result<(), QueryError> {
+        let Some(planned) = &mut self.shards[job.shard].planned else { return Ok(()) };
+        self.engine.damage.exclude(block, &planned.state, &mut planned.damaged)?;
+        job.blocks.retain(|block| planned.reads(block));
+        job.far.retain(|block| planned.reads(block));
+        if job.finds() {
+            self.enqueue(vec![job])
+        } else {
+            self.add(job)
+        }
+        Ok(())
+    }
+
+    /// Stops the jobs of a shard.
+    fn stop_jobs(&mut self, shard: usize) {
+        let stopped = &mut self.shards[shard];
+        stopped.stop.cancel();
+        stopped.stop = CancellationToken::new();
+        stopped.generation += 1;
+        self.waiting.retain(|job| job.shard != shard);
+    }
+}
+
+impl Totals {
+    fn count(&mut self, metrics: &SearchJobMetrics, find: bool) {
+        self.jobs_completed += u64::from(find);
+        self.bytes_inspected += metrics.bytes_read;
+        self.spans_inspected += metrics.spans_inspected;
+        self.traces_inspected += metrics.traces_inspected;
+        JobCosts::add(&mut self.costs, metrics.costs);
+    }
+}
+
+/// Queriers reject invalid queries; that is an error of the client, not of the querier.
+fn client_error(error: QueryError) -> QueryError {
+    match error {
+        QueryError::Job(status) if status.code() == Code::InvalidArgument => {
+            QueryError::Invalid(status.message().to_owned())
+        }
+        other => other,
+    }
+}

@@ -1,0 +1,60 @@
+//! The query engine: plans a request as jobs for queriers, and merges their results.
+//!
+//! Each entry point of [`Engine`] takes a [`Caller`] and a request, and returns an [`Answer`] with its [`Warnings`].
+//!
+//! ```text
+//! admission: a permit and a deadline ─► request: limits, and the caller's mask
+//!                                        ▼
+//! search::traces, series or tags: merges results, and knows when there are enough ◄─ federation ◄─ remote: Tempo
+//!                                        ▼
+//! jobs::runner: the jobs of jobs::planner, newest first ─► cache ─► queriers::dispatch ─► vivace-querier
+//! ```
+//!
+//! Lookups by trace id begin in `trace`.
+//!
+//! Owns: the View, masks, cache keys, and the planning, dispatching and retrying of jobs.
+//! Does not own: finding spans (querier), routes, parameters and encodings (query-frontend).
+//! Guarantee: within one answer, blocks and recent data of a partition come from one state of its ledger, so no span is
+//! missed or counted twice; an incomplete answer says so.
+
+mod admission;
+mod answer;
+mod cache;
+mod caller;
+mod compute;
+mod config;
+mod duration;
+mod engine;
+mod error;
+mod federation;
+mod jobs;
+mod limits;
+mod memory_budget;
+mod metrics;
+mod parsed_query;
+mod queriers;
+mod remote;
+mod reports;
+mod request;
+mod search;
+mod trace;
+mod view;
+
+pub use answer::{Answer, DamagedFile, ESTIMATED, FAR_TRACES, Totals, Warnings};
+pub use caller::Caller;
+pub use compute::{compute, compute_over};
+pub use config::{Config, DamagedBlocks};
+pub use duration::go_duration;
+pub use engine::{Dependencies, Engine};
+pub use error::QueryError;
+pub use memory_budget::MemoryPermit;
+pub use metrics::{GapLabels, Metrics, RemoteLabels, TenantLabels};
+pub use parsed_query::ParsedQuery;
+pub use remote::check_history_files;
+pub use reports::Reports;
+pub use request::tags::{Tags, TagsRequest};
+pub use request::{SearchRequest, SeriesRequest};
+pub use search::series::TimeSeries;
+pub use trace::events::TraceEvents;
+pub use trace::filter::Hierarchy;
+pub use trace::{Trace, TraceRequest};

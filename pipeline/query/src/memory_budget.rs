@@ -1,0 +1,120 @@
+//! Limits the memory of all queries together: the encoded answers of jobs, and what is decoded from them.
+//! Owns: the limit of bytes in flight. Does not own: the memory of the process (vivace-memory).
+
+use std::sync::Arc;
+
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use vivace_memory::{Governor, Part, Permit};
+
+use crate::QueryError;
+
+/// Bytes are counted in units of this many, because a semaphore counts in 32 bits.
+const UNIT_BYTES: usize = 1024;
+
+/// The limit of encoded bytes in flight. Clones share it.
+#[derive(Clone, Debug)]
+pub(crate) struct MemoryBudget {
+    bytes: Arc<Semaphore>,
+    memory: Arc<Governor>,
+}
+
+/// A reservation; it ends when it is dropped.
+#[derive(Debug, Default)]
+pub struct MemoryPermit {
+    bytes: Option<OwnedSemaphorePermit>,
+    /// Permits of different parts of the memory cannot be merged into one.
+    memory: Vec<Permit>,
+}
+
+impl MemoryBudget {
+    pub(crate) fn new(bytes: usize, memory: Arc<Governor>) -> Self {
+        let units = (bytes / UNIT_BYTES).min(Semaphore::MAX_PERMITS);
+        Self { bytes: Arc::new(Semaphore::new(units)), memory }
+    }
+
+    /// Adds `bytes`, and `memory` times as much memory, to a permit. Fails instead of waiting: queries that wait for
+    /// each other's bytes would never end.
+    pub(crate) fn reserve(
+        &self,
+        permit: &mut MemoryPermit,
+        bytes: usize,
+        memory: usize,
+    ) -> Result<(), QueryError> {
+        let full = || {
+            QueryError::Busy(
+                "too many bytes of traces are being put together (VIVACE_QUERY_FRONTEND_BYTES_IN_FLIGHT_MAX), try again later",
+            )
+        };
+        let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).map_err(|_| full())?;
+        let more = Arc::clone(&self.bytes).try_acquire_many_owned(units).map_err(|_| full())?;
+        self.reserve_memory(permit, bytes.saturating_mul(memory))?;
+        permit.merge(MemoryPermit { bytes: Some(more), memory: Vec::new() });
+        Ok(())
+    }
+
+    /// Adds memory for what is decoded from the reserved bytes.
+    pub(crate) fn reserve_memory(&self, permit: &mut MemoryPermit, bytes: usize) -> Result<(), QueryError> {
+        if permit.memory.is_empty() {
+            permit.memory.push(self.memory.empty(Part::Answers));
+        }
+        Ok(permit.memory[0].grow(bytes)?)
+    }
+}
+
+impl From<Permit> for MemoryPermit {
+    fn from(memory: Permit) -> Self {
+        Self { bytes: None, memory: vec![memory] }
+    }
+}
+
+impl MemoryPermit {
+    /// The reserved memory.
+    pub fn bytes(&self) -> usize {
+        self.memory.iter().map(Permit::bytes).sum()
+    }
+
+    /// Takes over the reservations of another permit.
+    pub fn merge(&mut self, other: Self) {
+        match (&mut self.bytes, other.bytes) {
+            (Some(permit), Some(more)) => permit.merge(more),
+            (empty @ None, more) => *empty = more,
+            (Some(_), None) => {}
+        }
+        self.memory.extend(other.memory);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_memory::Shares;
+
+    use super::*;
+
+    #[test]
+    fn bytes_are_held_until_dropped() {
+        let budget = MemoryBudget::new(10 * UNIT_BYTES, Governor::unlimited());
+        let (mut first, mut second) = (MemoryPermit::default(), MemoryPermit::default());
+        budget.reserve(&mut first, 1, 1).unwrap();
+        budget.reserve(&mut first, 5 * UNIT_BYTES, 1).unwrap();
+        assert!(budget.reserve(&mut second, 5 * UNIT_BYTES, 1).is_err());
+        budget.reserve(&mut second, 4 * UNIT_BYTES, 1).unwrap();
+        second.merge(first);
+        assert!(budget.reserve(&mut MemoryPermit::default(), 1, 1).is_err());
+        drop(second);
+        budget.reserve(&mut MemoryPermit::default(), 10 * UNIT_BYTES, 1).unwrap();
+    }
+
+    #[test]
+    fn memory_of_the_process_is_reserved_with_them() {
+        let memory = Governor::new(Shares::exact(100, &[(Part::Answers, 100, 0)]));
+        let budget = MemoryBudget::new(10 * UNIT_BYTES, Arc::clone(&memory));
+        let mut permit = MemoryPermit::default();
+        budget.reserve(&mut permit, 30, 2).unwrap();
+        assert!(matches!(budget.reserve(&mut permit, 30, 2), Err(QueryError::Memory(_))));
+        budget.reserve_memory(&mut permit, 40).unwrap();
+        assert_eq!(memory.used(Part::Answers), 100);
+        drop(permit);
+        assert_eq!(memory.used(Part::Answers), 0);
+        budget.reserve(&mut MemoryPermit::default(), 10 * UNIT_BYTES, 0).unwrap();
+    }
+}

@@ -1,0 +1,211 @@
+//! The remote source: the Tempo that Vivace has replaced, which answers for the times before the switch. Its answers
+//! become what queriers return, so all APIs have them. Settings and metrics call it history.
+//! Owns: which tenants it serves, its timeout, and the warning of an answer that lacks its part.
+//! Does not own: adding its part to Vivace's (`federation`).
+//! Guarantee: Tempo learns the query and the tenants, and nothing else of the caller. Whatever fails there is a
+//! warning, never an error of the query.
+
+mod call;
+mod connection;
+mod dialect;
+mod error;
+mod messages;
+mod ranges;
+mod search;
+mod series;
+mod tags;
+mod trace;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
+use vivace_memory::{Governor, Part};
+use vivace_model::{ByteSize, TenantId, UnixNanos};
+use vivace_proto::internal::search::Kind;
+use vivace_runtime::RefusalLog;
+
+use self::call::Call;
+pub use self::connection::check_history_files;
+use self::connection::{Connection, keeps_tenants_apart};
+pub(crate) use self::error::{Cause, RemoteError};
+use crate::caller::Deadline;
+use crate::jobs::planner::SearchQuery;
+use crate::metrics::GapLabels;
+use crate::view::Views;
+use crate::{Answer, Caller, Config, Metrics, Warnings};
+
+/// After this many queries in a row that Tempo has left unanswered, only one at a time waits for it. Otherwise they
+/// would take all permits from the queries that do not need it.
+const UNANSWERED_MAX: u32 = 3;
+
+static FAILURES: RefusalLog = RefusalLog::new("answers lack history");
+
+/// The old Tempo.
+#[derive(Debug)]
+pub(crate) struct RemoteSource {
+    /// Tempo answers for the times before it.
+    pub(crate) until: UnixNanos,
+    config: Config,
+    multitenancy: bool,
+    connection: Connection,
+    /// Queries in a row that Tempo has left unanswered.
+    unanswered: AtomicU32,
+    /// The permit of the one query that asks a silent Tempo.
+    trial: Semaphore,
+    views: Arc<Views>,
+    memory: Arc<Governor>,
+    metrics: Metrics,
+}
+
+impl RemoteSource {
+    /// None if the settings name no Tempo.
+    pub(crate) fn new(
+        config: &Config,
+        multitenancy: bool,
+        views: &Arc<Views>,
+        memory: &Arc<Governor>,
+        metrics: &Metrics,
+    ) -> Option<Self> {
+        let (url, until) = config.history_address().zip(config.history_end())?;
+        Some(Self {
+            until,
+            config: config.clone(),
+            multitenancy,
+            connection: Connection::new(url, config, multitenancy && config.history_tenants.is_empty()),
+            unanswered: AtomicU32::new(0),
+            trial: Semaphore::new(1),
+            views: Arc::clone(views),
+            memory: Arc::clone(memory),
+            metrics: metrics.clone(),
+        })
+    }
+
+    /// Whether Tempo may have spans for a query of this caller whose time range begins then.
+    pub(crate) fn covers(&self, caller: &Caller, start: UnixNanos) -> bool {
+        start < self.until
+            && caller.remote
+            && !(self.multitenancy && self.remote_tenants(caller.tenants()).is_empty())
+    }
+
+    /// Turns a failure into an empty answer with a warning.
+    pub(crate) fn or_warning<T: Default>(&self, answer: Result<Answer<T>, RemoteError>) -> Answer<T> {
+        answer.unwrap_or_else(|error| Answer {
+            warnings: Warnings { remote: Some(self.warning(&error)), ..Warnings::default() },
+            ..Answer::default()
+        })
+    }
+
+    /// The warning for an error. Also counts and logs it.
+    pub(crate) fn warning(&self, error: &RemoteError) -> String {
+        self.metrics.history_gaps.get_or_create(&GapLabels { cause: error.cause.name() }).inc();
+        if error.cause.is_failure() {
+            FAILURES.note(502, &error.reason);
+        }
+        let until = humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + self.until.since(UnixNanos(0)));
+        format!("the answer for times before {until} is incomplete: {}", error.reason)
+    }
+
+    /// The tenants that Tempo is asked for.
+    fn remote_tenants<'a>(&'a self, tenants: &'a [TenantId]) -> Vec<&'a str> {
+        let listed: Vec<_> = self.config.history_tenants.iter().map(String::as_str).collect();
+        if !self.multitenancy {
+            return listed;
+        }
+        tenants.iter().map(TenantId::as_str).filter(|own| listed.is_empty() || listed.contains(own)).collect()
+    }
+
+    /// Runs the requests of one query, within its time, and with answers of `bytes_max` together.
+    async fn ask<T, F>(
+        &self,
+        caller: &Caller,
+        bytes_max: ByteSize,
+        requests: impl FnOnce(Call) -> F,
+    ) -> Result<Answer<T>, RemoteError>
+    where
+        F: Future<Output = Result<T, RemoteError>>,
+    {
+        self.check_redactions(caller.tenants())?;
+        let listed: Vec<_> =
+            self.config.history_tenants.iter().filter_map(|name| name.parse().ok()).collect();
+        let Deadline { began, limit } =
+            caller.deadline.unwrap_or(Deadline { began: Instant::now(), limit: self.config.query_timeout });
+        // The rest is for Vivace's part.
+        let time = self.config.history_timeout.min(limit / 3 * 2);
+        let late = || {
+            let time = humantime::format_duration(Duration::from_millis(time.as_millis() as u64));
+            let reason =
+                format!("Tempo has not answered within {time} (VIVACE_QUERY_FRONTEND_HISTORY_TIMEOUT)");
+            RemoteError::new(Cause::Unanswered, reason)
+        };
+        if began.elapsed() >= time {
+            let reason = "the query has left no time to ask Tempo; choose a shorter time range \
+                          (VIVACE_QUERY_FRONTEND_HISTORY_TIMEOUT)";
+            return Err(RemoteError::new(Cause::Unanswered, reason));
+        }
+        let silent = |_| RemoteError::new(Cause::Unanswered, "Tempo has not answered the last queries");
+        let is_silent = self.unanswered.load(Ordering::Relaxed) >= UNANSWERED_MAX;
+        let _trial = is_silent.then(|| self.trial.try_acquire().map_err(silent)).transpose()?;
+        let (tenants, memory) =
+            (self.remote_tenants(caller.tenants()).join("|"), self.memory.empty(Part::Answers));
+        // Boxed: queries without a remote source would carry its state, too.
+        let work = Box::pin(async {
+            let call = self.connection.call(tenants, memory, bytes_max, &self.metrics).await?;
+            // In a Tempo without tenants, all listed tenants read the same traces.
+            if let Err(error) = self.check_redactions(&listed)
+                && !keeps_tenants_apart(&call).await?
+            {
+                return Err(error);
+            }
+            let found = requests(call.clone()).await?;
+            let (error, memory) = call.finish();
+            let warnings =
+                Warnings { remote: error.map(|error| self.warning(&error)), ..Warnings::default() };
+            Ok(Answer { warnings, memory: memory.into(), ..Answer::new(found) })
+        });
+        let answer = timeout_at(began + time, work).await.unwrap_or_else(|_| Err(late()));
+        if matches!(answer, Err(RemoteError { cause: Cause::Unanswered, .. })) {
+            self.unanswered.fetch_add(1, Ordering::Relaxed);
+        } else {
+            self.unanswered.store(0, Ordering::Relaxed);
+        }
+        answer
+    }
+
+    /// The ledger knows whose traces were removed, but not which. Tempo may have them.
+    fn check_redactions(&self, tenants: &[TenantId]) -> Result<(), RemoteError> {
+        let view = self.views.current().map_err(|error| RemoteError::new(Cause::Failed, error.text()))?;
+        let redacted =
+            view.partitions().iter().any(|state| tenants.iter().any(|own| state.may_have_redacted(own)));
+        if redacted && !self.config.history_despite_redactions {
+            return Err(RemoteError::new(
+                Cause::Forbidden,
+                "Tempo is not asked, as it may have traces that were redacted here; remove them there, too, and set \
+                 VIVACE_QUERY_FRONTEND_HISTORY_DESPITE_REDACTIONS=true",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Checks that Tempo may be given a search.
+fn check_search(query: &SearchQuery) -> Result<(), RemoteError> {
+    // The mask would hold only as far as Tempo reads the filter as Vivace does. Lookups of tags may ignore it.
+    if query.caller.is_masked() {
+        let reason =
+            "a credential that sees some spans only gets traces of Tempo by their id, but cannot search them";
+        return Err(RemoteError::new(Cause::Forbidden, reason));
+    }
+    // Tempo would take a wildcard for a part of the key, and find nothing.
+    let mut marked = query.search.clone();
+    vivace_traceql::mark_extended(&mut marked);
+    if matches!(marked.kind, Some(Kind::Extended(_))) {
+        return Err(RemoteError::new(
+            Cause::Unsupported,
+            "Tempo knows neither * in keys nor span:startTime and span:endTime",
+        ));
+    }
+    Ok(())
+}

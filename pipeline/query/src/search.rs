@@ -1,0 +1,7 @@
+//! Merges the results of search jobs: traces, series, or names and values of attributes.
+
+mod limit_share;
+mod locations;
+pub(crate) mod series;
+mod tags;
+mod traces;

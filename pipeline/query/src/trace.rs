@@ -1,0 +1,61 @@
+//! Lookups by trace id: the request, and what they find.
+
+mod by_id;
+pub(crate) mod events;
+mod excerpts;
+pub(crate) mod filter;
+mod map_values;
+mod mask;
+mod outline;
+mod span_ids;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use vivace_model::{Offset, Partition, TraceId, UnixNanos};
+use vivace_proto::otlp::trace::TracesData;
+
+/// A lookup of one trace.
+#[derive(Clone, Debug)]
+pub struct TraceRequest {
+    /// The id of the trace.
+    pub trace_id: TraceId,
+    /// Blocks of this time range are read first.
+    pub range: Option<Range<UnixNanos>>,
+    /// Return only the spans that ran during the range.
+    pub crop: bool,
+}
+
+impl TraceRequest {
+    /// A lookup in blocks of all times.
+    pub const fn new(trace_id: TraceId) -> Self {
+        Self { trace_id, range: None, crop: false }
+    }
+
+    /// The range that spans have to be in, if only a part of the trace is requested.
+    pub(crate) fn cropped(&self) -> Option<Range<UnixNanos>> {
+        self.range.clone().filter(|_| self.crop)
+    }
+}
+
+/// What a lookup has found of a trace.
+#[derive(Debug, Default)]
+pub struct Trace<T = TracesData> {
+    /// Its spans, its outline or its events.
+    pub data: T,
+    /// The number of spans in `data`.
+    pub spans: usize,
+    /// Whether any spans were read, also if `data` has nothing of them.
+    pub exists: bool,
+    /// For each partition: the answer has all records below this offset.
+    pub through: BTreeMap<Partition, Offset>,
+    /// Blocks whose Bloom filters exclude the trace.
+    pub blocks_skipped: u64,
+}
+
+impl<T> Trace<T> {
+    fn with<U>(self, data: U) -> Trace<U> {
+        let Self { spans, exists, through, blocks_skipped, .. } = self;
+        Trace { data, spans, exists, through, blocks_skipped }
+    }
+}

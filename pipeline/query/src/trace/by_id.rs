@@ -1,0 +1,306 @@
+//! Finds one trace: queries each partition that may have it, and assembles the fragments.
+//! Owns: the limits of one trace.
+//! Does not own: planning a partition again when its View was too old (`replan`), the format of the answer.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures::future::try_join_all;
+use prost::Message;
+use tokio::sync::Semaphore;
+use vivace_ledger::{PartitionState, View};
+use vivace_model::scan::ran_during;
+use vivace_model::{Offset, Partition, Sharding, SpanId, UnixNanos, WorkBudget};
+use vivace_proto::internal::trace_job::Source;
+use vivace_proto::internal::{JobMetrics, TraceJob};
+use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_spans::{Combined, Excerpt, TraceCombiner};
+
+use super::filter::{Hierarchy, TraceFilter};
+use super::mask::mask;
+use super::{Trace, TraceRequest};
+use crate::answer::Reply;
+use crate::jobs::trace_planner::TraceQuery;
+use crate::queriers::{JobFailure, TraceJobAnswer};
+use crate::view::PlannedPartition;
+use crate::{
+    Answer, Caller, Config, DamagedFile, Engine, ParsedQuery, QueryError, Totals, compute, compute_over,
+};
+
+/// Decoded spans take this many times the memory of their encoded bytes.
+pub(super) const DECODED_FACTOR: usize = 3;
+
+impl Engine {
+    /// All spans of a trace; none if there is no such trace.
+    pub fn trace<'a>(&'a self, caller: &'a Caller, request: &'a TraceRequest) -> Reply<'a, Trace> {
+        self.assembled(caller, request, Excerpt::Full)
+    }
+
+    /// The spans of a trace that have this id.
+    pub fn span<'a>(&'a self, caller: &'a Caller, request: &'a TraceRequest, id: SpanId) -> Reply<'a, Trace> {
+        self.assembled(caller, request, Excerpt::Span(id))
+    }
+
+    /// The spans of a trace that match a single filter, with some of their relatives.
+    pub fn filtered_trace<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: &'a TraceRequest,
+        filter: ParsedQuery,
+        hierarchy: Hierarchy,
+    ) -> Reply<'a, Trace> {
+        self.as_one_query(caller, &request.trace_id.to_string(), move |caller| async move {
+            let (budget, id) = (WorkBudget::new(self.config.query_timeout), request.trace_id);
+            let (_waits, of_filter) = (budget.cancel_on_drop(), budget.clone());
+            let filter = compute(move || TraceFilter::new(filter.ast(), hierarchy, &of_filter)).await?;
+            let mut found = self.trace(&caller, request).await?;
+            let apply = move || {
+                let (_meter, before) = (budget.meter(), found.value.spans);
+                (found.value.data, found.value.spans) = filter.apply(&found.value.data, &id)?;
+                if let left_out @ 1.. = before.saturating_sub(found.value.spans) {
+                    let message = format!("{left_out} spans that the filter does not match are left out");
+                    found.warnings.truncated.get_or_insert(message);
+                }
+                Ok(found)
+            };
+            compute(apply).await
+        })
+    }
+
+    fn assembled<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: &'a TraceRequest,
+        excerpt: Excerpt,
+    ) -> Reply<'a, Trace> {
+        self.as_one_query(caller, &request.trace_id.to_string(), move |caller| async move {
+            let mut found = self.gather(&caller, request, excerpt).await?;
+            let parts = std::mem::take(&mut found.value.data);
+            let (range, spans_max) = (request.cropped(), self.config.trace_spans_max);
+            let bytes: usize = parts.iter().map(Bytes::len).sum();
+            self.dispatcher.budget.reserve_memory(&mut found.memory, bytes.saturating_mul(DECODED_FACTOR))?;
+            let work = move || assemble(parts, range.as_ref(), excerpt, spans_max);
+            let Combined { traces_data: mut data, spans, truncated, .. } = compute_over(bytes, work).await?;
+            if truncated {
+                found.warnings.truncated.get_or_insert_with(|| too_many_spans(spans_max));
+            }
+            if let Some(visible) = caller.mask {
+                let (budget, id) = (WorkBudget::new(self.config.query_timeout), request.trace_id);
+                let _waits = budget.cancel_on_drop();
+                data = compute(move || mask(&data, &id, &visible, &budget)).await?;
+            }
+            Ok(found.map(|trace| Trace { spans, ..trace.with(data) }))
+        })
+    }
+
+    /// The encoded fragments of a trace in all tenants of the caller. They are not masked yet.
+    pub(super) fn gather<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: &'a TraceRequest,
+        excerpt: Excerpt,
+    ) -> Reply<'a, Trace<Vec<Bytes>>> {
+        Box::pin(async move {
+            let view = self.views.current()?;
+            if *request.trace_id.as_bytes() == [0; 16] {
+                // In OTLP this id means "none": no span has it.
+                return Ok(Answer::default());
+            }
+            let query = |tenant| TraceQuery { tenant, request: request.clone(), excerpt };
+            let queries: Vec<_> = caller.tenants.iter().cloned().map(query).collect();
+            let jobs = Semaphore::new(self.config.query_jobs_max);
+            let (likely, others): (Vec<_>, Vec<_>) = queries
+                .iter()
+                .flat_map(|query| {
+                    let expected = self.expected(query, &view);
+                    let states = view.partitions().iter();
+                    states.map(move |state| (expected.contains(&state.partition()), query, state.clone()))
+                })
+                .partition(|(expected, ..)| *expected);
+            let run = |partitions: Vec<(bool, _, PartitionState)>| {
+                let partitions = partitions.into_iter();
+                try_join_all(partitions.map(|(_, query, state)| self.query_partition(query, state, &jobs)))
+            };
+            let mut answers = run(likely).await?;
+            // Another distributor may have used a sharding that is not known here yet. So if the trace is not found,
+            // all other partitions are queried, too.
+            if answers.iter().flat_map(|answer| &answer.answers).all(|answer| answer.metrics.spans == 0) {
+                answers.extend(run(others).await?);
+            }
+            let mut found = self.within_limit(answers);
+            if found.warnings.truncated.is_none() {
+                let remote = self.remote_spans(caller, request, excerpt, &found.value.data).await;
+                if let Some(part) = remote.value {
+                    self.dispatcher.budget.reserve(&mut found.memory, part.len(), 1)?;
+                    found.value.exists = true;
+                    found.value.data.push(part);
+                }
+                found.warnings.merge(remote.warnings);
+            }
+            if caller.is_masked() {
+                found.totals = found.totals.without_contents();
+            }
+            Ok(found)
+        })
+    }
+
+    /// The partitions that the trace hashes to.
+    fn expected(&self, query: &TraceQuery, view: &View) -> BTreeSet<Partition> {
+        let all = || view.partitions().iter().map(PartitionState::partition).collect();
+        if !self.config.partition_pruning {
+            return all();
+        }
+        let shardings = self.views.shardings(view, &query.tenant);
+        if shardings.contains(&Sharding::UNKNOWN) { all() } else { query.partitions(&shardings) }
+    }
+
+    /// Runs the jobs of one partition, with one state of its ledger.
+    async fn query_partition(
+        &self,
+        query: &TraceQuery,
+        state: PartitionState,
+        jobs: &Semaphore,
+    ) -> Result<PartitionAnswer, QueryError> {
+        let partition = state.partition();
+        if let Some(error) = self.views.refused(partition) {
+            let damaged = vec![self.damage.exclude_partition(partition, error)?];
+            return Ok(PartitionAnswer { partition, answers: Vec::new(), damaged });
+        }
+        let mut planned = PlannedPartition::new(state);
+        loop {
+            let (views, metrics) = (&self.views, &self.dispatcher.metrics);
+            planned = match self.run_jobs(query, &planned, jobs).await {
+                Ok(answers) => return Ok(PartitionAnswer { partition, answers, damaged: planned.damaged }),
+                Err(JobFailure::Query(error)) => return Err(error),
+                Err(JobFailure::Stale(message)) => planned.replan(views, metrics, message).await?,
+                Err(JobFailure::Block(block)) => {
+                    planned.without_block(views, metrics, &self.damage, block).await?
+                }
+            };
+        }
+    }
+
+    async fn run_jobs(
+        &self,
+        query: &TraceQuery,
+        planned: &PlannedPartition,
+        jobs: &Semaphore,
+    ) -> Result<Vec<TraceJobAnswer>, JobFailure> {
+        let Config { partition_pruning, job_blocks_max, trace_bytes_max, .. } = self.config;
+        let sources = query.jobs(planned, partition_pruning, job_blocks_max);
+        let run = |source: Source| async move {
+            let _permit = jobs.acquire().await.map_err(|_| JobFailure::Query(QueryError::Stopped))?;
+            let job = TraceJob {
+                tenant: query.tenant.as_str().to_owned(),
+                trace_id: query.request.trace_id.as_bytes().to_vec(),
+                bytes_max: trace_bytes_max.0,
+                source: Some(source),
+                excerpt: query.excerpt.to_message(),
+            };
+            self.dispatcher.run(&job).await
+        };
+        try_join_all(sources.into_iter().map(run)).await
+    }
+
+    fn within_limit(&self, answers: Vec<PartitionAnswer>) -> Answer<Trace<Vec<Bytes>>> {
+        let mut found = Answer::<Trace<Vec<Bytes>>>::default();
+        let parts = &mut found.value.data;
+        let mut cut = false;
+        for PartitionAnswer { partition, answers, damaged } in answers {
+            found.warnings.damaged.extend(damaged);
+            // The first answer is for recent data, which begins where the blocks end.
+            if let Some(recent) = answers.first() {
+                let through = Offset(recent.through_offset);
+                let known = found.value.through.entry(partition).or_insert(through);
+                *known = through.min(*known);
+            }
+            for answer in answers {
+                cut |= answer.metrics.truncated;
+                found.value.exists |= answer.metrics.spans > 0 || !answer.parts.is_empty();
+                let JobMetrics { blocks_inspected: blocks, bytes_read, costs, .. } = answer.metrics;
+                found.totals.add(&Totals { blocks, bytes_inspected: bytes_read, costs, ..Totals::default() });
+                found.value.blocks_skipped += answer.metrics.blocks_skipped;
+                found.memory.merge(answer.permit);
+                parts.extend(answer.parts);
+            }
+        }
+        let limit = self.config.trace_bytes_max;
+        let mut bytes = 0;
+        let beyond = parts.iter().position(|part| {
+            bytes += part.len();
+            bytes > limit.as_usize()
+        });
+        if cut || beyond.is_some() {
+            parts.truncate(beyond.unwrap_or(parts.len()));
+            found.warnings.truncated =
+                Some(format!("trace is larger than the limit of {limit}; some of its spans are missing"));
+        }
+        found
+    }
+}
+
+pub(super) fn too_many_spans(spans_max: usize) -> String {
+    format!("trace has more spans than the limit of {spans_max}; some of them are missing")
+}
+
+/// The answers of one partition, from one state of its ledger.
+#[derive(Debug)]
+struct PartitionAnswer {
+    partition: Partition,
+    /// The first is for recent data.
+    answers: Vec<TraceJobAnswer>,
+    /// Blocks that were left out.
+    damaged: Vec<DamagedFile>,
+}
+
+/// Decodes a part of a querier's answer.
+pub(super) fn decoded<M: Message + Default>(part: Bytes) -> Result<M, QueryError> {
+    M::decode(part).map_err(|error| unreadable(&error))
+}
+
+pub(super) fn unreadable(reason: &dyn std::fmt::Display) -> QueryError {
+    QueryError::Job(tonic::Status::data_loss(format!(
+        "querier sent a fragment that cannot be read: {reason}"
+    )))
+}
+
+/// Decodes and assembles the fragments, with the spans in the time range and in the excerpt.
+fn assemble(
+    parts: Vec<Bytes>,
+    range: Option<&Range<UnixNanos>>,
+    excerpt: Excerpt,
+    spans_max: usize,
+) -> Result<Combined, QueryError> {
+    let mut combiner = TraceCombiner::new(spans_max);
+    for part in parts {
+        let mut fragment = decoded(part)?;
+        // Blocks and recent data also have spans outside the time range.
+        if let Some(range) = range {
+            retain(&mut fragment, |span| {
+                ran_during(range, UnixNanos(span.start_time_unix_nano), UnixNanos(span.end_time_unix_nano))
+            });
+        }
+        if let Excerpt::Span(id) = excerpt {
+            retain(&mut fragment, |span| span.span_id == id.as_bytes());
+        }
+        combiner.push(fragment);
+    }
+    let mut combined = combiner.finish();
+    // Spans that were asked for by their id keep it.
+    if excerpt == Excerpt::Full {
+        super::span_ids::separate(&mut combined.traces_data);
+    }
+    super::map_values::complete(&mut combined.traces_data);
+    Ok(combined)
+}
+
+fn retain(fragment: &mut TracesData, keep: impl Fn(&Span) -> bool) {
+    fragment.resource_spans.retain_mut(|resource_spans| {
+        resource_spans.scope_spans.retain_mut(|scope_spans| {
+            scope_spans.spans.retain(&keep);
+            !scope_spans.spans.is_empty()
+        });
+        !resource_spans.scope_spans.is_empty()
+    });
+}

@@ -1,0 +1,49 @@
+//! Looks up the outline of a trace.
+//! Owns: its limit and its memory. Does not own: its shape (vivace-human).
+
+use vivace_human::outline::{Outline, OutlineBuilder, WaitRows};
+use vivace_spans::Excerpt;
+
+use super::by_id::{too_many_spans, unreadable};
+use super::excerpts::{AnswerMemory, Fragment, Fragments};
+use super::{Trace, TraceRequest};
+use crate::answer::Reply;
+use crate::{Caller, Engine};
+
+/// Spans in an outline. Of a larger trace it has those that began first.
+const OUTLINE_SPANS_MAX: usize = 2_000_000;
+
+impl Engine {
+    /// The outline of a trace, as the caller may see it.
+    pub fn outline<'a>(
+        &'a self,
+        caller: &'a Caller,
+        request: &'a TraceRequest,
+        wait_rows: WaitRows,
+    ) -> Reply<'a, Trace<Outline>> {
+        let collect = move |fragments: Fragments, memory: &mut AnswerMemory| {
+            let mut spans = OutlineBuilder::default();
+            fragments.for_each(|fragment| {
+                let before = spans.bytes();
+                match fragment {
+                    Fragment::Outline(columns) => {
+                        spans.add_columns(&columns).map_err(|error| unreadable(&error))?
+                    }
+                    Fragment::Spans(data) => spans.add_spans(&data.resource_spans, false),
+                    Fragment::Hidden(data) => spans.add_spans(&data.resource_spans, true),
+                }
+                memory.reserve(spans.bytes() - before)
+            })?;
+            Ok(Outline::new(spans, OUTLINE_SPANS_MAX, wait_rows))
+        };
+        Box::pin(async move {
+            let mut found = self.excerpt(caller, request, Excerpt::Outline, collect).await?;
+            let outline = &found.value.data;
+            if outline.truncated {
+                found.warnings.truncated.get_or_insert_with(|| too_many_spans(OUTLINE_SPANS_MAX));
+            }
+            found.value.spans = outline.tree.spans().len();
+            Ok(found)
+        })
+    }
+}

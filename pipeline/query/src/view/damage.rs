@@ -1,0 +1,132 @@
+//! Blocks that the ledger names but that are damaged or missing, and partitions with a damaged ledger.
+//! Owns: answering without them or failing, as configured; counting and logging each block once.
+//! Does not own: detecting them (queriers, `keeper`), a View that is too old (`replan`).
+//! Guarantee: neither a store that does not answer, nor data of a newer version is taken for damage.
+
+use std::collections::HashSet;
+
+use parking_lot::Mutex;
+use tracing::error;
+use vivace_ledger::{BlockMeta, LedgerError, PartitionState};
+use vivace_model::{OffsetRange, Partition};
+
+use crate::config::DamagedBlocks;
+use crate::queriers::UnreadableBlock;
+use crate::{DamagedFile, Metrics, QueryError};
+
+/// A query with more damaged blocks in one partition fails: something larger is broken.
+const DAMAGED_MAX: usize = 64;
+/// Paths that are remembered as logged.
+const LOGGED_MAX: usize = 10_000;
+
+/// Why a partition cannot be queried, what that means for queries, and what to do.
+pub(crate) fn ledger_problem(error: &LedgerError) -> String {
+    let problem = error.explain();
+    match error {
+        LedgerError::TooNew { .. } => format!("queries fail that need the partition: {problem}"),
+        LedgerError::Unavailable { .. }
+        | LedgerError::Conflict { .. }
+        | LedgerError::Corrupt { .. }
+        | LedgerError::Invalid { .. } => problem,
+    }
+}
+
+impl DamagedFile {
+    fn block(block: &BlockMeta, state: &PartitionState) -> Self {
+        let OffsetRange { start, end } = block.offsets;
+        let replay = format!("vivace replay --partition {}", block.partition);
+        let advice = if block.incarnation == state.incarnation() {
+            format!("`{replay} --from-offset {start} --to-offset {end}` builds it again")
+        } else {
+            format!(
+                "the topic was recreated or cut since, so it cannot be built again: restore its file, or give it up by `{replay} \
+                 --to-offset 1 --keep-missing --abandon {}`",
+                block.id
+            )
+        };
+        Self { path: block.path().to_string(), advice }
+    }
+
+    /// A partition with a damaged chain, so its blocks are unknown.
+    fn ledger(partition: Partition, error: &LedgerError) -> Self {
+        let path = match error {
+            LedgerError::Corrupt { path, .. } => path.clone(),
+            other => other.to_string(),
+        };
+        let advice = error.advice().unwrap_or("`vivace audit` says why");
+        Self { path, advice: format!("all of partition {partition} is left out; {advice}") }
+    }
+}
+
+/// Excludes damaged blocks from queries, or fails these, as configured.
+#[derive(Debug)]
+pub(crate) struct Damage {
+    answer: DamagedBlocks,
+    metrics: Metrics,
+    logged: Mutex<HashSet<String>>,
+}
+
+impl Damage {
+    pub(crate) fn new(answer: DamagedBlocks, metrics: Metrics) -> Self {
+        Self { answer, metrics, logged: Mutex::default() }
+    }
+
+    /// Excludes the block from the query, or fails the query.
+    pub(crate) fn exclude(
+        &self,
+        unreadable: &UnreadableBlock,
+        state: &PartitionState,
+        damaged: &mut Vec<DamagedFile>,
+    ) -> Result<(), QueryError> {
+        let UnreadableBlock { path, message, .. } = unreadable;
+        let named = state.live().iter().find(|block| block.path().as_ref() == path);
+        let Some(named) = named else {
+            let text = format!("querier cannot read a block that is not in its job: {path}");
+            return Err(QueryError::Job(tonic::Status::data_loss(text)));
+        };
+        let block = DamagedFile::block(named, state);
+        self.log(&block, message);
+        if self.answer == DamagedBlocks::Error {
+            return Err(QueryError::Damaged(format!(
+                "{message}: {block}; VIVACE_QUERY_FRONTEND_DAMAGED_BLOCKS=partial answers without it"
+            )));
+        }
+        if damaged.iter().any(|known| known.path == block.path) {
+            return Ok(()); // another job met it, too
+        }
+        if damaged.len() == DAMAGED_MAX {
+            let partition = state.partition();
+            return Err(QueryError::Damaged(format!(
+                "partition {partition} has more than {DAMAGED_MAX} damaged blocks, one of them: {block}"
+            )));
+        }
+        damaged.push(block);
+        Ok(())
+    }
+
+    /// Excludes a partition with a damaged chain from the query, or fails the query.
+    pub(crate) fn exclude_partition(
+        &self,
+        partition: Partition,
+        source: LedgerError,
+    ) -> Result<DamagedFile, QueryError> {
+        match (self.answer, &source) {
+            // The spans are all there: an answer without them would be wrong.
+            (_, LedgerError::TooNew { .. }) | (DamagedBlocks::Error, _) => {
+                Err(QueryError::Ledger { partition, source })
+            }
+            (DamagedBlocks::Partial, _) => Ok(DamagedFile::ledger(partition, &source)),
+        }
+    }
+
+    fn log(&self, block: &DamagedFile, message: &str) {
+        let mut logged = self.logged.lock();
+        if logged.len() >= LOGGED_MAX {
+            logged.clear();
+        }
+        if logged.insert(block.path.clone()) {
+            self.metrics.damaged_blocks.inc();
+            error!(error = message, "block is damaged: {block}");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! Plans a partition again if its View was too old for a job, or names a block that cannot be read.
+//! Owns: the number of attempts and the pauses between them, when to bypass the owner, which blocks to leave out.
+//! Does not own: planning jobs, dropping the results of the old plan.
+
+use std::time::Duration;
+
+use tracing::debug;
+use vivace_ledger::{BlockMeta, PartitionState};
+
+use super::damage::Damage;
+use super::keeper::Views;
+use crate::queriers::UnreadableBlock;
+use crate::{DamagedFile, Metrics, QueryError};
+
+/// Attempts to plan a partition again.
+const REPLANS_MAX: usize = 5;
+/// After this many attempts, the owner is bypassed and the log read: the owner does not agree with the ledger, or it
+/// drops stored spans sooner than the View follows, as when it catches up with little memory.
+const REPLANS_WITH_OWNER: usize = 2;
+/// Pause if a refresh found no new entry: it may become visible soon. It doubles each time.
+const REPLAN_PAUSE: Duration = Duration::from_millis(10);
+
+/// The state of a partition that its jobs are planned with.
+#[derive(Clone, Debug)]
+pub(crate) struct PlannedPartition {
+    pub(crate) state: PartitionState,
+    /// Read the log, not the owner.
+    pub(crate) log_only: bool,
+    /// Blocks that cannot be read, so no job includes them.
+    pub(crate) damaged: Vec<DamagedFile>,
+    replans: usize,
+}
+
+impl PlannedPartition {
+    pub(crate) const fn new(state: PartitionState) -> Self {
+        Self { state, log_only: false, damaged: Vec::new(), replans: 0 }
+    }
+
+    /// Whether jobs may include the block.
+    pub(crate) fn reads(&self, block: &BlockMeta) -> bool {
+        self.damaged.is_empty() || {
+            let path = block.path();
+            self.damaged.iter().all(|damaged| damaged.path != path.as_ref())
+        }
+    }
+
+    /// Plans with the newest state, after a querier rejected this one as too old.
+    pub(crate) async fn replan(
+        self,
+        views: &Views,
+        metrics: &Metrics,
+        message: String,
+    ) -> Result<Self, QueryError> {
+        let Self { state, damaged, replans, .. } = self;
+        let partition = state.partition();
+        debug!(%partition, sequence = state.sequence(), message, "the View is too old");
+        if replans == REPLANS_MAX {
+            return Err(QueryError::Stale { partition, rounds: replans + 1, message });
+        }
+        metrics.stale_views.inc();
+        let fresh = views.refresh(partition).await?;
+        if fresh.sequence() == state.sequence() {
+            tokio::time::sleep(REPLAN_PAUSE * (1 << replans)).await;
+        }
+        let log_only = replans >= REPLANS_WITH_OWNER;
+        Ok(Self { state: fresh, log_only, damaged, replans: replans + 1 })
+    }
+
+    /// Excludes a block that a querier could not read. If its file is missing, the View is refreshed first: most likely
+    /// the block was replaced.
+    pub(crate) async fn without_block(
+        mut self,
+        views: &Views,
+        metrics: &Metrics,
+        damage: &Damage,
+        block: UnreadableBlock,
+    ) -> Result<Self, QueryError> {
+        if !block.missing {
+            damage.exclude(&block, &self.state, &mut self.damaged)?;
+            return Ok(self);
+        }
+        let fresh = views.refresh(self.state.partition()).await?;
+        if !fresh.live().iter().any(|live| live.path().as_ref() == block.path) {
+            return self.replan(views, metrics, block.message).await;
+        }
+        damage.exclude(&block, &fresh, &mut self.damaged)?;
+        Ok(Self { state: fresh, ..self })
+    }
+}
