@@ -10,7 +10,7 @@ use vivace_parquet::{
     Chunk, Decoded, Extension, FooterRowGroup, flat_leaf, footer_within, gather_filters, walk_footer,
 };
 
-/// A stored directory. Other bytes would need another UUID.
+/// The footer extension with the directory. Another format needs another UUID.
 pub(crate) const EXTENSION: Extension =
     Extension(0x7b1d_52c4_e0a9_4f36_9c58_d3f1_6a27_be40_u128.to_be_bytes());
 /// A file with more row groups stores its directory. The footer of the others fits into a reader's first request.

@@ -14,7 +14,7 @@ use vivace_model::{Offset, OffsetRange, Partition, Sharding, TooNew, UnixNanos};
 use crate::BlockError;
 use crate::write::FORMAT_VERSION;
 
-/// How the keys begin.
+/// The prefix of Vivace's metadata keys.
 pub(crate) const PREFIX: &str = "vivace.";
 const VERSION: &str = "vivace.version";
 
@@ -55,7 +55,7 @@ fn version(pairs: &[KeyValue]) -> Option<u32> {
     text.parse().ok().filter(|version| *version > 0)
 }
 
-/// The version of a file. Refuses one that cannot be read because of it: its columns may mean something else.
+/// The version of a file. Refuses a file of a newer version: its columns may mean something else.
 ///
 /// # Errors
 /// [`BlockError::TooNew`]; [`BlockError::Corrupt`] if the file has no version.

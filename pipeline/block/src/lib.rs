@@ -17,4 +17,5 @@ pub use file_metadata::as_newer_version;
 pub use file_schema::file_name;
 pub use metrics::Metrics;
 pub use reader::{BlockReader, BlockScan, LoadedGroup, LoadedRows, Probed, ReaderConfig, TraceRows};
+pub use reader::{ReadStats, merge_ranges};
 pub use write::{BlockRowGroupWriter, BlockWriter, FileShape, write_block};

@@ -45,17 +45,13 @@ impl Metrics {
     /// The column, which is counted if our decoders do not support it.
     pub(crate) fn counted(&self, found: DecodedColumn) -> Column {
         if let Some(reason) = found.unsupported {
-            self.count_unsupported(reason);
+            let reason = match reason {
+                Unsupported::Structure => "structure",
+                Unsupported::Type => "type",
+                Unsupported::Encoding => "encoding",
+            };
+            self.unsupported.get_or_create(&ReasonLabel { reason }).inc();
         }
         found.column
-    }
-
-    fn count_unsupported(&self, reason: Unsupported) {
-        let reason = match reason {
-            Unsupported::Structure => "structure",
-            Unsupported::Type => "type",
-            Unsupported::Encoding => "encoding",
-        };
-        self.unsupported.get_or_create(&ReasonLabel { reason }).inc();
     }
 }

@@ -5,56 +5,56 @@
 
 mod block_schema;
 mod config;
-mod description_cache;
 mod file_source;
 mod filter;
 mod index;
+mod metadata_cache;
+mod metered_cache;
+mod range_cache;
 mod ranges;
 mod scan;
-mod small_files;
 mod trace_rows;
 mod trace_runs;
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::ObjectStore;
 use object_store::path::Path;
-use vivace_compute::ReadCosts;
 use vivace_memory::Governor;
 use vivace_model::TraceId;
 use vivace_parquet::Fetched;
 use vivace_spans::{Excerpt, lacks_services};
 
 pub use self::config::ReaderConfig;
-use self::description_cache::DescriptionCache;
-use self::file_source::{Counters, FileSource, blocking, caught};
+pub use self::file_source::ReadStats;
+use self::file_source::{Counters, FileSource, blocking, caught, total_bytes};
 use self::index::OpenFile;
+use self::metadata_cache::MetadataCache;
+use self::range_cache::RangeCache;
+pub use self::ranges::merge_ranges;
 use self::scan::ScanCache;
 pub use self::scan::{BlockScan, LoadedGroup, LoadedRows};
-use self::small_files::SmallFiles;
 use self::trace_rows::{Lookup, LookupGroup};
 use crate::{BlockError, Metrics};
 
 /// Row groups of a block that are read concurrently. Most traces are in one.
 const ROW_GROUPS_AT_ONCE: usize = 2;
 
-/// Among more candidate rows, one span is found before any other columns are read, however small they are.
+/// With more candidate rows, a lookup of one span reads the ids first, however small the other columns are.
 const SPAN_AMONG_ROWS_MAX: usize = 32_768;
 
-/// Reads blocks of one store. Share it, because it caches what it has read.
-#[derive(Debug)]
+/// Reads blocks of one store. Clones share the caches.
+#[derive(Clone, Debug)]
 pub struct BlockReader {
     store: Arc<dyn ObjectStore>,
     config: ReaderConfig,
-    cache: Arc<DescriptionCache>,
+    metadata: Arc<MetadataCache>,
     scan_cache: Arc<ScanCache>,
-    small_files: Arc<SmallFiles>,
+    range_cache: Arc<RangeCache>,
     metrics: Metrics,
 }
 
@@ -63,12 +63,8 @@ pub struct BlockReader {
 pub struct TraceRows {
     /// The rows in block order. The batches may differ in their columns, because columns without a value are left out.
     pub batches: Vec<RecordBatch>,
-    /// Bytes read that were not in memory, including filters and indexes.
-    pub bytes_read: u64,
-    /// Requests to the store, and where bytes came from.
-    pub costs: ReadCosts,
-    /// Processor time for decoding.
-    pub cpu: Duration,
+    /// What the read has cost.
+    pub stats: ReadStats,
     /// Whether filters and indexes ruled out the trace, so that no rows were read.
     pub skipped: bool,
 }
@@ -78,12 +74,8 @@ pub struct TraceRows {
 pub struct Probed {
     /// The row groups that may contain any of them.
     pub row_groups: Vec<usize>,
-    /// Bytes read that were not in memory.
-    pub bytes_read: u64,
-    /// Requests to the store, and where bytes came from.
-    pub costs: ReadCosts,
-    /// Processor time for decoding.
-    pub cpu: Duration,
+    /// What the read has cost.
+    pub stats: ReadStats,
 }
 
 impl BlockReader {
@@ -101,10 +93,10 @@ impl BlockReader {
         memory: &Arc<Governor>,
         metrics: Metrics,
     ) -> Self {
-        let cache = Arc::new(DescriptionCache::new(&config, memory, metrics.clone()));
-        let scan_cache = Arc::new(ScanCache::new(&config, memory, metrics.clone()));
-        let small_files = Arc::new(SmallFiles::new(&config, memory, metrics.clone()));
-        Self { store, config, cache, scan_cache, small_files, metrics }
+        let metadata = Arc::new(MetadataCache::new(&config, memory, &metrics));
+        let scan_cache = Arc::new(ScanCache::new(&config, memory, &metrics));
+        let range_cache = Arc::new(RangeCache::new(&config, memory, &metrics));
+        Self { store, config, metadata, scan_cache, range_cache, metrics }
     }
 
     /// The rows of a trace in the block at `path`. `file_bytes` is the size of its file.
@@ -133,35 +125,26 @@ impl BlockReader {
         excerpt: Excerpt,
     ) -> Result<TraceRows, BlockError> {
         let counters = Counters::default();
-        let Self { store, small_files, metrics, .. } = self;
-        let source = FileSource { store, path, file_bytes, small_files, metrics, counters: &counters };
+        let source = self.source(path, file_bytes, &counters);
         let batches = self.find(&source, Lookup::new(*id, excerpt)).await?;
         let counter = if batches.is_some() { &self.metrics.searched } else { &self.metrics.skipped };
         counter.inc();
         Ok(TraceRows {
             skipped: batches.is_none(),
             batches: batches.unwrap_or_default(),
-            bytes_read: counters.bytes.load(Ordering::Relaxed),
-            costs: counters.costs(),
-            cpu: counters.cpu(),
+            stats: counters.stats(),
         })
     }
 
-    /// Asks the filter of a block for traces, and reads nothing else. `ids` ascend.
+    /// Probes the Bloom filters of a block for traces, and reads nothing else. `ids` ascend.
     ///
     /// # Errors
     /// As for [`Self::trace`].
     pub async fn probe(&self, path: &Path, file_bytes: u64, ids: &[[u8; 16]]) -> Result<Probed, BlockError> {
         let counters = Counters::default();
-        let Self { store, small_files, metrics, .. } = self;
-        let source = FileSource { store, path, file_bytes, small_files, metrics, counters: &counters };
-        let filter = self.cache.filter(&source, &mut None).await?;
-        Ok(Probed {
-            row_groups: filter.candidates(&source, ids).await?,
-            bytes_read: counters.bytes.load(Ordering::Relaxed),
-            costs: counters.costs(),
-            cpu: counters.cpu(),
-        })
+        let source = self.source(path, file_bytes, &counters);
+        let filter = self.metadata.filter(&source, &mut None).await?;
+        Ok(Probed { row_groups: filter.candidates(&source, ids).await?, stats: counters.stats() })
     }
 
     /// Opens the block at `path` for scanning. `file_bytes` is the size of its file.
@@ -176,6 +159,11 @@ impl BlockReader {
         Box::pin(async move { BlockScan::open(self, path, file_bytes).await })
     }
 
+    fn source<'a>(&'a self, path: &'a Path, file_bytes: u64, counters: &'a Counters) -> FileSource<'a> {
+        let Self { store, range_cache: cache, metrics, .. } = self;
+        FileSource { store, path, file_bytes, cache, metrics, counters }
+    }
+
     /// None if no rows had to be read.
     async fn find(
         &self,
@@ -183,14 +171,14 @@ impl BlockReader {
         lookup: Lookup,
     ) -> Result<Option<Vec<RecordBatch>>, BlockError> {
         let mut file = None;
-        let filter = self.cache.filter(source, &mut file).await?;
+        let filter = self.metadata.filter(source, &mut file).await?;
         let row_groups = filter.candidates(source, &[*lookup.id.as_bytes()]).await?;
         if row_groups.is_empty() {
             return Ok(None);
         }
         let file = match file {
             Some(file) => file,
-            None => self.cache.open(source).await?,
+            None => self.metadata.open(source).await?,
         };
         let reads = row_groups.into_iter().map(|number| self.read(source, &file, number, lookup));
         let found: Vec<_> = stream::iter(reads).buffered(ROW_GROUPS_AT_ONCE).try_collect().await?;
@@ -205,7 +193,7 @@ impl BlockReader {
         number: usize,
         lookup: Lookup,
     ) -> Result<Option<Vec<RecordBatch>>, BlockError> {
-        let neighbours = self.cache.neighbours(source, file, number).await?;
+        let neighbours = self.metadata.neighbours(source, file, number).await?;
         let row_group = file.index.row_group(&neighbours, number);
         let row_group = row_group.ok_or_else(|| source.corrupt("it has more filters than row groups"))?;
         let (index, metrics) = (Arc::clone(&file.index), self.metrics.clone());
@@ -232,7 +220,7 @@ impl BlockReader {
         let all = caught(source.path, || group.ranges(|leaf| group.reads(leaf), &candidates))?;
         let one_of_many = matches!(group.lookup.excerpt, Excerpt::Span(_))
             && candidates.iter().map(Range::len).sum::<usize>() > SPAN_AMONG_ROWS_MAX;
-        if !one_of_many && bytes(&all) <= self.config.lookup_read_bytes_max.as_u64() {
+        if !one_of_many && total_bytes(&all) <= self.config.lookup_read_bytes_max.as_u64() {
             let fetched = Arc::new(source.ranges(all).await?);
             let bytes = fetched.bytes();
             return blocking(source, bytes, move || {
@@ -250,8 +238,4 @@ impl BlockReader {
         fetched.merge(Fetched::clone(&ids));
         blocking(source, fetched.bytes(), move || group.rows(&Arc::new(fetched), &rows)).await
     }
-}
-
-fn bytes(ranges: &[Range<u64>]) -> u64 {
-    ranges.iter().map(|range| range.end - range.start).sum()
 }

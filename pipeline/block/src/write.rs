@@ -22,7 +22,7 @@ use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_model::schema::{DURATION_NANOS, PARENT_SPAN_ID, SPAN_ID, START_TIME, TRACE_ID};
 use vivace_parquet::{BOUND_LENGTH_MAX, Column, DICTIONARY_BYTES_MAX, RowGroupWriter};
 use vivace_spans::slices::Slicer;
-use vivace_spans::{BlockConfig, EncodedBatch, HighCardinalityColumn, SealedBlock};
+use vivace_spans::{BlockConfig, HighCardinalityColumn, SealedBlock};
 
 pub use self::writer::BlockWriter;
 use crate::BlockError;
@@ -37,7 +37,7 @@ const PAGE_ROWS: usize = 8192;
 /// Columns that hardly compress. They are half of a file, and every trace that is found needs a page of each. A lookup
 /// reads the rows of one page of trace ids.
 const WIDE_COLUMNS: [&str; 5] = [TRACE_ID, SPAN_ID, PARENT_SPAN_ID, START_TIME, DURATION_NANOS];
-/// So their pages have this many times fewer rows, which makes them no larger.
+/// Pages of [`WIDE_COLUMNS`] have this many times fewer rows, so that they are no larger than others.
 const WIDE_PAGES_PER_PAGE: usize = 4;
 
 /// The version of the files that are written with a layout, in their key-value metadata.
@@ -141,14 +141,6 @@ impl<W: Write + Send> BlockRowGroupWriter<'_, W> {
         derived.map_or(Ok(()), |(field, column)| self.0.column(&field, &column))
     }
 
-    /// Writes all columns of a batch, and closes the row group.
-    fn batch(mut self, batch: &EncodedBatch) -> Result<(), ParquetError> {
-        for (field, column) in batch.schema.fields().iter().zip(&batch.columns) {
-            self.column(field, column)?;
-        }
-        self.close()
-    }
-
     /// Closes the row group after its last column.
     pub fn close(self) -> Result<(), ParquetError> {
         self.0.close()
@@ -177,7 +169,7 @@ fn properties(shape: &FileShape, config: &BlockConfig) -> Result<WriterPropertie
         builder = builder.set_column_dictionary_enabled(path(name), false);
     }
     match shape.layout {
-        // As earlier versions write them, and read them fastest.
+        // Keep the encoding that earlier versions write, and read fastest.
         BlockLayout::ById => builder = builder.set_column_dictionary_enabled(path(TRACE_ID), false),
         BlockLayout::ByTime => {
             for name in WIDE_COLUMNS {

@@ -1,4 +1,5 @@
-//! Merges into files whose row groups are ranges of trace ids. The inputs are so, too, and are read side by side.
+//! Merges into files whose row groups are ranges of trace ids. The inputs have that layout, too, and are read side by
+//! side.
 //! Owns: where row groups end. Does not own: reading (`inputs`), files.
 //! Guarantee: a trace is in one row group and one file, unless it is larger than a row group.
 //!
@@ -31,7 +32,7 @@ struct RowGroupBuilder {
     counts: RowCounts,
 }
 
-/// Writes all rows of the inputs, but for the end of the last file.
+/// Writes all rows of the inputs, and leaves the last file open.
 pub(super) async fn merge(
     scans: Vec<BlockScan>,
     files: BlockFiles,

@@ -1,9 +1,9 @@
 //! Merges into files whose row groups are slices of time. Most row groups of the inputs are copied as they are stored.
-//! Owns: reading the inputs for the steps of the `plan`. Does not own: slicing rows anew (`slice_builder`), files.
+//! Owns: reading the inputs for the steps of the `plan`. Does not own: cutting new slices (`slice_builder`), files.
 //! Guarantee: a trace is in one row group and one file, unless it is larger than a row group.
 //!
 //! Memory, at most:
-//! - 48 bytes for each trace of each input while the merge is planned, and 8 for each that is written anew;
+//! - 48 bytes for each trace of each input while the merge is planned, and 8 for each that is rewritten;
 //! - for a window of `row_group_rows_max` rows, or one larger trace: encoded row groups with four times as many rows.
 //!   Of row groups that add less, the rows are decoded.
 
@@ -23,14 +23,13 @@ use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME, TRACE_ID};
 use vivace_spans::slices::{Size, Slicer};
 use vivace_spans::{numbers, trace_runs};
 
-use self::plan::{Fragment, PlannedGroup, Step, TraceKeys};
+use self::plan::{PlannedFragment, PlannedGroup, Step, TraceKeys};
 use self::slice_builder::SliceBuilder;
 use super::block_files::{BlockFiles, stats_of};
-use super::input_rows::{InputRange, InputRows};
-use super::merge_window::InputRow;
+use super::column_gatherer::gather_rows;
+use super::input_rows::{InputRange, InputRow, InputRows};
 use super::output_schema::OutputSchema;
 use super::outputs::{Outputs, RowCounts, compute};
-use super::pending_rows::gather_rows;
 use super::retry::retry;
 use crate::{KeepTraces, Merge};
 
@@ -44,7 +43,7 @@ const KEPT_ONE_IN: usize = 4;
 struct InputGroup {
     scan: BlockScan,
     number: usize,
-    /// See [`may_copy`]; and the outputs have all columns of its block.
+    /// Whether [`may_copy`] allows it, and the outputs have all columns of its block.
     may_copy: bool,
 }
 
@@ -58,7 +57,7 @@ pub(super) fn may_copy(scan: &BlockScan, group: usize, merge: &Merge) -> bool {
         && merge.keep.as_ref().is_none_or(keeps_all)
 }
 
-/// Writes all rows of the inputs, but for the end of the last file. `fits` says of each input whether the outputs
+/// Writes all rows of the inputs, and leaves the last file open. `fits` says of each input whether the outputs
 /// have all its columns.
 pub(super) async fn merge(
     scans: Vec<BlockScan>,
@@ -82,12 +81,12 @@ pub(super) async fn merge(
     for step in steps {
         match step {
             Step::Copy { group, stats } => builder = groups[group].copy(stats, builder, outputs).await?,
-            Step::Rewrite { fragments, holds } => {
+            Step::Rewrite { fragments, carry_over } => {
                 let reads =
                     fragments.into_iter().map(|(group, traces)| groups[group].read(traces, keys, &target));
                 let ranges =
                     stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE).try_collect().await?;
-                (builder, ()) = compute(builder, move |builder| builder.feed(ranges, holds)).await?;
+                (builder, ()) = compute(builder, move |builder| builder.feed(ranges, carry_over)).await?;
                 builder = outputs.write_all(builder, SliceBuilder::advance).await?;
             }
         }
@@ -98,10 +97,10 @@ pub(super) async fn merge(
 /// Reads the trace ids of all row groups, and plans the merge.
 async fn steps(groups: &[InputGroup], keys: TraceKeys, merge: &Merge) -> Result<Vec<Step>, BlockError> {
     let (slicer, has_filter) = (Slicer::new(&merge.config), merge.keep.is_some());
-    let reads = groups.iter().zip(0..).map(|(group, number)| group.survey(number, keys));
-    let mut surveys = stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE);
+    let reads = groups.iter().zip(0..).map(|(group, number)| group.summarize(number, keys));
+    let mut summaries = stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE);
     let (mut planned, mut fragments) = (Vec::new(), Vec::new());
-    while let Some((group, more)) = surveys.try_next().await? {
+    while let Some((group, more)) = summaries.try_next().await? {
         planned.push(group);
         fragments.extend(more);
     }
@@ -111,12 +110,12 @@ async fn steps(groups: &[InputGroup], keys: TraceKeys, merge: &Merge) -> Result<
 }
 
 impl InputGroup {
-    /// What the plan needs to know of the row group, which has this number there.
-    async fn survey(
+    /// Summarizes the row group for the plan, in which it has the number `planned`.
+    async fn summarize(
         &self,
         planned: u32,
         keys: TraceKeys,
-    ) -> Result<(PlannedGroup, Vec<Fragment>), BlockError> {
+    ) -> Result<(PlannedGroup, Vec<PlannedFragment>), BlockError> {
         let row_bytes = retry(|| self.scan.list_bytes(self.number)).await?;
         let (may_copy, mut columns) =
             (self.may_copy, Projection { fixed: [TRACE_ID].into(), ..Projection::default() });
@@ -124,16 +123,17 @@ impl InputGroup {
             columns.fixed.extend([SPAN_ID, START_TIME, DURATION_NANOS]);
         }
         let batch = retry(|| self.scan.columns(self.number, &columns, None)).await?;
-        let survey = move || {
+        let summarize = move || {
             let runs = Arc::new(trace_runs(&batch)?);
             let may_copy = may_copy && !may_have_duplicates(&batch, &runs)?;
             let stats = may_copy.then(|| stats_of(&batch, runs.len())).transpose()?;
             let rows = |trace| runs.rows_of(trace).len() as u32;
-            let fragment = |(trace, id)| Fragment { trace: keys.of(id), group: planned, rows: rows(trace) };
+            let fragment =
+                |(trace, id)| PlannedFragment { trace: keys.of(id), group: planned, rows: rows(trace) };
             Ok::<_, BlockError>((stats, runs.ids().iter().enumerate().map(fragment).collect(), runs))
         };
-        let (mut stats, fragments, runs) = vivace_compute::run(survey).await?;
-        // Writing it anew mends a damaged filter.
+        let (mut stats, fragments, runs) = vivace_compute::run(summarize).await?;
+        // Rewrite a row group whose Bloom filter is damaged.
         if stats.is_some() && retry(|| self.scan.missed_trace(self.number, &runs)).await?.is_some() {
             stats = None;
         }
@@ -175,7 +175,7 @@ impl InputGroup {
 fn may_have_duplicates(batch: &RecordBatch, runs: &TraceRuns) -> Result<bool, BlockError> {
     let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
     let ids = batch.column_by_name(SPAN_ID).and_then(|ids| ids.as_fixed_size_binary_opt());
-    let ids = ids.ok_or_else(|| BlockError::value(SPAN_ID, "the column is not there"))?;
+    let ids = ids.ok_or_else(|| BlockError::value(SPAN_ID, "the column is missing"))?;
     let repeats = |row: usize| starts[row - 1] == starts[row] && ids.value(row - 1) == ids.value(row);
     Ok((0..runs.len()).any(|trace| runs.rows_of(trace).skip(1).any(repeats)))
 }

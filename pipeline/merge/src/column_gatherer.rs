@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, FixedSizeBinaryArray, PrimitiveArray,
-    new_null_array,
+    RecordBatch, new_null_array,
 };
 use arrow::buffer::{Buffer, NullBuffer};
 use arrow::compute::interleave;
@@ -21,8 +21,7 @@ use vivace_block::BlockError;
 use vivace_parquet::{Column, EncodedColumn, NULL, nulls_by, packed};
 use vivace_spans::{Interner, RowRef};
 
-use super::input_rows::InputRows;
-use super::merge_window::InputRow;
+use super::input_rows::{InputRow, InputRows};
 use super::output_schema::OutputSchema;
 use super::reconcile::ReconciledRows;
 
@@ -48,7 +47,7 @@ impl<'a> ColumnGatherer<'a> {
     ) -> Result<Self, BlockError> {
         let parts = inputs.iter().zip(parts(inputs.len(), rows)).filter(|(_, part)| !part.to.is_empty());
         let parts = parts.map(|(input, part)| {
-            Ok((ReconciledRows::new(input.some(&part.ranges), part.to.len(), target)?, part.to))
+            Ok((ReconciledRows::new(input.select(&part.ranges), part.to.len(), target)?, part.to))
         });
         let selection = rows.iter().map(|&(input, row)| (input as usize, row as usize)).collect();
         Ok(Self { inputs, target, selection, parts: parts.collect::<Result<_, BlockError>>()? })
@@ -257,4 +256,24 @@ fn others(found: Vec<PlacedValues<'_>>, rows: usize, field: &Field) -> Result<Co
     }
     let arrays: Vec<&dyn Array> = arrays.iter().map(AsRef::as_ref).collect();
     interleave(&arrays, &selection).map(Column::Array)
+}
+
+/// Gathers rows into a batch. Columns that depend on the full trace are not recomputed.
+pub(super) fn gather_rows(
+    inputs: &[Arc<InputRows>],
+    rows: &[InputRow],
+    target: &OutputSchema,
+) -> Result<RecordBatch, BlockError> {
+    let mut gather = ColumnGatherer::new(inputs, rows, target)?;
+    batch_of((0..target.schema.fields().len()).map(|column| gather.column(column, None)), target)
+}
+
+/// Builds a batch from all columns of the output.
+pub(super) fn batch_of(
+    columns: impl Iterator<Item = Result<Column, BlockError>>,
+    target: &OutputSchema,
+) -> Result<RecordBatch, BlockError> {
+    let arrays = columns.map(|column| column?.into_array().map_err(BlockError::encode));
+    let arrays = arrays.collect::<Result<_, _>>()?;
+    RecordBatch::try_new(Arc::clone(&target.schema), arrays).map_err(BlockError::encode)
 }

@@ -34,6 +34,9 @@ const NESTED: [usize; 3] = [4, 5, 6];
 const KINDS: usize = 7;
 const DURATION: usize = 8;
 
+/// A row: the number of its input, and the row number there.
+pub(super) type InputRow = (u32, u32);
+
 /// Rows of an input, as ascending ranges of whole traces.
 pub(super) type InputRange = (Arc<InputRows>, Vec<Range<usize>>);
 
@@ -85,7 +88,7 @@ impl InputRows {
         let key = |(array, name): (Result<Option<ArrayRef>, BlockError>, &str)| match array? {
             Some(array) => Ok(array),
             None if name == PARENT_SPAN_ID => Ok(new_null_array(&DataType::FixedSizeBinary(8), rows)),
-            None => Err(BlockError::value(name, "the column is not there")),
+            None => Err(BlockError::value(name, "the column is missing")),
         };
         let keys = keys.into_iter().zip(KEYS).map(key).collect::<Result<Vec<_>, _>>()?;
         let required = keys.iter().zip(KEYS).filter(|(_, name)| *name != PARENT_SPAN_ID);
@@ -166,7 +169,7 @@ impl InputRows {
     }
 
     /// Selects rows by ascending ranges.
-    pub(super) fn some(&self, rows: &[Range<usize>]) -> SelectedRows<'_> {
+    pub(super) fn select(&self, rows: &[Range<usize>]) -> SelectedRows<'_> {
         match &self.rest {
             OtherColumns::Stored(group, first) => {
                 let rows = rows.iter().map(|range| first + range.start..first + range.end);

@@ -20,7 +20,6 @@ mod block_files;
 mod by_id;
 mod by_time;
 mod column_gatherer;
-mod find_duplicates;
 mod input_rows;
 mod merge_window;
 mod output_file;
@@ -102,7 +101,7 @@ pub struct Merge {
     pub description: Description,
     /// How blocks are built.
     pub config: BlockConfig,
-    /// The layout of the outputs. If any input is laid out by time, they are so, too.
+    /// The layout of the outputs. If any input is laid out by time, the outputs are, too.
     pub layout: BlockLayout,
     /// Its limits.
     pub limits: MergeLimits,

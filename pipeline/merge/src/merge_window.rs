@@ -1,5 +1,5 @@
 //! The merge window: some complete traces by their ids, their rows in order, and their nested sets.
-//! Owns: joining trace fragments. Does not own: comparing spans (`find_duplicates`), reading, columns.
+//! Owns: joining trace fragments. Does not own: comparing spans (`vivace_spans`), reading, columns.
 //! Guarantee: a trace from a single input keeps its nested sets; for other traces they are computed over all rows.
 
 use std::ops::Range;
@@ -7,15 +7,14 @@ use std::sync::Arc;
 
 use vivace_block::BlockError;
 use vivace_spans::slices::{ROW_GROUP_BYTES_MAX, Size, SlicedTrace};
-use vivace_spans::{Node, Numbering};
+use vivace_spans::{Node, Numbering, duplicate_rows};
 
-use super::column_gatherer::NO_ROW;
-use super::find_duplicates::find_duplicates;
-use super::input_rows::{InputRange, InputRows};
+use super::column_gatherer::{NO_ROW, gather_rows};
+use super::input_rows::{InputRange, InputRow, InputRows};
 use super::output_schema::OutputSchema;
 
-/// A row: the number of its input, and the row number there.
-pub(super) type InputRow = (u32, u32);
+/// Approximate number of rows that are decoded to messages at once. A message takes a few kilobytes.
+const COMPARED_ROWS: usize = 4096;
 
 /// Complete traces in order.
 #[derive(Debug, Default)]
@@ -74,14 +73,14 @@ impl MergeWindow {
         }
         window.inputs = ranges.into_iter().map(|(input, _)| input).collect();
         if !candidates.is_empty() {
-            let is_duplicate = find_duplicates(&window.inputs, &window.rows, &candidates, target)?;
+            let is_duplicate = window.find_duplicates(&candidates, target)?;
             window.remove_duplicates(&is_duplicate, &mut from_one_input);
         }
         window.structure(&from_one_input);
         Ok(window)
     }
 
-    /// The size of some rows, about.
+    /// The approximate size of some rows.
     pub(super) fn size(&self, rows: Range<usize>) -> Size {
         let bytes =
             self.rows[rows.clone()].iter().map(|(input, _)| self.inputs[*input as usize].list_bytes());
@@ -95,8 +94,8 @@ impl MergeWindow {
         rows.clone().step_by(step).map(move |start| start..rows.end.min(start + step))
     }
 
-    /// The trace with these rows, for cutting slices. It does not count as open: the traces that go on in other blocks
-    /// are in the first and the last slice anyway.
+    /// The trace with these rows, for cutting slices. It does not count as incomplete: the traces that go on in other
+    /// blocks are in the first and the last slice anyway.
     pub(super) fn sliced(&self, rows: Range<usize>) -> SlicedTrace {
         let (mut start, mut end) = (u64::MAX, 0);
         for &(input, row) in &self.rows[rows.clone()] {
@@ -104,7 +103,7 @@ impl MergeWindow {
             let (own, nanos) = (input.starts()[row].cast_unsigned(), input.durations()[row].max(0));
             (start, end) = (start.min(own), end.max(own.saturating_add_signed(nanos)));
         }
-        SlicedTrace { start, end, size: self.size(rows), is_open: false }
+        SlicedTrace { start, end, size: self.size(rows), is_incomplete: false }
     }
 
     /// Adds a trace. Rows that may be equal are added to the duplicate candidates.
@@ -129,7 +128,28 @@ impl MergeWindow {
         self.traces.push(first..at);
     }
 
-    /// Removes duplicates.
+    /// Whether each row equals an earlier one. `candidates` are ranges of rows that may be equal.
+    fn find_duplicates(
+        &self,
+        mut candidates: &[Range<usize>],
+        target: &OutputSchema,
+    ) -> Result<Vec<bool>, BlockError> {
+        let mut is_duplicate = vec![false; self.rows.len()];
+        while !candidates.is_empty() {
+            let mut positions = Vec::new();
+            while positions.len() < COMPARED_ROWS
+                && let Some(range) = candidates.split_off_first()
+            {
+                positions.extend(range.clone());
+            }
+            let rows: Vec<InputRow> = positions.iter().map(|position| self.rows[*position]).collect();
+            for row in duplicate_rows(&gather_rows(&self.inputs, &rows, target)?)? {
+                is_duplicate[positions[row]] = true;
+            }
+        }
+        Ok(is_duplicate)
+    }
+
     fn remove_duplicates(&mut self, is_duplicate: &[bool], from_one_input: &mut [bool]) {
         let mut kept = Vec::with_capacity(self.rows.len());
         for (rows, one_input) in self.traces.iter_mut().zip(from_one_input) {

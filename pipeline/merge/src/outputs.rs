@@ -19,7 +19,7 @@ pub(super) struct Outputs<'a> {
     pub(super) complete: Vec<MergedBlock>,
 }
 
-/// Rows of the inputs that were not encoded anew, by reason.
+/// Rows of the inputs that were not re-encoded, by reason.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct RowCounts {
     pub(super) duplicates: u64,
@@ -66,7 +66,7 @@ impl<'a> Outputs<'a> {
         }
     }
 
-    /// Gives up the current file.
+    /// Aborts the upload of the current file.
     pub(super) async fn abort(&mut self) {
         if let Some(mut file) = self.current.take() {
             // Leftovers of the file only cost storage; the error that ended the merge counts.

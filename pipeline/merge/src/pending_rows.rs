@@ -6,7 +6,7 @@ use std::error::Error;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, Int32Array, RecordBatch};
+use arrow::array::{Int32Array, RecordBatch};
 use arrow::datatypes::FieldRef;
 use vivace_block::BlockError;
 use vivace_model::schema::{
@@ -16,9 +16,9 @@ use vivace_parquet::Column;
 use vivace_spans::slices::Size;
 use vivace_spans::trace_runs;
 
-use super::column_gatherer::{ColumnGatherer, NO_ROW};
-use super::input_rows::InputRows;
-use super::merge_window::{InputRow, MergeWindow};
+use super::column_gatherer::{ColumnGatherer, NO_ROW, batch_of};
+use super::input_rows::{InputRow, InputRows};
+use super::merge_window::MergeWindow;
 use super::output_schema::OutputSchema;
 use crate::KeepTraces;
 
@@ -41,7 +41,7 @@ impl PendingRows {
         Size { rows: self.rows.len(), bytes: self.list_bytes }
     }
 
-    /// The next rows are of another window than those before.
+    /// Prepares for rows of a new window.
     pub(super) fn begin_window(&mut self) {
         self.numbers.clear();
     }
@@ -91,8 +91,7 @@ impl PendingRows {
 
     /// All rows as a batch.
     pub(super) fn batch(&self, target: &OutputSchema) -> Result<RecordBatch, BlockError> {
-        let arrays = self.columns(target)?.map(array).collect::<Result<_, _>>()?;
-        RecordBatch::try_new(Arc::clone(&target.schema), arrays).map_err(BlockError::encode)
+        batch_of(self.columns(target)?, target)
     }
 
     /// Drops the traces that the filter does not keep, and returns the number of their rows. `batch` has all rows; the
@@ -156,20 +155,4 @@ impl PendingRows {
         let (rows, roots) = (rows.clone().map(|row| (0, row)).collect(), rows.collect());
         Ok(Self { inputs, numbers: Vec::new(), rows, roots, ..self })
     }
-}
-
-/// Gathers rows into a batch. Columns that depend on the full trace are not recomputed.
-pub(super) fn gather_rows(
-    inputs: &[Arc<InputRows>],
-    rows: &[InputRow],
-    target: &OutputSchema,
-) -> Result<RecordBatch, BlockError> {
-    let mut gather = ColumnGatherer::new(inputs, rows, target)?;
-    let columns = 0..target.schema.fields().len();
-    let arrays = columns.map(|column| array(gather.column(column, None))).collect::<Result<_, _>>()?;
-    RecordBatch::try_new(Arc::clone(&target.schema), arrays).map_err(BlockError::encode)
-}
-
-fn array(column: Result<Column, BlockError>) -> Result<ArrayRef, BlockError> {
-    column?.into_array().map_err(BlockError::encode)
 }

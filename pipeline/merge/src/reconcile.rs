@@ -80,7 +80,7 @@ impl<'a> ReconciledRows<'a> {
     fn remap(&mut self, scope: AttributeScope) -> Result<(), BlockError> {
         let list = self.target.fixed(scope.overflow());
         let own = self.stored(list)?;
-        let wrong = || BlockError::value(scope.overflow(), "its items are not as they must be");
+        let wrong = || BlockError::value(scope.overflow(), "its items are malformed");
         let demoted = self.demoted(scope)?;
         let mut is_promoted = Vec::new();
         if let Some(own) = own.as_ref() {

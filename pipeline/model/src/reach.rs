@@ -27,7 +27,7 @@ pub enum Reach {
     /// Within the slack, and in the range of the search.
     Near,
     /// Within the slack for traces that lack their root.
-    Wide,
+    SlackWithoutRoot,
     /// In all blocks, as a lookup by id does.
     Everywhere,
 }
@@ -98,13 +98,13 @@ impl ReachRule {
         } else if known.has_root || u64::from(known.first_second) >= self.arriving_since.as_secs() {
             Reach::Near
         } else {
-            Reach::Wide
+            Reach::SlackWithoutRoot
         }
     }
 
-    /// The time that [`Reach::Wide`] covers.
+    /// The time that [`Reach::SlackWithoutRoot`] covers.
     #[must_use]
-    pub fn wide_range(&self, known: Extent) -> TimeRange {
+    pub fn range_without_root(&self, known: Extent) -> TimeRange {
         let range = known.range();
         range.start.before(self.slack_without_root)..range.end.after(self.slack_without_root)
     }
@@ -131,15 +131,15 @@ mod tests {
             (extent(100, 1001, true), Reach::Everywhere),
             (extent(100, 101, true).merged(extent(2000, 2001, false)), Reach::Everywhere),
             (extent(100, 101, false).merged(extent(99, 102, true)), Reach::Near),
-            (extent(100, 101, false), Reach::Wide),
-            (extent(NOW - 21, NOW, false), Reach::Wide),
+            (extent(100, 101, false), Reach::SlackWithoutRoot),
+            (extent(NOW - 21, NOW, false), Reach::SlackWithoutRoot),
             (extent(NOW - 20, NOW - 10, false), Reach::Near),
             (extent(NOW - 2000, NOW, false), Reach::Everywhere),
         ] {
             assert_eq!(rule(1800).of(known), reach, "{known:?}");
         }
         assert_eq!(rule(0).of(extent(100, 160, true)), Reach::Near);
-        let wide = rule(1800).wide_range(extent(6000, 6001, false));
+        let wide = rule(1800).range_without_root(extent(6000, 6001, false));
         assert_eq!(wide, UnixNanos::from_secs(1000)..UnixNanos::from_secs(11_002));
     }
 

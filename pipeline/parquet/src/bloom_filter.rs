@@ -1,4 +1,4 @@
-//! Asks Parquet's split-block bloom filters. The library would copy each filter, and hash a value again for each.
+//! Probes Parquet's split-block bloom filters. The library would copy each filter, and hash a value again for each.
 //! Does not own: writing them (the library).
 
 use bytes::Bytes;
@@ -15,16 +15,16 @@ const SALTS: [u32; 8] =
 /// A filter as it is stored.
 #[derive(Debug)]
 pub struct BloomFilter {
-    /// At least one block.
+    /// The filter's blocks; never empty.
     blocks: Bytes,
 }
 
-/// A value that filters are asked for.
+/// The hash of a value that filters are probed for.
 #[derive(Clone, Copy, Debug)]
 pub struct BloomKey(u64);
 
 impl BloomKey {
-    /// Of a string or an id.
+    /// Hashes a string or an id.
     #[must_use]
     pub fn new(value: &[u8]) -> Self {
         Self(xxh64(value, 0))
@@ -35,7 +35,7 @@ impl BloomFilter {
     /// The filter in these bytes, which it shares.
     ///
     /// # Errors
-    /// If they are no filter with its header.
+    /// If the bytes are not a filter with its header.
     pub fn new(stored: &Bytes) -> Decoded<Self> {
         let (mut header, mut size) = (Thrift::new(stored, 0), None);
         let read = header.fields(Kind::STRUCT, |header, id, kind| match id {

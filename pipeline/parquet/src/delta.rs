@@ -110,7 +110,7 @@ fn unpack(bytes: &[u8], width: usize, index: usize) -> u64 {
     unpack_slowly(bytes.get(byte..).unwrap_or_default(), width, shift)
 }
 
-/// For numbers that lie in nine bytes, or at the end.
+/// The slow path, for numbers that span nine bytes or lie at the end.
 #[cold]
 fn unpack_slowly(rest: &[u8], width: usize, shift: usize) -> u64 {
     let rest = &rest[..rest.len().min(16)];

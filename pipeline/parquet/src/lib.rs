@@ -1,6 +1,6 @@
 //! Parquet columns: our own encoders and decoders for what the Parquet library does slowly. It writes the file around
 //! them, and does what they do not support.
-//! Owns: pages and their encodings, reading a footer in parts, and asking bloom filters.
+//! Owns: pages and their encodings, reading a footer in parts, and probing bloom filters.
 //! Does not own: what columns mean, where bytes come from and go.
 //! Guarantee: other Parquet readers read what is written here, and find the same values as in a file of the library.
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::varint::{take_varint, unzigzag};
 
-/// Parquet's structs are nested less deeply.
+/// Maximum depth of nesting. Parquet's structs stay below it.
 const DEPTH_MAX: u32 = 16;
 
 /// The type of a field, or of the elements of a list.

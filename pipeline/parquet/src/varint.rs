@@ -1,6 +1,6 @@
 //! Integers of variable length: seven bits per byte, lowest first, as in protobuf and Thrift.
 
-/// Bytes of the longest one.
+/// Maximum bytes of a varint.
 const BYTES_MAX: u32 = 10;
 
 /// Appends an unsigned integer.

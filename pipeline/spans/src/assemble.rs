@@ -19,7 +19,7 @@ use vivace_model::schema::{
 };
 
 use self::columns::{gather, texts};
-use self::fragment::Fragment;
+use self::fragment::SpanKeys;
 use crate::ColumnError;
 use crate::nested_set::{Node, Numbering, STRUCTURE_COLUMNS};
 
@@ -52,7 +52,7 @@ pub fn assemble(
     fragments: &[(&RecordBatch, &[Range<usize>])],
 ) -> Result<(RecordBatch, TraceRuns), ColumnError> {
     let batches: Vec<&RecordBatch> = fragments.iter().map(|(batch, _)| *batch).collect();
-    let spans = batches.iter().map(|batch| Fragment::new(batch)).collect::<Result<Vec<_>, _>>()?;
+    let spans = batches.iter().map(|batch| SpanKeys::new(batch)).collect::<Result<Vec<_>, _>>()?;
     let selection = order(&spans, fragments)?;
     let runs = TraceRuns::new(selection.iter().map(|&(fragment, row)| &spans[fragment].traces[row]));
     let has = |name: &str| batches.iter().any(|batch| batch.column_by_name(name).is_some());
@@ -95,7 +95,7 @@ pub fn assemble(
 
 /// All rows in order, without duplicates.
 fn order(
-    spans: &[Fragment<'_>],
+    spans: &[SpanKeys<'_>],
     fragments: &[(&RecordBatch, &[Range<usize>])],
 ) -> Result<Vec<RowRef>, ColumnError> {
     let mut selection: Vec<RowRef> = Vec::new();
@@ -124,7 +124,7 @@ fn order(
     Ok(kept)
 }
 
-fn structure(spans: &[Fragment<'_>], selection: &[RowRef], runs: &TraceRuns) -> Structure {
+fn structure(spans: &[SpanKeys<'_>], selection: &[RowRef], runs: &TraceRuns) -> Structure {
     let mut structure = Structure::default();
     let mut numbering = Numbering::default();
     for trace in 0..runs.len() {

@@ -39,6 +39,7 @@ mod selection;
 mod used_origins;
 
 pub use self::dictionaries::dictionary_column;
+pub(crate) use self::dictionaries::renumber;
 pub use self::encoded_batch::EncodedBatch;
 pub(crate) use self::events_and_links::list;
 pub use self::folded_attributes::{any_folded, unfolded};
@@ -90,8 +91,8 @@ pub struct RejectedSpans {
     pub spans: usize,
     /// The spans with their resource and scope, as OTLP `TracesData`; the full record if it cannot be read.
     pub traces_data: Vec<u8>,
-    /// They can be read once strings are repaired and messages that come in parts are joined.
-    pub(crate) is_mendable: bool,
+    /// Whether the spans can be read once strings are repaired and messages that come in parts are joined.
+    pub(crate) is_repairable: bool,
 }
 
 impl OpenBlock {

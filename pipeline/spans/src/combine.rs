@@ -15,11 +15,11 @@ pub struct TraceCombiner {
     spans: usize,
     truncated: bool,
     groups: SpanGroups,
-    seen: HashTable<Seen>,
+    kept: HashTable<KeptSpan>,
 }
 
 #[derive(Debug)]
-struct Seen {
+struct KeptSpan {
     hash: u64,
     at: SpanIndex,
 }
@@ -39,7 +39,7 @@ impl TraceCombiner {
     /// A combiner that keeps the first `spans_max` spans.
     #[must_use]
     pub fn new(spans_max: usize) -> Self {
-        Self { spans_max, spans: 0, truncated: false, groups: SpanGroups::default(), seen: HashTable::new() }
+        Self { spans_max, spans: 0, truncated: false, groups: SpanGroups::default(), kept: HashTable::new() }
     }
 
     /// Adds a fragment.
@@ -58,11 +58,12 @@ impl TraceCombiner {
     }
 
     fn push_span(&mut self, group: ScopeIndex, span: Span) {
-        let Self { groups, seen, .. } = self;
+        let Self { groups, kept, .. } = self;
         let hash = groups.equality.hash_one((group, groups.equality.hash_span(&span)));
-        let same =
-            |seen: &Seen| seen.at.group == group && groups.equality.same_span(groups.span(seen.at), &span);
-        if seen.find(hash, same).is_some() {
+        let same = |kept: &KeptSpan| {
+            kept.at.group == group && groups.equality.same_span(groups.span(kept.at), &span)
+        };
+        if kept.find(hash, same).is_some() {
             return;
         }
         if self.spans >= self.spans_max {
@@ -70,20 +71,8 @@ impl TraceCombiner {
             return;
         }
         let at = groups.push(group, span);
-        seen.insert_unique(hash, Seen { hash, at }, |seen| seen.hash);
+        kept.insert_unique(hash, KeptSpan { hash, at }, |kept| kept.hash);
         self.spans += 1;
-    }
-
-    /// Number of distinct spans so far.
-    #[must_use]
-    pub const fn spans(&self) -> usize {
-        self.spans
-    }
-
-    /// Whether spans were left out because of the limit.
-    #[must_use]
-    pub const fn truncated(&self) -> bool {
-        self.truncated
     }
 
     /// The combined trace.
@@ -130,7 +119,6 @@ mod tests {
         for fragment in fragments {
             combiner.push(fragment.clone());
         }
-        assert_eq!(combiner.truncated(), combiner.truncated);
         combiner.finish()
     }
 

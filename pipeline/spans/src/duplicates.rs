@@ -20,7 +20,7 @@ const AHEAD: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fingerprint([u8; 16]);
 
-/// The hash of what spans are within: a tenant, its resource, or their scope.
+/// The hash of the tenant, resource or scope that spans belong to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Context(u128);
 

@@ -127,7 +127,7 @@ impl Equality {
         if a.len() != b.len() {
             return false;
         }
-        // They nearly always have the same order.
+        // Equal attribute lists nearly always have the same order.
         if a.iter().zip(b).all(|(a, b)| self.same_attribute(a, b)) {
             return true;
         }

@@ -18,7 +18,7 @@ pub enum ColumnError {
         actual: String,
     },
     /// A column has an invalid value.
-    #[error("column {column} holds a value that cannot be: {reason}")]
+    #[error("column {column} is invalid: {reason}")]
     Value {
         /// Name of the column.
         column: String,
@@ -33,6 +33,10 @@ pub enum ColumnError {
 impl ColumnError {
     pub(crate) fn value(column: &str, reason: impl Into<String>) -> Self {
         Self::Value { column: column.to_owned(), reason: reason.into() }
+    }
+
+    pub(crate) fn missing(column: &str) -> Self {
+        Self::value(column, "the column is missing")
     }
 
     pub(crate) fn batch(source: ArrowError) -> Self {

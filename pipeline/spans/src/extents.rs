@@ -45,5 +45,5 @@ pub fn numbers<'a, T: ArrowPrimitiveType>(
     name: &'static str,
 ) -> Result<&'a [T::Native], ColumnError> {
     let column = batch.column_by_name(name).and_then(|column| column.as_primitive_opt::<T>());
-    Ok(column.ok_or_else(|| ColumnError::value(name, "the column is missing"))?.values())
+    Ok(column.ok_or_else(|| ColumnError::missing(name))?.values())
 }

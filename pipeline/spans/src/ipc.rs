@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Int32Array, RecordBatch};
+use arrow::array::{Array, ArrayRef, AsArray, Int32Array, RecordBatch};
 use arrow::buffer::Buffer;
 use arrow::compute::take;
 use arrow::datatypes::Int32Type;
@@ -13,8 +13,10 @@ use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::TRACE_ID;
+use vivace_parquet::NULL;
 
 use crate::ColumnError;
+use crate::columns::{dictionary_column, renumber};
 use crate::large_values::{self, large_bytes};
 
 /// Encodes a batch as IPC streams of about `bytes_max` bytes each, or of one row. A batch without rows gives no stream.
@@ -82,7 +84,7 @@ pub fn trace_runs(batch: &RecordBatch) -> Result<TraceRuns, ColumnError> {
     let ids = ids.filter(|ids| ids.value_length() == 16).ok_or_else(|| ColumnError::Type {
         column: TRACE_ID.to_owned(),
         expected: "16 bytes",
-        actual: column.map_or_else(|| "not there".to_owned(), |column| column.data_type().to_string()),
+        actual: column.map_or_else(|| "missing".to_owned(), |column| column.data_type().to_string()),
     })?;
     let (rows, _) = ids.value_data().as_chunks();
     let start = ids.offset();
@@ -115,25 +117,15 @@ fn compact(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     if dictionary.values().len() <= dictionary.len() {
         return Ok(Arc::clone(column));
     }
-    let mut numbers = vec![None; dictionary.values().len()];
-    let mut used: Vec<i32> = Vec::new();
-    let keys = dictionary.keys().iter().map(|key| {
-        let key = key?;
-        let number = &mut numbers[usize::try_from(key).ok()?];
-        if number.is_none() {
-            *number = i32::try_from(used.len()).ok();
-            used.push(key);
-        }
-        *number
-    });
-    let keys: Int32Array = keys.collect();
-    let values = take(dictionary.values(), &Int32Array::from(used), None)?;
-    Ok(Arc::new(DictionaryArray::<Int32Type>::try_new(keys, values)?))
+    let mut numbers: Vec<i32> = dictionary.keys().iter().map(|key| key.unwrap_or(NULL)).collect();
+    let mut used = Vec::new();
+    renumber(&mut numbers, dictionary.values().len(), |number| used.push(number.cast_signed()));
+    Ok(dictionary_column(numbers, take(dictionary.values(), &Int32Array::from(used), None)?))
 }
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Int64Array, StringArray};
+    use arrow::array::{DictionaryArray, Int64Array, StringArray};
     use arrow::compute::concat_batches;
     use arrow::datatypes::{DataType, Field, Schema};
 

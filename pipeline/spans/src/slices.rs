@@ -2,8 +2,8 @@
 //! Owns: which traces share a row group. Does not own: rows and columns, splitting a trace that is too large for one.
 //!
 //! There are three kinds of traces, and each kind is cut into slices by the starts of its traces:
-//! - Settled traces. Their slices hardly overlap in time, and merges copy them.
-//! - Open traces, which may go on in a neighbouring block. Merges write their slices anew.
+//! - Complete traces. Their slices hardly overlap in time, and merges copy them.
+//! - Incomplete traces, which may go on in a neighbouring block. Merges rewrite their slices.
 //! - Long traces. They would widen any other slice.
 
 use std::ops::AddAssign;
@@ -14,7 +14,7 @@ use crate::BlockConfig;
 pub const ROW_GROUP_BYTES_MAX: usize = 128 << 20;
 /// A slice whose lists take this much is not small, however few rows it has.
 const SMALL_BYTES_MAX: usize = ROW_GROUP_BYTES_MAX / 16;
-/// No shorter trace is long, however short slices are.
+/// Minimum duration of a long trace, however short slices are.
 const LONG_NANOS_MIN: u64 = 30_000_000_000;
 
 /// How much of a row group some rows take.
@@ -22,21 +22,21 @@ const LONG_NANOS_MIN: u64 = 30_000_000_000;
 pub struct Size {
     /// Number of rows.
     pub rows: usize,
-    /// Of their lists.
+    /// Bytes of the rows' lists.
     pub bytes: usize,
 }
 
 /// The spans of one trace in a block.
 #[derive(Clone, Copy, Debug)]
 pub struct SlicedTrace {
-    /// Of the first span, in Unix nanoseconds.
+    /// The start of the first span, in Unix nanoseconds.
     pub start: u64,
-    /// Of the last span.
+    /// The end of the last span.
     pub end: u64,
     /// Its rows and their bytes.
     pub size: Size,
     /// A neighbouring block may have more spans.
-    pub is_open: bool,
+    pub is_incomplete: bool,
 }
 
 /// Cuts slices.
@@ -48,6 +48,7 @@ pub struct Slicer {
 }
 
 impl AddAssign for Size {
+    #[inline]
     fn add_assign(&mut self, other: Self) {
         self.rows += other.rows;
         self.bytes = self.bytes.saturating_add(other.bytes);
@@ -72,6 +73,7 @@ impl Slicer {
     }
 
     /// Whether a row group has room for more rows. An empty one takes any.
+    #[inline]
     pub const fn has_room(self, size: Size, more: Size) -> bool {
         size.rows == 0
             || (size.rows + more.rows <= self.rows_max
@@ -89,9 +91,13 @@ impl Slicer {
         let long_nanos = self.slice_nanos(traces, &by_start, rows).max(LONG_NANOS_MIN);
         let is_long = |trace: &usize| traces[*trace].end.saturating_sub(traces[*trace].start) > long_nanos;
         let (long, short): (Vec<_>, Vec<_>) = by_start.into_iter().partition(is_long);
-        let (open, settled): (Vec<_>, Vec<_>) = short.iter().partition(|trace| traces[**trace].is_open);
-        let kinds =
-            if self.is_small(size(traces, &settled)) { vec![short, long] } else { vec![settled, open, long] };
+        let (incomplete, complete): (Vec<_>, Vec<_>) =
+            short.iter().partition(|trace| traces[**trace].is_incomplete);
+        let kinds = if self.is_small(size(traces, &complete)) {
+            vec![short, long]
+        } else {
+            vec![complete, incomplete, long]
+        };
         kinds.iter().flat_map(|kind| self.cut(traces, kind)).collect()
     }
 
@@ -142,7 +148,7 @@ mod tests {
             start: start * SECOND,
             end: (start + 1) * SECOND,
             size: Size { rows: 2, bytes: 0 },
-            is_open: false,
+            is_incomplete: false,
         };
         starts.iter().map(trace).collect()
     }
@@ -156,7 +162,7 @@ mod tests {
     #[test]
     fn open_and_long_traces_have_slices_of_their_own() {
         let mut traces = traces(&[0, 1, 2, 3, 4, 5, 6]);
-        (traces[0].is_open, traces[6].is_open) = (true, true);
+        (traces[0].is_incomplete, traces[6].is_incomplete) = (true, true);
         traces[2].end += 40 * SECOND;
         assert_eq!(SLICER.slices(&traces), [&[1, 3][..], &[4, 5], &[0, 6], &[2]]);
     }
@@ -171,7 +177,7 @@ mod tests {
     #[test]
     fn few_rows_stay_together() {
         let mut traces = traces(&[0, 1, 2]);
-        (traces[0].is_open, traces[1].end) = (true, u64::MAX);
+        (traces[0].is_incomplete, traces[1].end) = (true, u64::MAX);
         assert_eq!(Slicer { rows: 7, ..SLICER }.slices(&traces), [[0, 1, 2]]);
     }
 

@@ -1,4 +1,4 @@
-//! CPU-heavy steps of jobs: [`WorkBudget::run`] with their type of error, which `?` could not infer, and their size.
+//! Runs CPU-heavy steps of jobs, and estimates their size. Fixes the error type, which `?` cannot infer.
 
 use arrow::array::{Array, RecordBatch};
 use vivace_compute::ANY_SIZE;
@@ -6,7 +6,7 @@ use vivace_model::WorkBudget;
 
 use crate::JobError;
 
-/// Bytes that evaluating a query goes through for a value besides its own, about.
+/// Approximate overhead of evaluating a query on one value, in bytes.
 const VALUE_BYTES: usize = 8;
 
 /// Runs CPU-heavy work off the async threads and charges it to the job. A panic continues in the caller and ends the
@@ -18,7 +18,7 @@ pub(crate) async fn compute<T: Send + 'static>(
     compute_over(budget, ANY_SIZE, work).await
 }
 
-/// As [`compute`], for work that goes through about `bytes`: small steps run in place.
+/// As [`compute`], for work on about `bytes` bytes. Small steps run inline.
 pub(crate) async fn compute_over<T: Send + 'static>(
     budget: &WorkBudget,
     bytes: usize,
@@ -27,7 +27,7 @@ pub(crate) async fn compute_over<T: Send + 'static>(
     budget.run(bytes, work).await
 }
 
-/// About how many bytes evaluating a query on a batch goes through. Dictionaries count in full: a filter may test each
+/// Approximate bytes that a query processes in a batch. Dictionaries count in full: a filter may test each
 /// of their texts, however few rows there are.
 pub(crate) fn bytes_of(batch: &RecordBatch) -> usize {
     let columns = batch.columns().iter();

@@ -81,7 +81,7 @@ pub enum JobError {
     /// Memory is short.
     #[error(transparent)]
     Memory(#[from] MemoryExhausted),
-    /// It waited too long for its turn.
+    /// The job waited too long in the queue.
     #[error("job waited {} s for its turn: too many run at the same time (VIVACE_QUERIER_JOBS_MAX), try again later", .0.as_secs())]
     Waited(Duration),
     /// The job needs more processor time than allowed.
@@ -109,7 +109,7 @@ pub enum JobError {
     Tail {
         /// Its code, which the job passes on.
         code: Code,
-        /// Why not.
+        /// The cause.
         message: String,
     },
     /// Injected by a test.

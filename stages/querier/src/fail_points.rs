@@ -8,5 +8,5 @@ pub(crate) static STARTED: FailPoint = FailPoint::new("querier.started");
 pub(crate) static READING: FailPoint = FailPoint::new("querier.reading");
 pub(crate) static ANSWERED: FailPoint = FailPoint::new("querier.answered");
 
-/// All of them.
+/// All fail points of the querier.
 pub static FAIL_POINTS: &[&FailPoint] = &[&STARTED, &READING, &ANSWERED];

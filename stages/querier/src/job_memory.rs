@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use vivace_compute::{Turn, Turns};
+use vivace_compute::{FairPermit, FairSemaphore};
 use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
 use vivace_spans::Footprint;
 
@@ -35,11 +35,11 @@ pub(crate) struct JobMemory {
 #[derive(Debug)]
 pub(crate) struct ScanPermit {
     /// None for rows that are in memory.
-    _turn: Option<Turn>,
+    _permit: Option<FairPermit>,
     read: Mutex<(Permit, Footprint)>,
 }
 
-/// Waits for memory to read about `bytes`. The permit is settled to the actual size after the read.
+/// Waits for memory to read about `bytes`. The permit is resized to the actual size after the read.
 pub(crate) async fn reserve_read(governor: &Arc<Governor>, bytes: usize) -> Result<Permit, MemoryExhausted> {
     let bytes = bytes.min(governor.most(Part::Decode) / READ_ONE_IN).max(READ_BYTES_MIN);
     governor.reserve_waiting(Part::Decode, bytes, READ_WAIT_MAX).await
@@ -57,21 +57,25 @@ impl JobMemory {
         *self.recent.lock() = permit;
     }
 
-    /// Waits for the turn of a unit, then for memory to read about `bytes` of it.
-    pub(crate) async fn scan_permit(&self, turns: &Turns, bytes: usize) -> Result<ScanPermit, JobError> {
-        let turn = turns.take(bytes as u64).await.map_err(|_| JobError::Busy)?;
+    /// Waits for the permit to scan a unit, then for memory to read about `bytes` of it.
+    pub(crate) async fn scan_permit(
+        &self,
+        semaphore: &FairSemaphore,
+        bytes: usize,
+    ) -> Result<ScanPermit, JobError> {
+        let permit = semaphore.acquire(bytes as u64).await.map_err(|_| JobError::Busy)?;
         let memory = reserve_read(&self.governor, bytes).await?;
-        Ok(ScanPermit { _turn: Some(turn), read: Mutex::new((memory, Footprint::default())) })
+        Ok(ScanPermit { _permit: Some(permit), read: Mutex::new((memory, Footprint::default())) })
     }
 
-    /// For a unit that is in memory. It waits for nothing: an ingester may be sending what follows.
+    /// The permit for a unit that is in memory. It never waits, because that would stall the ingester's stream.
     pub(crate) fn without_read(&self) -> ScanPermit {
         let memory = self.governor.empty(Part::Decode);
-        ScanPermit { _turn: None, read: Mutex::new((memory, Footprint::default())) }
+        ScanPermit { _permit: None, read: Mutex::new((memory, Footprint::default())) }
     }
 
     /// Reserves memory for the groups; they never shrink.
-    pub(crate) fn grouped(&self, bytes: usize) -> Result<(), JobError> {
+    pub(crate) fn reserve_groups(&self, bytes: usize) -> Result<(), JobError> {
         let mut groups = self.groups.lock();
         let lacking = bytes.saturating_mul(COPIES).saturating_sub(groups.bytes());
         if lacking > 0 {
@@ -84,9 +88,9 @@ impl JobMemory {
 impl ScanPermit {
     /// Counts a batch that was read; it must not outlive the permit. The rest of the reservation stays for further
     /// reads of the unit.
-    pub(crate) fn has_read(&self, batch: &RecordBatch) {
+    pub(crate) fn track(&self, batch: &RecordBatch) {
         let (memory, footprint) = &mut *self.read.lock();
         footprint.add(batch);
-        memory.settle(footprint.bytes().max(memory.bytes()));
+        memory.force_resize(footprint.bytes().max(memory.bytes()));
     }
 }

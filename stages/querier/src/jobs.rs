@@ -6,7 +6,6 @@
 mod search_answer;
 mod search_job;
 mod trace_answer;
-mod trace_in_blocks;
 mod trace_job;
 
 pub(crate) use self::search_answer::SearchAnswer;

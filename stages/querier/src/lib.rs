@@ -1,9 +1,9 @@
 //! Runs jobs: finds the spans of a trace, or the results of a search, in blocks and in recent data.
 //!
-//! The way of a search, by the modules that it passes:
+//! The modules that a search passes through:
 //!
 //! ```text
-//! SearchJob ─► querier: its turn, its processor time ─► jobs::search_job: the plan
+//! SearchJob ─► querier: admission and its CPU budget ─► jobs::search_job: the plan
 //!                                                          │
 //!                        ┌────────── recent data ──────────┴───── blocks ─────┐
 //!                        ▼                                                    ▼
@@ -18,14 +18,14 @@
 //!                   jobs::search_answer ─► SearchJobParts
 //! ```
 //!
-//! `recent` is answered by `recent` of vivace-build, in the owner or here. `search::scan_unit` reads by `reader::scan`
-//! of vivace-block.
+//! `recent` is answered by `recent` of vivace-block-builder, in the owner or here. `search::scan_unit` reads by
+//! `reader::scan` of vivace-block.
 //!
-//! A lookup is shorter: `jobs::trace_job` fills a `jobs::trace_answer`, from `jobs::trace_in_blocks` or from `recent`.
+//! A lookup is shorter: `jobs::trace_job` fills a `jobs::trace_answer`, from blocks or from `recent`.
 //!
 //! Owns: the table of partition owners, the fallback to the log if no owner answers, the limits of a job.
 //! Does not own: planning jobs, the View, assembling full traces (query-frontend); reading a block (vivace-block); the
-//! meaning of a query (vivace-traceql); recent data itself (vivace-build).
+//! meaning of a query (vivace-traceql); recent data itself (vivace-block-builder).
 //! Guarantee: the answer of a job about recent data has every record from the requested offset up to the offset that it
 //! names, each once. That offset is not below the end of the log when the job began, if that end could be read.
 

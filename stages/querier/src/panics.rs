@@ -11,7 +11,7 @@ pub(crate) async fn catch_panics<T>(
 ) -> Result<T, JobError> {
     let work = async {
         fail_points::READING
-            .strike(fail_points::READING.is_on() && fail_points::READING.poisons(name().as_bytes()));
+            .panic_if(fail_points::READING.is_on() && fail_points::READING.poisons(name().as_bytes()));
         work.await
     };
     caught(work).await.unwrap_or_else(|source| Err(JobError::Panicked { what: name(), source }))

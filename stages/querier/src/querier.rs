@@ -10,8 +10,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status};
 use tracing::{Instrument, debug, error, info_span};
 use vivace_block::BlockReader;
-use vivace_build::Follower;
-use vivace_compute::{Flow, Turn, Turns};
+use vivace_block_builder::Follower;
+use vivace_compute::{FairPermit, FairSemaphore, TenantContext};
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::WorkBudget;
@@ -43,14 +43,14 @@ pub struct Dependencies {
     pub recent: RecentServices,
     /// Where memory is reserved.
     pub memory: Arc<Governor>,
-    /// What is counted.
+    /// The metrics of the querier.
     pub metrics: Metrics,
 }
 
 /// Followed partitions get one N-th of the memory for recent data of searches.
 const FOLLOWED_ONE_IN: usize = 2;
 
-/// How long a job waits for its turn.
+/// How long a job waits in the queue.
 const JOB_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Runs jobs. Cheap to clone; all clones are one querier.
@@ -64,13 +64,13 @@ struct Inner {
     trace_jobs: TraceJobRunner,
     search_jobs: SearchJobRunner,
     metrics: Metrics,
-    /// Jobs that run. Tenants share them by the bytes that are read.
-    turns: Turns,
+    /// Limits the running jobs. Tenants share them by the bytes that are read.
+    semaphore: FairSemaphore,
 }
 
 /// Held until the answer of a job was sent or its client is gone.
 struct Slot {
-    turn: Turn,
+    permit: FairPermit,
     metrics: Metrics,
 }
 
@@ -110,7 +110,7 @@ impl Querier {
             search_jobs: SearchJobRunner::new(dependencies.blocks, config.clone(), dependencies.memory),
             recent,
             metrics: dependencies.metrics,
-            turns: Turns::new(config.jobs_max, config.jobs_waiting_max),
+            semaphore: FairSemaphore::new(config.jobs_max, config.jobs_waiting_max),
             config,
         }))
     }
@@ -161,12 +161,29 @@ impl Querier {
         (self.0.metrics.panics.get(), self.0.metrics.jobs_running.get())
     }
 
-    /// Waits for the turn of a job that reads up to `bytes` of blocks.
+    /// Waits for the permit to run a job that reads up to `bytes` of blocks.
     async fn admit(&self, bytes: u64) -> Result<Slot, JobError> {
-        let turn = timeout(JOB_WAIT_MAX, self.0.turns.take(bytes)).await;
-        let turn = turn.map_err(|_| JobError::Waited(JOB_WAIT_MAX))?.map_err(|_| JobError::Busy)?;
+        let permit = timeout(JOB_WAIT_MAX, self.0.semaphore.acquire(bytes)).await;
+        let permit = permit.map_err(|_| JobError::Waited(JOB_WAIT_MAX))?.map_err(|_| JobError::Busy)?;
         self.0.metrics.jobs_running.inc();
-        Ok(Slot { turn, metrics: self.0.metrics.clone() })
+        Ok(Slot { permit, metrics: self.0.metrics.clone() })
+    }
+
+    /// Runs a job, catches its panics, and records its outcome in metrics and logs.
+    async fn observed<T>(
+        &self,
+        source: JobKind,
+        job: BoxFuture<'_, Result<T, JobError>>,
+    ) -> Result<T, JobError> {
+        let started = Instant::now();
+        let result = catch_panics(|| "several blocks".into(), job).await;
+        self.0.metrics.job(source, started, &result);
+        result.inspect_err(|error| match error {
+            JobError::Panicked { what, source: panicked } => {
+                error!(?source, what, error = %panicked, "a job panicked")
+            }
+            error => debug!(?source, %error, "job has no answer"),
+        })
     }
 
     async fn run_trace_job(&self, job: TraceJob, source: JobSource) -> Result<(TraceAnswer, Slot), JobError> {
@@ -174,10 +191,10 @@ impl Querier {
         let mut slot = self.admit(0).await?;
         fail_points::STARTED.pass().await?;
         let budget = WorkBudget::new(self.0.config.job_cpu_max);
-        let _waits = budget.cancel_on_drop();
+        let _cancel = budget.cancel_on_drop();
         let mut answer = self.0.trace_jobs.run(&self.0.recent, job, source, &budget).await?;
         JobCosts::add(&mut answer.metrics.costs, costs::of_work(budget.used()));
-        slot.turn.settle(answer.metrics.bytes_read);
+        slot.permit.set_cost(answer.metrics.bytes_read);
         fail_points::ANSWERED.pass().await?;
         Ok((answer, slot))
     }
@@ -187,10 +204,10 @@ impl Querier {
         let mut slot = self.admit(blocks.map(|block| block.bytes).sum()).await?;
         fail_points::STARTED.pass().await?;
         let budget = WorkBudget::new(self.0.config.job_cpu_max);
-        let _waits = budget.cancel_on_drop();
+        let _cancel = budget.cancel_on_drop();
         let mut answer = Box::pin(self.0.search_jobs.run(&self.0.recent, job, &budget)).await?;
         JobCosts::add(&mut answer.metrics.costs, costs::of_work(budget.used()));
-        slot.turn.settle(answer.metrics.bytes_read);
+        slot.permit.set_cost(answer.metrics.bytes_read);
         fail_points::ANSWERED.pass().await?;
         Ok((answer, slot))
     }
@@ -202,19 +219,11 @@ impl querier_server::Querier for Querier {
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, request: Request<SearchJob>) -> Result<Response<Self::SearchStream>, Status> {
-        let started = Instant::now();
         let job = request.into_inner();
-        let flow = Flow::of(job.search.as_ref().map_or("", |search| &search.tenant));
-        // Boxed: its state is large.
+        let tenant = TenantContext::of(job.search.as_ref().map_or("", |search| &search.tenant));
         let span = info_span!("search", blocks = job.blocks.len() as i64, recent = job.recent.is_some());
-        let run =
-            Box::pin(catch_panics(|| "several blocks".into(), self.run_search_job(job)).instrument(span));
-        let result = flow.run(run).await;
-        self.0.metrics.job(JobKind::Search, started, &result);
-        if let Err(error) = &result {
-            log_failure(JobKind::Search, error);
-        }
-        let (answer, slot) = result?;
+        let run = Box::pin(self.run_search_job(job).instrument(span));
+        let (answer, slot) = tenant.run(self.observed(JobKind::Search, run)).await?;
         Ok(Response::new(answer.into_stream(slot)))
     }
 
@@ -225,28 +234,11 @@ impl querier_server::Querier for Querier {
             JobSource::Blocks(_) => JobKind::Blocks,
             JobSource::Recent(_) => JobKind::Recent,
         };
-        let started = Instant::now();
-        let flow = Flow::of(&job.tenant);
+        let tenant = TenantContext::of(&job.tenant);
         let span = info_span!("find trace", source = ?label);
-        let run = Box::pin(
-            catch_panics(|| "several blocks".into(), self.run_trace_job(job, source)).instrument(span),
-        );
-        let result = flow.run(run).await;
-        self.0.metrics.job(label, started, &result);
-        if let Err(error) = &result {
-            log_failure(label, error);
-        }
-        let (answer, slot) = result?;
+        let run = Box::pin(self.run_trace_job(job, source).instrument(span));
+        let (answer, slot) = tenant.run(self.observed(label, run)).await?;
         Ok(Response::new(answer.into_stream(slot)))
-    }
-}
-
-fn log_failure(source: JobKind, error: &JobError) {
-    match error {
-        JobError::Panicked { what, source: panicked } => {
-            error!(?source, what, error = %panicked, "a job panicked")
-        }
-        error => debug!(?source, %error, "job has no answer"),
     }
 }
 

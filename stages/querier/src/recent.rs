@@ -1,7 +1,7 @@
-//! Chooses who answers about recent data: about every record of a partition from an offset on.
+//! Chooses the source of recent data: of every record of a partition from an offset on.
 //! Owns: the order of sources: the owner, a new owner, the log. Each is a `Recent` service and gets the same request.
 //! Does not own: who owns a partition (`owners`), connections to ingesters (`services`), following the
-//! log and answering from it (vivace-build).
+//! log and answering from it (vivace-block-builder).
 //! Guarantee: an answer has every record from the requested offset up to its `through`, each once. `through` is not
 //! below the end of the log when the job began, unless the settings allow answers without that end.
 
@@ -18,7 +18,7 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout, timeout_at};
 use tonic::{Code, Status};
 use tracing::{Instrument, debug, info_span, warn};
-use vivace_build::{Follower, RecentCounters, RecentData, RecentStore};
+use vivace_block_builder::{Follower, RecentCounters, RecentData, RecentStore};
 use vivace_log::SharedLog;
 use vivace_model::{ErrorKind, Offset, Partition, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentService, RecentSource};
@@ -34,7 +34,7 @@ use crate::{Config, JobError};
 /// First pause before an owner that is behind the log is asked again; it doubles each time.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(5);
 
-/// How long each part of an owner's answer may take once it accepted the request: its jobs wait for their turn, and
+/// How long each part of an owner's answer may take once it accepted the request: its jobs are queued, and
 /// reading the log instead is far more work.
 const PART_WAIT_MAX: Duration = Duration::from_secs(60);
 
@@ -72,7 +72,7 @@ pub(crate) trait RecentQuery: Sync {
     /// The processor time of the job.
     fn budget(&self) -> &WorkBudget;
 
-    /// The most that the result takes of a trace.
+    /// Maximum bytes of a trace in the result.
     fn trace_bytes_max(&self) -> usize {
         usize::MAX
     }
@@ -200,7 +200,7 @@ impl RecentSources {
                             message: status.message().to_owned(),
                         });
                     }
-                    // It does not know this kind of request: the log has the same data.
+                    // The owner does not know this kind of request: the log has the same data.
                     Err(status) if status.code() == Code::Unimplemented => return Ok(None),
                     Err(status) => {
                         self.metrics.owner_failures.inc();

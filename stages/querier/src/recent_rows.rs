@@ -43,10 +43,10 @@ const SHARE_ONE_IN: usize = 8;
 /// The recent data that a job needs.
 pub(crate) struct RowsRequest {
     pub(crate) search: internal::Search,
-    /// As in the job.
+    /// The time range to read, as in `SearchJob`.
     pub(crate) read_start: u64,
     pub(crate) read_end: u64,
-    /// At least one.
+    /// The tenants to search; never empty.
     pub(crate) tenants: Vec<TenantId>,
     pub(crate) start: RecentStart,
 }

@@ -13,13 +13,13 @@
 
 mod candidates;
 mod evaluation;
-mod far_blocks;
 mod far_traces;
 mod filter_batch;
 mod full_traces;
 mod indexed_unit;
 mod near_units;
 mod newest_traces;
+mod out_of_range_blocks;
 mod read_ahead;
 mod scan_unit;
 mod slowest_traces;
@@ -32,7 +32,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::BlockReader;
-use vivace_compute::Turns;
+use vivace_compute::FairSemaphore;
 use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{ScanBlock, SearchJobMetrics};
@@ -40,9 +40,10 @@ use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
 
 use self::candidates::Sources;
 use self::evaluation::{Evaluation, SearchedUnit, Task};
-pub(crate) use self::far_blocks::FarBlocks;
+pub(crate) use self::out_of_range_blocks::OutOfRangeBlocks;
 use self::scan_unit::sort_newest_first;
 pub(crate) use self::scan_unit::{Block, ScanUnit};
+pub(crate) use self::trace_filters::path_of;
 use crate::job_memory::JobMemory;
 use crate::{Config, JobError};
 
@@ -50,16 +51,16 @@ use crate::{Config, JobError};
 pub(crate) struct Search<'a> {
     pub(crate) blocks: &'a Arc<BlockReader>,
     pub(crate) config: &'a Config,
-    /// For the scan units that all jobs together read at the same time.
-    pub(crate) turns: &'a Turns,
+    /// Limits the scan units that all jobs together read at the same time.
+    pub(crate) semaphore: &'a FairSemaphore,
     pub(crate) plan: Arc<ScanPlan>,
     /// For full traces: units without a span in this time are read only for traces that reach far; none: all are read.
     pub(crate) near: Option<TimeRange>,
-    pub(crate) far: Option<FarBlocks>,
+    pub(crate) out_of_range: Option<OutOfRangeBlocks>,
     pub(crate) memory: Arc<JobMemory>,
 }
 
-/// How far a search is.
+/// The progress of a search.
 pub(crate) struct SearchState {
     evaluation: Arc<Evaluation>,
     /// What was found so far.
@@ -69,7 +70,7 @@ pub(crate) struct SearchState {
 }
 
 impl Search<'_> {
-    /// Nothing is searched yet.
+    /// The state before anything is searched.
     pub(crate) fn begin(&self) -> SearchState {
         let (evaluation, collector) = self.evaluation(&self.plan);
         SearchState { evaluation, collector, recent: Vec::new() }
@@ -97,8 +98,8 @@ impl Search<'_> {
             let SearchState { evaluation, collector, recent } = state;
             let mut units = self.units(&opened, recent);
             let tasks = if let PlanKind::Summaries { ids } = self.plan.kind() {
-                if let Some(far) = &self.far {
-                    units.extend(far.units(ids, None).await?);
+                if let Some(out_of_range) = &self.out_of_range {
+                    units.extend(out_of_range.units(ids, None).await?);
                 }
                 let searched = units.into_iter().map(|unit| SearchedUnit { unit, returned: Vec::new() });
                 trace_summaries::tasks(searched.collect(), ids, self.config.blocks_concurrent_max).await?
@@ -122,25 +123,23 @@ impl Search<'_> {
             let sources = Sources {
                 units: self.units(blocks, recent),
                 near: self.near.as_ref(),
-                far: self.far.as_ref(),
+                out_of_range: self.out_of_range.as_ref(),
                 share,
-                concurrent: self.config.search_job_pieces_max,
             };
-            let rows_max = self.config.search_rows_max;
             let collector = match *self.plan.kind() {
                 PlanKind::Traces { order: TraceOrder::Slowest, limit, .. } => {
-                    Box::pin(slowest_traces::search(&evaluation, collector, sources, limit, rows_max)).await?
+                    Box::pin(slowest_traces::search(&evaluation, collector, sources, limit)).await?
                 }
                 PlanKind::Traces { order: TraceOrder::Newest, limit, .. } => {
-                    Box::pin(newest_traces::search(&evaluation, collector, sources, limit, rows_max)).await?
+                    Box::pin(newest_traces::search(&evaluation, collector, sources, limit)).await?
                 }
-                _ => Box::pin(full_traces::search(&evaluation, collector, sources, rows_max)).await?,
+                _ => Box::pin(full_traces::search(&evaluation, collector, sources)).await?,
             };
             Ok(SearchState { evaluation, collector, recent: Vec::new() })
         })
     }
 
-    /// What was found in all of them.
+    /// Ends the search, and returns its results and metrics.
     pub(crate) fn results<'a>(
         &'a self,
         state: SearchState,
@@ -159,8 +158,8 @@ impl Search<'_> {
             for block in blocks {
                 block.count(&mut metrics);
             }
-            if let Some(far) = &self.far {
-                far.count(&mut metrics);
+            if let Some(out_of_range) = &self.out_of_range {
+                out_of_range.count(&mut metrics);
             }
             Ok((found, metrics))
         })
@@ -168,16 +167,16 @@ impl Search<'_> {
 
     /// The evaluation of a plan, and the collector of its results.
     fn evaluation(&self, plan: &Arc<ScanPlan>) -> (Arc<Evaluation>, Collector) {
-        let Self { config, turns, .. } = self;
+        let Self { config, semaphore, .. } = self;
         let groups = GroupLimit {
             bytes_max: config.search_group_bytes_max.as_usize(),
             setting: "VIVACE_QUERIER_SEARCH_GROUP_BYTES_MAX",
         };
         let collector = Collector::new(plan).with_limit(groups);
-        (Evaluation::new(plan, turns, config.search_job_pieces_max, &self.memory), collector)
+        (Evaluation::new(plan, semaphore, config, &self.memory), collector)
     }
 
-    /// Opens blocks, some at the same time.
+    /// Opens blocks concurrently.
     pub(crate) async fn open_all(&self, blocks: Vec<ScanBlock>) -> Result<Vec<Arc<Block>>, JobError> {
         let reader = Arc::clone(self.blocks);
         let open = move |block| Block::open(Arc::clone(&reader), block);

@@ -1,5 +1,5 @@
 //! The columns of a stored block. Most blocks of a tenant have the same, so they are decoded once for all.
-//! Does not own: sharing them (`description_cache`), the rules for names and types (`file_schema`).
+//! Does not own: sharing them (`metadata_cache`), the rules for names and types (`file_schema`).
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::file_schema::{in_memory, is_derived, named_as_in_memory};
 /// All that the columns of a block depend on.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct EncodedSchema {
-    /// Of the format.
+    /// The version of the file format.
     pub(super) version: u32,
     /// A footer that has only the schema.
     pub(super) footer: Arc<[u8]>,
@@ -23,9 +23,9 @@ pub(super) struct EncodedSchema {
 /// The columns of a block. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct BlockSchema {
-    /// With the file's names, which the Parquet library needs.
+    /// The columns with the file's names, which the Parquet library needs.
     pub(super) columns: Arc<FileColumns>,
-    /// With the names in memory.
+    /// The columns with their names in memory.
     pub(super) schema: SchemaRef,
     pub(super) trace_id_leaf: usize,
     /// Bytes in memory.
@@ -33,7 +33,7 @@ pub(super) struct BlockSchema {
 }
 
 impl EncodedSchema {
-    /// Parquet's types tell all of ours, so the Arrow schema in the key-value metadata is not read: that would take
+    /// Parquet's types determine ours, so the Arrow schema in the key-value metadata is not read: that would take
     /// longer than all the rest.
     pub(super) fn decode(&self) -> Decoded<BlockSchema> {
         let metadata = ParquetMetaDataReader::decode_metadata(&self.footer)?;

@@ -1,10 +1,10 @@
 //! Reads ranges of a file in object storage.
-//! Owns: combining ranges into requests, counting them, and mapping the store's errors.
+//! Owns: combining ranges into requests, using the range cache, counting requests, and mapping the store's errors.
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,19 +16,19 @@ use vivace_compute::ReadCosts;
 use vivace_model::WorkBudget;
 use vivace_parquet::Fetched;
 
-use super::small_files::SmallFiles;
+use super::range_cache::RangeCache;
 use crate::{BlockError, Metrics};
 
 /// Ranges with smaller gaps share a request: reading the gap is faster than another round trip, and requests cost
 /// money. `object_store` splits requests at larger gaps.
 const GAP_BYTES_MAX: u64 = 1 << 20;
-/// All gaps of one request: they take memory until it is answered.
+/// Maximum sum of the gaps of one request: they take memory until it is answered.
 const GAPS_BYTES_MAX: u64 = 4 << 20;
-/// How much larger the bytes of a file are once they are decoded, about.
+/// Approximate compression ratio of a file.
 const COMPRESSION: usize = 4;
 /// Concurrent requests for one file.
 const REQUESTS_MAX: usize = 8;
-/// What is said of a file on which the Parquet library panicked.
+/// The reason in the error of a file on which the Parquet library panicked.
 pub(super) const PANICKED: &str = "decoding it panicked";
 
 /// A file to read ranges of.
@@ -37,40 +37,45 @@ pub(super) struct FileSource<'a> {
     pub(super) store: &'a Arc<dyn ObjectStore>,
     pub(super) path: &'a Path,
     pub(super) file_bytes: u64,
-    pub(super) small_files: &'a SmallFiles,
+    pub(super) cache: &'a RangeCache,
     pub(super) metrics: &'a Metrics,
     pub(super) counters: &'a Counters,
 }
 
-/// Counts what reading a file costs its job.
+/// What reading a file has cost.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ReadStats {
+    /// Bytes that were not in memory, including filters and indexes.
+    pub bytes: u64,
+    /// Requests to the store, and where bytes came from.
+    pub costs: ReadCosts,
+    /// Processor time for decoding.
+    pub cpu: Duration,
+}
+
+/// Adds up the [`ReadStats`] of a file.
 #[derive(Debug)]
 pub(super) struct Counters {
-    /// Bytes that were not in memory.
-    pub(super) bytes: AtomicU64,
-    costs: Mutex<ReadCosts>,
+    stats: Mutex<ReadStats>,
     /// Charged with the time for decoding.
     cpu: WorkBudget,
 }
 
 impl Default for Counters {
     fn default() -> Self {
-        Self { bytes: AtomicU64::new(0), costs: Mutex::default(), cpu: WorkBudget::unlimited() }
+        Self { stats: Mutex::default(), cpu: WorkBudget::unlimited() }
     }
 }
 
 impl Counters {
-    /// Requests so far, and where bytes came from.
-    pub(super) fn costs(&self) -> ReadCosts {
-        *self.costs.lock()
+    pub(super) fn stats(&self) -> ReadStats {
+        ReadStats { cpu: self.cpu.used(), ..*self.stats.lock() }
     }
 
-    /// Processor time for decoding so far.
-    pub(super) fn cpu(&self) -> Duration {
-        self.cpu.used()
-    }
-
-    pub(super) fn add(&self, costs: ReadCosts) {
-        *self.costs.lock() += costs;
+    fn add(&self, bytes: u64, costs: ReadCosts) {
+        let mut stats = self.stats.lock();
+        stats.bytes += bytes;
+        stats.costs += costs;
     }
 }
 
@@ -81,8 +86,7 @@ impl FileSource<'_> {
 
     /// Reads one range. The result does not share memory with others.
     pub(super) async fn range(&self, range: Range<u64>) -> Result<Bytes, BlockError> {
-        self.check(&range)?;
-        match self.small_files.get(self, range.end - range.start).await? {
+        match self.small_file(std::slice::from_ref(&range)).await? {
             Some(file) => Ok(slice(&file, &range)),
             None => Ok(self.fetch(&[range]).await?.pop().unwrap_or_default()),
         }
@@ -102,13 +106,13 @@ impl FileSource<'_> {
         ranges: Vec<Range<u64>>,
         known: &Fetched,
     ) -> Result<Fetched, BlockError> {
-        let (near, far): (Vec<_>, Vec<_>) =
+        let (in_memory, missing): (Vec<_>, Vec<_>) =
             ranges.into_iter().partition(|range| known.get(range.clone()).is_some());
-        let requests = stream::iter(clusters(far)).map(|cluster| self.uncached_cluster(cluster));
+        let requests = stream::iter(clusters(missing)).map(|cluster| self.uncached_cluster(cluster));
         let parts: Vec<_> = requests.buffer_unordered(REQUESTS_MAX).try_collect().await?;
         let copy = |range: Range<u64>| Some((range.start, Bytes::copy_from_slice(&known.get(range)?)));
-        let near = clusters(near).into_iter().flatten().filter_map(copy);
-        Ok(Fetched::new(self.file_bytes, parts.into_iter().flatten().chain(near).collect()))
+        let in_memory = clusters(in_memory).into_iter().flatten().filter_map(copy);
+        Ok(Fetched::new(self.file_bytes, parts.into_iter().flatten().chain(in_memory).collect()))
     }
 
     async fn uncached_cluster(&self, ranges: Vec<Range<u64>>) -> Result<Vec<(u64, Bytes)>, BlockError> {
@@ -121,36 +125,67 @@ impl FileSource<'_> {
 
     /// Checks the ranges, and returns the file if it is small.
     async fn small_file(&self, ranges: &[Range<u64>]) -> Result<Option<Bytes>, BlockError> {
-        ranges.iter().try_for_each(|range| self.check(range))?;
-        self.small_files.get(self, ranges.iter().map(|range| range.end - range.start).sum()).await
+        if ranges.iter().any(|range| range.start > range.end || range.end > self.file_bytes) {
+            return Err(self.corrupt("it refers to bytes beyond its end"));
+        }
+        if self.file_bytes > self.cache.file_bytes_max {
+            return Ok(None);
+        }
+        let (key, mut memory_bytes) = ((self.path.clone(), 0..self.file_bytes), total_bytes(ranges));
+        let load = async {
+            memory_bytes = 0;
+            Ok(self.fetch(std::slice::from_ref(&key.1)).await?.pop().unwrap_or_default())
+        };
+        let file = self.cache.parts.load(&key, pin!(load)).await;
+        self.counters.add(0, ReadCosts { memory_bytes, ..ReadCosts::default() });
+        file.map(Some)
+    }
+
+    /// Ranges of a larger file. Those that are not cached are read with one request.
+    async fn cached_ranges(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, BlockError> {
+        if self.cache.range_bytes_max == 0 {
+            return self.fetch(ranges).await;
+        }
+        let (cache, key) = (&self.cache.parts, |range: &Range<u64>| (self.path.clone(), range.clone()));
+        let (mut parts, mut missing) = (Vec::with_capacity(ranges.len()), Vec::new());
+        for range in ranges {
+            let part = cache.entries.get(&key(range)).await;
+            missing.extend(part.is_none().then(|| range.clone()));
+            parts.push(part);
+        }
+        let memory_bytes = total_bytes(ranges) - total_bytes(&missing);
+        self.counters.add(0, ReadCosts { memory_bytes, ..ReadCosts::default() });
+        if !missing.is_empty() {
+            let mut read = self.fetch(&missing).await?.into_iter();
+            for (part, range) in parts.iter_mut().zip(ranges).filter(|(part, _)| part.is_none()) {
+                let bytes = part.insert(read.next().unwrap_or_default());
+                if range.end - range.start <= self.cache.range_bytes_max {
+                    cache.entries.insert(key(range), bytes.clone()).await;
+                }
+            }
+        }
+        cache.count(!missing.is_empty());
+        Ok(parts.into_iter().flatten().collect())
     }
 
     async fn cluster(&self, ranges: Vec<Range<u64>>) -> Result<Vec<(u64, Bytes)>, BlockError> {
         let parts = match self.small_file(&ranges).await? {
             Some(file) => ranges.iter().map(|range| slice(&file, range)).collect(),
-            None => self.small_files.ranges(self, &ranges).await?,
+            None => self.cached_ranges(&ranges).await?,
         };
         Ok(ranges.iter().map(|range| range.start).zip(parts).collect())
     }
 
-    fn check(&self, range: &Range<u64>) -> Result<(), BlockError> {
-        if range.start > range.end || range.end > self.file_bytes {
-            return Err(self.corrupt("it refers to bytes beyond its end"));
-        }
-        Ok(())
-    }
-
     /// Reads ranges of the file from the store in one request. Each result has memory of its own. A reader asks the
     /// store for bytes nowhere else, so a cache of ranges is a decorator of its store (`vivace_storage`).
-    pub(super) async fn fetch(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, BlockError> {
+    async fn fetch(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, BlockError> {
         let (read, costs) = ReadCosts::of(self.store.get_ranges(self.path, ranges)).await;
         let bytes = read.iter().flatten().map(|part| part.len() as u64).sum();
-        // A store without a cache does not count: the request was its own.
+        // A store without a cache reports no costs: it made exactly one request.
         let costs = costs.unwrap_or_else(|| ReadCosts::of_request(bytes));
         self.metrics.reads.inc_by(costs.store_requests);
         self.metrics.read_bytes.inc_by(costs.store_bytes);
-        self.counters.bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.counters.add(costs);
+        self.counters.add(bytes, costs);
         let parts = match read {
             Ok(parts) => parts,
             Err(error) => return Err(self.explain(error).await),
@@ -158,7 +193,7 @@ impl FileSource<'_> {
         if ranges.iter().zip(&parts).any(|(range, part)| part.len() as u64 != range.end - range.start) {
             return Err(self.corrupt("it is shorter than it should be"));
         }
-        // They may be slices of one response, which would stay in memory with all gaps. Others are not copied.
+        // Copy parts that are slices of one response, which would otherwise stay in memory with all its gaps.
         Ok(parts.into_iter().map(|part| Vec::from(part).into_boxed_slice().into()).collect())
     }
 
@@ -181,7 +216,7 @@ fn slice(file: &Bytes, range: &Range<u64>) -> Bytes {
 }
 
 /// Runs work on the bytes of a file. Damaged bytes may cause a panic in the Parquet library, which becomes an error.
-pub(crate) fn caught<T>(
+pub(super) fn caught<T>(
     path: &Path,
     work: impl FnOnce() -> Result<T, Box<dyn std::error::Error + Send + Sync>>,
 ) -> Result<T, BlockError> {
@@ -189,8 +224,8 @@ pub(crate) fn caught<T>(
     result.map_err(|error| BlockError::corrupt(path, error))
 }
 
-/// As [`caught`], off the async threads unless it is little, and counted as processor time of the file's job. `bytes`
-/// is about how many of the file the work decodes.
+/// As [`caught`], off the async threads unless the work is small, and counted as processor time of the file's job.
+/// `bytes` is the approximate size of its input.
 pub(super) async fn blocking<T: Send + 'static>(
     source: &FileSource<'_>,
     bytes: usize,
@@ -229,6 +264,10 @@ fn clusters(mut ranges: Vec<Range<u64>>) -> Vec<Vec<Range<u64>>> {
         }
     }
     clusters
+}
+
+pub(super) fn total_bytes(ranges: &[Range<u64>]) -> u64 {
+    ranges.iter().map(|range| range.end - range.start).sum()
 }
 
 #[cfg(test)]

@@ -10,8 +10,8 @@ use super::index::OpenFile;
 use crate::BlockError;
 use crate::directory::Entry;
 
-/// Most questions to filters that are asked on an async thread. Each takes about 20 ns.
-const CHECKS_IN_PLACE_MAX: usize = 8192;
+/// Maximum filter probes on an async thread. Each takes about 20 ns.
+const INLINE_PROBES_MAX: usize = 8192;
 
 /// Smallest and largest trace id and bloom filter of each row group.
 #[derive(Debug)]
@@ -26,13 +26,8 @@ struct RowGroupFilter {
 }
 
 impl BlockFilter {
-    /// Reads the filters: with one request if they are neighbours, as in files that are laid out by time.
-    pub(super) async fn load(source: &FileSource<'_>, file: &OpenFile) -> Result<Self, BlockError> {
-        Self::of(source, file, &file.index.entries).await
-    }
-
-    /// The filters of some row groups, which are numbered from 0 here.
-    pub(super) async fn of(
+    /// Reads the filters of some row groups, which are numbered from 0 here. Adjacent filters take one request.
+    pub(super) async fn load(
         source: &FileSource<'_>,
         file: &OpenFile,
         entries: &[Entry],
@@ -50,7 +45,7 @@ impl BlockFilter {
         ids: &[[u8; 16]],
     ) -> Result<Vec<usize>, BlockError> {
         let checks: usize = self.row_groups.iter().map(|group| group.within(ids).len()).sum();
-        if checks <= CHECKS_IN_PLACE_MAX {
+        if checks <= INLINE_PROBES_MAX {
             return Ok(self.may_have(ids));
         }
         let ids = ids.to_vec();

@@ -20,7 +20,7 @@ use crate::{BlockError, file_metadata};
 
 /// Row groups whose metadata and page indexes are read and cached together. They take about 500 KiB.
 pub(super) const NEIGHBOURS: usize = 8;
-/// Bytes of a key and its value in memory, about.
+/// Approximate memory of a key and its value.
 const PAIR_BYTES: usize = 96;
 
 /// What is known of a file before any row group is used.
@@ -44,7 +44,7 @@ pub(super) struct BlockIndex {
     pub(super) memory_bytes: usize,
 }
 
-/// The index of a block, and the end of its file if that was read for it. That of a small block has all its metadata.
+/// The index of a block, and the end of its file if that was read for it. In a small block, that end has all metadata.
 #[derive(Clone, Debug)]
 pub(super) struct OpenFile {
     pub(super) index: Arc<BlockIndex>,

@@ -8,31 +8,31 @@ pub(super) type Rows = Option<Vec<Range<usize>>>;
 /// No row.
 pub(super) const NO_ROWS: Rows = Some(Vec::new());
 
-/// Joins ranges that touch or overlap.
-pub(super) fn joined(ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
-    joined_if(ranges, |last, next| next.start <= last.end)
+/// Joins ranges that touch or overlap, and drops empty ones. Their starts must ascend.
+pub fn merge_ranges(ranges: impl IntoIterator<Item = Range<usize>>) -> Vec<Range<usize>> {
+    merge_ranges_if(ranges, |last, next| next.start <= last.end)
 }
 
-/// Sorts the ranges that are not empty, and joins each to the one before it if `joins` says so of the two.
-pub(super) fn joined_if<T: Ord + Copy>(
-    mut ranges: Vec<Range<T>>,
+/// As [`merge_ranges`], but `joins` decides whether a range is joined to the previous one.
+pub(super) fn merge_ranges_if<T: Ord + Copy>(
+    ranges: impl IntoIterator<Item = Range<T>>,
     joins: impl Fn(&Range<T>, &Range<T>) -> bool,
 ) -> Vec<Range<T>> {
-    ranges.retain(|range| !range.is_empty());
-    ranges.sort_unstable_by_key(|range| range.start);
-    ranges.dedup_by(|next, last| {
-        let joins = joins(last, next);
-        if joins {
-            last.end = last.end.max(next.end);
+    let mut merged: Vec<Range<T>> = Vec::new();
+    for next in ranges.into_iter().filter(|range| !range.is_empty()) {
+        match merged.last_mut() {
+            Some(last) if joins(last, &next) => last.end = last.end.max(next.end),
+            _ => merged.push(next),
         }
-        joins
-    });
-    ranges
+    }
+    merged
 }
 
 /// The rows that are in either.
 pub(super) fn union(a: Rows, b: Rows) -> Rows {
-    Some(joined([a?, b?].concat()))
+    let mut ranges = [a?, b?].concat();
+    ranges.sort_unstable_by_key(|range| range.start);
+    Some(merge_ranges(ranges))
 }
 
 /// The rows that are in both.
@@ -57,7 +57,7 @@ mod tests {
 
     /// The rows whose bits are set.
     fn rows(bits: u32) -> Rows {
-        Some(joined((0..ROWS).filter(|row| bits >> row & 1 == 1).map(|row| row..row + 1).collect()))
+        Some(merge_ranges((0..ROWS).filter(|row| bits >> row & 1 == 1).map(|row| row..row + 1)))
     }
 
     proptest! {

@@ -5,9 +5,9 @@
 
 mod check_unread;
 mod column_decoder;
+mod column_filter;
 mod condition;
 mod elements;
-mod facts;
 mod group;
 mod loaded_row_group;
 mod page_bounds;
@@ -18,20 +18,17 @@ mod stored_row_group;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Field, Fields};
 use futures::future::BoxFuture;
-use object_store::ObjectStore;
 use object_store::path::Path;
 use parking_lot::Mutex;
 use vivace_compute::ANY_SIZE;
-use vivace_compute::ReadCosts;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_model::reach::Extent;
-use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
+use vivace_model::scan::{Condition, Projection, TraceRuns};
 use vivace_model::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
 use vivace_model::{TraceId, UnixNanos};
 use vivace_parquet::Fetched;
@@ -42,16 +39,14 @@ use self::group::{Group, LastUsed};
 pub use self::loaded_row_group::{LoadedGroup, LoadedRows};
 pub(super) use self::scan_cache::ScanCache;
 use super::BlockReader;
-use super::description_cache::DescriptionCache;
-use super::file_source::{Counters, FileSource, blocking};
+use super::file_source::{Counters, FileSource, ReadStats, blocking};
 use super::filter::BlockFilter;
 use super::index::OpenFile;
-use super::small_files::SmallFiles;
 use crate::write::version_of;
-use crate::{BlockError, Metrics, file_metadata};
+use crate::{BlockError, file_metadata};
 
-/// If no span of a row group takes longer, extents go by its longest span, and durations are not read.
-const BRIEF: Duration = Duration::from_secs(30);
+/// If no span of a row group takes longer, extents assume the duration of its longest span, and durations are not read.
+const SHORT_SPAN_MAX: Duration = Duration::from_secs(30);
 
 /// A block that is opened for scanning. Cheap to clone; clones share their counters.
 #[derive(Clone, Debug)]
@@ -62,14 +57,10 @@ pub struct BlockScan {
 /// An open block: its index, and access to its file.
 #[derive(Debug)]
 struct Block {
-    store: Arc<dyn ObjectStore>,
+    reader: BlockReader,
     path: Path,
     file_bytes: u64,
-    metrics: Metrics,
     counters: Counters,
-    descriptions: Arc<DescriptionCache>,
-    small_files: Arc<SmallFiles>,
-    cache: Arc<ScanCache>,
     file: OpenFile,
     last_used: Mutex<LastUsed>,
 }
@@ -77,26 +68,14 @@ struct Block {
 impl BlockScan {
     pub(super) async fn open(reader: &BlockReader, path: &Path, file_bytes: u64) -> Result<Self, BlockError> {
         let counters = Counters::default();
-        let BlockReader { store, small_files, metrics, .. } = reader;
-        let source = FileSource { store, path, file_bytes, small_files, metrics, counters: &counters };
-        let file = reader.cache.open(&source).await?;
+        let source = reader.source(path, file_bytes, &counters);
+        let file = reader.metadata.open(&source).await?;
         if file.index.entries.iter().all(|entry| file.tail.get(entry.filter.clone()).is_some()) {
-            // Later, the filters would take a request.
-            reader.cache.filter(&source, &mut Some(file.clone())).await?;
+            // Cache the Bloom filters now, while the end of the file is in memory.
+            reader.metadata.filter(&source, &mut Some(file.clone())).await?;
         }
-        let block = Block {
-            store: Arc::clone(store),
-            path: path.clone(),
-            file_bytes,
-            metrics: metrics.clone(),
-            counters,
-            descriptions: Arc::clone(&reader.cache),
-            small_files: Arc::clone(small_files),
-            cache: Arc::clone(&reader.scan_cache),
-            file,
-            last_used: Mutex::default(),
-        };
-        Ok(Self { block: Arc::new(block) })
+        let (reader, path, last_used) = (reader.clone(), path.clone(), Mutex::default());
+        Ok(Self { block: Arc::new(Block { reader, path, file_bytes, counters, file, last_used }) })
     }
 
     /// Number of row groups; they are numbered from 0.
@@ -170,22 +149,10 @@ impl BlockScan {
         }
     }
 
-    /// Bytes read so far that were not in memory, including filters and indexes.
+    /// What reading has cost so far.
     #[must_use]
-    pub fn bytes_read(&self) -> u64 {
-        self.block.counters.bytes.load(Ordering::Relaxed)
-    }
-
-    /// Requests to the store so far, and where bytes came from.
-    #[must_use]
-    pub fn costs(&self) -> ReadCosts {
-        self.block.counters.costs()
-    }
-
-    /// Processor time for decoding so far.
-    #[must_use]
-    pub fn cpu(&self) -> Duration {
-        self.block.counters.cpu()
+    pub fn stats(&self) -> ReadStats {
+        self.block.counters.stats()
     }
 
     /// The row groups that may contain a trace, by bloom filters and bounds of trace ids.
@@ -194,7 +161,7 @@ impl BlockScan {
     /// See [`BlockReader::trace`]. This applies to all methods that read.
     pub async fn may_contain(&self, id: &TraceId) -> Result<Vec<usize>, BlockError> {
         let source = self.block.source();
-        let filter = self.block.descriptions.filter(&source, &mut Some(self.block.file.clone())).await?;
+        let filter = self.block.reader.metadata.filter(&source, &mut Some(self.block.file.clone())).await?;
         filter.candidates(&source, &[*id.as_bytes()]).await
     }
 
@@ -208,13 +175,12 @@ impl BlockScan {
         runs: &Arc<TraceRuns>,
     ) -> Result<Option<TraceId>, BlockError> {
         let (source, file, runs) = (self.block.source(), &self.block.file, Arc::clone(runs));
-        let filter = BlockFilter::of(&source, file, &file.index.entries[group..=group]).await?;
+        let filter = BlockFilter::load(&source, file, &file.index.entries[group..=group]).await?;
         let missed = move || Ok(runs.ids().iter().find(|id| filter.may_have(&[**id]).is_empty()).copied());
         Ok(blocking(&source, ANY_SIZE, missed).await?.map(TraceId::from_bytes))
     }
 
-    /// Whether a row of the row group may match the condition and start in the time range. False only if it is certain.
-    /// The time range alone takes no request.
+    /// Whether a row of the row group may match the condition. False only if it is certain.
     ///
     /// # Errors
     /// See [`Self::may_contain`].
@@ -222,14 +188,8 @@ impl BlockScan {
         &'a self,
         group: usize,
         condition: &'a Condition,
-        range: Option<&'a TimeRange>,
     ) -> BoxFuture<'a, Result<bool, BlockError>> {
         Box::pin(async move {
-            if let (Some(range), Some((first, last))) = (range, self.start_bounds(group))
-                && (last < range.start || range.end <= first)
-            {
-                return Ok(false);
-            }
             Ok(self.candidate_rows(group, condition).await?.is_none_or(|rows| !rows.is_empty()))
         })
     }
@@ -264,7 +224,7 @@ impl BlockScan {
                 let work = move || column_decoder::runs(&group, &fetched);
                 blocking(&self.block.source(), bytes, work).await.map(Arc::new)
             };
-            self.block.cache.runs(&self.block.path, group, Box::pin(load)).await
+            self.block.reader.scan_cache.runs(&self.block.path, group, Box::pin(load)).await
         })
     }
 
@@ -274,7 +234,7 @@ impl BlockScan {
     /// See [`Self::may_contain`].
     pub async fn extents(&self, group: usize, runs: &Arc<TraceRuns>) -> Result<Arc<[Extent]>, BlockError> {
         let load = async {
-            let longest = self.longest(group).filter(|longest| *longest <= BRIEF);
+            let longest = self.longest(group).filter(|longest| *longest <= SHORT_SPAN_MAX);
             let mut projection = Projection::default();
             projection.fixed.extend([START_TIME, NESTED_SET_PARENT]);
             projection.fixed.extend(longest.is_none().then_some(DURATION_NANOS));
@@ -288,7 +248,7 @@ impl BlockScan {
             };
             blocking(&self.block.source(), self.rows(group), work).await
         };
-        self.block.cache.extents(&self.block.path, group, Box::pin(load)).await
+        self.block.reader.scan_cache.extents(&self.block.path, group, Box::pin(load)).await
     }
 
     /// Attribute keys of the row group, possibly repeated, each with the overflow list of its scope. Covers the
@@ -387,14 +347,7 @@ impl BlockScan {
 
 impl Block {
     fn source(&self) -> FileSource<'_> {
-        FileSource {
-            store: &self.store,
-            path: &self.path,
-            file_bytes: self.file_bytes,
-            small_files: &self.small_files,
-            metrics: &self.metrics,
-            counters: &self.counters,
-        }
+        self.reader.source(&self.path, self.file_bytes, &self.counters)
     }
 
     /// The columns, as they are in memory.
@@ -430,7 +383,7 @@ impl Block {
     }
 }
 
-/// About how many bytes decoding these rows of some columns goes through. Equal values take none in the file, but each
+/// Approximate bytes that decoding these rows processes. Repeated values take no space in the file, but each
 /// of them is decoded.
 fn decoded_bytes(fetched: &Fetched, rows: &[Range<usize>], columns: usize) -> usize {
     fetched.bytes() + rows.iter().map(ExactSizeIterator::len).sum::<usize>() * columns

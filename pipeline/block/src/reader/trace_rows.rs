@@ -12,7 +12,7 @@ use vivace_parquet::{Column, ColumnDecoder, Decoded, Fetched, RowGroup};
 use vivace_spans::{Excerpt, complete};
 
 use super::index::BlockIndex;
-use super::ranges::{joined, joined_if};
+use super::ranges::{merge_ranges, merge_ranges_if};
 use super::trace_runs::{ids, trace_runs};
 use crate::Metrics;
 
@@ -76,8 +76,9 @@ impl LookupGroup {
         include: impl Fn(usize) -> bool,
         rows: &[Range<usize>],
     ) -> Decoded<Vec<Range<u64>>> {
-        let ranges = self.row_group.ranges(self.leaves().filter(|leaf| include(*leaf)), rows)?;
-        Ok(joined_if(ranges, |last, next| {
+        let mut ranges = self.row_group.ranges(self.leaves().filter(|leaf| include(*leaf)), rows)?;
+        ranges.sort_unstable_by_key(|range| range.start);
+        Ok(merge_ranges_if(ranges, |last, next| {
             next.start <= last.end + GAP_BYTES_MAX && next.end - last.start <= JOINED_BYTES_MAX
         }))
     }
@@ -94,7 +95,7 @@ impl LookupGroup {
             }
             _ => true,
         };
-        Ok(joined((0..leaf.pages()).filter(may_have).map(|page| leaf.rows_of(page)).collect()))
+        Ok(merge_ranges((0..leaf.pages()).filter(may_have).map(|page| leaf.rows_of(page))))
     }
 
     /// Finds the rows of the lookup among the candidates by decoding ids only.
@@ -117,7 +118,7 @@ impl LookupGroup {
             let matching = rows.zip(ids(&spans)?).filter(|(_, id)| *id == span.as_bytes());
             found.extend(matching.map(|(row, _)| row..row + 1));
         }
-        Ok(joined(found))
+        Ok(merge_ranges(found))
     }
 
     /// A column of ids, by its name.

@@ -4,7 +4,7 @@ use arrow::array::{Array, AsArray};
 use vivace_model::scan::TraceRuns;
 use vivace_parquet::{Column, Decoded};
 
-/// The traces and their rows. Ids that have a dictionary are not spread over their rows for that.
+/// The traces and their rows. Dictionary-encoded ids are not expanded.
 pub(super) fn trace_runs(column: &Column) -> Decoded<TraceRuns> {
     let runs = match column {
         Column::Array(array) => TraceRuns::new(ids(array)?),

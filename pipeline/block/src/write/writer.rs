@@ -3,9 +3,10 @@
 //! Does not own: encodings (`write`), where the bytes go.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
+use parking_lot::Mutex;
 use parquet::errors::ParquetError;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_parquet::{FileWriter, StoredRowGroup};
@@ -33,7 +34,7 @@ impl BlockWriter {
         let buffer = SharedBuffer(Mutex::new(Vec::with_capacity(capacity)));
         let file = FileWriter::new(buffer, Arc::new(of_file(schema)), properties(shape, config)?)?;
         let file = match shape.layout {
-            // As earlier versions write them, and read them fastest.
+            // Keep the encoding that earlier versions write, and read fastest.
             BlockLayout::ById => file,
             BlockLayout::ByTime => file.with_long_pages(config.page_rows_max),
         };
@@ -42,7 +43,11 @@ impl BlockWriter {
 
     /// Writes a batch as a row group.
     pub fn write(&mut self, batch: &EncodedBatch) -> Result<(), ParquetError> {
-        self.group()?.batch(batch)
+        let mut group = self.group()?;
+        for (field, column) in batch.schema.fields().iter().zip(&batch.columns) {
+            group.column(field, column)?;
+        }
+        group.close()
     }
 
     /// Appends a row group of another block.
@@ -67,7 +72,7 @@ impl BlockWriter {
 
     /// Releases the bytes that were written since the last call, except for the last few.
     pub fn take(&self) -> Vec<u8> {
-        let mut buffer = self.file.inner().0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buffer = self.file.inner().0.lock();
         // The next row group takes about as much.
         let next = Vec::with_capacity(buffer.len());
         std::mem::replace(&mut *buffer, next)
@@ -76,7 +81,7 @@ impl BlockWriter {
     /// Completes the file and returns the remaining bytes.
     pub fn finish(self, description: &Description, stats: &BlockStats) -> Result<Vec<u8>, ParquetError> {
         let buffer = self.file.finish(key_values(self.layout, description, stats))?;
-        let mut tail = buffer.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let mut tail = buffer.0.into_inner();
         if self.layout == BlockLayout::ByTime {
             arrange_tail(&mut tail).map_err(ParquetError::External)?;
         }
@@ -90,7 +95,7 @@ struct SharedBuffer(Mutex<Vec<u8>>);
 
 impl Write for SharedBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).extend_from_slice(bytes);
+        self.0.get_mut().extend_from_slice(bytes);
         Ok(bytes.len())
     }
 

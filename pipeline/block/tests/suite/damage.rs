@@ -50,7 +50,7 @@ fn answers(bytes: Vec<u8>, file_bytes: u64, with_rows: bool) -> Answers {
         let mut answers = Answers::default();
         for number in 1..=41 {
             let found = reader.trace(&path, file_bytes, &trace_id(number)).await;
-            let trace = unless_corrupt(found.and_then(|found| to_traces_data(&found.batches)));
+            let trace = unless_corrupt(found.and_then(|found| Ok(to_traces_data(&found.batches)?)));
             answers.traces.extend(trace.map(|trace| (number, trace)));
         }
         if let Some(block) = unless_corrupt(reader.open(&path, file_bytes).await) {
@@ -136,7 +136,7 @@ async fn scan(block: &BlockScan, with_rows: bool) -> BTreeMap<String, String> {
         for (number, condition) in conditions.iter().enumerate() {
             note(
                 format!("condition {number} in {group}"),
-                block.may_match(group, condition, None).await.map(shown),
+                block.may_match(group, condition).await.map(shown),
             );
         }
         note(format!("runs of {group}"), block.runs(group).await.map(shown));

@@ -8,7 +8,7 @@ use object_store::path::Path;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use parquet::bloom_filter::Sbbf;
 use vivace_block::{BlockError, BlockReader, BlockScan, Metrics, ReaderConfig};
-use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
+use vivace_model::scan::{Condition, Projection};
 use vivace_model::schema::NAME;
 use vivace_model::{ByteSize, UnixNanos};
 use vivace_spans::BlockConfig;
@@ -66,13 +66,11 @@ async fn opening_and_ruling_out_by_time_take_one_small_request_whatever_the_size
             (scan.row_groups(), scan.describe().unwrap().1.rows),
             (row_groups as usize, 10 * u64::from(row_groups))
         );
-        let (named, early) =
-            (Condition::Leaf(ScanColumn::Fixed(NAME), Test::Exists), UnixNanos(0)..UnixNanos(1));
         for group in 0..scan.row_groups() {
-            assert!(!scan.may_match(group, &named, Some(&early)).await.unwrap());
-            assert!(scan.may_match(group, &Condition::Always, None).await.unwrap());
+            assert!(scan.start_bounds(group).unwrap().0 >= UnixNanos(1));
+            assert!(scan.may_match(group, &Condition::Always).await.unwrap());
         }
-        assert_eq!((stored.store.take_reads(), scan.bytes_read()), (1, 32 << 10));
+        assert_eq!((stored.store.take_reads(), scan.stats().bytes), (1, 32 << 10));
     }
 }
 
@@ -117,7 +115,7 @@ async fn a_directory_that_is_longer_than_the_first_request_is_completed() {
     let stored = Stored::with(block(20), config).await;
     let scan = stored.open().await;
     assert_eq!((scan.row_groups(), stored.store.take_reads()), (20, 2));
-    assert!(scan.bytes_read() < 32 << 10, "{}", scan.bytes_read());
+    assert!(scan.stats().bytes < 32 << 10, "{}", scan.stats().bytes);
 }
 
 #[tokio::test]
@@ -130,7 +128,7 @@ async fn the_footer_stands_in_for_a_damaged_directory() {
         damaged[intact.len() - from_end] ^= 1;
         let stored = Stored::new(damaged).await;
         let scan = stored.open().await;
-        assert!(scan.bytes_read() > expected.bytes_read());
+        assert!(scan.stats().bytes > expected.stats().bytes);
         assert_eq!(described(&scan), described(&expected));
         assert_eq!(stored.spans_of(40).await, 5);
     }

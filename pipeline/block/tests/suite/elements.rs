@@ -46,7 +46,7 @@ async fn scan(attributes: &[(&str, Value)]) -> BlockScan {
 }
 
 async fn may_match(scan: &BlockScan, column: ScanColumn, test: Test) -> bool {
-    scan.may_match(0, &Condition::Leaf(column, test), None).await.unwrap()
+    scan.may_match(0, &Condition::Leaf(column, test)).await.unwrap()
 }
 
 fn contains(part: &'static str) -> Test {
@@ -109,11 +109,11 @@ async fn attributes_and_large_values_are_read_only_for_their_keys() {
     let schema = scan.columns(0, &complete, None).await.unwrap().schema();
     for (key, items, large) in [("other", 0, 0), ("type", 1, 0), ("stack", 1, 1)] {
         let projection = Projection { element_keys: Some([key.to_owned()].into()), ..complete.clone() };
-        let before = scan.bytes_read();
+        let before = scan.stats().bytes;
         let batch = scan.columns(0, &projection, None).await.unwrap();
         assert_eq!(batch.schema(), schema);
         assert_eq!(counts(&batch, EVENTS), [4, 4 * items, 4 * large], "{key}");
         assert_eq!(counts(&batch, LINKS), [1, items, large], "{key}");
-        assert_eq!(scan.bytes_read() - before > 5000, large > 0, "{key}");
+        assert_eq!(scan.stats().bytes - before > 5000, large > 0, "{key}");
     }
 }

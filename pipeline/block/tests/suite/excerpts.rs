@@ -133,10 +133,10 @@ async fn excerpts_read_only_their_columns_and_rows() {
         assert_eq!(found.batches.iter().map(RecordBatch::num_rows).sum::<usize>(), rows);
         assert_eq!(found.batches[0].column_by_name("span.url").is_some(), excerpt == one);
         assert!(
-            found.bytes_read < full.bytes_read,
+            found.stats.bytes < full.stats.bytes,
             "{excerpt:?}: {} of {}",
-            found.bytes_read,
-            full.bytes_read
+            found.stats.bytes,
+            full.stats.bytes
         );
     }
 }

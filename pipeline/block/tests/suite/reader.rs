@@ -37,14 +37,14 @@ async fn a_block_without_the_trace_is_skipped_and_remembered() {
     let (store, length) = stored(&path, file(&traces(200, 20), &config())).await;
     let reader = reader(&store, ReaderConfig::default());
     let outside = reader.trace(&path, length, &trace_id(9999)).await.unwrap();
-    assert!(outside.skipped && outside.bytes_read > 0);
+    assert!(outside.skipped && outside.stats.bytes > 0);
     store.take_reads();
     let mut passed = 0;
     for odd in (1..400).step_by(2) {
         let absent = reader.trace(&path, length, &trace_id(odd)).await.unwrap();
         assert!(absent.batches.is_empty());
         passed += u32::from(!absent.skipped);
-        assert_eq!(absent.skipped, absent.bytes_read == 0);
+        assert_eq!(absent.skipped, absent.stats.bytes == 0);
     }
     assert!(passed < 20, "the filter let {passed} of 200 pass");
     assert!(store.take_reads() <= u64::from(passed) * 9 + 1);
@@ -60,8 +60,8 @@ async fn only_the_pages_of_the_trace_are_read() {
     let warm = reader.trace(&path, length, &trace_id(3000)).await.unwrap();
     assert_eq!((rows(&cold), rows(&warm)), (20, 20));
     assert!(!warm.skipped);
-    assert!(warm.bytes_read < cold.bytes_read, "{} < {}", warm.bytes_read, cold.bytes_read);
-    assert!(warm.bytes_read < length / 10, "{} of {length}", warm.bytes_read);
+    assert!(warm.stats.bytes < cold.stats.bytes, "{} < {}", warm.stats.bytes, cold.stats.bytes);
+    assert!(warm.stats.bytes < length / 10, "{} of {length}", warm.stats.bytes);
 }
 
 #[tokio::test]
@@ -129,10 +129,10 @@ async fn without_cache_blocks_are_read_again() {
     let (forgetful, mindful) = (reader(&store, none), reader(&store, ReaderConfig::default()));
     let mut read = Vec::new();
     for reader in [&forgetful, &mindful] {
-        let first = reader.trace(&path, length, &trace_id(100)).await.unwrap().bytes_read;
+        let first = reader.trace(&path, length, &trace_id(100)).await.unwrap().stats.bytes;
         let second = reader.trace(&path, length, &trace_id(100)).await.unwrap();
         assert_eq!(rows(&second), 20);
-        read.push((first, second.bytes_read));
+        read.push((first, second.stats.bytes));
     }
     assert_eq!(read[0].0, read[0].1);
     assert_eq!(read[0].0, read[1].0);
@@ -153,7 +153,7 @@ async fn small_files_are_read_once() {
     let looked = join_all(ids.iter().map(|id| small.trace(&path, length, id))).await;
     assert_eq!(looked.iter().map(|found| rows(found.as_ref().unwrap())).collect::<Vec<_>>(), [20; 200]);
     assert_eq!(store.take_reads(), 1);
-    let read: u64 = looked.iter().map(|found| found.as_ref().unwrap().bytes_read).sum();
+    let read: u64 = looked.iter().map(|found| found.as_ref().unwrap().stats.bytes).sum();
     assert_eq!(read, length, "only who read it says so");
     // The cache entry is for a file of this size.
     assert!(small.trace(&path, length - 1, &ids[0]).await.is_ok());
@@ -185,7 +185,7 @@ async fn metrics_count_reads_and_cache_hits() {
     let reader = BlockReader::new(Arc::clone(&store) as Arc<dyn ObjectStore>, config, metrics);
     let mut bytes = 0;
     for number in [100, 102, 9999] {
-        bytes += reader.trace(&path, length, &trace_id(number)).await.unwrap().bytes_read;
+        bytes += reader.trace(&path, length, &trace_id(number)).await.unwrap().stats.bytes;
     }
     let mut page = String::new();
     text::encode(&mut page, &registry).unwrap();

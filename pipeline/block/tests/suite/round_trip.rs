@@ -96,7 +96,7 @@ proptest! {
             let reader = BlockReader::new(store as Arc<dyn ObjectStore>, reader_config, Metrics::default());
             for id in trace_ids(&data) {
                 let rows = reader.trace(&path, length, &TraceId::new(&id).unwrap()).await.unwrap();
-                prop_assert!(!rows.skipped && rows.bytes_read > 0);
+                prop_assert!(!rows.skipped && rows.stats.bytes > 0);
                 prop_assert_eq!(normal(&to_traces_data(&rows.batches).unwrap()), normal(&only(&data, &id)));
             }
             let absent = reader.trace(&path, length, &TraceId::new(&[0xee; 16]).unwrap()).await.unwrap();

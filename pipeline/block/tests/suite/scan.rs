@@ -11,7 +11,7 @@ use object_store::path::Path;
 use proptest::prelude::*;
 use prost::Message;
 use vivace_block::{BlockReader, BlockScan, Metrics, ReaderConfig};
-use vivace_compute::Flow;
+use vivace_compute::TenantContext;
 use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test, TimeRange, TraceRuns};
 use vivace_model::schema::{self, AttributeScope};
@@ -251,7 +251,8 @@ proptest! {
                 let rows = rows(batch, &everything());
                 let matters = rows.iter().any(|row| starts_in(row, range.as_ref()) && meets(row, &condition));
                 for _ in 0..2 { // the second time from memory
-                    let may = scan.may_match(group, &condition, range.as_ref()).await.unwrap();
+                    let in_range = range.as_ref().zip(scan.start_bounds(group)).is_none_or(|(range, (first, last))| range.start <= last && first < range.end);
+let may = in_range && scan.may_match(group, &condition).await.unwrap();
                     prop_assert!(may || !matters, "{condition:?} in {rows:?}");
                 }
                 if let Some(ranges) = scan.candidate_rows(group, &condition).await.unwrap() {
@@ -284,12 +285,12 @@ async fn row_groups_without_matches_are_ruled_out() {
     let config = BlockConfig { row_group_rows_max: 1000, page_rows_max: 256, ..BlockConfig::default() };
     let scan = scan_by_id(&config).await;
     assert_eq!(scan.row_groups(), 4);
-    let matching = |condition: Condition, range: Option<TimeRange>| {
+    let matching = |condition: Condition| {
         let scan = scan.clone();
         async move {
             let mut groups = Vec::new();
             for group in 0..scan.row_groups() {
-                if scan.may_match(group, &condition, range.as_ref()).await.unwrap() {
+                if scan.may_match(group, &condition).await.unwrap() {
                     groups.push(group);
                 }
             }
@@ -300,35 +301,32 @@ async fn row_groups_without_matches_are_ruled_out() {
     let none: Vec<usize> = Vec::new();
     let all = vec![0, 1, 2, 3];
     let name = || ScanColumn::Fixed(schema::NAME);
-    assert_eq!(matching(Condition::Always, None).await, all);
+    assert_eq!(matching(Condition::Always).await, all);
     // A dictionary, its bounds, a bloom filter.
-    assert_eq!(matching(leaf(name(), text("span 3")), None).await, all);
-    assert_eq!(matching(leaf(name(), text("span 33")), None).await, none);
-    assert_eq!(matching(leaf(name(), text("zebra")), None).await, none);
-    assert_eq!(matching(leaf(name(), contains("n 6")), None).await, all);
-    assert_eq!(matching(leaf(name(), contains("n 7")), None).await, none);
-    assert!(matching(leaf(span("url"), text("/things/1/1")), None).await.contains(&0));
+    assert_eq!(matching(leaf(name(), text("span 3"))).await, all);
+    assert_eq!(matching(leaf(name(), text("span 33"))).await, none);
+    assert_eq!(matching(leaf(name(), text("zebra"))).await, none);
+    assert_eq!(matching(leaf(name(), contains("n 6"))).await, all);
+    assert_eq!(matching(leaf(name(), contains("n 7"))).await, none);
+    assert!(matching(leaf(span("url"), text("/things/1/1"))).await.contains(&0));
     let mut passed = 0;
     for absent in 0..50 {
-        passed += matching(leaf(span("url"), text(&format!("/things/1/{absent}x"))), None).await.len();
+        passed += matching(leaf(span("url"), text(&format!("/things/1/{absent}x")))).await.len();
     }
     assert!(passed < 30, "the filters let {passed} of 200 pass");
     // Numbers, times, truth values, absence.
-    assert_eq!(matching(leaf(span("number"), Test::Between(20.0, 99.0)), None).await, all);
-    assert_eq!(matching(leaf(span("number"), Test::Between(20.5, 99.0)), None).await, none);
-    assert_eq!(matching(leaf(span("number"), text("7")), None).await, none);
-    assert_eq!(matching(leaf(span("absent"), Test::Exists), None).await, none);
-    assert_eq!(matching(leaf(ScanColumn::Fixed(schema::LINKS), Test::Exists), None).await, none);
-    assert_eq!(matching(leaf(ScanColumn::Fixed(schema::EVENTS), Test::Exists), None).await, all);
-    let (before, within) =
-        (UnixNanos(0)..UnixNanos(1_700_000_000_000_000_000), UnixNanos(0)..UnixNanos(u64::MAX));
-    assert_eq!(matching(Condition::Always, Some(before)).await, none);
-    assert_eq!(matching(Condition::Always, Some(within)).await, all);
+    assert_eq!(matching(leaf(span("number"), Test::Between(20.0, 99.0))).await, all);
+    assert_eq!(matching(leaf(span("number"), Test::Between(20.5, 99.0))).await, none);
+    assert_eq!(matching(leaf(span("number"), text("7"))).await, none);
+    assert_eq!(matching(leaf(span("absent"), Test::Exists)).await, none);
+    assert_eq!(matching(leaf(ScanColumn::Fixed(schema::LINKS), Test::Exists)).await, none);
+    assert_eq!(matching(leaf(ScanColumn::Fixed(schema::EVENTS), Test::Exists)).await, all);
+    assert!((0..4).all(|group| scan.start_bounds(group).unwrap().0.0 >= 1_700_000_000_000_000_000));
     // Combined conditions.
     let (yes, no) = (leaf(name(), text("span 3")), leaf(name(), text("span 33")));
-    assert_eq!(matching(Condition::All(vec![yes.clone(), no.clone()]), None).await, none);
-    assert_eq!(matching(Condition::Any(vec![yes.clone(), no.clone()]), None).await, all);
-    assert_eq!(matching(Condition::Any(vec![no.clone(), no]), None).await, none);
+    assert_eq!(matching(Condition::All(vec![yes.clone(), no.clone()])).await, none);
+    assert_eq!(matching(Condition::Any(vec![yes.clone(), no.clone()])).await, all);
+    assert_eq!(matching(Condition::Any(vec![no.clone(), no])).await, none);
 }
 
 #[tokio::test]
@@ -336,18 +334,18 @@ async fn rare_attributes_rule_row_groups_out_by_their_keys() {
     let config = BlockConfig { row_group_rows_max: 1000, columns_max: 0, ..BlockConfig::default() };
     let scan = scan_by_id(&config).await;
     let url = leaf(span("url"), text("/things/1/1"));
-    assert!(scan.may_match(0, &url, None).await.unwrap());
-    assert!(scan.may_match(0, &leaf(span("number"), Test::Exists), None).await.unwrap());
-    assert!(!scan.may_match(0, &leaf(span("other"), Test::Exists), None).await.unwrap());
+    assert!(scan.may_match(0, &url).await.unwrap());
+    assert!(scan.may_match(0, &leaf(span("number"), Test::Exists)).await.unwrap());
+    assert!(!scan.may_match(0, &leaf(span("other"), Test::Exists)).await.unwrap());
     let projection = |key: &str| Projection {
         attributes: [(AttributeScope::Span, key.to_owned())].into(),
         ..Projection::default()
     };
     assert_eq!(scan.columns(0, &projection("url"), None).await.unwrap().num_columns(), 1);
-    let read = scan.bytes_read();
+    let read = scan.stats().bytes;
     let nothing = scan.columns(0, &projection("other"), None).await.unwrap();
     assert_eq!((nothing.num_columns(), nothing.num_rows()), (0, 1000));
-    assert_eq!(scan.bytes_read(), read, "nothing had to be read for it");
+    assert_eq!(scan.stats().bytes, read, "nothing had to be read for it");
 }
 
 /// The second time the texts are in memory, so nothing is decoded.
@@ -358,7 +356,7 @@ async fn texts_are_matched_off_the_async_threads() {
     let elsewhere = move |_: &str| thread::current().id() != here;
     let condition = leaf(ScanColumn::Fixed(schema::NAME), Test::TextMatches(Arc::new(elsewhere)));
     for _ in 0..2 {
-        assert!(Flow::new("a").run(scan.may_match(0, &condition, None)).await.unwrap());
+        assert!(TenantContext::new("a").run(scan.may_match(0, &condition)).await.unwrap());
     }
 }
 
@@ -372,22 +370,22 @@ async fn only_projected_columns_are_read() {
     let scan = reader.open(&path, length).await.unwrap();
     // This reads the page indexes.
     scan.columns_bytes(0, &Projection::default()).await.unwrap();
-    let opened = scan.bytes_read();
+    let opened = scan.stats().bytes;
     assert!(opened > 0);
     let projection = Projection { fixed: [schema::NAME, schema::KIND].into(), ..Projection::default() };
     let batch = scan.columns(0, &projection, None).await.unwrap();
     assert_eq!((batch.num_columns(), batch.num_rows()), (2, 40_000));
-    let two = scan.bytes_read() - opened;
+    let two = scan.stats().bytes - opened;
     assert!(two < length / 10, "{two} of {length}");
     let some = scan.columns(0, &projection, Some(&[5..6, 300..400])).await.unwrap();
     assert_eq!(some.num_rows(), 101);
-    assert!(scan.bytes_read() - opened - two < two / 4);
+    assert!(scan.stats().bytes - opened - two < two / 4);
     store.take_reads();
-    let (reads, runs) = (scan.costs().store_requests, scan.runs(0).await.unwrap());
+    let (reads, runs) = (scan.stats().costs.store_requests, scan.runs(0).await.unwrap());
     assert_eq!((runs.len(), runs.rows()), (2000, 40_000));
     scan.runs(0).await.unwrap();
     assert_eq!(
-        (scan.costs().store_requests - reads, store.take_reads()),
+        (scan.stats().costs.store_requests - reads, store.take_reads()),
         (1, 1),
         "the second time they are in memory"
     );

@@ -259,7 +259,7 @@ async fn filters_find_folded_attributes_everywhere() {
         for test in [Test::Exists, Test::Text(value.into()), matches] {
             let column = ScanColumn::Attribute(AttributeScope::Resource, key.into());
             let condition = Condition::Leaf(column, test);
-            assert!(scan.may_match(0, &condition, None).await.unwrap(), "{condition:?}");
+            assert!(scan.may_match(0, &condition).await.unwrap(), "{condition:?}");
         }
     }
 }

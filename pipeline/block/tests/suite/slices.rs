@@ -151,7 +151,7 @@ async fn row_groups_are_copied_from_blocks_with_different_columns() {
     spans[300].attributes.extend(with("other", Value::StringValue("text".into())));
     let all = merged(&Blocks::new(&parts(&spans), &config(), &[ByTime]).await, LARGE, spans.clone()).await;
     assert!(all.copied > all.rows_in * 4 / 5, "{all:?}");
-    // A name has one type in a file, so the block with the other is written anew.
+    // A name has one type in a file, so the block with the other is rewritten.
     spans[500].attributes.extend(with("other", Value::IntValue(1)));
     let most = merged(&Blocks::new(&parts(&spans), &config(), &[ByTime]).await, LARGE, spans).await;
     assert!((all.copied / 2..all.copied).contains(&most.copied), "{most:?}");

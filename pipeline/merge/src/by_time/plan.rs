@@ -1,4 +1,4 @@
-//! Plans a merge by time: which row groups are copied, and which traces are written anew together.
+//! Plans a merge by time: which row groups are copied, and which traces are rewritten together.
 //! Pure. Row groups are numbered in the order of time, and steps follow that order.
 //! Guarantee: each fragment is in one step. All fragments of a trace are in the same one, unless it has more than
 //! `trace_rows_max` rows.
@@ -15,13 +15,13 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 pub(super) struct PlannedGroup {
     /// Average bytes of a row's lists.
     pub(super) row_bytes: usize,
-    /// If it has them, it is copied unless it shares a trace with another.
+    /// The statistics of a row group that may be copied. It is copied unless it shares a trace with another.
     pub(super) stats: Option<BlockStats>,
 }
 
 /// The rows of a trace in a row group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Fragment {
+pub(super) struct PlannedFragment {
     /// See [`TraceKeys`].
     pub(super) trace: u64,
     pub(super) group: u32,
@@ -33,16 +33,16 @@ pub(super) struct Fragment {
 pub(super) enum Step {
     /// Copies a row group.
     Copy { group: usize, stats: BlockStats },
-    /// Writes a window of traces anew.
+    /// Rewrites a window of traces.
     Rewrite {
         /// The keys of its traces in each row group, ascending.
         fragments: BTreeMap<usize, Vec<u64>>,
         /// Rows that are too few for a row group wait for the next window.
-        holds: bool,
+        carry_over: bool,
     },
 }
 
-/// Hashes of trace ids, which take half their memory. Traces that happen to have the same key are written anew
+/// Hashes of trace ids, which take half their memory. Traces that happen to have the same key are rewritten
 /// together, and stay apart.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TraceKeys {
@@ -50,7 +50,7 @@ pub(super) struct TraceKeys {
 }
 
 impl TraceKeys {
-    /// For the merge of this moment. Senders did not know it, so they could not choose ids with one key.
+    /// Seeds the hash with the time of the merge, so that senders cannot choose colliding ids.
     pub(super) const fn new(now: UnixNanos) -> Self {
         Self { seed: now.0 }
     }
@@ -72,7 +72,7 @@ struct Window {
 /// The steps for all fragments of the row groups.
 pub(super) fn steps(
     groups: &[PlannedGroup],
-    mut fragments: Vec<Fragment>,
+    mut fragments: Vec<PlannedFragment>,
     slicer: Slicer,
     trace_rows_max: usize,
     has_filter: bool,
@@ -93,10 +93,10 @@ pub(super) fn steps(
         traces.partition(|trace| size(groups, trace).rows <= trace_rows_max);
     traces.sort_by_key(|trace| trace[0].group);
     let windows = windows(groups, &traces, slicer);
-    // A filter leaves few rows of each slice, also of the last window's.
-    let holding = if has_filter { windows.len() } else { windows.len().saturating_sub(1) };
+    // A retention filter may leave few rows of each slice, so the last window carries over, too.
+    let carrying = if has_filter { windows.len() } else { windows.len().saturating_sub(1) };
     let rewrites =
-        windows.into_iter().enumerate().map(|(at, window)| (window.position, window.step(at < holding)));
+        windows.into_iter().enumerate().map(|(at, window)| (window.position, window.step(at < carrying)));
     let copies = copied.into_iter().enumerate();
     let copies = copies.filter_map(|(group, stats)| Some((group, Step::Copy { group, stats: stats? })));
     let mut steps: Vec<(usize, Step)> = copies.chain(rewrites).collect();
@@ -111,7 +111,7 @@ pub(super) fn steps(
 }
 
 /// Fills windows with traces, which are sorted by their first row group.
-fn windows(groups: &[PlannedGroup], traces: &[&[Fragment]], slicer: Slicer) -> Vec<Window> {
+fn windows(groups: &[PlannedGroup], traces: &[&[PlannedFragment]], slicer: Slicer) -> Vec<Window> {
     let (mut windows, mut window) = (Vec::new(), Window::default());
     let mut make_room = |window: &mut Window, more: Size| {
         if !slicer.has_room(window.size, more) {
@@ -133,7 +133,7 @@ fn windows(groups: &[PlannedGroup], traces: &[&[Fragment]], slicer: Slicer) -> V
 }
 
 /// Splits a trace that has too many rows. A fragment is not split.
-fn parts(groups: &[PlannedGroup], trace: &[Fragment], rows_max: usize) -> Vec<Window> {
+fn parts(groups: &[PlannedGroup], trace: &[PlannedFragment], rows_max: usize) -> Vec<Window> {
     let mut parts: Vec<Window> = Vec::new();
     for fragment in trace {
         let mut part =
@@ -144,7 +144,7 @@ fn parts(groups: &[PlannedGroup], trace: &[Fragment], rows_max: usize) -> Vec<Wi
     parts
 }
 
-fn size(groups: &[PlannedGroup], fragments: &[Fragment]) -> Size {
+fn size(groups: &[PlannedGroup], fragments: &[PlannedFragment]) -> Size {
     let mut size = Size::default();
     for fragment in fragments {
         let rows = fragment.rows as usize;
@@ -154,7 +154,7 @@ fn size(groups: &[PlannedGroup], fragments: &[Fragment]) -> Size {
 }
 
 impl Window {
-    fn add(&mut self, groups: &[PlannedGroup], trace: &[Fragment]) {
+    fn add(&mut self, groups: &[PlannedGroup], trace: &[PlannedFragment]) {
         for fragment in trace {
             self.fragments.entry(fragment.group as usize).or_default().push(fragment.trace);
         }
@@ -162,9 +162,9 @@ impl Window {
         self.position = trace[0].group as usize;
     }
 
-    fn step(mut self, holds: bool) -> Step {
+    fn step(mut self, carry_over: bool) -> Step {
         self.fragments.values_mut().for_each(|keys| keys.sort_unstable());
-        Step::Rewrite { fragments: self.fragments, holds }
+        Step::Rewrite { fragments: self.fragments, carry_over }
     }
 }
 
@@ -179,8 +179,8 @@ mod tests {
 
     /// The steps for row groups with these traces, two rows each; windows have eight rows, and traces at most four.
     fn planned(groups: &[&[u64]], has_filter: bool) -> Vec<Step> {
-        let of_group = |(traces, group): (&&[u64], u32)| -> Vec<Fragment> {
-            traces.iter().map(|trace| Fragment { trace: *trace, group, rows: 2 }).collect()
+        let of_group = |(traces, group): (&&[u64], u32)| -> Vec<PlannedFragment> {
+            traces.iter().map(|trace| PlannedFragment { trace: *trace, group, rows: 2 }).collect()
         };
         let fragments = groups.iter().zip(0..).flat_map(of_group).collect();
         let group = |traces: &&[u64]| PlannedGroup {
@@ -191,15 +191,15 @@ mod tests {
         steps(&groups.iter().map(group).collect::<Vec<_>>(), fragments, slicer, 4, has_filter)
     }
 
-    fn rewrite(fragments: &[(usize, &[u64])], holds: bool) -> Step {
+    fn rewrite(fragments: &[(usize, &[u64])], carry_over: bool) -> Step {
         Step::Rewrite {
             fragments: fragments.iter().map(|(group, keys)| (*group, keys.to_vec())).collect(),
-            holds,
+            carry_over,
         }
     }
 
     #[test]
-    fn row_groups_that_share_a_trace_or_are_small_are_written_anew_in_their_turn() {
+    fn row_groups_that_share_a_trace_or_are_small_are_rewritten_in_their_turn() {
         let steps = planned(&[&[1, 2], &[3, 4], &[4, 5], &[6, 7], &[8]], false);
         let copy = |group| Step::Copy { group, stats: STATS };
         let shared = rewrite(&[(1, &[3, 4]), (2, &[4, 5])], true);

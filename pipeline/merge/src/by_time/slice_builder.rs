@@ -1,5 +1,5 @@
 //! Writes windows of traces as slices of time.
-//! Owns: holding back rows that are too few for a row group. Does not own: which traces a window has (`plan`), which
+//! Owns: carrying over rows that are too few for a row group. Does not own: which traces a window has (`plan`), which
 //! of them share a slice (`slices`).
 
 use std::collections::VecDeque;
@@ -24,27 +24,27 @@ pub(super) struct SliceBuilder {
     /// The next slices of the window.
     slices: VecDeque<Slice>,
     /// Complete traces that join the next window.
-    held: Vec<InputRange>,
+    carried_over: Vec<InputRange>,
 }
 
-/// A row group to be.
+/// The traces of a future row group.
 #[derive(Debug)]
 struct Slice {
     /// The rows of its traces in the window.
     traces: Vec<Range<usize>>,
-    /// It is held back if it is small. A part of a trace never is: readers rely on its being alone.
-    holds: bool,
+    /// Whether the slice joins the next window if it is small. A part of a trace never does: readers expect it alone.
+    carry_over: bool,
 }
 
 impl SliceBuilder {
     pub(super) fn new(files: BlockFiles) -> Self {
-        let (counts, window, slices, held) = Default::default();
-        Self { slicer: Slicer::new(&files.merge.config), files, counts, window, slices, held }
+        let (counts, window, slices, carried_over) = Default::default();
+        Self { slicer: Slicer::new(&files.merge.config), files, counts, window, slices, carried_over }
     }
 
     /// Sets the next traces. All earlier ones must have been used.
-    pub(super) fn feed(&mut self, mut ranges: Vec<InputRange>, holds: bool) -> Result<(), BlockError> {
-        ranges.append(&mut self.held);
+    pub(super) fn feed(&mut self, mut ranges: Vec<InputRange>, carry_over: bool) -> Result<(), BlockError> {
+        ranges.append(&mut self.carried_over);
         let window = MergeWindow::new(ranges, &self.files.target)?;
         let traces: Vec<_> = window.traces.iter().map(|rows| window.sliced(rows.clone())).collect();
         for slice in self.slicer.slices(&traces) {
@@ -52,9 +52,10 @@ impl SliceBuilder {
             let parts: Vec<_> =
                 if slice.len() == 1 { window.parts(rows(&slice[0])).collect() } else { Vec::new() };
             if parts.len() > 1 {
-                self.slices.extend(parts.into_iter().map(|part| Slice { traces: vec![part], holds: false }));
+                self.slices
+                    .extend(parts.into_iter().map(|part| Slice { traces: vec![part], carry_over: false }));
             } else {
-                self.slices.push_back(Slice { traces: slice.iter().map(rows).collect(), holds });
+                self.slices.push_back(Slice { traces: slice.iter().map(rows).collect(), carry_over });
             }
         }
         self.counts.duplicates += window.duplicates;
@@ -64,7 +65,7 @@ impl SliceBuilder {
 
     /// Writes the next slice of the window; none at its end.
     pub(super) fn advance(&mut self) -> Result<Option<Written>, BlockError> {
-        while let Some(Slice { traces, holds }) = self.slices.pop_front() {
+        while let Some(Slice { traces, carry_over }) = self.slices.pop_front() {
             let mut pending = PendingRows::default();
             traces.into_iter().for_each(|rows| pending.add(&self.window, rows));
             let mut all_kept = None;
@@ -76,8 +77,8 @@ impl SliceBuilder {
             }
             match (pending.size(), all_kept) {
                 (size, _) if size.rows == 0 => {}
-                (size, _) if holds && self.slicer.is_small(size) => {
-                    self.held.push(pending.in_memory(&self.files.target)?.all());
+                (size, _) if carry_over && self.slicer.is_small(size) => {
+                    self.carried_over.push(pending.in_memory(&self.files.target)?.all());
                 }
                 (_, Some(batch)) => return self.files.write_batch(&batch).map(Some),
                 (_, None) => return self.files.write(&pending).map(Some),

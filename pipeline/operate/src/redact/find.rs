@@ -51,7 +51,7 @@ impl Redactor {
         let scan = self.reader.open(&block.path(), block.bytes).await?;
         let mut found = BTreeSet::new();
         for group in 0..scan.row_groups() {
-            if !scan.may_match(group, plan.condition(), None).await? {
+            if !scan.may_match(group, plan.condition()).await? {
                 continue;
             }
             let runs = scan.runs(group).await?;

@@ -82,7 +82,7 @@ impl Chunk {
             _ => thrift.skip(kind),
         })?;
         Some(Self {
-            // It begins with its dictionary, or else with its first page.
+            // A chunk begins with its dictionary, or else with its first page.
             range: integers.range(11, 7).or_else(|| integers.range(9, 7))?,
             uncompressed_bytes: integers.0[6]?,
             filter: integers.range(14, 15).unwrap_or_default(),

@@ -11,11 +11,11 @@ use crate::varint::{put_varint, zigzag};
 
 /// A bloom filter.
 struct Filter {
-    /// Whether it is of the column.
+    /// Whether the filter belongs to the column that is gathered.
     gathered: bool,
     /// Where it is in the file.
     range: Range<u64>,
-    /// Where the footer says so.
+    /// Where the footer stores the filter's offset.
     field: Range<usize>,
 }
 
@@ -23,7 +23,7 @@ struct Filter {
 /// at least its filters, page indexes and footer. Only the footer changes its size.
 ///
 /// # Errors
-/// If `tail` is something else.
+/// If `tail` is not such an end of a file.
 pub fn gather_filters(tail: &mut Vec<u8>, leaf: usize) -> Decoded<()> {
     let range = footer_within(tail)?;
     let footer = Bytes::copy_from_slice(&tail[range.clone()]);
@@ -76,7 +76,7 @@ pub fn gather_filters(tail: &mut Vec<u8>, leaf: usize) -> Decoded<()> {
 }
 
 impl Filter {
-    /// Places it at `next`, which then is its end.
+    /// Moves the filter to `next`, and advances `next` to its end.
     const fn move_to(&mut self, next: &mut u64) {
         self.range = *next..*next + (self.range.end - self.range.start);
         *next = self.range.end;

@@ -1,5 +1,5 @@
 //! Decodes selected rows of a row group column by column.
-//! Owns: the decision who decodes a column, and calling the Parquet library.
+//! Owns: choosing the decoder of a column, and calling the Parquet library.
 
 use std::collections::BTreeMap;
 use std::mem::replace;
@@ -34,7 +34,7 @@ pub struct ColumnDecoder<'a> {
     rows: Vec<Range<usize>>,
     /// Number of selected rows.
     count: usize,
-    /// By leaf.
+    /// The cached state of each leaf.
     kept: Option<&'a [LeafCache]>,
     /// Leaves that are not decoded.
     left_out: &'a [usize],
@@ -78,7 +78,7 @@ impl<'a> ColumnDecoder<'a> {
         Self { left_out, ..self }
     }
 
-    /// Lets the lists that have one of these leaves as a member lack the elements whose text there fails the test.
+    /// Allows dropping list elements whose string in one of these leaves fails the test.
     #[must_use]
     pub fn keeping(self, leaves: &'a [usize], test: TextTest<'a>) -> Self {
         Self { filter: Some(ElementFilter { leaves, test }), ..self }

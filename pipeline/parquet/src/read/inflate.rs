@@ -17,7 +17,7 @@ use super::wrong;
 const PAGE_BYTES_MAX: u64 = i32::MAX as u64;
 
 thread_local! {
-    /// It takes about 100 KiB, and longer to set up than a small page takes to decompress.
+    /// A decompressor takes about 100 KiB, and longer to set up than a small page takes to decompress.
     static ZSTD: RefCell<Option<Decompressor<'static>>> = const { RefCell::new(None) };
 }
 
@@ -44,7 +44,7 @@ pub(super) fn inflate(leaf: &LeafIndex, mut page: Page) -> Result<Page> {
     Ok(page)
 }
 
-/// Where the content of a frame begins, if it is there as it was: ids, times and durations do not compress.
+/// Where the content of a frame begins, if it is stored uncompressed: ids, times and durations do not compress.
 /// Source: <https://www.rfc-editor.org/rfc/rfc8878#name-zstandard-frames>.
 fn stored_from(frame: &[u8]) -> Option<usize> {
     /// Flags of a frame with a checksum or a dictionary.

@@ -8,7 +8,7 @@ use arrow::array::{Array, AsArray, UInt32Array};
 use super::Decoded;
 use crate::column::Column;
 
-/// A test of texts.
+/// A predicate on strings.
 pub type TextTest<'a> = &'a (dyn Fn(&str) -> bool + Sync);
 
 /// Which elements of lists are decoded.

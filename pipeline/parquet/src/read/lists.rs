@@ -139,7 +139,7 @@ impl LeafRows {
             let values_there = count_of(selected, |def| def == max_def);
             values.skip(count_of(&defs[at..start], |def| def == max_def))?;
             values.take(values_there, &mut self.decoded)?;
-            // One more, which rows without a list write to.
+            // One spare entry, which rows without a list write to.
             self.valid.resize(before + elements + 1, values_there > 0);
             if (1..elements).contains(&values_there) {
                 // Without branches: rows with and without a list alternate unpredictably.
@@ -212,7 +212,7 @@ impl DecodedLeaf {
     fn lists(&self, depth: i32) -> Option<(Vec<i32>, NullBuffer)> {
         // Levels of an element of the outer list, and of this list.
         let (outer, inner) = (LEVELS * (depth - 1), LEVELS * depth);
-        // So the number of elements fits, too.
+        // If the number of levels fits, the number of elements does, too.
         i32::try_from(self.reps.len()).ok()?;
         let (mut offsets, mut valid) = (vec![0_i32; self.reps.len() + 1], vec![false; self.reps.len()]);
         let (mut lists, mut elements) = (0, 0);

@@ -245,7 +245,7 @@ impl RowGroups for Pages<'_> {
         Ok(Box::new(OneChunk(Some(pages.clone()))))
     }
 
-    /// The library asks for them only to number rows and row groups.
+    /// The library needs the metadata only to number rows and row groups.
     fn row_groups(&self) -> Box<dyn Iterator<Item = &RowGroupMetaData> + '_> {
         Box::new(std::iter::empty())
     }

@@ -86,7 +86,7 @@ impl EncodedRowGroup {
         Self { rows, metadata, page_indexes, chunks: OnceLock::new() }
     }
 
-    /// Bytes in memory, about. A column chunk takes more than a hundred in the footer.
+    /// Approximate bytes in memory. A column chunk takes more than a hundred in the footer.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
         size_of::<Self>() + self.metadata.len() + self.metadata.len() / 8 + self.page_indexes.bytes()

@@ -14,9 +14,9 @@ use crate::column::is_string_dictionary;
 /// Why the Parquet library has to decode a column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Unsupported {
-    /// It is neither flat nor a nullable list of structs.
+    /// The column is neither flat nor a nullable list of structs.
     Structure,
-    /// Its Arrow type, or how the file stores it.
+    /// The column's Arrow type or physical type is not supported.
     Type,
     /// Pages have another encoding, or several.
     Encoding,

@@ -108,7 +108,7 @@ impl<'a> RleDecoder<'a> {
             match self.run {
                 CurrentRun::Repeat(1) => set_all(&mut bits, done..done + step),
                 CurrentRun::Repeat(_) => {}
-                // So are all runs of our encoder.
+                // The fast path for aligned runs, which are all that our encoder writes.
                 CurrentRun::Packed(bytes, 0) if done % 8 == 0 => {
                     let length = step.div_ceil(8);
                     bits[done / 8..][..length].copy_from_slice(bytes.get(..length)?);

@@ -8,7 +8,7 @@ use super::GROUP;
 use crate::varint::put_varint;
 
 /// Equal numbers make a run if they would take this many bits when packed. Shorter runs are left to zstd, which makes
-/// them as small: each run takes a decision that the processor cannot foresee, when it is written and when it is read.
+/// them as small: each run costs a branch misprediction when it is written and when it is read.
 const RUN_BITS_MIN: usize = 1024;
 /// The same for validity bits, in words.
 const LEVEL_WORDS_MIN: usize = RUN_BITS_MIN / u64::BITS as usize;

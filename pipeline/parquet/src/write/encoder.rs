@@ -33,9 +33,18 @@ pub const DICTIONARY_BYTES_MAX: usize = 1 << 20;
 const SHARED_BYTES_MAX: usize = 1 << 30;
 /// A bloom filter starts with room for at most this many times its values, and is then folded to fit them.
 const FILTER_ROOM: u64 = 4;
-/// Ids get a dictionary if they repeat this often on average. It would make others a tenth larger.
+/// Ids get a dictionary if they repeat this often on average. A dictionary would make other ids a tenth larger.
 const ID_RUN_MIN: usize = 3;
 const NONE: u32 = u32::MAX;
+
+/// How pages without a dictionary are encoded.
+struct PageFormat<F> {
+    encoding: Encoding,
+    /// Bits of a value, see [`LeafValues::pages`].
+    bits: Option<usize>,
+    /// Appends the values of a page.
+    put: F,
+}
 
 /// Why a column was not encoded here.
 #[derive(Debug)]
@@ -370,7 +379,8 @@ impl Encoder {
         }
         let filter = bloom_filter(&self.properties, leaf, runs)?;
         let put = |ids: &[[u8; N]], out: &mut Vec<u8>| out.extend_from_slice(ids.as_flattened());
-        self.plain(leaf, cells, &ids, (Encoding::PLAIN, Some(8 * N), put), filter)
+        let format = PageFormat { encoding: Encoding::PLAIN, bits: Some(8 * N), put };
+        self.plain(leaf, cells, &ids, format, filter)
     }
 
     /// Encodes booleans as bits.
@@ -384,7 +394,8 @@ impl Encoder {
         cells.map_into(&mut bits, value);
         let byte = |bits: &[bool]| bits.iter().rev().fold(0, |byte, bit| byte << 1 | u8::from(*bit));
         let put = |bits: &[bool], out: &mut Vec<u8>| out.extend(bits.chunks(8).map(byte));
-        self.plain(leaf, cells, &bits, (Encoding::PLAIN, Some(1), put), None)
+        let format = PageFormat { encoding: Encoding::PLAIN, bits: Some(1), put };
+        self.plain(leaf, cells, &bits, format, None)
     }
 
     /// Encodes integers by their differences.
@@ -396,28 +407,29 @@ impl Encoder {
     ) -> Result<EncodedChunk, EncodeError> {
         let integers = cells.gather(array.as_primitive::<T>().values());
         let filter = bloom_filter(&self.properties, leaf, integers.iter().copied())?;
-        self.plain(leaf, cells, &integers, (Encoding::DELTA_BINARY_PACKED, None, put_deltas), filter)
+        let format = PageFormat { encoding: Encoding::DELTA_BINARY_PACKED, bits: None, put: put_deltas };
+        self.plain(leaf, cells, &integers, format, filter)
     }
 
-    /// Encodes values without a dictionary. `put` appends those of a page; for `bits` see [`LeafValues::pages`].
+    /// Encodes values without a dictionary.
     fn plain<V: PlainValue>(
         &mut self,
         leaf: &ColumnDescPtr,
         cells: &impl LeafValues,
         values: &[V],
-        (encoding, bits, put): (Encoding, Option<usize>, impl Fn(&[V], &mut Vec<u8>)),
+        format: PageFormat<impl Fn(&[V], &mut Vec<u8>)>,
         filter: Option<Sbbf>,
     ) -> Result<EncodedChunk, EncodeError> {
         let compression = self.properties.compression(leaf.path());
         let mut chunk = ChunkBuilder::new(Arc::clone(leaf), compression, &mut self.compressor);
         let mut rest = values;
-        for page in cells.pages(bits) {
+        for page in cells.pages(format.bits) {
             let (values, more) = rest.split_at(page.counts().values);
             rest = more;
             self.content.clear();
             page.put(&mut self.content);
-            put(values, &mut self.content);
-            chunk.page(&self.content, encoding, &page, bounds(values.iter().copied()))?;
+            (format.put)(values, &mut self.content);
+            chunk.page(&self.content, format.encoding, &page, bounds(values.iter().copied()))?;
         }
         Ok(chunk.finish(filter)?)
     }

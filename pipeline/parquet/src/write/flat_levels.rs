@@ -14,7 +14,7 @@ use crate::rle::{put_levels, put_prefixed, put_run};
 
 /// Number of rows whose validity bits are read at once.
 const WORD: usize = u64::BITS as usize;
-/// Bits of a row that interrupts a run of levels, about.
+/// Approximate bits of a row that interrupts a run of levels.
 const RUN_BITS: usize = 32;
 
 /// The rows of a column that is being encoded.

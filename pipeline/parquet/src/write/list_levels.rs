@@ -16,7 +16,7 @@ use crate::rle::{bit_width, put_numbers, put_prefixed};
 
 /// Definition levels per list: null, empty, with an element.
 const LEVELS: u8 = 2;
-/// Bytes of an element in a leaf, about, with the levels that it adds. All leaves of a list have the same pages.
+/// Approximate bytes of an element in a leaf, with the levels that it adds. All leaves of a list have the same pages.
 const ELEMENT_BYTES: usize = 8;
 
 /// Levels of a page that all leaves of a list share, in row order.
@@ -186,7 +186,7 @@ fn encoded(levels: &[u8], max: u8) -> Vec<u8> {
     out
 }
 
-/// Counts each level by itself and in bytes, which the processor does for many at once.
+/// Counts each level separately and in bytes, so that the loop is vectorized.
 fn histogram(levels: &[u8], max: u8) -> Vec<i64> {
     let count = |chunk: &[u8], level: u8| chunk.iter().map(|other| u8::from(*other == level)).sum::<u8>();
     (0..=max).map(|level| levels.chunks(128).map(|chunk| i64::from(count(chunk, level))).sum()).collect()

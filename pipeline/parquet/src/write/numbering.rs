@@ -45,7 +45,7 @@ fn constant<T: Copy + Eq>(values: &[T], numbers: &mut Vec<u32>) -> Option<T> {
     })
 }
 
-/// The number in a value's place, which gets the next one if it has none.
+/// The number in a value's slot. An empty slot gets the next number.
 #[inline]
 fn number<T>(place: &mut u32, value: T, used: &mut Vec<T>) -> u32 {
     if *place == NONE {

@@ -1,16 +1,15 @@
 //! The columns of a trace fragment that identify its spans.
 
-use arrow::array::{
-    Array, AsArray, FixedSizeBinaryArray, Int32Array, Int64Array, PrimitiveArray, RecordBatch, StringArray,
-};
-use arrow::datatypes::{ArrowPrimitiveType, Int32Type, Int64Type, TimestampNanosecondType};
+use arrow::array::{Array, AsArray, FixedSizeBinaryArray, Int32Array, Int64Array, RecordBatch, StringArray};
+use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use vivace_model::schema::{DURATION_NANOS, KIND, NAME, PARENT_SPAN_ID, SPAN_ID, START_TIME, TRACE_ID};
 
 use crate::ColumnError;
+use crate::otlp::value_column::{self, numbers, wrong_type};
 
 /// The columns of a batch that identify a span.
 #[derive(Debug)]
-pub(super) struct Fragment<'a> {
+pub(super) struct SpanKeys<'a> {
     pub(super) traces: &'a [[u8; 16]],
     pub(super) spans: &'a [[u8; 8]],
     pub(super) starts: &'a [i64],
@@ -21,13 +20,13 @@ pub(super) struct Fragment<'a> {
     names: Option<(&'a Int32Array, &'a StringArray)>,
 }
 
-impl<'a> Fragment<'a> {
+impl<'a> SpanKeys<'a> {
     pub(super) fn new(batch: &'a RecordBatch) -> Result<Self, ColumnError> {
         let (_, traces) = ids::<16>(batch, TRACE_ID)?;
         let (_, spans) = ids::<8>(batch, SPAN_ID)?;
         let (parent_column, parents) = ids::<8>(batch, PARENT_SPAN_ID)?;
-        let starts =
-            numbers::<TimestampNanosecondType>(batch, START_TIME)?.ok_or_else(|| lacks(START_TIME))?;
+        let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?
+            .ok_or_else(|| ColumnError::missing(START_TIME))?;
         let names = match batch.column_by_name(NAME) {
             None => None,
             Some(array) => {
@@ -74,28 +73,7 @@ fn ids<'a, const N: usize>(
     batch: &'a RecordBatch,
     name: &str,
 ) -> Result<(&'a FixedSizeBinaryArray, &'a [[u8; N]]), ColumnError> {
-    let array = batch.column_by_name(name).ok_or_else(|| lacks(name))?;
-    let ids = array.as_fixed_size_binary_opt().filter(|ids| ids.value_length() == N as i32);
-    let ids = ids.ok_or_else(|| wrong_type(name, "an id", array))?;
+    let ids = value_column::ids(batch, name, N as i32)?.ok_or_else(|| ColumnError::missing(name))?;
     let values = ids.value_data().as_chunks::<N>().0.get(..ids.len());
     Ok((ids, values.ok_or_else(|| ColumnError::value(name, "it is cut off"))?))
-}
-
-fn numbers<'a, T: ArrowPrimitiveType>(
-    batch: &'a RecordBatch,
-    name: &str,
-) -> Result<Option<&'a PrimitiveArray<T>>, ColumnError> {
-    let Some(array) = batch.column_by_name(name) else {
-        return Ok(None);
-    };
-    let numbers = array.as_primitive_opt::<T>();
-    Ok(Some(numbers.ok_or_else(|| wrong_type(name, "another number type", array))?))
-}
-
-fn lacks(name: &str) -> ColumnError {
-    ColumnError::value(name, "the column is not there")
-}
-
-pub(super) fn wrong_type(name: &str, expected: &'static str, array: &dyn Array) -> ColumnError {
-    ColumnError::Type { column: name.to_owned(), expected, actual: array.data_type().to_string() }
 }

@@ -12,10 +12,10 @@ use vivace_otlp::value::AnyValue;
 
 use super::RowRef;
 use super::columns::{self, gather};
-use super::fragment::wrong_type;
 use crate::ColumnError;
 use crate::columns::{ItemBuilder, list};
 use crate::complete::complete;
+use crate::otlp::value_column::wrong_type;
 
 /// Columns of fragments whose values move to the overflow list.
 #[derive(Debug, Default)]

@@ -33,13 +33,13 @@ impl OpenBlock {
     /// are dropped and counted. Strings that are not UTF-8 are repaired: our distributor does that too, but other
     /// producers may write to the topic. Messages that come in parts are joined.
     pub fn append(&mut self, record: &[u8], seen: &mut DuplicateFilter) -> Appended {
-        let mut appended = self.append_as_it_is(record, seen);
+        let mut appended = self.append_unrepaired(record, seen);
         for rejected in std::mem::take(&mut appended.rejected) {
             let Some(readable) = readable(&rejected) else {
                 appended.rejected.push(rejected);
                 continue;
             };
-            let again = self.append_as_it_is(&readable, seen);
+            let again = self.append_unrepaired(&readable, seen);
             appended.spans += again.spans;
             appended.duplicates += again.duplicates;
             appended.rejected.extend(again.rejected);
@@ -47,7 +47,7 @@ impl OpenBlock {
         appended
     }
 
-    fn append_as_it_is(&mut self, record: &[u8], seen: &mut DuplicateFilter) -> Appended {
+    fn append_unrepaired(&mut self, record: &[u8], seen: &mut DuplicateFilter) -> Appended {
         let mut appended = Appended::default();
         for message in resource_spans(record) {
             match message {
@@ -55,7 +55,7 @@ impl OpenBlock {
                 Err(error) => {
                     let reason = error.to_string();
                     let traces_data = record.to_vec();
-                    let rejected = RejectedSpans { reason, spans: 0, traces_data, is_mendable: false };
+                    let rejected = RejectedSpans { reason, spans: 0, traces_data, is_repairable: false };
                     appended.rejected.push(rejected);
                 }
             }
@@ -70,12 +70,12 @@ impl OpenBlock {
         };
         let context = seen.within(seen.of_tenant(&self.tenant), group.header());
         let parent = ParentResource { group, number: resource, context };
-        let mut unread = Unread::default();
+        let mut to_repair = SpansToRepair::default();
         for scope_spans in group.members() {
-            self.append_scope(scope_spans, parent, seen, appended, &mut unread);
+            self.append_scope(scope_spans, parent, seen, appended, &mut to_repair);
         }
-        if let Some(error) = unread.error {
-            reject(appended, error, &group.with_members(&unread.scopes), unread.spans);
+        if let Some(error) = to_repair.error {
+            reject(appended, error, &group.with_members(&to_repair.scopes), to_repair.spans);
         }
     }
 
@@ -85,21 +85,21 @@ impl OpenBlock {
         parent: ParentResource<'_>,
         seen: &mut DuplicateFilter,
         appended: &mut Appended,
-        unread: &mut Unread,
+        to_repair: &mut SpansToRepair,
     ) {
         let (group, scope) = match interned(&mut self.scopes, message) {
             Ok(interned) => interned,
             Err(error) => {
                 let spans = Group::count_members(message);
-                if is_mendable(&error) {
-                    return unread.add(error, message.to_vec(), spans);
+                if is_repairable(&error) {
+                    return to_repair.add(error, message.to_vec(), spans);
                 }
                 return reject(appended, error, &parent.group.with_members(&[message]), spans);
             }
         };
         let context = seen.within(parent.context, group.header());
         let origin = SpanOrigin { resource: parent.number, scope };
-        let (mut mendable, mut first_error) = (Vec::new(), None);
+        let (mut repairable, mut first_error) = (Vec::new(), None);
         let mut spans = LookAhead::new(context, group.members());
         while let Some((span, fingerprint)) = spans.next(seen) {
             if !seen.insert(fingerprint) {
@@ -108,9 +108,9 @@ impl OpenBlock {
             }
             match self.append_span(span, origin) {
                 Ok(()) => appended.spans += 1,
-                Err(error) if is_mendable(&error) => {
+                Err(error) if is_repairable(&error) => {
                     seen.remove_newest();
-                    mendable.push(span);
+                    repairable.push(span);
                     first_error.get_or_insert(error);
                 }
                 Err(error) => {
@@ -120,7 +120,7 @@ impl OpenBlock {
             }
         }
         if let Some(error) = first_error {
-            unread.add(error, group.with_members(&mendable), mendable.len());
+            to_repair.add(error, group.with_members(&repairable), repairable.len());
         }
     }
 
@@ -197,18 +197,18 @@ fn interned<'a>(origins: &mut Origins, message: &'a [u8]) -> Result<(Group<'a>, 
     Ok((group, origins.intern(group.origin, group.schema_url)?))
 }
 
-/// Spans of one resource that can be read once their strings are repaired or their messages joined. They are mended
-/// together: each with a copy of its resource of its own could take thousands of times the record's size.
+/// Spans of one resource that can be read once their strings are repaired or their messages joined. They are repaired
+/// together: a copy of the resource for each span could take thousands of times the record's size.
 #[derive(Default)]
-struct Unread {
-    /// Of the first one.
+struct SpansToRepair {
+    /// The error of the first span.
     error: Option<DecodeError>,
     /// `ScopeSpans` messages.
     scopes: Vec<Vec<u8>>,
     spans: usize,
 }
 
-impl Unread {
+impl SpansToRepair {
     fn add(&mut self, error: DecodeError, scope_spans: Vec<u8>, spans: usize) {
         self.error.get_or_insert(error);
         self.scopes.push(scope_spans);
@@ -216,15 +216,15 @@ impl Unread {
     }
 }
 
-/// Whether [`readable`] helps.
-const fn is_mendable(error: &DecodeError) -> bool {
+/// Whether [`readable`] can repair spans with this error.
+const fn is_repairable(error: &DecodeError) -> bool {
     matches!(error, DecodeError::Utf8 | DecodeError::Wire(WireError::Parts { .. }))
 }
 
 /// Rejected spans in a form that can be stored: strings are UTF-8, and no message comes in parts. None if neither was
 /// the reason.
 fn readable(rejected: &RejectedSpans) -> Option<Vec<u8>> {
-    if !rejected.is_mendable {
+    if !rejected.is_repairable {
         return None;
     }
     let repaired = repair(&rejected.traces_data, 0);
@@ -239,6 +239,6 @@ fn id<const N: usize>(what: &'static str, bytes: &[u8]) -> Result<[u8; N], Decod
 }
 
 fn reject(appended: &mut Appended, error: DecodeError, resource_spans: &[u8], spans: usize) {
-    let (traces_data, is_mendable) = (request_of(resource_spans), is_mendable(&error));
-    appended.rejected.push(RejectedSpans { reason: error.to_string(), spans, traces_data, is_mendable });
+    let (traces_data, is_repairable) = (request_of(resource_spans), is_repairable(&error));
+    appended.rejected.push(RejectedSpans { reason: error.to_string(), spans, traces_data, is_repairable });
 }

@@ -72,7 +72,7 @@ pub(crate) struct AttributeColumn {
     pub(crate) key: Box<str>,
     pub(crate) rows: Vec<u32>,
     pub(crate) values: AttributeValues,
-    /// The last of the rows. In the list it is seldom in the processor's cache.
+    /// A copy of the last entry of `rows`, which is seldom in the CPU cache.
     last_row: Option<u32>,
     next: NextColumns,
 }
@@ -192,7 +192,7 @@ impl AttributeColumns {
             return Ok(None);
         };
         let key = std::str::from_utf8(key)?;
-        // One long conversation would take all columns.
+        // Only the first index of a key gets a column: one long LLM conversation would take them all.
         if !indexed_keys::is_first(key) {
             return Ok(None);
         }

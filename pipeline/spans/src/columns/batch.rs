@@ -98,7 +98,7 @@ impl Selection<'_> {
 
     /// The values of columns that were not promoted, and the items that overflowed when they were appended.
     fn span_overflow(&self, columns: &BatchColumns<'_>) -> Option<ArrayRef> {
-        /// In place of the number of a column.
+        /// The column number that marks an overflow item.
         const ITEM: u32 = u32::MAX;
         let (attributes, scope) = (&self.block.attributes, AttributeScope::Span);
         // Position of the row, number of the column, index of the value.

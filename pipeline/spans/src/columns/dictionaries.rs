@@ -22,7 +22,7 @@ pub fn dictionary_column(mut numbers: Vec<i32>, values: ArrayRef) -> ArrayRef {
 
 /// Numbers the values in use from 0, in order of first use, and calls `used` with the old number of each. The old
 /// numbers are below `values`; [`NULL`] stays.
-pub(super) fn renumber(numbers: &mut [i32], values: usize, mut used: impl FnMut(u32)) {
+pub(crate) fn renumber(numbers: &mut [i32], values: usize, mut used: impl FnMut(u32)) {
     let mut count = 0;
     let mut replace = |number: &mut i32, new: &mut i32| {
         if *new == NULL {

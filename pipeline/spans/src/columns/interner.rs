@@ -116,8 +116,8 @@ impl Interner {
         self.bytes.capacity() + 4 * self.offsets.capacity() + 5 * self.table.capacity()
     }
 
-    /// A dictionary column from one number per row, [`super::NULL`] for none. It has a copy of the values in use, or
-    /// all values if they are shared.
+    /// A dictionary column from one number per row, [`vivace_parquet::NULL`] for none. It has a copy of the values in
+    /// use, or all values if they are shared.
     pub(super) fn column(&self, mut numbers: Vec<i32>) -> ArrayRef {
         let values = self.values_of(&mut numbers);
         dictionary_column(numbers, values)
@@ -154,7 +154,7 @@ pub(crate) fn equal(a: &[u8], b: &[u8]) -> bool {
     if a.len() != b.len() {
         return false;
     }
-    // Ends that overlap take the place of a loop, whose length the processor would have to guess.
+    // Compare overlapping ends instead of looping, to avoid branch mispredictions.
     match a.len() {
         0 => true,
         1..4 => (a[0], a[a.len() / 2], a[a.len() - 1]) == (b[0], b[a.len() / 2], b[a.len() - 1]),

@@ -74,7 +74,7 @@ impl<'a> BatchColumns<'a> {
     fn span_candidates(&self, selection: &Selection<'_>) -> Vec<Promoted> {
         let (block, scope) = (selection.block, AttributeScope::Span);
         let count = |column: &AttributeColumn| {
-            // A scan does not count, because ingest waits for it: it goes by the rows of the full block.
+            // Ingest waits for a scan, so a scan uses the counts of the full block instead of counting its rows.
             if self.projection.is_some() || selection.rows.len() == block.rows() {
                 return column.rows.len();
             }

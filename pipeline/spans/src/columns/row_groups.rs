@@ -1,5 +1,6 @@
 //! Divides the rows of a sealed block into row groups.
-//! Owns: the size of a row's lists, and which traces are open. Does not own: cutting slices of time (`slices`).
+//! Owns: the size of a row's lists, and which traces may be incomplete. Does not own: cutting slices of time
+//! (`slices`).
 
 use std::ops::Range;
 
@@ -67,7 +68,7 @@ fn slices(
             start: spans.start[trace[0] as usize],
             end: own().map(|row| spans.end[row].max(spans.start[row])).max().unwrap_or(0),
             size: Size { rows: trace.len(), bytes: own().map(|row| bytes[row] as usize).sum() },
-            is_open: places[at].root.is_none(),
+            is_incomplete: places[at].root.is_none(),
         });
         arrivals.push(own().min().unwrap_or(0)..own().max().unwrap_or(0) + 1);
         positions.push(at..at + trace.len());
@@ -75,7 +76,7 @@ fn slices(
     }
     let margin = margin(&arrivals);
     for (trace, arrival) in sliced.iter_mut().zip(arrivals) {
-        trace.is_open |= arrival.start < margin || arrival.end + margin > rows.len();
+        trace.is_incomplete |= arrival.start < margin || arrival.end + margin > rows.len();
     }
     let positions = |slice: Vec<usize>| slice.into_iter().map(|trace| positions[trace].clone()).collect();
     slicer.slices(&sliced).into_iter().map(positions).collect()

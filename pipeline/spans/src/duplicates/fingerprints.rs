@@ -1,26 +1,26 @@
 //! A set of fingerprints, from which the oldest are dropped.
 //! Nearly every fingerprint is new, and goes to a place that the processor has not cached. A general hash table waits
 //! for memory twice then, for its tags and for the entry. Here a slot has the tag and the number of a fingerprint, and
-//! the fingerprints themselves are appended to a queue. So there is one wait, and several can be made together.
+//! the fingerprints themselves are appended to a queue. So an insertion has one cache miss, and several can be
+//! prefetched.
 
 use std::collections::VecDeque;
 use std::hint::black_box;
 
 use super::Fingerprint;
 
-/// Slots of a table with any entry.
+/// Minimum size of a table that is not empty.
 const SLOTS_MIN: usize = 64;
 
 /// Fingerprints in the order of their insertion.
 #[derive(Debug, Default)]
 pub(super) struct Fingerprints {
     queue: VecDeque<Fingerprint>,
-    /// None, or a power of two, of which at most three quarters are used. An entry is in the first free slot from its
-    /// home on.
+    /// A table with linear probing. Its size is zero or a power of two, its load at most three quarters.
     slots: Vec<Slot>,
 }
 
-/// Zero if it is free.
+/// A slot of the table; all zero if it is free.
 #[derive(Clone, Copy, Debug, Default)]
 struct Slot {
     /// Bits of the fingerprint.
@@ -48,7 +48,7 @@ impl Fingerprints {
         self.find(fingerprint).is_ok()
     }
 
-    /// False if it was there already.
+    /// Adds a fingerprint; false if the set has it already.
     pub(super) fn insert(&mut self, fingerprint: Fingerprint) -> bool {
         if self.queue.len() >= self.slots.len() / 4 * 3 {
             self.rebuild(self.roomy_size(), 0);
@@ -77,7 +77,7 @@ impl Fingerprints {
         self.rebuild(self.slots.len().min(self.roomy_size()), count as u32);
     }
 
-    /// Slots of which at most half would be used.
+    /// The table size for a load of at most one half.
     fn roomy_size(&self) -> usize {
         (2 * self.queue.len()).next_power_of_two().max(SLOTS_MIN)
     }
@@ -95,7 +95,7 @@ impl Fingerprints {
         }
     }
 
-    /// Its slot, or else the one for it.
+    /// The slot of a fingerprint, or else the free slot where it belongs.
     #[inline]
     fn find(&self, fingerprint: Fingerprint) -> Result<usize, usize> {
         let mut at = self.home(tag(fingerprint));

@@ -13,6 +13,7 @@ use prost::Message;
 use vivace_model::schema::{self, value_type};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{ArrayValue, KeyValue, KeyValueList};
+use vivace_proto::otlp::trace::Span;
 use vivace_proto::otlp::trace::span::{Event, Link};
 
 use super::value_column::{attribute, member, wrong_type};
@@ -34,6 +35,12 @@ impl<'a> ListColumn<'a> {
             (Some(lists), Some(items)) => Ok(Self { column, lists, items }),
             _ => Err(wrong_type(&column, "a list of structs", array)),
         }
+    }
+
+    /// The list column `name`; none if the batch lacks it or it has no value.
+    fn of(batch: &'a RecordBatch, name: &str) -> Result<Option<Self>, ColumnError> {
+        let array = batch.column_by_name(name).filter(|array| array.null_count() < array.len());
+        array.map(|array| Self::new(name.to_owned(), array)).transpose()
     }
 
     /// The range of a row's items.
@@ -63,7 +70,7 @@ impl<'a> ListColumn<'a> {
     fn attributes(&self) -> Result<Option<AttributeLists<'a>>, ColumnError> {
         let column = format!("{}.attributes", self.column);
         let array = self.items.column_by_name("attributes");
-        array.map(|array| AttributeLists::new(column, array)).transpose()
+        array.map(|array| AttributeLists::new(Self::new(column, array)?)).transpose()
     }
 
     fn required<T>(&self, name: &str, member: Option<T>) -> Result<T, ColumnError> {
@@ -88,12 +95,10 @@ pub(crate) struct AttributeLists<'a> {
 impl<'a> AttributeLists<'a> {
     /// The overflow column `name`; none if the batch lacks it or it has no value.
     pub(crate) fn of(batch: &'a RecordBatch, name: &str) -> Result<Option<Self>, ColumnError> {
-        let array = batch.column_by_name(name).filter(|array| array.null_count() < array.len());
-        array.map(|array| Self::new(name.to_owned(), array)).transpose()
+        ListColumn::of(batch, name)?.map(Self::new).transpose()
     }
 
-    fn new(column: String, array: &'a ArrayRef) -> Result<Self, ColumnError> {
-        let lists = ListColumn::new(column, array)?;
+    fn new(lists: ListColumn<'a>) -> Result<Self, ColumnError> {
         Ok(Self {
             keys: lists.required("key", lists.text("key")?)?,
             types: lists.required("type", lists.primitive("type")?)?,
@@ -219,25 +224,15 @@ impl<'a> EventAttributes<'a> {
 }
 
 /// Adds events to the spans of their rows.
-pub(super) fn read_events(
-    batch: &RecordBatch,
-    mut add: impl FnMut(usize, Vec<Event>),
-) -> Result<(), ColumnError> {
-    let Some(array) = batch.column_by_name(schema::EVENTS).filter(|array| array.null_count() < array.len())
-    else {
-        return Ok(());
-    };
-    let lists = ListColumn::new(schema::EVENTS.to_owned(), array)?;
+pub(super) fn read_events(batch: &RecordBatch, spans: &mut [Span]) -> Result<(), ColumnError> {
+    let Some(lists) = ListColumn::of(batch, schema::EVENTS)? else { return Ok(()) };
     let times: Option<&TimestampNanosecondArray> = lists.primitive("time")?;
     let names = lists.text("name")?;
     let dropped = lists.primitive::<UInt32Type>(schema::DROPPED_ATTRIBUTES_COUNT)?;
     let attributes = lists.attributes()?;
-    for row in 0..batch.num_rows() {
+    for (row, Span { events, .. }) in spans.iter_mut().enumerate() {
         let range = lists.range(row);
-        if range.is_empty() {
-            continue;
-        }
-        let mut events = Vec::with_capacity(range.len());
+        events.reserve_exact(range.len());
         for item in range {
             let mut event = Event {
                 time_unix_nano: times.map_or(0, |times| times.value(item) as u64),
@@ -250,33 +245,22 @@ pub(super) fn read_events(
             }
             events.push(event);
         }
-        add(row, events);
     }
     Ok(())
 }
 
 /// Adds links to the spans of their rows.
-pub(super) fn read_links(
-    batch: &RecordBatch,
-    mut add: impl FnMut(usize, Vec<Link>),
-) -> Result<(), ColumnError> {
-    let Some(array) = batch.column_by_name(schema::LINKS).filter(|array| array.null_count() < array.len())
-    else {
-        return Ok(());
-    };
-    let lists = ListColumn::new(schema::LINKS.to_owned(), array)?;
+pub(super) fn read_links(batch: &RecordBatch, spans: &mut [Span]) -> Result<(), ColumnError> {
+    let Some(lists) = ListColumn::of(batch, schema::LINKS)? else { return Ok(()) };
     let trace_ids = lists.required(schema::TRACE_ID, lists.binary(schema::TRACE_ID)?)?;
     let span_ids = lists.required(schema::SPAN_ID, lists.binary(schema::SPAN_ID)?)?;
     let states = lists.text(schema::TRACE_STATE)?;
     let flags: Option<&UInt32Array> = lists.primitive(schema::FLAGS)?;
     let dropped: Option<&UInt32Array> = lists.primitive(schema::DROPPED_ATTRIBUTES_COUNT)?;
     let attributes = lists.attributes()?;
-    for row in 0..batch.num_rows() {
+    for (row, Span { links, .. }) in spans.iter_mut().enumerate() {
         let range = lists.range(row);
-        if range.is_empty() {
-            continue;
-        }
-        let mut links = Vec::with_capacity(range.len());
+        links.reserve_exact(range.len());
         for item in range {
             let state = present(states, item);
             let mut link = Link {
@@ -292,7 +276,6 @@ pub(super) fn read_links(
             }
             links.push(link);
         }
-        add(row, links);
     }
     Ok(())
 }

@@ -16,15 +16,14 @@ pub(super) fn read(batch: &RecordBatch) -> Result<Vec<Span>, ColumnError> {
     read_texts(batch, &mut spans)?;
     read_numbers(batch, &mut spans)?;
     read_attributes(batch, &mut spans)?;
-    read_events(batch, |row, events| spans[row].events = events)?;
-    read_links(batch, |row, links| spans[row].links = links)?;
+    read_events(batch, &mut spans)?;
+    read_links(batch, &mut spans)?;
     Ok(spans)
 }
 
 fn read_ids(batch: &RecordBatch) -> Result<Vec<Span>, ColumnError> {
-    let required = |name: &'static str, bytes| {
-        ids(batch, name, bytes)?.ok_or_else(|| ColumnError::value(name, "the column is missing"))
-    };
+    let required =
+        |name: &'static str, bytes| ids(batch, name, bytes)?.ok_or_else(|| ColumnError::missing(name));
     let trace_ids = required(schema::TRACE_ID, 16)?;
     let span_ids = required(schema::SPAN_ID, 8)?;
     let parents = ids(batch, schema::PARENT_SPAN_ID, 8)?;

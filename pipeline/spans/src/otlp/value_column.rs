@@ -160,7 +160,7 @@ pub(super) fn member<'a, T>(
     Ok(Some(member.ok_or_else(|| wrong_type(&format!("{column}.{name}"), "what its name promises", array))?))
 }
 
-pub(super) fn wrong_type(name: &str, expected: &'static str, array: &dyn Array) -> ColumnError {
+pub(crate) fn wrong_type(name: &str, expected: &'static str, array: &dyn Array) -> ColumnError {
     ColumnError::Type { column: name.to_owned(), expected, actual: array.data_type().to_string() }
 }
 

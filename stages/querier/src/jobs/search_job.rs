@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use vivace_block::BlockReader;
-use vivace_compute::Turns;
+use vivace_compute::FairSemaphore;
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, UnixNanos, WorkBudget};
 use vivace_proto::internal::{self, JointSearch, SearchJob};
@@ -15,7 +15,7 @@ use crate::compute::compute_over;
 use crate::job_memory::JobMemory;
 use crate::recent::RecentSources;
 use crate::recent_rows::{self, RowsRequest};
-use crate::search::{FarBlocks, Search};
+use crate::search::{OutOfRangeBlocks, Search};
 use crate::{Config, JobError};
 
 /// Runs the search jobs of a querier.
@@ -23,16 +23,16 @@ use crate::{Config, JobError};
 pub(crate) struct SearchJobRunner {
     blocks: Arc<BlockReader>,
     config: Config,
-    /// For the scan units that all jobs together read at the same time. Tenants share them by bytes.
-    turns: Turns,
+    /// Limits the scan units that all jobs together read at the same time. Tenants share them by bytes.
+    semaphore: FairSemaphore,
     memory: Arc<Governor>,
 }
 
 impl SearchJobRunner {
     pub(crate) fn new(blocks: Arc<BlockReader>, config: Config, memory: Arc<Governor>) -> Self {
-        // Each job waits for one turn at a time.
-        let turns = Turns::new(config.search_pieces_max, usize::MAX);
-        Self { blocks, config, turns, memory }
+        // The queue needs no limit: each job waits for one permit at a time.
+        let semaphore = FairSemaphore::new(config.search_pieces_max, usize::MAX);
+        Self { blocks, config, semaphore, memory }
     }
 
     pub(crate) async fn run(
@@ -51,10 +51,12 @@ impl SearchJobRunner {
         let search = Search {
             blocks: &self.blocks,
             config: &self.config,
-            turns: &self.turns,
+            semaphore: &self.semaphore,
             plan,
             near,
-            far: job.far.map(|far| FarBlocks::new(far, &self.blocks, self.config.blocks_concurrent_max)),
+            out_of_range: job.out_of_range.map(|out_of_range| {
+                OutOfRangeBlocks::new(out_of_range, &self.blocks, self.config.blocks_concurrent_max)
+            }),
             memory: JobMemory::new(&self.memory),
         };
         let ((found, metrics), through) = match job.recent {

@@ -1,19 +1,28 @@
 //! Jobs for the spans of one trace, in blocks or in recent data.
-//! Owns: the byte limit of a job. Does not own: reading the spans (`trace_in_blocks`, `recent`).
+//! Owns: the byte limit of a job. Does not own: reading the spans (vivace-block, `recent`).
 
 use std::sync::Arc;
 
-use vivace_block::BlockReader;
+use futures::{StreamExt, TryStreamExt, stream};
+use vivace_block::{BlockReader, TraceRows};
 use vivace_memory::Governor;
 use vivace_model::{TenantId, TraceId, WorkBudget};
-use vivace_proto::internal::TraceJob;
 use vivace_proto::internal::trace_job::Source;
-use vivace_spans::Excerpt;
+use vivace_proto::internal::{BlockRef, JobCosts, TraceJob};
+use vivace_spans::{Excerpt, Footprint};
 
 use super::trace_answer::TraceAnswer;
-use super::trace_in_blocks;
+use crate::compute::compute_over;
+use crate::job_memory::reserve_read;
+use crate::panics::catch_panics;
 use crate::recent::{RecentAnswer, RecentSources, RecentStart, RecentTraceQuery};
-use crate::{Config, JobError};
+use crate::search::path_of;
+use crate::{Config, JobError, costs};
+
+/// Approximate bytes of a row that is encoded as OTLP.
+const ROW_BYTES: usize = 256;
+/// Memory reserved for a lookup in a block before the size of the trace is known: a page of each column.
+const TRACE_BYTES: usize = 2 << 20;
 
 /// Runs the trace jobs of a querier.
 #[derive(Debug)]
@@ -50,11 +59,8 @@ impl TraceJobRunner {
         let (memory, excerpt) = (&self.memory, Excerpt::of_message(job.excerpt));
         let mut answer = match source {
             Source::Blocks(source) => {
-                let concurrent = self.config.blocks_concurrent_max;
                 let empty = TraceAnswer::new(excerpt, bytes_max, memory);
-                let reader = &self.blocks;
-                trace_in_blocks::find(reader, budget, source.blocks, &trace_id, concurrent, memory, empty)
-                    .await?
+                self.find_in_blocks(budget, source.blocks, &trace_id, empty).await?
             }
             Source::Recent(source) => {
                 let (memory, budget) = (Arc::clone(memory), budget.clone());
@@ -70,4 +76,60 @@ impl TraceJobRunner {
             None => Ok(answer),
         }
     }
+
+    /// The spans of a trace in these blocks. A missing block fails the job: the View that names it is too old.
+    async fn find_in_blocks(
+        &self,
+        budget: &WorkBudget,
+        blocks: Vec<BlockRef>,
+        trace_id: &TraceId,
+        mut answer: TraceAnswer,
+    ) -> Result<TraceAnswer, JobError> {
+        let excerpt = answer.excerpt();
+        let read = |block: BlockRef| async move {
+            let mut reserved = reserve_read(&self.memory, TRACE_BYTES).await?;
+            let path = path_of(&block)?;
+            let rows = async {
+                let rows = self.blocks.excerpt(&path, block.bytes, trace_id, excerpt).await;
+                rows.map_err(|error| JobError::of_block(&block.path, error))
+            };
+            let rows = catch_panics(|| block.path.clone(), Box::pin(rows)).await?;
+            let mut footprint = Footprint::default();
+            reserved.force_resize(rows.batches.iter().map(|batch| footprint.add(batch)).sum());
+            Ok::<_, JobError>((block.path, rows, reserved))
+        };
+        let mut all = stream::iter(blocks).map(read).buffer_unordered(self.config.blocks_concurrent_max);
+        while let Some((path, rows, _reserved)) = all.try_next().await? {
+            answer.metrics.blocks_inspected += 1;
+            answer.metrics.blocks_skipped += u64::from(rows.skipped);
+            answer.metrics.bytes_read += rows.stats.bytes;
+            JobCosts::add(&mut answer.metrics.costs, costs::of_block(rows.stats));
+            answer = catch_panics(|| path.clone(), encode(budget, path.clone(), rows, answer)).await?;
+            if answer.metrics.truncated || answer.short.is_some() {
+                break;
+            }
+        }
+        Ok(answer)
+    }
+}
+
+async fn encode(
+    budget: &WorkBudget,
+    path: String,
+    rows: TraceRows,
+    mut answer: TraceAnswer,
+) -> Result<TraceAnswer, JobError> {
+    let count: usize = rows.batches.iter().map(|batch| batch.num_rows()).sum();
+    if count == 0 {
+        return Ok(answer);
+    }
+    let work = move || {
+        for batch in rows.batches {
+            if !answer.push_rows(&batch).map_err(|error| JobError::of_block(&path, error))? {
+                break;
+            }
+        }
+        Ok(answer)
+    };
+    compute_over(budget, count * ROW_BYTES, work).await
 }

@@ -31,7 +31,7 @@ impl RecentServices {
         self
     }
 
-    /// Sets how others are connected to. By default in plain text.
+    /// Sets the client for remote ingesters. The default uses no TLS.
     #[must_use]
     pub fn with_client(mut self, client: GrpcClient) -> Self {
         self.client = client;

@@ -17,7 +17,7 @@ use crate::recent::{RecentQuery, RecentStart};
 /// A search of the recent data of one tenant.
 pub(super) struct RowsQuery<'a, S> {
     pub(super) search: Search,
-    /// As in the job.
+    /// The time range to read, as in `SearchJob`.
     pub(super) read_start: u64,
     pub(super) read_end: u64,
     /// Only these traces.

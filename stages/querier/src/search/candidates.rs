@@ -1,7 +1,8 @@
 //! Chooses the traces that a search for full traces evaluates, and the units that have their spans.
-//! Owns: which traces may match, which of them ran during the time range, and which are looked for in far blocks.
+//! Owns: which traces may match, which of them ran during the time range, and which are looked for in out-of-range
+//! blocks.
 //! Does not own: finding fragments (`near_units`, `far_traces`), evaluating traces (`full_traces`).
-//! Guarantee: a [`Finder`] chooses each trace at most once.
+//! Guarantee: a [`CandidateFinder`] chooses each trace at most once.
 
 use std::sync::Arc;
 
@@ -12,10 +13,10 @@ use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_traceql::Spans;
 
 use super::evaluation::Evaluation;
-use super::far_blocks::FarBlocks;
-use super::far_traces::{FarRule, FarTrace, FarUnits};
+use super::far_traces::{FarRule, FarTrace, OutOfRangeUnits};
 use super::indexed_unit::{IndexedUnit, TimesNeeded, latest_start, sorted};
 use super::near_units::{Ids, NearUnits};
+use super::out_of_range_blocks::OutOfRangeBlocks;
 use super::scan_unit::ScanUnit;
 use crate::JobError;
 use crate::compute::compute;
@@ -25,14 +26,12 @@ const SELECTIVE_ONE_IN: usize = 4;
 
 /// Where a search finds its traces.
 pub(super) struct Sources<'a> {
-    /// Recent data first: it is the newest.
+    /// The scan units, with recent data first, because it is the newest.
     pub(super) units: Vec<ScanUnit>,
     /// Units without a span in this time are read only for traces that reach far; none: all are read.
     pub(super) near: Option<&'a TimeRange>,
-    pub(super) far: Option<&'a FarBlocks>,
+    pub(super) out_of_range: Option<&'a OutOfRangeBlocks>,
     pub(super) share: TraceShare,
-    /// Units that are read at the same time.
-    pub(super) concurrent: usize,
 }
 
 /// The traces to evaluate.
@@ -43,43 +42,43 @@ pub(super) struct Candidates {
     pub(super) units: Vec<IndexedUnit>,
 }
 
-/// What a fragment in a unit of the time range tells of its trace.
+/// Why a fragment in the time range may make its trace a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
-    /// A row of it may meet the filter condition.
+pub(super) enum FragmentClass {
+    /// A row of the fragment may meet the filter condition.
     Matching,
-    /// It is long or lacks its root: such a row may be in a far block.
-    Open,
-    /// It ran during the range: such a row may be in another unit nearby.
-    Plain,
+    /// The fragment is long or lacks its root: a matching row may be in an out-of-range block.
+    Incomplete,
+    /// The fragment ran during the range: a matching row may be in another unit nearby.
+    InRange,
 }
 
-/// Traces by the roles of their fragments, in any order.
+/// Ids of traces that may become candidates, by the class of their fragments. Unsorted.
 #[derive(Default)]
-pub(super) struct Seen {
+pub(super) struct PotentialCandidates {
     pub(super) matching: Vec<u128>,
-    pub(super) open: Vec<u128>,
-    /// Those that are candidates if they have another fragment.
+    pub(super) incomplete: Vec<u128>,
+    /// Traces that are candidates if they have another fragment.
     pub(super) others: Vec<u128>,
 }
 
-/// A unit of the time range, and the role of each of its traces; none if it has none.
-pub(super) struct SeenUnit {
+/// A unit of the time range, and the class of each of its fragments; none for one that is ruled out.
+pub(super) struct ClassifiedUnit {
     pub(super) indexed: IndexedUnit,
-    pub(super) roles: Vec<Option<Role>>,
+    pub(super) classes: Vec<Option<FragmentClass>>,
 }
 
 /// Finds candidates, all at once or step by step.
-pub(super) struct Finder<'a> {
+pub(super) struct CandidateFinder<'a> {
     evaluation: &'a Arc<Evaluation>,
     near: NearUnits,
-    far: Option<(FarUnits<'a>, FarRule)>,
+    out_of_range: Option<(OutOfRangeUnits<'a>, FarRule)>,
     share: TraceShare,
-    /// The filter condition rules out most traces.
+    /// Whether the filter condition rules out most traces.
     is_selective: bool,
     /// The candidates so far, ascending.
     chosen: Vec<u128>,
-    /// Chosen last, as asking all blocks is expensive.
+    /// Traces that reach far. They are handled last, because probing all blocks is expensive.
     reaching: Vec<FarTrace>,
 }
 
@@ -90,43 +89,43 @@ pub(super) fn find<'a>(
 ) -> BoxFuture<'a, Result<Candidates, JobError>> {
     Box::pin(async move {
         let range = evaluation.plan().range().clone();
-        let mut finder = Finder::new(evaluation, sources, TimesNeeded::InRange(range.clone()));
+        let mut finder = CandidateFinder::new(evaluation, sources, TimesNeeded::InRange(range.clone()));
         let within = finder.within();
-        let has_beside = within.len() < finder.units().len();
-        let units = finder.see(within).await?;
+        let has_slack_units = within.len() < finder.units().len();
+        let units = finder.classify(within).await?;
         let gather = move || {
-            let mut seen = Seen::default();
+            let mut potential = PotentialCandidates::default();
             for unit in &units {
-                for (trace, role) in unit.fragments() {
-                    if !has_beside || !unit.indexed.starts_after(trace, &range) {
-                        seen.add(unit.indexed.id(trace), role);
+                for (trace, class) in unit.fragments() {
+                    if !has_slack_units || !unit.indexed.starts_after(trace, &range) {
+                        potential.add(unit.indexed.id(trace), class);
                     }
                 }
             }
-            if !has_beside {
-                seen.others = Vec::new();
+            if !has_slack_units {
+                potential.others = Vec::new();
             }
-            Ok(seen)
+            Ok(potential)
         };
-        let seen = compute(evaluation.plan().budget(), gather).await?;
-        let near = Box::pin(finder.choose(seen, |_| true)).await?;
+        let potential = compute(evaluation.plan().budget(), gather).await?;
+        let near = Box::pin(finder.choose(potential, |_| true)).await?;
         Box::pin(finder.with_far(near)).await
     })
 }
 
-impl Seen {
-    pub(super) fn add(&mut self, id: u128, role: Role) {
-        if role == Role::Open {
-            self.open.push(id);
+impl PotentialCandidates {
+    pub(super) fn add(&mut self, id: u128, class: FragmentClass) {
+        if class == FragmentClass::Incomplete {
+            self.incomplete.push(id);
         }
-        if role == Role::Matching { &mut self.matching } else { &mut self.others }.push(id);
+        if class == FragmentClass::Matching { &mut self.matching } else { &mut self.others }.push(id);
     }
 }
 
-impl SeenUnit {
-    /// The traces that have a role, by their numbers.
-    pub(super) fn fragments(&self) -> impl Iterator<Item = (usize, Role)> {
-        self.roles.iter().enumerate().filter_map(|(trace, role)| Some((trace, (*role)?)))
+impl ClassifiedUnit {
+    /// The fragments that are not ruled out, by their numbers.
+    pub(super) fn fragments(&self) -> impl Iterator<Item = (usize, FragmentClass)> {
+        self.classes.iter().enumerate().filter_map(|(trace, class)| Some((trace, (*class)?)))
     }
 }
 
@@ -138,22 +137,35 @@ impl Candidates {
     }
 }
 
-impl<'a> Finder<'a> {
+impl<'a> CandidateFinder<'a> {
     /// `needed` says what the caller has to know of the times of traces.
     pub(super) fn new(evaluation: &'a Arc<Evaluation>, sources: Sources<'a>, needed: TimesNeeded) -> Self {
-        let Sources { units, near, far, share, concurrent } = sources;
-        let plan = evaluation.plan();
+        let Sources { units, near, out_of_range, share } = sources;
+        let (plan, concurrent) = (evaluation.plan(), evaluation.concurrent);
         let is_near = |unit: &ScanUnit| {
             unit.may_run_during(plan.range()) || near.is_none_or(|near| unit.may_run_during(near))
         };
         let (units, outside): (Vec<_>, Vec<_>) = units.into_iter().partition(is_near);
         let any_time = *plan.range() == (UnixNanos(0)..UnixNanos(u64::MAX));
-        let far = far.filter(|far| !(any_time || far.is_empty() && outside.is_empty())).map(|blocks| {
-            (FarUnits { blocks, outside, concurrent }, FarRule { reach: blocks.rule, near: near.cloned() })
-        });
-        let needed = if far.is_some() { TimesNeeded::Extents } else { needed };
+        let out_of_range = out_of_range
+            .filter(|out_of_range| !(any_time || out_of_range.is_empty() && outside.is_empty()))
+            .map(|blocks| {
+                (
+                    OutOfRangeUnits { blocks, outside, concurrent },
+                    FarRule { reach: blocks.rule, near: near.cloned() },
+                )
+            });
+        let needed = if out_of_range.is_some() { TimesNeeded::Extents } else { needed };
         let near = NearUnits::new(units, needed, plan.budget().clone(), concurrent);
-        Self { evaluation, near, far, share, is_selective: true, chosen: Vec::new(), reaching: Vec::new() }
+        Self {
+            evaluation,
+            near,
+            out_of_range,
+            share,
+            is_selective: true,
+            chosen: Vec::new(),
+            reaching: Vec::new(),
+        }
     }
 
     /// The near units, in the order of the sources.
@@ -161,53 +173,54 @@ impl<'a> Finder<'a> {
         self.near.units()
     }
 
-    /// The numbers of those that may have a span in the time range.
+    /// The numbers of the units that may have a span in the time range.
     pub(super) fn within(&self) -> Vec<usize> {
         let (units, range) = (self.units(), self.evaluation.plan().range());
         (0..units.len()).filter(|number| units[*number].may_run_during(range)).collect()
     }
 
-    /// Reads what these units tell of their traces.
-    pub(super) async fn see(&mut self, numbers: Vec<usize>) -> Result<Vec<SeenUnit>, JobError> {
+    /// Reads these units, and classifies their fragments.
+    pub(super) async fn classify(&mut self, numbers: Vec<usize>) -> Result<Vec<ClassifiedUnit>, JobError> {
         let mut units = Vec::new();
         for indexed in self.near.read(numbers).await? {
             units.push((self.matching(&indexed).await?, indexed));
         }
         let plan = self.evaluation.plan();
         let (range, share, rule) = (plan.range().clone(), self.share, self.rule());
-        let see = move |(matching, indexed): (Vec<bool>, IndexedUnit)| {
-            let is_open =
-                |trace| rule.as_ref().zip(indexed.extent(trace)).is_some_and(|(rule, it)| rule.is_open(it));
-            let role = |trace: usize| match matching[trace] {
-                _ if !share.has(&indexed.runs.ids()[trace]) => None,
-                true => Some(Role::Matching),
-                false if is_open(trace) => Some(Role::Open),
-                false => indexed.ran(trace, &range).then_some(Role::Plain),
+        let classify = move |(matching, indexed): (Vec<bool>, IndexedUnit)| {
+            let is_incomplete = |trace| {
+                rule.as_ref().zip(indexed.extent(trace)).is_some_and(|(rule, it)| rule.is_incomplete(it))
             };
-            let roles = (0..matching.len()).map(role).collect();
-            SeenUnit { indexed, roles }
+            let class = |trace: usize| match matching[trace] {
+                _ if !share.has(&indexed.runs.ids()[trace]) => None,
+                true => Some(FragmentClass::Matching),
+                false if is_incomplete(trace) => Some(FragmentClass::Incomplete),
+                false => indexed.ran(trace, &range).then_some(FragmentClass::InRange),
+            };
+            let classes = (0..matching.len()).map(class).collect();
+            ClassifiedUnit { indexed, classes }
         };
-        compute(plan.budget(), move || Ok(units.into_iter().map(see).collect())).await
+        compute(plan.budget(), move || Ok(units.into_iter().map(classify).collect())).await
     }
 
-    /// The new candidates among these traces, ascending, but for those that reach far. The fragments that make
-    /// [`Seen::others`] candidates are looked for in the units that pass the test.
+    /// The new candidates among these traces, ascending, except those that reach far. The fragments that make
+    /// [`PotentialCandidates::others`] candidates are looked for in the units that pass the test.
     pub(super) async fn choose(
         &mut self,
-        seen: Seen,
-        is_asked: impl Fn(&ScanUnit) -> bool + Send,
+        potential: PotentialCandidates,
+        is_included: impl Fn(&ScanUnit) -> bool + Send,
     ) -> Result<Vec<u128>, JobError> {
-        let Seen { mut matching, open, others } = seen;
+        let PotentialCandidates { mut matching, incomplete, others } = potential;
         let plan = self.evaluation.plan();
         if !others.is_empty() {
             let others = compute(plan.budget(), move || Ok(Arc::new(sorted(others)))).await?;
-            self.near.locate(&others, is_asked).await?;
+            self.near.locate(&others, is_included).await?;
             matching.extend(self.near.fragmented(others).await?);
         }
         let chosen = std::mem::take(&mut self.chosen);
         let gather = move || {
             let is_new = |id: &u128| chosen.binary_search(id).is_err();
-            let all: Vec<u128> = matching.iter().chain(&open).copied().filter(is_new).collect();
+            let all: Vec<u128> = matching.iter().chain(&incomplete).copied().filter(is_new).collect();
             Ok((Arc::new(sorted(all)), sorted([chosen, matching].concat())))
         };
         let (all, chosen) = compute(plan.budget(), gather).await?;
@@ -243,7 +256,7 @@ impl<'a> Finder<'a> {
     pub(super) async fn with_far(mut self, mut ids: Vec<u128>) -> Result<Candidates, JobError> {
         let (evaluation, mut reaching) = (Arc::clone(self.evaluation), std::mem::take(&mut self.reaching));
         let budget = self.evaluation.plan().budget();
-        let Some((far, _)) = self.far.as_ref().filter(|_| !reaching.is_empty()) else {
+        let Some((out_of_range, _)) = self.out_of_range.as_ref().filter(|_| !reaching.is_empty()) else {
             return self.candidates(ids).await;
         };
         let distinct = move || {
@@ -253,18 +266,18 @@ impl<'a> Finder<'a> {
             Ok(reaching)
         };
         let reaching = compute(budget, distinct).await?;
-        let (long, far_units) = far.follow(&reaching).await?;
+        let (long, more_units) = out_of_range.follow(&reaching).await?;
         let all = move || {
             ids.extend(reaching.iter().filter(|trace| trace.is_candidate).map(|trace| trace.id).chain(long));
             Ok(sorted(ids))
         };
         let mut candidates = self.candidates(compute(budget, all).await?).await?;
-        candidates.units.extend(far_units);
+        candidates.units.extend(more_units);
         Ok(candidates)
     }
 
     fn rule(&self) -> Option<FarRule> {
-        self.far.as_ref().map(|(_, rule)| rule.clone())
+        self.out_of_range.as_ref().map(|(_, rule)| rule.clone())
     }
 
     /// For each trace of a unit: whether a row may meet the filter condition.
@@ -277,10 +290,7 @@ impl<'a> Finder<'a> {
             return Ok(vec![true; traces]);
         };
         let permit = self.evaluation.permit(indexed.unit.read_bytes(&columns, None).await?).await?;
-        let batch = indexed.unit.columns(&columns, None).await?;
-        if !indexed.unit.is_recent() {
-            permit.has_read(&batch);
-        }
+        let batch = indexed.unit.read(&columns, None, &permit).await?;
         let (meeting, runs) = (Arc::clone(plan), Arc::clone(&indexed.runs));
         let meeting = move || {
             let _permit = permit;

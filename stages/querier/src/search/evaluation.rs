@@ -12,7 +12,8 @@ use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream, try_join};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
-use vivace_compute::{ANY_SIZE, Turns};
+use vivace_block::merge_ranges;
+use vivace_compute::{ANY_SIZE, FairSemaphore};
 use vivace_model::UnixNanos;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::TRACE_ID;
@@ -24,11 +25,11 @@ use vivace_traceql::{
 
 use super::filter_batch::{FilterBatch, runs_of_traces};
 use super::read_ahead::ReadAhead;
-use super::scan_unit::{ScanUnit, merge_ranges};
-use crate::JobError;
+use super::scan_unit::ScanUnit;
 use crate::compute::{bytes_of, compute_over};
 use crate::job_memory::{JobMemory, ScanPermit};
 use crate::panics::catch_panics;
+use crate::{Config, JobError};
 
 /// If more than one in N rows of a unit are needed, all of them are read.
 pub(super) const SPARSE_ONE_IN: usize = 3;
@@ -50,7 +51,7 @@ pub(super) struct Task {
 #[derive(Clone, Debug)]
 pub(super) struct SearchedUnit {
     pub(super) unit: ScanUnit,
-    /// By their numbers in the unit, ascending.
+    /// The numbers of the returned traces in the unit, ascending.
     pub(super) returned: Vec<u32>,
 }
 
@@ -58,10 +59,12 @@ pub(super) struct SearchedUnit {
 pub(super) struct Evaluation {
     plan: Arc<ScanPlan>,
     state: Mutex<State>,
-    /// For the units that all jobs together read at the same time.
-    turns: Turns,
+    /// Limits the units that all jobs together read at the same time.
+    semaphore: FairSemaphore,
     /// Units that this job reads at the same time.
-    concurrent: usize,
+    pub(super) concurrent: usize,
+    /// Rows of fragmented traces that are assembled at once, unless one trace has more.
+    pub(super) rows_max: usize,
     /// The columns that are read for the selected spans of a row group; none if the filter columns include all.
     output_columns: Option<Projection>,
     memory: Arc<JobMemory>,
@@ -115,15 +118,16 @@ impl Task {
 impl Evaluation {
     pub(super) fn new(
         plan: &Arc<ScanPlan>,
-        turns: &Turns,
-        concurrent: usize,
+        semaphore: &FairSemaphore,
+        config: &Config,
         memory: &Arc<JobMemory>,
     ) -> Arc<Self> {
         Arc::new(Self {
             plan: Arc::clone(plan),
             state: Mutex::default(),
-            turns: turns.clone(),
-            concurrent,
+            semaphore: semaphore.clone(),
+            concurrent: config.search_job_pieces_max,
+            rows_max: config.search_rows_max,
             output_columns: plan.output_columns_to_read(),
             memory: Arc::clone(memory),
         })
@@ -135,7 +139,7 @@ impl Evaluation {
 
     /// Waits for the permit to read about `bytes` of a unit.
     pub(super) async fn permit(&self, bytes: usize) -> Result<Arc<ScanPermit>, JobError> {
-        Ok(Arc::new(self.memory.scan_permit(&self.turns, bytes).await?))
+        Ok(Arc::new(self.memory.scan_permit(&self.semaphore, bytes).await?))
     }
 
     /// Waits for the permit to read the filter and output columns of a unit.
@@ -145,7 +149,7 @@ impl Evaluation {
         }
         let rows = task.sparse.then(|| task.unit.rows() / SPARSE_ONE_IN);
         let bytes = |projection| task.unit.read_bytes(projection, rows);
-        // Those that are not read again are copied from the filter columns.
+        // Output columns that are not read again are copied from the filter columns.
         let output_bytes = bytes(self.plan.output_columns()).await?;
         self.permit(bytes(self.filter_columns(&task.unit)).await?.saturating_add(output_bytes)).await
     }
@@ -157,7 +161,7 @@ impl Evaluation {
 
     /// Reserves memory for what is kept of each trace, until the job ends.
     pub(super) fn reserve(&self, bytes: usize) -> Result<(), JobError> {
-        self.memory.grouped(bytes)
+        self.memory.reserve_groups(bytes)
     }
 
     /// Updates the metrics.
@@ -215,7 +219,12 @@ impl Evaluation {
                         Some(selection) if too_old => {
                             self.record_searched(selection.filter.unit.clone(), Vec::new(), true)
                         }
-                        Some(selection) => collector = self.collect_caught(collector, selection).await?,
+                        Some(selection) => {
+                            let unit = selection.filter.unit.clone();
+                            // Boxed, because the future is large.
+                            let collect = Box::pin(self.collect(collector, selection));
+                            collector = catch_panics(|| unit.name(), collect).await?;
+                        }
                         None => {}
                     }
                     ahead.collected();
@@ -306,7 +315,7 @@ impl Evaluation {
         self.select_in(task, None, permit).await
     }
 
-    /// Single spans are selected without the ids of their traces, and without the other rows of these.
+    /// Whether selecting needs trace ids and all rows of each trace. A search for single spans needs neither.
     fn goes_by_trace(&self, task: &Task) -> bool {
         task.traces.is_some() || self.plan.needs_full_trace() || task.unit.is_recent()
     }
@@ -325,14 +334,10 @@ impl Evaluation {
         let read = only
             .map(|(all, traces)| merge_ranges(traces.iter().map(|trace| all.rows_of(*trace as usize))))
             .or(pages);
-        let columns = unit.columns(self.filter_columns(&unit), read.as_deref()).await?;
+        let columns = unit.read(self.filter_columns(&unit), read.as_deref(), &permit).await?;
         match &all {
             Some(all) => self.count_inspected(all, traces.as_deref()),
             None => self.count(|metrics| metrics.spans_inspected += columns.num_rows() as u64),
-        }
-        // The memory of recent data is reserved already.
-        if !unit.is_recent() {
-            permit.has_read(&columns);
         }
         let (plan, permits) = (Arc::clone(&self.plan), self.step_permits(&permit));
         let bytes = self.bytes_of(&columns);
@@ -369,16 +374,6 @@ impl Evaluation {
     }
 
     /// Collects the selected spans of a unit.
-    async fn collect_caught(
-        &self,
-        collector: Collector,
-        selection: Selection,
-    ) -> Result<Collector, JobError> {
-        let unit = selection.filter.unit.clone();
-        // Boxed once for a unit: its state is large.
-        catch_panics(|| unit.name(), Box::pin(self.collect(collector, selection))).await
-    }
-
     async fn collect(&self, collector: Collector, selection: Selection) -> Result<Collector, JobError> {
         let Selection { filter, selected, permit } = selection;
         let to_read = self.output_columns.as_ref().filter(|_| !filter.unit.is_recent());
@@ -422,7 +417,7 @@ impl Evaluation {
             return Ok(collector);
         }
         let output = filter.read(columns, rows.numbers()).await?;
-        permit.has_read(&output);
+        permit.track(&output);
         let (filter, read) = (Arc::clone(filter), output.clone());
         let add = move |plan: &ScanPlan, collector: &mut Collector| {
             collector.add(&Batch::new(&filter.spans(), &rows, plan.output_columns(), Some(&read))?)
@@ -438,7 +433,7 @@ impl Evaluation {
         runs: TraceRuns,
         permit: Arc<ScanPermit>,
     ) -> Result<Collector, JobError> {
-        permit.has_read(&batch);
+        permit.track(&batch);
         self.count_inspected(&runs, None);
         let columns = batch.clone();
         let search = move |plan: &ScanPlan, collector: &mut Collector| {
@@ -460,7 +455,7 @@ impl Evaluation {
         let step = move || {
             let (memory, _permit) = &permits;
             let result = work(&plan, &mut collector)?;
-            memory.grouped(collector.bytes())?;
+            memory.reserve_groups(collector.bytes())?;
             Ok((collector, result))
         };
         let (collector, result) = compute_over(self.plan.budget(), self.bytes_of(batch), step).await?;
@@ -468,13 +463,13 @@ impl Evaluation {
         Ok((collector, result))
     }
 
-    /// About how many bytes evaluating the query on a batch goes through.
+    /// Approximate bytes that the query processes in a batch.
     fn bytes_of(&self, batch: &RecordBatch) -> usize {
         // Some regular expressions take long for a single text.
         if self.plan.may_have_patterns() { ANY_SIZE } else { bytes_of(batch) }
     }
 
-    /// Moved into work off the async threads, which continues after the job was cancelled.
+    /// The permits that a compute step keeps, because it continues after the job was cancelled.
     fn step_permits(&self, permit: &Arc<ScanPermit>) -> (Arc<JobMemory>, Arc<ScanPermit>) {
         (Arc::clone(&self.memory), Arc::clone(permit))
     }

@@ -1,25 +1,25 @@
 //! Traces that may have spans beyond the slack of a search for full traces.
-//! Owns: looking for them in far blocks, and in the units of near blocks that lie outside the slack.
+//! Owns: looking for them in out-of-range blocks, and in the units of near blocks that lie outside the slack.
 //! Does not own: how far a trace reaches (`vivace_model::reach`).
 
 use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_model::scan::TimeRange;
 
-use super::far_blocks::FarBlocks;
 use super::indexed_unit::{IndexedUnit, index, sorted};
+use super::out_of_range_blocks::OutOfRangeBlocks;
 use super::scan_unit::{ScanUnit, may_contain};
 use super::trace_filters::TraceIds;
 use crate::JobError;
 
 /// Filters have false positives, so looking for many traces reads the ids of all blocks. At most this many that lack
-/// their root are looked for, unless the blocks around them have at most [`WIDE_ROWS_MAX`] spans.
+/// their root are looked for, unless the blocks around them have at most [`SLACK_ROWS_MAX`] spans.
 const WITHOUT_ROOT_MAX: usize = 256;
-const WIDE_ROWS_MAX: u64 = 2_000_000;
+const SLACK_ROWS_MAX: u64 = 2_000_000;
 
 /// Where traces are looked for beyond the slack.
-pub(super) struct FarUnits<'a> {
-    pub(super) blocks: &'a FarBlocks,
-    /// Units of near blocks.
+pub(super) struct OutOfRangeUnits<'a> {
+    pub(super) blocks: &'a OutOfRangeBlocks,
+    /// Row groups that lie outside the slack, although their block overlaps it.
     pub(super) outside: Vec<ScanUnit>,
     /// Units that are read at the same time.
     pub(super) concurrent: usize,
@@ -28,9 +28,9 @@ pub(super) struct FarUnits<'a> {
 /// A trace that ran during the time range, and reaches far.
 pub(super) struct FarTrace {
     pub(super) id: u128,
-    /// Of its spans in near units.
+    /// The extent of its spans in near units.
     pub(super) extent: Extent,
-    /// It may match by its spans in near units. Any other is evaluated only if it is long.
+    /// Whether the trace may match by its spans in near units. If not, it is evaluated only if it is long.
     pub(super) is_candidate: bool,
 }
 
@@ -38,32 +38,32 @@ pub(super) struct FarTrace {
 #[derive(Clone)]
 pub(super) struct FarRule {
     pub(super) reach: ReachRule,
-    /// No far unit has a span in this time.
+    /// No out-of-range unit has a span in this time.
     pub(super) near: Option<TimeRange>,
 }
 
 impl FarRule {
     /// Whether a fragment may belong to a trace that reaches far. Any other trace has all its spans in one unit, unless
     /// it has several roots.
-    pub(super) fn is_open(&self, fragment: Extent) -> bool {
+    pub(super) fn is_incomplete(&self, fragment: Extent) -> bool {
         !fragment.has_root() || self.reach.of(fragment) == Reach::Everywhere
     }
 
-    /// Whether a trace with these spans in near units is looked for in far ones.
+    /// Whether a trace with these spans in near units is looked for in out-of-range ones.
     pub(super) fn reaches_far(&self, known: Extent) -> bool {
         match self.reach.of(known) {
             Reach::Near => false,
-            Reach::Wide => {
-                let wide = self.reach.wide_range(known);
-                self.near.as_ref().is_none_or(|near| wide.start < near.start || near.end < wide.end)
+            Reach::SlackWithoutRoot => {
+                let slack = self.reach.range_without_root(known);
+                self.near.as_ref().is_none_or(|near| slack.start < near.start || near.end < slack.end)
             }
             Reach::Everywhere => true,
         }
     }
 }
 
-impl FarUnits<'_> {
-    /// The long ones of the traces, ascending, and the far units that may have their spans.
+impl OutOfRangeUnits<'_> {
+    /// The traces that prove to be long, ascending, and the out-of-range units that may have their spans.
     pub(super) async fn follow(
         &self,
         traces: &[FarTrace],
@@ -73,16 +73,16 @@ impl FarUnits<'_> {
             traces.iter().partition(|trace| rule.of(trace.extent) == Reach::Everywhere);
         let mut long: Vec<u128> = long.into_iter().map(|trace| trace.id).collect();
         if let Some(all) = without_root.iter().map(|trace| trace.extent).reduce(Extent::merged) {
-            let wide = rule.wide_range(all);
-            let rows: u64 = self.blocks.within(Some(wide.clone())).map(|block| block.rows).sum();
-            if rows > WIDE_ROWS_MAX && without_root.len() > WITHOUT_ROOT_MAX {
+            let slack = rule.range_without_root(all);
+            let rows: u64 = self.blocks.within(Some(slack.clone())).map(|block| block.rows).sum();
+            if rows > SLACK_ROWS_MAX && without_root.len() > WITHOUT_ROOT_MAX {
                 self.blocks.skip_traces();
                 without_root.sort_by_key(|trace| !trace.is_candidate);
                 without_root.truncate(WITHOUT_ROOT_MAX);
             }
-            // One that lacks its root is long if it has a span beyond the slack.
+            // A trace that lacks its root is long if it has a span beyond the slack.
             let ids = sorted(without_root.into_iter().map(|trace| trace.id).collect());
-            for indexed in self.units(&ids, Some(wide)).await? {
+            for indexed in self.units(&ids, Some(slack)).await? {
                 long.extend(indexed.members(&ids).map(|member| ids[member.place]));
             }
         }

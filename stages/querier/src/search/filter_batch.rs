@@ -5,11 +5,12 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use vivace_block::merge_ranges;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_proto::internal::SearchJobMetrics;
 use vivace_traceql::Spans;
 
-use super::scan_unit::{ScanUnit, merge_ranges};
+use super::scan_unit::ScanUnit;
 use crate::JobError;
 
 /// The filter columns of all rows of a unit, of some traces, or of some pages.
@@ -31,7 +32,8 @@ impl FilterBatch {
             .map_or(Spans::without_traces(&self.columns), |runs| Spans::new(&self.columns, runs))
     }
 
-    /// Reads the traces of a batch that was read without them. Of some pages, the first and the last may be cut off.
+    /// Reads the traces of a batch that was read without them. If only some pages were read, traces at their borders
+    /// may be cut off.
     pub(super) async fn read_runs(&mut self) -> Result<&TraceRuns, JobError> {
         let all = self.unit.runs().await?;
         let Some(read) = &self.read else { return Ok(self.runs.insert(all)) };

@@ -14,14 +14,14 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use vivace_model::WorkBudget;
+use vivace_block::merge_ranges;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_spans::{ASSEMBLE_COLUMNS, assemble};
 use vivace_traceql::{Collector, EvalError};
 
 use super::candidates::{self, Candidates, Sources};
 use super::evaluation::{Evaluation, SPARSE_ONE_IN, Task};
-use super::scan_unit::{ScanUnit, merge_ranges};
+use super::scan_unit::ScanUnit;
 use crate::JobError;
 use crate::compute::compute;
 use crate::job_memory::ScanPermit;
@@ -40,32 +40,33 @@ struct AssemblyPlan {
     windows: Vec<Range<usize>>,
 }
 
-/// Searches the traces of a share. `rows_max` rows are assembled at once, unless one trace has more.
+/// Searches the traces of a share.
 pub(super) async fn search(
     evaluation: &Arc<Evaluation>,
     collector: Collector,
     sources: Sources<'_>,
-    rows_max: usize,
 ) -> Result<Collector, JobError> {
-    let (all, concurrent) =
-        (sources.units.iter().filter(|unit| !unit.is_recent()).count(), sources.concurrent);
+    let all = sources.units.iter().filter(|unit| !unit.is_recent()).count();
     let candidates = candidates::find(evaluation, sources).await?;
-    let (collector, used) = evaluate(evaluation, collector, candidates, concurrent, rows_max).await?;
-    // Row groups of far blocks may be among the used ones.
+    let mut used = 0;
+    let collector = evaluate(evaluation, collector, candidates, &mut used).await?;
+    // Row groups of out-of-range blocks may be among the used ones.
     evaluation.count(|metrics| metrics.row_groups_skipped += (all as u64).saturating_sub(used));
     Ok(collector)
 }
 
-/// Evaluates the query on the candidates. Also returns the number of row groups that have any.
-pub(super) fn evaluate(
-    evaluation: &Arc<Evaluation>,
+/// Evaluates the query on the candidates. Adds the number of row groups that have any to `row_groups`.
+pub(super) fn evaluate<'a>(
+    evaluation: &'a Arc<Evaluation>,
     collector: Collector,
     candidates: Candidates,
-    concurrent: usize,
-    rows_max: usize,
-) -> BoxFuture<'_, Result<(Collector, u64), JobError>> {
+    row_groups: &'a mut u64,
+) -> BoxFuture<'a, Result<Collector, JobError>> {
     Box::pin(async move {
-        let budget = evaluation.plan().budget();
+        if candidates.ids.is_empty() {
+            return Ok(collector);
+        }
+        let (budget, rows_max) = (evaluation.plan().budget(), evaluation.rows_max);
         let (mut plan, tasks, used) = compute(budget, move || {
             let plan = AssemblyPlan::new(candidates);
             let (tasks, used) = plan.tasks();
@@ -100,10 +101,11 @@ pub(super) fn evaluate(
             }
             // For the fragments and for the assembled traces.
             let permit = evaluation.permit(bytes.saturating_mul(2)).await?;
-            let (batch, runs) = assemble_fragments(budget, reads, &columns, concurrent, &permit).await?;
+            let (batch, runs) = assemble_fragments(evaluation, reads, &columns, &permit).await?;
             collector = evaluation.run_assembled(collector, batch, runs, permit).await?;
         }
-        Ok((collector, used))
+        *row_groups += used;
+        Ok(collector)
     })
 }
 
@@ -164,7 +166,7 @@ impl AssemblyPlan {
             }
             let sparse = rows * SPARSE_ONE_IN < indexed.unit.rows();
             let traces = (traces.len() < indexed.runs.len()).then_some(traces);
-            // All its spans are in the unit, so it is too old if the unit is.
+            // These traces lie entirely in the unit, so they can be pruned with it.
             tasks.push(Task { traces, sparse, prune: true, ..Task::all_of(indexed.unit.clone()) });
         }
         (tasks, used)
@@ -187,18 +189,17 @@ impl AssemblyPlan {
 
 /// Reads the fragments of traces and assembles them.
 async fn assemble_fragments(
-    budget: &WorkBudget,
+    evaluation: &Evaluation,
     reads: Vec<Read>,
     columns: &Projection,
-    concurrent: usize,
     permit: &Arc<ScanPermit>,
 ) -> Result<(RecordBatch, TraceRuns), JobError> {
     let (columns, reserved) = (Arc::new(columns.clone()), Arc::clone(permit));
     let read = move |(unit, rows)| rows_to_assemble(unit, rows, Arc::clone(&columns), Arc::clone(&reserved));
-    let reads = stream::iter(reads).map(read).buffered(concurrent).boxed();
+    let reads = stream::iter(reads).map(read).buffered(evaluation.concurrent).boxed();
     let units: Vec<_> = reads.try_collect().await?;
     let permit = Arc::clone(permit);
-    compute(budget, move || {
+    compute(evaluation.plan().budget(), move || {
         let _permit = permit;
         let units: Vec<_> = units.iter().map(|(batch, rows)| (batch, rows.as_slice())).collect();
         Ok(assemble(&units).map_err(|error| EvalError::Batch(error.to_string()))?)
@@ -216,8 +217,7 @@ async fn rows_to_assemble(
     match unit {
         ScanUnit::Recent(batch, _) => Ok((batch, rows)),
         ScanUnit::RowGroup(..) => {
-            let batch = unit.columns(&columns, Some(&rows)).await?;
-            permit.has_read(&batch);
+            let batch = unit.read(&columns, Some(&rows), &permit).await?;
             let all = 0..batch.num_rows();
             Ok((batch, vec![all]))
         }

@@ -23,11 +23,11 @@ pub(super) struct IndexedUnit {
 /// What is known of when the traces of a unit ran.
 #[derive(Clone)]
 enum Times {
-    /// All during the time range of the search.
+    /// All traces ran during the time range of the search.
     InRange,
     /// Nothing was read.
     Unknown,
-    /// The extent of each.
+    /// The extent of each trace.
     Known(Arc<[Extent]>),
 }
 
@@ -52,14 +52,14 @@ pub(super) async fn index(units: Vec<ScanUnit>, concurrent: usize) -> Result<Vec
     stream::iter(units).map(IndexedUnit::new).buffered(concurrent).boxed().try_collect().await
 }
 
-/// Ascending, without duplicates. The ids of each unit ascend: the stable sort merges such runs.
+/// Sorts ids and removes duplicates. The ids of each unit ascend: the stable sort merges such runs.
 pub(super) fn sorted(mut ids: Vec<u128>) -> Vec<u128> {
     ids.sort();
     ids.dedup();
     ids
 }
 
-/// The first span of an extent starts no later than this.
+/// An upper bound of the start of an extent's first span. Extents are rounded.
 pub(super) fn latest_start(extent: Extent) -> UnixNanos {
     let start = extent.range().start;
     Extent::new(start, start, false).range().end
@@ -104,7 +104,7 @@ impl IndexedUnit {
     }
 
     /// Whether no other row group of the block has spans of a trace. In each layout, a trace that does not fit into a
-    /// row group is the first or the last of all that it is in.
+    /// row group is the first or the last trace of each of its row groups.
     pub(super) fn has_all_of_block(&self, trace: usize) -> bool {
         !self.unit.is_recent() && 0 < trace && trace + 1 < self.runs.len()
     }

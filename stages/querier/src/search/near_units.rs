@@ -13,8 +13,8 @@ use super::trace_filters::TraceIds;
 use crate::JobError;
 use crate::compute::compute;
 
-/// Filters are asked for at most this many traces. For more, reading ids costs about the same, and false positives
-/// would have many read anyway.
+/// Filters are probed for at most this many traces. For more, reading ids costs about the same, and false positives
+/// would cause many reads anyway.
 const PROBED_MAX: usize = 1024;
 
 /// Trace ids as numbers, ascending.
@@ -23,7 +23,7 @@ pub(super) type Ids = Arc<Vec<u128>>;
 /// Units, by their numbers.
 pub(super) struct NearUnits {
     units: Vec<ScanUnit>,
-    /// None until its ids are read.
+    /// The index of each unit; none until its ids are read.
     indexed: Vec<Option<IndexedUnit>>,
     /// The units of each block, and those of recent data.
     blocks: Vec<Vec<usize>>,
@@ -37,8 +37,9 @@ pub(super) struct NearUnits {
 struct Lookup {
     /// Its units whose ids are known.
     known: Vec<IndexedUnit>,
-    /// Those that are asked, and their numbers.
-    asked: (Vec<ScanUnit>, Vec<usize>),
+    /// The units whose filters are probed, and their numbers.
+    units: Vec<ScanUnit>,
+    numbers: Vec<usize>,
 }
 
 impl NearUnits {
@@ -78,16 +79,16 @@ impl NearUnits {
     pub(super) async fn locate(
         &mut self,
         ids: &Ids,
-        is_asked: impl Fn(&ScanUnit) -> bool + Send,
+        is_included: impl Fn(&ScanUnit) -> bool + Send,
     ) -> Result<(), JobError> {
         let mut lookups = Vec::new();
         for block in self.blocks.iter().filter(|_| !ids.is_empty()) {
             let unknown = block.iter().copied().filter(|number| self.indexed[*number].is_none());
             let unknown = unknown.map(|number| (self.units[number].clone(), number));
-            let asked: (Vec<_>, Vec<_>) = unknown.filter(|(unit, _)| is_asked(unit)).unzip();
-            if !asked.0.is_empty() {
+            let (units, numbers): (Vec<_>, Vec<_>) = unknown.filter(|(unit, _)| is_included(unit)).unzip();
+            if !units.is_empty() {
                 let known = block.iter().filter_map(|number| self.indexed[*number].clone()).collect();
-                lookups.push(Lookup { known, asked });
+                lookups.push(Lookup { known, units, numbers });
             }
         }
         let (ids, budget) = (Arc::clone(ids), self.budget.clone());
@@ -134,7 +135,7 @@ impl NearUnits {
 impl Lookup {
     /// The numbers of the units that may have any of the traces.
     async fn run(self, ids: Ids, budget: WorkBudget) -> Result<Vec<usize>, JobError> {
-        let Self { known, asked: (units, numbers) } = self;
+        let Self { known, units, numbers } = self;
         let sought = compute(&budget, move || {
             let mut is_sought = vec![true; ids.len()];
             for indexed in &known {

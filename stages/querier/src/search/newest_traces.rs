@@ -6,8 +6,8 @@
 //! The row that meets the filter condition may be in any fragment of a trace:
 //! 1. In a unit of the range, and the fragment starts before the range ends. The trace is found with that unit.
 //! 2. In a fragment that starts later. Each trace that ran during the range is looked for in units that may have one.
-//! 3. In a unit before the range. The trace starts before the range, so these units are asked last, if at all.
-//! 4. In a far unit. These are asked after all others.
+//! 3. In a unit before the range. The trace starts before the range, so these units are read last, if at all.
+//! 4. In an out-of-range unit. These units are read after all others.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use vivace_model::UnixNanos;
 use vivace_model::scan::TimeRange;
 use vivace_traceql::Collector;
 
-use super::candidates::{Candidates, Finder, Role, Seen, SeenUnit, Sources};
+use super::candidates::{CandidateFinder, ClassifiedUnit, FragmentClass, PotentialCandidates, Sources};
 use super::evaluation::Evaluation;
 use super::full_traces;
 use super::indexed_unit::{TimesNeeded, latest_start};
@@ -33,39 +33,29 @@ const READ_GROWTH_ONE_IN: usize = 2;
 
 /// A fragment whose trace was not chosen or ruled out yet.
 #[derive(Clone, Copy)]
-struct Fragment {
+struct PendingFragment {
     id: u128,
-    /// It starts no later, and neither does its trace.
+    /// An upper bound of the fragment's start, and so of the trace's start.
     start: UnixNanos,
-    role: Role,
+    class: FragmentClass,
 }
 
-/// Evaluates candidates.
-struct Rounds<'a> {
-    evaluation: &'a Arc<Evaluation>,
-    concurrent: usize,
-    rows_max: usize,
-    /// Row groups that had candidates, once for each round.
-    used: u64,
-}
-
-/// Searches the traces of a share for the `limit` newest. The units come newest first. `rows_max` rows are assembled at
-/// once.
+/// Searches the traces of a share for the `limit` newest. The units come newest first.
 pub(super) async fn search(
     evaluation: &Arc<Evaluation>,
     mut collector: Collector,
     sources: Sources<'_>,
     limit: usize,
-    rows_max: usize,
 ) -> Result<Collector, JobError> {
     let (budget, range) = (evaluation.plan().budget(), evaluation.plan().range());
     let row_groups = sources.units.iter().filter(|unit| !unit.is_recent()).count() as u64;
-    let mut rounds = Rounds { evaluation, concurrent: sources.concurrent, rows_max, used: 0 };
-    let mut finder = Finder::new(evaluation, sources, TimesNeeded::Extents);
+    // Row groups that had candidates, counted once for each round.
+    let mut used = 0;
+    let mut finder = CandidateFinder::new(evaluation, sources, TimesNeeded::Extents);
     let mut unread = VecDeque::from(finder.within());
     // Oldest first.
-    let mut waiting: Vec<Fragment> = Vec::new();
-    let mut passed = Seen::default();
+    let mut waiting: Vec<PendingFragment> = Vec::new();
+    let mut passed = PotentialCandidates::default();
     let (mut read, mut candidates_max) = (0, limit.max(1).saturating_mul(CANDIDATES_PER_TRACE));
     loop {
         let units = finder.units();
@@ -75,23 +65,26 @@ pub(super) async fn search(
         // overlap a little, and that must not cost a second round for each.
         let since = unread.get(1).map_or(UnixNanos(0), |number| units[*number].latest_start());
         if waiting.last().is_some_and(|newest| newest.start >= since) {
-            let seen;
-            (seen, waiting) =
+            let potential;
+            (potential, waiting) =
                 compute(budget, move || Ok((take(&mut waiting, since, candidates_max), waiting))).await?;
-            if seen.matching.len() == candidates_max {
+            if potential.matching.len() == candidates_max {
                 candidates_max = candidates_max.saturating_mul(ROUND_GROWTH);
             }
-            passed.others.extend(&seen.others);
-            let ids = Box::pin(finder.choose(seen, |unit| unit.latest_start() >= range.end)).await?;
-            collector = rounds.evaluate(collector, finder.candidates(ids).await?).await?;
+            passed.others.extend(&potential.others);
+            let ids = Box::pin(finder.choose(potential, |unit| unit.latest_start() >= range.end)).await?;
+            collector =
+                full_traces::evaluate(evaluation, collector, finder.candidates(ids).await?, &mut used)
+                    .await?;
         } else if unread.is_empty() {
             break;
         } else {
             let recent = unread.iter().take_while(|number| units[**number].is_recent()).count();
             let count = if recent > 0 { recent } else { (read / READ_GROWTH_ONE_IN).clamp(1, unread.len()) };
             read += count - recent;
-            let (seen, range) = (Box::pin(finder.see(unread.drain(..count).collect())).await?, range.clone());
-            waiting = compute(budget, move || Ok(with_fragments(waiting, &seen, &range))).await?;
+            let (units, range) =
+                (Box::pin(finder.classify(unread.drain(..count).collect())).await?, range.clone());
+            waiting = compute(budget, move || Ok(with_fragments(waiting, &units, &range))).await?;
         }
     }
     let is_before = |unit: &ScanUnit| {
@@ -101,35 +94,23 @@ pub(super) async fn search(
     };
     let has_before = finder.units().iter().any(is_before);
     let ids = if has_before { Box::pin(finder.choose(passed, is_before)).await? } else { Vec::new() };
-    collector = rounds.evaluate(collector, Box::pin(finder.with_far(ids)).await?).await?;
-    evaluation.count(|metrics| metrics.row_groups_skipped += row_groups.saturating_sub(rounds.used));
+    let last = Box::pin(finder.with_far(ids)).await?;
+    collector = full_traces::evaluate(evaluation, collector, last, &mut used).await?;
+    evaluation.count(|metrics| metrics.row_groups_skipped += row_groups.saturating_sub(used));
     Ok(collector)
 }
 
-impl Rounds<'_> {
-    async fn evaluate(
-        &mut self,
-        collector: Collector,
-        candidates: Candidates,
-    ) -> Result<Collector, JobError> {
-        if candidates.ids.is_empty() {
-            return Ok(collector);
-        }
-        let evaluate =
-            full_traces::evaluate(self.evaluation, collector, candidates, self.concurrent, self.rows_max);
-        let (collector, used) = Box::pin(evaluate).await?;
-        self.used += used;
-        Ok(collector)
-    }
-}
-
 /// Adds the fragments of the units that may start before the range ends.
-fn with_fragments(mut waiting: Vec<Fragment>, units: &[SeenUnit], range: &TimeRange) -> Vec<Fragment> {
+fn with_fragments(
+    mut waiting: Vec<PendingFragment>,
+    units: &[ClassifiedUnit],
+    range: &TimeRange,
+) -> Vec<PendingFragment> {
     for unit in units {
         let indexed = &unit.indexed;
-        for (trace, role) in unit.fragments().filter(|(trace, _)| !indexed.starts_after(*trace, range)) {
+        for (trace, class) in unit.fragments().filter(|(trace, _)| !indexed.starts_after(*trace, range)) {
             let start = indexed.extent(trace).map_or(UnixNanos(u64::MAX), latest_start);
-            waiting.push(Fragment { id: indexed.id(trace), start, role });
+            waiting.push(PendingFragment { id: indexed.id(trace), start, class });
         }
     }
     waiting.sort_by_key(|fragment| fragment.start);
@@ -137,12 +118,12 @@ fn with_fragments(mut waiting: Vec<Fragment>, units: &[SeenUnit], range: &TimeRa
 }
 
 /// Removes the newest fragments since a time, until `candidates_max` of them may match.
-fn take(waiting: &mut Vec<Fragment>, since: UnixNanos, candidates_max: usize) -> Seen {
-    let mut seen = Seen::default();
-    while seen.matching.len() < candidates_max
+fn take(waiting: &mut Vec<PendingFragment>, since: UnixNanos, candidates_max: usize) -> PotentialCandidates {
+    let mut potential = PotentialCandidates::default();
+    while potential.matching.len() < candidates_max
         && let Some(fragment) = waiting.pop_if(|fragment| fragment.start >= since)
     {
-        seen.add(fragment.id, fragment.role);
+        potential.add(fragment.id, fragment.class);
     }
-    seen
+    potential
 }

@@ -9,7 +9,7 @@ const GROWTH_ONE_IN: usize = 2;
 /// Counts the units of a search.
 #[derive(Debug)]
 pub(super) struct ReadAhead {
-    /// The first units may be enough: one is read at a time, then more and more.
+    /// Whether read-ahead starts at one unit and grows, because the first units may be enough.
     is_gradual: bool,
     ahead_max: usize,
     counts: watch::Sender<Counts>,
@@ -17,7 +17,7 @@ pub(super) struct ReadAhead {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Counts {
-    /// Begun, and not collected yet.
+    /// Units that were started and are not collected yet.
     ahead: usize,
     collected: usize,
 }
@@ -49,7 +49,7 @@ impl ReadAhead {
         });
     }
 
-    async fn until(&self, holds: impl Fn(&Counts) -> bool) {
-        self.counts.subscribe().wait_for(holds).await.expect("the sender is borrowed");
+    async fn until(&self, condition: impl Fn(&Counts) -> bool) {
+        self.counts.subscribe().wait_for(condition).await.expect("the sender is borrowed");
     }
 }

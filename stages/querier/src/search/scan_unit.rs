@@ -22,6 +22,7 @@ use vivace_traceql::EvalError;
 use super::tag_names;
 use super::trace_filters::{TraceFilters, TraceIds, path_of};
 use crate::compute::compute_over;
+use crate::job_memory::ScanPermit;
 use crate::panics::catch_panics;
 use crate::{JobError, costs};
 
@@ -44,16 +45,6 @@ pub(crate) enum ScanUnit {
     RowGroup(Arc<Block>, usize),
     /// Recent data.
     Recent(RecordBatch, Arc<TraceRuns>),
-}
-
-impl ScanUnit {
-    /// The name in error messages.
-    pub(super) fn name(&self) -> String {
-        match self {
-            Self::RowGroup(block, group) => format!("row group {group} of block {}", block.file.path),
-            Self::Recent(..) => "recent data".into(),
-        }
-    }
 }
 
 impl Block {
@@ -86,7 +77,7 @@ impl Block {
         groups.into_iter().map(move |group| ScanUnit::RowGroup(Arc::clone(&block), group))
     }
 
-    /// Tells it from the other open blocks.
+    /// Identifies the block among the open ones.
     fn key(self: &Arc<Self>) -> usize {
         Arc::as_ptr(self).addr()
     }
@@ -95,9 +86,9 @@ impl Block {
     pub(super) fn count(&self, metrics: &mut SearchJobMetrics) {
         metrics.blocks_inspected += 1;
         metrics.blocks_skipped += u64::from(!self.inspected.load(Ordering::Relaxed));
-        metrics.bytes_read += self.scan.bytes_read();
+        metrics.bytes_read += self.scan.stats().bytes;
         self.filters.count(metrics);
-        JobCosts::add(&mut metrics.costs, costs::of_block(self.scan.costs(), self.scan.cpu()));
+        JobCosts::add(&mut metrics.costs, costs::of_block(self.scan.stats()));
     }
 
     fn failed(&self, error: BlockError) -> JobError {
@@ -106,6 +97,14 @@ impl Block {
 }
 
 impl ScanUnit {
+    /// The name in error messages.
+    pub(super) fn name(&self) -> String {
+        match self {
+            Self::RowGroup(block, group) => format!("row group {group} of block {}", block.file.path),
+            Self::Recent(..) => "recent data".into(),
+        }
+    }
+
     pub(super) fn rows(&self) -> usize {
         match self {
             Self::RowGroup(block, group) => block.scan.rows(*group),
@@ -113,7 +112,7 @@ impl ScanUnit {
         }
     }
 
-    /// The same for all units of a block; none for recent data.
+    /// Identifies the unit's block; none for recent data.
     pub(super) fn block_key(&self) -> Option<usize> {
         let Self::RowGroup(block, _) = self else { return None };
         Some(block.key())
@@ -122,7 +121,7 @@ impl ScanUnit {
     /// Whether a row may meet the condition. False only if that is certain.
     pub(super) async fn may_match(&self, condition: &Condition) -> Result<bool, JobError> {
         let Self::RowGroup(block, group) = self else { return Ok(true) };
-        block.scan.may_match(*group, condition, None).await.map_err(|error| block.failed(error))
+        block.scan.may_match(*group, condition).await.map_err(|error| block.failed(error))
     }
 
     /// Ascending ranges that include all rows that meet the condition; none if any row may.
@@ -140,7 +139,7 @@ impl ScanUnit {
         block.scan.start_bounds(*group)
     }
 
-    /// No span starts later.
+    /// An upper bound of the starts of the unit's spans.
     pub(super) fn latest_start(&self) -> UnixNanos {
         self.start_bounds().map_or(UnixNanos(u64::MAX), |(_, last)| last)
     }
@@ -163,7 +162,7 @@ impl ScanUnit {
         self.start_bounds().is_some_and(|(first, last)| range.contains(&first) && range.contains(&last))
     }
 
-    /// No span starts before the first of these times or ends after the second; Unix nanoseconds. None if unknown.
+    /// Bounds of the first start and the last end of the unit's spans, in Unix nanoseconds. None if unknown.
     pub(super) fn time_bounds(&self) -> Option<(u64, u64)> {
         let Self::RowGroup(block, group) = self else { return None };
         let (first, last) = block.scan.start_bounds(*group)?;
@@ -229,6 +228,20 @@ impl ScanUnit {
         Ok(rows.map_or(bytes, |rows| (bytes as u128 * rows as u128 / self.rows().max(1) as u128) as usize))
     }
 
+    /// As [`Self::columns`], and charges their memory to the permit. That of recent data is reserved already.
+    pub(super) async fn read(
+        &self,
+        projection: &Projection,
+        rows: Option<&[Range<usize>]>,
+        permit: &ScanPermit,
+    ) -> Result<RecordBatch, JobError> {
+        let batch = self.columns(projection, rows).await?;
+        if !self.is_recent() {
+            permit.track(&batch);
+        }
+        Ok(batch)
+    }
+
     /// Columns of all rows, or of those in ranges that ascend and do not overlap.
     pub(super) async fn columns(
         &self,
@@ -252,8 +265,8 @@ impl ScanUnit {
     }
 }
 
-/// Sorts units by their latest start before `end`; recent data stays in front. Of those that go on until the end, the
-/// narrow ones come first: they have most of the newest traces.
+/// Sorts units by their latest start before `end`; recent data stays in front. Among units that reach `end`, the
+/// shortest come first: they have most of the newest traces.
 pub(super) fn sort_newest_first(units: &mut [ScanUnit], end: UnixNanos) {
     units.sort_by_cached_key(|unit| unit.start_bounds().map(|(first, last)| Reverse((last.min(end), first))));
 }
@@ -285,16 +298,4 @@ pub(super) async fn may_contain(
         ScanUnit::Recent(..) => true,
     };
     Ok(units.iter().map(may_contain).collect())
-}
-
-/// Merges adjacent ranges; they must ascend.
-pub(super) fn merge_ranges(parts: impl IntoIterator<Item = Range<usize>>) -> Vec<Range<usize>> {
-    let mut ranges: Vec<Range<usize>> = Vec::new();
-    for part in parts.into_iter().filter(|part| !part.is_empty()) {
-        match ranges.last_mut() {
-            Some(last) if last.end == part.start => last.end = part.end,
-            _ => ranges.push(part),
-        }
-    }
-    ranges
 }

@@ -25,9 +25,9 @@ use crate::compute::compute;
 const SPARE_TRACES: usize = 16;
 /// Growth of the rounds. Each may read every row group again, so there are few.
 const ROUND_GROWTH: usize = 8;
-/// A trace stands out if it may be this many times as long as the usual row group. One that the end of a block cuts
-/// does not.
-const OUTSTANDING_FACTOR: u64 = 3;
+/// A trace is an outlier if it may be this many times as long as the usual row group. A trace that merely crosses the
+/// end of a block is not.
+const OUTLIER_FACTOR: u64 = 3;
 
 /// The duration of a trace, or a bound of it, and its id. Greater ones come first in the answer.
 type Rank = (u64, u128);
@@ -36,15 +36,14 @@ type Times = (u64, u64);
 
 const NO_TIMES: Times = (u64::MAX, 0);
 
-/// Searches the traces of a share for the `limit` slowest. `rows_max` rows are assembled at once.
+/// Searches the traces of a share for the `limit` slowest.
 pub(super) async fn search(
     evaluation: &Arc<Evaluation>,
     mut collector: Collector,
     sources: Sources<'_>,
     limit: usize,
-    rows_max: usize,
 ) -> Result<Collector, JobError> {
-    let (budget, concurrent) = (evaluation.plan().budget(), sources.concurrent);
+    let budget = evaluation.plan().budget();
     let mut unread = sources.units.iter().filter(|unit| !unit.is_recent()).count();
     let all = Arc::new(candidates::find(evaluation, sources).await?);
     evaluation.reserve(all.ids.len() * size_of::<Rank>())?;
@@ -54,17 +53,14 @@ pub(super) async fn search(
         let left = compute(budget, move || Ok(all.only(ids_before(bounds, last)))).await?;
         unread = unread.saturating_sub(left.units.iter().filter(|it| !it.unit.is_recent()).count());
         let left = Arc::new(left);
-        let mut ranks = Box::pin(durations(evaluation, &left, concurrent)).await?;
+        let mut ranks = Box::pin(durations(evaluation, &left)).await?;
         let mut count = limit.saturating_add(SPARE_TRACES);
         while !ranks.is_empty() {
             let (left, last) = (Arc::clone(&left), collector.last_rank());
             let next = move || Ok((left.only(take_round(&mut ranks, last, count)), ranks));
             let round;
             (round, ranks) = compute(budget, next).await?;
-            if !round.ids.is_empty() {
-                let evaluate = full_traces::evaluate(evaluation, collector, round, concurrent, rows_max);
-                collector = Box::pin(evaluate).await?.0;
-            }
+            collector = full_traces::evaluate(evaluation, collector, round, &mut 0).await?;
             count = count.saturating_mul(ROUND_GROWTH);
         }
     }
@@ -72,8 +68,8 @@ pub(super) async fn search(
     Ok(collector)
 }
 
-/// How long the candidates may be at most, in the order of their ids: of those that stand out, and of the others. The
-/// first may fill the answer, so that nothing is read for the others.
+/// Upper bounds of the candidates' durations, in the order of their ids: of outliers, and of the others. Outliers may
+/// fill the answer, so that nothing is read for the others.
 fn bounds_by_statistics(candidates: &Candidates) -> [Vec<Rank>; 2] {
     let mut times = vec![NO_TIMES; candidates.ids.len()];
     let mut lengths = Vec::new();
@@ -85,7 +81,7 @@ fn bounds_by_statistics(candidates: &Candidates) -> [Vec<Rank>; 2] {
         }
     }
     lengths.sort_unstable();
-    let usual = lengths.get(lengths.len() / 2).map_or(0, |usual| usual.saturating_mul(OUTSTANDING_FACTOR));
+    let usual = lengths.get(lengths.len() / 2).map_or(0, |usual| usual.saturating_mul(OUTLIER_FACTOR));
     let bounds = times.into_iter().map(length).zip(candidates.ids.iter().copied());
     bounds.partition::<Vec<_>, _>(|(bound, _)| *bound > usual).into()
 }
@@ -108,15 +104,15 @@ fn take_round(ranks: &mut Vec<Rank>, last: Option<Rank>, count: usize) -> Vec<u1
     ids
 }
 
-/// How long the candidates are.
+/// The exact durations of the candidates.
 async fn durations(
     evaluation: &Arc<Evaluation>,
     candidates: &Arc<Candidates>,
-    concurrent: usize,
 ) -> Result<Vec<Rank>, JobError> {
     let (evaluating, all) = (Arc::clone(evaluation), Arc::clone(candidates));
     let read = move |indexed| fragment_times(Arc::clone(&evaluating), Arc::clone(&all), indexed);
-    let mut units = stream::iter(candidates.units.clone()).map(read).buffer_unordered(concurrent).boxed();
+    let reads = stream::iter(candidates.units.clone()).map(read);
+    let mut units = reads.buffer_unordered(evaluation.concurrent).boxed();
     let mut times = vec![NO_TIMES; candidates.ids.len()];
     while let Some(fragments) = units.try_next().await? {
         fragments.into_iter().for_each(|(place, fragment)| widen(&mut times[place], fragment));
@@ -134,11 +130,7 @@ async fn fragment_times(
 ) -> Result<Vec<(usize, Times)>, JobError> {
     let columns = Projection { fixed: SpanTimes::COLUMNS.into(), ..Projection::default() };
     let permit = evaluation.permit(indexed.unit.read_bytes(&columns, None).await?).await?;
-    let batch = indexed.unit.columns(&columns, None).await?;
-    // The memory of recent data is reserved already.
-    if !indexed.unit.is_recent() {
-        permit.has_read(&batch);
-    }
+    let batch = indexed.unit.read(&columns, None, &permit).await?;
     let work = move || {
         let _permit = permit;
         let times = SpanTimes::new(&batch)?;

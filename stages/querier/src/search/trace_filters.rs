@@ -1,4 +1,4 @@
-//! Asks the filters of trace ids that blocks have.
+//! Probes the Bloom filters of trace ids in blocks.
 //! Owns: counting what that reads. Does not own: which blocks are asked, and for which traces.
 
 use std::sync::Arc;
@@ -38,11 +38,10 @@ impl TraceFilters {
             let probed = self.reader.probe(&path_of(block)?, block.bytes, ids).await;
             probed.map_err(|error| JobError::of_block(&block.path, error))
         };
-        let Probed { row_groups, bytes_read, costs, cpu } =
-            catch_panics(|| block.path.clone(), Box::pin(probe)).await?;
+        let Probed { row_groups, stats } = catch_panics(|| block.path.clone(), Box::pin(probe)).await?;
         let mut reads = self.reads.lock();
-        reads.bytes += bytes_read;
-        JobCosts::add(&mut reads.costs, costs::of_block(costs, cpu));
+        reads.bytes += stats.bytes;
+        JobCosts::add(&mut reads.costs, costs::of_block(stats));
         Ok(row_groups)
     }
 
@@ -55,7 +54,7 @@ impl TraceFilters {
 }
 
 /// Where the file of a block is.
-pub(super) fn path_of(block: &BlockRef) -> Result<Path, JobError> {
+pub(crate) fn path_of(block: &BlockRef) -> Result<Path, JobError> {
     Path::parse(&block.path)
         .map_err(|error| JobError::Invalid(format!("block path {:?}: {error}", block.path)))
 }

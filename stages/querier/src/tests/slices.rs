@@ -6,7 +6,7 @@ use std::sync::Arc;
 use vivace_model::block::BlockLayout;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    BlockRef, FarBlock, FarBlocks, FoundTrace, ScanBlock, Search, SearchJob, SearchJobMetrics,
+    BlockRef, FoundTrace, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJob, SearchJobMetrics,
 };
 use vivace_spans::BlockConfig;
 
@@ -60,14 +60,14 @@ async fn sliced(fixture: &Fixture, path: &str, spans: &[Made], slice_rows: usize
 /// A job as the query-frontend plans it, for a range in seconds.
 fn ranged(search: Search, range: &Range<u64>, blocks: &[ScanBlock]) -> SearchJob {
     let (start, end, slack) = (START + range.start * SECOND, START + range.end * SECOND, 1800 * SECOND);
-    let far = FarBlocks {
+    let out_of_range = OutOfRangeBlocks {
         long: slack / 2,
         slack_without_root: 48 * slack,
         arriving_since: u64::MAX,
         blocks: vec![],
     };
     let job = job(&Search { start, end, ..search }, blocks);
-    SearchJob { read_start: start - slack, read_end: end + slack, far: Some(far), ..job }
+    SearchJob { read_start: start - slack, read_end: end + slack, out_of_range: Some(out_of_range), ..job }
 }
 
 /// Blocks of 500 seconds each. In one trace of three, some spans are ten minutes early or late.
@@ -215,15 +215,15 @@ async fn a_trace_is_found_by_a_row_before_or_after_the_range() {
 #[tokio::test]
 async fn a_job_says_if_it_has_not_followed_all_traces_without_a_root() {
     let fixture = Fixture::new(Config::default(), &[]).await;
-    let far = sliced(&fixture, "far", &[made(1, 1, 0, 100, "a")], 100).await.block.unwrap();
+    let out_of_range = sliced(&fixture, "far", &[made(1, 1, 0, 100, "a")], 100).await.block.unwrap();
     for (count, rows, is_partial) in [(256_u16, 3_000_000, false), (257, 1, false), (257, 3_000_000, true)] {
         let child = |number: u16| Made { series: (number >> 8) as u8, ..made(number as u8, 2, 1, 9000, "b") };
         let near =
             sliced(&fixture, &format!("near {count}"), &(1..=count).map(child).collect::<Vec<_>>(), 100)
                 .await;
         let mut job = ranged(series("{ } > { name = `b` } | count_over_time()"), &(8000..10_000), &[near]);
-        let block = Some(BlockRef { rows, ..far.clone() });
-        job.far.as_mut().unwrap().blocks.push(FarBlock {
+        let block = Some(BlockRef { rows, ..out_of_range.clone() });
+        job.out_of_range.as_mut().unwrap().blocks.push(OutOfRangeBlock {
             block,
             start_min: START,
             end_max: START + 200 * SECOND,

@@ -112,6 +112,6 @@ impl<'a> Decoder<'a> {
 
     /// A column as it is in the file.
     fn stored(&mut self, column: usize) -> Decoded<Option<Column>> {
-        Ok(self.columns.column(column)?.map(|found| self.block.metrics.counted(found)))
+        Ok(self.columns.column(column)?.map(|found| self.block.reader.metrics.counted(found)))
     }
 }

@@ -11,7 +11,7 @@ use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{AttributeScope, EVENTS, LARGE, LARGE_VALUE_BYTES, NAME, START_TIME, value_type};
 use vivace_parquet::{Chunk, Decoded};
 
-use super::facts::{Fact, FactKey, Facts, KEY};
+use super::column_filter::{ColumnFilter, ColumnFilters, FilterKey, KEY};
 use super::group::Group;
 use crate::BlockError;
 use crate::reader::file_source::blocking;
@@ -22,20 +22,22 @@ use crate::reader::ranges::{NO_ROWS, Rows, intersection, union};
 enum Presence {
     No,
     Maybe,
-    /// This fact decides.
-    Lookup(FactKey),
+    /// This filter decides.
+    Lookup(FilterKey),
 }
 
 /// A test of a column, and where a matching value may be.
 #[derive(Debug)]
 struct ConditionLeaf {
     test: Test,
-    /// The column itself.
+    /// Whether the column itself may have a matching value.
     column: Presence,
     /// The rows in which the column may have one.
     pages: Rows,
-    /// Key of the attribute, and the keys of the list in which it may be.
-    overflow: (String, Presence),
+    /// The key of the attribute.
+    key: String,
+    /// Whether the list of attributes may have that key.
+    in_list: Presence,
     /// Whether the list has the column as well, as for events and links. A match then needs both the key and the value.
     in_one_list: bool,
 }
@@ -44,29 +46,18 @@ struct ConditionLeaf {
 pub(super) async fn candidate_rows(group: &Arc<Group>, condition: &Condition) -> Result<Rows, BlockError> {
     let mut leaves = Vec::new();
     group.checked(|| collect(group, condition, &mut leaves))?;
-    let unread = possible(condition, &mut leaves.iter().map(|leaf| leaf.rows(&Facts::new())));
-    let keys: Vec<FactKey> = leaves.iter().flat_map(ConditionLeaf::lookups).collect();
-    if unread == NO_ROWS || keys.is_empty() {
-        return Ok(unread);
+    let by_bounds = possible(condition, &mut leaves.iter().map(|leaf| leaf.rows(&ColumnFilters::new())));
+    let keys: Vec<FilterKey> = leaves.iter().flat_map(ConditionLeaf::lookups).collect();
+    if by_bounds == NO_ROWS || keys.is_empty() {
+        return Ok(by_bounds);
     }
-    let (mut facts, missing, fetched) = group.recall(&keys).await?;
+    let filters = group.filters(&keys).await?;
     // Some regular expressions take long for a single text.
     let any_size = leaves.iter().any(|leaf| matches!(leaf.test, Test::TextMatches(_)));
-    let known: usize = facts.values().map(|fact| fact.tested_bytes()).sum();
-    let bytes = if any_size { ANY_SIZE } else { known + fetched.bytes() };
-    let (own, condition, fetched) = (Arc::clone(group), condition.clone(), Arc::new(fetched));
-    let work = move || {
-        let mut learnt = Facts::new();
-        for key in missing {
-            let fact = Arc::new(own.fact(key, &fetched)?);
-            facts.insert(key, Arc::clone(&fact));
-            learnt.insert(key, fact);
-        }
-        Ok((possible(&condition, &mut leaves.iter().map(|leaf| leaf.rows(&facts))), learnt))
-    };
-    let (rows, learnt) = blocking(&group.block.source(), bytes, work).await?;
-    group.remember(learnt).await;
-    Ok(rows)
+    let bytes = if any_size { ANY_SIZE } else { filters.values().map(|filter| filter.tested_bytes()).sum() };
+    let condition = condition.clone();
+    let work = move || Ok(possible(&condition, &mut leaves.iter().map(|leaf| leaf.rows(&filters))));
+    blocking(&group.block.source(), bytes, work).await
 }
 
 /// The rows in which the condition may hold, given those of each leaf in order. Consumes an entry for every leaf.
@@ -103,7 +94,7 @@ impl ConditionLeaf {
             }
             _ => None,
         };
-        let (column, overflow) = match column {
+        let (column, (key, in_list)) = match column {
             ScanColumn::Fixed(name) => (presence(name, Presence::Maybe)?, (String::new(), Presence::No)),
             ScanColumn::Attribute(scope @ AttributeScope::Span, key) if indexed_keys::has_wildcard(key) => {
                 (group.columns_named(key, test)?, (key.clone(), group.keys(scope.overflow())?))
@@ -118,30 +109,30 @@ impl ConditionLeaf {
         };
         let own = own.filter(|_| column != Presence::No);
         let pages = own.map_or(Ok(None), |own| group.pages_passing(own, test))?;
-        Ok(Self { test: test.clone(), column, pages, overflow, in_one_list })
+        Ok(Self { test: test.clone(), column, pages, key, in_list, in_one_list })
     }
 
-    /// The facts that may rule out rows.
-    fn lookups(&self) -> Vec<FactKey> {
-        let places = [self.column, self.overflow.1];
-        let settled = if self.in_one_list { Presence::No } else { Presence::Maybe };
+    /// The filters that may rule out rows.
+    fn lookups(&self) -> Vec<FilterKey> {
+        let places = [self.column, self.in_list];
+        let decisive = if self.in_one_list { Presence::No } else { Presence::Maybe };
         let lookup = |place| if let Presence::Lookup(key) = place { Some(key) } else { None };
-        let is_settled = self.overflow.1 == settled || (self.column == settled && self.pages.is_none());
-        if is_settled { Vec::new() } else { places.into_iter().filter_map(lookup).collect() }
+        let is_decided = self.in_list == decisive || (self.column == decisive && self.pages.is_none());
+        if is_decided { Vec::new() } else { places.into_iter().filter_map(lookup).collect() }
     }
 
     /// The rows that may pass.
-    fn rows(&self, facts: &Facts) -> Rows {
-        let absent = |presence: Presence, may_have: &dyn Fn(&Fact) -> bool| match presence {
+    fn rows(&self, filters: &ColumnFilters) -> Rows {
+        let absent = |presence: Presence, may_have: &dyn Fn(&ColumnFilter) -> bool| match presence {
             Presence::No => true,
             Presence::Maybe => false,
-            Presence::Lookup(key) => facts.get(&key).is_some_and(|fact| !may_have(fact)),
+            Presence::Lookup(key) => filters.get(&key).is_some_and(|filter| !may_have(filter)),
         };
-        let no_key = absent(self.overflow.1, &|keys| keys.may_have_key(&self.overflow.0));
+        let no_key = absent(self.in_list, &|keys| keys.may_have_key(&self.key));
         let no_value = || {
             absent(self.column, &|values| match (&self.test, values) {
                 (Test::Text(text), values) => values.may_have(text),
-                (Test::TextMatches(matches), Fact::Dictionary(values)) => {
+                (Test::TextMatches(matches), ColumnFilter::Dictionary(values)) => {
                     values.iter().flatten().any(|v| matches(v))
                 }
                 _ => true,
@@ -153,7 +144,7 @@ impl ConditionLeaf {
 }
 
 impl Group {
-    /// The fact that has the attribute keys of a list.
+    /// The filter that has the attribute keys of a list.
     fn keys(&self, list: &str) -> Decoded<Presence> {
         Ok(match self.block.member(list, KEY) {
             Some(leaf) if self.has_value(leaf)? => {

@@ -15,7 +15,7 @@ use vivace_model::schema::{EVENTS, FLAGS, LARGE, LINKS, NAME, item, value_type};
 use vivace_parquet::Decoded;
 
 use super::Block;
-use super::facts::KEY;
+use super::column_filter::KEY;
 use super::group::Group;
 use crate::BlockError;
 
@@ -38,9 +38,9 @@ pub(super) async fn unneeded(group: &Arc<Group>, projection: &Projection) -> Res
         let (Some(column), Some(key_leaf)) = (block.column(list), block.member(list, KEY)) else { continue };
         let has_key = match group.checked(|| group.dictionary(key_leaf))? {
             _ if keys.is_empty() => false,
-            Some(fact) => {
-                let facts = group.facts(&[fact]).await?;
-                facts.values().any(|known| keys.iter().any(|key| known.may_have_key(key)))
+            Some(filter) => {
+                let filters = group.filters(&[filter]).await?;
+                filters.values().any(|known| keys.iter().any(|key| known.may_have_key(key)))
             }
             None => true,
         };
@@ -62,7 +62,7 @@ pub(super) fn key_leaves(block: &Block) -> Vec<usize> {
     LISTS.iter().filter_map(|(list, _)| block.member(list, KEY)).collect()
 }
 
-/// Whether one of the names stands for the key.
+/// Whether one of the names, which may have wildcards, matches the key.
 pub(super) fn is_among(key: &str, names: &BTreeSet<String>) -> bool {
     names.iter().any(|name| indexed_keys::matches(name, key))
 }

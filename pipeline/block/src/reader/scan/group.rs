@@ -1,5 +1,5 @@
 //! A row group of an open block.
-//! Owns: what its metadata and page indexes say of columns. Does not own: the conclusions.
+//! Owns: what its metadata and page indexes say of columns. Does not own: pruning (`condition`).
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -50,7 +50,8 @@ impl Group {
         let index = match known {
             Some(index) => index,
             None => {
-                let neighbours = block.descriptions.neighbours(&block.source(), &block.file, number).await?;
+                let neighbours =
+                    block.reader.metadata.neighbours(&block.source(), &block.file, number).await?;
                 let mut last_used = block.last_used.lock();
                 last_used.neighbours = Some(neighbours);
                 last_used.row_group(block, number).expect("the caller names a row group of the block")

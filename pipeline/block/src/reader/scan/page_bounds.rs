@@ -7,7 +7,7 @@ use vivace_model::scan::Test;
 use vivace_parquet::Decoded;
 
 use super::group::Group;
-use crate::reader::ranges::{Rows, joined};
+use crate::reader::ranges::{Rows, merge_ranges};
 
 impl Group {
     /// The rows of the pages in which a column may have a value that passes the test.
@@ -26,7 +26,7 @@ impl Group {
                 _ => !index.is_known_to_be_empty(*page),
             };
         let pages: Vec<_> = (0..index.pages()).filter(may_pass).map(|page| index.rows_of(page)).collect();
-        Ok((pages.len() < index.pages()).then(|| joined(pages)))
+        Ok((pages.len() < index.pages()).then(|| merge_ranges(pages)))
     }
 }
 

@@ -7,7 +7,7 @@ use vivace_model::scan::Projection;
 use vivace_model::schema::{AttributeScope, EVENTS, FOLDED_KEY, LINKS};
 use vivace_parquet::Decoded;
 
-use super::facts::{Fact, FactKey, KEY};
+use super::column_filter::{ColumnFilter, FilterKey, KEY};
 use super::group::Group;
 use crate::BlockError;
 
@@ -36,13 +36,15 @@ pub(super) async fn needed_columns(
             continue;
         }
         match group.checked(|| keys(group, scope.overflow()))? {
-            Some(fact) if !projection.scopes.contains(&scope) => lookups.push((list, scope, fact)),
+            Some(filter) if !projection.scopes.contains(&scope) => lookups.push((list, scope, filter)),
             _ => needed.push(list),
         }
     }
-    let facts = group.facts(&lookups.iter().map(|(.., fact)| *fact).collect::<Vec<_>>()).await?;
-    for (list, scope, fact) in lookups {
-        if facts.get(&fact).is_none_or(|known| keys_of(projection, scope).any(|key| known.may_have_key(key)))
+    let filters = group.filters(&lookups.iter().map(|(.., filter)| *filter).collect::<Vec<_>>()).await?;
+    for (list, scope, filter) in lookups {
+        if filters
+            .get(&filter)
+            .is_none_or(|known| keys_of(projection, scope).any(|key| known.may_have_key(key)))
         {
             needed.push(list);
         }
@@ -92,13 +94,15 @@ pub(super) async fn names(
     for list in projection.scopes.iter().map(|scope| scope.overflow()).chain(nested) {
         let Some(leaf) = group.block.member(list, KEY) else { continue };
         if group.checked(|| group.has_value(leaf))? {
-            let Some(fact) = group.checked(|| group.dictionary(leaf))? else { return Ok(None) };
-            lookups.push((list, fact));
+            let Some(filter) = group.checked(|| group.dictionary(leaf))? else { return Ok(None) };
+            lookups.push((list, filter));
         }
     }
-    let facts = group.facts(&lookups.iter().map(|(_, fact)| *fact).collect::<Vec<_>>()).await?;
-    for (list, fact) in lookups {
-        let Some(Fact::Dictionary(keys)) = facts.get(&fact).map(Arc::as_ref) else { return Ok(None) };
+    let filters = group.filters(&lookups.iter().map(|(_, filter)| *filter).collect::<Vec<_>>()).await?;
+    for (list, filter) in lookups {
+        let Some(ColumnFilter::Dictionary(keys)) = filters.get(&filter).map(Arc::as_ref) else {
+            return Ok(None);
+        };
         if keys.iter().flatten().any(|key| key == FOLDED_KEY) {
             return Ok(None);
         }
@@ -115,7 +119,7 @@ fn needs_overflow(projection: &Projection, scope: AttributeScope) -> bool {
     projection.scopes.contains(&scope) || keys_of(projection, scope).next().is_some()
 }
 
-/// The fact that has all attribute keys of a list.
-fn keys(group: &Group, list: &str) -> Decoded<Option<FactKey>> {
+/// The filter that has all attribute keys of a list.
+fn keys(group: &Group, list: &str) -> Decoded<Option<FilterKey>> {
     group.block.member(list, KEY).map_or(Ok(None), |leaf| group.dictionary(leaf))
 }

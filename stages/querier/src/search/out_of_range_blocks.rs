@@ -1,4 +1,4 @@
-//! Blocks that a job reads only for some traces.
+//! Blocks outside the time range of a search, which a job reads only for some traces.
 //! Owns: opening those that may have a trace. Does not own: for which traces.
 
 use std::sync::Arc;
@@ -11,36 +11,40 @@ use vivace_block::BlockReader;
 use vivace_model::UnixNanos;
 use vivace_model::reach::ReachRule;
 use vivace_model::scan::TimeRange;
-use vivace_proto::internal::{self, BlockRef, FarBlock, ScanBlock, SearchJobMetrics};
+use vivace_proto::internal::{self, BlockRef, OutOfRangeBlock, ScanBlock, SearchJobMetrics};
 
 use super::scan_unit::{Block, ScanUnit};
 use super::trace_filters::{TraceFilters, TraceIds};
 use crate::JobError;
 
-/// The far blocks of a job.
+/// The out-of-range blocks of a job.
 #[derive(Debug)]
-pub(crate) struct FarBlocks {
+pub(crate) struct OutOfRangeBlocks {
     pub(super) rule: ReachRule,
-    blocks: Vec<FarBlock>,
+    blocks: Vec<OutOfRangeBlock>,
     reader: Arc<BlockReader>,
-    /// Blocks that are asked at the same time.
+    /// Blocks that are probed concurrently.
     concurrent: usize,
     filters: TraceFilters,
     opened: Mutex<Vec<Arc<Block>>>,
     skipped_traces: AtomicBool,
 }
 
-impl FarBlocks {
-    pub(crate) fn new(far: internal::FarBlocks, reader: &Arc<BlockReader>, concurrent: usize) -> Self {
+impl OutOfRangeBlocks {
+    pub(crate) fn new(
+        out_of_range: internal::OutOfRangeBlocks,
+        reader: &Arc<BlockReader>,
+        concurrent: usize,
+    ) -> Self {
         let rule = ReachRule {
-            long: Duration::from_nanos(far.long),
-            slack_without_root: Duration::from_nanos(far.slack_without_root),
-            arriving_since: UnixNanos(far.arriving_since),
+            long: Duration::from_nanos(out_of_range.long),
+            slack_without_root: Duration::from_nanos(out_of_range.slack_without_root),
+            arriving_since: UnixNanos(out_of_range.arriving_since),
         };
         let (filters, reader) = (TraceFilters::new(Arc::clone(reader)), Arc::clone(reader));
         Self {
             rule,
-            blocks: far.blocks,
+            blocks: out_of_range.blocks,
             reader,
             concurrent,
             filters,
@@ -67,10 +71,10 @@ impl FarBlocks {
 
     /// The blocks with spans in the range; none: all.
     pub(super) fn within(&self, range: Option<TimeRange>) -> impl Iterator<Item = BlockRef> {
-        let in_range = move |block: &&FarBlock| {
+        let in_range = move |block: &&OutOfRangeBlock| {
             range.as_ref().is_none_or(|range| block.start_min < range.end.0 && block.end_max >= range.start.0)
         };
-        self.blocks.iter().filter(in_range).map(|far| far.block.clone().unwrap_or_default())
+        self.blocks.iter().filter(in_range).map(|out_of_range| out_of_range.block.clone().unwrap_or_default())
     }
 
     /// Notes that some traces were not looked for, so that the answer is marked as partial.

@@ -2,6 +2,7 @@
 //! Owns: the limits of the caches, and loading a block's filter or index only once for concurrent callers.
 //! Does not own: contents of filters and indexes, and how they are read.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use object_store::path::Path;
@@ -13,25 +14,21 @@ use super::block_schema::{BlockSchema, EncodedSchema};
 use super::file_source::{FileSource, PANICKED, blocking};
 use super::filter::BlockFilter;
 use super::index::{BlockIndex, NEIGHBOURS, Neighbours, OpenFile};
-use crate::metrics::CacheLabel;
+use super::metered_cache::MeteredCache;
 use crate::{BlockError, Metrics};
 
-const FILTERS: CacheLabel = CacheLabel { cache: "filters" };
-const INDEXES: CacheLabel = CacheLabel { cache: "indexes" };
-
-/// Both caches. Block files never change, so entries never become stale.
+/// The caches of trace-id filters and of indexes.
 #[derive(Debug)]
-pub(super) struct DescriptionCache {
-    filters: CountedCache<Path, Arc<BlockFilter>>,
-    indexes: CountedCache<IndexKey, Index>,
+pub(super) struct MetadataCache {
+    filters: MeteredCache<Path, Arc<BlockFilter>>,
+    indexes: MeteredCache<IndexKey, Index>,
     footer_read_bytes: u64,
-    metrics: Metrics,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum IndexKey {
     Block(Path),
-    /// By the first of them.
+    /// Adjacent row groups, by the number of the first.
     Neighbours(Path, usize),
     Schema(EncodedSchema),
 }
@@ -43,27 +40,28 @@ enum Index {
     Schema(BlockSchema),
 }
 
-impl DescriptionCache {
-    pub(super) fn new(config: &ReaderConfig, memory: &Arc<Governor>, metrics: Metrics) -> Self {
+impl MetadataCache {
+    pub(super) fn new(config: &ReaderConfig, memory: &Arc<Governor>, metrics: &Metrics) -> Self {
         let (filters_max, indexes_max) =
             (config.filter_cache_bytes.as_u64(), config.index_cache_bytes.as_u64());
+        let filters = CountedCache::new(memory, filters_max, |path: &Path, filter: &Arc<BlockFilter>| {
+            path.as_ref().len() + filter.memory_bytes()
+        });
+        let indexes = CountedCache::new(memory, indexes_max, |key: &IndexKey, index: &Index| {
+            let bytes = match index {
+                Index::Block(index) => index.memory_bytes,
+                Index::Neighbours(neighbours) => neighbours.memory_bytes(),
+                Index::Schema(schema) => schema.memory_bytes,
+            };
+            match key {
+                IndexKey::Block(path) | IndexKey::Neighbours(path, _) => path.as_ref().len() + bytes,
+                IndexKey::Schema(encoded) => encoded.footer.len() + bytes,
+            }
+        });
         Self {
-            filters: CountedCache::new(memory, filters_max, |path: &Path, filter: &Arc<BlockFilter>| {
-                path.as_ref().len() + filter.memory_bytes()
-            }),
-            indexes: CountedCache::new(memory, indexes_max, |key: &IndexKey, index: &Index| {
-                let bytes = match index {
-                    Index::Block(index) => index.memory_bytes,
-                    Index::Neighbours(neighbours) => neighbours.memory_bytes(),
-                    Index::Schema(schema) => schema.memory_bytes,
-                };
-                match key {
-                    IndexKey::Block(path) | IndexKey::Neighbours(path, _) => path.as_ref().len() + bytes,
-                    IndexKey::Schema(encoded) => encoded.footer.len() + bytes,
-                }
-            }),
+            filters: MeteredCache::new("filters", filters, metrics),
+            indexes: MeteredCache::new("indexes", indexes, metrics),
             footer_read_bytes: config.footer_read_bytes.as_u64(),
-            metrics,
         }
     }
 
@@ -73,18 +71,14 @@ impl DescriptionCache {
         source: &FileSource<'_>,
         file: &mut Option<OpenFile>,
     ) -> Result<Arc<BlockFilter>, BlockError> {
-        let mut missed = false;
         let load = async {
-            missed = true;
             let file = match file {
                 Some(file) => file,
                 none => none.insert(self.open(source).await?),
             };
-            BlockFilter::load(source, file).await.map(Arc::new)
+            BlockFilter::load(source, file, &file.index.entries).await.map(Arc::new)
         };
-        let filter = self.filters.load(source.path, load).await;
-        count(&self.metrics, FILTERS, missed, self.filters.bytes());
-        filter
+        self.filters.load(source.path, pin!(load)).await
     }
 
     /// The block's index.
@@ -96,7 +90,7 @@ impl DescriptionCache {
             tail = file.tail;
             Ok(Index::Block(file.index))
         };
-        match self.index(IndexKey::Block(source.path.clone()), Box::pin(load)).await? {
+        match self.indexes.load(&IndexKey::Block(source.path.clone()), Box::pin(load)).await? {
             Index::Block(index) => Ok(OpenFile { index, tail }),
             _ => unreachable!("the key has the kind"),
         }
@@ -115,7 +109,7 @@ impl DescriptionCache {
             let decoded = blocking(source, bytes, decode).await;
             decoded.unwrap_or_else(|_| Err(PANICKED.to_owned())).map(Index::Schema)
         };
-        match self.indexes.load(&key, load).await.map_err(|reason| source.corrupt(reason))? {
+        match self.indexes.entries.load(&key, load).await.map_err(|reason| source.corrupt(reason))? {
             Index::Schema(schema) => Ok(schema),
             _ => unreachable!("the key has the kind"),
         }
@@ -130,32 +124,9 @@ impl DescriptionCache {
     ) -> Result<Neighbours, BlockError> {
         let first = group - group % NEIGHBOURS;
         let load = async { Neighbours::load(source, file, first).await.map(Index::Neighbours) };
-        match self.index(IndexKey::Neighbours(source.path.clone(), first), Box::pin(load)).await? {
+        match self.indexes.load(&IndexKey::Neighbours(source.path.clone(), first), Box::pin(load)).await? {
             Index::Neighbours(neighbours) => Ok(neighbours),
             _ => unreachable!("the key has the kind"),
         }
     }
-
-    async fn index(
-        &self,
-        key: IndexKey,
-        load: impl Future<Output = Result<Index, BlockError>> + Send,
-    ) -> Result<Index, BlockError> {
-        let mut missed = false;
-        let load = async {
-            missed = true;
-            load.await
-        };
-        let index = self.indexes.load(&key, load).await;
-        count(&self.metrics, INDEXES, missed, self.indexes.bytes());
-        index
-    }
-}
-
-/// Counts a lookup, and updates the cache's size.
-pub(super) fn count(metrics: &Metrics, label: CacheLabel, missed: bool, bytes: u64) {
-    let lookups = if missed { &metrics.cache_misses } else { &metrics.cache_hits };
-    lookups.get_or_create(&label).inc();
-    let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-    metrics.cache_bytes.get_or_create(&label).set(bytes);
 }

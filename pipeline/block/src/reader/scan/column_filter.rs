@@ -1,0 +1,148 @@
+//! Column filters: the dictionary or Bloom filter of a column chunk, which rules out values without reading rows.
+//! Owns: locating, decoding and caching them. Does not own: applying them (`condition`, `projection`).
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use arrow::array::{Array, StringArray};
+use bytes::Bytes;
+use parquet::basic::Type;
+use vivace_model::indexed_keys;
+use vivace_model::schema::FOLDED_KEY;
+use vivace_parquet::{BloomFilter, BloomKey, Decoded, Fetched, dictionary_strings};
+
+use super::group::Group;
+use crate::BlockError;
+use crate::reader::file_source::blocking;
+
+/// The member of an attribute with its key.
+pub(super) const KEY: &str = "key";
+
+/// Identifies a filter by column chunk and kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(in crate::reader) struct FilterKey {
+    pub(super) group: usize,
+    pub(super) leaf: usize,
+    pub(super) kind: FilterKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(in crate::reader) enum FilterKind {
+    Bloom,
+    Dictionary,
+}
+
+/// Rules out values of a column chunk.
+#[derive(Debug)]
+pub(in crate::reader) enum ColumnFilter {
+    /// Rules out strings that are not among the values.
+    Bloom(BloomFilter),
+    /// Includes all values, and possibly more.
+    Dictionary(StringArray),
+}
+
+/// Filters by key.
+pub(super) type ColumnFilters = HashMap<FilterKey, Arc<ColumnFilter>>;
+
+impl ColumnFilter {
+    pub(super) fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Bloom(bloom) => bloom.memory_bytes(),
+            Self::Dictionary(values) => values.get_array_memory_size(),
+        }
+    }
+
+    /// Approximate bytes that [`Self::may_have`] reads.
+    pub(super) fn tested_bytes(&self) -> usize {
+        match self {
+            Self::Bloom(_) => 0,
+            Self::Dictionary(_) => self.memory_bytes(),
+        }
+    }
+
+    /// Whether the values may include the string.
+    pub(super) fn may_have(&self, text: &str) -> bool {
+        match self {
+            Self::Bloom(bloom) => bloom.may_have(BloomKey::new(text.as_bytes())),
+            Self::Dictionary(values) => values.iter().flatten().any(|value| value == text),
+        }
+    }
+
+    /// For the filter of a list's keys: whether the list may include the attribute, by itself or in a folded item.
+    pub(super) fn may_have_key(&self, key: &str) -> bool {
+        match self {
+            _ if !indexed_keys::has_wildcard(key) => self.may_have(key) || self.may_have(FOLDED_KEY),
+            Self::Bloom(_) => true,
+            Self::Dictionary(keys) => {
+                keys.iter().flatten().any(|own| own == FOLDED_KEY || indexed_keys::matches(key, own))
+            }
+        }
+    }
+}
+
+impl Group {
+    /// The dictionary of a string chunk, if it includes all values.
+    pub(super) fn dictionary(&self, leaf: usize) -> Decoded<Option<FilterKey>> {
+        let index = self.index.leaf(leaf)?;
+        let found = index.chunk.all_in_dictionary && !index.dictionary().is_empty();
+        let found = found && index.column.physical_type() == Type::BYTE_ARRAY;
+        Ok(found.then_some(FilterKey { group: self.number, leaf, kind: FilterKind::Dictionary }))
+    }
+
+    /// The bloom filter of a string chunk, if it has one.
+    pub(super) fn bloom(&self, leaf: usize) -> Decoded<Option<FilterKey>> {
+        let index = self.index.leaf(leaf)?;
+        let found = !index.chunk.filter.is_empty() && index.column.physical_type() == Type::BYTE_ARRAY;
+        Ok(found.then_some(FilterKey { group: self.number, leaf, kind: FilterKind::Bloom }))
+    }
+
+    /// The filters, from the cache or else from the file.
+    pub(super) async fn filters(self: &Arc<Self>, keys: &[FilterKey]) -> Result<ColumnFilters, BlockError> {
+        let (cache, path) = (&self.block.reader.scan_cache.filters, &self.block.path);
+        let (mut filters, mut missing) = (ColumnFilters::new(), Vec::new());
+        for &key in keys {
+            if filters.contains_key(&key) || missing.contains(&key) {
+                continue;
+            }
+            let cached = cache.entries.get(&(path.clone(), key)).await;
+            cache.count(cached.is_none());
+            missing.extend(cached.is_none().then_some(key));
+            filters.extend(cached.map(|filter| (key, filter)));
+        }
+        if missing.is_empty() {
+            return Ok(filters);
+        }
+        let ranges = self.checked(|| missing.iter().map(|key| self.range_of(*key)).collect())?;
+        let fetched = Arc::new(self.block.source().ranges(ranges).await?);
+        let (group, bytes) = (Arc::clone(self), fetched.bytes());
+        let decode = move |key| Ok((key, Arc::new(group.decode_filter(key, &fetched)?)));
+        let work = move || missing.into_iter().map(decode).collect::<Decoded<Vec<_>>>();
+        for (key, filter) in blocking(&self.block.source(), bytes, work).await? {
+            cache.entries.insert((path.clone(), key), Arc::clone(&filter)).await;
+            filters.insert(key, filter);
+        }
+        Ok(filters)
+    }
+
+    fn range_of(&self, key: FilterKey) -> Decoded<Range<u64>> {
+        let index = self.index.leaf(key.leaf)?;
+        Ok(match key.kind {
+            FilterKind::Bloom => index.chunk.filter.clone(),
+            FilterKind::Dictionary => index.dictionary().clone(),
+        })
+    }
+
+    fn decode_filter(&self, key: FilterKey, fetched: &Arc<Fetched>) -> Decoded<ColumnFilter> {
+        Ok(match key.kind {
+            FilterKind::Bloom => {
+                let stored = fetched.get(self.range_of(key)?).ok_or("its filter was not read")?;
+                // Copy the filter, so that it does not keep a cached file in memory.
+                ColumnFilter::Bloom(BloomFilter::new(&Bytes::copy_from_slice(&stored))?)
+            }
+            FilterKind::Dictionary => {
+                ColumnFilter::Dictionary(dictionary_strings(fetched, self.index.leaf(key.leaf)?)?)
+            }
+        })
+    }
+}
