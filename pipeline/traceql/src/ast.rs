@@ -2,6 +2,7 @@
 //! Owns: the nodes and their names. Does not own: parsing (`parse`), which trees are valid (`validate`), their meaning
 //! (`plan`, `select`, `eval`).
 
+mod build;
 mod function;
 mod intrinsic;
 
@@ -9,6 +10,7 @@ use std::sync::Arc;
 
 use vivace_model::schema::AttributeScope;
 
+pub use self::build::Field;
 pub use self::function::{MetricsFunction, SimpleFunction};
 pub use self::intrinsic::{Intrinsic, IntrinsicScope, IntrinsicType};
 

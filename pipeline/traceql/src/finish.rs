@@ -7,10 +7,10 @@ mod compare;
 mod functions;
 mod math;
 mod merged_pipeline;
+mod raw_series;
 mod sketches;
 mod stages;
 mod steps;
-mod tallies;
 
 #[cfg(test)]
 mod tests;
@@ -27,7 +27,7 @@ use crate::collect::series::BUCKET;
 use crate::limits::SeriesMemory;
 use crate::{EvalError, Grid, GroupLimit};
 
-pub use self::tallies::{Tally, ValueCounts};
+pub use self::raw_series::{RawSeries, ValueCounts};
 
 /// Maximum number of series of `compare()`: it has a few dozen for each attribute, and needs all of them.
 const COMPARE_SERIES_MAX: usize = 20_000;

@@ -45,13 +45,15 @@ mod testing;
 mod validate;
 mod visible_spans;
 
+pub use collect::labels::LabelKey;
 pub use collect::series::compare::FACET_VALUES_MAX;
+pub use collect::series::exemplars::EXEMPLAR_PER_SERIES;
 pub use collect::series::sketch::quantile;
 pub use collect::{Batch, Collector, NeededRows, SpanTimes};
 pub use error::EvalError;
 pub use extensions::{mark_extended, mark_extrapolated, unmark_extended};
 pub use finish::{
-    FinishOptions, Finished, Sampling, Series, SeriesMerger, Tally, ValueCounts, finish, instant,
+    FinishOptions, Finished, RawSeries, Sampling, Series, SeriesMerger, ValueCounts, finish, instant,
 };
 pub use grid::{check_points, default_step};
 pub use limits::GroupLimit;

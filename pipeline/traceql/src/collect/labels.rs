@@ -10,7 +10,7 @@ use crate::ast::{Kind, Literal, Status};
 
 /// The value of a label. Equal only to one of the same type.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) enum LabelKey {
+pub enum LabelKey {
     /// No value.
     Nil,
     /// True or false.
@@ -88,7 +88,7 @@ impl LabelKey {
     }
 
     /// Bytes on the heap.
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         match self {
             // The text, and the reference counts beside it.
             Self::Text(text) => text.len() + 2 * size_of::<usize>(),
@@ -96,7 +96,8 @@ impl LabelKey {
         }
     }
 
-    pub(crate) fn literal(&self) -> Literal {
+    /// The value as a constant of queries.
+    pub fn literal(&self) -> Literal {
         match self {
             Self::Nil => Literal::Nil,
             Self::Bool(value) => Literal::Bool(*value),
@@ -109,7 +110,8 @@ impl LabelKey {
         }
     }
 
-    pub(crate) fn message(&self) -> Option<LabelValue> {
+    /// The value as protobuf.
+    pub fn message(&self) -> Option<LabelValue> {
         let value = match self {
             Self::Nil => return None,
             Self::Bool(value) => label_value::Value::Bool(*value),
@@ -123,7 +125,8 @@ impl LabelKey {
         Some(LabelValue { value: Some(value) })
     }
 
-    pub(crate) fn of_message(message: Option<LabelValue>) -> Self {
+    /// The inverse of [`Self::message`].
+    pub fn of_message(message: Option<LabelValue>) -> Self {
         match message.and_then(|message| message.value) {
             None => Self::Nil,
             Some(label_value::Value::Text(value)) => Self::Text(value.into()),

@@ -82,7 +82,7 @@ impl MergedPipeline {
 
     /// Estimated bytes of memory.
     pub(super) const fn bytes(&self) -> usize {
-        self.bytes + self.partials.capacity() * size_of::<Partial>()
+        self.bytes + self.exemplars.bytes() + self.partials.capacity() * size_of::<Partial>()
     }
 
     pub(super) fn add(&mut self, mut series: PartialSeries) -> Result<(), EvalError> {

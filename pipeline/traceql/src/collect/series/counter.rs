@@ -153,7 +153,9 @@ impl Counter {
             (None, None) => table.count(slots, intervals),
         }
         let mut at = 0;
-        while let Some(skipped) = exemplars.next_candidate(starts, &rows[at..], &intervals[at..]) {
+        while let Some(skipped) =
+            exemplars.next_candidate(starts, &rows[at..], &intervals[at..], &slots[at..])
+        {
             at += skipped;
             if slots[at] != DROPPED {
                 let value = values.get(at).copied().unwrap_or(f64::NAN);
@@ -170,7 +172,7 @@ impl Counter {
         self.sketches
             .as_ref()
             .map_or(self.table.bytes(), SketchTable::bytes)
-            .saturating_add(pairs + self.series_ids.bytes())
+            .saturating_add(pairs + self.series_ids.bytes() + self.exemplars.bytes())
     }
 
     /// Adds the partial series.

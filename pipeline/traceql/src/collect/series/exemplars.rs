@@ -9,6 +9,9 @@ use crate::{Batch, EvalError};
 /// Maximum number of exemplars of a stretch of intervals.
 const STRETCH_MAX: usize = 2;
 
+/// As the maximum number of exemplars, this asks for one of each series. Earlier versions return a few of any series.
+pub const EXEMPLAR_PER_SERIES: u32 = u32::MAX;
+
 /// Divides the intervals into stretches.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stretches {
@@ -21,6 +24,8 @@ pub(crate) struct Stretches {
 #[derive(Clone, Debug)]
 pub(crate) struct Exemplars {
     stretches: Stretches,
+    /// Whether each series takes the place of a stretch.
+    per_series: bool,
     kept: Vec<Vec<RankedExemplar>>,
     /// For each stretch: only ranks below this can be accepted.
     limits: Vec<u64>,
@@ -39,11 +44,18 @@ pub(crate) struct RankedExemplar {
 
 impl Exemplars {
     pub(crate) fn new(intervals: u32, exemplars_max: usize) -> Self {
+        let per_series = exemplars_max == EXEMPLAR_PER_SERIES as usize;
+        let exemplars_max = if per_series { 1 } else { exemplars_max };
         let each_max = exemplars_max.min(STRETCH_MAX);
         let count = exemplars_max.checked_div(each_max).unwrap_or(0).min(intervals.max(1) as usize);
         let per_interval = ((count as u64) << 32) / u64::from(intervals.max(1));
         let stretches = Stretches { per_interval, each_max };
-        Self { stretches, kept: vec![Vec::new(); count], limits: vec![u64::MAX; count] }
+        Self { stretches, per_series, kept: vec![Vec::new(); count], limits: vec![u64::MAX; count] }
+    }
+
+    /// Estimated bytes of memory that grow with the number of series: two exemplars each, and their ids and lists.
+    pub(crate) const fn bytes(&self) -> usize {
+        if self.per_series { self.kept.len() * 3 * size_of::<RankedExemplar>() } else { 0 }
     }
 
     /// Whether exemplars are switched off.
@@ -60,9 +72,21 @@ impl Exemplars {
     /// The position of the first of these rows that may be accepted. `starts` are those of all rows of the batch.
     // Few are, and on its own the loop stays in registers.
     #[inline(never)]
-    pub(crate) fn next_candidate(&self, starts: &[i64], rows: &[u32], intervals: &[u32]) -> Option<usize> {
+    pub(crate) fn next_candidate(
+        &self,
+        starts: &[i64],
+        rows: &[u32],
+        intervals: &[u32],
+        slots: &[u32],
+    ) -> Option<usize> {
         if self.is_off() {
             return None;
+        }
+        if self.per_series {
+            let limit = |slot: &u32| self.limits.get(*slot as usize).copied().unwrap_or(u64::MAX);
+            let mut spans = rows.iter().zip(slots);
+            return spans
+                .position(|(row, slot)| rank_of(starts[*row as usize].cast_unsigned()) < limit(slot));
         }
         let mut spans = rows.iter().zip(intervals);
         spans.position(|(row, interval)| self.may_accept(*interval, starts[*row as usize].cast_unsigned()))
@@ -97,7 +121,11 @@ impl Exemplars {
         if self.is_off() {
             return;
         }
-        let stretch = self.stretches.of(interval);
+        let stretch = if self.per_series { slot as usize } else { self.stretches.of(interval) };
+        if stretch >= self.kept.len() {
+            self.kept.resize_with(stretch + 1, || Vec::with_capacity(STRETCH_MAX));
+            self.limits.resize(stretch + 1, u64::MAX);
+        }
         let kept = &mut self.kept[stretch];
         let offered =
             RankedExemplar { rank: rank_of(exemplar.time), slot, interval, exemplar, row_without_id };

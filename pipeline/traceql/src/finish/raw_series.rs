@@ -4,19 +4,21 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use vivace_proto::internal::Exemplar;
+
+use super::SeriesMerger;
 use super::merged_pipeline::Partial;
-use super::{SeriesMerger, split_bucket};
-use crate::ast::Literal;
+use crate::ast::{Attribute, Literal};
 use crate::collect::labels::LabelKey;
 use crate::collect::series::compare::META_ERROR;
 
-/// The spans of one pipeline that have the same labels and, in a histogram, the same bucket.
+/// The spans of one pipeline that have the same labels.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Tally {
+pub struct RawSeries {
     /// The values of `by()`, in its order.
-    pub labels: Vec<Literal>,
-    /// Upper edge of the bucket; NaN if the function has none. Times are nanoseconds.
-    pub bucket: f64,
+    pub labels: Vec<LabelKey>,
+    /// One of the spans, if the query asked for exemplars.
+    pub exemplar: Option<Exemplar>,
     /// Intervals that have spans, ascending: each with its count, and its minimum, maximum or sum if there is one.
     /// For quantiles, an interval comes once for each rounded value, ascending.
     pub steps: Vec<(u32, u64, Option<f64>)>,
@@ -25,26 +27,19 @@ pub struct Tally {
 /// The values of an attribute that `compare()` has counted, in baseline and selection together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ValueCounts {
-    /// As in queries.
-    pub attribute: Arc<str>,
+    /// The attribute.
+    pub attribute: Attribute,
     /// Spans that have it.
     pub spans: u64,
     /// Values and their spans. If these add up to fewer than `spans`, values are missing and counts may be too low.
     pub values: Vec<(Literal, u64)>,
 }
 
-impl Tally {
-    /// Spans of all intervals.
-    #[must_use]
-    pub fn spans(&self) -> u64 {
-        self.steps.iter().map(|(_, count, _)| count).sum()
-    }
-
+impl RawSeries {
     /// Rounds extrapolated counts to whole spans. Each step takes over the remainder of the one before, so that many
     /// small steps still add up to the total.
-    fn of(partial: &Partial, unit: u64) -> Self {
-        let (labels, bucket) = split_bucket(&partial.labels);
-        let labels = labels.iter().map(|(_, value)| value.literal()).collect();
+    fn of(partial: &Partial, unit: u64, exemplar: Option<Exemplar>) -> Self {
+        let labels = partial.labels.iter().map(|(_, value)| value.clone()).collect();
         let cells = partial.sketches.iter().flat_map(|sketches| sketches.iter());
         let mut remainder = unit / 2;
         let steps = partial.steps.iter().chain(cells).map(|(interval, count, value)| {
@@ -52,7 +47,7 @@ impl Tally {
             remainder = count % unit;
             (interval, count / unit, value)
         });
-        Self { labels, bucket, steps: steps.collect() }
+        Self { labels, exemplar, steps: steps.collect() }
     }
 }
 
@@ -63,36 +58,32 @@ impl SeriesMerger {
         self.truncated
     }
 
-    /// The tallies of a pipeline, by its place in the query. Their order depends on that of the jobs.
-    pub fn tallies(&self, pipeline: usize) -> impl Iterator<Item = Tally> {
-        self.partials(pipeline).map(move |partial| Tally::of(partial, self.pipelines[pipeline].unit))
+    /// The series of each pipeline, in the order of the query.
+    pub fn raw_series(&self) -> impl Iterator<Item = impl Iterator<Item = RawSeries>> {
+        self.pipelines.iter().map(|merged| {
+            merged.partials.iter().zip(merged.exemplars()).map(|(partial, exemplars)| {
+                RawSeries::of(partial, merged.unit, exemplars.into_iter().next().map(|(_, it)| it))
+            })
+        })
     }
 
-    /// All spans that a pipeline has counted.
-    #[must_use]
-    pub fn spans(&self, pipeline: usize) -> u64 {
-        self.tallies(pipeline).map(|tally| tally.spans()).sum()
-    }
-
-    /// The attributes of a query with `compare()`, by name, with all their values.
+    /// The spans' own attributes in a query with `compare()`, by name, with all their values.
     #[must_use]
     pub fn value_counts(&self) -> Vec<ValueCounts> {
         let mut attributes: BTreeMap<&Arc<str>, (u64, BTreeMap<&LabelKey, u64>)> = BTreeMap::new();
-        for partial in self.partials(0) {
+        for partial in self.pipelines.iter().take(1).flat_map(|merged| &merged.partials) {
             let mut labels = partial.labels.iter().rev().filter(|(name, _)| &**name != META_ERROR);
             let Some((name, value)) = labels.next() else { continue };
             let (spans, values) = attributes.entry(name).or_default();
             *if *value == LabelKey::Nil { spans } else { values.entry(value).or_default() } +=
                 partial.total() / self.pipelines[0].unit;
         }
-        let counts = attributes.into_iter().map(|(name, (spans, values))| {
+        let counts = attributes.into_iter().filter_map(|(name, (spans, values))| {
+            // Older queriers also return values of the trace, which may be incomplete or hidden by a mask.
+            let attribute = Attribute::parse(name).ok().filter(|it| !it.needs_trace())?;
             let values = values.into_iter().map(|(value, count)| (value.literal(), count)).collect();
-            ValueCounts { attribute: Arc::clone(name), spans, values }
+            Some(ValueCounts { attribute, spans, values })
         });
         counts.collect()
-    }
-
-    fn partials(&self, pipeline: usize) -> impl Iterator<Item = &Partial> {
-        self.pipelines.get(pipeline).into_iter().flat_map(|merged| &merged.partials)
     }
 }

@@ -1,0 +1,174 @@
+//! Constructors for trees, so that programs build queries without pasting text together.
+//! Guarantee: a string stays a string, whatever characters it contains.
+
+use vivace_model::schema::AttributeScope;
+
+use super::{
+    Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Kind, Literal, Pipeline, Query, Relation, SpansetExpr,
+    SpansetOp, Stage, Status, Target,
+};
+
+/// A longer chain of operands is halved, which keeps the tree shallow.
+const CHAIN_MAX: usize = 32;
+
+impl Attribute {
+    /// `span.key`
+    #[must_use]
+    pub fn span(key: &str) -> Self {
+        Self::new(Target::Scoped(AttributeScope::Span, key.into()))
+    }
+
+    /// `resource.service.name`
+    #[must_use]
+    pub fn service() -> Self {
+        Self::new(Target::Scoped(AttributeScope::Resource, "service.name".into()))
+    }
+
+    /// `parent.resource.service.name`
+    #[must_use]
+    pub fn parent_service() -> Self {
+        let Self { target, written, .. } = Self::service();
+        Self { parent: true, target, written: format!("parent.{written}").into() }
+    }
+}
+
+/// An operand of a filter: an attribute, an intrinsic, a constant or an expression.
+pub trait Field {
+    /// The operand as a tree.
+    fn expr(&self) -> FieldExpr;
+
+    /// `self op right`
+    fn op(&self, op: BinaryOp, right: impl Field) -> FieldExpr {
+        FieldExpr::Binary { op, left: Box::new(self.expr()), right: Box::new(right.expr()) }
+    }
+
+    /// `self = value`
+    fn equals(&self, value: impl Field) -> FieldExpr {
+        self.op(BinaryOp::Equal, value)
+    }
+
+    /// `self != nil`
+    fn is_present(&self) -> FieldExpr {
+        self.op(BinaryOp::NotEqual, Literal::Nil)
+    }
+
+    /// `self = nil`
+    fn is_absent(&self) -> FieldExpr {
+        self.equals(Literal::Nil)
+    }
+}
+
+macro_rules! fields {
+    ($($type:ty: |$it:ident| $expr:expr;)*) => {$(
+        impl Field for $type {
+            fn expr(&self) -> FieldExpr {
+                let $it = self;
+                $expr
+            }
+        }
+    )*};
+}
+
+fields! {
+    FieldExpr: |it| it.clone();
+    Attribute: |it| FieldExpr::Attribute(it.clone());
+    Intrinsic: |it| FieldExpr::Attribute((*it).into());
+    Literal: |it| FieldExpr::Literal(it.clone());
+    &str: |it| FieldExpr::Literal(Literal::Text((*it).into()));
+    i64: |it| FieldExpr::Literal(Literal::Int(*it));
+    Kind: |it| FieldExpr::Literal(Literal::Kind(*it));
+    Status: |it| FieldExpr::Literal(Literal::Status(*it));
+}
+
+impl FieldExpr {
+    /// `a && b && …`; `true` without conditions.
+    pub fn all(conditions: impl IntoIterator<Item = Self>) -> Self {
+        Self::chain(BinaryOp::And, conditions.into_iter().collect())
+    }
+
+    /// `a || b || …`; `false` without conditions.
+    pub fn any(conditions: impl IntoIterator<Item = Self>) -> Self {
+        Self::chain(BinaryOp::Or, conditions.into_iter().collect())
+    }
+
+    fn chain(op: BinaryOp, mut operands: Vec<Self>) -> Self {
+        let join = |left, right| Self::Binary { op, left: Box::new(left), right: Box::new(right) };
+        if operands.len() > CHAIN_MAX {
+            let right = operands.split_off(operands.len() / 2);
+            return join(Self::chain(op, operands), Self::chain(op, right));
+        }
+        operands.into_iter().reduce(join).unwrap_or(Self::Literal(Literal::Bool(op == BinaryOp::And)))
+    }
+}
+
+impl Pipeline {
+    /// `{ a && b && … }`; all spans without conditions.
+    pub fn filter(conditions: impl IntoIterator<Item = FieldExpr>) -> Self {
+        Self { stages: vec![Stage::Spansets(SpansetExpr::Filter(FieldExpr::all(conditions)))] }
+    }
+
+    /// `self | next`
+    #[must_use]
+    pub fn then(&self, next: &Self) -> Self {
+        if *self == Self::filter([]) {
+            return next.clone();
+        }
+        Self { stages: self.stages.iter().cloned().chain([Stage::Spansets(next.operand())]).collect() }
+    }
+
+    /// `(self) op (right)`
+    #[must_use]
+    pub fn join(&self, op: SpansetOp, right: &Self) -> Self {
+        let (left, right) = (Box::new(self.operand()), Box::new(right.operand()));
+        Self { stages: vec![Stage::Spansets(SpansetExpr::Binary { op, left, right })] }
+    }
+
+    /// Its spans that are a child, a parent, … of one of `others`.
+    #[must_use]
+    pub fn that_are(&self, relation: Relation, others: &Self) -> Self {
+        others.join(SpansetOp::Structural { relation, negated: false, union: false }, self)
+    }
+
+    /// Its spans that are a child, a parent, … of none of `others`.
+    #[must_use]
+    pub fn that_are_not(&self, relation: Relation, others: &Self) -> Self {
+        others.join(SpansetOp::Structural { relation, negated: true, union: false }, self)
+    }
+
+    fn operand(&self) -> SpansetExpr {
+        match &self.stages[..] {
+            [Stage::Spansets(only)] => only.clone(),
+            _ => SpansetExpr::Pipeline(Box::new(self.clone())),
+        }
+    }
+}
+
+impl From<Intrinsic> for Attribute {
+    fn from(intrinsic: Intrinsic) -> Self {
+        Self::new(Target::Intrinsic(intrinsic))
+    }
+}
+
+impl From<Pipeline> for Query {
+    fn from(spans: Pipeline) -> Self {
+        Self { body: Body::Spans(spans), hints: Vec::new() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_built_tree_is_the_one_that_its_text_parses_to() {
+        let odd = Pipeline::filter([
+            Attribute::span("a b").equals("\" }"),
+            Attribute::parent_service().is_present(),
+        ]);
+        let long = Pipeline::filter([FieldExpr::any((0..1000).map(|it| Attribute::service().equals(it)))]);
+        let nested = odd.then(&long).that_are_not(Relation::Ancestor, &odd.join(SpansetOp::Or, &odd));
+        for query in [Pipeline::filter([]), odd, long, nested].map(Query::from) {
+            assert_eq!(crate::parse(&query.to_string()).unwrap(), query);
+        }
+    }
+}
