@@ -10,7 +10,7 @@ use vivace_traceql::ast::{
     Attribute, BinaryOp, Body, FieldExpr, Intrinsic, Literal, MetricsExpr, MetricsFunction, Pipeline, Query,
     Relation,
 };
-use vivace_traceql::{EXEMPLAR_PER_SERIES, Grid, LimitError, parse};
+use vivace_traceql::{EXEMPLAR_PER_SERIES, Grid, parse};
 
 use super::request::{Aggregate, Grouping};
 use crate::caller::Restricted;
@@ -81,10 +81,9 @@ impl Planner {
         let mut functions: Vec<_> = functions.into_iter().flatten().collect();
         functions.extend(functions.is_empty().then_some(MetricsFunction::CountOverTime));
         let returned = by.iter().chain(functions.iter().filter_map(MetricsFunction::attribute));
-        for attribute in returned.filter(|it| self.caller.is_masked() && it.reveals_other_spans()) {
-            if *attribute != Attribute::parent_service() {
-                return Err(LimitError::OtherSpans(attribute.to_string()).into());
-            }
+        let parent_service = Attribute::parent_service();
+        returned.filter(|it| **it != parent_service).try_for_each(|it| self.caller.check(it))?;
+        if self.caller.is_masked() && by.contains(&parent_service) {
             spans = spans.that_are(Relation::Child, &Pipeline::filter([]));
         }
         let spans = self.visible(spans)?;
@@ -101,8 +100,7 @@ impl Planner {
         if !self.caller.is_masked() {
             return Ok(spans);
         }
-        // The mask accepts only trees that are nested as the parser nests them.
-        match self.caller.restrict(parse(&spans.to_string())?.into())?.query.body {
+        match self.caller.restrict(Query::from(spans).into())?.query.body {
             Body::Spans(spans) => Ok(spans),
             Body::Metrics(_) => unreachable!("a pipeline of spans has no metrics function"),
         }

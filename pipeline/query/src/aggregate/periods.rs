@@ -133,7 +133,7 @@ impl Engine {
         counting.grid = Some(grid(periods.start, spans.len() as u32));
         let all = counting.count(Pipeline::filter([]), &[]);
         // The spans of the remote source do not change, so they are not counted.
-        let unmasked = caller.clone().without_mask().without_remote();
+        let unmasked = caller.without_mask().without_remote();
         // The day before the range must not make the request fail. A fault that lasts shows in the range itself.
         let found = timeout(self.config.query_timeout / 3, self.groups_of(&unmasked, counting)).await.ok()?;
         let found = found

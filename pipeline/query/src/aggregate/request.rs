@@ -58,7 +58,7 @@ pub struct GroupingId(pub(super) usize);
 
 impl Aggregate {
     /// An aggregate without groupings.
-    pub const fn new(range: Range<UnixNanos>) -> Self {
+    pub fn new(range: Range<UnixNanos>) -> Self {
         let (groupings, lookback) = (Vec::new(), Duration::ZERO);
         Self { groupings, range, lookback, grid: None, extrapolate: false, job_groups_max: None }
     }

@@ -216,6 +216,20 @@ async fn wrong_requests_are_told_why() {
 }
 
 #[tokio::test]
+async fn groupings_with_more_patterns_than_a_query_may_have_take_several_passes() {
+    let attributes: Vec<_> = (0..50).map(|key| text(&format!("k{key}"), &key.to_string())).collect();
+    let spans = |name, id| of_service(name, vec![span(id, 0, 2, attributes.clone())]);
+    let mut caller = Caller::of_block(vec![spans("a", 1), spans("hidden", 2)]).await;
+    caller.mask = Some(r#"{ resource.service.name =~ "a|b" && name =~ "w.*" }"#);
+    let named: String = (0..50).map(|key| format!("&attribute=span.k{key}")).collect();
+    let answer = caller.get(&format!("/api/search/facets?{named}")).await;
+    for key in 0..50 {
+        let value = &answer["facets"][key]["values"][0];
+        assert!(value["value"] == key.to_string().as_str() && value["count"] == 1, "{answer}");
+    }
+}
+
+#[tokio::test]
 async fn cached_blocks_serve_a_range_that_slides() {
     let mut caller = Caller::of_block(vec![of_service("a", vec![span(1, 0, 2, vec![])])]).await;
     for route in &ROUTES[..2] {

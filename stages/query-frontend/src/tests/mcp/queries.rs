@@ -32,6 +32,14 @@ Complete through 2026-05-28T20:26:40Z: spans that arrived later may be missing."
 }
 
 #[tokio::test]
+async fn the_map_says_which_edges_go_through_a_queue() {
+    let consumer = service("mailer", vec![Span { kind: 5, ..span(7, 6, "send", 1000, 1100) }]);
+    let agent = Agent::of([order(), vec![consumer]].concat()).await;
+    let map = agent.call("service_map", json!({"service": "mailer"})).await;
+    assert_eq!(lines(&map), ["«shop» -> «mailer» through a queue: 1 call, p50 100ms, p95 100ms"]);
+}
+
+#[tokio::test]
 async fn search_takes_arguments_as_models_write_them() {
     let agent = Agent::of(order()).await;
     let query = r#"{ name = "charge" } | select(statusMessage)"#;

@@ -180,6 +180,11 @@ async fn cached_periods_serve_a_map_until_spans_arrive_late() {
         caller.fixture.append(home(), &[TracesData { resource_spans: vec![late] }]).await;
         assert_eq!(edges(&caller).await, expected);
     }
+    // Callers with different masks share no period.
+    caller.mask = Some(r#"{ resource.service.name != "a" }"#);
+    assert_eq!(edges(&caller).await, json!([["d", "c", 18]]));
+    caller.mask = Some(r#"{ resource.service.name != "d" }"#);
+    assert_eq!(edges(&caller).await, json!([["a", "b", 19]]));
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Tests of the tokens of caches, and of the ways in which frameworks send amounts.
 
 use super::*;
-use crate::llm_mapping::{LlmMapping, Meaning};
+use vivace_analysis::llm::{LlmMapping, Meaning};
 
 /// A call for each object of attributes.
 async fn with_calls(calls: &[Json]) -> Caller {
@@ -88,7 +88,7 @@ async fn all_names_in_use_at_once_fit_into_queries() {
     let (mapping, said) = (LlmMapping::default(), "я".repeat(100));
     let meanings = [Session, Model, InputTokens, CachedInputTokens, CacheWriteTokens, OutputTokens, Cost];
     let names = meanings.into_iter().flat_map(|meaning| mapping.attributes(meaning));
-    let mut call: Json = names.map(|name| (name.trim_start_matches("span."), 1)).collect();
+    let mut call: Json = names.map(|name| (name.written.trim_start_matches("span."), 1)).collect();
     call["ai.prompt.messages"] = said.as_str().into();
     let answer = with_calls(&[call.clone(), call])
         .await

@@ -1,0 +1,21 @@
+//! Calls of language models: their sessions, and their tokens and cost.
+//!
+//! ```text
+//! mapping ─► dialect: attributes in use ─► calls: groupings ─► groups: joined by trace ─► sessions, usage
+//! ```
+
+mod amount;
+mod calls;
+mod dialect;
+mod groups;
+mod mapping;
+mod sessions;
+mod text;
+mod totals;
+mod usage;
+
+pub use self::calls::By;
+pub use self::mapping::{LlmMapping, Meaning};
+pub use self::sessions::{Session, Sessions, SessionsRequest, sessions};
+pub use self::totals::Totals;
+pub use self::usage::{Row, Usage, UsageRequest, usage};

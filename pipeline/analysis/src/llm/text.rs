@@ -1,0 +1,43 @@
+//! The filter for spans that have a text in a prompt or an answer.
+//! Owns: that case and line breaks do not matter, and that the text is found inside of JSON, too.
+
+use std::fmt::Write;
+
+use vivace_query::QueryError;
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Pipeline};
+
+/// The pattern is in the query once for each attribute.
+const CHARS_MAX: usize = 100;
+/// White space, also as JSON writes it.
+const BLANKS: &str = r"(?:\p{space}|\\+(?:[nrt]|u000[9ad]))+";
+
+/// The spans in which any of the attributes has the text.
+pub(super) fn filter(attributes: &[Attribute], text: &str) -> Result<Pipeline, QueryError> {
+    if text.chars().count() > CHARS_MAX {
+        return Err(QueryError::Invalid(format!("text must have at most {CHARS_MAX} characters")));
+    }
+    let words: Vec<String> =
+        text.split_whitespace().map(|word| word.chars().map(spellings).collect()).collect();
+    let pattern = format!("(?i).*{}.*", words.join(BLANKS));
+    Ok(Pipeline::filter([FieldExpr::any(attributes.iter().map(|it| it.op(BinaryOp::Matches, &*pattern)))]))
+}
+
+/// The pattern of a character. Encoders of JSON may write all but letters and digits of ASCII after a backslash, or as
+/// `\u00fc`, and JSON may be within JSON.
+fn spellings(own: char) -> String {
+    if own.is_ascii_alphanumeric() {
+        return own.to_string();
+    }
+    let mut cases: Vec<char> = [own].into_iter().chain(own.to_lowercase().take(1)).collect();
+    cases.extend(Some(own.to_uppercase()).filter(|upper| upper.len() == 1).into_iter().flatten());
+    cases.sort_unstable();
+    cases.dedup();
+    let mut pattern = format!(r"(?:\\*\x{{{:x}}}", u32::from(own));
+    for case in cases {
+        pattern.push('|');
+        for unit in case.encode_utf16(&mut [0; 2]) {
+            write!(pattern, r"\\+u{unit:04x}").expect("a string takes all text");
+        }
+    }
+    pattern + ")"
+}

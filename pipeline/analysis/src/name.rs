@@ -1,0 +1,40 @@
+//! Values of attributes that name something: a service, a host, a session.
+
+use std::collections::HashSet;
+
+use vivace_traceql::LabelKey;
+use vivace_traceql::ast::{Attribute, Field, FieldExpr};
+
+/// Names of different types differ, even if they read alike.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct Name {
+    pub(crate) text: String,
+    value: LabelKey,
+}
+
+/// The names that an answer has given.
+#[derive(Default)]
+pub(crate) struct UniqueNames(HashSet<String>);
+
+impl Name {
+    pub(crate) fn of(value: &LabelKey) -> Self {
+        Self { text: value.literal().plain().into_owned(), value: value.clone() }
+    }
+
+    /// The condition that an attribute has this value.
+    pub(crate) fn is_in(&self, attribute: &Attribute) -> FieldExpr {
+        attribute.equals(self.value.literal())
+    }
+}
+
+impl UniqueNames {
+    /// The name if it is still free, otherwise `name (kind)`, `name (kind 2)`, ….
+    pub(crate) fn give(&mut self, name: &str, kind: &str) -> String {
+        let (mut unique, mut tries) = (name.to_owned(), 0);
+        while !self.0.insert(unique.clone()) {
+            tries += 1;
+            unique = if tries == 1 { format!("{name} ({kind})") } else { format!("{name} ({kind} {tries})") };
+        }
+        unique
+    }
+}

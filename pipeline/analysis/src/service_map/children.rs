@@ -1,0 +1,45 @@
+//! The part of a map that needs full traces: which services have children in which, and which calls have any.
+
+use std::collections::BTreeMap;
+
+use vivace_query::{Group, Groups, Measures, QueryError, Stats};
+use vivace_traceql::LabelKey;
+use vivace_traceql::ast::{Attribute, Intrinsic, Kind, Pipeline};
+
+use super::targets::{Key, count_answered, key_of};
+use crate::Scope;
+use crate::name::Name;
+
+/// Parents and children of the time range.
+pub(super) struct Children {
+    /// Spans by the service of their parent and their own, if these differ.
+    pub(super) calls: BTreeMap<(Name, Name), Stats>,
+    /// Those of them that are consumers.
+    pub(super) consumed: BTreeMap<(Name, Name), Stats>,
+    /// Calls that have a child, by their target.
+    pub(super) answered: BTreeMap<Key, Stats>,
+}
+
+impl Children {
+    pub(super) async fn find(scope: &Scope) -> Result<Self, QueryError> {
+        let mut aggregate = scope.aggregate();
+        let by = [Attribute::parent_service(), Attribute::service(), Intrinsic::Kind.into()];
+        let spans = aggregate.group(Pipeline::filter([]), &by, Measures::latency());
+        let (answered, [parent, service, kind]) = (count_answered(&mut aggregate), by);
+        let read = move |groups: &Groups| {
+            let edge = |group: Group<'_>| {
+                let (from, to) = (group.label(&parent), group.label(&service));
+                (from != to && *from != LabelKey::Nil).then(|| (Name::of(from), Name::of(to)))
+            };
+            let consumer = LabelKey::Kind(Kind::Consumer);
+            let consumed =
+                groups.totals_by(spans, |group| edge(group).filter(|_| *group.label(&kind) == consumer));
+            Self {
+                calls: groups.totals_by(spans, edge),
+                consumed,
+                answered: groups.totals_by(answered, key_of),
+            }
+        };
+        scope.read_answer(scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?, read).await
+    }
+}

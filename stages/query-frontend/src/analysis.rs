@@ -1,0 +1,133 @@
+//! The routes of summaries: their parameters, and the JSON around their results.
+//! Does not own: what is counted (vivace-analysis).
+
+use std::sync::Arc;
+
+use axum::response::Response;
+use axum::routing::get;
+use serde::Serialize;
+use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
+use vivace_analysis::{Scope, facets, peers, service_map, services};
+use vivace_query::QueryError;
+use vivace_traceql::ast::{Attribute, Body, Kind, Pipeline};
+
+use crate::error::ApiError;
+use crate::request::ApiRequest;
+use crate::response::encoded_body::encode_json;
+use crate::response::headers::describe;
+use crate::serving::Route;
+
+const FACETS_DEFAULT: u32 = 12;
+const FACETS_MAX: u32 = 50;
+const VALUES_DEFAULT: u32 = 8;
+const VALUES_MAX: u32 = 1000;
+const POINTS_DEFAULT: u32 = 30;
+const POINTS_MAX: u32 = 500;
+const ROWS_DEFAULT: u32 = 50;
+const ROWS_MAX: u32 = 10_000;
+
+pub(crate) fn routes() -> Vec<Route> {
+    vec![
+        ("/api/search/facets", get(facets)),
+        ("/api/metrics/peers", get(peers)),
+        ("/api/metrics/services", get(services)),
+        ("/api/metrics/service-map", get(service_map)),
+        ("/api/llm/sessions", get(llm_sessions)),
+        ("/api/llm/usage", get(llm_usage)),
+    ]
+}
+
+#[derive(Serialize)]
+struct Envelope<T> {
+    #[serde(flatten)]
+    summary: T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    extrapolated: bool,
+}
+
+async fn facets(request: ApiRequest) -> Result<Response, ApiError> {
+    let params = &request.params;
+    let limit = params.count("limit", FACETS_DEFAULT, FACETS_MAX)? as usize;
+    let values = params.count("values", VALUES_DEFAULT, VALUES_MAX)? as usize;
+    let names: Vec<_> = params.all("attribute").filter(|name| !name.is_empty()).collect();
+    if names.len() > FACETS_MAX as usize {
+        return Err(invalid(format!("attribute may be given at most {FACETS_MAX} times")));
+    }
+    let attributes = names.into_iter().map(Attribute::parse).collect::<Result<_, _>>();
+    let attributes = attributes.map_err(|error| invalid(format!("attribute: {error}")))?;
+    let spans = search(&request).await?.unwrap_or_else(|| Pipeline::filter([]));
+    let name = params.get("q").unwrap_or("{ }");
+    respond(&request, name, |scope| facets::facets(scope, spans, attributes, limit, values)).await
+}
+
+async fn peers(request: ApiRequest) -> Result<Response, ApiError> {
+    let (params, missing) = (&request.params, |name| invalid(format!("{name} is missing")));
+    // Spans may have an empty name, and no service.
+    let text = |name| params.all(name).next().ok_or_else(|| missing(name));
+    let (service, name, kinds) = (text("service")?, text("name")?, Kind::ALL.map(Kind::name).join(", "));
+    let unknown = |kind| invalid(format!("kind must be one of {kinds}, not {kind:?}"));
+    let kind = params.get("kind").map(|it| Kind::from_name(it).ok_or_else(|| unknown(it))).transpose()?;
+    let nanos = match params.get("duration").map(str::parse::<u128>) {
+        Some(Ok(nanos)) => nanos,
+        _ => params.duration("duration")?.ok_or_else(|| missing("duration"))?.as_nanos(),
+    };
+    let nanos = i64::try_from(nanos).unwrap_or(i64::MAX);
+    respond(&request, "peers", |scope| peers::peers(scope, service, name, kind, nanos)).await
+}
+
+async fn services(request: ApiRequest) -> Result<Response, ApiError> {
+    let extrapolate = request.params.flag("extrapolate")?;
+    let points = request.params.count("points", POINTS_DEFAULT, POINTS_MAX)?;
+    respond(&request, "services", |scope| services::services(scope.extrapolating(extrapolate), points)).await
+}
+
+async fn service_map(request: ApiRequest) -> Result<Response, ApiError> {
+    let extrapolate = request.params.flag("extrapolate")?;
+    respond(&request, "service map", |scope| service_map::service_map(scope.extrapolating(extrapolate))).await
+}
+
+async fn llm_sessions(request: ApiRequest) -> Result<Response, ApiError> {
+    let (text, mapping) = (request.params.get("text"), Arc::clone(&request.api.llm_mapping));
+    let sessions = SessionsRequest { limit: rows(&request)?, text, query: search(&request).await? };
+    respond(&request, "llm sessions", |scope| llm::sessions(scope, mapping, sessions)).await
+}
+
+async fn llm_usage(request: ApiRequest) -> Result<Response, ApiError> {
+    let (by, mapping) = (request.params.get("by").unwrap_or("model"), Arc::clone(&request.api.llm_mapping));
+    let usage = UsageRequest { by: by.parse()?, limit: rows(&request)?, query: search(&request).await? };
+    respond(&request, "llm usage", |scope| llm::usage(scope, mapping, usage)).await
+}
+
+/// Runs an analysis of the request's time range, and answers in JSON.
+async fn respond<T: Serialize + Send + 'static, F: Future<Output = Result<T, QueryError>> + Send>(
+    ApiRequest { api, caller, params, .. }: &ApiRequest,
+    name: &str,
+    analysis: impl FnOnce(Scope) -> F + Send,
+) -> Result<Response, ApiError> {
+    let scope = Scope::new(&api.engine, caller, params.range_or_last_hour(api.now())?);
+    let answer = scope.run(name, analysis).await?;
+    let (headers, message) = (describe(&answer), answer.warnings.message());
+    let envelope = Envelope { summary: answer.value, message, extrapolated: scope.is_extrapolated() };
+    let mut response = encode_json(envelope, api).await?;
+    response.headers_mut().extend(headers);
+    Ok(response)
+}
+
+/// The spans of the parameter `q`; none if it is absent or blank.
+async fn search(ApiRequest { api, caller, params, .. }: &ApiRequest) -> Result<Option<Pipeline>, ApiError> {
+    let Some(text) = params.get("q").filter(|text| !text.trim().is_empty()) else { return Ok(None) };
+    match &api.parse(caller, text, None).await?.ast().body {
+        Body::Spans(spans) => Ok(Some(spans.clone())),
+        Body::Metrics(_) => Err(invalid("q must be a search, not a metrics query".into())),
+    }
+}
+
+fn rows(request: &ApiRequest) -> Result<usize, QueryError> {
+    Ok(request.params.count("limit", ROWS_DEFAULT, ROWS_MAX)? as usize)
+}
+
+fn invalid(message: String) -> ApiError {
+    QueryError::Invalid(message).into()
+}

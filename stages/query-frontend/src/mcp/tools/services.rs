@@ -1,0 +1,115 @@
+//! The tools `services` and `service_map`.
+
+use vivace_analysis::service_map::{self, Edge, ServiceMap};
+use vivace_analysis::suggestions::Outcome;
+use vivace_analysis::{Latency, Scope, services};
+use vivace_query::{ESTIMATED, QueryError, Warnings};
+use vivace_traceql::ast::{Attribute, Field, Pipeline};
+
+use crate::mcp::answer::Answer;
+use crate::mcp::arguments::Parameter;
+use crate::mcp::call::{Call, END, START};
+use crate::mcp::data::data;
+use crate::mcp::measure::{counted, duration, during, percent};
+use crate::mcp::tool::Tool;
+
+const SERVICE: Parameter = Parameter::text("service", "List the operations of this service");
+const AROUND: Parameter = Parameter::text("service", "Only calls from and to this service");
+const OFFSET: Parameter = Parameter::position("offset", "Skip this many rows");
+const ESTIMATES: &str = "p50 and p95 are within 2 %";
+
+pub(super) const SERVICES: Tool = Tool {
+    name: "services",
+    description: "The services with their requests, errors and latency, or the operations of one. Start here.",
+    parameters: &[SERVICE, START, END, OFFSET],
+    run: |call| match call.arguments.text(SERVICE).map(str::to_owned) {
+        Some(service) => Box::pin(operations(call, service)),
+        None => Box::pin(all_services(call)),
+    },
+};
+
+pub(super) const SERVICE_MAP: Tool = Tool {
+    name: "service_map",
+    description: "Who calls whom: services, databases, queues and hosts, with calls, errors and latency.",
+    parameters: &[AROUND, START, END, OFFSET],
+    run: |call| Box::pin(service_map(call)),
+};
+
+async fn all_services(call: Call) -> Result<Answer, QueryError> {
+    let scope = call.scope()?.extrapolating(true);
+    let found = scope.run("services", |scope| services::services(scope, 1)).await?;
+    let services = &found.value.services;
+    let title = format!("{} {}; {ESTIMATES}.", counted(services.len(), "service"), during(&call.range()?));
+    let line = |row: &services::Service| format!("{}: {}", data(&row.name), numbers(&row.latency, "request"));
+    let mut answer = begin(&title, &scope, &found.warnings);
+    answer.hints(&call.hints("{ }", Outcome::Count(services.len())).await?);
+    Ok(page(&call, answer, services, line))
+}
+
+async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
+    let scope = call.scope()?.extrapolating(true);
+    let spans = Pipeline::filter([Attribute::service().equals(service.as_str())]);
+    let query = spans.to_string();
+    let found = scope.run(&query, |scope| services::operations(scope, spans)).await?;
+    let (count, range) = (counted(found.value.len(), "operation"), during(&call.range()?));
+    let mut answer =
+        begin(&format!("{count} of {} {range}; {ESTIMATES}.", data(&service)), &scope, &found.warnings);
+    answer.hints(&call.hints(&query, Outcome::Count(found.value.len())).await?);
+    Ok(page(&call, answer, &found.value, |((name, kind), of)| {
+        format!("{} {kind}: {}", data(name), numbers(of, "span"))
+    }))
+}
+
+async fn service_map(call: Call) -> Result<Answer, QueryError> {
+    let scope = call.scope()?.extrapolating(true);
+    let found = scope.run("service map", service_map::service_map).await?;
+    let ServiceMap { nodes, edges, .. } = &found.value;
+    let around = |edge: &&Edge| call.arguments.text(AROUND).is_none_or(|it| edge.from == it || edge.to == it);
+    let edges: Vec<_> = edges.iter().filter(around).collect();
+    let line = |edge: &&Edge| {
+        let target = nodes.iter().find(|node| node.name == edge.to && node.kind != "service");
+        let kind = target.map(|node| format!(" ({})", data(node.kind))).unwrap_or_default();
+        let queued = if edge.queued { " through a queue" } else { "" };
+        format!(
+            "{} -> {}{kind}{queued}: {}",
+            data(&edge.from),
+            data(&edge.to),
+            numbers(&edge.latency, "call")
+        )
+    };
+    let title = format!("{} {}; {ESTIMATES}.", counted(edges.len(), "edge"), during(&call.range()?));
+    Ok(page(&call, begin(&title, &scope, &found.warnings), &edges, line))
+}
+
+/// An answer that says whether the summary is partial or extrapolated.
+fn begin(title: &str, scope: &Scope, warnings: &Warnings) -> Answer {
+    let mut answer = Answer::new(title, warnings.message());
+    if scope.is_extrapolated() {
+        answer.add(&format!(
+            "{ESTIMATED} The tool metrics does the same if its query ends in with(extrapolate=true)."
+        ));
+    }
+    answer
+}
+
+/// Adds the rows from [`OFFSET`] on.
+fn page<T>(call: &Call, mut answer: Answer, rows: &[T], line: impl Fn(&T) -> String) -> Answer {
+    let offset = call.arguments.number(OFFSET);
+    let next = offset + answer.add_all(rows.iter().skip(offset).map(line));
+    if next < rows.len() {
+        answer.leave_out(format!(
+            "{} with less traffic; go on with offset={next}",
+            counted(rows.len() - next, "row")
+        ));
+    }
+    answer
+}
+
+fn numbers(&Latency { requests, errors, p50, p95 }: &Latency, noun: &str) -> String {
+    let failed = if errors == 0 {
+        String::new()
+    } else {
+        format!(", {errors} failed ({})", percent(errors, requests))
+    };
+    format!("{}{failed}, p50 {}, p95 {}", counted(requests, noun), duration(p50), duration(p95))
+}
