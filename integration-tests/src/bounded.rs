@@ -1,4 +1,4 @@
-//! Time limits for tests: `bounded` for a whole test, `eventually` for a condition.
+//! Timeouts for tests: `bounded` for a whole test, `eventually` for a condition.
 
 use std::pin::pin;
 use std::time::Duration;

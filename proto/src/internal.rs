@@ -31,7 +31,7 @@ mod generated {
 pub use generated::*;
 
 impl Search {
-    /// Whether it asks for series in which sampled spans count for what they stand for.
+    /// Whether the search asks for series that are weighted by the sampling rate.
     #[must_use]
     pub const fn extrapolates(&self) -> bool {
         matches!(&self.kind, Some(search::Kind::Series(kind)) if kind.extrapolation.is_some())

@@ -46,9 +46,9 @@ pub struct TraceByIdMetrics {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum PartialStatus {
-    /// It is complete.
+    /// The answer is complete.
     Complete = 0,
-    /// It is partial; the message says why.
+    /// The answer is partial; the message says why.
     Partial = 1,
 }
 

@@ -9,7 +9,7 @@ mod clouds;
 mod cluster;
 mod drill;
 mod embedded;
-mod foreign_topics;
+mod external_topics;
 mod global_rates;
 mod grafana;
 mod kafka_and_s3;

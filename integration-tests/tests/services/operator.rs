@@ -29,7 +29,7 @@ async fn restart(vivace: &mut Vivace) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the binary"]
-async fn a_damaged_bucket_is_found_and_built_anew() {
+async fn a_damaged_bucket_is_found_and_rebuilt() {
     bounded(TEST_LIMIT, async {
         let options = VivaceOptions::embedded().partitions(2).blocks_every(Duration::from_secs(1));
         let mut vivace = Vivace::start(options).await.expect("vivace starts");

@@ -1,4 +1,4 @@
-//! Metrics of spans in a real Prometheus: its counters tell what was sent, to the last span.
+//! Span metrics in a real Prometheus: its counters tell what was sent, to the last span.
 
 mod dashboards;
 

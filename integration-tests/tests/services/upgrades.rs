@@ -1,6 +1,6 @@
 //! Two versions side by side on one Kafka and bucket, while spans come in and queries go on. Each process is replaced
 //! by one of the previous version and later of the current one, in both orders. Every span must be acknowledged in the
-//! end, no answer may be wrong, and the metrics of spans must count each one once. `make upgrades` builds the previous
+//! end, no answer may be wrong, and the span metrics must count each one once. `make upgrades` builds the previous
 //! version. Without it, this is a rolling restart.
 
 mod layouts;

@@ -11,7 +11,7 @@ const SPAWNERS: &[(&str, &str)] = &[
     ("pipeline/log/src/group_workers.rs", "one for each partition that a stage has"),
     ("pipeline/runtime/src/server/connections.rs", "one for each connection"),
     ("pipeline/runtime/src/supervisor.rs", "all tasks of the process"),
-    ("stages/distributor/src/lib.rs", "one for each port and each topic that others fill"),
+    ("stages/distributor/src/lib.rs", "one for each port and each external topic"),
     ("stages/ingester/src/testing.rs", "a test: the ingester that is tested"),
     ("stages/probe/src/probe.rs", "one for each trace that it looks for"),
 ];

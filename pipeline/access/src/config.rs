@@ -13,12 +13,12 @@ const INTERNAL_TOKEN_LENGTH_MIN: usize = 32;
 settings! {
     /// Settings of access control.
     pub struct Config: "VIVACE_ACCESS_" {
-        /// How callers prove who they are: any of `tokens`, `basic`, `mtls` and `jwt`, with commas between them.
+        /// Authentication methods: any of `tokens`, `basic`, `mtls` and `jwt`, with commas between them.
         /// `none`: whoever reaches a port may do everything there.
         modes: Vec<Mode> = vec![Mode::None],
         /// YAML file with the callers of `tokens`, `basic` and `mtls`. `vivace access new` makes its entries.
         credentials_file: PathBuf = PathBuf::new(),
-        /// Interval of checks whether that file has changed.
+        /// Reload interval of the credentials file.
         reload: Duration = Duration::from_secs(10),
         /// Without access control: trust that `X-Scope-OrgID` names a tenant that the caller may use, because a proxy
         /// sets it and nobody else reaches the ports.
@@ -26,27 +26,28 @@ settings! {
         /// Secret by which the stages of an installation know each other, at least 32 characters. They need it, or
         /// certificates, if there is access control.
         internal_token: Secret = Secret::default(),
-        /// Keys that sign the tokens of `jwt`, as a JSON Web Key Set: a file, or a URL that is read every minute.
+        /// Keys that sign the tokens of `jwt`, as a JSON Web Key Set (JWKS): a file, or a URL that is read every
+        /// minute.
         jwt_keys: String = String::new(),
-        /// Who must have issued these tokens (`iss`).
+        /// The issuer that a JWT must have (`iss`).
         jwt_issuer: String = String::new(),
-        /// For whom they must be (`aud`).
+        /// The audience that a JWT must have (`aud`).
         jwt_audience: String = String::new(),
-        /// How they may be signed.
+        /// Signature algorithms that a JWT may use.
         jwt_algorithms: Vec<Algorithm> = vec![Algorithm::RS256, Algorithm::ES256],
-        /// Claim with the tenants: a list, or `all`.
+        /// JWT claim with the tenants: a list, or `all`.
         jwt_tenants_claim: String = "tenants".to_owned(),
-        /// Claim with the verbs `write`, `read` and `admin`: a list, or words in one text, such as `scope`. Other words
-        /// are ignored.
+        /// JWT claim with the verbs `write`, `read` and `admin`: a list, or words in one string, such as `scope`. Other
+        /// words are ignored.
         jwt_verbs_claim: String = "verbs".to_owned(),
     }
 }
 
-/// How callers prove who they are.
+/// An authentication method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
-    /// Not at all.
+    /// No authentication.
     None,
     /// `Authorization: Bearer` with a secret from the credentials file.
     Tokens,
@@ -59,7 +60,7 @@ pub enum Mode {
 }
 
 impl Config {
-    /// Whether callers must prove who they are.
+    /// Whether authentication is required.
     #[must_use]
     pub fn is_on(&self) -> bool {
         !self.modes.contains(&Mode::None)

@@ -75,7 +75,7 @@ impl Credentials {
     pub(crate) fn read(text: &str) -> Result<Self, String> {
         let file: CredentialsFile = from_yaml(text)?;
         if file.is_empty() {
-            // Mostly it is being written. Whoever sends spans would drop them if its credential was gone.
+            // An empty file is most likely half written. Accepting it would make senders drop their spans.
             return Err("it names no caller".into());
         }
         let mut credentials = Self::default();
@@ -168,7 +168,7 @@ pub fn new_entry(
     let mut bytes = [0; SECRET_BYTES];
     SystemRandom::new().fill(&mut bytes).map_err(|_| "the system has no random numbers")?;
     let secret = URL_SAFE_NO_PAD.encode(bytes);
-    // Lists and texts of JSON are valid YAML.
+    // Arrays and strings of JSON are valid YAML.
     let tenants = if tenants.is_empty() || says_all { ALL.to_owned() } else { json!(tenants).to_string() };
     let hash = json!([SecretHash::of(&secret).to_string()]);
     let mut entry = format!("{name}:\n  secrets: {hash}\n  tenants: {tenants}\n  verbs: {}\n", json!(verbs));

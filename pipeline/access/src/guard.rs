@@ -62,10 +62,10 @@ struct Inner {
     surroundings: Surroundings,
     credentials: Watched<Credentials>,
     tokens: Option<Tokens>,
-    /// Of the secret between stages.
+    /// Hash of the secret that stages share.
     internal: Option<SecretHash>,
     refusals: Refusals,
-    /// Of the routes of the HTTP port, once the stages have started.
+    /// The permission that each route of the HTTP port needs; set once the stages have started.
     needs: OnceLock<matchit::Router<Need>>,
 }
 
@@ -146,14 +146,14 @@ impl Access {
         is_needed.then(|| Arc::new(PortGuard { access: self.clone(), port }) as Arc<dyn Guard>)
     }
 
-    /// Tells the guard of the HTTP port what these routes need, and returns what answers them.
+    /// Registers the permissions of these routes with the guard of the HTTP port, and returns their router.
     ///
     /// # Panics
     /// If it is called twice.
     pub fn serve(&self, routes: Routes) -> Router {
         assert!(self.0.needs.set(routes.needs()).is_ok(), "a process starts once");
         Router::from(routes).layer(map_request(async |request: Request| {
-            // It may have been admitted for less than its route needs.
+            // A request that came before the routes were known may have been admitted with too weak a check.
             let is_early = request.extensions().get::<Early>().is_some();
             if is_early { Err(STARTING) } else { Ok(request) }
         }))
@@ -193,7 +193,7 @@ impl Inner {
         by_certificate || by_token
     }
 
-    /// What the caller may do.
+    /// Authenticates the caller, and returns its permissions.
     async fn identify(&self, request: &Parts) -> Result<Arc<Permissions>, Refusal> {
         let (config, credentials) = (&self.config, self.credentials.current());
         if !request.headers.contains_key(AUTHORIZATION) {
@@ -277,7 +277,7 @@ impl PortGuard {
         if let Some(mask) = &permissions.mask {
             request.extensions.insert(mask.clone());
         }
-        // No route needs it, so none can leak it.
+        // No route needs the credential; without it, none can leak it.
         request.headers.remove(AUTHORIZATION);
         Ok(())
     }
@@ -290,7 +290,7 @@ impl Guard for PortGuard {
         let need = access.need(self.port, request);
         let checked = self.check(need, request).await;
         checked.map_err(|refusal| match request.extensions.get() {
-            // It may be for a page that will be open to it.
+            // The routes are not known yet, and the request may be for one that the caller may use.
             Some(Early) if need == Need::Operator => STARTING.into_response(),
             _ => access.refusals.refuse(self.port, request, need, refusal),
         })

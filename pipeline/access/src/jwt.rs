@@ -55,7 +55,7 @@ impl Tokens {
         let claims = self.keys.search(|keys| {
             let key = key_of(keys, header.kid.as_deref(), header.alg.family())?;
             match decode::<Map<String, Value>>(token, key, &validation) {
-                // If keys have no ids, only this tells that there is a new one.
+                // If keys have no ids, a bad signature is the only sign of a rotated key.
                 Err(error) if header.kid.is_none() && *error.kind() == ErrorKind::InvalidSignature => None,
                 decoded => Some(decoded.map_err(|error| fault(&error))),
             }

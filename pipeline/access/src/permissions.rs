@@ -19,7 +19,7 @@ pub(crate) const ALL: &str = "all";
 pub enum Verb {
     /// Sends spans.
     Write,
-    /// Queries them.
+    /// Queries spans.
     Read,
     /// Changes limits of tenants. For all tenants also: looks at metrics, settings and other pages of the process.
     Admin,
@@ -65,17 +65,17 @@ pub(crate) struct Permissions {
 /// Why a request is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub(crate) enum Reason {
-    /// It has no credentials.
+    /// The caller sent no credentials.
     Missing,
-    /// Its credentials are not valid.
+    /// The caller's credentials are not valid.
     Unknown,
     /// The caller may do other things.
     Verb,
     /// The caller may do this for other tenants.
     Tenant,
-    /// Its token names no tenant.
+    /// The caller's token names no tenant.
     NoTenant,
-    /// It is no stage of this installation.
+    /// The caller is no stage of this installation.
     Stage,
     /// The keys of tokens cannot be read.
     Keys,
@@ -85,12 +85,12 @@ pub(crate) enum Reason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     pub(crate) reason: Reason,
-    /// What only the log tells, as it would help somebody who guesses.
+    /// A detail for the log only, as it would help an attacker.
     pub(crate) detail: Option<&'static str>,
 }
 
 impl Refusal {
-    /// Of a token that is not valid.
+    /// The refusal of an invalid token.
     pub(crate) const fn of_token(detail: &'static str) -> Self {
         Self { reason: Reason::Unknown, detail: Some(detail) }
     }
@@ -102,7 +102,7 @@ impl From<Reason> for Refusal {
     }
 }
 
-/// Some tenants.
+/// The tenants that a credential may use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Tenants {
     All,
@@ -126,7 +126,7 @@ impl Tenants {
                 |value: &HeaderValue| value.to_str().is_ok_and(|names| names.split('|').all(is_allowed));
             return if named.all(right) { Ok(()) } else { Err(Reason::Tenant) };
         }
-        // With several, the route answers that it needs a name.
+        // If several tenants are allowed, the route answers that the request must name one.
         if let (Some(only), 1) = (allowed.first(), allowed.len()) {
             let value = HeaderValue::from_str(only.as_str()).expect("ids of tenants are ASCII");
             headers.insert(TenantId::HEADER, value);

@@ -30,7 +30,7 @@ struct Labels {
 
 metrics! {
     pub(crate) struct Metrics: "vivace_access_" {
-        /// Requests that were refused because of who sent them.
+        /// Requests that failed authentication or authorization.
         refused: Family<Labels, Counter>,
     }
 }
@@ -46,7 +46,7 @@ pub(crate) struct Refusals {
 }
 
 impl Reason {
-    /// What the caller learns.
+    /// The error message for the caller.
     fn text(self, need: Need, tenants_claim: &str) -> String {
         let text = match self {
             // The same for pages of operators and for paths that do not exist. Most who ask for them need another
@@ -97,7 +97,7 @@ impl Refusals {
             Reason::Verb | Reason::Tenant | Reason::NoTenant => {
                 (StatusCode::FORBIDDEN, Code::PermissionDenied)
             }
-            // Senders of spans try again. After 401 they would drop them.
+            // Senders retry after 503. After 401 they would drop their spans.
             Reason::Keys => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable),
         };
         let text = reason.text(need, &self.tenants_claim);

@@ -30,7 +30,7 @@ pub enum Port {
 }
 
 impl Port {
-    /// As in metrics.
+    /// The label in metrics.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -42,7 +42,7 @@ impl Port {
     }
 }
 
-/// What a request needs.
+/// The permission that a request needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     /// Nothing: the answer is the same for everybody.
@@ -51,7 +51,7 @@ pub enum Need {
     Stage,
     /// A caller who may do this for the tenants that it names.
     Caller(Verb),
-    /// A caller who may look after the process: the answer tells about all tenants.
+    /// An admin of all tenants, as the response has data of all of them.
     Operator,
     /// An operator, or a stage: a query-frontend adds up the metrics of all stages.
     OperatorOrStage,
@@ -91,7 +91,7 @@ impl Need {
         }
     }
 
-    /// What the caller must be permitted to do; none if it need not be known.
+    /// The verb that the caller needs; `None` if no credential of a caller is required.
     pub(crate) const fn verb(self) -> Option<Verb> {
         match self {
             Self::Nothing | Self::Stage => None,

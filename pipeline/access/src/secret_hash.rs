@@ -9,7 +9,7 @@ use std::str::FromStr;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use subtle::ConstantTimeEq;
 
-/// What a written hash begins with.
+/// Prefix of a hash in the credentials file.
 const PREFIX: &str = "sha256:";
 
 /// The SHA-256 of a secret. Comparing two takes the same time, however similar they are.

@@ -10,10 +10,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crate::Flow;
-use crate::flow::FlowWatch;
+use crate::TenantContext;
+use crate::tenant_context::WeakContext;
 
-/// Waiting work, and what runs.
+/// The queued and the running work of all tenants.
 #[derive(Debug)]
 pub(crate) struct FairQueue<T> {
     slots: usize,
@@ -38,7 +38,7 @@ struct Tenant<T> {
 
 #[derive(Debug)]
 struct Query<T> {
-    flow: FlowWatch,
+    context: WeakContext,
     /// The cost of its work. At least the share when this query came: old ones have their turn, however many come.
     used: u64,
     /// The cost of its work.
@@ -50,7 +50,7 @@ struct Query<T> {
 #[derive(Debug)]
 struct Waiting<T> {
     number: u64,
-    flow: Flow,
+    context: TenantContext,
     work: T,
 }
 
@@ -75,26 +75,26 @@ impl<T> FairQueue<T> {
     }
 
     /// Adds work and returns its number. The tenant runs up to `running_max` at the same time.
-    pub(crate) fn push(&mut self, flow: Flow, running_max: usize, work: T) -> u64 {
+    pub(crate) fn push(&mut self, context: TenantContext, running_max: usize, work: T) -> u64 {
         self.pushed += 1;
         let number = self.pushed;
-        let tenant = self.enter(&flow);
+        let tenant = self.enter(&context);
         tenant.running_max = running_max;
-        let query = tenant.queries.entry(flow.number()).or_insert_with(|| Query::new(&flow));
-        query.waiting.push_back(Waiting { number, flow, work });
+        let query = tenant.queries.entry(context.number()).or_insert_with(|| Query::new(&context));
+        query.waiting.push_back(Waiting { number, context, work });
         number
     }
 
-    /// Makes a flow known. A tenant or query that comes begins with the least that others have used.
-    fn enter(&mut self, flow: &Flow) -> &mut Tenant<T> {
-        // If nobody is active, nobody is owed anything.
+    /// Makes a context known. A tenant or query that comes begins with the least that others have used.
+    fn enter(&mut self, context: &TenantContext) -> &mut Tenant<T> {
+        // If no tenant is active, past usage gives none an advantage.
         let most = || self.tenants.values().map(|tenant| tenant.used).max();
         let start = self.least_used().or_else(most).unwrap_or(0);
-        let tenant = self.tenants.entry(Arc::clone(flow.tenant())).or_insert_with(Tenant::new);
+        let tenant = self.tenants.entry(Arc::clone(context.tenant())).or_insert_with(Tenant::new);
         if !tenant.is_active() {
             tenant.used = tenant.used.max(start);
         }
-        let query = tenant.queries.entry(flow.number()).or_insert_with(|| Query::new(flow));
+        let query = tenant.queries.entry(context.number()).or_insert_with(|| Query::new(context));
         if !query.is_active() {
             query.used = query.used.max(tenant.share);
         }
@@ -102,7 +102,7 @@ impl<T> FairQueue<T> {
     }
 
     /// Begins the next work; none if nothing may begin. [`Self::end`] must follow.
-    pub(crate) fn begin(&mut self) -> Option<(Flow, T)> {
+    pub(crate) fn begin(&mut self) -> Option<(TenantContext, T)> {
         let (slots, short, running) = (self.slots, self.short, self.running);
         let active = self.tenants.values().filter(|tenant| tenant.is_active()).count();
         let share = slots.div_ceil(active.max(1));
@@ -114,36 +114,37 @@ impl<T> FairQueue<T> {
         let tenants = self.tenants.values().filter(|tenant| tenant.running < tenant.running_max);
         let first = tenants.filter_map(|tenant| {
             let first = tenant.first(|query| may_begin(tenant, query))?;
-            Some((tenant.used, first.number, &first.flow))
+            Some((tenant.used, first.number, &first.context))
         });
-        // Of those that used as much, the one that waits for longest: others may come all the time.
-        let (.., flow) = first.min_by_key(|(used, number, _)| (*used, *number))?;
-        let flow = flow.clone();
-        let tenant = self.tenants.get_mut(flow.tenant())?;
-        let query = tenant.queries.get_mut(&flow.number())?;
+        // Among tenants with equal usage the oldest waiter goes first, or new ones could starve it.
+        let (.., context) = first.min_by_key(|(used, number, _)| (*used, *number))?;
+        let context = context.clone();
+        let tenant = self.tenants.get_mut(context.tenant())?;
+        let query = tenant.queries.get_mut(&context.number())?;
         let Waiting { work, .. } = query.waiting.pop_front()?;
         self.running += 1;
         tenant.running += 1;
         query.running += 1;
-        // So that others with equal use are next.
+        // Breaks the tie, so that other tenants with equal usage are next.
         tenant.used = tenant.used.saturating_add(1);
         query.used = query.used.saturating_add(1);
-        Some((flow, work))
+        Some((context, work))
     }
 
     /// Whether the query has not used much yet.
-    pub(crate) fn is_short(&self, flow: &Flow) -> bool {
-        let query = self.tenants.get(flow.tenant()).and_then(|tenant| tenant.queries.get(&flow.number()));
+    pub(crate) fn is_short(&self, context: &TenantContext) -> bool {
+        let query =
+            self.tenants.get(context.tenant()).and_then(|tenant| tenant.queries.get(&context.number()));
         query.is_none_or(|query| query.cost < self.short)
     }
 
     /// Ends work that has begun and counts its cost.
-    pub(crate) fn end(&mut self, flow: &Flow, cost: u64) {
-        self.charge(flow, cost);
+    pub(crate) fn end(&mut self, context: &TenantContext, cost: u64) {
+        self.charge(context, cost);
         self.running -= 1;
-        if let Some(tenant) = self.tenants.get_mut(flow.tenant()) {
+        if let Some(tenant) = self.tenants.get_mut(context.tenant()) {
             tenant.running -= 1;
-            if let Some(query) = tenant.queries.get_mut(&flow.number()) {
+            if let Some(query) = tenant.queries.get_mut(&context.number()) {
                 query.running -= 1;
             }
         }
@@ -151,23 +152,23 @@ impl<T> FairQueue<T> {
     }
 
     /// Counts the cost of work that ran outside of the queue.
-    pub(crate) fn count(&mut self, flow: &Flow, cost: u64) {
-        self.enter(flow);
-        self.charge(flow, cost);
+    pub(crate) fn count(&mut self, context: &TenantContext, cost: u64) {
+        self.enter(context);
+        self.charge(context, cost);
         self.forget();
     }
 
-    fn charge(&mut self, flow: &Flow, cost: u64) {
-        if let Some(tenant) = self.tenants.get_mut(flow.tenant()) {
+    fn charge(&mut self, context: &TenantContext, cost: u64) {
+        if let Some(tenant) = self.tenants.get_mut(context.tenant()) {
             // Work outside of the queue does not make its query active, but it shares with the others, too.
             let queries = tenant.queries.iter();
-            let sharing = queries.filter(|(number, query)| **number == flow.number() || query.is_active());
+            let sharing = queries.filter(|(number, query)| **number == context.number() || query.is_active());
             let sharing = sharing.count().max(1);
             // Beginning costs 1, too.
             let share = cost.saturating_add(1).div_ceil(sharing as u64);
             tenant.share = tenant.share.saturating_add(share);
             tenant.used = tenant.used.saturating_add(cost);
-            if let Some(query) = tenant.queries.get_mut(&flow.number()) {
+            if let Some(query) = tenant.queries.get_mut(&context.number()) {
                 query.used = query.used.saturating_add(cost);
                 query.cost = query.cost.saturating_add(cost);
             }
@@ -175,8 +176,8 @@ impl<T> FairQueue<T> {
     }
 
     /// Removes work whose caller is gone; none if it has begun.
-    pub(crate) fn remove(&mut self, flow: &Flow, number: u64) -> Option<T> {
-        let query = self.tenants.get_mut(flow.tenant())?.queries.get_mut(&flow.number())?;
+    pub(crate) fn remove(&mut self, context: &TenantContext, number: u64) -> Option<T> {
+        let query = self.tenants.get_mut(context.tenant())?.queries.get_mut(&context.number())?;
         let place = query.waiting.iter().position(|waiting| waiting.number == number)?;
         let removed = query.waiting.remove(place)?;
         self.forget();
@@ -197,7 +198,7 @@ impl<T> FairQueue<T> {
         queries.flat_map(|query| query.waiting.drain(..)).map(|waiting| waiting.work).collect()
     }
 
-    /// What the active tenant that used least has used.
+    /// The lowest usage of an active tenant.
     fn least_used(&self) -> Option<u64> {
         self.tenants.values().filter(|tenant| tenant.is_active()).map(|tenant| tenant.used).min()
     }
@@ -205,7 +206,7 @@ impl<T> FairQueue<T> {
     /// Forgets queries that have ended, and tenants without queries once the others have used as much.
     fn forget(&mut self) {
         for tenant in self.tenants.values_mut() {
-            tenant.queries.retain(|_, query| query.is_active() || !query.flow.is_gone());
+            tenant.queries.retain(|_, query| query.is_active() || !query.context.is_gone());
         }
         let least = self.least_used();
         let counts = |tenant: &Tenant<T>| least.is_some_and(|least| tenant.used > least);
@@ -235,8 +236,8 @@ impl<T> Tenant<T> {
 }
 
 impl<T> Query<T> {
-    fn new(flow: &Flow) -> Self {
-        Self { flow: flow.watch(), used: 0, cost: 0, running: 0, waiting: VecDeque::new() }
+    fn new(context: &TenantContext) -> Self {
+        Self { context: context.downgrade(), used: 0, cost: 0, running: 0, waiting: VecDeque::new() }
     }
 
     fn is_active(&self) -> bool {

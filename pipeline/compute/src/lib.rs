@@ -1,4 +1,4 @@
-//! Runs CPU-heavy work off the async threads, and shares processors and turns fairly among tenants.
+//! Runs CPU-heavy work off the async threads, and shares processors and permits fairly among tenants.
 //! Owns: which thread runs the work, the limit of concurrent work for queries, whose turn it is, and what a job costs
 //! in processor time and reads.
 //! Does not own: the work, and how many callers [`run`] has.
@@ -6,10 +6,10 @@
 //! have to be reproducible.
 
 mod fair_queue;
-mod flow;
+mod fair_semaphore;
 mod query_threads;
 mod read_costs;
-mod turns;
+mod tenant_context;
 mod untyped;
 mod work_budget;
 
@@ -22,14 +22,14 @@ use tokio::task::spawn_blocking;
 use query_threads::run_untyped_for_query;
 use untyped::{AnyOutput, AnyWork, typed, untyped};
 
-pub use flow::Flow;
+pub use fair_semaphore::{FairPermit, FairSemaphore, QueueFull};
 pub use query_threads::{ANY_SIZE, ComputeStopped, ComputeThreads, run_for_query, thread_nanos};
 pub use read_costs::ReadCosts;
-pub use turns::{TooManyWait, Turn, Turns};
+pub use tenant_context::TenantContext;
 pub use work_budget::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
 
 /// Runs work on a thread of its own. It runs to its end even if the caller is dropped. Within a query, that is a
-/// [`Flow`], the work takes its turn on the threads of queries, see [`run_for_query`].
+/// [`TenantContext`], the work takes its turn on the threads of queries, see [`run_for_query`].
 ///
 /// # Panics
 /// If the work panics: the panic continues in the caller. Outside of a runtime.
@@ -49,10 +49,10 @@ async fn run_untyped(bytes: usize, work: AnyWork) -> AnyOutput {
     if is_single_threaded() {
         return work();
     }
-    if Flow::is_entered() {
+    if TenantContext::is_entered() {
         return match run_untyped_for_query(bytes, work).await {
             Ok(result) => result,
-            // As below.
+            // The runtime shuts down.
             Err(ComputeStopped) => future::pending().await,
         };
     }

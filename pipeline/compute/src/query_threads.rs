@@ -1,5 +1,5 @@
 //! Runs the work of queries on a limited number of threads, and small steps of short queries in place.
-//! Owns: the threads, and their priorities. Does not own: the work and its time limit, and who is next (`fair_queue`).
+//! Owns: the threads, and their priorities. Does not own: the work and its timeout, and who is next (`fair_queue`).
 //! Guarantees:
 //! - Tenants share the processors fairly. Work does not begin if its caller is gone.
 //! - Work of long queries gives way to everything else in the process, even after it has begun.
@@ -19,7 +19,7 @@ use tracing::warn;
 
 use crate::fair_queue::FairQueue;
 use crate::untyped::{AnyOutput, AnyWork, typed, untyped};
-use crate::{Flow, is_single_threaded};
+use crate::{TenantContext, is_single_threaded};
 
 /// Number of threads if the number of processors is unknown.
 const THREADS_DEFAULT: usize = 2;
@@ -43,7 +43,7 @@ static PROCESS: LazyLock<ComputeThreads> = LazyLock::new(|| {
 /// privileges, so they serve nothing else.
 static FOR_LONG: LazyLock<Runtime> = LazyLock::new(|| {
     let mut threads = runtime::Builder::new_current_thread();
-    // Threads begin with the priority of the one that starts them, which may be one of these.
+    // A thread inherits the priority of its parent, which may be a low-priority thread itself.
     let nice = nice_for_long();
     threads.thread_name("long-query").on_thread_start(move || set_nice(nice));
     threads.build().expect("without drivers, nothing can fail")
@@ -97,8 +97,8 @@ impl ComputeThreads {
         self.queue.lock().waiting()
     }
 
-    /// Runs work of the current [`Flow`] when its turn comes. Work that has begun runs to its end even if the caller is
-    /// dropped.
+    /// Runs work of the current [`TenantContext`] when its turn comes. Work that has begun runs to its end even if the
+    /// caller is dropped.
     ///
     /// # Errors
     /// [`ComputeStopped`] when the runtime shuts down.
@@ -113,9 +113,9 @@ impl ComputeThreads {
             return Ok(work());
         }
         let (done, result) = oneshot::channel::<Result<T, Box<dyn Any + Send>>>();
-        let _place = self.submit(Box::new(move || {
+        let _entry = self.submit(Box::new(move || {
             if !done.is_closed() {
-                // Nobody may wait for the result any more.
+                // The caller may have stopped waiting for the result.
                 drop(done.send(catch_unwind(AssertUnwindSafe(work))));
             }
         }));
@@ -129,40 +129,40 @@ impl ComputeThreads {
     /// Runs work in place, on an async thread, if it is small and its query is short. Otherwise returns it, for
     /// [`Self::run`]. `bytes` is about how many the work goes through.
     fn try_in_place<T, W: FnOnce() -> T>(&self, bytes: usize, work: W) -> Result<T, W> {
-        let flow = Flow::current();
-        if bytes > IN_PLACE_BYTES_MAX || !self.queue.lock().is_short(&flow) {
+        let context = TenantContext::current();
+        if bytes > IN_PLACE_BYTES_MAX || !self.queue.lock().is_short(&context) {
             return Err(work);
         }
         let begun = thread_nanos();
         let result = work();
-        self.queue.lock().count(&flow, thread_nanos().saturating_sub(begun));
+        self.queue.lock().count(&context, thread_nanos().saturating_sub(begun));
         Ok(result)
     }
 
-    fn submit(&self, work: Work) -> Place<'_> {
-        let flow = Flow::current();
+    fn submit(&self, work: Work) -> QueueEntry<'_> {
+        let context = TenantContext::current();
         let mut queue = self.queue.lock();
-        let number = queue.push(flow.clone(), usize::MAX, work);
+        let number = queue.push(context.clone(), usize::MAX, work);
         let next = Next::begin(&mut queue);
         drop(queue);
         if let Some(next) = next {
             next.worker(&self.queue, &Handle::current()).start();
         }
-        Place { queue: &self.queue, flow, number }
+        QueueEntry { queue: &self.queue, context, number }
     }
 }
 
 /// Work whose turn it is.
 struct Next {
-    flow: Flow,
+    context: TenantContext,
     work: Work,
     is_short: bool,
 }
 
 impl Next {
     fn begin(queue: &mut Queue) -> Option<Self> {
-        let (flow, work) = queue.begin()?;
-        Some(Self { is_short: queue.is_short(&flow), flow, work })
+        let (context, work) = queue.begin()?;
+        Some(Self { is_short: queue.is_short(&context), context, work })
     }
 
     fn worker(self, queue: &Arc<Mutex<Queue>>, runtime: &Handle) -> Worker {
@@ -173,7 +173,7 @@ impl Next {
 /// Works until nothing may begin that its thread is for.
 struct Worker {
     queue: Arc<Mutex<Queue>>,
-    /// That of the callers.
+    /// The runtime of the callers.
     runtime: Handle,
     next: Option<Next>,
 }
@@ -184,7 +184,7 @@ impl Worker {
     fn start(self) {
         let is_short = self.next.as_ref().is_some_and(|next| next.is_short);
         let threads = if is_short { self.runtime.clone() } else { FOR_LONG.handle().clone() };
-        // It ends by itself.
+        // The worker ends by itself, so its handle is not needed.
         drop(threads.spawn_blocking(move || self.run()));
     }
 
@@ -197,14 +197,14 @@ impl Worker {
     fn run(mut self) {
         let runtime = self.runtime.clone();
         let _entered = runtime.enter();
-        while let Some(Next { flow, work, is_short }) = self.next.take() {
+        while let Some(Next { context, work, is_short }) = self.next.take() {
             let begun = thread_nanos();
             work();
             let cost = thread_nanos().saturating_sub(begun);
             // If there is no next work, the thread ends under the same lock, so that the next caller starts another
             // one.
             let mut queue = self.queue.lock();
-            queue.end(&flow, cost);
+            queue.end(&context, cost);
             let next = Next::begin(&mut queue);
             drop(queue);
             match next {
@@ -217,12 +217,12 @@ impl Worker {
     }
 }
 
-/// Where a runtime that shuts down never begins it: what waits for its thread is stopped.
+/// A runtime that shuts down may drop a worker unstarted: its queued work is stopped then.
 impl Drop for Worker {
     fn drop(&mut self) {
         let Some(next) = self.next.take() else { return };
         let mut queue = self.queue.lock();
-        queue.end(&next.flow, 0);
+        queue.end(&next.context, 0);
         let stopped = if queue.running() == 0 { queue.clear() } else { Vec::new() };
         drop(queue);
         drop(stopped);
@@ -254,23 +254,23 @@ fn set_nice(nice: Option<i32>) {
 }
 
 /// A place in the queue. When it is dropped, its work is dropped, too, unless it has begun.
-struct Place<'a> {
+struct QueueEntry<'a> {
     queue: &'a Mutex<Queue>,
-    flow: Flow,
+    context: TenantContext,
     number: u64,
 }
 
-impl Drop for Place<'_> {
+impl Drop for QueueEntry<'_> {
     fn drop(&mut self) {
-        let removed = self.queue.lock().remove(&self.flow, self.number);
-        // Outside the lock: it may own anything.
+        let removed = self.queue.lock().remove(&self.context, self.number);
+        // Dropped outside the lock, as the work's destructors may do anything.
         drop(removed);
     }
 }
 
 /// Runs work for a query that goes through about `bytes` ([`ANY_SIZE`] if unknown): on [`ComputeThreads::of_process`],
-/// or in place if it is small. The caller runs in the query's [`Flow`]: outside of any, the work would count for
-/// nobody.
+/// or in place if it is small. The caller runs in the query's [`TenantContext`]: outside of any, the work would count
+/// for nobody.
 ///
 /// # Errors
 /// As [`ComputeThreads::run`].
@@ -285,7 +285,7 @@ pub async fn run_for_query<T: Send + 'static>(
 }
 
 pub(crate) async fn run_untyped_for_query(bytes: usize, work: AnyWork) -> Result<AnyOutput, ComputeStopped> {
-    debug_assert!(is_single_threaded() || Flow::is_entered(), "work for a query needs its flow");
+    debug_assert!(is_single_threaded() || TenantContext::is_entered(), "work for a query needs its context");
     let threads = ComputeThreads::of_process();
     match threads.try_in_place(bytes, work) {
         Ok(result) => Ok(result),
@@ -376,11 +376,11 @@ mod tests {
         let nice = || getpriority_process(None).unwrap();
         let usual = nice();
         let threads = ComputeThreads { queue: Arc::new(Mutex::new(Queue::new(1, 1))) };
-        let query = Flow::new("a");
+        let query = TenantContext::new("a");
         assert_eq!(query.clone().run(threads.run(nice)).await, Ok(usual), "it may be short");
         let long = (usual + NICER_BY).min(NICE_MAX);
         assert_eq!(query.run(threads.run(nice)).await, Ok(long), "it is not");
-        assert_eq!(Flow::new("a").run(threads.run(nice)).await, Ok(usual), "another one");
+        assert_eq!(TenantContext::new("a").run(threads.run(nice)).await, Ok(usual), "another one");
         assert_eq!(nice(), usual);
     }
 
@@ -390,17 +390,17 @@ mod tests {
     async fn a_short_query_has_the_usual_priority_after_a_long_one() {
         let nice = || getpriority_process(None).unwrap();
         let threads = ComputeThreads { queue: Arc::new(Mutex::new(Queue::new(1, 1))) };
-        let long = Flow::new("a");
+        let long = TenantContext::new("a");
         long.clone().run(threads.run(|| ())).await.unwrap();
         let (begins, end_long, work) = blocked();
         let mut running = Box::pin(long.run(threads.run(work)));
         assert!(running.as_mut().now_or_never().is_none());
         begins.await.unwrap();
         let (begins, end_short, work) = blocked();
-        let mut short = Box::pin(Flow::new("a").run(threads.run(work)));
+        let mut short = Box::pin(TenantContext::new("a").run(threads.run(work)));
         assert!(short.as_mut().now_or_never().is_none());
         begins.await.unwrap();
-        let mut waiting = Box::pin(Flow::new("a").run(threads.run(nice)));
+        let mut waiting = Box::pin(TenantContext::new("a").run(threads.run(nice)));
         assert!(waiting.as_mut().now_or_never().is_none());
         assert_eq!((threads.busy(), threads.waiting()), (2, 1));
         end_long.send(()).unwrap();
@@ -413,7 +413,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn small_steps_of_a_short_query_run_in_place() {
         let threads = ComputeThreads { queue: Arc::new(Mutex::new(Queue::new(1, 1_000_000))) };
-        let query = Flow::new("a");
+        let query = TenantContext::new("a");
         let spin = || {
             let begun = thread_nanos();
             while thread_nanos() - begun < 600_000 {}
@@ -422,14 +422,14 @@ mod tests {
         assert!(query.enter(|| threads.try_in_place(1, spin)).is_ok());
         assert!(query.enter(|| threads.try_in_place(1, spin)).is_ok());
         assert!(query.enter(|| threads.try_in_place(1, spin)).is_err(), "it is short no more");
-        assert!(Flow::new("a").enter(|| threads.try_in_place(1, spin)).is_ok(), "another one");
+        assert!(TenantContext::new("a").enter(|| threads.try_in_place(1, spin)).is_ok(), "another one");
         assert_eq!(threads.busy(), 0);
     }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_thread_is_left_for_other_tenants_and_short_queries() {
         let threads = ComputeThreads::new(2);
-        let long = Flow::new("a");
+        let long = TenantContext::new("a");
         let mut ends = Vec::new();
         let mut running = Vec::new();
         for _ in 0..3 {
@@ -443,7 +443,7 @@ mod tests {
         assert_eq!(threads.busy(), 3, "one more, as it might have been short");
         let mut next = Box::pin(long.run(threads.run(|| "a")));
         assert!(next.as_mut().now_or_never().is_none());
-        assert_eq!(Flow::new("b").run(threads.run(|| "b")).await, Ok("b"));
+        assert_eq!(TenantContext::new("b").run(threads.run(|| "b")).await, Ok("b"));
         ends.iter().for_each(|end| end.send(()).unwrap());
         assert_eq!(next.await, Ok("a"));
     }

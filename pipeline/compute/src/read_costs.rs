@@ -1,4 +1,4 @@
-//! What reads of a store cost, told to the caller that needs them.
+//! The costs of reads from a store, reported to the caller that needs them.
 //! Owns: the figures, and their way through the trait `ObjectStore`, which has no place for them.
 //! Does not own: adding them up for a query.
 

@@ -56,7 +56,7 @@ pub struct PastedTrace {
 pub enum PastedError {
     /// It has no id.
     #[error(
-        "trace id must be up to 32 hexadecimal digits, or a text that has them, such as a traceparent or the address of a trace"
+        "trace id must be up to 32 hexadecimal digits, or a text that has them, such as a traceparent or the URL of a trace"
     )]
     None,
     /// It has more than one.

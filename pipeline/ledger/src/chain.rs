@@ -20,7 +20,8 @@ use crate::files::{Create, Files, ReadError, unavailable};
 use crate::paths::ChainPaths;
 use crate::retry::Pauses;
 use crate::snapshots::Newest;
-use crate::{Entry, LedgerError, Metrics, PartitionState, Proposal, Violation, rules, snapshots};
+use crate::state::rules;
+use crate::{Entry, LedgerError, Metrics, PartitionState, Proposal, Violation, snapshots};
 
 /// Largest entry that is written or read: enough for tens of thousands of blocks or rejected records.
 const ENTRY_BYTES_MAX: u64 = 16 << 20;
@@ -112,7 +113,7 @@ impl Chain {
             self.check_ours(known)?;
             let state = match self.entry(known.sequence() + 1).await? {
                 Some(entry) if self.follows(known, &entry).await? => self.after(known, &entry)?,
-                None if self.holds(known).await? => return Ok(known.clone()),
+                None if self.has_head_of(known).await? => return Ok(known.clone()),
                 Some(_) | None => return self.load_instead_of(known).await,
             };
             match self.walk(state, known.sequence()).await {
@@ -152,13 +153,13 @@ impl Chain {
     /// Whether the entry with the next number is of the chain of `known`.
     async fn follows(&self, known: &PartitionState, entry: &Entry) -> Result<bool, LedgerError> {
         match entry.previous.as_deref() {
-            None => self.holds(known).await,
+            None => self.has_head_of(known).await,
             previous => Ok(previous == known.head()),
         }
     }
 
     /// Whether the store still has the last entry of `known`.
-    async fn holds(&self, known: &PartitionState) -> Result<bool, LedgerError> {
+    async fn has_head_of(&self, known: &PartitionState) -> Result<bool, LedgerError> {
         Ok(match known.head() {
             None => known.sequence() == 0,
             head => self.head_at(known.sequence()).await?.as_deref() == head,
@@ -253,7 +254,7 @@ impl Chain {
             let content = check_before_writing(known, &entry)
                 .map_err(|source| LedgerError::Invalid { path: path.to_string(), source })?;
             // If the number is taken, the put finds out by whom: it may be an earlier attempt of ours.
-            if !self.holds(known).await? && self.entry(entry.sequence).await?.is_none() {
+            if !self.has_head_of(known).await? && self.entry(entry.sequence).await?.is_none() {
                 let current = self.load_instead_of(known).await?;
                 if !current.is_same(known) {
                     return Err(LedgerError::Conflict { path: path.to_string(), current });
@@ -340,7 +341,8 @@ impl Chain {
         if known.topic() == &*self.topic && known.partition() == self.partition {
             return Ok(());
         }
-        let source = Violation::Stranger { topic: known.topic().to_owned(), partition: known.partition() };
+        let source =
+            Violation::OtherPartition { topic: known.topic().to_owned(), partition: known.partition() };
         Err(LedgerError::Invalid { path: self.paths.entry(known.sequence() + 1).to_string(), source })
     }
 
@@ -361,7 +363,7 @@ impl Chain {
             }
             let missing = state.sequence() + 1;
             if missing == first + ahead {
-                // Most often one entry is new. Only after a second one there may be many.
+                // Usually one entry is new, so prefetching starts only after a second.
                 ahead = if several { (ahead * 2).min(FETCH_AHEAD_MAX) } else { 1 };
                 several = true;
             } else if seen < missing {

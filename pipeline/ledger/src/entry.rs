@@ -73,7 +73,7 @@ pub enum EntryBody {
     /// The records of these offsets were read from the topic again, and new blocks replace the old ones: a new
     /// generation. The old blocks are superseded and stay until they are discarded. Written by an operator.
     Replayed {
-        /// One more than before.
+        /// The new generation: the previous one plus 1.
         generation: u32,
         /// The offsets, of all tenants; starts at the chain's end or before it, and may move the end.
         offsets: OffsetRange,
@@ -94,7 +94,7 @@ pub enum EntryBody {
     /// Offsets have another meaning from here on: a new generation. All blocks stay live. Written by an operator if the
     /// topic was recreated, by an ingester if it lost its end.
     Recreated {
-        /// One more than before; also the incarnation of what is ingested from now on.
+        /// The new generation, which is also the incarnation of all blocks from now on.
         generation: u32,
         /// The new end of the chain: the first offset of the new topic that is not ingested.
         end: Offset,
@@ -124,7 +124,7 @@ pub enum EntryBody {
     },
 }
 
-/// What a topic lost of its end.
+/// The records that a topic lost at its end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Truncation {
     /// The ingested offsets that it lost. Their spans stay in blocks; what came after them is gone.

@@ -21,7 +21,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) enum Create {
     /// The object was created.
     Done,
-    /// It exists: written by an earlier attempt whose response was lost, or by another writer.
+    /// The object exists: written by an earlier attempt whose response was lost, or by another writer.
     Exists(Error),
     /// No response, or one that leaves the outcome open.
     Unknown(Error),

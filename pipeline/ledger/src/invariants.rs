@@ -11,8 +11,9 @@ use vivace_model::{BlockId, Offset, OffsetRange, Partition, UnixNanos};
 pub use crate::violation::Violation;
 
 use crate::operated::{self, Replay};
+use crate::state::rules;
 use crate::state::{RETIRED_KEEP, Totals};
-use crate::{BlockMeta, Entry, EntryBody, Fingerprint, PartitionState, Retired, rules};
+use crate::{BlockMeta, Entry, EntryBody, Fingerprint, PartitionState, Retired};
 
 /// Checks a chain from its first entry on.
 ///
@@ -88,7 +89,7 @@ impl ChainCheck {
     pub fn push(&mut self, entry: &Entry) -> Result<(), Violation> {
         let (topic, partition) = self.chain.get_or_insert_with(|| (entry.topic.clone(), entry.partition));
         if *topic != entry.topic || *partition != entry.partition {
-            return Err(Violation::Stranger { topic: entry.topic.clone(), partition: entry.partition });
+            return Err(Violation::OtherPartition { topic: entry.topic.clone(), partition: entry.partition });
         }
         if entry.sequence != self.sequence + 1 {
             return Err(Violation::Sequence { after: self.sequence, found: entry.sequence });

@@ -48,7 +48,7 @@ impl LayoutFile {
         Self { files: Files::new(store) }
     }
 
-    /// Where it lies: beside the chains, so that their rights and backups cover it. Earlier versions look only at the
+    /// The file is beside the chains, so that their permissions and backups cover it. Earlier versions look only at the
     /// folders there.
     #[must_use]
     pub fn path() -> Path {
@@ -95,7 +95,7 @@ impl LayoutFile {
     /// # Errors
     /// [`LedgerError::Unavailable`].
     pub async fn is_bucket_new(&self) -> Result<bool, LedgerError> {
-        // They put this text at their start, before any span comes. Unlike a listing, reading it is never stale.
+        // Earlier releases write this README at their start, before any span. Unlike a listing, a read is never stale.
         let is_used = self.files.exists_once(&blocks_readme()).await?
             || self.files.has_folders_once(&ledger_folder()).await?
             || self.files.has_folders_once(&blocks_folder()).await?;

@@ -57,7 +57,7 @@ impl LayoutKeeper {
     /// Gives a new bucket its layout, also one that was emptied under this process. Call it before the first file is
     /// put into `ledger/` or `blocks/`, by which the bucket would look like an old one. Returns false while the layout
     /// is not known because the store fails.
-    pub async fn settle(&self, store: &Arc<dyn ObjectStore>) -> bool {
+    pub async fn initialize(&self, store: &Arc<dyn ObjectStore>) -> bool {
         !matches!(self.look(store, true).await, Known::Nothing | Known::NewBucket)
     }
 

@@ -8,7 +8,7 @@ metrics! {
     pub struct Metrics: "vivace_ledger_" {
         /// Entries added to a chain.
         pub(crate) appended as "entries_appended": Counter,
-        /// Appends that another writer's entry came before.
+        /// Appends that lost a race against another writer.
         pub(crate) conflicts as "append_conflicts": Counter,
         /// Appends given up without knowing their outcome.
         pub(crate) unanswered as "append_unanswered": Counter,
@@ -20,7 +20,7 @@ metrics! {
         pub(crate) retries: Counter,
         /// Snapshots written.
         pub(crate) snapshots_written: Counter,
-        /// Snapshots not written: harmless, reading takes longer.
+        /// Snapshots that could not be written; nothing is lost, but reading the ledger takes longer.
         pub(crate) snapshots_failed: Counter,
         /// Snapshots found damaged and passed over.
         pub(crate) snapshots_damaged: Counter,

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_topic_starts_offsets_anew_and_keeps_all_blocks() {
+    fn a_new_topic_restarts_offsets_and_keeps_all_blocks() {
         let bodies = [&two()[..], &[recreated(1, 3), ingested(vec![of(1, 3, 3..9)], 3..9)]].concat();
         let state = whole(&bodies);
         assert_eq!((state.generation(), state.incarnation(), state.end()), (1, 1, Offset(9)));

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_are_told_from_others() {
+    fn snapshots_are_distinguished_from_others() {
         let paths = ChainPaths::new("t", Partition(0));
         assert_eq!(paths.snapshot_sequence(&paths.snapshot(128)), Some(128));
         assert_eq!(paths.snapshot_sequence(&paths.entry(128)), None);

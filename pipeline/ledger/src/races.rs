@@ -35,7 +35,7 @@ enum AppendOutcome {
     Unknown,
 }
 
-/// All that a run leaves.
+/// The outcome of a run.
 #[derive(Debug, Default)]
 struct Run {
     outcomes: HashMap<String, AppendOutcome>,
@@ -43,7 +43,7 @@ struct Run {
     seen: Vec<PartitionState>,
     snapshots: BTreeMap<u64, Vec<u8>>,
     loaded: Option<PartitionState>,
-    struck: FaultCounts,
+    faults: FaultCounts,
     snapshots_failed: u64,
 }
 
@@ -234,7 +234,7 @@ fn run(seed: u64) -> Run {
         weather.shutdown().await;
         store.heal().await;
 
-        let mut run = Run { struck: store.fault_counts(), ..Run::default() };
+        let mut run = Run { faults: store.fault_counts(), ..Run::default() };
         run.outcomes = std::mem::take(&mut *world.outcomes.lock());
         run.seen = std::mem::take(&mut *world.seen.lock());
         run.seen.extend(seen);
@@ -293,8 +293,8 @@ impl Run {
         assert!(listed.is_empty(), "nobody proposed {listed:?}");
     }
 
-    fn count(&self, wanted: fn(&AppendOutcome) -> bool) -> usize {
-        self.outcomes.values().filter(|outcome| wanted(outcome)).count()
+    fn count(&self, matches: fn(&AppendOutcome) -> bool) -> usize {
+        self.outcomes.values().filter(|outcome| matches(outcome)).count()
     }
 }
 
@@ -310,9 +310,9 @@ fn seeds(count: u64) -> std::ops::Range<u64> {
 }
 
 /// Says which seed failed, whatever it was that failed.
-struct Named(u64);
+struct SeedOnPanic(u64);
 
-impl Drop for Named {
+impl Drop for SeedOnPanic {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("rerun with SEED={}", self.0);
@@ -325,7 +325,7 @@ fn racing_writers_leave_one_whole_chain() {
     let mut runs = Vec::new();
     for seed in seeds(std::env::var("SEEDS").map_or(SEEDS, |count| count.parse().expect("SEEDS is a number")))
     {
-        let named = Named(seed);
+        let named = SeedOnPanic(seed);
         let run = run(seed);
         run.check();
         runs.push(run);
@@ -342,8 +342,8 @@ fn racing_writers_leave_one_whole_chain() {
     assert!(sum(|run| run.count(|outcome| *outcome == AppendOutcome::Unknown)) > least);
     assert!(sum(|run| run.snapshots.len()) > least);
     assert!(runs.iter().any(|run| run.snapshots_failed > 0));
-    assert!(runs.iter().all(|run| run.struck.late > 0 && run.struck.repeated > 0 && run.struck.stale > 0));
-    assert!(runs.iter().all(|run| run.struck.errors_before > 0 && run.struck.errors_after > 0));
+    assert!(runs.iter().all(|run| run.faults.late > 0 && run.faults.repeated > 0 && run.faults.stale > 0));
+    assert!(runs.iter().all(|run| run.faults.errors_before > 0 && run.faults.errors_after > 0));
 }
 
 #[test]

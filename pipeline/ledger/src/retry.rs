@@ -27,7 +27,7 @@ impl Pauses {
     }
 }
 
-/// Waits before another attempt, and returns whether there is one: not without a pause.
+/// Sleeps for the backoff and returns true; false if there is no pause, as the retries are used up.
 pub async fn retry_after(pause: Option<Duration>) -> bool {
     if let Some(pause) = pause {
         tokio::time::sleep(pause).await;

@@ -128,7 +128,7 @@ pub(crate) async fn write_if_due(files: &Files, paths: &ChainPaths, state: &Part
     }
     if let Err(error) = write(files, paths, state).await {
         warn!(topic = state.topic(), partition = %state.partition(), sequence, error = causes(&error), "snapshot not written");
-        // Keep the older ones: they may be the only ones.
+        // Keep the older snapshots: they may be the only ones.
         return;
     }
     let Some(old) = sequence.checked_sub(SNAPSHOT_EVERY * SNAPSHOTS_KEPT).filter(|old| *old > 0) else {
@@ -217,8 +217,14 @@ mod tests {
             damaged(|json| *json = json!({"version": 2, "surprise": 1})),
             Violation::Version { found: 2 }
         );
-        assert!(matches!(damaged(|json| json["state"]["topic"] = "t".into()), Violation::Stranger { .. }));
-        assert!(matches!(damaged(|json| json["state"]["partition"] = 1.into()), Violation::Stranger { .. }));
+        assert!(matches!(
+            damaged(|json| json["state"]["topic"] = "t".into()),
+            Violation::OtherPartition { .. }
+        ));
+        assert!(matches!(
+            damaged(|json| json["state"]["partition"] = 1.into()),
+            Violation::OtherPartition { .. }
+        ));
         assert!(matches!(damaged(|json| json["state"]["sequence"] = 3.into()), Violation::Snapshot { .. }));
         assert!(matches!(damaged(|json| json["state"]["end"] = 5.into()), Violation::Block { .. }));
         assert!(matches!(damaged(|json| drop(json["state"].take())), Violation::Unreadable { .. }));

@@ -2,6 +2,7 @@
 //! Owns: the effect of each kind of entry. Does not own: whether an entry may follow (`rules`).
 
 mod redacted_tenants;
+pub(crate) mod rules;
 mod salvage;
 
 use std::collections::HashSet;
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use vivace_model::{Offset, OffsetRange, Partition, TenantId, TraceId, UnixNanos};
 
 use self::redacted_tenants::RedactedTenants;
-use crate::{BlockMeta, Entry, EntryBody, Fingerprint, LedgerError, Violation, rules};
+use crate::{BlockMeta, Entry, EntryBody, Fingerprint, Violation};
 
 /// How long a retired block stays in the state, by the times of entries, so that all readers fold alike. The grace
 /// period of its file must be shorter, or compactors would not know about the file.
@@ -29,7 +30,7 @@ pub(crate) struct Folded {
     topic: String,
     partition: Partition,
     sequence: u64,
-    /// The `writer` of the last entry. Who reads a snapshot takes it from the entry.
+    /// The `writer` of the last entry. A reader of a snapshot takes it from that entry.
     #[serde(skip)]
     head: Option<String>,
     end: Offset,
@@ -220,13 +221,10 @@ impl PartitionState {
     /// The state after one more entry.
     ///
     /// # Errors
-    /// [`LedgerError::Corrupt`] names the rule that the entry breaks.
-    pub fn apply(&self, entry: &Entry) -> Result<Self, LedgerError> {
+    /// The rule that the entry breaks.
+    pub fn apply(&self, entry: &Entry) -> Result<Self, Violation> {
         let mut next = self.clone();
-        next.fold(entry).map_err(|source| LedgerError::Corrupt {
-            path: format!("entry {} of {}/{}", entry.sequence, entry.topic, entry.partition),
-            source,
-        })?;
+        next.fold(entry)?;
         Ok(next)
     }
 
@@ -249,7 +247,7 @@ impl PartitionState {
         sequence: u64,
     ) -> Result<Self, Violation> {
         if folded.topic != topic || folded.partition != partition {
-            return Err(Violation::Stranger { topic: folded.topic, partition: folded.partition });
+            return Err(Violation::OtherPartition { topic: folded.topic, partition: folded.partition });
         }
         if folded.sequence != sequence {
             return Err(Violation::Snapshot { sequence, what: "its number" });
@@ -410,8 +408,7 @@ mod tests {
         let state = state_of(&[ingested(vec![block(1, 0..10)], 0..10)]);
         let before = state.clone();
         let error = state.apply(&entry(2, ingested(vec![], 5..15))).unwrap_err();
-        assert_eq!(error.kind(), vivace_model::ErrorKind::Corrupt);
-        assert!(error.to_string().contains("entry 2 of vivace.spans/0"), "{error}");
+        assert!(matches!(error, Violation::Overlap { .. }), "{error}");
         let mut same = state.clone();
         same.fold(&entry(2, ingested(vec![], 5..15))).unwrap_err();
         assert_eq!(same, before);

@@ -1,6 +1,6 @@
 //! Keeps the newest state of every partition of a topic in memory.
 //! Owns: sharing one read of a chain among concurrent refreshes, and that a state goes back only with its chain.
-//! Does not own: when to refresh (hints, and readers whose View is too old).
+//! Does not own: when to refresh (notifications, and readers whose View is too old).
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::{Chain, LedgerError, Metrics, PartitionState, View, Violation};
 
 /// Partitions read concurrently.
 const PARTITIONS_AT_ONCE: usize = 16;
-/// Interval at which [`ViewKeeper::wait_for`] reads without a hint.
+/// Interval at which [`ViewKeeper::wait_for`] reads without a notification.
 const WAIT_POLL: Duration = Duration::from_millis(200);
 /// Timeout of [`ViewKeeper::wait_for`].
 const WAIT_MAX: Duration = Duration::from_secs(10);
@@ -55,8 +55,7 @@ struct LastRead {
 }
 
 impl ViewKeeper {
-    /// A keeper of partitions `0..partitions`. All of them look empty until [`Self::load_all`], or a refresh, has read
-    /// them.
+    /// A keeper of partitions `0..partitions`. All of them look empty until a refresh has read them.
     #[must_use]
     pub fn new(store: Arc<dyn ObjectStore>, topic: &str, partitions: u32, clock: Arc<dyn Clock>) -> Self {
         Self::with_metrics(store, topic, partitions, clock, Metrics::default())
@@ -109,15 +108,7 @@ impl ViewKeeper {
         self.slot(partition).map(|slot| slot.chain.clone())
     }
 
-    /// Reads the chains of all partitions, at start.
-    ///
-    /// # Errors
-    /// The first error of any partition, once all were tried.
-    pub async fn load_all(&self) -> Result<View, LedgerError> {
-        self.refresh_all().await
-    }
-
-    /// Refreshes a partition and returns its state, which includes every entry that existed at the time of the call.
+    /// Refreshes all partitions and returns the view, which includes every entry that existed at the time of the call.
     /// Calls during a read share the next one. Cancel-safe.
     ///
     /// # Errors
@@ -146,8 +137,8 @@ impl ViewKeeper {
         self.known_slot(partition)?.refresh().await
     }
 
-    /// Reads a partition up to entry `sequence`, which a hint has named, with one request for each new entry. Does not
-    /// look for later ones: they have hints, too.
+    /// Reads a partition up to entry `sequence`, which a notification has named, with one request for each new entry.
+    /// Does not look for later ones: they have notifications, too.
     ///
     /// # Errors
     /// As [`Self::refresh`].
@@ -202,11 +193,11 @@ impl ViewKeeper {
         self.slots.read().get(usize::try_from(partition.0).ok()?).map(Arc::clone)
     }
 
-    /// Checked because the partition may come from a hint of a process with other settings.
+    /// Checked because the partition may come from a notification of a process with other settings.
     fn known_slot(&self, partition: Partition) -> Result<Arc<Slot>, LedgerError> {
         self.slot(partition).ok_or_else(|| LedgerError::Invalid {
             path: ChainPaths::new(&self.topic, partition).folder().to_string(),
-            source: Violation::Stranger { topic: self.topic.to_string(), partition },
+            source: Violation::OtherPartition { topic: self.topic.to_string(), partition },
         })
     }
 }

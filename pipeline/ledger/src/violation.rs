@@ -11,7 +11,7 @@ pub enum Violation {
         /// The parser's error.
         reason: String,
     },
-    /// It is larger than any valid object.
+    /// The object is larger than any valid one.
     #[error("it has {bytes} bytes, more than the {bytes_max} allowed")]
     TooLarge {
         /// Its size.
@@ -28,15 +28,15 @@ pub enum Violation {
         /// The version.
         found: u32,
     },
-    /// Of another chain.
+    /// The object belongs to another topic or partition.
     #[error("it belongs to the chain {topic}/{partition}")]
-    Stranger {
+    OtherPartition {
         /// Topic it names.
         topic: String,
         /// Partition it names.
         partition: Partition,
     },
-    /// Its number is not the next one.
+    /// The entry's number is not the next one.
     #[error("it has number {found} and follows entry {after}")]
     Sequence {
         /// The entry before.
@@ -44,16 +44,16 @@ pub enum Violation {
         /// Its own number.
         found: u64,
     },
-    /// It follows another entry than the one before it.
+    /// The entry names another predecessor than the entry before it.
     #[error("it is left over from another chain: it does not follow entry {after}")]
     OtherChain {
         /// The entry before.
         after: u64,
     },
-    /// It is missing, although a later one exists.
+    /// An entry is missing, although a later one exists.
     #[error("it is missing, although entry {seen} exists")]
     Missing {
-        /// The later one.
+        /// The number of the later entry.
         seen: u64,
     },
     /// The writer is not a UUID.
@@ -103,7 +103,7 @@ pub enum Violation {
     /// Replaces or expires nothing.
     #[error("it names no blocks")]
     NoBlocks,
-    /// It retires a block that is not live.
+    /// The entry retires a block that is not live.
     #[error("it retires block {id}, which is not live")]
     UnknownBlock {
         /// The block.

@@ -1,8 +1,7 @@
 //! Settings of the log: its kind, how to reach it, how to create its topics.
 //! Owns: names, defaults and bounds of the settings. Does not own: reading variables, where the local log's folder is.
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -10,7 +9,7 @@ use vivace_model::{ByteSize, Secret, has_credentials, settings};
 
 use crate::record_limit::RECORD_OVERHEAD;
 use crate::security::{SaslMechanism, SecurityProtocol};
-use crate::{KafkaLog, LocalLog, LogError, Metrics, RecordLimit, Retention, SharedLog, Tokens, TopicSpec};
+use crate::{RecordLimit, Retention, TopicSpec};
 
 settings! {
     /// Settings of the embedded log, which is used while no Kafka brokers are set.
@@ -68,7 +67,7 @@ impl LocalConfig {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Compression {
-    /// Not at all.
+    /// No compression.
     None,
     /// Little CPU time.
     #[default]
@@ -80,7 +79,7 @@ pub enum Compression {
 }
 
 impl Compression {
-    /// What librdkafka calls it.
+    /// The name in librdkafka's settings.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -112,7 +111,7 @@ settings! {
         /// With `OAUTHBEARER`: a file with a token, which another program renews. The token endpoint gets it in place
         /// of the client secret; without an endpoint, the brokers get it.
         sasl_token_file: Option<PathBuf> = None,
-        /// File with the certificate authorities for brokers. Empty: those of the system.
+        /// File with the CA certificates for brokers. Empty: those of the system.
         ssl_ca_location: Option<PathBuf> = None,
         /// File with the client certificate, if brokers require one.
         ssl_certificate_location: Option<PathBuf> = None,
@@ -150,7 +149,7 @@ settings! {
         delivery_timeout: Duration = Duration::from_secs(4),
         /// Timeout of all other requests to the brokers.
         request_timeout: Duration = Duration::from_secs(15),
-        /// Longest wait at start for brokers that do not answer.
+        /// Timeout at start for brokers that do not answer.
         start_timeout: Duration = Duration::from_secs(5 * 60),
     }
 }
@@ -249,7 +248,7 @@ settings! {
     pub struct TopicsConfig: "VIVACE_TOPICS_" {
         /// Topic of the spans.
         spans: String = "vivace.spans".into(),
-        /// Topic with hints about new ledger entries.
+        /// Topic with notifications about new ledger entries.
         ledger: String = "vivace.ledger".into(),
         /// Topic with the owner of each partition.
         owners: String = "vivace.owners".into(),
@@ -368,21 +367,6 @@ impl LogConfig {
     pub fn validate(&self) -> Result<(), String> {
         self.topics.validate()?;
         if self.is_kafka() { self.kafka.validate() } else { self.local.validate() }
-    }
-
-    /// Opens the log that the settings choose; the embedded one lies in `dir`. Topics are ensured by the caller.
-    ///
-    /// # Errors
-    /// When the log cannot be opened or what it holds is damaged.
-    pub fn open(&self, dir: &Path, metrics: &Metrics, tokens: Option<Tokens>) -> Result<SharedLog, LogError> {
-        if self.is_kafka() {
-            let log: Arc<KafkaLog> =
-                KafkaLog::for_readers(self.kafka.clone(), self.topics.partitions, tokens)?;
-            Ok(log)
-        } else {
-            let log: Arc<LocalLog> = LocalLog::open(dir, self.local.clone(), metrics.clone())?;
-            Ok(log)
-        }
     }
 }
 

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn partitions_change_hands_only_after_their_loss_was_told() {
+    fn partitions_change_hands_only_after_their_loss_was_reported() {
         let group = Coordinator::new("g", 4);
         let first = group.join();
         assert_eq!(now(&first), gained(&[0, 1, 2, 3]));

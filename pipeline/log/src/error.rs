@@ -37,7 +37,7 @@ pub enum LogError {
         partition: Partition,
         /// The requested offset.
         offset: Offset,
-        /// What the partition holds.
+        /// The watermarks of the partition.
         watermarks: OffsetRange,
     },
     /// The log no longer has what a reader returned: it lost its end, and may have grown again. The reader cannot be

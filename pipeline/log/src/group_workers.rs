@@ -254,7 +254,7 @@ impl GroupWorkers {
 
     /// Workers catch panics of their work. If one panics nevertheless, it is started again.
     fn ended(&mut self, ended: &Result<(), JoinError>) {
-        // Nobody cancels a worker but a runtime that shuts down, and it would cancel the next one, too.
+        // Only a runtime that shuts down cancels a worker, and it would cancel a restarted one, too.
         let Some(error) = ended.as_ref().err().filter(|error| error.is_panic()) else { return };
         self.options.panics.inc();
         let found = self.workers.iter().find(|(_, worker)| worker.id == error.id());
@@ -329,7 +329,7 @@ impl GroupWorkers {
                 },
                 assignment = membership.next() => match assignment? {
                     Assignment::Lost(partitions) => partitions.into_iter().for_each(|partition| self.lose(partition)),
-                    // The next member that gets them works on them.
+                    // The next member that gets these partitions works on them.
                     Assignment::Gained(_) => {}
                 },
                 () = sleep_until(deadline) => {

@@ -51,17 +51,16 @@ pub struct KafkaLog {
     shared: Arc<Shared>,
 }
 
-/// What readers need as well.
+/// The state that the log shares with its readers.
 struct Shared {
     config: KafkaConfig,
     tokens: Option<Tokens>,
     producer: Producer,
-    /// Idle clients that read what a group has committed, by group. They take no part in it. One whose request fails is
-    /// replaced.
+    /// Idle clients that read the commits of a group without joining it, by group. A client that fails is replaced.
     group_clients: Mutex<HashMap<String, BaseConsumer<LogContext>>>,
     /// `min.insync.replicas` of the topics whose settings were read.
     in_sync_min: Mutex<HashMap<String, usize>>,
-    /// Their largest records.
+    /// The size limit of a record, by topic.
     record_limits: Mutex<HashMap<String, RecordLimit>>,
     /// For how many readers the size of fetches is meant, and the most partitions that a topic was seen to have.
     readers: u32,

@@ -1,7 +1,7 @@
 //! The message log: durable, partitioned, ordered records.
 //! Owns: the traits by which stages use a log, and three implementations: Kafka, the embedded local log, and a
 //! deterministic in-memory log for tests. Also the driver by which a stage takes part in a consumer group.
-//! Does not own: the content of records but hints, where to start (the ledger knows), when to commit.
+//! Does not own: the content of records but notifications, where to start (the ledger knows), when to commit.
 //! Guarantee: an append is acknowledged only when the records are durable; a reader sees each record of its
 //! partition once and in order.
 //!
@@ -16,15 +16,16 @@ pub mod contract;
 mod coordinator;
 mod error;
 mod group_workers;
-mod hint;
 pub mod kafka;
 pub mod local;
 pub mod memory;
 mod metrics;
+mod notification;
 mod record_limit;
 mod security;
 
 use std::fmt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,11 +36,11 @@ use vivace_model::{Offset, OffsetRange, Partition, UnixNanos};
 pub use config::{Compression, KafkaConfig, LocalConfig, LogConfig, TopicsConfig, topic_name_valid};
 pub use error::LogError;
 pub use group_workers::{Commits, GroupOptions, GroupWork, GroupWorkers, StopSignal};
-pub use hint::Hint;
 pub use kafka::{KafkaLog, Token, TokenSource, Tokens};
 pub use local::LocalLog;
 pub use memory::MemoryLog;
 pub use metrics::Metrics;
+pub use notification::Notification;
 pub use record_limit::RecordLimit;
 pub use security::{SaslMechanism, SecurityProtocol};
 
@@ -120,7 +121,7 @@ pub struct Weakness {
     pub found: String,
     /// The value that it should have.
     pub expected: String,
-    /// What follows from the difference.
+    /// The risk that the difference causes.
     pub risk: &'static str,
 }
 
@@ -282,3 +283,17 @@ pub trait Membership: Send + Sync + fmt::Debug {
 
 /// A log that several parts of a process share.
 pub type SharedLog = Arc<dyn Log>;
+
+impl LogConfig {
+    /// Opens the log that the settings choose; the embedded one lies in `dir`. Topics are ensured by the caller.
+    ///
+    /// # Errors
+    /// When the log cannot be opened or what it holds is damaged.
+    pub fn open(&self, dir: &Path, metrics: &Metrics, tokens: Option<Tokens>) -> Result<SharedLog, LogError> {
+        if self.is_kafka() {
+            Ok(KafkaLog::for_readers(self.kafka.clone(), self.topics.partitions, tokens)?)
+        } else {
+            Ok(LocalLog::open(dir, self.local.clone(), metrics.clone())?)
+        }
+    }
+}

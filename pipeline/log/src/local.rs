@@ -38,12 +38,12 @@ use tokio::sync::Notify;
 use vivace_model::{Clock, Offset, OffsetRange, Partition, SystemClock};
 
 use self::disk::{Disk, SystemDisk, storage};
-use self::keeper::{Signal, Topics};
+use self::keeper::Signal;
 use self::member::LocalMembership;
 use self::queue::Queue;
 use self::reader::LocalReader;
 use self::recover::Recovered;
-use self::topic::{FatalError, Topic};
+use self::topic::{FatalError, Topic, Topics, housekeep};
 use self::writer::Writer;
 use crate::config::topic_name_valid;
 use crate::{LocalConfig, Log, LogError, Membership, Metrics, NewRecord, Reader, TopicSpec, TopicStatus};
@@ -132,7 +132,8 @@ impl LocalLog {
             }
         }
         let (signal, topics) = (Arc::clone(&inner.keeper), Arc::clone(&inner.topics));
-        let keeping = spawn("log-keeper", move || keeper::run(&signal, &topics))?;
+        let work = move |is_retry| housekeep(&topics, tokio::time::Instant::now(), is_retry);
+        let keeping = spawn("log-keeper", move || keeper::run(&signal, work))?;
         *inner.keeping.lock() = Some(keeping);
         Ok(Arc::new(Self { inner }))
     }
@@ -150,7 +151,7 @@ impl LocalLog {
     /// Runs the housekeeping as if it were that time.
     #[cfg(test)]
     fn keep_at(&self, now: tokio::time::Instant) {
-        assert!(keeper::keep(&self.inner.topics, now, false));
+        assert!(housekeep(&self.inner.topics, now, false));
     }
 }
 
@@ -270,7 +271,7 @@ impl Drop for Inner {
             topic.queue.close();
         }
         for writer in self.writers.lock().drain(..) {
-            // A writer that panicked has reported it.
+            // A writer's panic was logged already.
             drop(writer.join());
         }
         self.keeper.stop();

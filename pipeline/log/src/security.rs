@@ -18,7 +18,7 @@ pub enum SecurityProtocol {
 }
 
 impl SecurityProtocol {
-    /// What librdkafka calls it.
+    /// The name in librdkafka's settings.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -56,7 +56,7 @@ pub enum SaslMechanism {
 }
 
 impl SaslMechanism {
-    /// What Kafka calls it.
+    /// Kafka's name of the mechanism.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -148,11 +148,11 @@ async fn static_members_come_back_and_fence_each_other() {
     assert_eq!(second.next().await.unwrap(), mine, "it comes back under its name");
     let mut third = log.join(&name, &name).await.unwrap();
     assert_eq!(third.next().await.unwrap(), mine, "another takes the name over");
-    let mut told = second.next().await;
-    if matches!(told, Ok(Assignment::Lost(_))) {
-        told = second.next().await;
+    let mut change = second.next().await;
+    if matches!(change, Ok(Assignment::Lost(_))) {
+        change = second.next().await;
     }
-    assert!(matches!(told, Err(LogError::Fenced(_))), "{told:?}");
+    assert!(matches!(change, Err(LogError::Fenced(_))), "{change:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,6 +2,10 @@
 //! Owns: the lock around the accounting, waiting with a timeout, shrinking caches.
 //! Does not own: the rules (`state`), what a permit can do (`permit`).
 
+mod cache;
+mod permit;
+mod state;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,10 +16,12 @@ use tokio::time::timeout;
 use tracing::warn;
 use vivace_model::causes;
 
-use crate::cache::Shrinkers;
+use self::cache::Shrinkers;
+pub use self::cache::{CacheAccount, Registration};
+pub use self::permit::Permit;
+use self::state::{Fit, State, Waiter};
 use crate::shares::LIMIT_SETTING;
-use crate::state::{Fit, State, Waiter};
-use crate::{MemoryExhausted, Part, Permit, Share, Shares};
+use crate::{MemoryExhausted, Part, Share, Shares};
 
 /// When [`Governor::reserve_patiently`] logs that it waits.
 const LOG_AFTER: Duration = Duration::from_secs(10);
@@ -25,7 +31,7 @@ const LOG_AFTER: Duration = Duration::from_secs(10);
 pub struct Governor {
     shares: Shares,
     state: Mutex<State>,
-    pub(crate) shrinkers: Shrinkers,
+    shrinkers: Shrinkers,
     waiters: AtomicU64,
     refused: [AtomicU64; Part::COUNT],
 }
@@ -75,7 +81,24 @@ impl Governor {
         bytes: usize,
         wait_max: Duration,
     ) -> Result<Permit, MemoryExhausted> {
-        self.reserve_queued(part, bytes, wait_max, true).await
+        let Err(fit) = self.take_or_shrink(part, bytes, true) else {
+            return Ok(Permit::new(Arc::clone(self), part, bytes));
+        };
+        if self.is_never(part, bytes) {
+            return Err(self.refuse(part, bytes, fit));
+        }
+        let id = self.waiters.fetch_add(1, Ordering::Relaxed);
+        let (granted, receiver) = oneshot::channel();
+        self.state.lock().wait(Waiter { id, part, bytes, granted });
+        let entry = QueueEntry { governor: self, id };
+        // Memory may have been returned in the meantime.
+        self.serve();
+        let received = timeout(wait_max, receiver).await;
+        drop(entry);
+        match received {
+            Ok(Ok(permit)) => Ok(permit),
+            Ok(Err(_)) | Err(_) => Err(self.refuse(part, bytes, fit)),
+        }
     }
 
     /// Reserves memory, and waits for it as long as needed. A request above the part's limit gets the whole limit, once
@@ -93,35 +116,8 @@ impl Governor {
         }
     }
 
-    pub(crate) async fn reserve_queued(
-        self: &Arc<Self>,
-        part: Part,
-        bytes: usize,
-        wait_max: Duration,
-        queue: bool,
-    ) -> Result<Permit, MemoryExhausted> {
-        let Err(fit) = self.take_or_shrink(part, bytes, queue) else {
-            return Ok(Permit::new(Arc::clone(self), part, bytes));
-        };
-        if self.is_never(part, bytes) {
-            return Err(self.refuse(part, bytes, fit));
-        }
-        let id = self.waiters.fetch_add(1, Ordering::Relaxed);
-        let (granted, receiver) = oneshot::channel();
-        self.state.lock().wait(Waiter { id, part, bytes, granted });
-        let place = Place { governor: self, id };
-        // Memory may have been returned in the meantime.
-        self.serve();
-        let received = timeout(wait_max, receiver).await;
-        drop(place);
-        match received {
-            Ok(Ok(permit)) => Ok(permit),
-            Ok(Err(_)) | Err(_) => Err(self.refuse(part, bytes, fit)),
-        }
-    }
-
     /// Takes the bytes, and shrinks caches if necessary.
-    pub(crate) fn take_or_shrink(&self, part: Part, bytes: usize, queue: bool) -> Result<(), Fit> {
+    fn take_or_shrink(&self, part: Part, bytes: usize, queue: bool) -> Result<(), Fit> {
         let mut fit = self.try_take(part, bytes, queue);
         if let Err(Fit::Budget(lacking)) = fit
             && part != Part::Caches
@@ -147,13 +143,13 @@ impl Governor {
     }
 
     /// Counts bytes that are already in use.
-    pub(crate) fn take_measured(&self, part: Part, bytes: usize) {
+    fn take_measured(&self, part: Part, bytes: usize) {
         self.state.lock().take(part, bytes);
     }
 
-    pub(crate) fn give_back(self: &Arc<Self>, part: Part, bytes: usize) {
+    fn release(self: &Arc<Self>, part: Part, bytes: usize) {
         if bytes > 0 {
-            self.state.lock().give_back(part, bytes);
+            self.state.lock().release(part, bytes);
             self.serve();
         }
     }
@@ -179,7 +175,7 @@ impl Governor {
         self.shares.of(part).ceiling.min(self.shares.budget() - guaranteed)
     }
 
-    pub(crate) fn refuse(&self, part: Part, bytes: usize, fit: Fit) -> MemoryExhausted {
+    fn refuse(&self, part: Part, bytes: usize, fit: Fit) -> MemoryExhausted {
         self.refused[part.index()].fetch_add(1, Ordering::Relaxed);
         let Share { ceiling, setting, .. } = self.shares.of(part);
         let setting = if matches!(fit, Fit::Budget(_)) { LIMIT_SETTING } else { setting };
@@ -227,12 +223,12 @@ impl Governor {
 }
 
 /// A position in the queue, left when dropped.
-struct Place<'a> {
+struct QueueEntry<'a> {
     governor: &'a Arc<Governor>,
     id: u64,
 }
 
-impl Drop for Place<'_> {
+impl Drop for QueueEntry<'_> {
     fn drop(&mut self) {
         self.governor.state.lock().leave(self.id);
         // A later reservation may fit now.

@@ -26,7 +26,7 @@ pub enum LimitSource {
 }
 
 impl LimitSource {
-    /// For logs.
+    /// The name in log lines.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {

@@ -54,7 +54,7 @@ impl Collector for MemoryCollector {
         gauge("vivace_memory_limit_bytes", "Memory that this process may take", shares.limit().bytes.0)?;
         gauge(
             "vivace_memory_budget_bytes",
-            "What of the limit all parts together may reserve",
+            "Memory that all parts together may reserve",
             shares.budget() as u64,
         )?;
         if let Some(AllocatorStats { allocated, resident }) = (self.allocator)() {
@@ -68,7 +68,7 @@ impl Collector for MemoryCollector {
                 ConstGauge::new(value(part) as f64).encode(family.encode_family(&label)?)
             })
         };
-        by_part("vivace_memory_ceiling_bytes", "What a part may take at most", &|part| {
+        by_part("vivace_memory_ceiling_bytes", "Most memory that a part may take", &|part| {
             shares.of(part).ceiling
         })?;
         by_part("vivace_memory_reserved_bytes", "Memory that is reserved for a part", &|part| {

@@ -123,7 +123,7 @@ impl Shares {
         shares
     }
 
-    /// As before, with the setting that raises the limit of a part.
+    /// Names the setting that raises the limit of a part.
     #[must_use]
     pub fn with_setting(mut self, part: Part, setting: &'static str) -> Self {
         self.parts[part.index()].setting = setting;

@@ -55,11 +55,11 @@ fn neither_ceiling_nor_budget_is_passed() {
 fn a_corrected_estimate_counts_in_full_and_stops_all_but_guarantees() {
     let governor = governor();
     let mut answers = governor.reserve(Part::Answers, 50).unwrap();
-    answers.settle(90);
+    answers.force_resize(90);
     assert_eq!(governor.total(), 90);
     assert!(governor.reserve(Part::Groups, 1).is_err());
     let recent = governor.reserve(Part::Recent, 40).unwrap();
-    answers.settle(20);
+    answers.force_resize(20);
     assert!(governor.reserve(Part::Groups, 40).is_ok());
     drop((answers, recent));
     assert_eq!(governor.total(), 0);
@@ -132,20 +132,6 @@ async fn waiting_ends_after_the_timeout() {
     assert_eq!(governor.used(Part::Groups), 50, "granted, but not looked at yet");
     drop(unread);
     assert_eq!(governor.total(), 0, "what was granted to nobody comes back");
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_permit_may_wait_for_more() {
-    let governor = governor();
-    let first = governor.reserve(Part::Groups, 40).unwrap();
-    let mut second = governor.reserve(Part::Groups, 10).unwrap();
-    {
-        let mut growing = Box::pin(second.grow_waiting(30, WAIT));
-        assert!(poll!(&mut growing).is_pending());
-        drop(first);
-        growing.await.unwrap();
-    }
-    assert_eq!(second.bytes(), 40);
 }
 
 /// A cache of entries of ten bytes.

@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{Error, ObjectStoreExt};
 use vivace_block::{BlockReader, Metrics, ReaderConfig};
-use vivace_build::compare_topic;
+use vivace_block_builder::compare_topic;
 use vivace_ledger::invariants::ChainCheck;
 use vivace_ledger::{BlockMeta, Chain, Entry, EntryBody, LedgerError, PartitionState, Truncation};
 use vivace_log::SharedLog;
@@ -107,7 +107,7 @@ impl Auditor {
             return Ok(());
         }
         let state = chain.load().await?;
-        // What was appended meanwhile.
+        // Check the entries that were appended meanwhile.
         walk(&chain, &mut check, state.sequence(), &[], report).await?;
         if let Err(violation) = check.check_state(&state) {
             report.violations.add(violation.to_string());
@@ -272,9 +272,9 @@ async fn check_snapshot(
                 report.violations.add(format!("snapshot {sequence}: {violation}"));
             }
         }
-        // Old ones are deleted.
+        // Old snapshots are deleted, so one may be missing.
         Ok(None) => {}
-        // Readers go by another one.
+        // Readers skip a corrupt snapshot.
         Err(error @ LedgerError::Corrupt { .. }) => {
             report.warnings.add(format!("snapshot {sequence}: {}", causes(&error)));
         }

@@ -21,7 +21,7 @@ pub struct LayoutCounts {
     pub by_time: u64,
     /// Laid out by trace id.
     pub by_id: u64,
-    /// Their files could not be read. The first error is logged.
+    /// Blocks whose files could not be read. The first error is logged.
     pub unknown: u64,
 }
 

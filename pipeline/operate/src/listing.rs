@@ -9,9 +9,9 @@ use vivace_model::{TenantId, UnixNanos};
 /// Selects blocks.
 #[derive(Clone, Debug, Default)]
 pub struct BlockFilter {
-    /// Only this tenant's.
+    /// Only blocks of this tenant.
     pub tenant: Option<TenantId>,
-    /// Only those that can hold spans of `[start, end)`.
+    /// Only blocks that can hold spans of `[start, end)`.
     pub range: Option<Range<UnixNanos>>,
 }
 

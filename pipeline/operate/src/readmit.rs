@@ -9,7 +9,7 @@ use std::collections::HashSet;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use tracing::info;
-use vivace_build::{BlockBuilder, REJECTED_PARTITION, RangeReader};
+use vivace_block_builder::{BlockBuilder, REJECTED_PARTITION, RangeReader};
 use vivace_log::{NewRecord, Record};
 use vivace_model::{Offset, Partition, TenantId};
 

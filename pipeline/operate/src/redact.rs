@@ -58,9 +58,9 @@ pub(crate) type Ids = BTreeMap<TenantId, BTreeSet<[u8; 16]>>;
 pub struct Affected {
     /// The block.
     pub block: Arc<BlockMeta>,
-    /// Its traces to remove.
+    /// Traces to remove from the block.
     pub traces: u64,
-    /// Their spans in it.
+    /// Spans of these traces in the block.
     pub rows: u64,
 }
 
@@ -70,7 +70,7 @@ pub struct Redaction {
     ids: Ids,
     /// The blocks.
     pub affected: Vec<Affected>,
-    /// The newest entry of each partition, changed or not: an earlier run may have ended before it told readers.
+    /// The newest entry of each partition, changed or not: an earlier run may have ended before it notified readers.
     pub entries: BTreeMap<Partition, u64>,
     /// Why [`Redactor::remove`] would refuse, and what to do about it.
     pub refusal: Option<String>,

@@ -2,7 +2,8 @@
 //! replay`.
 //! Owns: which blocks are replaced, reading and building, the entry that switches readers, and continuing with a
 //! recreated topic.
-//! Does not own: decoding, sealing, uploading (`vivace_block_builder`, as in ingesters), rules of the entry (the ledger).
+//! Does not own: decoding, sealing, uploading (`vivace_block_builder`, as in ingesters), rules of the entry (the
+//! ledger).
 //! Guarantee: readers see either the old blocks or the new ones, while ingest continues. On failure the chain is
 //! unchanged and new files are deleted, unless the outcome of the append is unknown.
 
@@ -20,7 +21,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{Error as StoreError, ObjectStoreExt};
 use tracing::{debug, info};
 use vivace_block_builder::{
-    BlockBuilder, BuildError, Dependencies, RetryObserver, TopicMatch, compare_topic, find_start, hint,
+    BlockBuilder, BuildError, Dependencies, RetryObserver, TopicMatch, compare_topic, find_start, notify,
 };
 use vivace_ledger::{
     Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, delete_files, retry_after,
@@ -214,7 +215,7 @@ impl Replayer {
                         partition = %request.partition, sequence = done.sequence, offsets = %done.plan.offsets,
                         replaced = done.plan.inputs.len(), blocks = done.blocks.len(), "blocks replaced"
                     );
-                    hint(&self.builder, request.partition, done.sequence).await;
+                    notify(&self.builder, request.partition, done.sequence).await;
                 }
                 // The entry that names the files may exist.
                 Err(_) if built.proposed => {}
@@ -306,7 +307,7 @@ impl Replayer {
             match self.append(&chain, &state, body).await {
                 Ok(Appended::Listed(state)) => {
                     info!(%partition, sequence = state.sequence(), %end, "continuing with the recreated topic");
-                    hint(&self.builder, partition, state.sequence()).await;
+                    notify(&self.builder, partition, state.sequence()).await;
                     return Ok((state.sequence(), end));
                 }
                 Ok(Appended::Outdated(current)) => state = current,

@@ -2,7 +2,7 @@
 //! Owns: when that is the right thing to do. Does not own: what the remaining entries say (the ledger).
 
 use futures::future::BoxFuture;
-use vivace_build::hint;
+use vivace_block_builder::notify;
 use vivace_ledger::{LedgerError, Violation};
 use vivace_model::{Offset, Partition};
 
@@ -15,7 +15,7 @@ pub struct Salvaged {
     pub missing: u64,
     /// The blocks that the others name, and whose files exist.
     pub blocks: usize,
-    /// Those whose files are gone.
+    /// Blocks whose files are gone.
     pub gone: usize,
     /// Where ingesters go on.
     pub end: Offset,
@@ -61,7 +61,7 @@ impl Replayer {
             };
             if !dry_run {
                 let state = chain.salvage(remains, gone, self.builder.random().bytes()).await?;
-                hint(&self.builder, partition, state.sequence()).await;
+                notify(&self.builder, partition, state.sequence()).await;
             }
             Ok(Some(salvaged))
         })

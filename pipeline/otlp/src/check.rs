@@ -17,7 +17,7 @@ pub const NESTING_MAX: u32 = 64;
 pub struct SpanLimits {
     /// Maximum bytes of a key or string of an attribute, also within lists and maps. Binary values may be longer.
     pub attribute_bytes_max: usize,
-    /// What happens to longer ones.
+    /// What happens to attributes above the size limit.
     pub long_attributes: LongAttributes,
     /// Maximum bytes of a span, without its resource and scope.
     pub span_bytes_max: usize,

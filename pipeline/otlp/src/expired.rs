@@ -11,7 +11,7 @@ const END_OF_1970: UnixNanos = UnixNanos::from_secs(365 * 24 * 3600);
 /// The expired spans of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpiredSpans {
-    /// Their number.
+    /// The number of expired spans.
     pub count: u64,
     /// Index, trace and end of the first one.
     pub(crate) index: u32,

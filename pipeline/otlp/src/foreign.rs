@@ -26,7 +26,7 @@ mod zipkin;
 
 use std::cell::RefCell;
 
-use vivace_model::{ErrorKind, UnixNanos};
+use vivace_model::UnixNanos;
 
 use self::fault::{Fault, Outcome};
 use self::memory::{Account, Budget};
@@ -76,17 +76,6 @@ pub enum TranslateError {
     /// What is around the spans cannot be read. The text names the format.
     #[error("{0}")]
     Malformed(String),
-}
-
-impl TranslateError {
-    /// What the caller should do.
-    #[must_use]
-    pub const fn kind(&self) -> ErrorKind {
-        match self {
-            Self::Memory => ErrorKind::Unavailable,
-            Self::Malformed(_) => ErrorKind::Invalid,
-        }
-    }
 }
 
 impl Foreign {

@@ -33,7 +33,7 @@ pub(crate) const ENVELOPES_MAX: u32 = 4;
 pub(crate) const ENVELOPES: [&[u8]; 2] = [b"trace", b"result"];
 /// The keys of OTLP's other signals, which a collector writes into the same file as traces.
 pub const OTHER_SIGNALS: [&str; 3] = ["resourceLogs", "resourceMetrics", "resourceProfiles"];
-/// What senders of misplaced spans are told.
+/// The advice for senders of misplaced spans.
 pub const SPANS_PATH: &str = "OTLP has spans in resourceSpans[].scopeSpans[].spans";
 /// Names of Tempo's API v1 and of OTLP before 0.15, each with today's.
 const OLD_NAMES: [(&str, &str); 3] = [
@@ -47,7 +47,7 @@ const OLD_NAMES: [(&str, &str); 3] = [
 pub struct Converted {
     /// Spans, resources and scopes that could not be read are in it as messages that `split` rejects.
     pub protobuf: Vec<u8>,
-    /// Why, of the first of them.
+    /// The errors of the first unreadable messages.
     pub unreadable: Vec<Unreadable>,
     /// Halves of characters that became U+FFFD.
     pub half_characters: usize,
@@ -112,7 +112,7 @@ struct Writer<'a> {
     converted: Converted,
     /// Number of spans below unknown keys, and where the first is.
     misplaced: Option<(usize, JsonError)>,
-    /// Messages around what comes next.
+    /// The current nesting depth.
     levels: u32,
 }
 
@@ -256,7 +256,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Writes an object as a message. A span, resource or scope that cannot be read becomes one that nobody can read.
+    /// Writes an object as a message. An unreadable span, resource or scope is written as an invalid message.
     fn put_message(&mut self, number: u32, kind: MessageKind) -> Result<(), JsonError> {
         let (position, levels) = (self.json.position(), self.levels);
         let (first_span, noted) = (self.converted.spans, self.converted.unreadable.len());
@@ -316,7 +316,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Writes what stands for a number.
+    /// Parses a number and writes it as the field.
     fn put_parsed(&mut self, field: &Field, text: &str) -> Result<(), JsonError> {
         let named = match field.shape {
             Shape::Enum(names) => names.iter().position(|name| *name == text),

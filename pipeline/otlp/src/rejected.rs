@@ -138,7 +138,7 @@ impl SpanError {
 pub struct Rejected {
     /// The first [`Self::NAMED_MAX`] of them.
     pub named: Vec<RejectedSpan>,
-    /// All of them, by reason.
+    /// All rejected spans, by reason.
     pub counts: BTreeMap<RejectReason, Usage>,
 }
 

@@ -42,7 +42,7 @@ pub fn repair_and_cut(request: &[u8], growth: usize, attribute_bytes_max: usize)
     repaired
 }
 
-/// The first bytes of a text, at most `max` with the mark.
+/// Truncates a string to at most `max` bytes, including the ellipsis.
 fn cut(text: &str, max: usize) -> String {
     let mark = if max < CUT_MARK.len() { "" } else { CUT_MARK };
     [&text[..text.floor_char_boundary(max - mark.len())], mark].concat()
@@ -76,7 +76,7 @@ impl Repaired {
         }
     }
 
-    /// A string as it should be, counted by what was wrong with it.
+    /// Repairs and truncates a string, and counts the repairs.
     fn mended<'a>(&mut self, text: &'a [u8], max: usize) -> Cow<'a, str> {
         let text = String::from_utf8_lossy(text);
         // Only a repaired string is owned.

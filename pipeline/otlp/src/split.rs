@@ -16,7 +16,7 @@ mod tests;
 mod write;
 
 use bytes::Bytes;
-use vivace_model::{ErrorKind, Partition, TenantShard};
+use vivace_model::{Partition, TenantShard};
 
 pub use self::plan::{GrowTrace, SplitPlan};
 use crate::check::SpanLimits;
@@ -86,14 +86,6 @@ pub enum SplitError {
         /// Bytes allowed.
         max: usize,
     },
-}
-
-impl SplitError {
-    /// What the caller should do: always reject the request.
-    #[must_use]
-    pub const fn kind(&self) -> ErrorKind {
-        ErrorKind::Invalid
-    }
 }
 
 /// Checks a request, repairs its strings if necessary, and splits it by partition. A request that fits into one record

@@ -20,13 +20,13 @@ const MAP_LEVELS: usize = 3;
 /// Why a value is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {
-    /// It is no protobuf.
+    /// The value is not valid protobuf.
     #[error(transparent)]
     Wire(#[from] WireError),
     /// A string or a key is not valid UTF-8.
     #[error("a string is not valid UTF-8")]
     Utf8,
-    /// It is nested deeper than [`LEVELS_MAX`].
+    /// The value is nested deeper than [`LEVELS_MAX`].
     #[error("attribute values are nested deeper than {LEVELS_MAX} messages")]
     Depth,
 }

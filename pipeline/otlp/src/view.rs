@@ -53,7 +53,7 @@ pub const fn skip<E>(_: &[u8]) -> Result<(), E> {
 pub struct Group<'a> {
     /// The [`Resource`] or [`Scope`].
     pub origin: &'a [u8],
-    /// Of the origin's attributes.
+    /// The schema URL of the origin's attributes.
     pub schema_url: &'a [u8],
     message: &'a [u8],
 }

@@ -35,9 +35,9 @@ pub enum WireError {
 /// What a reader does with an embedded message that comes in parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Parts {
-    /// It fails with [`WireError::Parts`], so that its caller can join them.
+    /// The reader fails with [`WireError::Parts`], so that its caller can join the parts.
     Refuse,
-    /// It takes the last part for the message.
+    /// The reader takes the last part for the message.
     Last,
 }
 

@@ -219,7 +219,7 @@ impl Config {
         }
         let rule = "must have no password: put that into HISTORY_SECRET_FILE";
         check(!has_credentials(&self.history_url), "HISTORY_URL", rule)?;
-        let rule = "must be an address such as http://tempo-query-frontend:3200";
+        let rule = "must be a URL such as http://tempo-query-frontend:3200";
         check(self.history_address().is_some(), "HISTORY_URL", rule)?;
         let rule = "must be the time of the switch, such as 2026-03-01T00:00:00Z";
         check(self.history_end().is_some(), "HISTORY_UNTIL", rule)?;

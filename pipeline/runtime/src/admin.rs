@@ -45,7 +45,7 @@ pub fn new_registry(build: &BuildInfo) -> SharedRegistry {
     Arc::new(Mutex::new(registry))
 }
 
-/// `/status/config`, and all that [`health_router`] has: for a port of operators.
+/// `/status/config`, and all that [`health_router`] has: for an admin port.
 pub fn admin_router(state: AdminState) -> Router {
     let config = Router::new().route(
         "/status/config",

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-/// What all our variables start with.
+/// The prefix of all our variables.
 const PREFIX: &str = "VIVACE_";
 
 /// Why the settings were refused. Each is one line that names the variable.
@@ -21,7 +21,7 @@ pub enum ConfigError {
     Value {
         /// The variable.
         variable: String,
-        /// What it was set to.
+        /// The variable's value.
         value: String,
         /// What is wrong with it.
         problem: String,
@@ -39,9 +39,9 @@ pub enum ConfigError {
     /// The values are readable but cannot be worked with.
     #[error("settings {prefix}* are wrong: {problem}")]
     Invalid {
-        /// What the variables concerned start with.
+        /// The prefix of the variables.
         prefix: &'static str,
-        /// What `validate` said.
+        /// The message of `validate`.
         problem: String,
     },
     /// Variables with our prefix that are not settings.
@@ -53,7 +53,7 @@ pub enum ConfigError {
     /// A `Config` struct is not what this module needs: a mistake in the program.
     #[error("settings {prefix}* are declared wrongly: {problem}")]
     Declaration {
-        /// What the variables concerned start with.
+        /// The prefix of the variables.
         prefix: &'static str,
         /// What is wrong.
         problem: String,
@@ -80,7 +80,7 @@ pub struct Setting {
     pub default: String,
     /// Unit of the value, empty where the value shows it or has none.
     pub unit: &'static str,
-    /// What it does.
+    /// The description of the setting.
     pub meaning: &'static str,
 }
 
@@ -178,7 +178,7 @@ impl Environment {
                 continue;
             };
             pairs.push((field.clone(), value.clone()));
-            // Each alone, because envy's errors do not always say which one they are about.
+            // Each variable is parsed alone, because envy's errors do not always name it.
             read::<T>(&pairs[pairs.len() - 1..]).map_err(|problem| ConfigError::Value {
                 variable,
                 value: value.clone(),

@@ -19,9 +19,9 @@ use tracing::{info, warn};
 use crate::ReadinessCheck;
 use crate::causes::{causes, text_of};
 
-/// Failures in a row after which it counts as down.
+/// Failures in a row after which a dependency counts as down.
 const FAILURES: u32 = 3;
-/// Or this time after the first of them.
+/// A dependency also counts as down this long after the first of these failures.
 const SILENCE: Duration = Duration::from_secs(5);
 
 /// The health of a dependency. Cheap to clone.
@@ -62,7 +62,7 @@ impl Dependency {
     pub fn new(name: &'static str, metric: &str, check: ReadinessCheck, registry: &mut Registry) -> Self {
         let up = Gauge::default();
         up.set(1);
-        let help = "Whether the last requests to it were answered (1) or not (0)";
+        let help = "Whether the last requests to this dependency were answered (1) or not (0)";
         registry.register(format!("vivace_{metric}_up"), help, up.clone());
         Self::healthy(
             Arc::new(Shared { name, check, up, problems: Mutex::default() }),

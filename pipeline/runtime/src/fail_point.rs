@@ -92,7 +92,7 @@ impl FailPoint {
     }
 
     /// Whether a step that works on this data should panic. If the step works on many records, call this for each
-    /// record while its bytes are available, and pass the result to [`strike`](Self::strike) later.
+    /// record while its bytes are available, and pass the result to [`panic_if`](Self::panic_if) later.
     #[must_use]
     pub fn poisons(&self, data: &[u8]) -> bool {
         self.on.load(Ordering::Relaxed) && self.is_poison(data)
@@ -102,7 +102,7 @@ impl FailPoint {
     ///
     /// # Panics
     /// If `poison` is true.
-    pub fn strike(&self, poison: bool) {
+    pub fn panic_if(&self, poison: bool) {
         assert!(!poison, "fail point {}", self.name);
     }
 
@@ -115,7 +115,7 @@ impl FailPoint {
     }
 
     async fn act(&self) -> Result<(), Injected> {
-        self.strike(hooked(self.name, None));
+        self.panic_if(hooked(self.name, None));
         let pass = self.passes.fetch_add(1, Ordering::Relaxed) + 1;
         let Some(plan) = self.plan.get().filter(|plan| (plan.first..=plan.last).contains(&pass)) else {
             return Ok(());
@@ -129,7 +129,7 @@ impl FailPoint {
             Action::Stop => signal_self(Signal::STOP),
             Action::Error => return Err(Injected(self.name)),
             Action::Sleep(time) => tokio::time::sleep(time).await,
-            Action::Panic | Action::Poison(_) => self.strike(true),
+            Action::Panic | Action::Poison(_) => self.panic_if(true),
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Infrastructure of every process.
-//! Owns: the supervisor of tasks, shutdown, reading and describing settings, logs, own traces, the HTTP server with the
-//! pages that probes and Prometheus ask for, TLS, connections to other processes, fail points.
+//! Owns: the supervisor of tasks, shutdown, reading and describing settings, logs, self-traces, the HTTP server with
+//! the pages that probes and Prometheus ask for, TLS, connections to other processes, fail points.
 //! Does not own: stages and the meaning of settings. Of our crates it uses `vivace-compute` only, for a metric.
 
 mod admin;

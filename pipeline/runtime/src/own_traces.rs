@@ -53,7 +53,7 @@ const WAITING_SPANS_MAX: usize = 4096;
 pub struct OwnTracesOptions {
     /// Name of the service, which processes with the same stages share.
     pub service: String,
-    /// Tells the process from others of the service.
+    /// The instance id of the process within its service.
     pub instance: String,
     /// Its version.
     pub version: &'static str,
@@ -61,7 +61,7 @@ pub struct OwnTracesOptions {
     pub ratio: f64,
     /// Headers of the requests that send spans.
     pub headers: HeaderMap,
-    /// What errors call the receiver: its setting and its address.
+    /// The receiver's name in errors: its setting and its URL.
     pub receiver: String,
     /// Connects to the receiver.
     pub connect: ConnectReceiver,
@@ -77,7 +77,7 @@ pub struct OwnTraces {
 }
 
 impl OwnTraces {
-    /// Prepares them.
+    /// Creates the tracer and the sender of its spans.
     #[must_use]
     pub fn new(options: OwnTracesOptions) -> Self {
         let OwnTracesOptions { service, instance, version, ratio, headers, receiver, connect } = options;
@@ -93,13 +93,14 @@ impl OwnTraces {
                 KeyValue::new("service.version", version),
             ])
             .build();
-        let sender = Sender::new(spans, &resource, headers, (receiver, connect), lost.clone());
+        let sender = Sender::new(spans, &resource, headers, receiver, connect, lost.clone());
         Self { tracer: tracer(queue, ratio), lost, sender }
     }
 
     /// Registers the number of spans lost.
     pub fn register(&self, registry: &mut Registry) {
-        let help = "Spans of own traces that were lost: too many waited, or their receiver did not take them";
+        let help =
+            "Spans of self-traces that were lost: too many waited, or their receiver did not take them";
         registry.register("vivace_own_spans_lost", help, self.lost.clone());
     }
 
@@ -146,7 +147,7 @@ pub fn is_traced() -> bool {
     Span::current().context().span().span_context().is_sampled()
 }
 
-/// The beginning of a text that somebody sent, for an attribute: spans wait in memory, and a receiver limits them, too.
+/// Truncates a caller's string for an attribute: spans wait in memory, and a receiver limits their size, too.
 #[must_use]
 pub fn shortened(text: &str) -> &str {
     &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]

@@ -35,7 +35,7 @@ pub struct ReadinessReport {
     /// The reason, if it is none of the checks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<&'static str>,
-    /// In the order of the start.
+    /// The checks, in the order of the start.
     pub checks: Vec<CheckReport>,
 }
 

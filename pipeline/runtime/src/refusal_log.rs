@@ -19,9 +19,9 @@ const REASONS_MAX: usize = 5;
 #[derive(Debug)]
 pub struct RefusalLog {
     message: &'static str,
-    /// What was refused is lost, so each line is a warning.
+    /// Whether refused data is lost, which makes each line a warning.
     loses_data: bool,
-    /// None: there was no status.
+    /// The last log line by status; the key is `None` for refusals without one.
     by_status: Mutex<BTreeMap<Option<u16>, Logged>>,
 }
 
@@ -48,7 +48,7 @@ impl RefusalLog {
         Self { message, loses_data: false, by_status: Mutex::new(BTreeMap::new()) }
     }
 
-    /// As [`Self::new`], for what others refuse of this process. Nobody sends it again, so every line is a warning.
+    /// As [`Self::new`], for data of this process that a peer refuses. It is not retried, so every line is a warning.
     #[must_use]
     pub const fn of_lost_data(message: &'static str) -> Self {
         Self { message, loses_data: true, by_status: Mutex::new(BTreeMap::new()) }

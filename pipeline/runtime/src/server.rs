@@ -54,7 +54,7 @@ pub struct Server {
     options: ServerOptions,
     metrics: ConnectionMetrics,
     settings: Arc<Settings>,
-    /// For the connections beyond the limit.
+    /// Settings of the reserved connections beyond the limit.
     reserved: Option<Arc<Settings>>,
 }
 
@@ -192,8 +192,8 @@ impl Server {
     }
 }
 
-/// Logs the routes that a port has from now on, at the level `debug`: for those who look for a route, and for the test
-/// that asks all of them who may see what. [`Server`] does it by itself for those that it begins with.
+/// Logs the routes of a port at the level `debug`, for operators and for the test that checks access to every route.
+/// [`Server`] logs its initial routes by itself.
 pub fn log_routes(server: &str, router: &Router) {
     debug!(server, routes = route_paths(router), "port has routes");
 }
@@ -202,7 +202,7 @@ pub fn log_routes(server: &str, router: &Router) {
 #[must_use]
 pub fn route_paths(router: &Router) -> String {
     let text = format!("{router:?}");
-    // What follows answers all other paths.
+    // The rest of the text describes the fallback for all other paths.
     let routes = text.split("fallback_router: ").next().unwrap_or_default();
     let path = |route: &str| {
         let path = route.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix("): \"")?;

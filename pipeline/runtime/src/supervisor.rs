@@ -38,7 +38,7 @@ pub enum SupervisorError {
     Failed {
         /// The task.
         name: String,
-        /// What it returned.
+        /// The task's error.
         source: BoxError,
     },
     /// A task panicked.

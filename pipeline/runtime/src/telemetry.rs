@@ -1,5 +1,5 @@
 //! What becomes of the events and spans of `tracing`: events are logged to stderr, as text or JSON lines, and spans are
-//! those of own traces.
+//! those of self-traces.
 //! Owns: levels, formats and colours. Does not own: writing the lines (`writer`), sending the spans (`own_traces`).
 
 mod writer;
@@ -99,7 +99,7 @@ pub enum TelemetryError {
     Init(#[from] tracing_subscriber::util::TryInitError),
 }
 
-/// Logs to the writer of stderr from now on, panics included, and records the spans of own traces, if there are any.
+/// Logs to the writer of stderr from now on, panics included, and records the spans of self-traces, if there are any.
 /// Once per process.
 ///
 /// # Errors
@@ -117,7 +117,7 @@ pub fn init_telemetry(
         LogFormat::Text => lines.boxed(),
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
-    // Without own traces nobody wants spans, so they cost nothing.
+    // Without self-tracing nobody wants spans, so they cost nothing.
     let events = filter_fn(|metadata| metadata.is_event()).with_max_level_hint(LevelFilter::TRACE);
     let subscriber = Registry::default().with(lines.with_filter(config.filter().and(events)));
     match traces {

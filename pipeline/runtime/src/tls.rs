@@ -1,4 +1,4 @@
-//! TLS of a process: its certificate, the authorities that it trusts, and the files of both.
+//! TLS of a process: its certificate, the CAs that it trusts, and the files of both.
 //! Owns: reading and reloading the files, and what a handshake requires, on our ports and between stages.
 //! Does not own: the time for a handshake (`server`), what a client may do (`server::guard`).
 //! Guarantee: files that do not fit together are not used; the certificates before them stay.
@@ -33,11 +33,11 @@ use crate::{Watched, WatchedError};
 
 /// Interval of checks whether the files have changed.
 const RELOAD: Duration = Duration::from_secs(10);
-/// What our ports speak: HTTP/2 for gRPC, HTTP/1.1 for all others.
+/// The ALPN protocols of our ports: HTTP/2 for gRPC, HTTP/1.1 for all others.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 const SECONDS_OF_DAY: i64 = 24 * 60 * 60;
 
-/// What clients have to show.
+/// Whether clients must present a certificate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClientCertificates {
@@ -53,16 +53,15 @@ pub enum ClientCertificates {
 /// Files in PEM, and the rules for certificates.
 #[derive(Clone, Debug)]
 pub struct TlsOptions {
-    /// The certificate of this process, followed by those between it and its authority.
+    /// The certificate of this process, followed by its intermediate certificates.
     pub certificate: PathBuf,
     /// The key of the certificate.
     pub key: PathBuf,
-    /// The authorities that sign the certificates of clients and of other stages.
-    pub authorities: Option<PathBuf>,
-    /// What clients have to show.
+    /// The CAs that sign the certificates of clients and of other stages.
+    pub ca_file: Option<PathBuf>,
+    /// Whether clients must present a certificate.
     pub clients: ClientCertificates,
-    /// For stages that call each other: a DNS name that all their certificates have. They cannot go by addresses, which
-    /// change.
+    /// A DNS name that the certificates of all stages have. Stages verify it instead of IP addresses, which change.
     pub stage_name: Option<String>,
 }
 
@@ -79,15 +78,15 @@ pub struct Tls {
 struct Certificates {
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
-    authorities: Vec<CertificateDer<'static>>,
+    ca_certificates: Vec<CertificateDer<'static>>,
     acceptor: TlsAcceptor,
-    /// For calls to other stages, with the name that they must have.
+    /// The connector for calls to other stages, with the server name to verify.
     connector: Option<(TlsConnector, ServerName<'static>)>,
 }
 
 impl PartialEq for Certificates {
     fn eq(&self, other: &Self) -> bool {
-        self.chain == other.chain && self.key == other.key && self.authorities == other.authorities
+        self.chain == other.chain && self.key == other.key && self.ca_certificates == other.ca_certificates
     }
 }
 
@@ -159,7 +158,7 @@ impl Tls {
         }
     }
 
-    /// For the next connection of a client; none without TLS.
+    /// The acceptor for the next connection of a client; `None` without TLS.
     pub(crate) fn acceptor(&self) -> Option<TlsAcceptor> {
         self.certificates.as_ref().map(|certificates| certificates.current().acceptor.clone())
     }
@@ -190,11 +189,11 @@ impl Certificates {
         let chain = certificates(&options.certificate)?;
         let key = PrivateKeyDer::from_pem_slice(read_file(&options.key)?.as_bytes())
             .map_err(|_| wrong(&options.key, "no PEM file with a key that is not encrypted"))?;
-        let (mut authorities, mut roots) = (Vec::new(), RootCertStore::empty());
-        if let Some(path) = &options.authorities {
-            authorities = certificates(path)?;
-            for authority in &authorities {
-                roots.add(authority.clone()).map_err(|error| wrong(path, error))?;
+        let (mut ca_certificates, mut roots) = (Vec::new(), RootCertStore::empty());
+        if let Some(path) = &options.ca_file {
+            ca_certificates = certificates(path)?;
+            for ca in &ca_certificates {
+                roots.add(ca.clone()).map_err(|error| wrong(path, error))?;
             }
         }
         let roots = Arc::new(roots);
@@ -211,11 +210,11 @@ impl Certificates {
             }
             None => None,
         };
-        Ok(Self { chain, key, authorities, acceptor, connector })
+        Ok(Self { chain, key, ca_certificates, acceptor, connector })
     }
 }
 
-/// A certificate with those between it and its authority, and its key.
+/// A certificate chain and its private key.
 type Identity = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
 
 fn acceptor(
@@ -245,7 +244,7 @@ fn connector(
     stage: &str,
 ) -> Result<(TlsConnector, ServerName<'static>), Box<dyn std::error::Error>> {
     let name = ServerName::try_from(stage.to_owned())?;
-    // Others would refuse it, too, but they would not say so here.
+    // Other stages would refuse this certificate, too, but the error would be in their logs.
     verify_server_name(&ParsedCertificate::try_from(&chain[0])?, &name)
         .map_err(|_| format!("it lacks the DNS name {stage}, by which stages know each other"))?;
     let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));

@@ -34,7 +34,7 @@ const RECENT: Duration = Duration::from_secs(60 * 60);
 /// Why a file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum WatchedError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("cannot read {path}")]
     Read {
         /// The file.
@@ -42,7 +42,7 @@ pub enum WatchedError {
         /// Why.
         source: std::io::Error,
     },
-    /// Its content is invalid.
+    /// The file's content is invalid.
     #[error("{path}: {problem}")]
     Content {
         /// The file.
@@ -136,7 +136,7 @@ impl<T> Watched<T> {
 
     /// The newest value that is at least this old, or the first one: other processes know it by now.
     #[must_use]
-    pub fn settled(&self, age: Duration) -> Arc<T> {
+    pub fn delayed(&self, age: Duration) -> Arc<T> {
         let versions = self.0.versions.read();
         let old = versions.iter().rev().find(|(read, _)| read.elapsed() >= age);
         Arc::clone(&old.or_else(|| versions.front()).expect("there is always a version").1)
@@ -188,7 +188,7 @@ impl<T: PartialEq> Watched<T> {
         registry.register(format!("{name}_reads"), help, self.0.reads.clone());
         let help = "Reloads that failed";
         registry.register(format!("{name}_failures"), help, self.0.failures.clone());
-        let help = "1 while the newest version cannot be used, and the one before it is";
+        let help = "1 while the last reload has failed, and the previous version stays in use";
         registry.register(format!("{name}_wrong"), help, self.0.wrong.clone());
     }
 
@@ -300,12 +300,12 @@ pub fn read_file(path: &Path) -> Result<String, WatchedError> {
 pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     let options = serde_saphyr::options! { with_snippet: false };
     serde_saphyr::from_str_with_options(text, options).map_err(|error| match &error {
-        // The library speaks of its own options there.
+        // The library's message would name its own options.
         serde_saphyr::Error::DuplicateMappingKey { key, location } => {
             let key = key.as_ref().map(|key| format!(" `{key}`")).unwrap_or_default();
             format!("duplicate key{key}, again in line {}: remove one", location.line())
         }
-        // And of Rust's types there.
+        // The library's message would name Rust's types.
         serde_saphyr::Error::InvalidScalar { ty, location } => {
             let expected = match ty.as_bytes().first() {
                 Some(b'u') => "a whole number from 0 on",
@@ -405,21 +405,21 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn values_settle_and_are_remembered_for_an_hour() {
+    async fn values_are_delayed_and_are_remembered_for_an_hour() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("values.yaml");
         let write = |size: u32| std::fs::write(&path, format!("size: {size}")).unwrap();
         write(1);
         let watched = Watched::open_text(path.clone(), check).unwrap();
-        let settled = || watched.settled(Duration::from_secs(60)).size;
+        let delayed = || watched.delayed(Duration::from_secs(60)).size;
         let recent = || watched.recent_versions().iter().map(|value| value.size).collect::<Vec<_>>();
-        assert_eq!(settled(), 1, "the first one is in force at once");
+        assert_eq!(delayed(), 1, "the first one is in force at once");
         tokio::time::sleep(Duration::from_secs(100)).await;
         write(2);
         watched.look();
-        assert_eq!((settled(), recent()), (1, vec![1, 2]));
+        assert_eq!((delayed(), recent()), (1, vec![1, 2]));
         tokio::time::sleep(Duration::from_secs(60)).await;
-        assert_eq!(settled(), 2);
+        assert_eq!(delayed(), 2);
         tokio::time::sleep(RECENT).await;
         write(3);
         watched.look();

@@ -4,7 +4,7 @@ use rand::RngExt;
 use vivace_proto::otlp::common::KeyValue;
 
 use crate::journeys::SELECT_STOCK;
-use crate::peers::{Request, Sql};
+use crate::peers::{Published, Request, Sql};
 use crate::trace::{Done, Fault, Trace};
 use crate::value::{double, flag, int, text, texts};
 use crate::world::Service;
@@ -47,7 +47,7 @@ impl Trace<'_> {
         result
     }
 
-    fn place_order(&mut self, order: &str) -> Result<(usize, i64), Fault> {
+    fn place_order(&mut self, order: &str) -> Result<Published, Fault> {
         self.rpc(Service::Cart, "GetCart", |trace| trace.read_cart())?;
         let items = self.rng.random_range(1..7_u8);
         for _ in 0..items {
@@ -103,16 +103,16 @@ impl Trace<'_> {
     }
 
     /// Work of the services that consume orders.
-    fn after_order(&mut self, message: (usize, i64), order: &str) {
-        // These are asynchronous: a failure affects only its own spans.
-        self.consume(message, Service::Email, "orders", |trace| {
+    fn after_order(&mut self, message: Published, order: &str) {
+        // Consumers are asynchronous: a failure affects only its own spans.
+        self.consume(message, Service::Email, |trace| {
             let about = [text("shop.template", "order-confirmation"), text("shop.order.id", order)];
             trace.inside("mailer.rb#render", 3_000, about, |_| Ok(()))?;
             let path = format!("/v3/mail/send?campaign=order-confirmation&order={order}");
             trace.http(&Request { method: "POST", host: "mail.example", path_and_query: path, failing: 0.03 })
         })
         .ok();
-        self.consume(message, Service::Recommendation, "orders", |trace| {
+        self.consume(message, Service::Recommendation, |trace| {
             for _ in 0..trace.rng.random_range(1..7) {
                 let key = format!("bought-with:{}", trace.product_id());
                 trace.redis("ZINCRBY", &key)?;
@@ -120,7 +120,7 @@ impl Trace<'_> {
             Ok(())
         })
         .ok();
-        self.consume(message, Service::Inventory, "orders", |trace| {
+        self.consume(message, Service::Inventory, |trace| {
             trace.sql(UPDATE_STOCK, 0)?;
             let about = [text("shop.order.id", order), flag("shop.restock.needed", trace.chance(0.1))];
             trace.inside("stock/Watch.java#checkLevels", 500, about, |_| Ok(()))

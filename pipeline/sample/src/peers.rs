@@ -122,8 +122,8 @@ impl Trace<'_> {
         result
     }
 
-    /// Publishes a message. Returns the span that consumers continue, and the offset.
-    pub(crate) fn publish(&mut self, topic: &'static str, key: &str) -> (usize, i64) {
+    /// Publishes a message.
+    pub(crate) fn publish(&mut self, topic: &'static str, key: &str) -> Published {
         let (partition, offset) =
             (self.rng.random_range(0..12_i32), self.rng.random_range(1_000_000..90_000_000));
         let attributes = vec![
@@ -144,15 +144,14 @@ impl Trace<'_> {
             trace.work(2_500);
             Ok(())
         });
-        (index, offset)
+        Published { sent_by: index, topic, offset }
     }
 
     /// A service consumes a message and processes it, some time after it was sent.
     pub(crate) fn consume(
         &mut self,
-        (sent_by, offset): (usize, i64),
+        Published { sent_by, topic, offset }: Published,
         consumer: Service,
-        topic: &'static str,
         work: impl FnOnce(&mut Self) -> Done,
     ) -> Done {
         self.now = self.spans[sent_by].span.end_time_unix_nano;
@@ -172,4 +171,13 @@ impl Trace<'_> {
         let draft = Draft { pod, kind: SpanKind::Consumer, name: format!("process {topic}"), attributes };
         self.child_of(Some(sent_by), draft, work).1
     }
+}
+
+/// A message in a topic.
+#[derive(Clone, Copy)]
+pub(crate) struct Published {
+    /// The span that consumers continue.
+    sent_by: usize,
+    topic: &'static str,
+    offset: i64,
 }

@@ -25,7 +25,7 @@ pub(crate) fn folder_of(url: &str) -> Option<PathBuf> {
     Some(path.strip_prefix("localhost").filter(|path| path.starts_with('/')).unwrap_or(path).into())
 }
 
-/// Those of the URL's cloud: S3, Google or Azure.
+/// Chooses the variables of the URL's cloud: S3, Google or Azure.
 pub(crate) fn variables_of(url: &str, [s3, google, azure]: [&'static str; 3]) -> &'static str {
     match Url::parse(url).ok().and_then(|url| ObjectStoreScheme::parse(&url).ok()) {
         Some((ObjectStoreScheme::GoogleCloudStorage, _)) => google,

@@ -14,16 +14,16 @@ const TEXT_MAX: usize = 200;
 
 /// The answer of a server that did not do what was asked.
 #[derive(Debug)]
-pub(crate) struct Answer<'a> {
+pub(crate) struct ErrorResponse<'a> {
     /// Such as `404 Not Found`.
     status: &'a str,
-    /// From the body, which the stores of all clouds write in the same XML; empty if it is something else.
+    /// The error code in the body, which all clouds write in the same XML; empty for other bodies.
     pub(crate) code: &'a str,
-    /// For people.
+    /// The error message.
     pub(crate) message: String,
 }
 
-impl<'a> Answer<'a> {
+impl<'a> ErrorResponse<'a> {
     /// The answer that the text of an error has in it.
     pub(crate) fn find(text: &'a str) -> Option<Self> {
         if let Some((_, answer)) = text.split_once(STATUS) {
@@ -63,7 +63,7 @@ impl<'a> Answer<'a> {
     }
 }
 
-impl fmt::Display for Answer<'_> {
+impl fmt::Display for ErrorResponse<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.status)?;
         match (self.code, self.message.trim_end_matches('.')) {
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn answers_are_short_whatever_the_body_is() {
-        let shown = |text: &str| Answer::find(text).map(|answer| answer.to_string());
+        let shown = |text: &str| ErrorResponse::find(text).map(|answer| answer.to_string());
         for (body, expected) in [
             ("<Error><Code>SlowDown</Code><Message>Later.</Message></Error>", "(SlowDown: Later)"),
             ("<html><head><title>502 Bad Gateway</title></head></html>", "(502 Bad Gateway)"),
@@ -102,7 +102,8 @@ mod tests {
 
     #[test]
     fn a_busy_server_does_not_refuse() {
-        let refuses = |status: &str| Answer::find(&format!("{STATUS}{status}: ")).unwrap().is_refusal();
+        let refuses =
+            |status: &str| ErrorResponse::find(&format!("{STATUS}{status}: ")).unwrap().is_refusal();
         assert!(["400 Bad Request", "403 Forbidden", "404 Not Found"].into_iter().all(refuses));
         assert!(!["408 Request Timeout", "429 Too Many Requests", "503 Busy"].into_iter().any(refuses));
     }

@@ -45,7 +45,7 @@ pub static STORE_READ: FailPoint = FailPoint::new("store.read");
 
 /// Ending of block files. Everything else in the store may change, and is not cached.
 const BLOCK_FILE: &str = "parquet";
-/// Time limit of a lookup on disk. A local disk needs less than a millisecond for a file.
+/// Timeout of a lookup on disk. A local disk needs less than a millisecond for a file.
 const DISK_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// The store.
@@ -148,7 +148,7 @@ fn fill(found: &mut [Option<Bytes>], answers: Vec<Option<Bytes>>) {
     places.zip(answers).for_each(|(place, answer)| *place = answer);
 }
 
-/// How many requests the clients of the clouds make of these ranges: one for neighbours.
+/// The number of requests for these ranges: the clients of the clouds coalesce adjacent ones.
 fn requests(ranges: &[Range<u64>]) -> u64 {
     let mut sorted: Vec<_> = ranges.iter().collect();
     sorted.sort_unstable_by_key(|range| range.start);

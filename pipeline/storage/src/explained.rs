@@ -20,7 +20,7 @@ use object_store::{
 use tracing::debug;
 use vivace_model::causes;
 
-use crate::answer::Answer;
+use crate::answer::ErrorResponse;
 use crate::lasting_problem::{self, cause};
 
 /// What an error of a store means.
@@ -65,7 +65,7 @@ impl Explanation {
         let request = requests.find(|text| text.starts_with(|first: char| first.is_ascii_uppercase()))?;
         // Parameters are long, and may be secret.
         let request = request.split_once(" in ")?.0.split('?').next()?;
-        if let Some(answer) = Answer::find(&text) {
+        if let Some(answer) = ErrorResponse::find(&text) {
             let advice = lasting_problem::suspicion(&answer).map(|advice| format!(". To do: {advice}"));
             let explained = format!("{request}: {answer}{}", advice.unwrap_or_default());
             return Some(if answer.is_unsupported() {
@@ -77,7 +77,7 @@ impl Explanation {
             });
         }
         let cause = cause::<HttpError>(error)?.source()?;
-        // The outermost says only that there was an error.
+        // The outermost cause has no details.
         Some(Self::Failed(format!("{request}: {}", causes(cause.source().unwrap_or(cause)))))
     }
 }

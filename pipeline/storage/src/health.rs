@@ -55,21 +55,21 @@ metrics! {
 #[derive(Debug)]
 pub(crate) struct OperationHealth {
     answers: Dependency,
-    doubt: Mutex<Doubt>,
+    schedule: Mutex<ProbeSchedule>,
 }
 
 #[derive(Debug)]
-struct Doubt {
+struct ProbeSchedule {
     /// When a request last failed, or hung; none if one has succeeded since.
     since: Option<Instant>,
     /// Whether the store refused it, and no probe has failed since.
     is_refusal: bool,
-    /// The top folder in which it was refused. A success in another one proves nothing.
+    /// The top folder in which a request was refused. A success in another folder proves nothing.
     refused_in: Option<String>,
     pause: Duration,
 }
 
-impl Doubt {
+impl ProbeSchedule {
     const NONE: Self = Self { since: None, is_refusal: false, refused_in: None, pause: PAUSE };
 }
 
@@ -80,12 +80,12 @@ impl StoreHealth {
         let gauges = Metrics::new(registry).operation_up;
         let [reads, writes, deletes] = ["read", "write", "delete"].map(|operation| {
             let answers = store.kind_with(operation, gauges.get_or_create_owned(&[("operation", operation)]));
-            Arc::new(OperationHealth { answers, doubt: Mutex::new(Doubt::NONE) })
+            Arc::new(OperationHealth { answers, schedule: Mutex::new(ProbeSchedule::NONE) })
         });
         Self { reads, writes, deletes }
     }
 
-    /// Probes `store`, which is not monitored, with each kind of request that is in doubt. Runs until it is dropped.
+    /// Probes `store`, which is not monitored, with each kind of request that is suspect. Runs until it is dropped.
     pub async fn probe(&self, store: &dyn ObjectStore) -> Infallible {
         // One name for all probes, so that files do not pile up while deletes fail.
         let path = &Path::from_iter([CHECK_FOLDER, "probe"]);
@@ -117,20 +117,20 @@ impl OperationHealth {
             return;
         }
         let folder = path.and_then(|path| path.as_ref().split('/').next());
-        let mut doubt = self.doubt.lock();
+        let mut schedule = self.schedule.lock();
         if let Some(error) = error.filter(|error| is_failure(error)) {
             let is_refusal = self.failed(error);
-            (doubt.since, doubt.is_refusal) = (Some(Instant::now()), is_refusal);
-            doubt.refused_in = folder.filter(|_| is_refusal).map(str::to_owned);
-        } else if doubt.refused_in.as_deref().is_none_or(|refused| Some(refused) == folder) {
-            *doubt = Doubt::NONE;
+            (schedule.since, schedule.is_refusal) = (Some(Instant::now()), is_refusal);
+            schedule.refused_in = folder.filter(|_| is_refusal).map(str::to_owned);
+        } else if schedule.refused_in.as_deref().is_none_or(|refused| Some(refused) == folder) {
+            *schedule = ProbeSchedule::NONE;
             self.answers.answered();
         }
     }
 
     /// Records that a stage gave a request up after a long wait. A probe finds out whether the store is the cause.
     pub(crate) fn hung(&self) {
-        self.doubt.lock().since.get_or_insert_with(Instant::now);
+        self.schedule.lock().since.get_or_insert_with(Instant::now);
     }
 
     /// Reports a failure, and returns whether it is a refusal.
@@ -147,29 +147,30 @@ impl OperationHealth {
     }
 
     fn is_due(&self) -> bool {
-        let doubt = self.doubt.lock();
-        doubt.since.is_some_and(|since| since.elapsed() >= doubt.pause)
+        let schedule = self.schedule.lock();
+        schedule.since.is_some_and(|since| since.elapsed() >= schedule.pause)
     }
 
     /// Returns whether the request worked.
     async fn probe<T>(&self, request: impl Future<Output = Result<T>>) -> bool {
         let failure = in_time(request).await.err().filter(is_failure);
-        let mut doubt = self.doubt.lock();
+        let mut schedule = self.schedule.lock();
         if let Some(error) = &failure {
             // Probes see the problem, so they will see its end.
-            *doubt = Doubt { since: Some(Instant::now()), ..Doubt::NONE };
+            *schedule = ProbeSchedule { since: Some(Instant::now()), ..ProbeSchedule::NONE };
             self.failed(error);
         } else {
-            doubt.since = None;
+            schedule.since = None;
             // Nothing depends on the folder or the file if the store merely did not answer.
-            doubt.pause = if doubt.is_refusal { (doubt.pause * PAUSE_GROWTH).min(PAUSE_MAX) } else { PAUSE };
+            schedule.pause =
+                if schedule.is_refusal { (schedule.pause * PAUSE_GROWTH).min(PAUSE_MAX) } else { PAUSE };
             self.answers.answered();
         }
         failure.is_none()
     }
 }
 
-/// That something is not there, or there already, is an answer.
+/// Whether the store failed. "Not found" and "already exists" are answers.
 const fn is_failure(error: &Error) -> bool {
     matches!(
         error,

@@ -9,14 +9,14 @@ use object_store::Error;
 use vivace_model::causes;
 
 use crate::address::{is_local, variables_of};
-use crate::answer::Answer;
+use crate::answer::ErrorResponse;
 use crate::listing::NoListing;
 
 /// The client library's text about a redirect that names no address: S3's `PermanentRedirect`, if the region is wrong.
 const BARE_REDIRECT: &str = "redirect without LOCATION";
-/// Its text about an address with `http://` if that was not allowed.
+/// The library's message for a URL with `http://` if that was not allowed.
 const PLAIN_HTTP: &str = "URL scheme is not allowed";
-/// Its text about a finished file that cannot get its name: by a hard link, if it must be a new file.
+/// The library's message for a failed rename, which is a hard link if the file must be new.
 const NOT_NAMED: &str = "Unable to rename file";
 /// What `link` returns on file systems without hard links. A missing right is `EACCES`.
 const EPERM: i32 = 1;
@@ -31,7 +31,7 @@ const CONSOLE: &str = "must be made to API port";
 /// What servers in Go and nginx answer to plain HTTP.
 const NEEDS_TLS: [&str; 2] = ["HTTP request to an HTTPS server", "HTTP request was sent to HTTPS port"];
 /// What to do if an S3 server does not know that it is asked for a bucket.
-const ENDPOINT: &str = "set AWS_ENDPOINT to the address of the S3 server, without the bucket; only with \
+const ENDPOINT: &str = "set AWS_ENDPOINT to the URL of the S3 server, without the bucket; only with \
                         AWS_VIRTUAL_HOSTED_STYLE_REQUEST=true its host name begins with the bucket";
 
 /// Why the store at `url` (`VIVACE_STORAGE_URL`) fails for as long as nobody changes anything, and what to change. None
@@ -40,7 +40,7 @@ const ENDPOINT: &str = "set AWS_ENDPOINT to the address of the S3 server, withou
 pub(crate) fn find(url: &str, error: &Error) -> Option<String> {
     let text = causes(error);
     let allow_http = variables_of(url, ["AWS_ALLOW_HTTP", "GOOGLE_ALLOW_HTTP", "AZURE_ALLOW_HTTP"]);
-    let (problem, advice) = if let Some(answer) = Answer::find(&text) {
+    let (problem, advice) = if let Some(answer) = ErrorResponse::find(&text) {
         // Only a listing has no kind of error for what is missing.
         let is_listing = matches!(error, Error::Generic { .. });
         let wrong_key =
@@ -97,13 +97,13 @@ fn certificate(text: &str) -> Option<(String, String)> {
     if reason.contains("expired") || reason.contains("not yet valid") {
         return None;
     }
-    let advice = "use a host name that is in the certificate, and name the file of its authority in SSL_CERT_FILE if the \
+    let advice = "use a host name that is in the certificate, and name the file of its CA in SSL_CERT_FILE if the \
                   system does not know it";
     Some((format!("the server's certificate is not accepted ({reason})"), advice.to_owned()))
 }
 
-/// What to change if a server answers so, if it will always do that.
-fn advice(url: &str, answer: &Answer<'_>, is_listing: bool) -> Option<String> {
+/// The advice for an answer that is a permanent error.
+fn advice(url: &str, answer: &ErrorResponse<'_>, is_listing: bool) -> Option<String> {
     let advice = match answer.code {
         "NoSuchBucket" | "ContainerNotFound" | "InvalidBucketName" => {
             "create the bucket, or correct its name"
@@ -115,7 +115,7 @@ fn advice(url: &str, answer: &Answer<'_>, is_listing: bool) -> Option<String> {
             return Some(format!("correct the credentials ({})", variables_of(url, keys)));
         }
         "InvalidToken" | "InvalidTokenId" => "correct AWS_SESSION_TOKEN, or unset it",
-        "AccessDenied" => "give these credentials the rights that docs/buckets.md lists, at this bucket",
+        "AccessDenied" => "give these credentials the permissions that docs/buckets.md lists, at this bucket",
         "AuthorizationHeaderMalformed" => return Some(place(url)),
         "AccountProblem" | "AccountIsDisabled" => "ask the provider why the account is blocked",
         _ if answer.message.contains(CONSOLE) => {
@@ -131,7 +131,7 @@ fn advice(url: &str, answer: &Answer<'_>, is_listing: bool) -> Option<String> {
 
 /// What to check after a refusal of Azure that may pass: it has the same codes for wrong settings as for a wrong clock
 /// or a role that is not in force yet.
-pub(crate) fn suspicion(answer: &Answer<'_>) -> Option<&'static str> {
+pub(crate) fn suspicion(answer: &ErrorResponse<'_>) -> Option<&'static str> {
     match answer.code {
         "AuthenticationFailed" | "InvalidAuthenticationInfo" => {
             Some("check the credentials (AZURE_*) and this machine's clock")
@@ -278,9 +278,7 @@ mod tests {
     #[tokio::test]
     async fn a_listing_cannot_lack_a_file() {
         let [listed, put] = both_answered("404 Not Found", &xml("NoSuchKey")).await;
-        assert!(
-            listed.unwrap().contains("set AWS_ENDPOINT to the address of the S3 server, without the bucket")
-        );
+        assert!(listed.unwrap().contains("set AWS_ENDPOINT to the URL of the S3 server, without the bucket"));
         assert_eq!(put, None);
     }
 

@@ -39,7 +39,7 @@ impl MonitoredStore {
 /// A request that waits for its answer.
 struct Waiting {
     health: Arc<OperationHealth>,
-    /// None once it has one.
+    /// When the request began; `None` once it has an answer.
     since: Option<Instant>,
 }
 

@@ -169,7 +169,7 @@ pub fn aws_credentials(region: &str) -> Result<AwsCredentialProvider> {
     let all = of_process();
     let mut variables = AWS.select(&all).map_err(StorageError::Settings)?;
     check_aws_credentials(&variables).map_err(|problem| StorageError::Settings(problem.to_owned()))?;
-    // With it, the library wants the name of a real bucket.
+    // With S3 Express, the library requires the name of a real bucket.
     variables.retain(|(name, _)| !name.eq_ignore_ascii_case("AWS_S3_EXPRESS"));
     // The library has credentials only as a part of a store. This one gets no request.
     let store = built!(
@@ -221,16 +221,16 @@ pub fn check_url(url: &str) -> std::result::Result<(), String> {
     if bucket || parsed.scheme() == "https" { Ok(()) } else { Err(unknown(url)) }
 }
 
-/// What to say of a URL that is invalid, or of no known store.
+/// The message for a URL that is invalid, or of no known store.
 fn unknown(url: &str) -> String {
-    // It could be a secret with a typing mistake.
+    // A mistyped URL could contain a secret.
     let shown = if url.contains(['@', '?']) { String::new() } else { format!(" {url:?}") };
     let is_server = url.starts_with("http://") || url.starts_with("https://");
     let server = if is_server { format!("; {SERVER}") } else { String::new() };
     format!("VIVACE_STORAGE_URL{shown} must begin with s3://, gs://, az:// or file:///{server}")
 }
 
-/// As [`open`], for those who only look: a folder that is not there is not made.
+/// As [`open`], for read-only commands: a missing folder is not created.
 ///
 /// # Errors
 /// As [`open`], and if there is no such folder.
@@ -243,7 +243,7 @@ pub fn open_existing(url: &str, data_dir: &Path) -> Result<Arc<dyn ObjectStore>>
     open(url, data_dir)
 }
 
-/// What the paths of blocks follow, for other programs.
+/// The prefix of the paths of blocks, for other programs.
 ///
 /// # Errors
 /// If there is no such folder.

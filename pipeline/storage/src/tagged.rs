@@ -36,8 +36,8 @@ impl TaggedStore {
         inner: Arc<dyn ObjectStore>,
         variables: &[(String, String)],
     ) -> Result<Arc<dyn ObjectStore>, String> {
-        let value = |wanted: &str| {
-            variables.iter().find(|(name, _)| name.eq_ignore_ascii_case(wanted)).map(|(_, value)| value)
+        let value = |key: &str| {
+            variables.iter().find(|(name, _)| name.eq_ignore_ascii_case(key)).map(|(_, value)| value)
         };
         let class = value(CLASS).map(|name| class(name)).transpose()?;
         let tags = value(TAGS).map(|list| tags(list)).transpose()?.unwrap_or_default();

@@ -85,7 +85,7 @@ impl Cloud {
             if !is_endpoint && !is_one_of(name, self.services) {
                 continue;
             }
-            // Also without a scheme, as the message about that shows the value.
+            // Refuse credentials in a URL without a scheme, too: the message about the scheme would show them.
             if value.contains('@') {
                 return Err(format!("{name} must not have credentials in it"));
             }

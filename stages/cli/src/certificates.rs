@@ -60,10 +60,9 @@ impl Certificates {
     /// # Errors
     /// If a file cannot be used.
     pub fn for_http(&self, mut client: ClientBuilder) -> Result<ClientBuilder> {
-        if let Some(authorities) = read(CA, self.ca.as_deref())? {
-            let authorities = reqwest::Certificate::from_pem_bundle(&authorities);
-            client = client
-                .tls_certs_only(authorities.with_context(|| format!("{CA} has no certificates in PEM"))?);
+        if let Some(cas) = read(CA, self.ca.as_deref())? {
+            let cas = reqwest::Certificate::from_pem_bundle(&cas);
+            client = client.tls_certs_only(cas.with_context(|| format!("{CA} has no certificates in PEM"))?);
         }
         if let Some((certificate, key)) = self.identity()? {
             let identity = reqwest::Identity::from_pkcs8_pem(&certificate, &key);
@@ -85,7 +84,7 @@ impl Certificates {
     /// If a file cannot be used.
     pub fn for_grpc(&self) -> Result<ClientTlsConfig> {
         let mut tls = match read(CA, self.ca.as_deref())? {
-            Some(authorities) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(authorities)),
+            Some(cas) => ClientTlsConfig::new().ca_certificate(Certificate::from_pem(cas)),
             None => ClientTlsConfig::new().with_enabled_roots(),
         };
         if let Some((certificate, key)) = self.identity()? {

@@ -18,8 +18,7 @@ use tracing::{error, info, warn};
 use vivace_ledger::PartitionState;
 use vivace_model::UnixNanos;
 
-use crate::Config;
-use crate::shared::Dependencies;
+use crate::{Config, Dependencies, StoreClock};
 
 /// Path of the object.
 const PATH: &str = "compactor/clock.json";
@@ -28,24 +27,15 @@ const AHEAD_MAX: Duration = Duration::from_secs(60 * 60);
 /// For a local folder: the longest gap between two checks that is explained by a stop of the process.
 const GAP_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// Interval of checks while the clock is trusted.
-const LOOK_EVERY: Duration = Duration::from_secs(10 * 60);
-/// Interval of checks while it is not.
-const LOOK_AGAIN: Duration = Duration::from_secs(30);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// Interval of checks while the clock is suspect.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// How much the clock may run ahead of the monotonic clock between two checks.
 const DRIFT_MAX: Duration = Duration::from_secs(60);
 
 /// The alert.
 pub(crate) const SUSPECT: &str = "the machine's clock is far ahead of the store's: nothing is merged, expired or deleted \
     until they agree. If the clock is right, start once with VIVACE_COMPACTOR_CLOCK_TRUSTED=true";
-
-/// The clock behind the store's timestamps.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StoreClock {
-    /// Its own clock: a remote service.
-    Own,
-    /// Our clock: a local folder, or memory.
-    Ours,
-}
 
 /// Content of the object.
 #[derive(Serialize, Deserialize)]
@@ -74,9 +64,9 @@ struct ClockCheck {
 
 impl ClockCheck {
     /// Whether the result is still valid.
-    fn holds(&self, now: UnixNanos) -> bool {
+    fn is_valid(&self, now: UnixNanos) -> bool {
         let (passed, moved) = (self.at.elapsed(), now.since(self.time));
-        let every = if self.agrees { LOOK_EVERY } else { LOOK_AGAIN };
+        let every = if self.agrees { CHECK_INTERVAL } else { RECHECK_INTERVAL };
         passed < every && moved <= passed + DRIFT_MAX
     }
 }
@@ -90,14 +80,14 @@ impl ClockGuard {
     pub(crate) async fn agrees(&self, dependencies: &Dependencies, state: Option<&PartitionState>) -> bool {
         let mut last = self.last.lock().await;
         let now = dependencies.clock.now();
-        if let Some(look) = last.filter(|look| look.holds(now)) {
-            return look.agrees;
+        if let Some(check) = last.filter(|check| check.is_valid(now)) {
+            return check.agrees;
         }
         let known = latest_known_time(dependencies, state, now).await;
-        let told = self.failing.swap(known.is_err(), Ordering::Relaxed);
+        let logged = self.failing.swap(known.is_err(), Ordering::Relaxed);
         let known = match known {
             Ok(known) => known,
-            Err(_) if told => return false,
+            Err(_) if logged => return false,
             Err(error) => {
                 warn!(
                     error = crate::error::causes(&error),
@@ -108,7 +98,7 @@ impl ClockGuard {
         };
         let ahead = known.map_or(Duration::ZERO, |known| now.since(known));
         let agrees = self.trusted || ahead <= ahead_max(dependencies.store_clock);
-        // With a clock of its own, the store has just got the time for the comparison.
+        // A remote store's object was already written for the comparison.
         if agrees
             && dependencies.store_clock == StoreClock::Ours
             && let Err(error) = store_trusted_time(dependencies, now).await
@@ -116,7 +106,7 @@ impl ClockGuard {
             // The next check finds the older object.
             warn!(%error, "cannot store the time of the clock check");
         }
-        let before = last.is_none_or(|look| look.agrees);
+        let before = last.is_none_or(|check| check.agrees);
         *last = Some(ClockCheck { at: Instant::now(), time: now, agrees });
         report(dependencies, before, agrees, ahead);
         agrees
@@ -189,14 +179,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_check_counts_until_it_is_old_or_the_clock_jumps() {
-        let look = |agrees| ClockCheck { at: Instant::now(), time: later(Duration::ZERO), agrees };
-        let (good, bad) = (look(true), look(false));
-        assert!(good.holds(later(Duration::ZERO)) && bad.holds(later(Duration::ZERO)));
-        assert!(!good.holds(later(HOUR)), "the clock jumped");
-        tokio::time::advance(LOOK_AGAIN).await;
-        assert!(good.holds(later(LOOK_AGAIN)) && !bad.holds(later(LOOK_AGAIN)));
-        tokio::time::advance(LOOK_EVERY).await;
-        assert!(!good.holds(later(LOOK_EVERY + LOOK_AGAIN)));
+        let check = |agrees| ClockCheck { at: Instant::now(), time: later(Duration::ZERO), agrees };
+        let (good, bad) = (check(true), check(false));
+        assert!(good.is_valid(later(Duration::ZERO)) && bad.is_valid(later(Duration::ZERO)));
+        assert!(!good.is_valid(later(HOUR)), "the clock jumped");
+        tokio::time::advance(RECHECK_INTERVAL).await;
+        assert!(good.is_valid(later(RECHECK_INTERVAL)) && !bad.is_valid(later(RECHECK_INTERVAL)));
+        tokio::time::advance(CHECK_INTERVAL).await;
+        assert!(!good.is_valid(later(CHECK_INTERVAL + RECHECK_INTERVAL)));
     }
 
     #[test]

@@ -37,7 +37,7 @@ settings! {
         /// Merge traces with more spans than this in parts. Other traces are in memory completely.
         #[unit = "spans"]
         trace_rows_max: usize = 500_000,
-        /// Interval of checks for new blocks, in case that hints are missed.
+        /// Interval of checks for new blocks, in case that notifications are missed.
         look_every: Duration = Duration::from_secs(120),
         /// Keep the files of replaced and expired blocks for this time, for queries that still read them. At most 45
         /// minutes.
@@ -63,7 +63,7 @@ settings! {
         /// Trust the machine's clock although it disagrees with the store. Only for one start after an alert: a clock
         /// that is ahead deletes everything.
         clock_trusted: bool = false,
-        /// Longest wait at shutdown for appends to the ledger.
+        /// Timeout at shutdown for appends to the ledger.
         drain_max: Duration = Duration::from_secs(5),
     }
 }
@@ -86,8 +86,8 @@ impl Config {
         check((1..=64).contains(&self.merges_max), "MERGES_MAX", "must be from 1 to 64")?;
         check(self.input_rows_max > 0, "INPUT_ROWS_MAX", "must be at least 1")?;
         check(self.trace_rows_max > 0, "TRACE_ROWS_MAX", "must be at least 1")?;
-        check(!self.look_every.is_zero(), "LOOK_EVERY", "must be more than 0")?;
-        // With room for clocks that differ, and for a late check.
+        check(!self.look_every.is_zero(), "CHECK_INTERVAL", "must be more than 0")?;
+        // The limit leaves room for clock skew, and for a late check.
         check(self.grace <= RETIRED_KEEP / 4 * 3, "GRACE", "must be at most 45 minutes")?;
         let needs_query = self.retention_matching.is_zero() || !self.matching.trim().is_empty();
         check(needs_query, "MATCHING", "must be set, as RETENTION_MATCHING is")?;

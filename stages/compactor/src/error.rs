@@ -35,19 +35,6 @@ pub enum CompactorError {
     },
 }
 
-impl CompactorError {
-    /// The kind of the error: what the caller should do.
-    #[must_use]
-    pub const fn kind(&self) -> ErrorKind {
-        match self {
-            Self::Config(_) => ErrorKind::Invalid,
-            Self::Group { source, .. } => source.kind(),
-            Self::Ledger(source) => source.kind(),
-            Self::List { .. } => ErrorKind::Unavailable,
-        }
-    }
-}
-
 /// Why a job failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum JobError {

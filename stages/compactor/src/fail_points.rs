@@ -3,11 +3,11 @@
 
 use vivace_runtime::FailPoint;
 
-/// Also struck by a block, whose id is the data.
+/// Also triggered by a block, whose id is the data.
 pub(crate) static MERGING: FailPoint = FailPoint::new("compactor.merging");
 pub(crate) static MERGED: FailPoint = FailPoint::new("compactor.merged");
 pub(crate) static LISTED: FailPoint = FailPoint::new("compactor.listed");
 pub(crate) static DELETING: FailPoint = FailPoint::new("compactor.deleting");
 
-/// All of them.
+/// All fail points of the compactor.
 pub static FAIL_POINTS: &[&FailPoint] = &[&MERGING, &MERGED, &LISTED, &DELETING];

@@ -103,7 +103,7 @@ impl Drop for FailedBlocks {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SetAsideBlocks {
     blocks: Arc<Mutex<BTreeMap<Partition, BTreeMap<BlockId, String>>>>,
-    /// Their number.
+    /// The number of blocks that are set aside.
     count: Gauge,
 }
 

@@ -163,7 +163,7 @@ impl JobRunner {
     ) -> Result<MergeOutcome, BlockError> {
         let shared = &self.shared;
         let poisons = |block: &Arc<BlockMeta>| fail_points::MERGING.poisons(block.id.to_string().as_bytes());
-        fail_points::MERGING.strike(inputs.iter().any(poisons));
+        fail_points::MERGING.panic_if(inputs.iter().any(poisons));
         let (Some(first), Some(description)) = (inputs.first(), description(inputs, now)) else {
             return Ok(MergeOutcome::default());
         };

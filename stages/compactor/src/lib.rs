@@ -8,15 +8,16 @@
 
 mod clock_guard;
 mod config;
+mod dependencies;
 mod dry_run;
 mod error;
 mod fail_points;
 mod failed_blocks;
 mod group;
-mod hint_sender;
 mod job;
 mod memory;
 mod metrics;
+mod notifier;
 mod orphans;
 mod partition;
 mod plan;
@@ -37,13 +38,12 @@ pub use vivace_model::Random;
 use vivace_runtime::ReadinessCheck;
 use vivace_spans::BlockConfig;
 
-pub use clock_guard::StoreClock;
 pub use config::Config;
+pub use dependencies::{Dependencies, StoreClock};
 pub use error::CompactorError;
 pub use fail_points::FAIL_POINTS;
 pub use metrics::Metrics;
 pub use retention::{Retention, TraceFilter};
-pub use shared::Dependencies;
 
 use crate::shared::Shared;
 

@@ -19,7 +19,7 @@ const INPUT_BYTES: usize = 512 << 10;
 const FILE_BYTES: usize = 24 << 20;
 /// Smallest row group that is worth writing.
 const GROUP_ROWS_MIN: usize = 16_384;
-/// What waits for memory, in the log.
+/// The name of the waiter in the log line about memory.
 const MERGE: &str = "a merge";
 
 /// The size of a merge that fits into memory.

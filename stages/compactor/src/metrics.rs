@@ -12,13 +12,13 @@ use vivace_model::{Partition, histogram, metrics};
 /// How a job ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Outcome {
-    /// It was listed in the ledger.
+    /// The job's result was listed in the ledger.
     Done,
     /// Another compactor was faster; the output was dropped.
     Lost,
-    /// It failed and is retried.
+    /// The job failed and is retried.
     Failed,
-    /// It was cancelled because the compactor stops or lost the partition.
+    /// The job was cancelled because the compactor stops or lost the partition.
     Stopped,
 }
 
@@ -74,7 +74,7 @@ metrics! {
         pub(crate) rows_in as "input_spans": Counter,
         /// Spans of blocks written by merges.
         pub(crate) rows_out as "output_spans": Counter,
-        /// Of those, the spans whose row groups were copied as they were stored.
+        /// Merged spans whose row groups were copied without decoding.
         pub(crate) copied_rows as "copied_spans": Counter,
         /// Duplicate spans dropped by merges.
         pub(crate) duplicates as "duplicate_spans": Counter,
@@ -108,7 +108,7 @@ impl Metrics {
         self.jobs.get_or_create(&OutcomeLabel { outcome: outcome.as_str() }).get()
     }
 
-    pub(crate) fn set_backlog(&self, partition: Partition, (blocks, age): (usize, Duration)) {
+    pub(crate) fn set_backlog(&self, partition: Partition, blocks: usize, age: Duration) {
         let label = PartitionLabel { partition: partition.0 };
         self.backlog_blocks.get_or_create(&label).set(i64::try_from(blocks).unwrap_or(i64::MAX));
         let seconds = i64::try_from(age.as_secs()).unwrap_or(i64::MAX);

@@ -1,6 +1,6 @@
 //! Compacts one partition while it is ours: plan, merge or expire, delete old files, wait.
 //! Owns: when to check for work, and which blocks a failure is blamed on. Panics are caught here.
-//! Does not own: planning (`plan`), running jobs (`job`), sending hints (`hint_sender`).
+//! Does not own: planning (`plan`), running jobs (`job`), sending notifications (`notifier`).
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -18,15 +18,15 @@ use vivace_runtime::{ReadinessCheck, caught};
 
 use crate::error::{JobError, causes};
 use crate::failed_blocks::{FailedBlocks, FailureAction};
-use crate::hint_sender::send_hints;
 use crate::job::JobRunner;
+use crate::notifier::send_notifications;
 use crate::plan::{Job, backlog, plan};
 use crate::retention::Retention;
 use crate::shared::{Backoff, Shared};
 use crate::{clock_guard, fail_points};
 
-/// Bytes of hints to read at once.
-const HINT_BYTES: usize = 64 << 10;
+/// Bytes of notifications to read at once.
+const NOTIFICATION_BYTES: usize = 64 << 10;
 /// Most files to delete between two merges. A new owner deletes all retired files once more, and merges should not wait
 /// for that.
 const DELETED_AT_ONCE: usize = 64;
@@ -80,20 +80,21 @@ impl PartitionWork {
     }
 
     pub(crate) async fn run(self) {
-        let hints = send_hints(Arc::clone(&self.shared), self.partition, self.newest.subscribe());
+        let notifications =
+            send_notifications(Arc::clone(&self.shared), self.partition, self.newest.subscribe());
         tokio::select! {
             biased;
             () = Box::pin(self.work_until_stopped()) => {}
-            () = hints => {}
+            () = notifications => {}
         }
     }
 
     async fn work_until_stopped(mut self) {
         let mut known = None;
         let mut backoff = Backoff::new();
-        let mut hints = Hints { partition: self.partition, reader: None };
+        let mut notifications = Notifications { partition: self.partition, reader: None };
         while !self.stop.is_cancelled() {
-            let seen = end_of_hints(&self.shared, self.partition).await;
+            let seen = end_of_notifications(&self.shared, self.partition).await;
             let worked = Box::pin(caught(self.work(known.take()))).await;
             let worked = worked.unwrap_or_else(|panicked| Err(JobFailure::without_blocks(panicked)));
             let stop = self.stop.clone();
@@ -110,7 +111,7 @@ impl PartitionWork {
                     tokio::select! {
                         biased;
                         () = stop.cancelled() => {}
-                        () = hints.next(&self.shared, seen) => {}
+                        () = notifications.next(&self.shared, seen) => {}
                         () = sleep(pause) => {}
                     }
                 }
@@ -139,7 +140,8 @@ impl PartitionWork {
             }
             let jobs = self.plan(&state);
             let now = self.shared.dependencies.clock.now();
-            self.shared.metrics().set_backlog(self.partition, backlog(&jobs, now));
+            let (blocks, age) = backlog(&jobs, now);
+            self.shared.metrics().set_backlog(self.partition, blocks, age);
             let more_to_delete = self.delete_retired(&state).await;
             if self.stop.is_cancelled() {
                 return Ok(state);
@@ -348,18 +350,18 @@ impl JobFailure {
     }
 }
 
-/// Reads the hints about new ledger entries. They only save time.
+/// Reads the notifications about new ledger entries. They only save time.
 #[derive(Debug)]
-struct Hints {
+struct Notifications {
     partition: Partition,
     reader: Option<Box<dyn vivace_log::Reader>>,
 }
 
-impl Hints {
-    /// Waits for a hint. `seen` is the end of the hints before the ledger was last read. Cancel-safe.
+impl Notifications {
+    /// Waits for a notification. `seen` is the end of the notifications before the ledger was last read. Cancel-safe.
     async fn next(&mut self, shared: &Shared, seen: Option<Offset>) {
         let read = match &mut self.reader {
-            Some(reader) => reader.next(HINT_BYTES).await.map(drop),
+            Some(reader) => reader.next(NOTIFICATION_BYTES).await.map(drop),
             None => self.open(shared, seen).await,
         };
         if let Err(error) = read {
@@ -377,17 +379,17 @@ impl Hints {
             None => log.watermarks(&shared.topics.ledger, self.partition).await?.end,
         };
         let reader = self.reader.insert(log.read(&shared.topics.ledger, self.partition, from).await?);
-        reader.next(HINT_BYTES).await.map(drop)
+        reader.next(NOTIFICATION_BYTES).await.map(drop)
     }
 }
 
-/// The current end of the hints.
-async fn end_of_hints(shared: &Shared, partition: Partition) -> Option<Offset> {
+/// The current end of the notifications.
+async fn end_of_notifications(shared: &Shared, partition: Partition) -> Option<Offset> {
     let watermarks = shared.dependencies.log.watermarks(&shared.topics.ledger, partition).await;
     watermarks.inspect_err(|error| miss(partition, error)).ok().map(|watermarks| watermarks.end)
 }
 
 /// Comes at each look while the log is down, which its own health check reports.
 fn miss(partition: Partition, error: &LogError) {
-    debug!(%partition, error = causes(error), "cannot read hints, checking the ledger periodically");
+    debug!(%partition, error = causes(error), "cannot read notifications, checking the ledger periodically");
 }

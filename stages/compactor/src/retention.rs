@@ -29,7 +29,7 @@ const ERROR: i32 = 2;
 /// How long a tenant's traces are kept. A class can only extend that.
 #[derive(Clone, Debug, Default)]
 pub struct Retention {
-    /// All traces; `None`: for ever.
+    /// Retention of all traces; `None`: for ever.
     pub keep: Option<Duration>,
     /// Traces with a span whose status is error.
     pub errors: Option<Duration>,
@@ -80,7 +80,7 @@ impl Retention {
     /// The retention of a tenant now.
     pub(crate) fn of(limits: &Watched<Limits>, tenant: &TenantId) -> Self {
         Self::new(&limits.current().of(tenant).retention).unwrap_or_else(|problem| {
-            // Checked when it was read. If it cannot be followed after all, nothing is deleted.
+            // The query was validated with the limits. If it fails here after all, nothing is deleted.
             error!(%tenant, problem, "retention cannot be followed; nothing is deleted");
             Self::default()
         })

@@ -3,58 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use object_store::ObjectStore;
 use tokio::sync::Semaphore;
 use vivace_block::{BlockReader, ReaderConfig};
-use vivace_ledger::{Chain, LayoutKeeper, PartitionState};
-use vivace_log::{Commits, SharedLog, TopicsConfig};
-use vivace_memory::Governor;
-use vivace_model::{ByteSize, Clock, Limits, Partition};
-use vivace_runtime::Watched;
+use vivace_ledger::{Chain, PartitionState};
+use vivace_log::{Commits, TopicsConfig};
+use vivace_model::{ByteSize, Partition};
 use vivace_spans::BlockConfig;
 
-use crate::clock_guard::{ClockGuard, StoreClock};
+use crate::clock_guard::ClockGuard;
 use crate::failed_blocks::SetAsideBlocks;
-use crate::{Config, Metrics, Random};
+use crate::{Config, Dependencies, Metrics, Random};
 
 /// First wait after a failure.
 const WAIT_MIN: Duration = Duration::from_millis(200);
 /// Longest wait between two attempts.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-
-/// Dependencies of a compactor. Tests can replace all of them.
-#[derive(Clone)]
-pub struct Dependencies {
-    /// The message log.
-    pub log: SharedLog,
-    /// Object store of blocks and ledger.
-    pub store: Arc<dyn ObjectStore>,
-    /// The layout in which the bucket wants its blocks.
-    pub layout: LayoutKeeper,
-    /// The clock behind the store's timestamps.
-    pub store_clock: StoreClock,
-    /// The clock.
-    pub clock: Arc<dyn Clock>,
-    /// Random numbers.
-    pub random: Arc<Random>,
-    /// The memory of the process.
-    pub memory: Arc<Governor>,
-    /// The limits of tenants, for how long their traces are kept.
-    pub limits: Watched<Limits>,
-    /// Metrics of the compactor.
-    pub metrics: Metrics,
-    /// Metrics of the ledger.
-    pub ledger_metrics: vivace_ledger::Metrics,
-}
-
-impl std::fmt::Debug for Dependencies {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Dependencies")
-            .field("log", &self.log)
-            .field("store", &self.store)
-            .finish_non_exhaustive()
-    }
-}
 
 /// What all partitions of a compactor share.
 #[derive(Debug)]
@@ -69,7 +32,7 @@ pub(crate) struct Shared {
     pub(crate) merges: Semaphore,
     /// Blocks that are set aside.
     pub(crate) set_aside: SetAsideBlocks,
-    /// Offsets below which hints were processed.
+    /// Offsets below which notifications were processed.
     pub(crate) commits: Commits,
 }
 

@@ -42,54 +42,58 @@ fn many_small_blocks_become_few() {
     });
 }
 
-/// Blocks that arrive while a compactor runs are merged, with and without hints.
+/// Blocks that arrive while a compactor runs are merged, with and without notifications.
 #[test]
-fn new_blocks_are_merged_with_hints_and_without() {
-    for hints in [true, false] {
+fn new_blocks_are_merged_with_notifications_and_without() {
+    for notifications in [true, false] {
         paused(async {
             let mut fixture = Fixture::new(2).await;
             fixture.start("a");
             tokio::time::sleep(Duration::from_secs(5)).await;
             fixture.ingest(12).await;
-            let patience = if hints {
-                fixture.hint().await;
+            let patience = if notifications {
+                fixture.notify().await;
                 Duration::from_secs(5)
             } else {
                 fixture.config.look_every * 2
             };
             tokio::time::sleep(patience).await;
             let live = fixture.state().await.live().len();
-            assert!(live <= 4, "{live} blocks are left, hints: {hints}");
-            assert_eq!(fixture.committed(), fixture.hints().len() as u64, "hints: {hints}");
+            assert!(live <= 4, "{live} blocks are left, notifications: {notifications}");
+            assert_eq!(
+                fixture.committed(),
+                fixture.notifications().len() as u64,
+                "notifications: {notifications}"
+            );
             fixture.stop().await;
         });
     }
 }
 
-/// Query-frontends hear of merges and expiries. These hints leave no lag, and cause no further ones.
+/// Query-frontends hear of merges and expiries. These notifications leave no lag, and cause no further ones.
 #[test]
-fn the_newest_entry_gets_a_hint() {
+fn the_newest_entry_gets_a_notification() {
     paused(async {
         let mut fixture = Fixture::new(9).await;
         fixture.retention.keep = Duration::from_secs(24 * 60 * 60);
         fixture.ingest(12).await;
         fixture.start("a");
         tokio::time::sleep(fixture.config.look_every / 2).await;
-        assert!(fixture.committed() > 0 && fixture.committed() == fixture.hints().len() as u64);
+        assert!(fixture.committed() > 0 && fixture.committed() == fixture.notifications().len() as u64);
         fixture.pass_days(3).await;
         fixture.stop().await;
         let entries = fixture.entries().await;
         assert!(matches!(entries[12].body, EntryBody::Compacted { .. }));
         assert!(matches!(entries.last().unwrap().body, EntryBody::Expired { .. }));
-        let hint = |sequence: usize| format!(r#"{{"partition":0,"sequence":{sequence}}}"#);
-        let hints = fixture.hints();
-        assert_eq!(*hints.last().unwrap(), hint(entries.len()));
-        assert!((2..=entries.len() - 12).contains(&hints.len()), "{hints:?}");
+        let notification = |sequence: usize| format!(r#"{{"partition":0,"sequence":{sequence}}}"#);
+        let notifications = fixture.notifications();
+        assert_eq!(*notifications.last().unwrap(), notification(entries.len()));
+        assert!((2..=entries.len() - 12).contains(&notifications.len()), "{notifications:?}");
     });
 }
 
 #[test]
-fn a_log_that_takes_no_hints_delays_no_merge() {
+fn a_log_that_takes_no_notifications_delays_no_merge() {
     let live_blocks = |delay| {
         paused(async move {
             let mut fixture = Fixture::new(9).await;

@@ -7,7 +7,7 @@ use vivace_model::{IngestionLimits, LongAttributes, TenantId, TraceId};
 use vivace_otlp::{SpanError, SpanLimits};
 
 use crate::error::RequestError;
-use crate::rates::{Counted, Rates};
+use crate::rates::{RateUnit, Rates};
 use crate::trace_sizes::{TraceKey, TraceSizes};
 
 /// What all requests share.
@@ -17,17 +17,17 @@ pub(crate) struct Limiter {
     traces: Arc<TraceSizes>,
 }
 
-/// What one request has taken.
+/// The share of its tenant's limits that one request has taken.
 #[derive(Debug)]
 pub(crate) struct Admission {
     limiter: Limiter,
     tenant: TenantId,
     limits: IngestionLimits,
-    /// It cannot be sent again in smaller parts, but it can wait: it passes when a whole burst is there.
+    /// Set for a message that cannot be split but can wait: it passes when the token bucket is full.
     pub(crate) may_exceed_burst: bool,
     bytes: u64,
     spans: u64,
-    /// By trace; neighbours that are equal are added up.
+    /// Bytes by trace; adjacent entries of one trace are added up.
     traces: Vec<(TraceKey, u64)>,
 }
 
@@ -53,13 +53,13 @@ impl Admission {
 
     /// Refuses a request that will not pass, by the least size that it can have.
     pub(crate) fn expect_bytes(&self, bytes: usize) -> Result<(), RequestError> {
-        self.limiter.rates.ask(&self.tenant, &self.limits, Counted::Bytes, bytes as u64, false)
+        self.limiter.rates.ask(&self.tenant, &self.limits, RateUnit::Bytes, bytes as u64, false)
     }
 
     /// Takes tokens for the bytes of the request.
     pub(crate) fn take_bytes(&mut self, bytes: usize) -> Result<(), RequestError> {
         let bytes = bytes as u64;
-        self.take(Counted::Bytes, bytes)?;
+        self.take(RateUnit::Bytes, bytes)?;
         self.bytes += bytes;
         Ok(())
     }
@@ -67,12 +67,12 @@ impl Admission {
     /// Takes tokens for its spans.
     pub(crate) fn take_spans(&mut self, spans: usize) -> Result<(), RequestError> {
         let spans = spans as u64;
-        self.take(Counted::Spans, spans)?;
+        self.take(RateUnit::Spans, spans)?;
         self.spans += spans;
         Ok(())
     }
 
-    fn take(&self, counted: Counted, amount: u64) -> Result<(), RequestError> {
+    fn take(&self, counted: RateUnit, amount: u64) -> Result<(), RequestError> {
         let (rates, tenant) = (&self.limiter.rates, &self.tenant);
         match rates.ask(tenant, &self.limits, counted, amount, true) {
             Err(RequestError::OverBurst { burst, .. }) if self.may_exceed_burst => {

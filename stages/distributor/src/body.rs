@@ -4,6 +4,7 @@ use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use http_body_util::BodyExt;
 
+use crate::encoding::Encoding;
 use crate::error::RequestError;
 use crate::request_memory::RequestPermit;
 
@@ -124,6 +125,29 @@ impl Joined {
     }
 }
 
+/// The one message of a gRPC body, and how it is compressed.
+pub(crate) fn grpc_message(body: Bytes, encoding: Encoding) -> Result<(Bytes, Encoding), RequestError> {
+    let Some(([flag, length @ ..], rest)) = body.split_first_chunk::<GRPC_PREFIX>() else {
+        return Err(RequestError::Frame("there is none"));
+    };
+    let encoding = match (flag, encoding) {
+        (0, _) => Encoding::Identity,
+        (1, Encoding::Identity) => {
+            return Err(RequestError::Frame("it is compressed, but grpc-encoding is missing"));
+        }
+        (1, encoding) => encoding,
+        _ => return Err(RequestError::Frame("its first byte is neither 0 nor 1")),
+    };
+    let length = u32::from_be_bytes(*length) as usize;
+    if rest.len() < length {
+        return Err(RequestError::Frame("it is shorter than announced"));
+    }
+    if rest.len() > length {
+        return Err(RequestError::Frame("it is longer than announced, or followed by another"));
+    }
+    Ok((body.slice(GRPC_PREFIX..), encoding))
+}
+
 #[cfg(test)]
 mod tests {
     use std::convert::Infallible;
@@ -176,5 +200,26 @@ mod tests {
             read_frames(&[&long, &long], PLAIN, 5000).await,
             Err(RequestError::TooMuchMemory { .. })
         ));
+    }
+
+    #[test]
+    fn a_body_is_one_message() {
+        let message = |body: &'static [u8], encoding| grpc_message(Bytes::from_static(body), encoding);
+        let whole = message(&[0, 0, 0, 0, 2, 8, 9], Encoding::Gzip).unwrap();
+        assert_eq!(whole, (Bytes::from_static(&[8, 9]), Encoding::Identity));
+        let compressed = message(&[1, 0, 0, 0, 1, 8], Encoding::Zstd).unwrap();
+        assert_eq!(compressed, (Bytes::from_static(&[8]), Encoding::Zstd));
+        let empty = message(&[0, 0, 0, 0, 0], Encoding::Identity).unwrap();
+        assert_eq!(empty, (Bytes::new(), Encoding::Identity));
+        for (body, encoding) in [
+            (&[][..], Encoding::Identity),
+            (&[0, 0, 0, 0], Encoding::Identity),
+            (&[0, 0, 0, 0, 2, 8], Encoding::Identity),
+            (&[0, 0, 0, 0, 1, 8, 9], Encoding::Identity),
+            (&[1, 0, 0, 0, 1, 8], Encoding::Identity),
+            (&[2, 0, 0, 0, 1, 8], Encoding::Gzip),
+        ] {
+            assert!(matches!(message(body, encoding), Err(RequestError::Frame(_))), "{body:?}");
+        }
     }
 }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 /// Longest delay that a sender is asked for, whatever the rate.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// What may pass.
+/// The rate and burst of a token bucket.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Rate {
     /// Tokens per second.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use vivace_model::{ByteSize, TenantId, settings};
 use vivace_runtime::{ServerOptions, WebPages, is_origin};
 
-use crate::foreign_topic::ForeignTopic;
+use crate::external_topic::ExternalTopic;
 use crate::listen::{AutoPorts, Listen, Receiver};
 
 settings! {
@@ -32,22 +32,22 @@ settings! {
         /// Tenant of all UDP packets, which have no credentials. With access control, TLS or multi-tenancy, a UDP port
         /// needs it; without multi-tenancy, set `single-tenant`.
         jaeger_udp_tenant: Option<TenantId> = None,
-        /// Address at which Jaeger's clients ask how to sample, or `off`. `auto`: as for Zipkin, with port 5778.
+        /// Address to listen on for Jaeger's remote sampling, or `off`. `auto`: as for Zipkin, with port 5778.
         jaeger_sampling_listen: Listen = Listen::Auto,
-        /// Part of their traces that these clients are told to sample, from 0 to 1.
+        /// Sampling probability that Jaeger clients get by remote sampling, from 0 to 1.
         jaeger_sampling_probability: f64 = 1.0,
-        /// Kafka topics that others fill with spans, as `otlp_spans,jaeger-spans=jaeger_proto`. The encodings are
+        /// External Kafka topics with spans, as `otlp_spans,jaeger-spans=jaeger_proto`. The encodings are
         /// `otlp_proto` (default), `otlp_json`, `jaeger_proto`, `jaeger_json`, `zipkin_proto`, `zipkin_json` and
         /// `zipkin_thrift`. Empty: none.
         topics: Vec<String> = Vec::new(),
-        /// Brokers of these topics. Empty: VIVACE_KAFKA_BROKERS. TLS and SASL are those of VIVACE_KAFKA_*.
+        /// Brokers of the external topics. Empty: VIVACE_KAFKA_BROKERS. TLS and SASL are those of VIVACE_KAFKA_*.
         topics_brokers: String = String::new(),
-        /// Consumer group that reads these topics. A new group starts at the oldest record.
+        /// Consumer group that reads the external topics. A new group starts at the oldest record.
         topics_group: String = "vivace-distributor".into(),
-        /// With multi-tenancy, the tenant of their records that have no header `X-Scope-OrgID`. Empty: those are
-        /// skipped.
+        /// With multi-tenancy, the tenant of records in external topics without a header `X-Scope-OrgID`. Empty: such
+        /// records are skipped.
         topics_tenant: Option<TenantId> = None,
-        /// Origins of web pages whose scripts may send to the HTTP ports, such as `https://shop.example` or
+        /// CORS: origins of web pages whose scripts may send to the HTTP ports, such as `https://shop.example` or
         /// `https://*.shop.example`; `*`: all. Empty: none.
         cors_origins: Vec<String> = Vec::new(),
         /// Largest request, both compressed and decompressed. It is lowered to a third of the memory for requests in
@@ -60,12 +60,12 @@ settings! {
         /// Memory for all requests in progress, from their first byte until the response. Beyond it, senders are asked
         /// to retry later. A third is guaranteed; queries in the same process may use the rest.
         inflight_bytes_max: ByteSize = ByteSize::mib(200),
-        /// Connections to each of its ports. When a port is full, the connection that has been idle for longest is
-        /// closed for a new one; while none is idle, new ones wait.
+        /// Connections to each port of the distributor. When a port is full, the connection that has been idle for
+        /// longest is closed for a new one; while none is idle, new ones wait.
         #[unit = "connections"]
         connections_max: usize = ServerOptions::CONNECTIONS_MAX,
-        /// Connections of one address to each of its ports. Raise it to CONNECTIONS_MAX if all senders come through
-        /// a load balancer that hides their addresses.
+        /// Connections of one IP address to each port of the distributor. Raise it to CONNECTIONS_MAX if all senders
+        /// come through a load balancer that hides their addresses.
         #[unit = "connections"]
         connections_per_address_max: usize = ServerOptions::CONNECTIONS_PER_ADDRESS_MAX,
         /// Timeout for receiving a request.
@@ -117,7 +117,7 @@ impl Config {
         if !(0.0..=1.0).contains(&self.jaeger_sampling_probability) {
             return wrong("JAEGER_SAMPLING_PROBABILITY", "must be from 0 to 1");
         }
-        if let Err(why) = self.foreign_topics() {
+        if let Err(why) = self.external_topics() {
             return wrong("TOPICS", &why);
         }
         if self.usual_record().0 == 0 {
@@ -186,16 +186,16 @@ impl Config {
         })
     }
 
-    /// Names of the topics that others fill; none if their setting is wrong.
+    /// Names of the external topics; none if their setting is wrong.
     #[must_use]
     pub fn topic_names(&self) -> Vec<String> {
-        self.foreign_topics().into_iter().flatten().map(|topic| topic.name).collect()
+        self.external_topics().into_iter().flatten().map(|topic| topic.name).collect()
     }
 
-    pub(crate) fn foreign_topics(&self) -> Result<Vec<ForeignTopic>, String> {
-        let mut topics: Vec<ForeignTopic> = Vec::new();
+    pub(crate) fn external_topics(&self) -> Result<Vec<ExternalTopic>, String> {
+        let mut topics: Vec<ExternalTopic> = Vec::new();
         for text in self.topics.iter().filter(|text| !text.trim().is_empty()) {
-            let topic: ForeignTopic = text.parse()?;
+            let topic: ExternalTopic = text.parse()?;
             if topics.iter().any(|other| other.name == topic.name) {
                 return Err(format!("has {} twice", topic.name));
             }

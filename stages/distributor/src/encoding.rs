@@ -26,9 +26,6 @@ pub(crate) enum Encoding {
 }
 
 impl Encoding {
-    /// Supported encodings, for the response to an unsupported one.
-    pub(crate) const ACCEPTED: &str = "identity, gzip, zstd, deflate, snappy, lz4";
-
     /// From `content-encoding` or `grpc-encoding`.
     pub(crate) fn of_header(value: Option<&HeaderValue>) -> Result<Self, RequestError> {
         let Some(value) = value else {
@@ -45,7 +42,7 @@ impl Encoding {
         }
     }
 
-    /// Some of Zipkin's senders say gzip of a body that is plain.
+    /// Some of Zipkin's senders declare gzip for an uncompressed body.
     pub(crate) fn unless_plain(self, body: &[u8]) -> Self {
         if self == Self::Gzip && !body.starts_with(GZIP_START) { Self::Identity } else { self }
     }
@@ -88,7 +85,7 @@ impl fmt::Debug for Inflate {
 }
 
 impl Inflate {
-    /// Of bytes that are on the budget already; `max` limits what may come out.
+    /// Decompresses `bytes`, whose memory is reserved already, to at most `max` bytes.
     pub(crate) fn new(encoding: Encoding, bytes: Bytes, max: usize) -> Result<Self, RequestError> {
         let compressed = bytes.len();
         let promised = match encoding {

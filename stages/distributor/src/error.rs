@@ -12,8 +12,10 @@ use vivace_model::{ErrorKind, TenantError};
 use vivace_otlp::{SplitError, Usage};
 use vivace_runtime::Panicked;
 
-use crate::encoding::Encoding;
 use crate::metrics::Outcome;
+
+/// Supported encodings, for the response to an unsupported one.
+pub(crate) const ACCEPTED_ENCODINGS: &str = "identity, gzip, zstd, deflate, snappy, lz4";
 
 /// Why the distributor did not start, or stopped by itself.
 #[derive(Debug, thiserror::Error)]
@@ -36,18 +38,6 @@ pub enum DistributorError {
     Server(#[source] tokio::task::JoinError),
 }
 
-impl DistributorError {
-    /// The kind of the error: what the caller should do.
-    #[must_use]
-    pub const fn kind(&self) -> ErrorKind {
-        match self {
-            Self::Config(_) => ErrorKind::Invalid,
-            Self::Listen { .. } => ErrorKind::Unavailable,
-            Self::Server(_) => ErrorKind::Corrupt,
-        }
-    }
-}
-
 /// Why a request was refused. Its text is for the sender.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RequestError {
@@ -61,34 +51,34 @@ pub(crate) enum RequestError {
         "request needs more than {max} bytes of memory (VIVACE_DISTRIBUTOR_INFLIGHT_BYTES_MAX); send smaller requests"
     )]
     TooMuchMemory { max: usize },
-    #[error("encoding {0:?} is not supported; use one of {accepted}", accepted = Encoding::ACCEPTED)]
+    #[error("encoding {0:?} is not supported; use one of {ACCEPTED_ENCODINGS}")]
     Encoding(String),
     #[error("malformed gRPC message: {0}")]
     Frame(&'static str),
     #[error("request cannot be decompressed: {0}")]
     Decompress(io::Error),
-    /// It cannot be converted to OTLP protobuf.
+    /// The request cannot be converted to OTLP protobuf.
     #[error("{0}")]
     Malformed(String),
     #[error("{0}")]
     Split(#[from] SplitError),
-    /// None of its spans can be stored.
+    /// No span of the request can be stored.
     #[error("{0}")]
     Rejected(String),
-    /// It is not traces, or came to the wrong port.
+    /// The request has no traces, or came to the wrong port.
     #[error("{0}")]
     Misdirected(String),
     #[error("request body ended early")]
     Disconnected(#[source] axum::Error),
     #[error("request did not arrive within {}s", .0.as_secs_f64())]
     Slow(Duration),
-    /// Its tenant sends more than it may. The text begins as Tempo's.
+    /// The tenant exceeds its rate limit. The message has the same prefix as Tempo's.
     #[error(
         "RATE_LIMITED: the tenant may send {rate} {what} per second (rate_limit_{what}); try again in {:.1}s",
         .delay.as_secs_f64()
     )]
     RateLimited { amount: u64, rate: u64, what: &'static str, delay: Duration },
-    /// It would never pass.
+    /// The request exceeds the burst size, so a retry would fail, too.
     #[error(
         "request has {amount} {what}, more than the tenant may send at once: {burst} (burst_size_{what}); send smaller \
          requests"

@@ -114,7 +114,7 @@ impl Exchange {
     async fn take_turn(&mut self) {
         let demands = self.rates.demands();
         if demands.is_empty() {
-            // Nobody needs a share. When somebody does, the others are known again within a second.
+            // No tenant needs a share of a global rate. When one does, the peers are known again within a second.
             self.peers.others.clear();
             self.stale.set(0);
         } else if self.reader.is_some() || self.open().await {
@@ -189,7 +189,7 @@ fn largest(demands: Demands) -> Demands {
 
 impl Peers {
     fn read(&mut self, records: &[Record]) {
-        // What cannot be read is of a newer version.
+        // A report that cannot be parsed is of a newer version.
         for report in records.iter().filter_map(|record| serde_json::from_slice::<Report>(&record.value).ok())
         {
             if report.distributor == self.own_id {
@@ -203,7 +203,7 @@ impl Peers {
         }
     }
 
-    /// What all others want, by tenant.
+    /// The demand at all other distributors, by tenant.
     fn others(&self) -> HashMap<TenantId, Others> {
         let mut all: HashMap<TenantId, Others> = HashMap::new();
         for (tenant, demand) in self.others.values().flat_map(|peer| &peer.demands) {

@@ -6,5 +6,5 @@ use vivace_runtime::FailPoint;
 pub(crate) static APPENDING: FailPoint = FailPoint::new("distributor.appending");
 pub(crate) static APPENDED: FailPoint = FailPoint::new("distributor.appended");
 
-/// All of them.
+/// All fail points of the distributor.
 pub static FAIL_POINTS: &[&FailPoint] = &[&APPENDING, &APPENDED];

@@ -61,7 +61,7 @@ static JAEGER: Endpoint = Endpoint {
     is_lenient: true,
 };
 
-/// What a path takes.
+/// The formats that an HTTP path accepts.
 #[derive(Debug)]
 pub(crate) struct Endpoint {
     /// By content type.

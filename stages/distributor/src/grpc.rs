@@ -10,7 +10,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use prost::Message;
@@ -22,7 +22,7 @@ use vivace_runtime::is_grpc;
 
 use crate::body::{self, Framing, GRPC_PREFIX};
 use crate::encoding::Encoding;
-use crate::error::RequestError;
+use crate::error::{ACCEPTED_ENCODINGS, RequestError};
 use crate::format::Format;
 use crate::intake::{Head, Intake};
 use crate::metrics::{Outcome, Protocol};
@@ -33,8 +33,8 @@ const OTLP: &str = "opentelemetry.proto.collector.trace.v1.TraceService";
 const JAEGER: &str = "jaeger.api_v2.CollectorService";
 /// Names of the services, as health checks ask for them; the empty one stands for all.
 pub(crate) const SERVICES: [&str; 3] = ["", OTLP, JAEGER];
-/// Most of a question about sampling that is read. It has the name of a service.
-const QUESTION_BYTES_MAX: usize = 64 << 10;
+/// Most of a remote sampling request that is read. It has the name of a service.
+const SAMPLING_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// The services of a gRPC port.
 pub(crate) fn router(intake: Arc<Intake>, health: HealthReporter) -> Router {
@@ -43,15 +43,15 @@ pub(crate) fn router(intake: Arc<Intake>, health: HealthReporter) -> Router {
     Router::new()
         .route(&format!("/{OTLP}/Export"), taking(Format::OtlpProtobuf))
         .route(&format!("/{JAEGER}/PostSpans"), taking(Format::Foreign(Foreign::JaegerGrpc)))
-        .route(sampling::METHOD, any(tell_strategy))
+        .route(sampling::METHOD, any(sampling_strategy))
         .route_service("/grpc.health.v1.Health/{method}", health)
         .fallback(elsewhere)
         .with_state(intake)
 }
 
-async fn tell_strategy(State(intake): State<Arc<Intake>>, request: Request) -> Response {
-    // An answer before the end of the question would reset the stream, which clients report.
-    body::discard(&mut request.into_body(), QUESTION_BYTES_MAX).await;
+async fn sampling_strategy(State(intake): State<Arc<Intake>>, request: Request) -> Response {
+    // An answer before the end of the request would reset the stream, which clients report.
+    body::discard(&mut request.into_body(), SAMPLING_REQUEST_BYTES_MAX).await;
     success(&Strategy::new(intake.config.jaeger_sampling_probability))
 }
 
@@ -94,29 +94,6 @@ async fn handle(
     intake.ingest(head, tenant, &mut body).await
 }
 
-/// The one message of a body, and how it is compressed.
-pub(crate) fn message(body: Bytes, encoding: Encoding) -> Result<(Bytes, Encoding), RequestError> {
-    let Some(([flag, length @ ..], rest)) = body.split_first_chunk::<GRPC_PREFIX>() else {
-        return Err(RequestError::Frame("there is none"));
-    };
-    let encoding = match (flag, encoding) {
-        (0, _) => Encoding::Identity,
-        (1, Encoding::Identity) => {
-            return Err(RequestError::Frame("it is compressed, but grpc-encoding is missing"));
-        }
-        (1, encoding) => encoding,
-        _ => return Err(RequestError::Frame("its first byte is neither 0 nor 1")),
-    };
-    let length = u32::from_be_bytes(*length) as usize;
-    if rest.len() < length {
-        return Err(RequestError::Frame("it is shorter than announced"));
-    }
-    if rest.len() > length {
-        return Err(RequestError::Frame("it is longer than announced, or followed by another"));
-    }
-    Ok((body.slice(GRPC_PREFIX..), encoding))
-}
-
 fn success(response: &impl Message) -> Response {
     let length = response.encoded_len();
     let mut frame = BytesMut::with_capacity(GRPC_PREFIX + length);
@@ -138,34 +115,8 @@ fn failure(intake: &Intake, error: &RequestError) -> Response {
         None => Status::new(refusal.code, &refusal.message),
     };
     if matches!(error, RequestError::Encoding(_)) {
-        let accepted = Encoding::ACCEPTED.parse().expect("it is ASCII");
+        let accepted = ACCEPTED_ENCODINGS.parse().expect("it is ASCII");
         status.metadata_mut().insert("grpc-accept-encoding", accepted);
     }
     status.into_http()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_body_is_one_message() {
-        let message = |body: &'static [u8], encoding| message(Bytes::from_static(body), encoding);
-        let whole = message(&[0, 0, 0, 0, 2, 8, 9], Encoding::Gzip).unwrap();
-        assert_eq!(whole, (Bytes::from_static(&[8, 9]), Encoding::Identity));
-        let compressed = message(&[1, 0, 0, 0, 1, 8], Encoding::Zstd).unwrap();
-        assert_eq!(compressed, (Bytes::from_static(&[8]), Encoding::Zstd));
-        let empty = message(&[0, 0, 0, 0, 0], Encoding::Identity).unwrap();
-        assert_eq!(empty, (Bytes::new(), Encoding::Identity));
-        for (body, encoding) in [
-            (&[][..], Encoding::Identity),
-            (&[0, 0, 0, 0], Encoding::Identity),
-            (&[0, 0, 0, 0, 2, 8], Encoding::Identity),
-            (&[0, 0, 0, 0, 1, 8, 9], Encoding::Identity),
-            (&[1, 0, 0, 0, 1, 8], Encoding::Identity),
-            (&[2, 0, 0, 0, 1, 8], Encoding::Gzip),
-        ] {
-            assert!(matches!(message(body, encoding), Err(RequestError::Frame(_))), "{body:?}");
-        }
-    }
 }

@@ -17,7 +17,7 @@ use vivace_runtime::{Anonymous, is_health_probe};
 
 use crate::body::{self, Framing};
 use crate::encoding::Encoding;
-use crate::error::RequestError;
+use crate::error::{ACCEPTED_ENCODINGS, RequestError};
 use crate::format::{Endpoint, Format, OTLP, PATHS, ZIPKIN_V1, ZIPKIN_V2};
 use crate::intake::{Head, Intake};
 use crate::listen::Receiver;
@@ -34,11 +34,11 @@ const DISCARD_BYTES_MAX: usize = 256 << 20;
 pub(crate) fn router(intake: Arc<Intake>, receiver: Receiver) -> Router {
     let mut router = Router::new();
     for path in sampling::PATHS {
-        router = router.route(path, get(tell_strategy));
+        router = router.route(path, get(sampling_strategy));
     }
     if receiver == Receiver::JaegerSampling {
         let advice = "this port only tells Jaeger's clients how to sample, at /sampling\n";
-        let router = router.route(sampling::FORMER_PATH, get(tell_strategy));
+        let router = router.route(sampling::FORMER_PATH, get(sampling_strategy));
         return router.fallback((StatusCode::NOT_FOUND, advice)).with_state(intake);
     }
     for &(path, endpoint) in PATHS {
@@ -49,7 +49,7 @@ pub(crate) fn router(intake: Arc<Intake>, receiver: Receiver) -> Router {
     router.with_state(intake)
 }
 
-async fn tell_strategy(State(intake): State<Arc<Intake>>) -> Response {
+async fn sampling_strategy(State(intake): State<Arc<Intake>>) -> Response {
     let strategy = Strategy::new(intake.config.jaeger_sampling_probability);
     ([(header::CONTENT_TYPE, "application/json")], strategy.to_json()).into_response()
 }
@@ -97,7 +97,7 @@ async fn discard(version: Version, body: &mut Body) {
 
 async fn answer(intake: &Intake, endpoint: &Endpoint, head: &Parts, body: &mut Body) -> Response {
     let headers = &head.headers;
-    // With a list of origins, the server has answered this question of a browser before it gets here.
+    // With a list of origins, the server has answered a CORS preflight before it gets here.
     if let Some(origin) = headers.get(header::ORIGIN).filter(|_| head.method == Method::OPTIONS)
         && intake.warnings.is_due("web pages")
     {
@@ -158,7 +158,7 @@ fn failure(intake: &Intake, error: &RequestError, format: Format) -> Response {
         response.headers_mut().insert(header::RETRY_AFTER, HeaderValue::from(seconds));
     }
     if matches!(error, RequestError::Encoding(_)) {
-        let accepted = HeaderValue::from_static(Encoding::ACCEPTED);
+        let accepted = HeaderValue::from_static(ACCEPTED_ENCODINGS);
         response.headers_mut().insert(header::ACCEPT_ENCODING, accepted);
     }
     response

@@ -29,13 +29,13 @@ use crate::body::{self, Framing, GRPC_PREFIX};
 use crate::config::Config;
 use crate::encoding::Encoding;
 use crate::error::RequestError;
+use crate::fail_points;
 use crate::format::Format;
 use crate::hourly_warnings::HourlyWarnings;
 use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, RepairKind};
 use crate::request_memory::{self, RequestPermit};
 use crate::rpc::{ExportTraceServiceResponse, PartialSuccess, RpcStatus};
 use crate::usage::{Dimensions, UsageMetrics};
-use crate::{fail_points, grpc};
 
 /// Most rejected spans that a response names; more are only counted.
 const REJECTED_NAMED_MAX: usize = 3;
@@ -79,7 +79,7 @@ pub(crate) struct Message {
     pub(crate) format: Format,
     /// None while multi-tenancy is off.
     pub(crate) tenant: Option<TenantId>,
-    /// Whether it is tried again after a refusal that will pass.
+    /// Whether the message is retried after a transient refusal.
     pub(crate) can_wait: bool,
 }
 
@@ -205,7 +205,7 @@ impl Intake {
         }
     }
 
-    /// Counts what has come, and refuses it if none of its spans is valid.
+    /// Counts the received spans, and refuses a request without a valid one.
     fn checked(
         &self,
         mut prepared: Prepared,
@@ -290,7 +290,7 @@ impl Intake {
             })?;
         let (encoding, bytes) = match (head.framing, head.format) {
             (Framing::Grpc, _) => {
-                grpc::message(bytes, head.encoding).map(|(bytes, encoding)| (encoding, bytes))?
+                body::grpc_message(bytes, head.encoding).map(|(bytes, encoding)| (encoding, bytes))?
             }
             (Framing::Http { .. }, Format::Foreign(_)) => (head.encoding.unless_plain(&bytes), bytes),
             (Framing::Http { .. }, _) => (head.encoding, bytes),
@@ -301,7 +301,7 @@ impl Intake {
     fn rules(&self, admission: Admission) -> Rules {
         let tenant = admission.tenant();
         let partitions = *self.partitions.borrow();
-        let sharding = self.limits.settled(self.config.overrides_settle).of(tenant).sharding(partitions);
+        let sharding = self.limits.delayed(self.config.overrides_settle).of(tenant).sharding(partitions);
         let limits = self.limits.current();
         let limits = limits.of(tenant);
         Rules {

@@ -1,5 +1,5 @@
 //! The distributor receives spans and appends records to the log.
-//! Owns: the ports of OTLP, Zipkin and Jaeger, reading topics that others fill, tenancy, limits of requests in
+//! Owns: the ports of OTLP, Zipkin and Jaeger, reading external topics, tenancy, limits of requests in
 //! progress, when a sender gets its acknowledgement.
 //! Does not own: the content of spans (they are split by partition without decoding), how the log makes them durable.
 //! Guarantee: a sender gets an OK only after all spans of the request are durable in the log. Any other response says
@@ -12,8 +12,8 @@ mod config;
 mod encoding;
 mod error;
 mod exchange;
+mod external_topic;
 mod fail_points;
-mod foreign_topic;
 mod format;
 mod grpc;
 mod hourly_warnings;
@@ -102,7 +102,7 @@ impl Distributor {
 
     /// Sets the log that has the topics of [`Config::topics`], and where their state is shown.
     #[must_use]
-    pub fn foreign_log(mut self, log: SharedLog, readiness: Readiness, random: Random) -> Self {
+    pub fn external_log(mut self, log: SharedLog, readiness: Readiness, random: Random) -> Self {
         self.source = Some(Source { log, readiness, random: Arc::new(random) });
         self
     }
@@ -168,7 +168,7 @@ impl Distributor {
     pub async fn bind(self) -> Result<BoundDistributor, DistributorError> {
         let Self { mut intake, connections, process, exchange, auto, source } = self;
         intake.config.validate().map_err(DistributorError::Config)?;
-        let topics = intake.config.foreign_topics().map_err(DistributorError::Config)?;
+        let topics = intake.config.external_topics().map_err(DistributorError::Config)?;
         let ports = ports::open(&intake.config, auto).await?;
         // Advice to senders names the ports, which the system may have chosen.
         for port in &ports {

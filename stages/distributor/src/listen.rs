@@ -95,12 +95,12 @@ impl From<Listen> for String {
 /// Which of the ports that are set to [`Listen::Auto`] a process opens.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AutoPorts {
-    /// None of them.
+    /// No port.
     #[default]
     None,
-    /// Those that can have TLS and check callers.
+    /// The TCP ports, which can have TLS and check callers.
     Tcp,
-    /// Those of UDP, too.
+    /// The TCP and UDP ports.
     All,
 }
 

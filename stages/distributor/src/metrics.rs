@@ -29,15 +29,15 @@ metrics! {
         pub(crate) requests: Family<RequestLabels, Counter>,
         /// UDP packets that were not stored, by protocol and reason.
         dropped_packets: Family<DroppedLabels, Counter>,
-        /// Records of topics that others fill, by topic and outcome; all but `accepted` have lost spans.
+        /// Records of external topics, by topic and outcome; all but `accepted` have lost spans.
         topic_records: Family<TopicOutcomeLabels, Counter>,
-        /// Records that are not ingested yet, for each partition of these topics that this distributor has.
+        /// Records that are not ingested yet, for each partition of external topics that this distributor has.
         topic_lag_records: Family<TopicPartitionLabels, Gauge>,
-        /// 1 while such a topic exists and its brokers answer.
+        /// 1 while an external topic exists and its brokers answer.
         pub(crate) topic_up: Family<[(&'static str, String); 1], Gauge>,
-        /// Partitions of such a topic that this distributor has.
+        /// Partitions of an external topic that this distributor has.
         pub(crate) topic_partitions: Family<[(&'static str, String); 1], Gauge>,
-        /// Readers of these partitions that panicked and were started again.
+        /// Readers of partitions of external topics that panicked and were started again.
         pub(crate) topic_panics: Counter,
         /// Spans that are durable in the log and were acknowledged, by tenant.
         acknowledged_spans: Family<TenantLabels, Counter>,
@@ -53,7 +53,7 @@ metrics! {
         spans_rejected: Family<[(&'static str, &'static str); 1], Counter>,
         /// Open connections of senders.
         pub(crate) connections: SumOfPorts,
-        /// 1 while this distributor and the others cannot tell each other how they use global rates.
+        /// 1 while this distributor cannot exchange its use of global rate limits with the others.
         pub(crate) rates_stale: Gauge,
         /// Strings and values of spans that were repaired or cut, by tenant and kind.
         repairs: Family<RepairLabels, Counter>,
@@ -276,7 +276,7 @@ label!(Outcome {
 });
 
 impl Outcome {
-    /// Of a request that was stored.
+    /// The outcome of a request that was stored.
     pub(crate) fn of(response: &ExportTraceServiceResponse) -> Self {
         if response.rejects_spans() { Self::Partial } else { Self::Accepted }
     }

@@ -25,7 +25,7 @@ pub(crate) enum Socket {
     Udp(UdpSocket),
 }
 
-/// Opens the ports that are set, and then those of `auto`: in the other order, these could take one that is set.
+/// Opens the configured ports first, so that a port of `auto` cannot take one of their addresses.
 pub(crate) async fn open(config: &Config, auto: AutoPorts) -> Result<Vec<Port>, DistributorError> {
     let mut ports = Vec::new();
     for (receiver, listen) in config.ports(auto) {
@@ -36,7 +36,7 @@ pub(crate) async fn open(config: &Config, auto: AutoPorts) -> Result<Vec<Port>, 
     let mut closed = Vec::new();
     for (receiver, _) in config.ports(auto).filter(|(_, listen)| *listen == Listen::Auto) {
         let mut address = config.http_listen;
-        // Who lets the system choose that port runs several processes, which should not compete for the others.
+        // Port 0 suggests that several processes run on this host; they should not compete for the standard ports.
         if address.port() != 0 {
             address.set_port(receiver.standard_port());
         }

@@ -26,12 +26,12 @@ const SPANS_BURST_MIN: u64 = 250_000;
 
 /// What a limit counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Counted {
+pub(crate) enum RateUnit {
     Bytes,
     Spans,
 }
 
-impl Counted {
+impl RateUnit {
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Bytes => "bytes",
@@ -59,7 +59,7 @@ struct Accounts {
     clean_up_at: usize,
 }
 
-/// What a tenant has in this distributor.
+/// The state of a tenant's rate limits in this distributor.
 #[derive(Debug)]
 struct Account {
     bytes: Option<Bucket>,
@@ -71,7 +71,7 @@ struct Account {
     demand: f64,
     /// The same since the last second.
     asked: f64,
-    /// What is allowed per second in all distributors.
+    /// The limit per second across all distributors.
     global_rate: f64,
 }
 
@@ -84,22 +84,22 @@ impl Default for Account {
 /// What tenants want to send through a distributor per second: bytes, or spans if only these are limited.
 pub(crate) type Demands = BTreeMap<TenantId, u64>;
 
-/// What a tenant wants of other distributors.
+/// A tenant's demand at other distributors.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Others {
     /// Per second, in all.
     pub(crate) demand: f64,
-    /// How many they are.
+    /// The number of other distributors.
     pub(crate) distributors: u32,
 }
 
 impl Rates {
-    /// Takes tokens for a request, or only looks whether they are there if not `take`.
+    /// Takes tokens for a request; without `take`, only checks that they are available.
     pub(crate) fn ask(
         &self,
         tenant: &TenantId,
         limits: &IngestionLimits,
-        counted: Counted,
+        counted: RateUnit,
         amount: u64,
         take: bool,
     ) -> Result<(), RequestError> {
@@ -114,8 +114,8 @@ impl Rates {
         let share = if limits.rate_strategy == RateStrategy::Global { account.share } else { 1.0 };
         let allowed = Rate { per_second: rate as f64 * share, burst: burst as f64 };
         let bucket = match counted {
-            Counted::Bytes => &mut account.bytes,
-            Counted::Spans => &mut account.spans,
+            RateUnit::Bytes => &mut account.bytes,
+            RateUnit::Spans => &mut account.spans,
         };
         let bucket = bucket.get_or_insert_with(|| Bucket::full(allowed, now));
         bucket.refill(allowed, now);
@@ -125,7 +125,7 @@ impl Rates {
         }
         // A request that is only looked at asks again, unless it is refused now.
         if limits.rate_strategy == RateStrategy::Global
-            && (counted == Counted::Bytes || limits.bytes_rate.0 == 0)
+            && (counted == RateUnit::Bytes || limits.bytes_rate.0 == 0)
             && (take || wait.is_some())
         {
             account.asked += amount as f64;
@@ -134,12 +134,12 @@ impl Rates {
         wait.map_or(Ok(()), |delay| Err(RequestError::RateLimited { amount, rate, what, delay }))
     }
 
-    /// Takes tokens whether they are there or not. Later requests wait until they are made up for.
-    pub(crate) fn overdraw(&self, tenant: &TenantId, counted: Counted, amount: u64) {
+    /// Takes tokens even if the bucket goes into debt. Later requests wait until it is paid off.
+    pub(crate) fn overdraw(&self, tenant: &TenantId, counted: RateUnit, amount: u64) {
         let mut accounts = self.0.lock();
         let bucket = accounts.tenants.get_mut(tenant).and_then(|account| match counted {
-            Counted::Bytes => account.bytes.as_mut(),
-            Counted::Spans => account.spans.as_mut(),
+            RateUnit::Bytes => account.bytes.as_mut(),
+            RateUnit::Spans => account.spans.as_mut(),
         });
         if let Some(bucket) = bucket {
             bucket.take(amount as f64);
@@ -228,7 +228,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_tenant_gets_its_rate_and_no_other_pays_for_it() {
         let rates = Rates::default();
-        let ask = |name, bytes| rates.ask(&tenant(name), &limits(100, 300), Counted::Bytes, bytes, true);
+        let ask = |name, bytes| rates.ask(&tenant(name), &limits(100, 300), RateUnit::Bytes, bytes, true);
         ask("a", 300).unwrap();
         let Err(RequestError::RateLimited { delay, .. }) = ask("a", 50) else {
             panic!("the bucket is empty")
@@ -245,7 +245,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn without_a_burst_no_usual_request_is_refused_for_good() {
         let largest = Config::default().request_bytes_max.0;
-        for (counted, amount) in [(Counted::Bytes, largest), (Counted::Spans, 200_000)] {
+        for (counted, amount) in [(RateUnit::Bytes, largest), (RateUnit::Spans, 200_000)] {
             let (rates, tenant) = (Rates::default(), tenant("a"));
             let ask = |rate, amount| {
                 let limits = IngestionLimits { spans_rate: rate, ..limits(rate, 0) };
@@ -263,10 +263,10 @@ mod tests {
     async fn no_limit_takes_no_memory_and_full_buckets_are_forgotten() {
         let rates = Rates::default();
         let name = |index: usize| tenant(&format!("t{index}"));
-        rates.ask(&name(0), &IngestionLimits::default(), Counted::Bytes, u64::MAX, true).unwrap();
+        rates.ask(&name(0), &IngestionLimits::default(), RateUnit::Bytes, u64::MAX, true).unwrap();
         assert_eq!(rates.0.lock().tenants.len(), 0);
         for index in 0..10 * CLEAN_UP_AT_MIN {
-            rates.ask(&name(index), &limits(100, 0), Counted::Bytes, 100, true).unwrap();
+            rates.ask(&name(index), &limits(100, 0), RateUnit::Bytes, 100, true).unwrap();
             tokio::time::advance(Duration::from_millis(10)).await;
         }
         assert!(rates.0.lock().tenants.len() <= CLEAN_UP_AT_MIN);

@@ -14,7 +14,7 @@ use crate::error::RequestError;
 #[derive(Debug)]
 pub(crate) struct RequestPermit {
     permit: Permit,
-    /// What a request can get if it is the only one.
+    /// The most memory that a single request can get.
     max: usize,
     gauge: Gauge,
 }
@@ -27,7 +27,7 @@ impl RequestPermit {
 
     /// Reserves more.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), RequestError> {
-        // Its sender would retry for ever.
+        // A request that can never fit needs a permanent error, or its sender would retry for ever.
         if self.permit.bytes().saturating_add(bytes) > self.max {
             return Err(RequestError::TooMuchMemory { max: self.max });
         }

@@ -31,7 +31,7 @@ impl ExportTraceServiceResponse {
         self.partial_success.as_ref().is_some_and(|partial| partial.rejected_spans > 0)
     }
 
-    /// For protocols that know no partial success.
+    /// The partial success as headers, for protocols that have no field for it.
     pub(crate) fn to_headers(&self) -> HeaderMap {
         let partial = self.partial_success.iter();
         partial.map(|partial| (REJECTED_SPANS, HeaderValue::from(partial.rejected_spans))).collect()

@@ -8,7 +8,7 @@ use serde_json::json;
 pub(crate) const PATHS: [&str; 2] = ["/sampling", "/api/sampling"];
 /// Where the client for Java asks an agent.
 pub(crate) const FORMER_PATH: &str = "/";
-/// Where they ask over gRPC.
+/// The gRPC method of remote sampling.
 pub(crate) const METHOD: &str = "/jaeger.api_v2.SamplingManager/GetSamplingStrategy";
 
 /// `jaeger.api_v2.SamplingStrategyResponse`. Its type is left out, which means "probabilistic".

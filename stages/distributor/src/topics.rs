@@ -1,4 +1,4 @@
-//! Reads a topic that others fill, as a member of a consumer group, and ingests its records like requests.
+//! Reads an external topic, as a member of a consumer group, and ingests its records like requests.
 //! Owns: waiting for the topic, the membership, and what operators see of it. Does not own: a partition (`partition`).
 //! Guarantee: the topic is never created or changed, and none of its faults ends the distributor.
 
@@ -20,7 +20,7 @@ use vivace_model::{Partition, Random, causes};
 use vivace_runtime::{Readiness, ReadinessCheck};
 
 use self::partition::PartitionReader;
-use crate::foreign_topic::ForeignTopic;
+use crate::external_topic::ExternalTopic;
 use crate::intake::Intake;
 
 /// Interval of asking whether the topic is there, and how many partitions it has.
@@ -28,7 +28,7 @@ const DESCRIBE_EVERY: Duration = Duration::from_secs(3);
 /// Readers together get this part of the memory for requests at most. Their records need the rest.
 const READERS_ONE_IN: usize = 2;
 
-/// Where topics that others fill are read, and where their state is shown.
+/// Where external topics are read, and where their state is shown.
 #[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) log: SharedLog,
@@ -41,7 +41,7 @@ pub(crate) struct Source {
 pub(crate) struct TopicConsumer {
     intake: Arc<Intake>,
     log: SharedLog,
-    topic: ForeignTopic,
+    topic: ExternalTopic,
     /// KiB that the readers of all topics may still take.
     readers_kib: Arc<Semaphore>,
     commits: Commits,
@@ -53,10 +53,10 @@ pub(crate) struct TopicConsumer {
 
 impl TopicConsumer {
     /// One for each of the topics.
-    pub(crate) fn all(intake: &Arc<Intake>, source: &Source, topics: Vec<ForeignTopic>) -> Vec<Arc<Self>> {
+    pub(crate) fn all(intake: &Arc<Intake>, source: &Source, topics: Vec<ExternalTopic>) -> Vec<Arc<Self>> {
         let readers_kib =
             Arc::new(Semaphore::new(intake.memory.most(Part::InFlight) / READERS_ONE_IN / 1024));
-        let consumer = |topic: ForeignTopic| Self {
+        let consumer = |topic: ExternalTopic| Self {
             intake: Arc::clone(intake),
             log: Arc::clone(&source.log),
             readers_kib: Arc::clone(&readers_kib),

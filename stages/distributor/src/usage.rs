@@ -105,7 +105,7 @@ fn label_name(text: &str) -> String {
     if name.starts_with(|c: char| c.is_ascii_digit()) || name.is_empty() {
         return format!("_{name}");
     }
-    // Those with two underscores belong to Prometheus: `__name__` would make the whole page invalid.
+    // Labels with two underscores belong to Prometheus: `__name__` would make the whole page invalid.
     let is_reserved = RESERVED.contains(&name.as_str()) || name.starts_with("__");
     if is_reserved { format!("attribute_{name}") } else { name }
 }

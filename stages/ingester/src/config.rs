@@ -27,10 +27,10 @@ settings! {
         /// Keep listed spans in memory for this time, for readers with a slightly older View; shorter when memory is
         /// needed.
         recent_retention: Duration = Duration::from_secs(30),
-        /// Processor time that a query may use for the recent data of one partition. A query that needs more fails
+        /// CPU time that a query may use for the recent data of one partition. A query that needs more fails
         /// (422).
         answer_cpu_max: Duration = Duration::from_secs(20),
-        /// Longest wait at shutdown until open blocks are stored and listed.
+        /// Timeout at shutdown for storing and listing the open blocks.
         drain_max: Duration = Duration::from_secs(20),
     }
 }

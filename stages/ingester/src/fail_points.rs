@@ -1,7 +1,7 @@
 //! Fail points of the ingester: one for each step between fetch and commit. A failure there
 //! counts as a failure of the step: work on the partition restarts at the end of its chain.
 
-use vivace_build::fail_points;
+use vivace_block_builder::fail_points;
 use vivace_runtime::FailPoint;
 
 pub(crate) static FETCHED: FailPoint = FailPoint::new("ingester.fetched");

@@ -42,7 +42,8 @@ const IN_PLACE_BYTES_MAX: usize = 256 << 10;
 pub(crate) enum FetchEnd {
     /// The partition was drained; all ingested records are being stored.
     Drained,
-    /// The topic does not go on where the ingested records end. They are being stored: it may have lost them, too.
+    /// The topic does not continue where the ingested records end. These are stored now, as the topic may have lost
+    /// them.
     Gap,
 }
 
@@ -84,7 +85,8 @@ impl Fetcher {
         partition: Partition,
         buffer: Arc<RecentBuffer>,
         reader: Box<dyn Reader>,
-        (poison, limit): (Arc<Poison>, Option<SetLimit>),
+        poison: Arc<Poison>,
+        limit: Option<SetLimit>,
         drain: CancellationToken,
     ) -> (Self, mpsc::Receiver<WaitingSet>) {
         let sealing_max = shared.config.sealing_max;
@@ -144,7 +146,7 @@ impl Fetcher {
     async fn pass_holes(&mut self) {
         let (open, position) = (self.buffer.open(), self.reader.position());
         if self.ahead.is_empty() && open.content.read().through() < position {
-            // It waits for queries that read the segment.
+            // This blocks while queries read the segment.
             vivace_compute::run(move || open.pass(position)).await;
         }
     }
@@ -314,7 +316,7 @@ impl Fetcher {
         if let Some(seen) = &mut self.seen {
             seen.forget_oldest();
             if seen.is_empty() {
-                // Replace it: an emptied table keeps its memory.
+                // Replace the filter: an emptied table keeps its memory.
                 *seen = DuplicateFilter::new(u64::from_le_bytes(self.shared.random().bytes()));
             }
         }

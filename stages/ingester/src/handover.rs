@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use tracing::{info, warn};
-use vivace_build::{BuildError, RangeReader, RecentBuffer, fingerprint};
+use vivace_block_builder::{BuildError, RangeReader, RecentBuffer, fingerprint};
 use vivace_model::{OffsetRange, Partition, causes};
 
 use crate::shared::Shared;

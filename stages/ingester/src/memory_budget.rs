@@ -1,7 +1,7 @@
 //! The memory of an ingester: recent data of all partitions.
 //! Owns: the memory pressure.
 //! Does not own: the accounting (`vivace_memory`), what to do about pressure (`fetch`), what sealing and encoding need
-//! besides (`vivace_build`).
+//! besides (`vivace_block_builder`).
 //! Guarantee: the memory that a partition reports is released when its [`PartitionMemory`] is dropped.
 
 use std::pin::pin;
@@ -76,7 +76,7 @@ impl MemoryBudget {
             Err(short) => {
                 warn!(error = causes(&short), "a reader of the log exceeds its memory budget");
                 let mut permit = self.governor.empty(Part::InFlight);
-                permit.settle(bytes);
+                permit.force_resize(bytes);
                 permit
             }
         }
@@ -125,7 +125,7 @@ pub(crate) struct PartitionMemory {
 impl PartitionMemory {
     /// Reports the memory in use.
     pub(crate) fn set(&mut self, bytes: usize) {
-        self.permit.settle(bytes);
+        self.permit.force_resize(bytes);
         self.budget.update(|_| {});
     }
 

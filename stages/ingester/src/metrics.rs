@@ -9,15 +9,15 @@ use vivace_model::{NamedTenants, Partition, TenantId, metrics};
 /// Why a set of blocks was sealed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum SealCause {
-    /// It has enough spans.
+    /// The segment has enough spans.
     Rows,
-    /// It uses enough memory.
+    /// The segment uses enough memory.
     Memory,
-    /// It is old enough.
+    /// The segment is old enough.
     Age,
-    /// It has as many tenants as one ledger entry should name.
+    /// The segment has as many tenants as one ledger entry should name.
     Tenants,
-    /// It has as many records as allowed during a search for a poison record.
+    /// The segment has as many records as allowed during a search for a poison record.
     Search,
     /// The next records were deleted from the topic: earlier ones are stored before that is noted.
     Gap,
@@ -26,7 +26,7 @@ pub(crate) enum SealCause {
 }
 
 impl SealCause {
-    /// For the log.
+    /// The reason in log lines.
     pub(crate) const fn reason(self) -> &'static str {
         match self {
             Self::Rows => "enough spans",
@@ -72,9 +72,9 @@ struct TenantLabel {
 metrics! {
     /// Metrics of the ingester. Cheap to clone.
     pub struct Metrics: "vivace_ingester_" {
-        /// Of the steps to a block.
+        /// Metrics of the block builder.
         #[metric(nested)]
-        pub(crate) build: vivace_build::Metrics,
+        pub(crate) build: vivace_block_builder::Metrics,
         /// Sets of blocks sealed, by cause.
         sealed: Family<CauseLabel, Counter>,
         /// Blocks named by the ledger.
@@ -95,7 +95,7 @@ metrics! {
         recent_bytes: Family<PartitionLabel, Gauge>,
         /// Partitions assigned to this ingester.
         pub(crate) partitions: Gauge,
-        /// 1 while nothing of the partition is stored until somebody helps.
+        /// 1 while nothing of the partition is stored until an operator repairs it.
         refused as "partition_refused": Family<PartitionLabel, Gauge>,
         /// Times that work was dropped because another ingester was faster.
         pub(crate) conflicts: Counter,

@@ -1,14 +1,14 @@
 //! One partition, from its assignment to its revocation: load the chain, read the log from its end, ingest, store,
 //! list. It starts over if another ingester was faster.
 //! Owns: when work on a partition restarts and when the partition is refused. Panics are caught here.
-//! Does not own: membership of the group (`group`); the steps (`fetch`, `store`, `upkeep`, `vivace_build`).
+//! Does not own: membership of the group (`group`); the steps (`fetch`, `store`, `upkeep`, `vivace_block_builder`).
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, warn};
-use vivace_build::{Backoff, BuildError, RecentBuffer, SetError, find_start};
+use vivace_block_builder::{Backoff, BuildError, RecentBuffer, SetError, find_start};
 use vivace_log::StopSignal;
 use vivace_model::{ErrorKind, Offset, Partition, causes};
 use vivace_runtime::caught;
@@ -36,20 +36,20 @@ struct Restarts {
     pauses: Backoff,
     refused_pauses: vivace_model::Backoff,
     /// The last reason that is in the log.
-    told: Option<String>,
+    logged: Option<String>,
     after_gap: bool,
 }
 
 impl Restarts {
     const fn new() -> Self {
-        Self { pauses: Backoff::new(), refused_pauses: REFUSED_PAUSES, told: None, after_gap: false }
+        Self { pauses: Backoff::new(), refused_pauses: REFUSED_PAUSES, logged: None, after_gap: false }
     }
 
     /// Whether the reason has yet to be logged.
     fn is_news(&mut self, reason: &str) -> bool {
         // Offsets and numbers of entries in it may move.
         let kind: String = reason.chars().filter(|letter| !letter.is_ascii_digit()).collect();
-        self.told.replace(kind) != self.told
+        self.logged.replace(kind) != self.logged
     }
 }
 
@@ -194,16 +194,17 @@ impl Pipeline {
         self.shared.status.serving(self.partition);
         self.shared.metrics().set_refused(self.partition, false);
         let (shared, partition) = (&self.shared, self.partition);
-        let careful = self.quarantine.plan(start);
+        let (poison, limit) = self.quarantine.plan(start);
         let (fetcher, sets) = Fetcher::new(
             Arc::clone(shared),
             partition,
             Arc::clone(&buffer),
             reader,
-            careful,
+            poison,
+            limit,
             self.stop.finish.clone(),
         );
-        let storer = Storer::new(Arc::clone(shared), partition, Arc::clone(&buffer), (chain, state), sets);
+        let storer = Storer::new(Arc::clone(shared), partition, Arc::clone(&buffer), chain, state, sets);
         let mut work = Box::pin(async { tokio::try_join!(fetcher.run(), storer.run()) });
         let ended = tokio::select! {
             biased;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use tracing::{debug, warn};
-use vivace_build::{BlockBuilder, RecentBuffers, RetryObserver};
+use vivace_block_builder::{BlockBuilder, RecentBuffers, RetryObserver};
 use vivace_ledger::LayoutKeeper;
 use vivace_log::{Commits, SharedLog, TopicsConfig};
 use vivace_memory::Governor;
@@ -39,8 +39,8 @@ pub struct Dependencies {
 
 impl Dependencies {
     /// What building blocks depends on.
-    pub(crate) fn of_builder(&self) -> vivace_build::Dependencies {
-        vivace_build::Dependencies {
+    pub(crate) fn of_builder(&self) -> vivace_block_builder::Dependencies {
+        vivace_block_builder::Dependencies {
             log: Arc::clone(&self.log),
             store: Arc::clone(&self.store),
             layout: self.layout.clone(),

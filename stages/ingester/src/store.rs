@@ -1,6 +1,6 @@
 //! Stores and lists the frozen segments of one partition.
 //! Owns: one set after the other, what follows from a listed one, and checks of the chain.
-//! Does not own: when a segment is frozen (`fetch`), the steps of a set (`vivace_build`).
+//! Does not own: when a segment is frozen (`fetch`), the steps of a set (`vivace_block_builder`).
 //! Guarantee: sets are listed in the order of their offsets.
 
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info};
-use vivace_build::{BuildError, FrozenSet, ListedSet, RecentBuffer, hint};
+use vivace_block_builder::{BuildError, FrozenSet, ListedSet, RecentBuffer, notify};
 use vivace_ledger::{Chain, LedgerError, PartitionState};
 use vivace_model::{Partition, causes};
 
@@ -46,7 +46,8 @@ impl Storer {
         shared: Arc<Shared>,
         partition: Partition,
         buffer: Arc<RecentBuffer>,
-        (chain, state): (Chain, PartitionState),
+        chain: Chain,
+        state: PartitionState,
         sets: mpsc::Receiver<WaitingSet>,
     ) -> Self {
         Self { shared, partition, buffer, chain, state, sets, checked: None }
@@ -94,7 +95,7 @@ impl Storer {
             partition = %self.partition, sequence = listed.sequence, offsets = %listed.offsets(),
             blocks = listed.blocks.len(), rows, bytes, memory = listed.segment.memory_bytes(), "blocks listed"
         );
-        hint(&shared.builder, self.partition, listed.sequence).await;
+        notify(&shared.builder, self.partition, listed.sequence).await;
     }
 
     /// Checks whether another ingester has listed our offsets, or the bucket has another chain.

@@ -1,8 +1,8 @@
 //! The ingester as a whole, on the in-memory log and store, and replays beside it.
 
 mod columns;
+mod divergence;
 mod excerpts;
-mod history;
 mod layouts;
 mod limits;
 mod lost_ledger;

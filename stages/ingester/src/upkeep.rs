@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
-use vivace_build::{Backoff, RecentBuffer};
+use vivace_block_builder::{Backoff, RecentBuffer};
 use vivace_log::NewRecord;
 use vivace_model::{Offset, Partition, UnixNanos, causes};
 use vivace_proto::owners::Owner;
@@ -68,9 +68,9 @@ impl Upkeep {
         };
         let record = owner_record(shared, self.partition, owner.to_value().into());
         let mut backoff = Backoff::new();
-        let mut told = false;
+        let mut logged = false;
         while let Err(error) = shared.log().append(&shared.topics.owners, vec![record.clone()]).await {
-            if !std::mem::replace(&mut told, true) {
+            if !std::mem::replace(&mut logged, true) {
                 warn!(partition = %self.partition, error = causes(&error), "failed to announce ownership, retrying");
             }
             backoff.wait(shared.random()).await;

@@ -35,7 +35,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 /// less finds the tick that another one has recorded.
 const KEPT_TICKS: u64 = 100;
 const KEPT_FOR: Duration = Duration::from_secs(2 * 60 * 60);
-/// Most files that are deleted at a time, as the slot waits for it. More than there are new ones between two times.
+/// Most files that one cleanup deletes, as the slot waits for it. Fewer are created between two cleanups.
 const DELETED_MAX: usize = 100;
 /// The first tick stays for ever: without it, a listing that lacks the newest files would look like a first start.
 const FIRST: u64 = 1;
@@ -49,7 +49,7 @@ const SNAPSHOT: &str = "snapshot-";
 #[derive(Clone, Debug)]
 pub(crate) struct Checkpoints {
     store: Arc<dyn ObjectStore>,
-    /// Of all slots of the receiver.
+    /// The folder of all slots of the receiver.
     parent: String,
     slot: u32,
     retries: RetryContext,
@@ -146,7 +146,7 @@ impl Checkpoints {
             let put = self.store.put_opts(&path, PutPayload::from_bytes(json.clone()), options);
             let Err(error) = answered(put).await else { return Ok(()) };
             if matches!(error, Error::AlreadyExists { .. } | Error::Precondition { .. }) {
-                // By an attempt of ours that was not answered, or by another process.
+                // The tick was written by an attempt of ours that was not answered, or by another process.
                 match self.tick(tick.sequence).await? {
                     Some(found) if found.writer == tick.writer => return Ok(()),
                     Some(found) => {
@@ -273,7 +273,7 @@ fn parse<T: DeserializeOwned>(path: &Path, json: &[u8], version_of: fn(&T) -> u3
     let parsed = serde_json::from_slice(json);
     let version = match &parsed {
         Ok(found) => version_of(found),
-        // Reading it again costs time, as it may be large. But then it is of no use anyway.
+        // Parsing a large file again costs time, but only when it is unusable anyway.
         Err(_) => {
             let found: Versioned = serde_json::from_slice(json).map_err(|error| damaged(path, &error))?;
             found.version
@@ -284,10 +284,10 @@ fn parse<T: DeserializeOwned>(path: &Path, json: &[u8], version_of: fn(&T) -> u3
         return Err(too_new(format!("it has format {version}")));
     }
     parsed.map_err(|error| match error.classify() {
-        // It is valid JSON: a newer version has written something that is new.
+        // The file is valid JSON, so a newer version has written a field or value that this one does not know.
         Category::Data => {
             let problem = error.to_string();
-            // All known fields follow.
+            // The rest of serde's message lists all known fields.
             too_new(problem.split(", expected").next().unwrap_or_default().to_owned())
         }
         Category::Io | Category::Syntax | Category::Eof => damaged(path, &error),

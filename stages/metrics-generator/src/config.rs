@@ -12,7 +12,7 @@ use crate::remote_write::{Protocol, TargetConfig};
 settings! {
     /// Settings of the metrics-generator.
     pub struct Config: "VIVACE_METRICS_GENERATOR_" {
-        /// Where metrics are written to by remote write, for Prometheus `http://prometheus:9090/api/v1/write`. Several
+        /// URL for remote write of the metrics, for Prometheus `http://prometheus:9090/api/v1/write`. Several
         /// URLs, with commas, get the same metrics. Empty: no metrics are made if all stages run in one process.
         remote_write_url: Vec<String> = Vec::new(),
         /// The newest version of remote write that is tried: `2.0`, which falls back to the older one, or `1.0`.
@@ -28,15 +28,15 @@ settings! {
         /// Region of an Amazon Managed Service for Prometheus. Requests are signed for it, with credentials that the
         /// client of S3 finds. Empty: they are not signed.
         remote_write_aws_region: String = String::new(),
-        /// File with certificates in PEM format that are trusted beside those of the system.
+        /// File with CA certificates in PEM format that are trusted beside those of the system.
         remote_write_ca_file: PathBuf = PathBuf::new(),
-        /// File with our certificate in PEM format, for receivers that ask for one.
+        /// File with the client certificate in PEM format, for receivers that ask for one.
         remote_write_certificate_file: PathBuf = PathBuf::new(),
-        /// File with its key (PKCS #8) in PEM format.
+        /// File with the private key (PKCS #8) in PEM format.
         remote_write_key_file: PathBuf = PathBuf::new(),
         /// Check the certificates of receivers.
         remote_write_tls_verify: bool = true,
-        /// Longest wait for an answer. Then the request is repeated.
+        /// Timeout of a remote write request, which is then retried.
         remote_write_timeout: Duration = Duration::from_secs(30),
         /// Concurrent requests for the samples of a tenant.
         #[unit = "requests"]

@@ -20,11 +20,11 @@ use crate::shared::NamedReceiver;
 use crate::state::SlotState;
 use crate::tenant_metrics::Cursor;
 
-/// For so long a tenant can delay others. What it uses of that it earns back slowly, so that it cannot do so each time.
+/// The longest time that a tenant can delay others. This budget refills slowly, so it cannot do so at each tick.
 const PATIENCE_MAX: Duration = Duration::from_secs(120);
 /// What a tenant earns back with each tick whose samples were taken: half of the time that a tick has.
 const EARNED: Duration = Duration::from_millis(7500);
-/// So much has even a tenant that is behind, while the slot makes up for missed ticks. Otherwise it has the time until
+/// The time that even a lagging tenant gets while the slot catches up on missed ticks. Otherwise it has the time until
 /// the next tick.
 const PATIENCE_MIN: Duration = Duration::from_secs(2);
 

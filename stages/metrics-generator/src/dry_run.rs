@@ -38,7 +38,7 @@ pub fn dry_run<'a>(
         let tick = UnixNanos::from_secs(now.as_secs().next_multiple_of(300));
         let state = SlotState::new(0, 1, UnixNanos(tick.0.saturating_sub(1)), offsets.clone());
         let mut open = OpenTick::new(state, limits, "dry run", BTreeMap::new());
-        // All that there is, whatever its time.
+        // Count all records, whatever their time.
         let cut = Cut::At { tick: UnixNanos(u64::MAX), future: UnixNanos(u64::MAX), last: None };
         for (partition, from) in offsets {
             let mut records = PartitionRecords::new(Arc::clone(log), topics.spans.as_str().into(), partition);

@@ -23,17 +23,6 @@ pub enum GeneratorError {
     Log(#[from] LogError),
 }
 
-impl GeneratorError {
-    /// The kind of the error: what the caller should do.
-    #[must_use]
-    pub const fn kind(&self) -> ErrorKind {
-        match self {
-            Self::Config(_) => ErrorKind::Invalid,
-            Self::Group { source, .. } | Self::Log(source) => source.kind(),
-        }
-    }
-}
-
 /// Why a slot has to go back to its newest checkpoint.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SlotError {
@@ -50,7 +39,7 @@ pub(crate) enum SlotError {
     )]
     OtherSlots { found: u32, expected: u32, silence: u64 },
     /// A checkpoint cannot be used.
-    #[error("checkpoint {path} cannot be used: {problem}; delete the folder to begin anew")]
+    #[error("checkpoint {path} cannot be used: {problem}; delete the folder to start over")]
     Damaged { path: String, problem: String },
     /// This version does not know all of a checkpoint. Going on without that would count spans twice or not at all.
     #[error(

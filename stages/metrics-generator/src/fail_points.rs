@@ -8,5 +8,5 @@ pub(crate) static RECORDED: FailPoint = FailPoint::new("metrics-generator.record
 pub(crate) static SENT: FailPoint = FailPoint::new("metrics-generator.sent");
 pub(crate) static SNAPSHOT: FailPoint = FailPoint::new("metrics-generator.snapshot");
 
-/// All of them, in the order of the steps.
+/// All fail points, in the order of the steps.
 pub static FAIL_POINTS: &[&FailPoint] = &[&COUNTED, &RECORDED, &SENT, &SNAPSHOT];

@@ -12,7 +12,7 @@ use crate::spans::{AttributeValue, SpanView};
 pub(crate) struct FilterPolicies {
     /// A span that matches all of these is included.
     include: Vec<Vec<Condition>>,
-    /// So is one that matches any of these.
+    /// A span that matches any of these is included, too.
     include_any: Vec<Vec<Condition>>,
     /// A span that matches any of these does not count, although it is included.
     exclude: Vec<Vec<Condition>>,
@@ -32,7 +32,7 @@ enum Property {
     Status,
     Resource(String),
     Span(String),
-    /// Of the span, or else of the resource.
+    /// An attribute of the span, or else of the resource.
     Either(String),
 }
 
@@ -61,7 +61,8 @@ impl FilterPolicies {
 
     /// Whether the span counts.
     pub(crate) fn pass(&self, span: &SpanView<'_>) -> bool {
-        let matches = |conditions: &Vec<Condition>| conditions.iter().all(|condition| condition.holds(span));
+        let matches =
+            |conditions: &Vec<Condition>| conditions.iter().all(|condition| condition.matches(span));
         let is_included = if self.include.is_empty() {
             self.include_any.is_empty()
         } else {
@@ -93,7 +94,7 @@ impl Condition {
         Self { property, pattern }
     }
 
-    fn holds(&self, span: &SpanView<'_>) -> bool {
+    fn matches(&self, span: &SpanView<'_>) -> bool {
         let value = match &self.property {
             Property::Name => Some(AttributeValue::Text(span.name)),
             Property::Kind => Some(AttributeValue::Text(span.kind_name())),

@@ -17,7 +17,7 @@ use self::native::NativeLayout;
 /// Which histograms are made, and their buckets.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct HistogramLayout {
-    /// Of classic histograms, ascending; the bucket for everything else comes after them. None if there are none.
+    /// Bounds of classic histograms, ascending and without `+Inf`; `None` if these are off.
     classic: Option<Vec<Bound>>,
     /// Tells layouts with other bounds apart.
     bounds_hash: u64,
@@ -33,7 +33,7 @@ struct Bound {
 }
 
 impl HistogramLayout {
-    /// Those that a tenant wants, with these bounds.
+    /// The kinds of histograms that a tenant's settings ask for, with these bounds.
     pub(crate) fn of(settings: &GeneratorSettings, bounds: &[f64]) -> Self {
         let layout = Self::new(settings.generate_native_histograms, bounds);
         Self { native: layout.native.map(|_| NativeLayout::new(settings)), ..layout }
@@ -104,7 +104,7 @@ impl Histogram {
         }
     }
 
-    /// Counts a duration. What the layout no longer has ends; what it has anew begins.
+    /// Counts a duration. Series that the layout no longer has end, and new ones start.
     pub(crate) fn add(&mut self, layout: &HistogramLayout, nanos: u64, weight: Weight) {
         if let Some(bounds) = &layout.classic {
             if self.classic(layout).is_none() {
@@ -141,7 +141,7 @@ impl Histogram {
         }
     }
 
-    /// The classic histogram, unless it has other buckets than the layout: it begins anew with the next span.
+    /// The classic histogram, unless it has other buckets than the layout: it restarts with the next span.
     pub(crate) fn classic(&self, layout: &HistogramLayout) -> Option<&ClassicHistogram> {
         self.classic
             .as_ref()

@@ -64,7 +64,7 @@ impl Labels {
     }
 }
 
-/// Takes a text and its length off the front.
+/// Takes a length-prefixed string off the front.
 fn read<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
     let (length, after) = rest.split_first_chunk()?;
     let (text, after) = after.split_at_checked(usize::from(u16::from_le_bytes(*length)))?;

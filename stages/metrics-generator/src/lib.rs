@@ -1,4 +1,4 @@
-//! The metrics-generator makes metrics of spans and writes them to Prometheus by remote write:
+//! The metrics-generator makes span metrics and writes them to Prometheus by remote write:
 //! `records -> ticks -> series of each tenant -> checkpoint -> remote write`.
 //!
 //! ```text

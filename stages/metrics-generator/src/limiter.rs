@@ -140,8 +140,7 @@ impl Limiter {
         self.demand.advance(at);
     }
 
-    /// How many series there would be without limits, if those that are missing have as many for each entity as those
-    /// that are there.
+    /// Estimates the series without limits, from the average number of series per entity.
     pub(crate) fn series_demand(&self) -> u64 {
         let each = f64::from(self.series) / f64::from(self.entities.max(1));
         u64::from(self.series) + (self.demand.estimate() * each).round() as u64

@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 #[serde(deny_unknown_fields)]
 pub(crate) struct RecordMark {
     pub(crate) timestamp: UnixNanos,
-    /// Of its value.
+    /// Hash of the record's value.
     hash: u64,
 }
 

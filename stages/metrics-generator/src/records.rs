@@ -34,7 +34,7 @@ pub(crate) struct PartitionRecords {
     log: SharedLog,
     topic: Arc<str>,
     partition: Partition,
-    /// Never locked: readers cannot be shared between threads, but what owns this one can.
+    /// Never locked: the mutex only makes the reader's owner `Sync`.
     reader: Option<Mutex<Box<dyn Reader>>>,
     /// Fetched records that belong to a later tick.
     ahead: Vec<Record>,

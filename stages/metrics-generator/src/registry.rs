@@ -55,7 +55,7 @@ struct Entity<M> {
     labels: Labels,
     /// When the newest of its spans was received.
     touched: UnixNanos,
-    /// All that it has counted was written.
+    /// Whether all counts were written.
     #[serde(default)]
     is_written: bool,
     ended: bool,
@@ -122,7 +122,7 @@ impl<M: EntityMetrics> Family<M> {
     pub(crate) fn advance(&mut self, tick: Tick) {
         for entity in &mut self.entities {
             entity.metrics.advance(tick);
-            // A stale marker has no value: the last one goes before it.
+            // A stale marker has no value, so the last value must be written before it.
             entity.ended = entity.is_written && tick.at.since(entity.touched) >= IDLE_MAX;
         }
     }
@@ -229,7 +229,7 @@ impl EntityWriter<'_> {
         }
     }
 
-    /// Writes a gauge that is always one: its labels are what it tells.
+    /// Writes an info metric: a gauge that is always 1, with the information in its labels.
     pub(crate) fn info(&mut self, metric: &Metric<'_>) {
         self.add(&Series {
             metric,

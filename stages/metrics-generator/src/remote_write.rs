@@ -46,7 +46,7 @@ pub(crate) use self::metrics::RemoteWriteMetrics;
 pub use self::protocol::Protocol;
 pub(crate) use self::target::TargetConfig;
 
-use self::answer::{Answer, Refusal, Verdict};
+use self::answer::{Refusal, Verdict, WriteResponse};
 use self::batch::Sample;
 use self::encode::encode;
 use self::health::Health;
@@ -66,11 +66,15 @@ const RETRY_ATTEMPT: HeaderName = HeaderName::from_static("retry-attempt");
 /// The label that tells the series of different slots apart.
 const INSTANCE_LABEL: &str = "__metrics_gen_instance";
 
-/// Takes requests of remote write: the seam between them and the way they take.
+/// The transport of remote write requests.
 #[async_trait]
 pub(crate) trait Receiver: Send + Sync + fmt::Debug {
     /// Sends one request. An error means that there is no answer: the receiver may have written the samples or not.
-    async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Answer, Box<dyn Error + Send + Sync>>;
+    async fn post(
+        &self,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<WriteResponse, Box<dyn Error + Send + Sync>>;
 }
 
 /// Whose samples are sent.
@@ -95,8 +99,8 @@ pub(crate) struct RemoteWrite {
     health: Health,
     refusals: RefusalLog,
     last_refusal: Mutex<Option<String>>,
-    /// One for each tenant whose samples are sent.
-    places: Semaphore,
+    /// One permit for each tenant whose samples are being sent.
+    permits: Semaphore,
     /// Until when the receiver wants no requests of a tenant.
     pauses: Mutex<BTreeMap<TenantId, Instant>>,
 }
@@ -106,8 +110,8 @@ struct Requests<'a> {
     tenant: &'a TenantId,
     /// The headers that name the tenant to the receiver.
     headers: HeaderMap,
-    /// Given up when the tenant has to wait, so that it holds up no others.
-    place: Mutex<Option<SemaphorePermit<'a>>>,
+    /// The permit is released while the tenant backs off, so that it blocks no others.
+    permit: Mutex<Option<SemaphorePermit<'a>>>,
 }
 
 impl RemoteWrite {
@@ -135,7 +139,7 @@ impl RemoteWrite {
             is_old: AtomicBool::new(false),
             refusals: RefusalLog::of_lost_data("samples refused by a receiver of remote write"),
             last_refusal: Mutex::default(),
-            places: Semaphore::new(TENANTS_MAX),
+            permits: Semaphore::new(TENANTS_MAX),
             pauses: Mutex::default(),
         }
     }
@@ -161,8 +165,9 @@ impl RemoteWrite {
         next_batch: &mut (dyn FnMut(&mut Batch) -> bool + Send),
     ) -> bool {
         // Nobody closes the semaphore.
-        let place = Mutex::new(self.places.acquire().await.ok());
-        let requests = self.headers(origin).map(|headers| Requests { tenant: origin.tenant, headers, place });
+        let permit = Mutex::new(self.permits.acquire().await.ok());
+        let requests =
+            self.headers(origin).map(|headers| Requests { tenant: origin.tenant, headers, permit });
         let mut common_labels = self.target.external_labels.clone();
         common_labels.insert(INSTANCE_LABEL.to_owned(), format!("slot-{}", origin.slot));
         if !self.target.tenant_label.is_empty() {
@@ -209,8 +214,8 @@ impl RemoteWrite {
 
     async fn send_batch(&self, requests: &Requests<'_>, batch: Batch) {
         let tenant = requests.tenant;
-        // Before the samples, as receivers want those of a series in order. Apart from them, since a receiver that has
-        // the samples of this tick already refuses them: that must not keep it from taking the others.
+        // Boundaries go first, as receivers need a series in order. They get their own request: a receiver that has
+        // this tick already refuses them, which must not cost the other samples.
         for refusal in self.send_samples(requests, &batch, batch.boundaries()).await {
             let Refusal { samples, reason, .. } = refusal;
             debug!(%tenant, samples, reason, "beginnings and ends of series refused");
@@ -285,7 +290,7 @@ impl RemoteWrite {
             failures += 1;
             self.metrics.retries.inc();
             self.health.failed(requests.tenant, failures, &reason);
-            requests.place.lock().take();
+            requests.permit.lock().take();
             if !pause.is_zero() {
                 self.pauses.lock().insert(requests.tenant.clone(), Instant::now() + pause);
             }
@@ -297,7 +302,7 @@ impl RemoteWrite {
     async fn wait_for_turn(&self, requests: &Requests<'_>) {
         let until = self.pauses.lock().get(requests.tenant).copied();
         if let Some(until) = until {
-            requests.place.lock().take();
+            requests.permit.lock().take();
             sleep_until(until).await;
             self.pauses.lock().retain(|_, until| *until > Instant::now());
         }

@@ -84,7 +84,7 @@ impl TargetInfo {
         for (name, value) in &attributes {
             labels.add(name, value);
         }
-        // It is there to be joined, and to add something.
+        // The series is only useful with labels to join on, and at least one further label.
         if identity > 0 && labels.iter().count() > identity {
             self.family.entity(&mut labels, received, limiter);
         }

@@ -44,7 +44,7 @@ impl RetryContext {
         }
     }
 
-    /// For an action that begins now. Its name completes "failed to …".
+    /// The retries of an action that begins now. Its name completes "failed to …".
     pub(crate) const fn of(&self, action: &'static str) -> Retries<'_> {
         Retries { context: self, action, backoff: Backoff::until_success(), warned: false }
     }

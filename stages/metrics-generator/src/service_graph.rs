@@ -112,9 +112,9 @@ struct Dimension {
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum DimensionLabel {
-    /// One for both sides.
+    /// One label for both sides.
     Shared(String),
-    /// One for the client's attribute, one for the server's.
+    /// One label for the client's attribute, one for the server's.
     Prefixed { client: String, server: String },
 }
 
@@ -155,7 +155,7 @@ impl ServiceGraph {
         }
         let mut add = |side: Side| {
             if requests.len() >= plan.waiting_max {
-                // So much that the next spans need not do this again.
+                // Free half of the room, so that the next spans need not do this again.
                 requests.make_room(appended, plan.wait, plan.waiting_max / 2, &mut count);
             }
             if is_client {
@@ -177,7 +177,7 @@ impl ServiceGraph {
     /// To be called at each tick, after the last span.
     pub(crate) fn advance(&mut self, tick: Tick, limiter: &mut Limiter) {
         let Self { family, requests, sides, plan, labels } = self;
-        requests.settle(tick.at, plan.wait, &mut |edge| plan.count(edge, family, labels, limiter));
+        requests.flush_due(tick.at, plan.wait, &mut |edge| plan.count(edge, family, labels, limiter));
         sides.forget_names();
         family.advance(tick);
     }

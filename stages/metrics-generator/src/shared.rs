@@ -34,7 +34,7 @@ pub struct Dependencies {
     pub memory: Arc<Governor>,
     /// Metrics of the metrics-generator.
     pub metrics: Metrics,
-    /// Whether it is ready.
+    /// The generator's readiness.
     pub readiness: ReadinessCheck,
 }
 

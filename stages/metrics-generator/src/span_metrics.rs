@@ -77,7 +77,7 @@ struct Plan {
     intrinsic: IntrinsicDimensions,
     has_job: bool,
     has_instance: bool,
-    /// By label. Of those with the same one, the first that a span has gives the value.
+    /// The dimensions, by label. If several have the same label, the first that a span has gives the value.
     dimensions: Vec<Dimension>,
     layout: HistogramLayout,
     weight: WeightSource,

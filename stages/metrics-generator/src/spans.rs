@@ -35,9 +35,9 @@ pub(crate) struct SpanView<'a> {
     /// Empty for a root.
     pub(crate) parent_span_id: &'a [u8],
     pub(crate) name: &'a str,
-    /// As OTLP numbers them.
+    /// The span's kind, as OTLP numbers it.
     pub(crate) kind: i32,
-    /// As OTLP numbers them.
+    /// The span's status, as OTLP numbers it.
     pub(crate) status_code: i32,
     pub(crate) status_message: &'a str,
     pub(crate) trace_state: &'a str,
@@ -157,7 +157,7 @@ impl<'a> AttributeValue<'a> {
         }
     }
 
-    /// The value if it is text.
+    /// The value if it is a string.
     pub(crate) const fn as_text(self) -> Option<&'a str> {
         match self {
             Self::Text(text) => Some(text),

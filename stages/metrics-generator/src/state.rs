@@ -128,8 +128,8 @@ impl SlotState {
         self.tenants.values().all(TenantMetrics::is_idle)
     }
 
-    /// Begins all series anew.
-    pub(crate) fn begin_anew(&mut self) {
+    /// Resets all series.
+    pub(crate) fn reset_series(&mut self) {
         self.tenants.clear();
         self.settings.clear();
     }

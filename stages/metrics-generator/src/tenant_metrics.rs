@@ -162,7 +162,7 @@ impl TenantMetrics {
         self.target_info.fold(span.resource, appended, limiter);
     }
 
-    /// Ends a tick, after its last span: what is idle ends, what is new begins.
+    /// Ends a tick, after its last span: idle series end, and new ones begin.
     pub(crate) fn advance(&mut self, tick: Tick) {
         self.recording_rules.count(&mut self.limiter);
         self.limiter.advance(tick.at);

@@ -176,7 +176,7 @@ impl World {
     }
 
     /// Waits until everything is counted.
-    async fn settle(&mut self) {
+    async fn catch_up(&mut self) {
         sleep(Duration::from_secs(120)).await;
     }
 
@@ -225,7 +225,7 @@ async fn all_spans_count_once_and_in_time() {
     world.pass(100).await;
     let process = world.start();
     world.pass(400).await;
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("undisturbed");
     world.assert_on_time("undisturbed");
     process.stop().await;
@@ -248,7 +248,7 @@ async fn kills_and_faults_of_the_store_change_nothing() {
         }
         world.store.heal().await;
         let _process = world.start();
-        world.settle().await;
+        world.catch_up().await;
         world.assert_exact(&format!("seed {seed}"));
         world.assert_on_time(&format!("seed {seed}"));
     }
@@ -268,7 +268,7 @@ async fn two_processes_that_both_run_the_slot_change_nothing() {
         world.store.heal().await;
         zombies.shutdown().await;
         let _process = world.start();
-        world.settle().await;
+        world.catch_up().await;
         world.assert_exact(&format!("seed {seed}"));
     }
 }
@@ -285,7 +285,7 @@ async fn a_receiver_that_is_down_gets_everything_later() {
     let _process = world.start();
     world.pass(2 * 60 * 60).await;
     world.receiver.set_down(false);
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("after the outage");
     world.assert_on_time("after the outage");
 }
@@ -314,7 +314,7 @@ async fn missed_ticks_are_made_up_for() {
     process.stop().await;
     world.pass(900).await;
     let _process = world.start();
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("after the lag");
     world.assert_on_time("after the lag");
 }
@@ -336,7 +336,7 @@ async fn slots_move_between_processes_and_change_in_number() {
         other.stop().await;
     }
     let _process = world.start();
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("in the end");
     let slot = |number| world.receiver.series(CALLS, &[("__metrics_gen_instance", number)]).len();
     assert_eq!(["slot-0", "slot-2", "slot-3"].map(|number| slot(number) > 0), [true; 3]);
@@ -355,7 +355,7 @@ async fn changed_settings_hold_from_a_tick_on_and_again_after_a_kill() {
         world.pass(100).await;
     }
     let _process = world.start();
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("other limits");
     world.assert_on_time("other limits");
 }
@@ -373,7 +373,7 @@ async fn what_a_restart_reads_stays_in_the_log() {
     }
     drop(process);
     let _process = world.start();
-    world.settle().await;
+    world.catch_up().await;
     assert_eq!(world.metrics.lost_records.get(), 0);
     world.assert_exact("after the start of the log was deleted");
 }
@@ -392,7 +392,7 @@ async fn records_that_cannot_be_read_are_left_out() {
         }
     }
     world.pass(30).await;
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("with nonsense between them");
 }
 
@@ -413,7 +413,7 @@ async fn short_of_memory_new_series_are_counted_together() {
     world.pass(60).await;
     drop(process);
     let _process = world.start();
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("short of memory");
     assert_eq!(world.receiver.increase(CALLS, &[("service", "new")]), 0.0);
     assert_eq!(world.receiver.increase(CALLS, &[("metric_overflow", "true")]), 1.0);
@@ -443,7 +443,7 @@ async fn series_of_the_shop(with_kills: bool) -> Vec<(Labels, Vec<Stored>)> {
             process = world.start();
         }
     }
-    world.settle().await;
+    world.catch_up().await;
     drop(process);
     let names = [
         "traces_spanmetrics_calls_total",

@@ -39,7 +39,7 @@ impl Birth {
         self.is_new = false;
     }
 
-    /// From when on the series counts.
+    /// The start timestamp of the series.
     pub(crate) const fn started(self) -> UnixNanos {
         self.started
     }

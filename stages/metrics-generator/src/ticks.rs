@@ -31,7 +31,7 @@ pub(crate) struct TickRecord {
     pub(crate) version: u32,
     /// Number of the tick, from 1.
     pub(crate) sequence: u64,
-    /// Who recorded it.
+    /// The writer that recorded the tick.
     pub(crate) writer: String,
     /// Its time.
     pub(crate) at: UnixNanos,
@@ -49,7 +49,7 @@ pub(crate) struct TickRecord {
     /// Tenants whose samples of the tick before were not taken.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) behind: BTreeSet<TenantId>,
-    /// There was no memory for new series: what would begin one is counted in those of the overflow.
+    /// There was no memory for new series: their spans are counted in the overflow series.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub(crate) is_full: bool,
 }
@@ -207,7 +207,7 @@ impl OpenTick {
             self.found.unreadable += 1;
             return;
         };
-        // In order even if clocks are not, and the same after a restart.
+        // Clamped, so that times are in order even if clocks are not, and the same after a restart.
         let appended = record.timestamp.clamp(before(self.record.at), self.record.at);
         let secret = secret_of(&tenant, self.state.seed);
         let Self { state, record: tick, limits, found, .. } = self;
@@ -246,7 +246,7 @@ impl OpenTick {
             .iter()
             .any(|(partition, mark)| record.last.get(partition).is_some_and(|recorded| recorded != mark));
         state.last.extend(last);
-        // What was counted then, whatever the log has there now.
+        // Keep the marks of the records that were counted then, whatever the log has there now.
         state.last.extend(&record.last);
         state.slots = record.slots;
         state.advance(record.at, &record.offsets);

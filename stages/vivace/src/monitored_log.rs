@@ -39,7 +39,7 @@ metrics! {
     pub(crate) struct TrafficMetrics: "vivace_log_" {
         /// Records that the log acknowledged.
         appended_records: Family<TopicLabel, Counter>,
-        /// Bytes of their values.
+        /// Bytes of the values of appended records.
         appended_bytes: Family<TopicLabel, Counter>,
         /// Appends that the log refused or did not answer.
         append_errors: Family<TopicLabel, Counter>,
@@ -48,7 +48,7 @@ metrics! {
             Family::new_with_constructor(|| histogram(0.000_5, 16)),
         /// Records read.
         read_records: Family<TopicLabel, Counter>,
-        /// Bytes of their values.
+        /// Bytes of the values of records read.
         read_bytes: Family<TopicLabel, Counter>,
         /// Reads that failed.
         read_errors: Family<TopicLabel, Counter>,

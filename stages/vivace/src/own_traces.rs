@@ -1,4 +1,4 @@
-//! Settings of own traces.
+//! Settings of self-tracing.
 //! Owns: their names, and the connection to the receiver.
 //! Does not own: what is traced, and sending it (vivace-runtime).
 
@@ -18,7 +18,7 @@ use crate::version::BUILD;
 const CONNECT_WAIT: Duration = Duration::from_secs(5);
 
 settings! {
-    /// Settings of own traces.
+    /// Settings of self-tracing.
     pub struct OwnTracesConfig: "VIVACE_TRACING_" {
         /// Where this process sends traces of itself, by OTLP over gRPC: `http://collector:4317`, or `https://…`. That
         /// may be Vivace. Empty: there are none.
@@ -53,7 +53,7 @@ impl OwnTracesConfig {
         Ok(())
     }
 
-    /// The own traces of a process with this stage, or all; none if they are off. `instance` tells the process from
+    /// The self-traces of a process with this stage, or all; none if they are off. `instance` tells the process from
     /// others, `tls` has its certificates.
     pub(crate) fn prepare(
         &self,
@@ -105,7 +105,7 @@ fn connect(endpoint: &str, certificates: &Certificates) -> Result<Channel> {
     endpoint = endpoint.http2_keep_alive_interval(CONNECT_WAIT);
     if endpoint.uri().scheme_str() == Some("https") {
         let tls = certificates.for_grpc()?.with_enabled_roots();
-        endpoint = endpoint.tls_config(tls).context("VIVACE_TLS_* files cannot be used for own traces")?;
+        endpoint = endpoint.tls_config(tls).context("VIVACE_TLS_* files cannot be used for self-tracing")?;
     }
     Ok(endpoint.connect_lazy())
 }

@@ -217,7 +217,7 @@ fn registry(memory: &Arc<Governor>, log_writer: &LogWriter) -> SharedRegistry {
     registry
 }
 
-/// Sends own traces, if they are on, until everything else has stopped.
+/// Sends self-traces, if they are on, until everything else has stopped.
 fn send_own_traces(
     own_traces: Option<OwnTraces>,
     readiness: &Readiness,
@@ -225,12 +225,12 @@ fn send_own_traces(
     supervisor: &mut Supervisor,
 ) {
     let Some(own_traces) = own_traces else { return };
-    let (name, metric) = ("receiver of own traces", "own_traces");
+    let (name, metric) = ("receiver of self-traces", "own_traces");
     let mut registry = registry.lock();
     own_traces.register(&mut registry);
     let receiver = Dependency::new(name, metric, readiness.dependency(metric), &mut registry);
     let send = |shutdown| own_traces.run(receiver, shutdown);
-    supervisor.spawn_ordered(Phase::Report as u8, "own traces", send);
+    supervisor.spawn_ordered(Phase::Report as u8, "self-traces", send);
 }
 
 /// Starts the stages, and serves what they offer. A demo also prints what to look at.

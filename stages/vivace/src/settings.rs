@@ -52,8 +52,8 @@ settings! {
         /// Address of the admin port: settings in use, state of stages, metrics, health. Processes on the same
         /// machine need different ones.
         admin_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 3210)),
-        /// Connections to each of the HTTP, gRPC and admin ports. When a port is full, the connection that has been idle for longest
-        /// is closed for a new one. Health, readiness and metrics have reserved connections.
+        /// Connections to each of the HTTP, gRPC and admin ports. When a port is full, the connection that has been
+        /// idle for longest is closed for a new one. Health, readiness and metrics have reserved connections.
         #[unit = "connections"]
         connections_max: usize = ServerOptions::CONNECTIONS_MAX,
         /// Connections of one address to each of these ports.
@@ -110,7 +110,7 @@ all_settings! {
     limits: LimitsConfig = "Limits of tenants",
     memory: MemoryConfig = "Memory",
     telemetry: TelemetryConfig = "Log lines",
-    own_traces: OwnTracesConfig = "Own traces",
+    own_traces: OwnTracesConfig = "Self-tracing",
     local: LocalConfig = "Embedded log",
     kafka: KafkaConfig = "Kafka",
     topics: TopicsConfig = "Topics",
@@ -167,17 +167,17 @@ impl Settings {
         (!(loopback_only && is_protected)).then_some(AllowedHosts { names, loopback_only })
     }
 
-    /// The brokers of the topics that others fill; empty if there are none.
+    /// The brokers of the external topics; empty if there are none.
     pub(crate) fn foreign_brokers(&self) -> &str {
         let own = self.distributor.topics_brokers.trim();
         if own.is_empty() { self.kafka.brokers.trim() } else { own }
     }
 
-    fn check_foreign_topics(&self) -> Result<(), String> {
+    fn check_external_topics(&self) -> Result<(), String> {
         for topic in self.distributor.topic_names() {
             if self.topics.specs().iter().any(|own| own.name == topic) {
                 return Err(format!(
-                    "VIVACE_DISTRIBUTOR_TOPICS has {topic}, which Vivace writes itself: let others fill another topic"
+                    "VIVACE_DISTRIBUTOR_TOPICS has {topic}, which Vivace writes itself: send the spans to another topic"
                 ));
             }
             if self.foreign_brokers().is_empty() {
@@ -194,7 +194,7 @@ impl Settings {
         if self.restricts_senders() {
             self.distributor.check_restricted()?;
         }
-        self.check_foreign_topics()?;
+        self.check_external_topics()?;
         let record = self.distributor.usual_record();
         let (log, variable) = if self.kafka.brokers.trim().is_empty() {
             (self.local.largest_record(), "VIVACE_LOG_RECORD_BYTES_MAX")

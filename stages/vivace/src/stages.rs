@@ -94,7 +94,7 @@ pub(crate) enum Phase {
     Answer,
     /// The ports of the process.
     Serve,
-    /// What others need until they have stopped: access control, and own traces.
+    /// What others need until they have stopped: access control, and self-traces.
     Report,
 }
 

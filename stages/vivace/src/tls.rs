@@ -67,7 +67,7 @@ impl TlsConfig {
         let options = TlsOptions {
             certificate,
             key,
-            authorities: self.ca_file.clone(),
+            ca_file: self.ca_file.clone(),
             clients: self.client_certificate,
             stage_name: calls.then(|| self.stage_name.clone()),
         };
@@ -109,8 +109,8 @@ mod tests {
             problem.starts_with("VIVACE_TLS_CERTIFICATE_FILE cannot be used: cannot read a.pem"),
             "{problem}"
         );
-        let [key, authorities] = ["b.pem", "c.pem"].map(|path| Some(path.into()));
-        let all = TlsConfig { key_file: key, ca_file: authorities, ..on.clone() };
+        let [key, ca] = ["b.pem", "c.pem"].map(|path| Some(path.into()));
+        let all = TlsConfig { key_file: key, ca_file: ca, ..on.clone() };
         let settings = ["a.pem", "b.pem", "c.pem"].map(|path| all.setting_of(path.as_ref()));
         assert_eq!(settings, ["CERTIFICATE", "KEY", "CA"].map(|kind| format!("VIVACE_TLS_{kind}_FILE")));
         let unknown = TlsConfig { client_certificate: ClientCertificates::Optional, ..on };

@@ -1,4 +1,4 @@
-//! An authority, and the certificates that it signs.
+//! A CA, and the certificates that it signs.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use reqwest::{Certificate, Client};
 pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    /// Clients tell authorities apart by their names.
+    /// Clients tell CAs apart by their names.
     pub(crate) fn new(name: &str) -> anyhow::Result<Self> {
         let mut params = CertificateParams::default();
         params.distinguished_name.push(DnType::CommonName, name);
@@ -34,9 +34,9 @@ impl Authority {
     }
 }
 
-/// A client without a certificate that trusts these authorities only.
-pub(crate) fn client(authorities: &[&Authority]) -> anyhow::Result<Client> {
-    let certificates = authorities.iter().map(|authority| Certificate::from_pem(authority.pem().as_bytes()));
+/// A client without a certificate that trusts these CAs only.
+pub(crate) fn client(cas: &[&Authority]) -> anyhow::Result<Client> {
+    let certificates = cas.iter().map(|authority| Certificate::from_pem(authority.pem().as_bytes()));
     let certificates = certificates.collect::<Result<Vec<_>, _>>()?;
     Ok(Client::builder().tls_certs_only(certificates).build()?)
 }

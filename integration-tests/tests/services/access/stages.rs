@@ -25,12 +25,12 @@ struct Encrypted {
     cluster: Cluster,
     files: TempDir,
     token: String,
-    /// It trusts all authorities.
+    /// It trusts all CAs.
     client: Client,
 }
 
 impl Encrypted {
-    /// All processes trust both authorities, and have a certificate of the first.
+    /// All processes trust both CAs, and have a certificate of the first.
     async fn start(first: &Authority, second: &Authority) -> anyhow::Result<Self> {
         let files = tempfile::tempdir()?;
         let path = |name: &str| files.path().join(name).display().to_string();
@@ -107,7 +107,7 @@ impl Encrypted {
         Ok(())
     }
 
-    /// Waits until all ports have a certificate of this authority, while queries go on.
+    /// Waits until all ports have a certificate of this CA, while queries go on.
     async fn renewed(&self, authority: &Authority) -> anyhow::Result<()> {
         let renewed = eventually(RENEWED_LIMIT, || async {
             // It makes new connections.
@@ -159,7 +159,7 @@ async fn check() -> anyhow::Result<()> {
     let path = |name: &str| vivace.files.path().join(name);
     second.sign(&path("tls.crt"), &path("tls.key"))?;
     vivace.renewed(&second).await?;
-    // A querier that trusts the second authority only: the others call it, and it calls them, with what they reloaded.
+    // A querier that trusts the second CA only: the others call it, and it calls them, with what they reloaded.
     fs::write(path("ca.crt"), second.pem())?;
     restart(&mut vivace.cluster.querier).await?;
     eventually(FOUND_LIMIT, || vivace.find_recent()).await?;

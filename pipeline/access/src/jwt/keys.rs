@@ -39,10 +39,10 @@ pub enum KeysError {
     /// The file cannot be read.
     #[error("cannot read the file")]
     File(#[from] std::io::Error),
-    /// The URL does not answer as it should.
+    /// The JWKS could not be fetched.
     #[error("the URL does not answer")]
     Url(#[from] reqwest::Error),
-    /// It is no key set.
+    /// The document is not a JWKS.
     #[error("it is no JSON Web Key Set")]
     Json(#[from] serde_json::Error),
     /// The set is too large.
@@ -71,7 +71,7 @@ pub(crate) struct Keys {
 /// A read that has ended.
 #[derive(Clone, Copy, Debug, Default)]
 struct Read {
-    /// Which one it was; 0: that of the start.
+    /// The number of this read; 0 for the one at the start.
     number: u64,
     failed: bool,
 }
@@ -148,7 +148,7 @@ impl Keys {
         loop {
             sleep(PAUSE).await;
             let every = if self.are_missing() { RETRY } else { REFRESH };
-            // It is time for the next read, whether somebody waits for it or not.
+            // The keys are read again after the interval, or sooner if a token names an unknown key.
             drop(timeout(every.saturating_sub(PAUSE), self.unknown_key.notified()).await);
             let number = self.reads_begun.fetch_add(1, Ordering::SeqCst) + 1;
             let read = self.load().await;
@@ -159,7 +159,7 @@ impl Keys {
         }
     }
 
-    /// How often they were read after the start.
+    /// How often the keys were reloaded.
     #[cfg(test)]
     pub(super) fn reads(&self) -> u64 {
         self.reads_begun.load(Ordering::SeqCst)

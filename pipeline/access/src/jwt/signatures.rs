@@ -19,7 +19,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
         Some(signature) => Ok(Box::new(signature)),
         None => Err(Error::from(ErrorKind::InvalidAlgorithm)),
     },
-    // For making key sets, which we only read.
+    // These functions create key sets, and we only read them.
     key_utils: KeyUtils::new_unimplemented(),
 };
 

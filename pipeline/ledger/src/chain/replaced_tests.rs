@@ -41,7 +41,7 @@ fn readers_and_writers_turn_to_a_new_chain_of_any_length() {
         paused(async {
             let (store, chain, old) = three_entries().await;
             let keeper = ViewKeeper::new(Arc::clone(&store), TOPIC, 1, Arc::new(ManualClock::new(WRITTEN)));
-            keeper.load_all().await.unwrap();
+            keeper.refresh_all().await.unwrap();
             let new = replace(&store, &chain, entries, linked).await;
             assert_eq!(chain.refresh(&old).await.unwrap(), new);
             keeper.follow(Partition(0), 4).await.unwrap();

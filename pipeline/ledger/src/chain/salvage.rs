@@ -9,7 +9,7 @@ use vivace_model::BlockId;
 use super::Chain;
 use crate::{Entry, EntryBody, LedgerError, PartitionState, Proposal, snapshots};
 
-/// What the remaining entries of a chain say.
+/// The state that the remaining entries of a damaged chain fold into.
 #[derive(Debug)]
 pub struct Remains(PartitionState);
 
@@ -46,7 +46,7 @@ impl Chain {
         random: [u8; 16],
     ) -> Result<PartitionState, LedgerError> {
         let proposal = Proposal::new(EntryBody::Expired { blocks: gone }, random);
-        // It follows no entry, so nobody gets past it but by its snapshot.
+        // This entry follows no other, so readers can get past it only by its snapshot.
         let entry = Entry { previous: Some(Uuid::nil().to_string()), ..self.next_entry(&state, &proposal) };
         let entry = self.put(&self.paths.entry(entry.sequence), entry.encode().into(), entry, &state).await?;
         state.fold_remaining(&entry);

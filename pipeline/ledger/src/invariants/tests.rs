@@ -75,7 +75,7 @@ fn what_only_the_whole_chain_shows_is_found() {
     let mut stranger = chain.clone();
     stranger[2].partition = Partition(1);
     let topic = TOPIC.to_owned();
-    assert_eq!(check_chain(&stranger), Err(Violation::Stranger { topic, partition: Partition(1) }));
+    assert_eq!(check_chain(&stranger), Err(Violation::OtherPartition { topic, partition: Partition(1) }));
     // A block that was gone for long: no state remembers it.
     let mut back = chain;
     back.push(Entry { written: UnixNanos(u64::MAX), ..entry(7, lost(40..41)) });

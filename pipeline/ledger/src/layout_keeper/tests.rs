@@ -71,7 +71,7 @@ fn a_bucket_that_is_emptied_gets_its_file_again() {
     paused(async {
         let (bucket, keeper) = (Bucket::new(1, Faults::NONE), LayoutKeeper::default());
         for _ in 0..2 {
-            assert!(keeper.settle(&bucket.store).await);
+            assert!(keeper.initialize(&bucket.store).await);
             assert_eq!(bucket.file.read().await.unwrap(), Some(ByTime));
             bucket.store.delete(&LayoutFile::path()).await.unwrap();
         }
@@ -105,7 +105,7 @@ fn processes_that_start_together_agree() {
             let bucket = Bucket::new(seed, Faults { stale: 0.0, ..Faults::ROUGH });
             let process = async |_| {
                 let keeper = LayoutKeeper::default();
-                while !keeper.settle(&bucket.store).await {}
+                while !keeper.initialize(&bucket.store).await {}
                 bucket.put(ENTRY, "{}").await;
                 keeper.current(&bucket.store).await
             };
@@ -121,7 +121,7 @@ fn a_new_bucket_that_fails_at_first_does_not_stay_by_id() {
     for (faults, takes_a_block) in [(Faults::OUTAGE, false), (no_writes, true)] {
         paused(async {
             let (bucket, keeper) = (Bucket::new(1, faults), LayoutKeeper::default());
-            assert!(!keeper.settle(&bucket.store).await);
+            assert!(!keeper.initialize(&bucket.store).await);
             assert_eq!(bucket.ask(&keeper).await.0, ById);
             bucket.faulty.set_faults(Faults::NONE);
             if takes_a_block {

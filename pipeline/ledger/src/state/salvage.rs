@@ -9,7 +9,7 @@ use super::PartitionState;
 use crate::{Entry, EntryBody};
 
 impl PartitionState {
-    /// Folds an entry without the rules, which need the earlier entries. Blocks tell what those would have told.
+    /// Folds an entry without the rules, which need the earlier entries. Their effect is inferred from the blocks.
     pub(crate) fn fold_remaining(&mut self, entry: &Entry) {
         let state = Arc::make_mut(&mut self.0);
         state.add(entry);
@@ -21,7 +21,7 @@ impl PartitionState {
             }
         }
         if matches!(entry.body, EntryBody::Redacted { .. }) {
-            // Its inputs may be unknown.
+            // The inputs of the redaction may be unknown.
             state.redacted = Some(OffsetRange::new(Offset::ZERO, state.end));
         }
     }

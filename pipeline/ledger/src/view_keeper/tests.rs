@@ -31,7 +31,7 @@ fn a_keeper_follows_its_chains() {
     paused(async {
         let store = FaultyStore::new(1, slow());
         let keeper = keeper(&store, 3);
-        assert_eq!(keeper.load_all().await.unwrap(), keeper.current());
+        assert_eq!(keeper.refresh_all().await.unwrap(), keeper.current());
         let chain = keeper.chain(Partition(1)).unwrap();
         let empty = keeper.current().partitions()[1].clone();
         let state = chain.append(&empty, &proposal(lost(0..5), 1)).await.unwrap();
@@ -39,7 +39,7 @@ fn a_keeper_follows_its_chains() {
         assert_eq!(keeper.refresh(Partition(1)).await.unwrap(), state);
         assert_eq!(keeper.current().partitions()[1], state);
         grow(&keeper.chain(Partition(0)).unwrap(), keeper.current().partitions()[0].clone(), 70).await;
-        assert_eq!(self::keeper(&store, 3).load_all().await.unwrap(), keeper.refresh_all().await.unwrap());
+        assert_eq!(self::keeper(&store, 3).refresh_all().await.unwrap(), keeper.refresh_all().await.unwrap());
         assert!(keeper.chain(Partition(3)).is_none());
         assert_eq!(keeper.refresh(Partition(3)).await.unwrap_err().kind(), ErrorKind::Invalid);
     });
@@ -50,7 +50,7 @@ fn many_callers_cost_two_reads() {
     paused(async {
         let store = FaultyStore::new(1, slow());
         let keeper = keeper(&store, 1);
-        keeper.load_all().await.unwrap();
+        keeper.refresh_all().await.unwrap();
         let calls = store.fault_counts().calls;
         for state in refresh_by_many(&keeper).await {
             assert_eq!(state.unwrap().sequence(), 0);
@@ -82,7 +82,7 @@ fn a_refresh_sees_all_that_was_there_before_it() {
     paused(async {
         let store = FaultyStore::new(1, slow());
         let keeper = keeper(&store, 1);
-        let mut state = keeper.load_all().await.unwrap().partitions()[0].clone();
+        let mut state = keeper.refresh_all().await.unwrap().partitions()[0].clone();
         let chain = keeper.chain(Partition(0)).unwrap();
         let mut others = JoinSet::new();
         for _ in 0..100 {
@@ -116,11 +116,11 @@ fn a_dropped_refresh_leaves_the_rest_working() {
 }
 
 #[test]
-fn a_hint_costs_one_request_for_each_entry() {
+fn a_notification_costs_one_request_for_each_entry() {
     paused(async {
         let store = FaultyStore::new(1, slow());
         let (reader, writer) = (keeper(&store, 1), keeper(&store, 1));
-        let empty = reader.load_all().await.unwrap().partitions()[0].clone();
+        let empty = reader.refresh_all().await.unwrap().partitions()[0].clone();
         let written = grow(&writer.chain(Partition(0)).unwrap(), empty, 2).await;
         let calls = store.fault_counts().calls;
         for _ in 0..2 {
@@ -128,7 +128,7 @@ fn a_hint_costs_one_request_for_each_entry() {
             assert_eq!(store.fault_counts().calls, calls + 2);
         }
         assert_eq!(reader.current().partitions()[0], written);
-        // A hint for an entry that is not there yet.
+        // A notification for an entry that is not there yet.
         reader.follow(Partition(0), 3).await.unwrap();
         assert_eq!(reader.current().partitions()[0], written);
     });
@@ -139,7 +139,7 @@ fn waiting_ends_with_the_entry() {
     paused(async {
         let store = FaultyStore::new(1, slow());
         let keeper = keeper(&store, 1);
-        let empty = keeper.load_all().await.unwrap().partitions()[0].clone();
+        let empty = keeper.refresh_all().await.unwrap().partitions()[0].clone();
         let waiter = keeper.clone();
         let chain = keeper.chain(Partition(0)).unwrap();
         let (waited, written) = tokio::join!(waiter.wait_for(Partition(0), 3), async {

@@ -47,8 +47,8 @@ fn common(config: &KafkaConfig) -> ClientConfig {
             .set("sasl.username", &config.sasl_username)
             .set("sasl.password", config.sasl_password.reveal());
     }
-    // The OpenSSL in a released binary does not know where this system keeps its authorities. librdkafka can look
-    // for them, but would then ignore the variables by which people name others.
+    // The OpenSSL in a released binary does not know where this system keeps its CA certificates. librdkafka can look
+    // for them, but would then ignore these variables.
     if ["SSL_CERT_FILE", "SSL_CERT_DIR"].iter().all(|name| std::env::var_os(name).is_none()) {
         client.set("ssl.ca.location", "probe");
     }
@@ -222,11 +222,11 @@ impl ClientContext for LogContext {
             matches!(code, AllBrokersDown | BrokerTransportFailure | OperationTimedOut | Resolve)
         });
         // Readers need no rights for their group. Requests that do need them fail with this error.
-        let is_harmless = code == Some(RDKafkaErrorCode::GroupAuthorizationFailed)
+        let is_expected = code == Some(RDKafkaErrorCode::GroupAuthorizationFailed)
             // A reader was closed while it still connected to the coordinator of that group.
             || (reason.starts_with("GroupCoordinator") && reason.contains("handshake failed: Local:"));
         let refused = code == Some(RDKafkaErrorCode::Authentication);
-        if is_harmless
+        if is_expected
             || (connection && !CONNECTION_LINES.may_say())
             || (refused && !AUTHENTICATION_LINES.may_say())
         {

@@ -156,7 +156,7 @@ impl ConsumerContext for GroupContext {
 
     fn commit_callback(&self, result: KafkaResult<()>, _offsets: &TopicPartitionList) {
         if let Err(error) = result {
-            // Commits are only hints; the next one follows soon.
+            // Commits are only advisory; the next one follows soon.
             debug!(group = self.group, %error, "commit failed");
         }
     }

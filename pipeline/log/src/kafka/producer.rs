@@ -33,7 +33,7 @@ const REQUESTS_IN_FLIGHT: usize = 5;
 pub(super) struct Producer {
     config: KafkaConfig,
     tokens: Option<Tokens>,
-    /// Otherwise its client only asks about topics.
+    /// Whether the producer appends records. If not, its client only fetches metadata.
     writes: bool,
     /// By index, created at their first use. librdkafka sends a request for each partition, and five at a time to a
     /// broker: with one client, an append to many partitions would wait for many writes in a row.
@@ -93,7 +93,7 @@ impl Producer {
             return Ok(current);
         }
         self.replace(index, &current, "it has lost its brokers");
-        // Those who wait for its answers have others to ask sooner.
+        // Fail the pending appends now, so that their senders can retry elsewhere sooner.
         current.client.purge(PurgeConfig::default().queue().inflight());
         drop_aside(current);
         Ok(self.clients.lock()[&index].clone())

@@ -41,12 +41,12 @@ pub(super) struct KafkaReader {
     partition: Partition,
     next: Offset,
     /// The last record below `next`.
-    last: Option<Seen>,
-    /// It has reached the end without a record. So the offset before `next` has none: it is a marker, or a hole.
+    last: Option<RecordIdentity>,
+    /// The reader reached the end without a record, so the offset before `next` is a transaction marker or a hole.
     pub(super) after_hole: bool,
     /// `last` has yet to come again.
     comparing: bool,
-    /// It did not.
+    /// The log has lost a record that this reader returned.
     truncated: bool,
     /// The client has reached the end of the partition since its assignment.
     reached_end: bool,
@@ -65,13 +65,13 @@ pub(super) struct KafkaReader {
 
 /// What identifies a record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-struct Seen {
+struct RecordIdentity {
     offset: Offset,
     timestamp: UnixNanos,
     crc: u32,
 }
 
-impl Seen {
+impl RecordIdentity {
     fn of(record: &Record) -> Self {
         Self { offset: record.offset, timestamp: record.timestamp, crc: crc32c::crc32c(&record.value) }
     }
@@ -90,10 +90,10 @@ enum ErrorClass {
     End,
     /// The offset is out of range, or the log was cut.
     OutOfRange,
-    /// Report it.
+    /// The error is reported to the caller.
     Failed,
-    /// librdkafka handles it.
-    Passing,
+    /// The error is transient, and librdkafka retries.
+    Transient,
 }
 
 fn classify(error: &KafkaError) -> ErrorClass {
@@ -113,7 +113,7 @@ fn classify(error: &KafkaError) -> ErrorClass {
             | RDKafkaErrorCode::MessageSizeTooLarge,
         ) => ErrorClass::Failed,
         _ if matches!(error, KafkaError::MessageConsumptionFatal(_)) => ErrorClass::Failed,
-        _ => ErrorClass::Passing,
+        _ => ErrorClass::Transient,
     }
 }
 
@@ -234,11 +234,11 @@ impl KafkaReader {
 
     /// Moves over fetched records, and returns those that are new.
     fn advance(&mut self, mut records: Vec<Record>) -> Vec<Record> {
-        let Some(newest) = records.last().map(Seen::of) else { return records };
+        let Some(newest) = records.last().map(RecordIdentity::of) else { return records };
         let again = records.partition_point(|record| record.offset < self.next);
         let differs = match self.last {
             Some(last) => {
-                (self.comparing || again > 0) && records[..again].last().map(Seen::of) != Some(last)
+                (self.comparing || again > 0) && records[..again].last().map(RecordIdentity::of) != Some(last)
             }
             None => self.after_hole && again > 0,
         };
@@ -271,7 +271,9 @@ impl KafkaReader {
                 }
                 return Err(failure.into());
             }
-            ErrorClass::Passing => debug!(topic = self.topic, partition = %self.partition, %error, "passing"),
+            ErrorClass::Transient => {
+                debug!(topic = self.topic, partition = %self.partition, %error, "passing")
+            }
         }
         Ok(())
     }

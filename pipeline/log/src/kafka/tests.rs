@@ -275,7 +275,7 @@ fn passwords_are_not_shown() {
 }
 
 #[test]
-fn losses_are_told_before_gains_even_of_the_same_partition() {
+fn losses_are_reported_before_gains_even_of_the_same_partition() {
     let mut state = member::State::default();
     let [zero, one] = [Partition(0), Partition(1)];
     state.now.extend([(zero, 1), (one, 1)]);

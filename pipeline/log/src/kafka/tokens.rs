@@ -25,7 +25,7 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(15);
 /// A bearer token.
 #[derive(Debug)]
 pub struct Token {
-    /// What brokers get.
+    /// The token that is sent to brokers.
     pub value: Secret,
     /// How long it may be used. It is renewed after half of that.
     pub lifetime: Duration,
@@ -120,7 +120,7 @@ impl Cache {
             let pause = fetched.as_ref().map_or(retry_pause, |token| PAUSE_MIN.max(token.lifetime / 2));
             retry_pause = if fetched.is_ok() { PAUSE_MIN } else { RETRY_PAUSE_MAX.min(retry_pause * 2) };
             self.note(fetched.map(|token| (token.value, now.after(token.lifetime))));
-            // By the clock, too: timers stand still while a machine is suspended, but tokens expire.
+            // Check the wall clock, too: timers stand still while a machine is suspended, but tokens expire.
             let mut left = pause;
             while !left.is_zero() {
                 let step = left.min(RETRY_PAUSE_MAX);

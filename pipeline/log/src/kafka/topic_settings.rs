@@ -43,7 +43,7 @@ pub(super) fn choices(config: &KafkaConfig, spec: &TopicSpec) -> Vec<Vec<(&'stat
     };
     optional.extend([
         (UNCLEAN, "false".to_owned()),
-        // The time of a record says when it was there to be read, whatever the clock of its producer says.
+        // A record's timestamp is when the broker appended it, whatever the producer's clock says.
         ("message.timestamp.type", "LogAppendTime".to_owned()),
         (IN_SYNC, in_sync_for(spec.replication.into()).to_string()),
     ]);
@@ -116,7 +116,7 @@ pub(super) fn retention(found: &Found) -> Retention {
     Retention::Time(millis.map_or(Duration::MAX, Duration::from_millis))
 }
 
-/// One broker may be away.
+/// `min.insync.replicas`, such that one broker may be down.
 fn in_sync_for(replicas: usize) -> usize {
     replicas.saturating_sub(1).max(1)
 }

@@ -61,7 +61,7 @@ impl Groups {
             if offsets.len() > partitions as usize {
                 return Err(LogError::Corrupt(format!("{} is of more partitions", path.display())));
             }
-            // Of partitions that the topic got since.
+            // The topic may have gained partitions since.
             offsets.resize(partitions as usize, None);
         }
         let state =

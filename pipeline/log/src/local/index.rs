@@ -135,7 +135,7 @@ impl Index {
     pub(super) fn plan(&self, partition: Partition, from: Offset, bytes_max: usize) -> Option<ReadPlan> {
         let of = |segment: &Segment| segment.partitions[partition.0 as usize].end();
         let first = self.segments.partition_point(|segment| of(segment) <= from.0);
-        // Empty ones after it may come from offsets that were skipped over at recovery.
+        // Later segments may be empty, if recovery skipped offsets.
         let segment = self.segments.range(first..).find(|segment| {
             let frames = &segment.partitions[partition.0 as usize];
             !frames.at.is_empty()

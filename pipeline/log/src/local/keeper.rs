@@ -2,19 +2,11 @@
 //! not needed.
 //! Owns: when that happens: soon after a change, at most about once a second. Does not own: what is deleted.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex, RwLock};
-use tokio::time::Instant;
-use tracing::warn;
-
-use super::topic::Topic;
+use parking_lot::{Condvar, Mutex};
 
 const PAUSE: Duration = Duration::from_secs(1);
-
-pub(super) type Topics = RwLock<BTreeMap<String, Arc<Topic>>>;
 
 #[derive(Debug, Default)]
 struct State {
@@ -46,8 +38,8 @@ impl Signal {
     }
 }
 
-/// The thread's loop.
-pub(super) fn run(signal: &Signal, topics: &Topics) {
+/// The thread's loop. `housekeep` gets whether this is a retry, and returns false if it needs one.
+pub(super) fn run(signal: &Signal, housekeep: impl Fn(bool) -> bool) {
     let mut done = true;
     loop {
         let stop = {
@@ -58,7 +50,7 @@ pub(super) fn run(signal: &Signal, topics: &Topics) {
             state.work = false;
             state.stop
         };
-        done = keep(topics, Instant::now(), !done);
+        done = housekeep(!done);
         if stop {
             return;
         }
@@ -66,23 +58,4 @@ pub(super) fn run(signal: &Signal, topics: &Topics) {
         state.work |= !done;
         signal.changed.wait_while_for(&mut state, |state| !state.stop, PAUSE);
     }
-}
-
-/// Does the housekeeping; returns false if something must be retried. A retry that fails is not logged again.
-pub(super) fn keep(topics: &Topics, now: Instant, is_retry: bool) -> bool {
-    let topics: Vec<_> = topics.read().values().cloned().collect();
-    let mut done = true;
-    for topic in topics.iter().filter(|topic| topic.has_folder()) {
-        topic.remove_abandoned_groups(now);
-        if let Err(error) = topic.groups.save() {
-            if !is_retry {
-                warn!(topic = topic.name, %error, "failed to save commits, trying again each second");
-            }
-            done = false;
-        }
-        if let Err(error) = topic.truncate() {
-            warn!(topic = topic.name, error = &error as &dyn std::error::Error, "failed to truncate");
-        }
-    }
-    done
 }

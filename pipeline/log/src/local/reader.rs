@@ -102,7 +102,7 @@ struct Read {
 #[derive(Debug)]
 enum Failure {
     Io(io::Error),
-    /// What lies at that position is not what the index says.
+    /// The frame at this position does not match the index.
     Damage(u64),
 }
 
@@ -154,7 +154,7 @@ impl Read {
     }
 }
 
-/// All of a run, in memory that is not cleared first.
+/// Reads a range of a file into memory that is not zeroed first.
 fn read_run(file: &File, run: FileRange) -> io::Result<Bytes> {
     let length = usize::try_from(run.length).map_err(|_| io::ErrorKind::OutOfMemory)?;
     let mut bytes: Vec<u8> = Vec::with_capacity(length);

@@ -125,7 +125,7 @@ fn open_segment(
             disorder.get_or_insert(position);
         }
     }
-    // Its checksum was right, so this is no torn write.
+    // The frame's checksum was right, so this is no torn write.
     if let Some(position) = disorder {
         return Err(corrupt(position, "an offset does not follow the one before"));
     }

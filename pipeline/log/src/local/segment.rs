@@ -102,7 +102,7 @@ pub(super) fn create(disk: &dyn Disk, dir: &Path, sequence: u64, next: &[u64]) -
         Ok(file)
     };
     let file = write().map_err(|error| {
-        // Opening the log would remove it, too.
+        // Best effort: opening the log removes the temporary file, too.
         fs::remove_file(&new).unwrap_or_default();
         CreateError::Refused(error)
     })?;

@@ -165,7 +165,7 @@ async fn too_much_is_refused() {
 }
 
 #[tokio::test]
-async fn readers_that_outlive_the_log_are_told() {
+async fn readers_that_outlive_the_log_get_an_error() {
     let dir = TempDir::new().unwrap();
     let log = open_topic(dir.path(), 1).await;
     let mut reader = log.read(TOPIC, ZERO, Offset(0)).await.unwrap();

@@ -2,6 +2,7 @@
 //! Owns: the index of readable records, waking readers, deleting segments. Does not own: writing, opening.
 //! Guarantee: everything in the index is durable.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -26,6 +27,8 @@ use crate::{LocalConfig, LogError, Metrics, NewRecord, Retention};
 /// A group is not abandoned before that, however short the retention is: consumers may wait for something else before
 /// they join.
 const GROUP_EMPTY_MIN: Duration = Duration::from_secs(3600);
+
+pub(super) type Topics = RwLock<BTreeMap<String, Arc<Topic>>>;
 
 /// The fatal error of the log, shared by all topics.
 #[derive(Debug, Default)]
@@ -202,4 +205,23 @@ impl Topic {
             debug!(topic = self.name, sequence, "segment deleted");
         }
     }
+}
+
+/// Does the housekeeping; returns false if something must be retried. A retry that fails is not logged again.
+pub(super) fn housekeep(topics: &Topics, now: Instant, is_retry: bool) -> bool {
+    let topics: Vec<_> = topics.read().values().cloned().collect();
+    let mut done = true;
+    for topic in topics.iter().filter(|topic| topic.has_folder()) {
+        topic.remove_abandoned_groups(now);
+        if let Err(error) = topic.groups.save() {
+            if !is_retry {
+                warn!(topic = topic.name, %error, "failed to save commits, trying again each second");
+            }
+            done = false;
+        }
+        if let Err(error) = topic.truncate() {
+            warn!(topic = topic.name, error = &error as &dyn std::error::Error, "failed to truncate");
+        }
+    }
+    done
 }

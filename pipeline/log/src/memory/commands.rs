@@ -33,9 +33,9 @@ pub struct Faults {
 /// When an append fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// Before it was stored.
+    /// The append fails before its records are stored.
     Before,
-    /// After it was stored: the answer got lost.
+    /// The append fails after its records are stored: the response is lost.
     After,
 }
 

@@ -19,7 +19,7 @@ const LISTED_MAX: usize = 20;
 /// Files below `blocks/` that no chain of any topic names. Crashes leave them; they only cost storage.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Orphans {
-    /// Their number.
+    /// The number of orphaned files.
     pub files: u64,
     /// Their size in bytes.
     pub bytes: u64,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use serde::Serialize;
-use vivace_build::{BuildError, TopicMatch};
+use vivace_block_builder::{BuildError, TopicMatch};
 use vivace_ledger::{EntryBody, PartitionState};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, causes};
 
@@ -69,7 +69,7 @@ impl Quarantined {
                 self.records.retain(|offset, _| !offsets.contains(*offset));
                 rejected
             }
-            // Offsets say something else from here on.
+            // From here on, offsets are those of another topic.
             EntryBody::Recreated { .. } => return *self = Self::default(),
             EntryBody::Compacted { .. }
             | EntryBody::Expired { .. }

@@ -36,7 +36,7 @@ pub(super) async fn read_rows(scan: &BlockScan, block: &BlockMeta) -> Result<Vec
             ));
             continue;
         }
-        problems.extend(rows(&mut seen, block, (scan, group), &runs, &batch));
+        problems.extend(rows(&mut seen, block, scan, group, &runs, &batch));
         let missed = scan.missed_trace(group, &runs).await?;
         problems.extend(missed.map(|id| format!("a lookup of trace {id} misses row group {group}")));
     }
@@ -60,7 +60,8 @@ fn distinct(mut ids: Vec<[u8; 16]>) -> (u64, Option<TraceId>) {
 fn rows(
     seen: &mut RowProgress,
     block: &BlockMeta,
-    (scan, group): (&BlockScan, usize),
+    scan: &BlockScan,
+    group: usize,
     runs: &TraceRuns,
     batch: &RecordBatch,
 ) -> Vec<String> {

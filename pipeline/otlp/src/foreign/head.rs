@@ -23,7 +23,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// By its name, in any case.
+    /// Parses a name, ignoring case.
     pub(super) fn named(name: &[u8]) -> Option<Self> {
         let kinds = [
             ("client", Self::Client),

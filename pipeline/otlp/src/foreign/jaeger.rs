@@ -28,7 +28,7 @@ struct Span<'a> {
     references: List<'a, Reference>,
     /// Its logs so far, as events.
     events: Message<'a>,
-    /// Of the log or process that is being read.
+    /// The tags of the log or process that is being read.
     fields: Tags<'a>,
 }
 
@@ -36,7 +36,7 @@ struct Span<'a> {
 struct Reference {
     trace_id: u128,
     span_id: u64,
-    /// Otherwise the span is its child.
+    /// Whether the reference is `FOLLOWS_FROM` rather than `CHILD_OF`.
     follows: bool,
 }
 
@@ -188,7 +188,7 @@ impl Reference {
     }
 }
 
-/// By the first of: `error`, `otel.status_code`, the status of HTTP.
+/// Takes the status from the first of: `error`, `otel.status_code`, the HTTP status.
 fn take_status<'a>(tags: &mut Tags<'a>, kind: Kind) -> (Code, Text<'a>) {
     let code = tags.take_as(STATUS_CODE, Code::named);
     if tags.take_as(ERROR, |error| (*error == Value::Bool(true)).then_some(())).is_some() {

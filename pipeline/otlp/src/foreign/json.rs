@@ -9,7 +9,7 @@ use crate::json::{Converted, Reader};
 /// No name of a known member is longer.
 const NAME_BYTES_MAX: usize = 24;
 
-/// Some JSON and how far it was read.
+/// A cursor over JSON.
 pub(super) struct Json<'a> {
     text: &'a [u8],
     pub(super) reader: Reader<'a>,

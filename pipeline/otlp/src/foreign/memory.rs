@@ -53,7 +53,7 @@ impl<'a> Budget<'a> {
     }
 }
 
-/// A `Vec` that asks before it grows.
+/// A `Vec` that reserves memory before it grows.
 pub(super) struct List<'a, T> {
     items: Vec<T>,
     budget: Budget<'a>,

@@ -32,7 +32,7 @@ pub(super) type Text<'a> = Cow<'a, [u8]>;
 /// The value of a tag.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) enum Value<'a> {
-    /// It is absent, or has become a field of the span.
+    /// The value is absent, or has become a field of the span.
     #[default]
     None,
     Text(Text<'a>),
@@ -49,7 +49,7 @@ impl Value<'_> {
         if let Self::Text(text) = self { Some(text) } else { None }
     }
 
-    /// An integer, or text that is one.
+    /// The value as an integer, also if it is a numeric string.
     pub(super) fn integer(&self) -> Option<i64> {
         match self {
             Self::Int(number) => Some(*number),
@@ -80,7 +80,7 @@ impl Value<'_> {
 struct Tag<'a> {
     key: Text<'a>,
     value: Value<'a>,
-    /// It is higher for tags that were pushed later.
+    /// The position of the tag in the order of insertion.
     index: usize,
 }
 
@@ -153,7 +153,7 @@ impl<'a> Tags<'a> {
         Some(understood)
     }
 
-    /// Removes a tag if it is text.
+    /// Removes a tag if it is a string.
     #[inline]
     pub(super) fn take_text(&mut self, key: &[u8]) -> Option<Text<'a>> {
         self.get(key)?.text()?;
@@ -171,13 +171,13 @@ impl<'a> Tags<'a> {
         Ok(())
     }
 
-    /// Writes those that are left as attributes.
+    /// Writes the remaining tags as attributes.
     pub(super) fn put(&self, out: &mut Message<'_>, field: u32) -> Outcome {
         self.list.iter().try_for_each(|tag| tag.value.put(out, field, &tag.key))
     }
 }
 
-/// By length first, which mostly spares comparing the bytes.
+/// Orders keys by length first, which mostly spares comparing the bytes.
 #[inline]
 fn order(a: &[u8], b: &[u8]) -> Ordering {
     a.len().cmp(&b.len()).then_with(|| a.cmp(b))

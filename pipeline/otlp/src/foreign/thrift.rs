@@ -30,14 +30,14 @@ pub(super) enum Type {
     I64,
     Double,
     Bytes,
-    /// Or a set.
+    /// A list or a set.
     List,
     Map,
     Struct,
     Uuid,
 }
 
-/// Some bytes and how far they were read.
+/// A cursor over Thrift.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Thrift<'a> {
     rest: &'a [u8],

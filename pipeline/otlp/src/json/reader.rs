@@ -18,7 +18,7 @@ impl JsonError {
     }
 }
 
-/// Some text and how far it was read.
+/// A cursor over JSON.
 #[derive(Debug)]
 pub(crate) struct Reader<'a> {
     json: &'a [u8],
@@ -105,7 +105,7 @@ impl<'a> Reader<'a> {
         Ok(text)
     }
 
-    /// What comes before the next quote or backslash, which is there.
+    /// The bytes before the next quote or backslash, which must exist.
     fn plain_text(&mut self) -> Result<&'a [u8], JsonError> {
         let rest = self.json.get(self.at..).unwrap_or_default();
         let Some(length) = rest.iter().position(|byte| matches!(byte, b'"' | b'\\')) else {
@@ -115,7 +115,7 @@ impl<'a> Reader<'a> {
         Ok(&rest[..length])
     }
 
-    /// Puts down what stands behind a backslash.
+    /// Decodes an escape sequence into `text`.
     fn escaped(&mut self, text: &mut Vec<u8>) -> Result<(), JsonError> {
         let Some(&byte) = self.json.get(self.at) else {
             return Err(self.error("a string has no end"));
@@ -178,7 +178,7 @@ impl<'a> Reader<'a> {
         Ok(std::str::from_utf8(&rest[..length]).expect("it is ASCII"))
     }
 
-    /// Passes over a value, whatever it is and however deep it goes.
+    /// Skips a value of any type and depth.
     pub(crate) fn skip(&mut self) -> Result<(), JsonError> {
         let mut depth = 0_usize;
         loop {

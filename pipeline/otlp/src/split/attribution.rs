@@ -14,7 +14,7 @@ use crate::usage::{Dimension, Usage};
 use crate::value::KeyValue;
 use crate::wire::{Parts, repeated};
 
-/// Longest value that is told apart; of longer ones, the first bytes count.
+/// Longer values are grouped by their first bytes.
 const VALUE_BYTES_MAX: usize = 256;
 
 /// A value for each dimension; none where spans do not have it.

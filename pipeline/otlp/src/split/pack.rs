@@ -14,9 +14,9 @@ const fn field_len(message: usize) -> usize {
 /// Bytes around a span that is alone in its record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Alone {
-    /// Of its scope.
+    /// Bytes of the span's scope.
     scope: usize,
-    /// Of its resource.
+    /// Bytes of the span's resource.
     resource: usize,
 }
 

@@ -169,7 +169,7 @@ impl Scan {
             start = next;
         }
         self.reject_from(first_span, flaw);
-        // Two bytes are enough for one without spans, so these take no memory.
+        // An empty message takes only two bytes of a request, so those without spans must take no memory.
         if self.spans.len() > first_span {
             self.resources[resource as usize] = self.header(&header);
         } else {

@@ -20,7 +20,7 @@ const TENANT: HeaderName = HeaderName::from_static("x-scope-orgid");
 /// gRPC's health service, which probes ask all the time, and whose streams never end.
 const HEALTH: &str = "/grpc.health.";
 
-/// Traces the requests that these routes answer. Their streams and what they do for them belong to the span.
+/// Traces the requests to these routes. A span includes the streaming of its response.
 pub fn traced(router: Router) -> Router {
     if !span_enabled!(Level::INFO) {
         return router;

@@ -26,7 +26,7 @@ use crate::{BoxError, Dependency};
 
 /// Spans in one request.
 const BATCH_SPANS_MAX: usize = 512;
-/// How long a span waits for others.
+/// How long a span waits for its batch to fill.
 const BATCH_WAIT: Duration = Duration::from_secs(5);
 /// Longest wait for an acknowledgement.
 const REQUEST_WAIT: Duration = Duration::from_secs(10);
@@ -37,7 +37,7 @@ const FAILURES_MAX: u32 = 10;
 /// Time for the last spans at shutdown.
 const LAST_WAIT: Duration = Duration::from_secs(2);
 
-/// Connects to the receiver of own traces. Called again after each failure, because files of certificates change.
+/// Connects to the receiver of self-traces. Called again after each failure, because files of certificates change.
 pub struct ConnectReceiver(Box<dyn Fn() -> Result<Channel, BoxError> + Send + Sync>);
 
 impl ConnectReceiver {
@@ -53,17 +53,17 @@ impl fmt::Debug for ConnectReceiver {
     }
 }
 
-/// Parts of the client library's texts about answers that are not gRPC, by HTTP/1 and HTTP/2: it has no types for them.
+/// Parts of the client library's messages about responses that are not gRPC; it has no error types for them.
 const NOT_GRPC: [&str; 3] = ["FRAME_SIZE_ERROR", "invalid compression flag", "grpc-status header missing"];
 /// Statuses there that a proxy sends while the receiver is down or busy.
 const UNAVAILABLE: [&str; 4] = [" 429", " 502", " 503", " 504"];
 
 /// Why spans were not sent.
 #[derive(Debug, thiserror::Error)]
-#[error("{receiver} did not take spans{hint}")]
+#[error("{receiver} did not take spans{advice}")]
 struct NotSent {
     receiver: String,
-    hint: &'static str,
+    advice: &'static str,
     source: BoxError,
 }
 
@@ -72,12 +72,12 @@ impl NotSent {
         let text = source.to_string();
         let has = |parts: &[&str]| parts.iter().any(|part| text.contains(part));
         // A port for OTLP over HTTP answers, too.
-        let hint = if has(&NOT_GRPC) && !has(&UNAVAILABLE) {
+        let advice = if has(&NOT_GRPC) && !has(&UNAVAILABLE) {
             "; it must be a port for OTLP over gRPC, usually 4317"
         } else {
             ""
         };
-        Self { receiver, hint, source }
+        Self { receiver, advice, source }
     }
 }
 
@@ -85,11 +85,11 @@ impl NotSent {
 #[derive(Debug)]
 pub(super) struct Sender {
     pub(super) spans: mpsc::Receiver<SpanData>,
-    /// What was not acknowledged yet.
+    /// Spans that were not acknowledged yet.
     batch: Vec<SpanData>,
     resource: ResourceAttributesWithSchema,
     headers: MetadataMap,
-    /// What errors call it.
+    /// The receiver's name in errors.
     receiver: String,
     connect: ConnectReceiver,
     client: Option<TraceServiceClient<Channel>>,
@@ -101,7 +101,8 @@ impl Sender {
         spans: mpsc::Receiver<SpanData>,
         resource: &Resource,
         headers: HeaderMap,
-        (receiver, connect): (String, ConnectReceiver),
+        receiver: String,
+        connect: ConnectReceiver,
         lost: Counter,
     ) -> Self {
         let (resource, headers) = (resource.into(), MetadataMap::from_headers(headers));
@@ -150,7 +151,7 @@ impl Sender {
                 }
             }
         };
-        // What is there by then is sent.
+        // After the timeout, the batch is sent as it is.
         drop(timeout(BATCH_WAIT, others).await);
         true
     }
@@ -170,7 +171,7 @@ impl Sender {
         if let Some(partial) = response.partial_success
             && let Ok(rejected @ 1..) = u64::try_from(partial.rejected_spans)
         {
-            debug!(rejected, reason = partial.error_message, "spans of own traces were rejected");
+            debug!(rejected, reason = partial.error_message, "spans of self-traces were rejected");
             self.lost.inc_by(rejected);
         }
         self.batch.clear();
@@ -194,7 +195,7 @@ mod tests {
 
     use super::*;
 
-    const HINT: &str = "SETTING did not take spans; it must be a port for OTLP over gRPC, usually 4317";
+    const ADVICE: &str = "SETTING did not take spans; it must be a port for OTLP over gRPC, usually 4317";
 
     async fn listen() -> (TcpListener, String) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -211,8 +212,8 @@ mod tests {
     #[tokio::test]
     async fn a_port_that_does_not_speak_grpc_is_called_wrong() {
         for (status, body, expected) in [
-            (StatusCode::NOT_FOUND, "not found", HINT),
-            (StatusCode::NOT_FOUND, "", HINT),
+            (StatusCode::NOT_FOUND, "not found", ADVICE),
+            (StatusCode::NOT_FOUND, "", ADVICE),
             (StatusCode::BAD_GATEWAY, "the collector restarts", "SETTING did not take spans"),
             (StatusCode::SERVICE_UNAVAILABLE, "", "SETTING did not take spans"),
         ] {
@@ -233,7 +234,7 @@ mod tests {
         };
         tokio::select! {
             () = http1 => unreachable!("it serves until the test ends"),
-            said = failure(address) => assert_eq!(said, HINT),
+            said = failure(address) => assert_eq!(said, ADVICE),
         }
     }
 

@@ -140,7 +140,7 @@ impl Activity {
         let late = state.untaken.iter().filter(|answer| answer.since + timeouts.answer <= now);
         let late: Vec<_> = late.filter_map(|answer| answer.rest.upgrade()).collect();
         drop(state);
-        // One that is locked is being read.
+        // A body that is locked is being read.
         late.iter().filter(|rest| rest.try_lock().is_some_and(|mut rest| rest.take().is_some())).count()
     }
 

@@ -26,7 +26,7 @@ const NO_CERTIFICATE: &str = "this port requires a client certificate";
 
 /// Size of a body that is read though its request is refused: that of a large OTLP request.
 const DISCARD_BYTES_MAX: usize = 16 << 20;
-/// Time for reading it.
+/// Timeout for draining the body of a refused request.
 const DISCARD_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// Puts the rules of the options before all routes, also those that do not exist.

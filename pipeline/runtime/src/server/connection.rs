@@ -227,7 +227,7 @@ struct Requests {
     settings: Arc<Settings>,
     activity: Arc<Activity>,
     client: Option<ClientCertificate>,
-    /// None if it is gone already.
+    /// The client's address; `None` if it has disconnected already.
     peer: Option<SocketAddr>,
 }
 

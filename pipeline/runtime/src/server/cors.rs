@@ -49,7 +49,7 @@ impl WebPages {
         let pages = self.clone();
         let allowed = AllowOrigin::predicate(move |origin, request| {
             let may_use = pages.may_use(origin.as_bytes(), request.uri.path());
-            // Browsers tell a page nothing of the reason.
+            // Browsers hide the reason of a CORS failure from the page.
             if !may_use && request.method == Method::OPTIONS {
                 let (origin, path) = (String::from_utf8_lossy(origin.as_bytes()), request.uri.path());
                 REFUSED.warn(&format!("{origin:.200} at {path:.200}"));

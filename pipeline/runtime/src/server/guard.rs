@@ -16,8 +16,8 @@ pub trait Guard: Send + Sync + Debug {
     async fn admit(&self, request: &mut Parts) -> Result<(), Response>;
 }
 
-/// An extension of requests that were admitted though nobody knows who sent them: answers must not say more than that
-/// the process is there, and whether it is ready.
+/// Marks a request that was admitted without authentication: the response may only say that the process is there, and
+/// whether it is ready.
 #[derive(Clone, Copy, Debug)]
 pub struct Anonymous;
 

@@ -24,7 +24,7 @@ pub(super) async fn shake_hands(
     stream: TcpStream,
 ) -> io::Result<(Stream, Option<ClientCertificate>)> {
     let Some(acceptor) = tls.acceptor() else { return Ok((Either::Left(stream), None)) };
-    // In a box, as connections in plain text should not have room for it.
+    // Boxed, so that plaintext connections do not carry the memory of a TLS handshake.
     let stream = Box::pin(acceptor.accept(stream)).await?;
     let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
     let client = shown.map(|certificate| identify(certificate)).transpose()?;
@@ -44,7 +44,7 @@ pub(super) fn certificate_problem(error: &io::Error) -> Option<String> {
             | CertificateExpired
             | CertificateRevoked
             | CertificateUnknown
-            // An authority has the same name, but another key.
+            // A CA has the same name, but another key.
             | DecryptError
             | UnknownCA
             | UnsupportedCertificate),
@@ -53,7 +53,7 @@ pub(super) fn certificate_problem(error: &io::Error) -> Option<String> {
     }
 }
 
-/// What a certificate says of its owner.
+/// Reads the identity of the client from its certificate.
 fn identify(der: &[u8]) -> Result<ClientCertificate, ErrorStack> {
     let certificate = X509::from_der(der)?;
     let mut subject = Vec::new();

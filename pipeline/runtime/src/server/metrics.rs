@@ -73,9 +73,9 @@ impl Drop for OpenConnection {
 /// Why a connection was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Refusal {
-    /// Its address has reached its limit, and none of its connections is idle.
+    /// The client's IP address has reached its limit, and none of its connections is idle.
     Address,
-    /// The system could not accept it.
+    /// The `accept` call failed.
     Accept,
     /// The TLS handshake failed.
     Tls,

@@ -23,20 +23,20 @@ const RESERVED_PART: u64 = 4;
 /// Timeouts of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// For the first byte of a request after the connection was accepted, including the TLS handshake.
+    /// Timeout for the first byte of a request after the connection was accepted, including the TLS handshake.
     pub first_byte: Duration,
-    /// For the head of a request, from its first byte.
+    /// Timeout for the headers of a request, from its first byte.
     pub head: Duration,
-    /// For more of a request's body.
+    /// Timeout for the next chunk of a request's body.
     pub body: Duration,
-    /// For reading more of a response.
+    /// Timeout for the client to read more of a response.
     pub answer: Duration,
-    /// For the next request.
+    /// Timeout of an idle connection.
     pub idle: Duration,
 }
 
 impl Timeouts {
-    /// The same time for each of them.
+    /// Sets all timeouts to `time`.
     #[must_use]
     pub const fn all(time: Duration) -> Self {
         Self { first_byte: time, head: time, body: time, answer: time, idle: time }

@@ -40,9 +40,9 @@ async fn phases_stop_one_after_the_other() {
     tasks.spawn_ordered(1, "ingester", tell(&story, "ingester"));
     tasks.spawn("distributor", tell(&story, "distributor"));
     tasks.run_until(ready(())).await.unwrap();
-    let wanted =
+    let expected =
         ["distributor asked", "distributor done", "ingester asked", "ingester done", "querier asked"];
-    assert_eq!(story.lock()[..5], wanted);
+    assert_eq!(story.lock()[..5], expected);
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ async fn what_outlives_the_grace_period_is_aborted_and_named() {
 }
 
 #[tokio::test]
-async fn draining_is_told_before_any_task_is_asked() {
+async fn draining_is_reported_before_any_task_is_asked() {
     let mut tasks = Supervisor::new(LONG);
     let draining = tasks.draining();
     let seen = draining.clone();

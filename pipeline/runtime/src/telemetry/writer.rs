@@ -154,7 +154,7 @@ impl<'a> MakeWriter<'a> for LogWriter {
     }
 }
 
-/// Each write is one line, because the formatter writes an event in one piece.
+/// Each write is one line, because the formatter writes an event at once.
 impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.0.add(line.to_vec());
@@ -192,11 +192,12 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_nobody_reads_are_counted_and_told_of_later() {
+    fn lines_that_nobody_reads_are_counted_and_reported_later() {
         let (open, gate) = sync_channel(100);
         let (to, read) = sync_channel(100);
-        let (tell, told) = sync_channel(100);
-        let mut writer = LogWriter::new(Pipe { gate, to }, 40, move |lost| tell.send(lost).unwrap()).unwrap();
+        let (report, reported) = sync_channel(100);
+        let mut writer =
+            LogWriter::new(Pipe { gate, to }, 40, move |lost| report.send(lost).unwrap()).unwrap();
         for number in 0..10 {
             // Four of ten bytes fit; nothing waits.
             writer.write_all(format!("line    {number}\n").as_bytes()).unwrap();
@@ -205,9 +206,9 @@ mod tests {
         (0..4).for_each(|_| open.send(()).unwrap());
         let lines: Vec<_> = (0..4).map(|_| read.recv().unwrap()).collect();
         assert_eq!(lines, ["line    0\n", "line    1\n", "line    2\n", "line    3\n"]);
-        assert_eq!(told.recv().unwrap(), 6, "once");
+        assert_eq!(reported.recv().unwrap(), 6, "once");
         LogWriter::flush(&writer);
-        assert!(told.try_recv().is_err());
+        assert!(reported.try_recv().is_err());
         drop(open);
         writer.last_word("to nobody");
         assert_eq!(writer.0.lost.get(), 7);

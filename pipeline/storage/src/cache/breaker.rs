@@ -21,9 +21,9 @@ pub(super) struct Breaker(Mutex<State>);
 struct State {
     failures: u32,
     pauses: Backoff,
-    /// Nobody tries it before.
+    /// The circuit is open until then: no request is sent.
     until: Option<Instant>,
-    /// After a pause, one caller tries it. The others wait for what it finds, or for another pause.
+    /// The circuit is half-open: after a pause, one caller sends a trial request, whose result decides.
     trial: bool,
 }
 
@@ -49,16 +49,16 @@ impl Breaker {
         }
     }
 
-    /// It worked.
-    pub(super) fn worked(&self) {
+    /// Records a success.
+    pub(super) fn succeeded(&self) {
         *self.0.lock() = State::default();
     }
 
-    /// It failed. Returns the pause that begins now, if one does.
+    /// Records a failure. Returns the pause that begins now, if one does.
     pub(super) fn failed(&self) -> Option<Duration> {
         let mut state = self.0.lock();
         state.failures = state.failures.saturating_add(1);
-        // Others that had begun before the pause fail, too.
+        // Requests that began before the pause fail, too, and must not prolong it.
         if state.failures < FAILURES_MAX || (state.until.is_some() && !state.trial) {
             return None;
         }
@@ -91,7 +91,7 @@ mod tests {
         assert!(!breaker.allows());
         advance(PAUSE_MIN).await;
         assert!(breaker.allows());
-        breaker.worked();
+        breaker.succeeded();
         assert!(breaker.allows() && breaker.allows());
         assert_eq!(breaker.failed(), None);
     }

@@ -11,16 +11,16 @@ settings! {
         /// Folder on a fast local disk where a querier keeps what it reads of blocks. Each querier needs its own.
         /// Empty: no such cache.
         disk_folder: PathBuf = PathBuf::new(),
-        /// Size limit of that folder. When it is reached, or the disk is full, what was not used for longest is
+        /// Size limit of the disk cache. When it is reached, or the disk is full, the least recently used files are
         /// deleted.
         disk_bytes_max: ByteSize = ByteSize::gib(10),
         /// Memcached servers that all queriers share, as `host:port`, separated by commas. Version 1.6 or newer. Empty:
         /// no such cache.
         memcached_servers: String = String::new(),
-        /// How long a lookup in memcached may take, and 20 ms more per MiB. A server that fails three times in a row is
+        /// Timeout of a lookup in memcached, plus 20 ms per MiB. A server that fails three times in a row is
         /// left alone for a while.
         memcached_timeout: Duration = Duration::from_millis(50),
-        /// Memory for what waits to be written to each of these caches. What does not fit is not cached there.
+        /// Memory for the write queue of each cache. Bytes that do not fit are not cached there.
         write_bytes_max: ByteSize = ByteSize::mib(32),
     }
 }

@@ -163,7 +163,7 @@ impl Folder {
         Ok(())
     }
 
-    /// Counts a file, and deletes others for it.
+    /// Counts a file, and evicts others to make room.
     fn add(&self, name: u128, bytes: u64) {
         let evicted = self.files.lock().add(name, bytes);
         self.delete(evicted);

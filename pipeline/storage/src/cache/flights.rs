@@ -24,13 +24,13 @@ const SHARED_MAX: Duration = Duration::from_secs(1);
 pub(super) struct Flights(Mutex<HashMap<Request, Callers>>);
 
 type Request = (Path, Vec<Range<u64>>);
-type Flight = OnceCell<Answer>;
+type Flight = OnceCell<SharedResult>;
 /// How many share a read.
 type Callers = (usize, Arc<Flight>);
 
-/// What others get of an answer: errors cannot be cloned.
+/// The result that coalesced requests share; errors cannot be cloned.
 #[derive(Clone, Debug)]
-enum Answer {
+enum SharedResult {
     Read(Vec<Bytes>),
     NotFound(String),
     Failed(String),
@@ -57,7 +57,7 @@ impl Flights {
         let mut own = None;
         let for_all = async {
             let result = read.as_mut().await;
-            let answer = Answer::of(&result);
+            let answer = SharedResult::of(&result);
             own = Some(result);
             answer
         };
@@ -77,7 +77,7 @@ impl Flights {
     }
 }
 
-impl Answer {
+impl SharedResult {
     fn of(result: &Result<Vec<Bytes>>) -> Self {
         match result {
             Ok(parts) => Self::Read(parts.clone()),

@@ -1,5 +1,5 @@
 //! Entries on a memcached server.
-//! Owns: its connections. Does not own: which server has an entry, and time limits.
+//! Owns: its connections. Does not own: which server has an entry, and timeouts.
 
 mod connection;
 
@@ -24,12 +24,12 @@ pub(super) struct MemcachedServer {
     /// `host:port`.
     address: String,
     idle: Mutex<Vec<Connection>>,
-    turns: Semaphore,
+    permits: Semaphore,
 }
 
 impl MemcachedServer {
     pub(super) fn new(address: &str) -> Self {
-        Self { address: address.to_owned(), idle: Mutex::default(), turns: Semaphore::new(CONNECTIONS_MAX) }
+        Self { address: address.to_owned(), idle: Mutex::default(), permits: Semaphore::new(CONNECTIONS_MAX) }
     }
 
     /// Takes a connection. A request that is given up drops it, so nobody reads the rest of its answer.
@@ -60,7 +60,7 @@ fn key(name: u128) -> String {
 #[async_trait]
 impl EntryStore for MemcachedServer {
     async fn get(&self, names: Vec<u128>) -> Result<Vec<Option<Bytes>>, BoxError> {
-        let _turn = self.turns.acquire().await?;
+        let _permit = self.permits.acquire().await?;
         let mut connection = self.connection().await?;
         let keys: Vec<String> = names.into_iter().map(key).collect();
         let found = connection.get(&keys).await;
@@ -68,7 +68,7 @@ impl EntryStore for MemcachedServer {
     }
 
     async fn put(&self, name: u128, entry: Bytes) -> Result<(), BoxError> {
-        let _turn = self.turns.acquire().await?;
+        let _permit = self.permits.acquire().await?;
         let mut connection = self.connection().await?;
         let stored = connection.set(&key(name), &entry, ENTRY_SECONDS_MAX).await;
         self.release(connection, stored)

@@ -18,11 +18,11 @@ pub(super) enum TierName {
 /// What became of a range that was looked up or offered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub(super) enum Outcome {
-    /// It was there.
+    /// The cache had the range.
     Hit,
-    /// It was not.
+    /// The cache did not have the range.
     Miss,
-    /// It was written.
+    /// The range was written to the cache.
     Written,
     /// Too much waited to be written.
     Dropped,

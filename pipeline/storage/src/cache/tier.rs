@@ -1,5 +1,5 @@
 //! A cache outside of the process: a local disk, or memcached servers.
-//! Owns: which of its stores has a file, time limits, pauses after failures, checking what comes back, and writing in
+//! Owns: which of its stores has a file, timeouts, pauses after failures, checking what comes back, and writing in
 //! the background.
 //! Does not own: how entries are kept there ([`EntryStore`]).
 //! Guarantee: a lookup returns the bytes that were offered for the range, or none. An entry store that hangs, fails or
@@ -27,9 +27,9 @@ use super::breaker::Breaker;
 use super::entry::{Key, parts};
 use super::metrics::{CacheMetrics, Outcome, TierName};
 
-/// Added to the time limit of a lookup for each mebibyte: a network of 1 Gbit/s takes 9 ms.
+/// Added to the timeout of a lookup for each mebibyte: a network of 1 Gbit/s takes 9 ms.
 const WAIT_PER_MEBIBYTE: Duration = Duration::from_millis(20);
-/// Time limit of a write, which nobody waits for.
+/// Timeout of a write, which runs in the background.
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Entries that wait to be written. The memory for them has a limit of its own.
 const WRITES_WAITING_MAX: usize = 4096;
@@ -124,7 +124,7 @@ impl Tier {
         let entries = answered(self.lookup_wait + wait, member.entries.get(names)).await;
         match entries.and_then(|entries| decoded(&keys, entries)) {
             Ok(found) => {
-                member.lookups.worked();
+                member.lookups.succeeded();
                 for range in &found {
                     self.metrics.looked_up(self.name, range.as_ref().map(Bytes::len));
                 }
@@ -138,7 +138,7 @@ impl Tier {
         }
     }
 
-    /// What it costs to read that much of it.
+    /// The cost of reading `bytes` from this tier.
     pub(super) fn cost(&self, bytes: u64) -> ReadCosts {
         match self.name {
             TierName::Disk => ReadCosts { disk_bytes: bytes, ..ReadCosts::default() },
@@ -183,7 +183,7 @@ impl Tier {
         let written = member.entries.put(write.name, write.entry.clone());
         match answered(WRITE_WAIT_MAX, written).await {
             Ok(()) => {
-                member.writes.worked();
+                member.writes.succeeded();
                 self.metrics.wrote(self.name, Outcome::Written);
             }
             Err(error) => {

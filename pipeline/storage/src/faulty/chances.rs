@@ -29,7 +29,7 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// None at all.
+    /// No faults.
     pub const NONE: Self = Self {
         error_before: 0.0,
         error_after: 0.0,

@@ -59,7 +59,8 @@ fn clocks_of_senders_do_not_keep_blocks_for_ever() {
 fn the_longest_class_of_a_trace_counts() {
     let kept = |age: u64| {
         let start = ago(days(age)).0;
-        let mut data = spans(&[(1, start), (2, start), (3, start), (4, start)]);
+        // A span without a time does not make the first trace slow.
+        let mut data = spans(&[(1, start), (2, start), (3, start), (4, start), (1, 0)]);
         let all = &mut data.resource_spans[0].scope_spans[0].spans;
         all[1].status = Some(Status { code: ERROR, message: String::new() });
         all[2].end_time_unix_nano = start + 5_000_000_000;

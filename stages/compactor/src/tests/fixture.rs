@@ -195,10 +195,10 @@ impl Fixture {
         self.chain().append(&state, &Proposal::new(body, self.random.bytes())).await.unwrap();
     }
 
-    pub(super) async fn hint(&self) {
+    pub(super) async fn notify(&self) {
         let (value, headers) = (b"{}".to_vec().into(), Vec::new());
-        let hint = NewRecord { partition: PARTITION, key: None, headers, value };
-        self.log.append(&self.topics.ledger, vec![hint]).await.unwrap();
+        let notification = NewRecord { partition: PARTITION, key: None, headers, value };
+        self.log.append(&self.topics.ledger, vec![notification]).await.unwrap();
     }
 
     /// Makes appends to the log take up to this time.
@@ -207,7 +207,7 @@ impl Fixture {
     }
 
     /// The records of the ledger topic.
-    pub(super) fn hints(&self) -> Vec<bytes::Bytes> {
+    pub(super) fn notifications(&self) -> Vec<bytes::Bytes> {
         let records = self.log.handle().records(&self.topics.ledger, PARTITION);
         records.into_iter().map(|record| record.value).collect()
     }

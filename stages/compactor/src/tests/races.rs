@@ -22,7 +22,7 @@ fn of_several_compactors_one_wins() {
             fixture.start("c");
             for _ in 0..8 {
                 fixture.ingest(5).await;
-                fixture.hint().await;
+                fixture.notify().await;
                 tokio::time::sleep(Duration::from_secs(7)).await;
             }
             let before = fixture.spans().await;

@@ -5,7 +5,7 @@ use vivace_log::{Log, MemoryLog, TopicsConfig};
 use vivace_model::{ByteSize, IngestionLimits, RateStrategy};
 
 use super::*;
-use crate::rates::Counted;
+use crate::rates::RateUnit;
 
 /// Bytes per second of all distributors together.
 const RATE: u64 = 1_000_000;
@@ -53,7 +53,7 @@ async fn passed(distributors: &[Member], sent: &[u64], seconds: u32) -> u64 {
     for _ in 0..steps {
         for (distributor, sent) in distributors.iter().zip(sent) {
             let bytes = sent / 20;
-            if bytes > 0 && distributor.rates.ask(&tenant, &limits, Counted::Bytes, bytes, true).is_ok() {
+            if bytes > 0 && distributor.rates.ask(&tenant, &limits, RateUnit::Bytes, bytes, true).is_ok() {
                 passed += bytes;
             }
         }

@@ -50,7 +50,7 @@ pub(super) struct Rules {
     /// How long its traces are kept; zero: for ever.
     pub(super) retention: Duration,
     pub(super) now: UnixNanos,
-    /// Whether the request has a span in own traces.
+    /// Whether the request has a span in self-traces.
     pub(super) is_traced: bool,
 }
 
@@ -68,7 +68,7 @@ pub(super) struct Prepared {
     pub(super) spans: usize,
     /// Size of the request as plain protobuf.
     pub(super) bytes: usize,
-    /// What will be in the log, in all and by attributes.
+    /// The spans and bytes that go into the log, in total and by attributes.
     pub(super) usage: Usage,
     pub(super) usage_by_values: UsageByValues,
     pub(super) rules: Rules,
@@ -76,7 +76,7 @@ pub(super) struct Prepared {
     pub(super) expired: Option<ExpiredSpans>,
     /// Errors of spans whose JSON was unreadable.
     pub(super) unreadable: Vec<Unreadable>,
-    /// All of its spans are those of own traces. To trace that, too, would never end, if they come by a collector.
+    /// All spans of the request come from self-tracing. Tracing their ingest would loop if they pass a collector.
     pub(super) is_own: bool,
     /// Memory of the records.
     pub(super) permit: RequestPermit,

@@ -1,4 +1,4 @@
-//! Ingests one partition of a topic that others fill: `read -> check each record -> append them together -> commit`.
+//! Ingests one partition of an external topic: `read -> check each record -> append them together -> commit`.
 //! Owns: where to start, and which faults are waited out. Does not own: checks and limits (`intake`).
 //! Guarantee: an offset is committed only when each record before it is durable in our log, or can never be stored
 //! and is counted.
@@ -156,7 +156,7 @@ impl<'a> PartitionReader<'a> {
                 match self.check(record).await {
                     Ok(record) => checked.push(record),
                     Err(error) if error.kind() == ErrorKind::Unavailable => {
-                        // Those before it hold memory, and should not wait with it.
+                        // Store the earlier records first: they hold memory, and should not wait with this one.
                         self.store(&mut checked, record.offset).await?;
                         self.wait(&error, &mut pauses).await?;
                         continue;

@@ -140,7 +140,7 @@ async fn old_connections_are_closed_and_their_requests_finished() {
     stream.read_to_string(&mut answer).await.unwrap();
     assert!(answer.starts_with("HTTP/1.1 200 OK") && answer.contains("connection: close"), "{answer}");
 
-    // A gRPC client connects anew. A request that it was about to send on a connection while that was closed fails with
+    // A gRPC client reconnects. A request that it was about to send on a connection while that was closed fails with
     // `Cancelled`, without having been sent; exporters of OTLP send such a one again.
     stage.log.gate.add_permits(100);
     let mut client = stage.client().await;

@@ -1,4 +1,4 @@
-//! Topics that others fill, on the in-memory log with paused time.
+//! External topics, on the in-memory log with paused time.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ use crate::support::{NOW, PARTITIONS, request, span};
 const GROUP: &str = "vivace-distributor";
 const FIRST: Partition = Partition(0);
 
-/// The log that others fill, and ours.
+/// The external log, and ours.
 struct Logs {
     theirs: Arc<MemoryLog>,
     ours: Arc<MemoryLog>,
@@ -99,7 +99,7 @@ impl Logs {
                 .clock(Arc::new(ManualClock::new(NOW)))
                 .multitenancy(multitenancy)
                 .limits(Watched::fixed(limits))
-                .foreign_log(theirs, readiness.clone(), Random::seeded(1));
+                .external_log(theirs, readiness.clone(), Random::seeded(1));
         let (shutdown, mut task) = (CancellationToken::new(), JoinSet::new());
         task.spawn(distributor.bind().await.unwrap().run(shutdown.clone()));
         Running { registry, readiness, shutdown, task }

@@ -85,7 +85,7 @@ fn of_trace(trace: u8, number: u64) -> Span {
 }
 
 #[tokio::test(start_paused = true)]
-async fn all_pieces_answer_from_every_boundary_exactly() {
+async fn all_segments_answer_from_every_boundary_exactly() {
     let rig = Rig::start(config()).await;
     rig.append_spans(0..10).await;
     rig.listed(10).await;

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use tonic::Code;
-use vivace_build::RejectReason;
+use vivace_block_builder::RejectReason;
 use vivace_ledger::EntryBody;
 use vivace_log::NewRecord;
 use vivace_model::{ErrorKind, Offset, OffsetRange, Partition};
@@ -29,7 +29,7 @@ fn has_marker(data: &[u8]) -> bool {
 }
 
 /// Makes that step panic for records with the marker.
-fn strike(point: &'static str) -> FailPointHook {
+fn panic_at(point: &'static str) -> FailPointHook {
     hook_fail_points(FAIL_POINTS, move |name, data| name == point && data.is_some_and(has_marker))
 }
 
@@ -46,7 +46,7 @@ fn without(numbers: std::ops::Range<u64>, bad: &[u64]) -> Vec<u64> {
 async fn a_record_that_fails_at_any_step_is_quarantined_alone_and_the_partition_goes_on() {
     for point in ["ingester.decoding", "ingester.sealing", "ingester.encoding"] {
         let bad = [3, 17, 18];
-        let hook = strike(point);
+        let hook = panic_at(point);
         let mut rig = Rig::start(config()).await;
         rig.append(records(0..40, &bad)).await;
         rig.listed(40).await;
@@ -76,7 +76,7 @@ async fn a_record_that_fails_at_any_step_is_quarantined_alone_and_the_partition_
 
 #[tokio::test(start_paused = true)]
 async fn quarantined_records_are_taken_in_again_after_a_mend_each_once() {
-    let hook = strike("ingester.encoding");
+    let hook = panic_at("ingester.encoding");
     let rig = Rig::start(config()).await;
     let mut all = records(0..20, &[3, 17]);
     all.push(record_of(vec![0xff; 20].into(), None));
@@ -101,7 +101,7 @@ async fn quarantined_records_are_taken_in_again_after_a_mend_each_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_record_that_still_fails_is_quarantined_again() {
-    let hook = strike("ingester.decoding");
+    let hook = panic_at("ingester.decoding");
     let rig = Rig::start(config()).await;
     rig.append(records(0..10, &[3])).await;
     rig.listed(10).await;
@@ -151,7 +151,7 @@ async fn a_replay_quarantines_the_same_records_again_and_no_others() {
 
 #[tokio::test(start_paused = true)]
 async fn other_partitions_and_later_records_are_as_if_nothing_was() {
-    let _hook = strike("ingester.sealing");
+    let _hook = panic_at("ingester.sealing");
     let rig = Rig::start(Config { rows_max: 1000, ..config() }).await;
     rig.append(records(0..500, &[499])).await;
     rig.listed(500).await;
@@ -165,7 +165,7 @@ async fn other_partitions_and_later_records_are_as_if_nothing_was() {
 #[tokio::test(start_paused = true)]
 async fn recent_data_is_exact_or_refused_while_a_record_is_looked_for() {
     for point in ["ingester.decoding", "ingester.sealing"] {
-        let _hook = strike(point);
+        let _hook = panic_at(point);
         let rig = Rig::start(config()).await;
         rig.append(records(0..25, &[12])).await;
         let mut refused = 0;
@@ -196,7 +196,7 @@ async fn recent_data_is_exact_or_refused_while_a_record_is_looked_for() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_panic_that_has_nothing_to_do_with_records_is_told_and_tried_again() {
+async fn a_panic_that_has_nothing_to_do_with_records_is_reported_and_tried_again() {
     let broken = Rc::new(Cell::new(true));
     let is_broken = Rc::clone(&broken);
     let hook = hook_fail_points(FAIL_POINTS, move |name, _| name == "ingester.listing" && is_broken.get());
@@ -235,7 +235,7 @@ fn storm(seed: u64, point: &'static str) -> FailPointHook {
         let chance = u64::from_le_bytes(random.bytes()) % 100;
         let panics = passes < 400 && chance < 15;
         if panics && SET_POINTS.contains(&name) {
-            // What strikes the same record three times in a row cannot be told from its fault.
+            // Three panics in a row at the same record look like a fault of that record.
             in_a_row += 1;
             return in_a_row <= 2;
         }

@@ -183,7 +183,7 @@ async fn replays_race_with_ingest_and_lose_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_topic_made_anew_is_refused_until_it_is_named() {
+async fn a_recreated_topic_is_refused_until_it_is_named() {
     let mut rig = three_blocks().await;
     rig.stop().await;
     assert!(rig.state().await.last().is_some());

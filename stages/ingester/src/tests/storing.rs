@@ -27,8 +27,8 @@ async fn records_become_listed_blocks_and_the_commit_follows() {
     assert_eq!(file.size, block.bytes);
     tokio::time::sleep(Duration::from_millis(1)).await;
     assert_eq!(rig.committed(), Some(Offset(10)));
-    let hints = rig.handle.records(&rig.topics.ledger, P);
-    assert_eq!(hints[0].value, r#"{"partition":0,"sequence":1}"#);
+    let notifications = rig.handle.records(&rig.topics.ledger, P);
+    assert_eq!(notifications[0].value, r#"{"partition":0,"sequence":1}"#);
 }
 
 /// What a block says is what pruning goes by, so it must be right for every record in it.

@@ -71,7 +71,7 @@ pub(crate) struct NativeHistogram {
     /// The newest tick.
     #[serde(default)]
     at: UnixNanos,
-    /// All that it has was written.
+    /// Whether all observations were written.
     #[serde(default)]
     is_written: bool,
 }
@@ -121,7 +121,7 @@ impl NativeHistogram {
             && self.at.since(self.birth.started()) >= layout.reset_after
     }
 
-    /// Makes one bucket of each two.
+    /// Halves the resolution by merging each pair of buckets.
     fn widen(&mut self) {
         self.schema -= 1;
         let mut wider = BTreeMap::<i32, Total>::new();

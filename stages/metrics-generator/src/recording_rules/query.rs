@@ -23,11 +23,11 @@ use crate::labels::{Labels, label_name};
 /// Most attributes in `by()`.
 const LABELS_MAX: usize = 16;
 
-/// What is made of the spans that a rule selects.
+/// The aggregation of the spans that a rule selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Function {
-    /// Their number.
+    /// The number of spans.
     Count,
     /// The sum of an attribute.
     Sum,

@@ -12,7 +12,7 @@ use crate::spans::SpanView;
 
 /// A batch is full with so many spans.
 const SPANS_MAX: usize = 4096;
-/// Or with so many bytes.
+/// A batch is also full at this size.
 const BYTES_MAX: usize = 1 << 20;
 
 /// Spans as OTLP `TracesData`.
@@ -21,7 +21,7 @@ pub(super) struct SpanBatch {
     traces_data: RequestWriter,
     spans: usize,
     received: UnixNanos,
-    /// Of the last span: spans that follow each other often have the same resource and scope.
+    /// The resource and scope of the last span, which the next one often shares.
     context: Option<u64>,
 }
 

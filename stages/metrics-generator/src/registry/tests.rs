@@ -81,7 +81,7 @@ fn entities_are_written_in_the_order_of_their_first_span() {
 }
 
 #[test]
-fn an_idle_entity_ends_and_begins_anew() {
+fn an_idle_entity_ends_and_restarts() {
     let mut world = World::new(0);
     world.count("a");
     world.count("b");

@@ -9,14 +9,14 @@ use jiff::fmt::rfc2822::DateTimeParser;
 
 use super::protocol::Protocol;
 
-/// Headers in which a receiver that knows version 2.0 says how much it wrote. Exemplars are told, too, but may be lost.
+/// Headers in which a receiver of version 2.0 says how much it wrote. Its count of exemplars is ignored.
 pub(crate) const SAMPLES_WRITTEN: &str = "x-prometheus-remote-write-samples-written";
 pub(crate) const HISTOGRAMS_WRITTEN: &str = "x-prometheus-remote-write-histograms-written";
 pub(crate) const EXEMPLARS_WRITTEN: &str = "x-prometheus-remote-write-exemplars-written";
 
 /// What Prometheus says, with status 500, if it takes no native histograms.
 const HISTOGRAMS_DISABLED: &str = "native histograms are disabled";
-/// What to do about it.
+/// The advice for a receiver that refuses native histograms.
 const HISTOGRAMS_ADVICE: &str = "start Prometheus with --enable-feature=native-histograms, or set \
     generate_native_histograms to classic in the overrides file";
 
@@ -25,7 +25,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5 * 60);
 
 /// The answer to a request.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct WriteResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     /// The beginning of the body.
@@ -50,7 +50,7 @@ pub(crate) struct Refusal {
     /// What the receiver said.
     pub(crate) reason: String,
     pub(crate) samples: usize,
-    /// It may have refused good samples for bad ones in the same request.
+    /// The receiver may have refused good samples because of bad ones in the same request.
     pub(crate) may_hit_good_ones: bool,
 }
 
@@ -61,7 +61,7 @@ impl Refusal {
     }
 }
 
-impl Answer {
+impl WriteResponse {
     /// The verdict on a request with so many samples.
     pub(crate) fn verdict(&self, protocol: Protocol, samples: usize) -> Verdict {
         let status = self.status;
@@ -78,7 +78,7 @@ impl Answer {
             Protocol::V1 => 0,
             Protocol::V2 => match self.written() {
                 Some(written) => written,
-                // An old receiver finds nothing that it knows in the request: it may well be content.
+                // A receiver of version 1.0 sees an empty request, and may answer with success.
                 None if status.is_success() || status == StatusCode::BAD_REQUEST => {
                     return Verdict::OldReceiver;
                 }
@@ -108,7 +108,7 @@ impl Answer {
     fn pause(&self) -> Duration {
         let Some(after) = self.header(header::RETRY_AFTER.as_str()) else { return Duration::ZERO };
         let pause = after.trim().parse().map(Duration::from_secs).ok().or_else(|| {
-            // Both by the clock of the receiver.
+            // Both dates are by the receiver's clock.
             let date = |text: &str| DateTimeParser::new().parse_timestamp(text).ok();
             let now = date(self.header(header::DATE.as_str())?)?;
             Duration::try_from(date(after)?.duration_since(now)).ok()
@@ -122,7 +122,7 @@ impl Answer {
 }
 
 /// The status and what the receiver said.
-impl fmt::Display for Answer {
+impl fmt::Display for WriteResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.status)?;
         match self.text.trim() {
@@ -138,9 +138,9 @@ mod tests {
 
     use super::*;
 
-    fn answer(status: u16, headers: &[(&'static str, &'static str)]) -> Answer {
+    fn answer(status: u16, headers: &[(&'static str, &'static str)]) -> WriteResponse {
         let header = |&(name, value)| (HeaderName::from_static(name), HeaderValue::from_static(value));
-        Answer {
+        WriteResponse {
             status: StatusCode::from_u16(status).unwrap(),
             headers: headers.iter().map(header).collect(),
             text: "it said so\n".into(),
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn native_histograms_that_prometheus_does_not_take_are_given_up() {
         let text = "native histograms are disabled\n".to_owned();
-        let answer = Answer { text, ..answer(500, &[]) };
+        let answer = WriteResponse { text, ..answer(500, &[]) };
         for protocol in [Protocol::V1, Protocol::V2] {
             let Verdict::Decided(Some(refusal)) = answer.verdict(protocol, 5) else { panic!("{answer:?}") };
             assert_eq!((refusal.samples, refusal.may_hit_good_ones), (5, false));

@@ -28,7 +28,7 @@ impl AwsSigner {
     /// # Errors
     /// Says what is wrong with the variables `AWS_*`.
     pub(super) fn new(region: &str) -> Result<Self, String> {
-        // Nobody asks for the bucket.
+        // The client only provides credentials; its bucket is never used.
         let client = AmazonS3Builder::from_env().with_region(region).with_bucket_name("none").build();
         let client =
             client.map_err(|error| format!("no credentials for remote write: {}", causes(&error)))?;

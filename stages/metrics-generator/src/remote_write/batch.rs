@@ -14,7 +14,7 @@ use crate::series::{Metric, MetricType, Series, SeriesSink, SeriesValue};
 
 /// A batch is full with so many samples; what belongs together may exceed it.
 const SAMPLES_MAX: usize = 2000;
-/// Or with so many bytes of labels. Receivers take 32 MiB.
+/// A batch is also full with this many bytes of labels. Receivers take 32 MiB.
 const BYTES_MAX: usize = 4 << 20;
 /// The label with the name of a series.
 const NAME: &str = "__name__";
@@ -24,11 +24,11 @@ const NAME: &str = "__name__";
 pub(crate) struct Batch {
     at: UnixNanos,
     symbols: Symbols,
-    /// Of all series that have none of that name.
+    /// Labels that are added to every series that has none of that name.
     common_labels: Vec<Label>,
     /// Name of the label that an exemplar has.
     trace_id_label: Symbol,
-    /// Of all samples, one after the other.
+    /// The labels of all samples, concatenated.
     labels: Vec<Label>,
     samples: Vec<Sample>,
     boundaries: Vec<Sample>,
@@ -48,7 +48,7 @@ pub(super) struct Sample {
     pub(super) help: Symbol,
     pub(super) value: Value,
     pub(super) at: UnixNanos,
-    /// From when on the value counts, if it does.
+    /// The start timestamp of the value, if it has one.
     pub(super) started: Option<UnixNanos>,
     pub(super) exemplar: Option<TraceExemplar>,
 }
@@ -126,7 +126,7 @@ impl Batch {
         &self.symbols.texts[symbol as usize]
     }
 
-    /// Number of texts.
+    /// Number of strings in the symbol table.
     pub(super) fn symbols(&self) -> usize {
         self.symbols.texts.len()
     }

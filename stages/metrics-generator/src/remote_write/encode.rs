@@ -132,7 +132,7 @@ struct References<'a> {
     /// The place of each text of the batch; 0 if it has none yet. There is always the empty text.
     places: Vec<u64>,
     next: u64,
-    /// The texts so far, encoded.
+    /// The symbol table so far, encoded.
     symbols: Vec<u8>,
 }
 

@@ -17,7 +17,7 @@ use vivace_model::TenantId;
 
 use self::messages::{Exemplar, Histogram, Label, RequestV2, TimeSeries, WriteRequest};
 use super::Receiver;
-use super::answer::{Answer, EXEMPLARS_WRITTEN, HISTOGRAMS_WRITTEN, SAMPLES_WRITTEN};
+use super::answer::{EXEMPLARS_WRITTEN, HISTOGRAMS_WRITTEN, SAMPLES_WRITTEN, WriteResponse};
 use super::encode::STALE_BITS;
 use super::protocol::Protocol;
 
@@ -69,7 +69,7 @@ pub(crate) enum Fault {
     /// Its samples are written, but there is no answer.
     LostAnswer,
     /// Nothing is written, and this is the answer.
-    Answer(Answer),
+    WriteResponse(WriteResponse),
 }
 
 impl FakeReceiver {
@@ -134,7 +134,7 @@ impl FakeReceiver {
     }
 
     /// Writes what can be written.
-    fn receive(&self, headers: &HeaderMap, body: &[u8]) -> Answer {
+    fn receive(&self, headers: &HeaderMap, body: &[u8]) -> WriteResponse {
         let header = |name: &str| headers.get(name).map_or("", |value| value.to_str().unwrap());
         assert_eq!(header("content-encoding"), "snappy");
         let message = snap::raw::Decoder::new().decompress_vec(body).unwrap();
@@ -174,13 +174,17 @@ impl FakeReceiver {
         let written = written.map(|(name, count)| (HeaderName::from_static(name), HeaderValue::from(count)));
         let knows_both = protocol == Protocol::V2 && self.protocol == Protocol::V2;
         let headers = if knows_both { written.into_iter().collect() } else { HeaderMap::new() };
-        Answer { status, headers, text: errors.join("\n") }
+        WriteResponse { status, headers, text: errors.join("\n") }
     }
 }
 
 #[async_trait]
 impl Receiver for FakeReceiver {
-    async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<Answer, Box<dyn Error + Send + Sync>> {
+    async fn post(
+        &self,
+        headers: HeaderMap,
+        body: Bytes,
+    ) -> Result<WriteResponse, Box<dyn Error + Send + Sync>> {
         let fault = {
             let mut state = self.state.lock();
             state.requests.push(headers.clone());
@@ -190,12 +194,12 @@ impl Receiver for FakeReceiver {
             let tenant = headers.get(TenantId::HEADER).and_then(|tenant| tenant.to_str().ok());
             if state.limited.as_ref().is_some_and(|limited| Some(limited.as_str()) == tenant) {
                 let (status, text) = (StatusCode::TOO_MANY_REQUESTS, "rate limit".to_owned());
-                return Ok(Answer { status, headers: HeaderMap::new(), text });
+                return Ok(WriteResponse { status, headers: HeaderMap::new(), text });
             }
             state.faults.pop_front()
         };
         match fault {
-            Some(Fault::Answer(answer)) => Ok(answer),
+            Some(Fault::WriteResponse(answer)) => Ok(answer),
             Some(Fault::LostAnswer) => {
                 self.receive(&headers, &body);
                 Err("connection reset".into())

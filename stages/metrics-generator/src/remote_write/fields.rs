@@ -24,7 +24,7 @@ pub(super) fn put_signed(out: &mut Vec<u8>, field: u32, value: i32) {
     put_int(out, field, zigzag(value.into()));
 }
 
-/// A signed number as `sint32` and `sint64` have it: small ones are short.
+/// ZigZag encoding, as for `sint32` and `sint64`.
 pub(super) const fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }

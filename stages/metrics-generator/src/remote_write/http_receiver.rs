@@ -19,11 +19,11 @@ use vivace_model::{Secret, causes};
 use vivace_runtime::{Watched, WatchedError, read_file};
 
 use super::Receiver;
-use super::answer::Answer;
+use super::answer::WriteResponse;
 use super::aws::AwsSigner;
 use super::target::TargetConfig;
 
-/// So much is read of what a receiver says.
+/// The most bytes that are read of a response.
 const TEXT_BYTES_MAX: usize = 1000;
 const USER_AGENT: &str = concat!("vivace/", env!("CARGO_PKG_VERSION"));
 /// Interval of checks whether the files have changed, while there are requests.
@@ -55,7 +55,7 @@ impl PartialEq for CertifiedClient {
 /// The files of a target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Files {
-    authorities: Option<PemFile>,
+    ca_certificates: Option<PemFile>,
     /// Certificate and key.
     identity: Option<(PemFile, PemFile)>,
 }
@@ -73,7 +73,7 @@ impl HttpReceiver {
     /// Says what is wrong with the settings of the target.
     pub(crate) fn new(target: &TargetConfig) -> Result<Self, String> {
         let url = Url::parse(&target.url).ok().filter(|url| ["http", "https"].contains(&url.scheme()));
-        // It is not shown: it could have a password in it.
+        // The error does not show the URL, which could contain a password.
         let url = url.ok_or("the URL of remote write must begin with http:// or https://")?;
         let client = certified_client(target.clone(), default_headers(target)?);
         let client = client.map_err(|error| format!("remote write cannot be set up: {}", causes(&error)))?;
@@ -101,7 +101,7 @@ fn certified_client(
 ) -> Result<Watched<CertifiedClient>, WatchedError> {
     let certificate = target.certificate_files.as_ref().map(|(certificate, _)| certificate);
     let path = certificate.or(target.ca_file.as_ref()).cloned().unwrap_or_default();
-    // Building one reads all authorities of the system, which takes too long to do it at each check.
+    // Building a client reads all CA certificates of the system, which takes too long to do at each check.
     let newest: Mutex<Option<CertifiedClient>> = Mutex::default();
     Watched::load(path, move || {
         let files = Files::read(&target)?;
@@ -122,14 +122,14 @@ fn build(target: &TargetConfig, headers: HeaderMap, files: &Files) -> Result<Cli
         .redirect(Policy::none())
         .tls_danger_accept_invalid_certs(target.is_tls_unchecked)
         .default_headers(headers);
-    if let Some(file) = &files.authorities {
-        let authorities = Certificate::from_pem_bundle(file.bytes());
-        let authorities = authorities.map_err(|error| unusable(&file.path, &error))?;
-        if authorities.is_empty() {
+    if let Some(file) = &files.ca_certificates {
+        let ca_certificates = Certificate::from_pem_bundle(file.bytes());
+        let ca_certificates = ca_certificates.map_err(|error| unusable(&file.path, &error))?;
+        if ca_certificates.is_empty() {
             let problem = "no PEM file with certificates".to_owned();
             return Err(WatchedError::Content { path: file.path.clone(), problem });
         }
-        client = client.tls_certs_merge(authorities);
+        client = client.tls_certs_merge(ca_certificates);
     }
     let mut path = Path::new("");
     if let Some((certificate, key)) = &files.identity {
@@ -143,12 +143,12 @@ fn build(target: &TargetConfig, headers: HeaderMap, files: &Files) -> Result<Cli
 
 impl Files {
     fn read(target: &TargetConfig) -> Result<Self, WatchedError> {
-        let authorities = target.ca_file.as_deref().map(PemFile::read).transpose()?;
+        let ca_certificates = target.ca_file.as_deref().map(PemFile::read).transpose()?;
         let identity = match &target.certificate_files {
             Some((certificate, key)) => Some((PemFile::read(certificate)?, PemFile::read(key)?)),
             None => None,
         };
-        Ok(Self { authorities, identity })
+        Ok(Self { ca_certificates, identity })
     }
 }
 
@@ -198,7 +198,7 @@ impl Receiver for HttpReceiver {
         &self,
         mut headers: HeaderMap,
         body: Bytes,
-    ) -> Result<Answer, Box<dyn Error + Send + Sync>> {
+    ) -> Result<WriteResponse, Box<dyn Error + Send + Sync>> {
         if let Some(signer) = &self.signer {
             signer.sign(&self.url, &mut headers, &body).await?;
         }
@@ -213,7 +213,7 @@ impl Receiver for HttpReceiver {
             }
         }
         let text = String::from_utf8_lossy(&text).into_owned();
-        Ok(Answer { status: response.status(), headers: response.headers().clone(), text })
+        Ok(WriteResponse { status: response.status(), headers: response.headers().clone(), text })
     }
 }
 

@@ -38,14 +38,14 @@ pub(crate) struct TargetMetrics {
     pub(crate) refused_samples: Counter,
     /// Requests that are repeated.
     pub(crate) retries: Counter,
-    /// Whether it answers.
+    /// Whether the receiver answers.
     pub(crate) up: Gauge,
-    /// Time until it answers, or does not.
+    /// Latency of requests, including failed ones.
     pub(crate) seconds: Histogram,
 }
 
 impl RemoteWriteMetrics {
-    /// Those of one receiver.
+    /// The metrics of one receiver.
     pub(crate) fn of(&self, target: &str) -> TargetMetrics {
         let label = TargetLabel { target: target.to_owned() };
         let up = self.up.get_or_create_owned(&label);

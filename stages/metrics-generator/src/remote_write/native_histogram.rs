@@ -67,7 +67,7 @@ fn encode_layout(histogram: &NativeHistogram) -> Vec<u8> {
     out
 }
 
-/// Which buckets there are: neighbours are a span, which says how far it is from the one before.
+/// Writes the bucket spans: each run of adjacent buckets, with its offset from the previous run.
 fn put_spans(out: &mut Vec<u8>, histogram: &NativeHistogram) {
     let mut spans: Vec<(i32, u64)> = Vec::new();
     let mut next = 0;

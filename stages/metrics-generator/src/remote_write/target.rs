@@ -11,7 +11,7 @@ use super::protocol::Protocol;
 /// A receiver of samples.
 #[derive(Clone, Debug)]
 pub(crate) struct TargetConfig {
-    /// What metrics and log lines call it.
+    /// The receiver's name in metrics and log lines.
     pub(crate) name: String,
     /// Where requests are sent: for Prometheus `http://host:9090/api/v1/write`.
     pub(crate) url: String,

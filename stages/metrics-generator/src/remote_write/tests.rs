@@ -185,8 +185,8 @@ async fn samples_wait_while_the_receiver_is_down() {
 async fn a_receiver_can_ask_for_a_pause() {
     let receiver = FakeReceiver::new(Protocol::V2);
     let headers = [(header::RETRY_AFTER, HeaderValue::from(120))].into_iter().collect();
-    let busy = Answer { status: StatusCode::TOO_MANY_REQUESTS, headers, text: "busy".into() };
-    receiver.fail(Fault::Answer(busy));
+    let busy = WriteResponse { status: StatusCode::TOO_MANY_REQUESTS, headers, text: "busy".into() };
+    receiver.fail(Fault::WriteResponse(busy));
     let started = Instant::now();
     send(&remote_write(&receiver), &[calls(&[("service", "a")], 5.0)]).await;
     assert_eq!(started.elapsed().as_secs(), 120);

@@ -106,7 +106,7 @@ impl<'a> Node<'a> {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Requests {
-    /// They stay for the whole time, since another server may follow.
+    /// Client spans stay for the whole wait, since another server span may follow.
     clients: Vec<Side>,
     servers: Vec<Side>,
     /// Spans since the process started whose other side neither came nor has a name, so that there is no edge.
@@ -135,12 +135,12 @@ impl Requests {
 
     /// Visits the edges of spans whose other side is there, and of those that have waited for that long without it.
     /// Spans that were appended within `wait` of each other always meet.
-    pub(super) fn settle(&mut self, now: UnixNanos, wait: Duration, visit: &mut dyn FnMut(&Edge<'_>)) {
+    pub(super) fn flush_due(&mut self, now: UnixNanos, wait: Duration, visit: &mut dyn FnMut(&Edge<'_>)) {
         self.pair(visit);
         self.expire(&|side| now.since(side.appended) < wait, visit);
     }
 
-    /// As `settle`, but leaves at most that many spans: if there are more, they wait for a shorter time.
+    /// As `flush_due`, but leaves at most that many spans: if there are more, they wait for a shorter time.
     pub(super) fn make_room(
         &mut self,
         now: UnixNanos,

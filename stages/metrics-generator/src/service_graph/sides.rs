@@ -57,7 +57,7 @@ impl Side {
         self.span_id == 0
     }
 
-    /// By which links of any trace name this span.
+    /// The key by which links of any trace name this span.
     pub(super) fn link_key(&self) -> u64 {
         link_key(&self.trace, self.span_id)
     }

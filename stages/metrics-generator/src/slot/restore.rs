@@ -1,5 +1,5 @@
 //! Finds where a slot goes on: from its checkpoints, and from those of slots that had its partitions before.
-//! Owns: when series begin anew because the log or the bucket has lost something.
+//! Owns: when series restart because the log or the bucket has lost something.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,7 +59,7 @@ impl Slot {
                 slot = self.number,
                 missing = state.sequence + 1,
                 newest = newest.sequence,
-                "checkpoints were deleted from the bucket: all series begin anew after the newest tick"
+                "checkpoints were deleted from the bucket: all series restart after the newest tick"
             );
             let state = newest.position_after();
             (self.next_snapshot, self.restart_offsets) = (0, state.restart_offsets());
@@ -72,13 +72,13 @@ impl Slot {
             // Receivers take a counter that went back as a new one, and would add all of it again.
             warn!(
                 slot = self.number,
-                "spans of the last ticks are no longer in the log, or it is another one: all series begin anew"
+                "spans of the last ticks are no longer in the log, or it is another one: all series restart"
             );
-            state.begin_anew();
-            // The next tick stores it.
+            state.reset_series();
+            // The next tick stores a snapshot.
             self.next_snapshot = 0;
         } else if state.sequence > 0 {
-            // It may take long.
+            // Report progress, as the restore may take long.
             self.note_tick(before(state.at), &state.behind);
             self.send(&mut state).await;
         }

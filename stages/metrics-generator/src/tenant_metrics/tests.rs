@@ -167,7 +167,7 @@ fn labels_in_another_order_are_the_same_series() {
 }
 
 #[test]
-fn resources_and_hosts_are_told() {
+fn resources_and_hosts_are_reported() {
     let mut settings = settings(&[Processor::SpanMetricsCount, Processor::HostInfo]);
     let span_metrics = &mut settings.processor.span_metrics;
     span_metrics.enable_target_info = true;
@@ -217,7 +217,7 @@ fn a_span_can_stand_for_several() {
 }
 
 #[test]
-fn other_buckets_begin_the_histogram_anew_and_nothing_else() {
+fn other_buckets_reset_the_histogram_and_nothing_else() {
     let mut world = World::new(settings(&[Processor::SpanMetrics]));
     world.fold(vec![span(1, "GET", 1)]);
     world.tick();

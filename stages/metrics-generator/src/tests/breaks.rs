@@ -6,11 +6,11 @@ use crate::state::SlotState;
 use crate::ticks::tick_before;
 
 #[tokio::test(start_paused = true)]
-async fn series_begin_anew_if_the_log_has_deleted_what_they_counted() {
+async fn series_restart_if_the_log_has_deleted_what_they_counted() {
     let mut world = World::new(11).await;
     let process = world.start();
     world.pass(700).await;
-    world.settle().await;
+    world.catch_up().await;
     drop(process);
     let topic = &world.topics.spans;
     for partition in (0..PARTITIONS).map(Partition) {
@@ -19,7 +19,7 @@ async fn series_begin_anew_if_the_log_has_deleted_what_they_counted() {
     }
     let _process = world.start();
     world.pass(100).await;
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("after the spans of counted ticks were deleted");
 }
 
@@ -28,7 +28,7 @@ async fn a_topic_that_was_created_again_is_noticed_also_if_it_is_longer() {
     let mut world = World::new(16).await;
     let process = world.start();
     world.pass(400).await;
-    world.settle().await;
+    world.catch_up().await;
     drop(process);
     world.log = MemoryLog::with_clock(17, Arc::<PausedClock>::clone(&world.clock));
     for spec in world.topics.specs() {
@@ -36,7 +36,7 @@ async fn a_topic_that_was_created_again_is_noticed_also_if_it_is_longer() {
     }
     world.pass(800).await;
     let _process = world.start();
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("after the topic was created again");
 }
 
@@ -49,7 +49,7 @@ async fn a_long_break_is_not_made_up_for_tick_by_tick() {
     sleep(Duration::from_secs(3 * 24 * 60 * 60)).await;
     let _process = world.start();
     world.pass(100).await;
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("after the break");
     let shared = world.generator().shared;
     let newest = shared.checkpoints(&shared.receivers[0], 0).newest_tick().await.unwrap().unwrap();
@@ -78,7 +78,7 @@ async fn another_number_of_slots_waits_until_the_others_have_stopped() {
     world.pass(200).await;
     before.stop().await;
     world.pass(100).await;
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("after the last one with one slot has stopped");
     assert!(!world.receiver.series(CALLS, &[("__metrics_gen_instance", "slot-3")]).is_empty());
 }

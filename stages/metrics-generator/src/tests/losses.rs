@@ -34,7 +34,7 @@ async fn offsets_without_records_hold_nothing_up() {
         let _process = world.start();
         world.pass(40).await;
         world.skip_offsets();
-        world.settle().await;
+        world.catch_up().await;
         world.assert_exact("with holes");
         assert_eq!(world.metrics.of_slot(0, "receiver").waiting_records.get(), 0);
     }
@@ -51,7 +51,7 @@ async fn each_span_counts_once_after_the_log_has_lost_its_end() {
             let mut world = World::new(31).await;
             let process = world.start();
             world.pass(before).await;
-            world.settle().await;
+            world.catch_up().await;
             let process = is_running.then_some(process);
             world.lose_ends(lost);
             for _ in 0..burst {
@@ -61,7 +61,7 @@ async fn each_span_counts_once_after_the_log_has_lost_its_end() {
             // Restarts find ticks and snapshots from before and after the loss.
             for _ in 0..3 {
                 world.pass(20).await;
-                world.settle().await;
+                world.catch_up().await;
                 world.assert_exact(&context);
                 drop(process);
                 world.pass(20).await;
@@ -83,11 +83,11 @@ async fn offsets_of_earlier_slots_skip_nothing_in_a_shorter_log() {
         let process = world.start();
         sleep(Duration::from_secs(700)).await;
         world.lose_ends(40);
-        world.settle().await;
+        world.catch_up().await;
         drop(process);
         world.pass(200).await;
         let _process = world.start();
-        world.settle().await;
+        world.catch_up().await;
         world.assert_exact(&format!("from {before} to {after} slots"));
     }
 }
@@ -101,7 +101,7 @@ async fn new_partitions_are_counted_without_a_restart() {
         world.log.grow_topic(&world.topics.spans, partitions).await.unwrap();
         world.topics.partitions = partitions;
         world.pass(50).await;
-        world.settle().await;
+        world.catch_up().await;
         world.assert_exact("with more partitions");
     }
     world.assert_on_time("with more partitions");
@@ -116,13 +116,13 @@ async fn a_restart_goes_on_after_the_ticks_in_an_emptied_bucket() {
         world.store.delete(&file).await.unwrap();
     }
     world.pass(40).await;
-    world.settle().await;
+    world.catch_up().await;
     drop(process);
     // For longer than a new sequence of ticks would take to meet the old one.
     for _ in 0..2 {
         let _process = world.start();
         world.pass(400).await;
-        world.settle().await;
+        world.catch_up().await;
         world.assert_exact("after the bucket was emptied");
     }
 }
@@ -141,7 +141,7 @@ async fn a_slot_that_keeps_failing_backs_off_and_is_shown() {
     let is_shown = |world: &World| format!("{:?}", world.readiness.report()).contains("cannot be used");
     assert!(is_shown(&world) && world.metrics.retries.get() < 15);
     world.store.put(&newest, sound.into()).await.unwrap();
-    world.settle().await;
+    world.catch_up().await;
     assert!(!is_shown(&world));
     world.assert_exact("after the checkpoint was restored");
 }

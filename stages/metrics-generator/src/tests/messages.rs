@@ -35,7 +35,7 @@ async fn requests(slots: u32) -> [f64; 3] {
             process = world.start();
         }
     }
-    world.settle().await;
+    world.catch_up().await;
     process.stop().await;
     [("client", "cart"), ("client", "kafka"), ("server", "billing")]
         .map(|label| world.receiver.increase("traces_service_graph_request_total", &[label]))

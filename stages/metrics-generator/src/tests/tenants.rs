@@ -48,7 +48,7 @@ async fn a_tenant_that_is_refused_holds_up_no_others() {
     assert!(world.calls_of(GOOD) > 1050.0, "{}", world.calls_of(GOOD));
     world.receiver.limit(None);
     world.pass_for_both("after", 100).await;
-    world.settle().await;
+    world.catch_up().await;
     assert_eq!((world.calls_of(GOOD), world.calls_of(LIMITED)), (1200.0, 1200.0));
     assert_eq!(world.metrics.remote_write.of("receiver").refused_samples.get(), 0);
 }

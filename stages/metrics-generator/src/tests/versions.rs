@@ -35,7 +35,7 @@ async fn a_process_that_is_too_old_leaves_its_slots_until_it_knows_the_checkpoin
     store.put(&path, known.into()).await.unwrap();
     world.pass(100).await;
     assert_eq!(world.metrics.partitions.get(), i64::from(PARTITIONS));
-    world.settle().await;
+    world.catch_up().await;
     world.assert_exact("after the wait");
     world.assert_on_time("after the wait");
 }
@@ -94,7 +94,7 @@ async fn no_field_of_a_checkpoint_is_ignored() {
         world.append(second, shop.next_trace().encode_to_vec()).await;
         sleep(Duration::from_secs(1)).await;
     }
-    world.settle().await;
+    world.catch_up().await;
     let shared = world.generator().shared;
     let checkpoints = shared.checkpoints(&shared.receivers[0], 0);
     let state = checkpoints.newest_snapshot().await.unwrap().unwrap();

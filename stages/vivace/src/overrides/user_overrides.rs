@@ -1,4 +1,4 @@
-//! What users may set for their tenant through the API: metrics of spans, and how usage is counted.
+//! What users may set for their tenant through the API: span metrics, and how usage is counted.
 //! Owns: its JSON, in which some keys are spelled as Tempo spells them there, and its checks.
 //! Does not own: the meaning of the keys (vivace-model), storing it (`stored`).
 

@@ -42,7 +42,7 @@ fn form(value: &str) -> &str {
         "u32" | "u64" | "usize" => "number",
         list if list.starts_with("Vec") || list.starts_with("BTreeSet") => "list",
         map if map.starts_with("BTreeMap") || map.contains("Traces") => "map",
-        _ => "text",
+        _ => "string",
     }
 }
 

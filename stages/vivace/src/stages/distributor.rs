@@ -15,7 +15,7 @@ use super::{OtlpPorts, Phase, RunsOn, StageSpec, Wiring, demand};
 use crate::kafka_tokens;
 use crate::settings::Settings;
 
-/// Readers of topics that others fill: so many fetch so much at once, and more of them fetch less.
+/// Readers of external topics: so many fetch so much at once, and more of them fetch less.
 const FOREIGN_READERS: u32 = 4;
 const FOREIGN_FETCH: ByteSize = ByteSize::mib(1);
 /// Memory that these readers usually need.
@@ -71,8 +71,8 @@ fn auto_ports(settings: &Settings) -> AutoPorts {
     }
 }
 
-/// The brokers of the topics that others fill. It has clients of its own, so that their faults are not the log's.
-fn foreign_log(settings: &Settings) -> Result<SharedLog> {
+/// The brokers of the external topics. It has clients of its own, so that their faults are not the log's.
+fn external_log(settings: &Settings) -> Result<SharedLog> {
     let config = KafkaConfig {
         brokers: settings.foreign_brokers().to_owned(),
         // The process is a member for each topic, and members with the same id would fence each other.
@@ -114,8 +114,8 @@ async fn start(wiring: &mut Wiring) -> Result<()> {
         distributor = distributor.usage_topic(topics.usage.clone(), &Random::from_system());
     }
     if !wiring.settings.distributor.topic_names().is_empty() {
-        let log = foreign_log(&wiring.settings)?;
-        distributor = distributor.foreign_log(log, wiring.readiness.clone(), Random::from_system());
+        let log = external_log(&wiring.settings)?;
+        distributor = distributor.external_log(log, wiring.readiness.clone(), Random::from_system());
     }
     let distributor = distributor.bind().await?;
     wiring.offers.receivers = distributor.addresses().collect();

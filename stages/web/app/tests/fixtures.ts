@@ -117,7 +117,7 @@ export async function answerOnce(page: Page, path: string, status: number, body:
   );
 }
 
-/** Loads the page anew with that answer. The old page is left first: a late request of it would take the answer. */
+/** Loads the page again with that answer. The old page is left first: a late request of it would take the answer. */
 export async function reloadWithAnswer(page: Page, path: string, status: number, body: string): Promise<void> {
   const address = page.url();
   await page.goto("about:blank");

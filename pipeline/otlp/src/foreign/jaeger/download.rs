@@ -13,7 +13,7 @@ use crate::json::{ENVELOPES, ENVELOPES_MAX, decode_base64};
 type Process<'a> = (Text<'a>, usize);
 
 pub(in crate::foreign) fn read_traces<'a>(body: &'a [u8], request: &mut Request<'a>) -> Outcome {
-    // For what is decoded from base64.
+    // Reserve memory for values that are decoded from base64.
     request.budget().take(body.len())?;
     let mut json = Json::new(body, request.budget())?;
     let (mut span, mut processes) = (Span::new(request.budget()), List::new(request.budget()));

@@ -14,7 +14,7 @@ const TAG_TYPES: &[&str] = &["STRING", "BOOL", "INT64", "FLOAT64", "BINARY"];
 const REFERENCE_TYPES: &[&str] = &["CHILD_OF", "FOLLOWS_FROM"];
 
 pub(in crate::foreign) fn read_single_span<'a>(body: &'a [u8], request: &mut Request<'a>) -> Outcome {
-    // For what is decoded from base64.
+    // Reserve memory for values that are decoded from base64.
     request.budget().take(body.len())?;
     let mut json = Json::new(body, request.budget())?;
     let mut span = Span::new(request.budget());
@@ -117,7 +117,7 @@ fn read_time(json: &mut Json<'_>, name: &str) -> Outcome<i128> {
     json.parsed(name, |text| text.parse().ok().map(Timestamp::as_nanosecond))
 }
 
-/// By name or number.
+/// Reads an enum, given by name or number.
 fn read_enum(json: &mut Json<'_>, name: &str, values: &[&str]) -> Outcome<usize> {
     json.parsed(name, |text| values.iter().position(|value| *value == text).or_else(|| text.parse().ok()))
 }

@@ -66,7 +66,7 @@ const fn not_packed() -> Fault {
     Fault::Wrong(String::new())
 }
 
-/// Passes on only what ends the translation.
+/// Propagates only faults that end the translation.
 fn is_unpacked(written: Outcome) -> Outcome<bool> {
     match written {
         Ok(()) => Ok(true),

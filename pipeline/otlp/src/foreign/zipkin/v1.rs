@@ -16,14 +16,14 @@ const PAIRS: [(Kind, Kind); 2] = [(Kind::Client, Kind::Server), (Kind::Producer,
 /// The key of the binary annotation that names the component of a local span.
 const LOCAL_COMPONENT: &[u8] = b"lc";
 
-/// One who has annotated the span.
+/// A side of a call that has annotated the span.
 struct Side<'s, 'a> {
     kind: Kind,
-    /// Of its first annotation with a kind and a service.
+    /// The endpoint of the side's first annotation with a kind and a service.
     endpoint: Option<&'s Endpoint<'a>>,
 }
 
-/// Who has annotated the span.
+/// The sides of a call that have annotated the span.
 struct Sides<'s, 'a> {
     first: Side<'s, 'a>,
     callee: Option<Side<'s, 'a>>,
@@ -168,7 +168,7 @@ fn fill_times<'s, 'a: 's>(
     }
 }
 
-/// By the first of: `census.status_code`, `otel.status_code`, `error`, the status of HTTP.
+/// Takes the status from the first of: `census.status_code`, `otel.status_code`, `error`, the HTTP status.
 fn take_status<'a>(tags: &mut Tags<'a>) -> (Code, Text<'a>) {
     let census_message = |tags: &mut Tags<'a>| {
         tags.take_text(b"census.status_description")

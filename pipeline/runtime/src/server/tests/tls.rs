@@ -31,7 +31,7 @@ use crate::{ClientCertificate, ClientCertificates, GrpcClient, ServerOptions, Tl
 /// The name that the certificates of all stages have.
 const STAGE: &str = "vivace";
 
-/// A folder with an authority, and a certificate that it has signed.
+/// A folder with a CA, and a certificate that it has signed.
 struct Files {
     folder: TempDir,
     issuer: Issuer<'static, KeyPair>,
@@ -70,14 +70,14 @@ impl Files {
         let options = TlsOptions {
             certificate: self.path("tls.crt"),
             key: self.path("tls.key"),
-            authorities: Some(self.path("ca.crt")),
+            ca_file: Some(self.path("ca.crt")),
             clients,
             stage_name: Some(STAGE.into()),
         };
         Tls::open(options).unwrap()
     }
 
-    /// A client that knows the authority, and shows a certificate if there is one.
+    /// A client that knows the CA, and shows a certificate if there is one.
     fn client(&self, shown: Option<&Self>) -> TlsConnector {
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(self.path("ca.crt")).unwrap()).unwrap();

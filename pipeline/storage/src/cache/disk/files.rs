@@ -42,7 +42,7 @@ impl Files {
         true
     }
 
-    /// Adds or replaces a file. Returns those to delete for it: the ones that were not used for longest.
+    /// Adds or replaces a file. Returns the least recently used files to evict for it.
     pub(super) fn add(&mut self, name: u128, bytes: u64) -> Vec<u128> {
         self.put(name, bytes.next_multiple_of(BLOCK_BYTES));
         self.evict()
@@ -55,7 +55,7 @@ impl Files {
         }
     }
 
-    /// All files are gone.
+    /// Forgets all files.
     pub(super) fn clear(&mut self) {
         self.files.clear();
         self.by_use.clear();

@@ -16,7 +16,7 @@ use vivace_runtime::{
 use super::*;
 use crate::config::Config;
 
-/// A folder with certificates; each is its own authority.
+/// A folder with certificates; each is its own CA.
 struct Folder(TempDir);
 
 impl Folder {
@@ -63,7 +63,7 @@ async fn changed_files_are_used_unless_they_are_broken() {
     let tls = TlsOptions {
         certificate: files.path("receiver.crt"),
         key: files.path("receiver.key"),
-        authorities: Some(files.path("clients.crt")),
+        ca_file: Some(files.path("clients.crt")),
         clients: ClientCertificates::Required,
         stage_name: None,
     };

@@ -1,0 +1,79 @@
+//! Metrics of the steps.
+
+use std::time::Duration;
+
+use prometheus_client::encoding::EncodeLabelSet;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::histogram::Histogram;
+use vivace_model::{histogram, metrics};
+
+/// Why records or spans are rejected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum RejectReason {
+    /// The record has an invalid tenant.
+    Tenant,
+    /// The record is not OTLP.
+    Record,
+    /// The record has invalid spans.
+    Spans,
+    /// Work on the record failed repeatedly.
+    Quarantined,
+}
+
+impl RejectReason {
+    const fn as_str(self) -> &'static str {
+        match self {
+            Self::Tenant => "tenant",
+            Self::Record => "record",
+            Self::Spans => "spans",
+            Self::Quarantined => "quarantined",
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct ReasonLabel {
+    reason: &'static str,
+}
+
+metrics! {
+    /// Metrics of the steps, which only ingesters register. Cheap to clone.
+    pub struct Metrics: "vivace_ingester_" {
+        /// Records ingested.
+        pub records: Counter,
+        /// Spans ingested.
+        pub spans: Counter,
+        /// Bytes of the values of ingested records.
+        pub bytes as "received_bytes": Counter,
+        /// Spans dropped because a client had sent them before.
+        pub duplicates as "duplicate_spans": Counter,
+        /// Offsets deleted from the topic before they were ingested.
+        pub lost_offsets: Counter,
+        /// Times that a partition of the topic lost its newest records.
+        pub truncations: Counter,
+        /// Records rejected, completely or partly.
+        rejected as "rejected_records": Family<ReasonLabel, Counter>,
+        /// Time to sort a set of blocks.
+        #[metric(unit = Seconds)]
+        pub(crate) seal_seconds: Histogram = histogram(0.001, 16),
+        /// Time to encode and upload a set of blocks, and to put rejected records aside.
+        #[metric(unit = Seconds)]
+        pub(crate) store_seconds: Histogram = histogram(0.001, 16),
+        /// Time to append a ledger entry.
+        #[metric(unit = Seconds)]
+        pub(crate) list_seconds: Histogram = histogram(0.001, 16),
+    }
+}
+
+impl Metrics {
+    /// The counter of records that were rejected for this reason, completely or partly.
+    #[must_use]
+    pub fn rejected(&self, reason: RejectReason) -> Counter {
+        self.rejected.get_or_create(&ReasonLabel { reason: reason.as_str() }).clone()
+    }
+}
+
+pub(crate) fn observe(histogram: &Histogram, duration: Duration) {
+    histogram.observe(duration.as_secs_f64());
+}

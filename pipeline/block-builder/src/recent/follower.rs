@@ -1,0 +1,169 @@
+//! Follows partitions in the log, for a querier that no owner answers.
+//! Owns: which partitions are followed and for how long, and reads beside them.
+//! Does not own: when the log has to be read (the querier), the answers (`recent`).
+//! Memory: all followed partitions have one limit. Each query reads what exceeds it itself, fetch by fetch, and drops
+//! it again; few queries do so at the same time.
+
+mod feed;
+mod followed_partition;
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
+use vivace_compute::{ANY_SIZE, FairSemaphore, WorkEnd, run_for_query};
+use vivace_log::SharedLog;
+use vivace_memory::{Governor, Part};
+use vivace_model::{Offset, OffsetRange, Partition};
+use vivace_spans::DuplicateFilter;
+
+use self::feed::{FETCH_BYTES, Feed, SpansTopic};
+use self::followed_partition::{FollowedPartition, MemoryLimit};
+use super::error::{RecentError, RecentStream};
+use super::segment_range::SegmentRange;
+use crate::segment::Segment;
+
+/// A partition that no query used for this long is not followed any more.
+const IDLE_MAX: Duration = Duration::from_secs(10);
+const EXPIRE_EVERY: Duration = Duration::from_secs(1);
+/// Queries that read for themselves at the same time.
+const UNSHARED_MAX: usize = 2;
+/// Memory of one such read: fetched and decoded records.
+const UNSHARED_BYTES: usize = 4 * FETCH_BYTES;
+/// Timeout for reserving the memory of an unshared read.
+const UNSHARED_WAIT_MAX: Duration = Duration::from_secs(5);
+
+/// A partition and the incarnation of its topic.
+type Key = (Partition, Option<u32>);
+
+/// Reads the ends of partitions from the log, once for all queries of a process.
+#[derive(Debug)]
+pub struct Follower {
+    topic: Arc<SpansTopic>,
+    partitions: Mutex<HashMap<Key, Arc<FollowedPartition>>>,
+    limit: Arc<MemoryLimit>,
+    unshared_reads: FairSemaphore,
+}
+
+impl Follower {
+    /// Keeps up to `bytes_max` of all partitions together, and counts the bytes of fetched records in `read_bytes`.
+    #[must_use]
+    pub fn new(
+        log: SharedLog,
+        topic: String,
+        bytes_max: usize,
+        memory: Arc<Governor>,
+        read_bytes: Counter,
+    ) -> Self {
+        Self {
+            topic: Arc::new(SpansTopic { log, name: topic, read_bytes }),
+            partitions: Mutex::default(),
+            limit: Arc::new(MemoryLimit::new(bytes_max, memory)),
+            unshared_reads: FairSemaphore::new(UNSHARED_MAX, usize::MAX),
+        }
+    }
+
+    /// Stops following a partition, because its owner answers. Queries keep what they use until they are done.
+    pub fn forget(&self, partition: Partition) {
+        self.partitions.lock().retain(|(followed, _), _| *followed != partition);
+    }
+
+    /// Stops following a partition from below the start of the log. Those records may be lost, and a span that was left
+    /// out as their duplicate would be missing.
+    pub fn forget_below(&self, partition: Partition, start: Offset) {
+        self.partitions.lock().retain(|(own, _), followed| *own != partition || followed.start() >= start);
+    }
+
+    /// Forgets idle partitions, forever.
+    pub async fn expire(&self) {
+        loop {
+            tokio::time::sleep(EXPIRE_EVERY).await;
+            self.partitions.lock().retain(|_, followed| followed.idle() <= IDLE_MAX);
+        }
+    }
+
+    /// The records at `offsets`, which the log must have reached: in order, each once.
+    pub(super) async fn read(
+        self: &Arc<Self>,
+        partition: Partition,
+        incarnation: Option<u32>,
+        offsets: OffsetRange,
+    ) -> Result<RecentStream<SegmentRange>, RecentError> {
+        if offsets.is_empty() {
+            return Ok(stream::empty().boxed());
+        }
+        let key = (partition, incarnation);
+        let (followed, shared) = loop {
+            let followed = self.follow(key, offsets.start);
+            match followed.read(offsets).await {
+                // The log does not go on where the segments end, so they can never grow again. Only queries for the
+                // removed records fail; one that begins later follows the partition from there.
+                Err(error @ RecentError::Truncated { offset, .. }) => {
+                    self.partitions.lock().retain(|_, other| !Arc::ptr_eq(other, &followed));
+                    if offset >= offsets.start {
+                        return Err(error);
+                    }
+                }
+                shared => break (followed, shared?),
+            }
+        };
+        // Before the shared records: the View of this query is older than that of the first. After them: no memory.
+        let before =
+            self.read_unshared(partition, OffsetRange::new(offsets.start, shared.offsets.start), None);
+        let after =
+            self.read_unshared(partition, OffsetRange::new(shared.offsets.end, offsets.end), shared.seen);
+        let ranges = before.chain(stream::iter(shared.ranges).map(Ok)).chain(after);
+        // The memory of the shared segments stays reserved while the stream has their partition.
+        Ok(ranges.inspect(move |_| followed.touch()).boxed())
+    }
+
+    /// The followed partition; a new one that begins at `from` if there is none or it is outdated.
+    fn follow(&self, key: Key, from: Offset) -> Arc<FollowedPartition> {
+        let mut partitions = self.partitions.lock();
+        if let Some(followed) = partitions.get(&key).filter(|followed| !followed.is_outdated(from)) {
+            followed.touch();
+            return Arc::clone(followed);
+        }
+        let followed = Arc::new(FollowedPartition::new(&self.topic, key.0, from, &self.limit));
+        partitions.insert(key, Arc::clone(&followed));
+        followed
+    }
+
+    /// Reads records for one query alone, a segment for each fetch. `seen` are the spans of earlier records.
+    fn read_unshared(
+        self: &Arc<Self>,
+        partition: Partition,
+        offsets: OffsetRange,
+        seen: Option<Arc<DuplicateFilter>>,
+    ) -> RecentStream<SegmentRange> {
+        if offsets.is_empty() {
+            return stream::empty().boxed();
+        }
+        let follower = Arc::clone(self);
+        let begin = async move {
+            let Self { topic, limit, unshared_reads, .. } = &*follower;
+            let permit = unshared_reads.acquire(UNSHARED_BYTES as u64).await.expect("any number may wait");
+            let memory = limit.governor.reserve_waiting(Part::Tail, UNSHARED_BYTES, UNSHARED_WAIT_MAX).await;
+            let permits = (permit, memory.map_err(RecentError::FollowerMemory)?);
+            let feed = Feed::new(topic, partition, offsets.start, seen.as_ref());
+            Ok::<_, RecentError>(stream::try_unfold((feed, permits), move |(mut feed, permits)| async move {
+                let start = feed.position();
+                if start >= offsets.end {
+                    return Ok(None);
+                }
+                let fetched = feed.fetch().await?;
+                // The permits move with the work, which may outlast the query.
+                let decode = move || {
+                    let segment = Segment::new(start);
+                    feed.decode(fetched, &segment);
+                    Some((SegmentRange::new(segment, offsets), (feed, permits)))
+                };
+                run_for_query(ANY_SIZE, decode).await.map_err(|_| RecentError::from(WorkEnd::Cancelled))
+            }))
+        };
+        stream::once(begin).try_flatten().boxed()
+    }
+}

@@ -1,0 +1,116 @@
+//! Fetches the records of a partition and decodes them into segments, for queries.
+//! Guarantee: no record is skipped or decoded twice, whatever fails or is cancelled.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus_client::metrics::counter::Counter;
+use tokio::time::timeout;
+use vivace_log::{LogError, Reader, Record, SharedLog};
+use vivace_model::{Offset, Partition};
+use vivace_spans::DuplicateFilter;
+
+use crate::decode::decode_for_queries;
+use crate::recent::error::RecentError;
+use crate::segment::Segment;
+
+/// Bytes of one fetch.
+pub(super) const FETCH_BYTES: usize = 1 << 20;
+/// Attempts of one fetch, with pauses.
+const FETCH_ATTEMPTS_MAX: usize = 5;
+const FETCH_PAUSE: Duration = Duration::from_millis(50);
+/// The requested records exist, so a log that returns none for this long is broken.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(10);
+
+/// The topic of spans.
+#[derive(Debug)]
+pub(super) struct SpansTopic {
+    pub(super) log: SharedLog,
+    pub(super) name: String,
+    /// Bytes of fetched records.
+    pub(super) read_bytes: Counter,
+}
+
+/// A position in a partition, and the spans before it.
+#[derive(Debug)]
+pub(super) struct Feed {
+    topic: Arc<SpansTopic>,
+    partition: Partition,
+    position: Offset,
+    /// At `position`, if there is one.
+    reader: Option<Box<dyn Reader>>,
+    seen: DuplicateFilter,
+}
+
+/// Records, and the reader that is past them. If they are dropped, the feed opens a new reader where it is.
+pub(super) struct Fetched {
+    records: Vec<Record>,
+    reader: Box<dyn Reader>,
+}
+
+impl Feed {
+    /// Begins at `position`, and leaves out the spans in `seen`.
+    pub(super) fn new(
+        topic: &Arc<SpansTopic>,
+        partition: Partition,
+        position: Offset,
+        seen: Option<&Arc<DuplicateFilter>>,
+    ) -> Self {
+        // Random, so that nobody can craft spans that collide.
+        let seen =
+            seen.map_or_else(|| DuplicateFilter::new(RandomState::new().hash_one(0)), DuplicateFilter::above);
+        Self { topic: Arc::clone(topic), partition, position, reader: None, seen }
+    }
+
+    /// The first offset that is not decoded.
+    pub(super) const fn position(&self) -> Offset {
+        self.position
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.seen.memory_bytes()
+    }
+
+    /// The next records, which the log must have. Cancel-safe.
+    pub(super) async fn fetch(&mut self) -> Result<Fetched, RecentError> {
+        let (topic, partition, offset) = (&self.topic, self.partition, self.position);
+        let failed = |error| match error {
+            LogError::OffsetOutOfRange { offset, .. } | LogError::Truncated { offset, .. } => {
+                RecentError::Truncated { partition, offset }
+            }
+            source => RecentError::Log { partition, source },
+        };
+        let mut reader = match self.reader.take() {
+            Some(reader) => reader,
+            None => topic.log.read(&topic.name, partition, offset).await.map_err(failed)?,
+        };
+        let records = timeout(SILENCE_MAX, next_records(reader.as_mut())).await;
+        let records = records.map_err(|_| RecentError::LogSilent { partition, offset })?.map_err(failed)?;
+        topic.read_bytes.inc_by(records.iter().map(|record| record.value.len() as u64).sum());
+        Ok(Fetched { records, reader })
+    }
+
+    /// Adds records to a segment that ends at the position, and moves past them. CPU-bound.
+    pub(super) fn decode(&mut self, fetched: Fetched, segment: &Segment) {
+        self.position = self.reader.insert(fetched.reader).position();
+        decode_for_queries(segment, &fetched.records, self.position, &mut self.seen);
+    }
+
+    /// Closes the reader, and takes out the spans that were seen. Nothing may be fetched afterwards.
+    pub(super) fn close(&mut self) -> DuplicateFilter {
+        self.reader = None;
+        std::mem::replace(&mut self.seen, DuplicateFilter::new(0))
+    }
+}
+
+/// The next records, with retries while the log is unavailable.
+async fn next_records(reader: &mut dyn Reader) -> Result<Vec<Record>, LogError> {
+    for _ in 1..FETCH_ATTEMPTS_MAX {
+        match reader.next(FETCH_BYTES).await {
+            Err(LogError::Unavailable { .. }) => tokio::time::sleep(FETCH_PAUSE).await,
+            result => return result,
+        }
+    }
+    reader.next(FETCH_BYTES).await
+}

@@ -1,0 +1,180 @@
+//! The buffer of one followed partition, shared by all queries: read once, and extended as they need more.
+//! Owns: when a segment is frozen, and the memory of the buffer. Does not own: when it is dropped, reads beyond its
+//! limit (`follower`).
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
+use vivace_compute::{ANY_SIZE, TenantContext, WorkEnd, run_for_query};
+use vivace_memory::{Governor, Part, Permit};
+use vivace_model::{Offset, OffsetRange, Partition};
+use vivace_spans::DuplicateFilter;
+
+use super::feed::{FETCH_BYTES, Feed, Fetched, SILENCE_MAX, SpansTopic};
+use crate::recent::buffer::RecentBuffer;
+use crate::recent::error::RecentError;
+use crate::recent::segment_range::SegmentRange;
+
+/// Memory of a segment after which the next one begins. A query processes one segment at a time.
+const SEGMENT_BYTES: usize = 4 << 20;
+/// Memory for fetched records and the columns decoded from them: reserved before the fetch.
+const FETCH_MEMORY_BYTES: usize = 2 * FETCH_BYTES;
+
+/// The memory of all followed partitions together.
+#[derive(Debug)]
+pub(super) struct MemoryLimit {
+    used: AtomicUsize,
+    bytes_max: usize,
+    pub(super) governor: Arc<Governor>,
+}
+
+/// A partition from an offset on.
+#[derive(Debug)]
+pub(super) struct FollowedPartition {
+    topic: Arc<SpansTopic>,
+    partition: Partition,
+    start: Offset,
+    /// The query that has the lock reads the log; all others wait.
+    state: Arc<tokio::sync::Mutex<State>>,
+    used: Mutex<Instant>,
+}
+
+/// What the buffer has of the offsets that a query needs.
+pub(super) struct SharedRecords {
+    /// The offsets of the records, within those of the query.
+    pub(super) offsets: OffsetRange,
+    pub(super) ranges: Vec<SegmentRange>,
+    /// If the buffer is full: all of its spans.
+    pub(super) seen: Option<Arc<DuplicateFilter>>,
+}
+
+#[derive(Debug)]
+struct State {
+    feed: Feed,
+    buffer: Arc<RecentBuffer>,
+    /// Set when the buffer does not grow any more: all of its spans.
+    full: Option<Arc<DuplicateFilter>>,
+    /// Counted in `limit`, too.
+    memory: Permit,
+    limit: Arc<MemoryLimit>,
+}
+
+impl MemoryLimit {
+    pub(super) const fn new(bytes_max: usize, governor: Arc<Governor>) -> Self {
+        Self { used: AtomicUsize::new(0), bytes_max, governor }
+    }
+}
+
+impl FollowedPartition {
+    pub(super) fn new(
+        topic: &Arc<SpansTopic>,
+        partition: Partition,
+        start: Offset,
+        limit: &Arc<MemoryLimit>,
+    ) -> Self {
+        let state = State::new(Feed::new(topic, partition, start, None), limit);
+        let state = Arc::new(tokio::sync::Mutex::new(state));
+        Self { topic: Arc::clone(topic), partition, start, state, used: Mutex::new(Instant::now()) }
+    }
+
+    pub(super) const fn start(&self) -> Offset {
+        self.start
+    }
+
+    /// For how long no query has used it.
+    pub(super) fn idle(&self) -> Duration {
+        self.used.lock().elapsed()
+    }
+
+    pub(super) fn touch(&self) {
+        *self.used.lock() = Instant::now();
+    }
+
+    /// Whether the buffer is full and a query from `from` on cannot use its first segment.
+    pub(super) fn is_outdated(&self, from: Offset) -> bool {
+        // A partition that is locked is in use.
+        let Ok(state) = self.state.try_lock() else { return false };
+        state.full.is_some() && state.buffer.segments()[0].offsets().end <= from.max(self.start)
+    }
+
+    /// Reads the log until the buffer reaches the end of `requested` or is full. Cancel-safe.
+    pub(super) async fn read(&self, requested: OffsetRange) -> Result<SharedRecords, RecentError> {
+        let (partition, start) = (self.partition, self.start);
+        let state = timeout(SILENCE_MAX, Arc::clone(&self.state).lock_owned()).await;
+        let mut state = state.map_err(|_| RecentError::LogSilent { partition, offset: start })?;
+        if state.buffer.open().content.read().changing {
+            // Decoding has panicked.
+            *state = State::new(Feed::new(&self.topic, partition, start, None), &state.limit);
+        }
+        while state.feed.position() < requested.end && state.full.is_none() {
+            let Ok(memory) = state.limit.governor.reserve(Part::Tail, FETCH_MEMORY_BYTES) else {
+                state.mark_full();
+                break;
+            };
+            let fetched = state.feed.fetch().await?;
+            // The lock moves with the work: nobody sees the buffer with only some of the records.
+            let append = move || {
+                state.append(fetched, memory);
+                state
+            };
+            // Shared by all queries, so not charged to one of them. A context of its own, because others would wait
+            // behind the work of the tenant that came first.
+            state = TenantContext::new("")
+                .run(run_for_query(ANY_SIZE, append))
+                .await
+                .map_err(|_| WorkEnd::Cancelled)?;
+        }
+        self.touch();
+        // Select the segments now, under the lock: the next query may add records, which locks the open segment.
+        let segments = state.buffer.segments().into_iter();
+        let needed = segments.filter(|segment| !clamp(segment.offsets(), requested).is_empty());
+        let offsets = clamp(OffsetRange::new(start, state.feed.position()), requested);
+        let ranges = needed.map(|segment| SegmentRange::new(segment, offsets)).collect();
+        Ok(SharedRecords { offsets, ranges, seen: state.full.clone() })
+    }
+}
+
+/// The part of `offsets` within `bounds`; if there is none, an empty range at the nearest bound.
+fn clamp(offsets: OffsetRange, bounds: OffsetRange) -> OffsetRange {
+    let clamp = |offset: Offset| offset.clamp(bounds.start, bounds.end);
+    OffsetRange::new(clamp(offsets.start), clamp(offsets.end))
+}
+
+impl State {
+    fn new(feed: Feed, limit: &Arc<MemoryLimit>) -> Self {
+        // The follower tells incarnations apart, not the buffer.
+        let buffer = RecentBuffer::new(feed.position(), 0);
+        Self { feed, buffer, full: None, memory: limit.governor.empty(Part::Tail), limit: Arc::clone(limit) }
+    }
+
+    fn mark_full(&mut self) {
+        self.full = Some(Arc::new(self.feed.close()));
+    }
+
+    /// Adds records; `reserved` is the memory for them until they are counted. CPU-bound.
+    fn append(&mut self, fetched: Fetched, reserved: Permit) {
+        if self.buffer.open().memory_bytes() >= SEGMENT_BYTES {
+            self.buffer.freeze();
+        }
+        self.feed.decode(fetched, &self.buffer.open());
+        drop(reserved);
+        let before = self.memory.bytes();
+        let bytes = before.max(self.buffer.memory_bytes().total + self.feed.memory_bytes());
+        let all = self.limit.used.fetch_add(bytes - before, Ordering::Relaxed) + (bytes - before);
+        // The records are in memory already, so they count even if they exceed the reservation.
+        let is_short = self.memory.resize(bytes).is_err();
+        self.memory.force_resize(bytes);
+        if is_short || all > self.limit.bytes_max {
+            self.mark_full();
+        }
+    }
+}
+
+impl Drop for State {
+    fn drop(&mut self) {
+        self.limit.used.fetch_sub(self.memory.bytes(), Ordering::Relaxed);
+    }
+}

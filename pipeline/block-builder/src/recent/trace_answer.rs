@@ -1,0 +1,125 @@
+//! The answer to a request for a trace in recent data, as encoded excerpts.
+//! Does not own: the data (`store`), what an excerpt has (the block).
+
+use std::collections::VecDeque;
+
+use arrow::array::RecordBatch;
+use futures::stream::{self, Fuse};
+use futures::{StreamExt, TryStreamExt};
+use vivace_compute::{ANY_SIZE, WorkBudget};
+use vivace_model::{Offset, TenantId, TraceId};
+use vivace_proto::internal::{RecentTracePart, RecentTraceRequest};
+use vivace_proto::parts::PART_BYTES_MAX;
+use vivace_spans::{Excerpt, ExcerptEncoder};
+
+use super::error::{RecentError, RecentStream};
+use super::segment_range::SegmentRange;
+use super::store::{RecentStore, Segments};
+
+/// A validated request, and its processor time.
+#[derive(Clone)]
+struct Lookup {
+    tenant: TenantId,
+    trace_id: TraceId,
+    excerpt: Excerpt,
+    budget: WorkBudget,
+}
+
+/// The state of an answer.
+struct TraceAnswer {
+    lookup: Lookup,
+    /// Rows that are found, but not sent yet.
+    slices: VecDeque<RecordBatch>,
+    /// Records that are not searched yet.
+    ranges: Fuse<RecentStream<SegmentRange>>,
+    encoder: ExcerptEncoder,
+    /// Parts are no larger than what will still be taken, so that a trace is truncated close to its limit.
+    bytes_left: usize,
+    through: Offset,
+    /// The first part is sent even without spans: it carries `through_offset`.
+    first: bool,
+}
+
+/// Validates a request and fixes the end of its answer. Returns the parts.
+pub(super) async fn answer(
+    store: RecentStore,
+    request: RecentTraceRequest,
+    budget: WorkBudget,
+) -> Result<RecentStream<RecentTracePart>, RecentError> {
+    let lookup = Lookup {
+        tenant: request.tenant.parse()?,
+        trace_id: TraceId::new(&request.trace_id).map_err(|error| RecentError::Invalid(error.to_string()))?,
+        excerpt: Excerpt::of_message(request.excerpt),
+        budget,
+    };
+    let segments = store.segments(request.partition, request.from_offset, request.incarnation).await?;
+    let ((slices, through), ranges) = match segments {
+        Segments::Owned { segments, .. } => (
+            lookup.find(segments.into_iter().map(SegmentRange::all).collect()).await?,
+            stream::empty().boxed(),
+        ),
+        Segments::Followed { ranges, through } => ((VecDeque::new(), through), ranges),
+    };
+    let answer = TraceAnswer {
+        encoder: ExcerptEncoder::new(lookup.excerpt),
+        bytes_left: store.trace_bytes_max(),
+        ranges: ranges.fuse(),
+        first: true,
+        lookup,
+        slices,
+        through,
+    };
+    let parts = stream::try_unfold(answer, TraceAnswer::next_parts);
+    Ok(parts.map_ok(|parts| stream::iter(parts).map(Ok)).try_flatten().boxed())
+}
+
+impl Lookup {
+    /// The rows of the trace in consecutive records, and the end of their last segment.
+    async fn find(&self, ranges: Vec<SegmentRange>) -> Result<(VecDeque<RecordBatch>, Offset), RecentError> {
+        let Self { tenant, trace_id, excerpt, budget } = self.clone();
+        let find = move || {
+            let (mut slices, mut through) = (VecDeque::new(), Offset::ZERO);
+            for range in ranges {
+                let batches;
+                (batches, through) = range.trace(&tenant, &trace_id, excerpt)?;
+                for batch in batches {
+                    slices.extend(excerpt.slices(&batch)?);
+                }
+            }
+            Ok((slices, through))
+        };
+        budget.run(ANY_SIZE, find).await
+    }
+}
+
+impl TraceAnswer {
+    /// The parts of the next slice.
+    async fn next_parts(mut self) -> Result<Option<(Vec<RecentTracePart>, Self)>, RecentError> {
+        while self.slices.is_empty()
+            && let Some(range) = self.ranges.try_next().await?
+        {
+            (self.slices, _) = self.lookup.find(vec![range]).await?;
+        }
+        let (through_offset, first) = (self.through.0, std::mem::take(&mut self.first));
+        let Some(slice) = self.slices.pop_front() else {
+            let empty = RecentTracePart { through_offset, ..RecentTracePart::default() };
+            return Ok(first.then(|| (vec![empty], self)));
+        };
+        let budget = self.lookup.budget.clone();
+        let encode = move || {
+            let mut spans = slice.num_rows() as u64;
+            let mut encoded = self.encoder.encode(slice, PART_BYTES_MAX.min(self.bytes_left))?;
+            self.bytes_left =
+                encoded.iter().fold(self.bytes_left, |left, part| left.saturating_sub(part.len()));
+            // The first part of a slice counts all its spans, also if the excerpt has nothing of them.
+            encoded.resize(encoded.len().max(1), Default::default());
+            let part = |traces_data| RecentTracePart {
+                traces_data,
+                through_offset,
+                spans: std::mem::take(&mut spans),
+            };
+            Ok(Some((encoded.into_iter().map(part).collect(), self)))
+        };
+        budget.run(ANY_SIZE, encode).await
+    }
+}

@@ -1,0 +1,134 @@
+//! Encodes sealed blocks and uploads them to object storage: `SealedSet -> StoredSet`.
+//! Owns: block ids, the metadata in file and ledger, uploads and their retries.
+//! Does not own: which records a block is made of, the entry that makes it visible.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesOrdered;
+use object_store::{ObjectStoreExt, PutPayload};
+use tokio::time::{Instant, timeout};
+use vivace_block::write_block;
+use vivace_ledger::{BlockMeta, PartitionState, Rejected};
+use vivace_model::block::Description;
+use vivace_model::{BlockId, OffsetRange, Partition, Sharding, TenantId};
+use vivace_spans::SealedBlock;
+
+use crate::builder::BlockBuilder;
+use crate::error::BuildError;
+use crate::metrics::observe;
+use crate::retry::Backoff;
+use crate::seal::SealedSet;
+use crate::segment::Segment;
+use crate::{fail_points, rejected};
+
+/// Blocks of a set that are uploaded concurrently.
+const UPLOADS_MAX: usize = 4;
+/// Timeout of one attempt to upload a block.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A set whose blocks are in object storage and whose rejected records are on their topic.
+#[derive(Debug)]
+pub struct StoredSet {
+    pub(crate) segment: Arc<Segment>,
+    pub(crate) offsets: OffsetRange,
+    /// The blocks.
+    pub blocks: Vec<BlockMeta>,
+    /// The rejected records, for the entry.
+    pub rejected: Vec<Rejected>,
+}
+
+impl SealedSet {
+    pub(crate) async fn upload(
+        self,
+        builder: &BlockBuilder,
+        state: &PartitionState,
+    ) -> Result<StoredSet, BuildError> {
+        let started = Instant::now();
+        let Self { segment, offsets, blocks, memory } = self;
+        let shardings = segment.content.read().shardings.clone();
+        let (partition, incarnation) = (state.partition(), state.incarnation());
+        let origin = Origin { partition, incarnation, offsets };
+        fail_points::ENCODING.panic_if(segment.content.read().injected_failures.encoding);
+        let blocks = upload_all(builder, origin, &shardings, blocks).await?;
+        fail_points::UPLOADED.pass().await?;
+        let records = segment.drain_rejected();
+        // Records below the chain's end have been on their topic since they were ingested; a replay reads them again.
+        let fresh = records.partition_point(|record| record.offset < state.end());
+        rejected::publish(builder, partition, &records[fresh..]).await;
+        drop(memory);
+        observe(&builder.metrics().store_seconds, started.elapsed());
+        Ok(StoredSet { segment, offsets, blocks, rejected: rejected::name(&records) })
+    }
+}
+
+/// Origin of the records of a set of blocks.
+#[derive(Clone, Copy, Debug)]
+struct Origin {
+    partition: Partition,
+    /// The incarnation of the topic.
+    incarnation: u32,
+    offsets: OffsetRange,
+}
+
+/// Encodes and uploads the blocks of a set. Retries without limit.
+async fn upload_all(
+    builder: &BlockBuilder,
+    origin: Origin,
+    shardings: &BTreeMap<TenantId, Sharding>,
+    blocks: Vec<(TenantId, Arc<SealedBlock>)>,
+) -> Result<Vec<BlockMeta>, BuildError> {
+    let mut stored = Vec::with_capacity(blocks.len());
+    let mut uploads = FuturesOrdered::new();
+    for (tenant, block) in blocks {
+        if uploads.len() == UPLOADS_MAX {
+            stored.extend(uploads.next().await);
+        }
+        let sharding = shardings.get(&tenant).copied().unwrap_or(Sharding::UNKNOWN);
+        let (meta, file) = encode(builder, origin, tenant, sharding, block).await?;
+        fail_points::UPLOADING.pass().await?;
+        uploads.push_back(upload(builder, meta, file));
+    }
+    while let Some(meta) = uploads.next().await {
+        stored.push(meta);
+    }
+    Ok(stored)
+}
+
+async fn encode(
+    builder: &BlockBuilder,
+    origin: Origin,
+    tenant: TenantId,
+    sharding: Sharding,
+    block: Arc<SealedBlock>,
+) -> Result<(BlockMeta, Bytes), BuildError> {
+    let Origin { partition, incarnation, offsets } = origin;
+    let created = builder.dependencies.clock.now();
+    let description = Description { tenant, partition, sharding, offsets, level: 0, created };
+    let (stats, config) = (block.stats, builder.block.clone());
+    let encode = move || (write_block(&block, &description, &config), description);
+    let (file, description) = vivace_compute::run(encode).await;
+    let file = file.map_err(|source| BuildError::Block { offsets, source })?;
+    let id = BlockId::new(created, builder.random().bytes());
+    let meta = BlockMeta::new(id, incarnation, description, stats, file.len() as u64);
+    Ok((meta, file))
+}
+
+/// Uploads a block under its unique name. Retries without limit: uploading it twice is harmless.
+async fn upload(builder: &BlockBuilder, meta: BlockMeta, file: Bytes) -> BlockMeta {
+    let path = meta.path();
+    let mut backoff = Backoff::new();
+    loop {
+        let put = builder.dependencies.store.put(&path, PutPayload::from_bytes(file.clone()));
+        let what = "cannot upload a block";
+        match timeout(UPLOAD_TIMEOUT, put).await {
+            Ok(Ok(_)) => return meta,
+            Ok(Err(error)) => builder.record_retry(meta.partition, what, &error),
+            Err(error) => builder.record_retry(meta.partition, what, &error),
+        }
+        backoff.wait(builder.random()).await;
+    }
+}

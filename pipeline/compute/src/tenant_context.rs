@@ -1,0 +1,107 @@
+//! Names whose work a step is, so that tenants share processors and permits fairly.
+//! Owns: carrying the name to the steps of a query, however deep. Does not own: the order of the steps (`fair_queue`).
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+tokio::task_local! {
+    /// The context of the future that is being polled.
+    static CURRENT: TenantContext;
+}
+
+/// Numbers the contexts of the process.
+static CONTEXTS: AtomicU64 = AtomicU64::new(0);
+
+/// A query or job of a tenant. Cheap to clone; clones are the same context.
+#[derive(Clone, Debug)]
+pub struct TenantContext(Arc<Name>);
+
+#[derive(Debug)]
+struct Name {
+    tenant: Arc<str>,
+    number: u64,
+}
+
+/// A weak reference, which shows whether a context still exists.
+#[derive(Debug)]
+pub(crate) struct WeakContext(Weak<Name>);
+
+impl TenantContext {
+    /// A new query or job of a tenant.
+    #[must_use]
+    pub fn new(tenant: &str) -> Self {
+        Self(Arc::new(Name { tenant: tenant.into(), number: CONTEXTS.fetch_add(1, Ordering::Relaxed) }))
+    }
+
+    /// The current context if it is one of this tenant, otherwise a new one: as far as the steps of a query run in one
+    /// process, they are one context.
+    #[must_use]
+    pub fn of(tenant: &str) -> Self {
+        let current = CURRENT.try_with(Self::clone).ok();
+        current.filter(|context| **context.tenant() == *tenant).unwrap_or_else(|| Self::new(tenant))
+    }
+
+    /// The context whose future is being polled. Outside of any it is a new one, of a tenant without a name.
+    #[must_use]
+    pub fn current() -> Self {
+        CURRENT.try_with(Self::clone).unwrap_or_else(|_| Self::new(""))
+    }
+
+    /// Whether a context's future is being polled.
+    pub(crate) fn is_entered() -> bool {
+        CURRENT.try_with(|_| ()).is_ok()
+    }
+
+    /// Runs a future as part of this context: its CPU-heavy steps and permits count for the tenant.
+    pub async fn run<F: Future>(self, work: F) -> F::Output {
+        CURRENT.scope(self, work).await
+    }
+
+    /// Runs a function as part of this context, such as one that polls a stream.
+    pub fn enter<T>(&self, work: impl FnOnce() -> T) -> T {
+        CURRENT.sync_scope(self.clone(), work)
+    }
+
+    pub(crate) fn tenant(&self) -> &Arc<str> {
+        &self.0.tenant
+    }
+
+    pub(crate) fn number(&self) -> u64 {
+        self.0.number
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakContext {
+        WeakContext(Arc::downgrade(&self.0))
+    }
+}
+
+impl WeakContext {
+    pub(crate) fn is_gone(&self) -> bool {
+        self.0.strong_count() == 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn steps_know_their_context() {
+        assert!(!TenantContext::is_entered());
+        let (outer, inner) = (TenantContext::new("a"), TenantContext::new("b"));
+        let number = inner.number();
+        let seen = outer.clone().run(async {
+            let within = inner.run(async { TenantContext::current() }).await;
+            (within.number(), TenantContext::current().number())
+        });
+        assert_eq!(seen.await, (number, outer.number()));
+        assert_eq!(outer.enter(|| TenantContext::current().tenant().to_string()), "a");
+        assert_eq!(outer.enter(|| TenantContext::of("a").number()), outer.number());
+        assert_ne!(outer.enter(|| TenantContext::of("b").number()), outer.number());
+        assert_ne!(
+            TenantContext::current().number(),
+            TenantContext::current().number(),
+            "each is a context of its own"
+        );
+    }
+}
