@@ -83,11 +83,11 @@ package: setup ## archives and Debian packages for any Linux in target/packages;
 test-package: ## install those for this machine's processor on a bare Debian, and try them
 	scripts/test-packages.sh $${CARGO_TARGET_DIR:-target}/packages
 
-chart-pages: ## write the README of the chart and the manifests for kustomize anew
+chart-pages: ## write the README of the chart and the manifests for kustomize again
 	scripts/chart-tools.sh
 	.tools/chart/venv/bin/python k8s/pages.py
 
-pages: setup ## write the pages of docs/ that are made from the code anew
+pages: setup ## write the pages of docs/ that are made from the code again
 	VIVACE_TEST_WRITE_PAGES=1 cargo test --locked --package vivace --bin vivace pages
 
 simulate: setup ## many seeds of the simulation, SEEDS=5000 by default

@@ -24,11 +24,11 @@ writes:
         unit: ops
         about: Packets of Jaeger's clients, which do not learn of it.
         queries: {"{{protocol}} {{reason}}": "sum by (protocol, reason) (rate(vivace_distributor_dropped_packets_total[$__rate_interval]))"}
-      - title: Records of topics that others fill
+      - title: Records of external topics
         unit: ops
         about: All but `accepted` have lost spans.
         queries: {"{{topic}} {{outcome}}": "sum by (topic, outcome) (rate(vivace_distributor_topic_records_total[$__rate_interval]))"}
-      - {title: Lag of topics that others fill, unit: short, queries: {"{{topic}}": "sum by (topic) (vivace_distributor_topic_lag_records)"}}
+      - {title: Lag of external topics, unit: short, queries: {"{{topic}}": "sum by (topic) (vivace_distributor_topic_lag_records)"}}
     Ingester:
       - {title: Spans ingested, unit: ops, queries: {"{{instance}}": "rate(vivace_ingester_spans_total[$__rate_interval])"}}
       - title: Lag

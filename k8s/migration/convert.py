@@ -1,6 +1,6 @@
 """The steps of a conversion in their order, and what concerns the installation as a whole."""
 
-from migration import files, generator, pods, receivers, storage, table, tenants, ways_in
+from migration import files, generator, ingress, pods, receivers, storage, table, tenants
 from migration.files import Values
 from migration.move import SECRET, Move, duration, seconds
 from migration.old import Old
@@ -26,7 +26,7 @@ def convert(
         tenants.convert,
         generator.convert,
         receivers.convert,
-        ways_in.convert,
+        ingress.convert,
         pods.convert,
         table.convert,
         pods.complete,

@@ -137,7 +137,7 @@ manual:
     - config.storage.trace.s3.sse
     - config.storage.trace.s3.tls_*
     - config.storage.trace.s3.insecure_skip_verify
-  "for two IP families, write the dual-stack address into storage.endpoint": [config.storage.trace.s3.enable_dual_stack]
+  "for two IP families, write the dual-stack URL into storage.endpoint": [config.storage.trace.s3.enable_dual_stack]
   "what users have set by the API is not copied: they must set it again (docs/tenants.md)":
     - config.overrides.user_configurable_overrides
   "pods and Services have fixed ports: add a Service of your own to extraObjects":
@@ -237,7 +237,7 @@ unused:
     - "*.service.*Port"
     - "*.service.port"
     - config.server.*_listen_*
-  "the servers have time limits of their own":
+  "the servers have timeouts of their own":
     - config.server.graceful_shutdown_timeout
     - config.server.grpc_server_*
     - config.server.http_server_*_timeout

@@ -1,4 +1,4 @@
-"""The ports at which spans come in, the topics that others fill, and the Kafka of Tempo itself."""
+"""The ports at which spans come in, the external topics, and the Kafka of Tempo itself."""
 
 import re
 
@@ -101,7 +101,7 @@ def options(move: Move, keys: list[str]) -> None:
 
 
 def topics(move: Move) -> None:
-    """The receiver for topics that others fill."""
+    """The receiver for external topics."""
     key = f"{OLD}.kafka"
     leaves = [leaf for leaf in move.old.all_below(key) if not leaf.fate and (leaf.rank > 0 or not leaf.is_empty)]
     if not leaves:

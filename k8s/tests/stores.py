@@ -55,7 +55,7 @@ def amazon(release: Release, authority: Authority) -> Store:
     """MinIO with its own KMS, by temporary keys for the token of the service account, which EKS would add to pods."""
     files = authority.issue(f"sts.{services.NAMESPACE}.svc.cluster.local")
     sts = ensure(release.cluster, "sts", 8443, f'exec python3 "$TESTS/stand_ins/sts.py" {services.S3} {S3_USER}', files)
-    release.set_secret("public-authorities", {"ca.crt": authority.file.read_text()})
+    release.set_secret("public-cas", {"ca.crt": authority.file.read_text()})
     token = {"serviceAccountToken": {"audience": "sts.amazonaws.com", "path": "token"}}
     config = {
         "AWS_ROLE_ARN": "arn:aws:iam::111122223333:role/vivace",
@@ -67,7 +67,7 @@ def amazon(release: Release, authority: Authority) -> Store:
         "extraVolumes": [{"name": "eks", "projected": {"sources": [token]}}],
         "extraVolumeMounts": [{"name": "eks", "mountPath": "/var/run/secrets/eks"}],
     }
-    store, own = minio(release), {"config": config, "defaults": pods, "secretFiles": {"public": "public-authorities"}}
+    store, own = minio(release), {"config": config, "defaults": pods, "secretFiles": {"public": "public-cas"}}
 
     def encrypted_blocks() -> list[str]:
         blocks = store.blocks()

@@ -1,4 +1,4 @@
-"""Zipkin, Jaeger and topics that others fill come in as in tempo-distributed; Jaeger's API and agents are reached."""
+"""Zipkin, Jaeger and external topics come in as in tempo-distributed; Jaeger's API and agents are reached."""
 
 import re
 

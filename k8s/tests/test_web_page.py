@@ -1,4 +1,4 @@
-"""Every way in leads to the web page, and none to pages for operators."""
+"""Every ingress leads to the web page, and none to pages for operators."""
 
 import re
 

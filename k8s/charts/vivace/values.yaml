@@ -23,15 +23,15 @@ image:
   tag: ""
   # Digest, such as `sha256:…`. It takes precedence over the tag.
   digest: ""
-  # When nodes pull the image.
+  # Image pull policy.
   pullPolicy: IfNotPresent
-  # Names of Secrets for the registry.
+  # Names of image pull Secrets.
   pullSecrets: []
 
 # -- Kafka --
 
 kafka:
-  # Bootstrap brokers, as `host:port`; a list or a text with commas. Required.
+  # Bootstrap brokers, as `host:port`; a list or a string with commas. Required.
   brokers: ""
   # `plaintext`, `ssl`, `sasl_plaintext` or `sasl_ssl`.
   securityProtocol: ""
@@ -53,9 +53,9 @@ kafka:
     # For `OAUTHBEARER`: the path of a token in the pods. It replaces the secret or, without `tokenUrl`, goes to Kafka.
     tokenFile: ""
   tls:
-    # Existing Secret with the certificate authority of the brokers, and with a client certificate if they ask for one.
+    # Existing Secret with the CA of the brokers, and with a client certificate if they ask for one.
     existingSecret: ""
-    # Key of the certificate authority in the Secret. Empty: those of the system.
+    # Key of the CA in the Secret. Empty: those of the system.
     caKey: ca.crt
     # Key of the client certificate in the Secret. Empty: none.
     certificateKey: ""
@@ -104,9 +104,9 @@ storage:
   # Storage account of Azure, if the Secret does not have it.
   accountName: ""
   tls:
-    # Existing Secret with the certificate authority of a store of your own.
+    # Existing Secret with the CA of a store of your own.
     existingSecret: ""
-    # Key of the certificate authority in the Secret.
+    # Key of the CA in the Secret.
     caKey: ca.crt
     # Do not check the certificate of the store.
     insecureSkipVerify: false
@@ -116,7 +116,7 @@ storage:
 # How long traces are kept: `14d`; `0s`: for ever.
 retention: ""
 queries:
-  # A query without an answer after this time fails: `30s`.
+  # Timeout of a query: `30s`.
   timeout: ""
   # Longest time range of a search: `7d`; `0s`: any.
   searchRangeMax: ""
@@ -125,41 +125,41 @@ queries:
   # Whether `X-Scope-OrgID` may name several tenants, as `a|b`.
   multiTenant: false
 history:
-  # HTTP API of the Tempo that has the traces from before the move: `http://tempo-query-frontend.tempo.svc:3200`.
+  # URL of the Tempo that has the traces from before the move: `http://tempo-query-frontend.tempo.svc:3200`.
   url: ""
   # The time from which Vivace has all spans: `2026-03-01T12:00:00Z`. Tempo answers for times before it.
   until: ""
   # The tenants that have history. Empty: all.
   tenants: []
-  # Name for basic authentication there.
+  # User name for basic authentication at Tempo.
   username: ""
   # Existing Secret with its `password` or, without a name, with a bearer `token`.
   existingSecret: ""
   tls:
-    # Existing Secret with the certificate authority of Tempo, and with a client certificate if it asks for one.
+    # Existing Secret with the CA of Tempo, and with a client certificate if it asks for one.
     existingSecret: ""
-    # Key of the certificate authority in the Secret. Empty: those of the system.
+    # Key of the CA in the Secret. Empty: those of the system.
     caKey: ca.crt
     # Key of the client certificate in the Secret. Empty: none.
     certificateKey: ""
     # Key of the client certificate's private key in the Secret.
     privateKeyKey: ""
 remoteWrite:
-  # Where the metrics-generator writes metrics to, such as `http://prometheus:9090/api/v1/write`. Required if
+  # Remote write URL of the metrics-generator, such as `http://prometheus:9090/api/v1/write`. Required if
   # `metricsGenerator.enabled`.
   url: ""
   # Existing Secret with `token`, or with `username` and `password`.
   existingSecret: ""
-  # Which of the two the Secret has: `bearer` or `basic`.
+  # Type of authentication: `bearer` or `basic`.
   authentication: basic
   # Headers of all requests: `{X-Scope-OrgID: traces}`.
   headers: {}
   # Labels of all series: `{cluster: eu-1}`.
   externalLabels: {}
   tls:
-    # Existing Secret with the certificate authority of the receiver, and with a client certificate if it asks for one.
+    # Existing Secret with the CA of the receiver, and with a client certificate if it asks for one.
     existingSecret: ""
-    # Key of the certificate authority in the Secret. Empty: those of the system.
+    # Key of the CA in the Secret. Empty: those of the system.
     caKey: ca.crt
     # Key of the client certificate in the Secret. Empty: none.
     certificateKey: ""
@@ -183,14 +183,14 @@ secretFiles: {}
 # -- TLS and access control: probes, monitors, gateway, routes and prober follow them --
 
 tls:
-  # Existing Secret with `tls.crt`, `tls.key` and the authority. With it, all ports speak TLS only. The certificate
+  # Existing Secret with `tls.crt`, `tls.key` and the CA. With it, all ports speak TLS only. The certificate
   # needs the name `stageName`, and the full names of the Services of distributor and query-frontend.
   existingSecret: ""
-  # In place of it, an issuer of cert-manager, which then makes the certificates: `{name: NAME, kind: ClusterIssuer}`.
+  # In place of `existingSecret`, an issuer of cert-manager, which then makes the certificates: `{name: NAME, kind: ClusterIssuer}`.
   issuerRef: {}
   # More names for the certificate of `issuerRef`, by which clients reach the release.
   dnsNames: []
-  # Key of the certificate authority in the Secret.
+  # Key of the CA in the Secret.
   caKey: ca.crt
   # The name by which stages know each other. Give no client a certificate that has it.
   stageName: vivace
@@ -200,7 +200,7 @@ tls:
   # certificate for the name `<release>-client`.
   existingClientSecret: ""
 access:
-  # How callers prove who they are: any of `tokens`, `basic`, `mtls` and `jwt`. Empty: not at all.
+  # Authentication methods: any of `tokens`, `basic`, `mtls` and `jwt`. Empty: none.
   modes: []
   # The callers, as `vivace access new` prints them. They have hashes, not secrets. Changes need no restart.
   credentials: {}
@@ -216,13 +216,13 @@ access:
   # Without `modes`: trust `X-Scope-OrgID`, because a proxy checks callers and sets it.
   tenantHeaderTrusted: false
   jwt:
-    # URL of the keys that sign tokens, or a file of `secretFiles`.
+    # URL of the JWKS, or a file of `secretFiles`.
     keys: ""
-    # Who must have issued them.
+    # The issuer that a JWT must have (`iss`).
     issuer: ""
-    # For whom they must be.
+    # The audience that a JWT must have (`aud`).
     audience: ""
-    # How they may be signed. Default: `[RS256, ES256]`.
+    # Allowed signature algorithms. Default: `[RS256, ES256]`.
     algorithms: []
     # Claim with the tenants. Default: `tenants`.
     tenantsClaim: ""
@@ -251,12 +251,12 @@ traces:
       # Receive Jaeger's binary Thrift at UDP port 6832.
       enabled: false
     sampling:
-      # Answer Jaeger's clients that ask how to sample, at port 5778.
+      # Serve Jaeger's remote sampling at port 5778.
       enabled: false
     # Tenant of the spans that come by UDP, without credentials. Required for these with `multitenancyEnabled`; with
     # access control or TLS also without it, as `single-tenant`.
     udpTenant: ""
-  # Read topics that others fill, with keys of the collector's Kafka receiver: `topic` (default `otlp_spans`) or
+  # Read external topics, with keys of the collector's Kafka receiver: `topic` (default `otlp_spans`) or
   # `traces.topics`, `encoding` (default `otlp_proto`), `brokers` (default: `kafka.brokers`) and `group_id`; and
   # `tenant`, for records that name none. Empty: read none.
   kafka: {}
@@ -264,7 +264,7 @@ traces:
 # -- LLM traces --
 
 llm:
-  # Names of attributes and prices of models, as YAML or as text: the file of docs/llm.md.
+  # Names of attributes and prices of models, as YAML or as a string: the file of docs/llm.md.
   file: null
   # Existing ConfigMap with `llm.yaml`, in place of `file`.
   existingConfigMap: ""
@@ -313,9 +313,9 @@ defaults:
   extraVolumes: []
   # More mounts.
   extraVolumeMounts: []
-  # Containers that run first.
+  # Init containers.
   initContainers: []
-  # Containers beside.
+  # Sidecar containers.
   extraContainers: []
   # Deployment strategy. A new pod is ready before an old one stops.
   strategy:
@@ -335,9 +335,9 @@ defaults:
   nodeSelector: {}
   # Taints that pods tolerate.
   tolerations: []
-  # Affinity, as YAML or as text with templates.
+  # Affinity, as YAML or as a string with templates.
   affinity: null
-  # Spread over nodes and zones, as YAML or as text with templates. Default: evenly, as far as possible.
+  # Spread over nodes and zones, as YAML or as a string with templates. Default: evenly, as far as possible.
   topologySpreadConstraints: []
   # Entries for /etc/hosts.
   hostAliases: []
@@ -346,19 +346,19 @@ defaults:
   # Lifecycle hooks. Default: components that clients connect to wait for 5 s before they stop, so that load
   # balancers notice first (Kubernetes 1.30).
   lifecycle: {}
-  # Restart when this fails. It depends on nothing but the process. `enabled: false` removes a probe.
+  # Liveness probe. It depends on nothing but the process. `enabled: false` removes a probe.
   livenessProbe:
     httpGet: {path: /live, port: http-metrics}
     periodSeconds: 10
     timeoutSeconds: 5
     failureThreshold: 6
-  # Receive requests while this succeeds.
+  # Readiness probe.
   readinessProbe:
     httpGet: {path: /ready, port: http-metrics}
     periodSeconds: 5
     timeoutSeconds: 3
     failureThreshold: 3
-  # Wait for this before the other probes begin.
+  # Startup probe.
   startupProbe:
     httpGet: {path: /live, port: http-metrics}
     periodSeconds: 1
@@ -376,9 +376,9 @@ defaults:
     readOnlyRootFilesystem: true
     capabilities: {drop: [ALL]}
   autoscaling:
-    # Let the number of pods follow the load.
+    # Enable autoscaling.
     enabled: false
-    # `hpa` or `keda`. With `keda`, stages also follow what waits for them: see `keda.prometheus`.
+    # `hpa` or `keda`. With `keda`, stages also follow their backlog: see `keda.prometheus`.
     type: hpa
     # Fewest pods.
     minReplicas: 1
@@ -390,7 +390,7 @@ defaults:
     targetMemoryUtilizationPercentage: null
     # With `keda.prometheus`: how much may wait for each pod. docs/scaling.md has the unit and default of each stage.
     waitingThreshold: null
-    # Without it: records of the consumer group's lag per pod. Ingesters commit when blocks are stored, so their normal
+    # Without `keda.prometheus`: records of the consumer group's lag per pod. Ingesters commit when blocks are stored, so their normal
     # lag is what arrives in about two minutes. Default: 20000 for the ingester, 100 for the compactor.
     lagThreshold: null
     # Speed of scaling. Each change moves partitions, so pods are removed slowly.
@@ -403,7 +403,7 @@ defaults:
     # More triggers of KEDA.
     triggers: []
   podDisruptionBudget:
-    # Limit voluntary disruptions of components that always have two pods or more.
+    # Create a PodDisruptionBudget for components that always have two pods or more.
     enabled: true
     # Pods that may be missing.
     maxUnavailable: 1
@@ -464,7 +464,7 @@ compactor:
   # Default: requests 300m and 400Mi, limits 500m and 700Mi.
   resources: {}
 
-# Writes metrics of spans to Prometheus. Needs `remoteWrite.url`.
+# Writes span metrics to Prometheus. Needs `remoteWrite.url`.
 metricsGenerator:
   enabled: false
   # Default: requests 200m and 200Mi, limits 400m and 400Mi.
@@ -483,7 +483,7 @@ memcached:
   # Default: requests 300m and 400Mi, limits 500m and 700Mi.
   resources: {}
 
-# One address for senders, queries and the page, with basic authentication if wanted. Ingress and routes lead to it.
+# One address for senders, queries and the page, with optional basic authentication. Ingress and routes lead to it.
 gateway:
   enabled: false
   image:
@@ -502,13 +502,13 @@ basicAuth:
 keda:
   prometheus:
     # The Prometheus that scrapes the release: `http://prometheus.monitoring:9090`. With it, KEDA scales each stage by
-    # what waits for it. Without it, only ingester and compactor, by the lag of their consumer groups.
+    # its backlog. Without it, only ingester and compactor, by the lag of their consumer groups.
     serverAddress: ""
     # Labels that tell this cluster's series from others: `{cluster: eu-1}`.
     labels: {}
     # Headers of the queries: `X-Scope-OrgID=metrics`.
     customHeaders: ""
-    # How KEDA signs in there: `bearer`, `basic` or `tls`.
+    # How KEDA authenticates at Prometheus: `bearer`, `basic` or `tls`.
     authModes: ""
     # Its existing TriggerAuthentication: `{name: NAME}`.
     authenticationRef: {}
@@ -570,7 +570,7 @@ route:
     parentRefs: []
   # Timeouts of HTTPRoutes: `{request: 10m}`. Gateways on Envoy may end queries after 15 s without it.
   timeouts: {}
-  # With `tls`: where Gateways find the authority, as in a BackendTLSPolicy. Default: the Secret of `tls`; some take only
+  # With `tls`: where Gateways find the CA, as in a BackendTLSPolicy. Default: the Secret of `tls`; some take only
   # `[{group: "", kind: ConfigMap, name: NAME}]`.
   caCertificateRefs: []
   # Annotations of both routes.
@@ -601,7 +601,7 @@ serviceAccount:
   annotations: {}
   # Its labels.
   labels: {}
-  # Its Secrets for registries.
+  # Its image pull Secrets.
   imagePullSecrets: []
   # Mount a token for the Kubernetes API, which no component needs.
   automountServiceAccountToken: false
@@ -610,7 +610,7 @@ serviceAccount:
 
 metaMonitoring:
   serviceMonitor: &monitor
-    # Create it, for the Prometheus operator.
+    # Create a ServiceMonitor, for the Prometheus operator.
     enabled: false
     # Its namespace. Default: that of the release.
     namespace: ""
@@ -647,7 +647,7 @@ prometheusRule:
   annotations: {}
   # Its labels, by which Prometheus finds it.
   labels: {}
-  # Where your copy of docs/alerts.md is served. Each alert links to its section there.
+  # Runbook URL: your copy of docs/alerts.md. Each alert links to its section there.
   runbookUrl: ""
   # More groups of rules.
   groups: []
@@ -683,5 +683,5 @@ probe:
 
 # -- More --
 
-# More objects, as YAML or as text, with templates.
+# More objects, as YAML or as a string, with templates.
 extraObjects: []

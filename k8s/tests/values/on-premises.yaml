@@ -1,4 +1,4 @@
-# A company's own machines: MinIO, Kafka with SCRAM and the company's authority, a gateway, metrics of spans.
+# A company's own machines: MinIO, Kafka with SCRAM and the company's CA, a gateway, span metrics.
 global:
   image:
     registry: harbor.example.com:5000

@@ -150,7 +150,7 @@ groups:
         annotations:
           runbook_url: docs/alerts.md#vivacestorerefusesdeletes
           summary: "{{ $labels.instance }} cannot delete files in the bucket."
-          description: The bucket grows, and expired or redacted traces stay in it. Check the right to delete, and object locks.
+          description: The bucket grows, and expired or redacted traces stay in it. Check the permission to delete, and object locks.
       - alert: VivaceTopicWeak
         expr: max by (namespace, topic, setting) (vivace_topic_weak) == 1
         for: 5m
@@ -217,7 +217,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: docs/alerts.md#vivacetenantratelimited
-          summary: Tenant {{ $labels.tenant }} sends more than it may.
+          summary: Tenant {{ $labels.tenant }} exceeds its rate limit.
           description: Its senders drop spans when their queues are full. Raise its limits or have it send less; see docs/tenants.md.
       - alert: VivaceUdpPacketsDropped
         expr: |
@@ -310,7 +310,7 @@ groups:
         labels: {severity: critical}
         annotations:
           runbook_url: docs/alerts.md#vivacepartitionrefused
-          summary: "{{ $labels.job }} stores nothing of partition {{ $labels.partition }} until somebody helps."
+          summary: "{{ $labels.job }} stores nothing of partition {{ $labels.partition }} until an operator repairs it."
           description: The topic was replaced, or the ledger is damaged. `/ready?detail` of the process says which, and what to do.
 
   - name: vivace.read
@@ -421,7 +421,7 @@ groups:
         labels: {severity: critical}
         annotations:
           runbook_url: docs/alerts.md#vivacemetricsgeneratorcollectionsfailing
-          summary: Metrics of spans for {{ $labels.target }} are {{ $value | humanizeDuration }} old.
+          summary: Span metrics for {{ $labels.target }} are {{ $value | humanizeDuration }} old.
           description: >-
             If `vivace_metrics_generator_remote_write_up` is 0, the receiver does not take samples: they wait in Kafka and come
             later. Otherwise the metrics-generator makes up for a lag, or needs more CPU or slots.
@@ -433,7 +433,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: docs/alerts.md#vivacemetricsgeneratorsampleslost
-          summary: Metrics of spans lack spans or samples.
+          summary: Span metrics lack spans or samples.
           description: >-
             Kafka deleted records before they were counted, or the receiver refused samples for good. The log of the
             metrics-generator says why; see docs/metrics-generator.md.
@@ -451,7 +451,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: docs/alerts.md#vivacemetricsgeneratorserieslimited
-          summary: A tenant has more series than it may have.
+          summary: A tenant has reached its series limit.
           description: >-
             New series are counted together as `metric_overflow="true"`. `/status/metrics-generator` names the labels with the
             most values: leave them out, or raise `max_active_series`.
@@ -490,7 +490,7 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: docs/alerts.md#vivacebadcertificate
-          summary: "{{ $labels.instance }} cannot use new files of certificates."
+          summary: "{{ $labels.instance }} cannot use the new certificate files."
           description: The previous ones are still in use, until they expire. The log says what is wrong.
       - alert: VivaceMemoryRefused
         expr: increase(vivace_memory_refused_total[10m]) > 0

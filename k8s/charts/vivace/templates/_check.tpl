@@ -91,11 +91,11 @@
 {{- end }}
 {{- end }}
 {{- if or $unknown (and $config (kindIs "string" $config)) }}
-- {{ printf "%s has settings by the names of docs/settings.md, not %s." $section (join ", " $unknown | default "a text") | toJson }}
+- {{ printf "%s has settings by the names of docs/settings.md, not %s." $section (join ", " $unknown | default "a string") | toJson }}
 {{- end }}
 {{- end }}
 {{- with .Values.overrides }}
-{{- with ternary . (dict "as a text" true) (kindIs "map" .) }}
+{{- with ternary . (dict "as a string" true) (kindIs "map" .) }}
 {{- with without (keys .) "defaults" "per_tenant_override_config" | sortAlpha }}
 - {{ printf "overrides has only defaults, not %s. Those of tenants are in per_tenant_overrides." (join ", " .) | toJson }}
 {{- end }}

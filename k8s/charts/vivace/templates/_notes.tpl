@@ -29,7 +29,7 @@ Agents, by MCP:                {{ $api }}/api/mcp
 {{- end }}
 {{- with include "vivace.tlsSecret" . }}
 
-All ports speak TLS{{ if eq $.Values.tls.clientCertificate "required" }}, and want a client certificate{{ end }}. Clients need the authority:
+All ports speak TLS{{ if eq $.Values.tls.clientCertificate "required" }}, and want a client certificate{{ end }}. Clients need the CA:
   kubectl get secret --namespace {{ $.Release.Namespace }} {{ . }} -o jsonpath='{.data.{{ replace "." "\\." $.Values.tls.caKey }}}' | base64 -d > ca.crt
 {{- end }}
 {{- with include "vivace.modes" . }}

@@ -74,7 +74,7 @@ jaeger-sampling:
 {{- end }}
 {{- end }}
 
-{{- /* The settings of receivers and of the topics that others fill. Usage: include "vivace.receiverSettings" (list $ COMPONENT) */}}
+{{- /* The settings of receivers and of the external topics. Usage: include "vivace.receiverSettings" (list $ COMPONENT) */}}
 {{- define "vivace.receiverSettings" -}}
 {{- $traces := (index . 0).Values.traces | default dict }}
 {{- $any := include "vivace.anyAddress" (index . 1) }}

@@ -77,7 +77,7 @@ VIVACE_ACCESS_JWT_{{ snakecase $key | upper }}: {{ toJson $value }}
 {{- if and $secret (or $stage (eq $component.name "gateway")) }}
 - {name: vivace-tls, path: /etc/vivace/tls, secret: {secretName: {{ $secret }}}}
 {{- else if and $secret (has $component.name (list "prober" "probe")) }}
-{{- /* Only the authority: whoever has the key is a stage. */}}
+{{- /* Only the CA: whoever has the key is a stage. */}}
 - name: vivace-authority
   path: /etc/vivace/authority
   secret: {secretName: {{ $secret }}, items: [{key: {{ $root.Values.tls.caKey }}, path: ca.crt}]}

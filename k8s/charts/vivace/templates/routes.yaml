@@ -49,7 +49,7 @@ spec:
 {{- end }}
 {{- end }}
 {{- with include "vivace.tlsSecret" $ }}
-{{- $authorities := $route.caCertificateRefs | default (list (dict "group" "" "kind" "Secret" "name" .)) }}
+{{- $caRefs := $route.caCertificateRefs | default (list (dict "group" "" "kind" "Secret" "name" .)) }}
 {{- $has := $.Capabilities.APIVersions }}
 {{- $alpha := and ($has.Has "gateway.networking.k8s.io/v1alpha3/BackendTLSPolicy") (not ($has.Has "gateway.networking.k8s.io/v1/BackendTLSPolicy")) }}
 {{- range $service, $_ := $backends }}
@@ -63,7 +63,7 @@ spec:
     - {group: "", kind: Service, name: {{ $service }}}
   validation:
     hostname: {{ toJson $.Values.tls.stageName }}
-    caCertificateRefs: {{ toJson $authorities }}
+    caCertificateRefs: {{ toJson $caRefs }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -50,7 +50,7 @@ spec:
     cleanup.policy: delete
     retention.ms: {{ $retention }}
     retention.bytes: -1
-    {{- /* Room for a span of 20 MiB. Who sets a limit of their own has set that of the brokers. */}}
+    {{- /* Room for a span of 20 MiB. A user who sets a limit of their own has set that of the brokers. */}}
     {{- if not $settings.VIVACE_KAFKA_MESSAGE_BYTES_MAX }}
     max.message.bytes: 20975616
     {{- end }}

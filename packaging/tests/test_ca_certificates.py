@@ -1,4 +1,4 @@
-"""The binary trusts the certificate authorities of the system, wherever that keeps them, and no others."""
+"""The binary trusts the CAs of the system, wherever that keeps them, and no others."""
 
 import socket
 import ssl
@@ -16,7 +16,7 @@ PLACES = {
     "Red Hat": "/etc/pki/tls/certs/ca-bundle.crt",
     "SUSE": "/etc/ssl/ca-bundle.pem",
 }
-# Settings and arguments by which the binary connects to an address. Each client looks for authorities by itself.
+# Settings and arguments by which the binary connects to an address. Each client looks for CAs by itself.
 CLIENTS = {
     "HTTP": "vivace tags --endpoint=https://{address}",
     "Kafka": "VIVACE_KAFKA_BROKERS={address} VIVACE_KAFKA_SECURITY_PROTOCOL=ssl vivace topics ensure",
