@@ -1,10 +1,12 @@
 //! Searches without TraceQL: by service, operation, duration and errors.
 //! Guarantee: names stay text, whatever characters they have.
 
-use std::mem;
 use std::time::Duration;
 
-use vivace_traceql::ast::{BinaryOp, Body, FieldExpr, Literal, MetricsExpr, Query, SpansetExpr, Stage};
+use vivace_traceql::ast::{
+    Attribute, BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, SpansetExpr, Stage,
+    Status,
+};
 use vivace_traceql::parse;
 
 /// Conditions that one span has to meet.
@@ -46,30 +48,23 @@ impl SimpleSearch {
         if self.is_empty() {
             return Ok(query.to_owned());
         }
-        let parsed = |text: &str| parse(text).map_err(|error| SimpleSearchError::Query(error.to_string()));
-        let conditions = self.conditions();
-        let (mut query, mut own) = (parsed(query)?, parsed(&format!("{{ {conditions} }}"))?);
-        let (Some(filter), Some(own)) = (first_filter(&mut query), first_filter(&mut own)) else {
-            return Err(SimpleSearchError::NoFilter(conditions));
-        };
-        let all = FieldExpr::Literal(Literal::Bool(true));
-        *filter = match mem::replace(filter, all.clone()) {
-            given if given == all => own.clone(),
-            given => FieldExpr::Binary { op: BinaryOp::And, left: own.clone().into(), right: given.into() },
-        };
+        let mut query = parse(query).map_err(|error| SimpleSearchError::Query(error.to_string()))?;
+        let own = FieldExpr::all(self.conditions());
+        let filter = first_filter(&mut query).ok_or_else(|| SimpleSearchError::NoFilter(own.to_string()))?;
+        *filter = if *filter == FieldExpr::all([]) { own } else { FieldExpr::all([own, filter.clone()]) };
         Ok(query.to_string())
     }
 
-    fn conditions(&self) -> String {
-        let text = |text: &str| FieldExpr::Literal(Literal::Text(text.into()));
-        let nanos = |duration: Duration| i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX);
+    /// The conditions in TraceQL.
+    pub fn conditions(&self) -> Vec<FieldExpr> {
+        let literal = |it: Duration| Literal::Duration(i64::try_from(it.as_nanos()).unwrap_or(i64::MAX));
         let conditions = [
-            self.service.as_deref().map(|name| format!("resource.service.name = {}", text(name))),
-            self.operation.as_deref().map(|name| format!("name = {}", text(name))),
-            self.slower_than.map(|least| format!("duration > {}", Literal::Duration(nanos(least)))),
-            self.errors.then(|| "status = error".to_owned()),
+            self.service.as_deref().map(|name| Attribute::service().equals(name)),
+            self.operation.as_deref().map(|name| Intrinsic::Name.equals(name)),
+            self.slower_than.map(|least| Intrinsic::Duration.op(BinaryOp::Greater, literal(least))),
+            self.errors.then(|| Intrinsic::Status.equals(Status::Error)),
         ];
-        conditions.into_iter().flatten().collect::<Vec<_>>().join(" && ")
+        conditions.into_iter().flatten().collect()
     }
 }
 
