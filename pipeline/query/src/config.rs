@@ -69,10 +69,10 @@ settings! {
         /// Look for a trace only in the partition that its id hashes to. Disable it if the topic has records of other
         /// producers that are not keyed by trace id.
         partition_pruning: bool = true,
-        /// Spans in the answer for one trace.
+        /// Maximum number of spans in the response for one trace.
         #[unit = "spans"]
         trace_spans_max: usize = 250_000,
-        /// Size of one trace, as OTLP bytes.
+        /// Maximum size of one trace, as OTLP bytes.
         trace_bytes_max: ByteSize = ByteSize::mib(128),
         /// Trace fragments of all queries in memory at the same time, as OTLP bytes; at this limit queries are refused.
         /// In memory they take about three times as much.
@@ -99,12 +99,12 @@ settings! {
         /// Jobs of one search. A larger search is refused before it begins.
         #[unit = "jobs"]
         search_jobs_max: usize = 100_000,
-        /// Size of the answer of a search.
+        /// Maximum size of a search response.
         answer_bytes_max: ByteSize = ByteSize::mib(64),
         /// Searches look this far around a trace for its other spans. A trace that takes more than half as long is
         /// looked for in all blocks.
         trace_slack: Duration = Duration::from_secs(30 * 60),
-        /// The same for a trace that lacks its root. 0 suits systems whose roots are not sent.
+        /// How far searches look around a trace that lacks its root. 0 suits systems whose roots are not sent.
         trace_slack_without_root: Duration = Duration::from_secs(24 * 3600),
         /// Gives the labels of fields Tempo's names: `by(span:name)` gives `name`. Otherwise a label is spelled as in
         /// the query.
@@ -117,7 +117,7 @@ settings! {
         /// URL of the Tempo that Vivace replaces, such as `http://tempo-query-frontend:3200`. Queries ask it
         /// for times before `HISTORY_UNTIL`. Empty: none.
         history_url: String = String::new(),
-        /// The time of the switch, such as `2026-03-01T00:00:00Z`: Vivace has all spans that began since then.
+        /// Time of the switch from Tempo, such as `2026-03-01T00:00:00Z`: Vivace has all spans since then.
         history_until: String = String::new(),
         /// The tenants that have history; empty: all. Without multi-tenancy: the tenants of Tempo that are read.
         history_tenants: Vec<String> = Vec::new(),
@@ -127,9 +127,9 @@ settings! {
         history_search_range_max: Duration = Duration::from_secs(168 * 3600),
         /// Longest time range of a metrics query in Tempo. Longer ones are divided, also if Tempo names a lower limit.
         history_metrics_range_max: Duration = Duration::from_secs(24 * 3600),
-        /// Name for basic authentication at Tempo.
+        /// User name for basic authentication at Tempo.
         history_username: String = String::new(),
-        /// File with the password of that name or, without a name, with a bearer token.
+        /// File with the password for Tempo or, without a user name, with a bearer token.
         history_secret_file: PathBuf = PathBuf::new(),
         /// CA certificates (PEM) that verify Tempo. Empty: the system's CAs.
         history_ca_file: PathBuf = PathBuf::new(),

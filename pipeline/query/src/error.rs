@@ -13,6 +13,9 @@ pub enum QueryError {
     /// The request is invalid.
     #[error("{0}")]
     Invalid(String),
+    /// The time range exceeds the limit for this kind of query.
+    #[error("{0}")]
+    RangeTooLong(String),
     /// The text of the query is no valid TraceQL.
     #[error("{problem}{}{advice}", if advice.is_empty() { "" } else { ". " })]
     Unparsed {
@@ -123,6 +126,7 @@ impl QueryError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::Invalid(_)
+            | Self::RangeTooLong(_)
             | Self::Unparsed { .. }
             | Self::NoTenant
             | Self::Tenant(_)

@@ -10,7 +10,7 @@
 //! jobs::runner: the jobs of jobs::planner, newest first ─► cache ─► queriers::dispatch ─► vivace-querier
 //! ```
 //!
-//! Lookups by trace id begin in `trace`.
+//! Lookups by trace id begin in `trace`, and the groupings of analyses in `aggregate`.
 //!
 //! Owns: the View, masks, cache keys, and the planning, dispatching and retrying of jobs.
 //! Does not own: finding spans (querier), routes, parameters and encodings (query-frontend).
@@ -18,6 +18,7 @@
 //! missed or counted twice; an incomplete answer says so.
 
 mod admission;
+mod aggregate;
 mod answer;
 mod cache;
 mod caller;
@@ -40,6 +41,7 @@ mod search;
 mod trace;
 mod view;
 
+pub use aggregate::{Aggregate, Group, Grouping, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
 pub use answer::{Answer, DamagedFile, ESTIMATED, FAR_TRACES, Totals, Warnings};
 pub use caller::Caller;
 pub use compute::{compute, compute_over};

@@ -117,17 +117,7 @@ impl SeriesRequest {
         config: &Config,
         extrapolation: Extrapolation,
     ) -> Result<SeriesQuery, QueryError> {
-        let Range { start, end } = self.range;
-        if start >= end {
-            return Err(invalid("start must be before end"));
-        }
-        let (length, most) = (end.since(start), config.metrics_range_max);
-        if !is_allowed(length, most) {
-            let most = go_duration(most);
-            return Err(invalid(format!(
-                "metrics query time range exceeds the maximum allowed duration of {most} (VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX, or max_metrics_duration of the tenant)"
-            )));
-        }
+        check_metrics_range(&self.range, config)?;
         let (grid, exemplars_max) = (self.grid(config)?, self.exemplars_max(self.query.ast()));
         let mut restricted = caller.restrict(self.query)?;
         let query = &mut restricted.query;
@@ -201,9 +191,24 @@ fn check_range(range: Option<&Range<UnixNanos>>, config: &Config) -> Result<(), 
         return Ok(());
     }
     let (length, most) = (go_duration(length), go_duration(most));
-    Err(invalid(format!(
+    Err(QueryError::RangeTooLong(format!(
         "range specified by start and end ({length}) exceeds {most} (VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX, or max_search_duration of the tenant)"
     )))
+}
+
+pub(crate) fn check_metrics_range(range: &Range<UnixNanos>, config: &Config) -> Result<(), QueryError> {
+    let Range { start, end } = *range;
+    if start >= end {
+        return Err(invalid("start must be before end"));
+    }
+    let (length, most) = (end.since(start), config.metrics_range_max);
+    if !is_allowed(length, most) {
+        let most = go_duration(most);
+        return Err(QueryError::RangeTooLong(format!(
+            "metrics query time range exceeds the maximum allowed duration of {most} (VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX, or max_metrics_duration of the tenant)"
+        )));
+    }
+    Ok(())
 }
 
 /// Whether a time range is within a limit as people mean it: "last 7 days" is within 168 hours. A limit of 0 is none.

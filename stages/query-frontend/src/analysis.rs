@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use serde::Serialize;
 use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
-use vivace_analysis::{Scope, facets, peers, service_map, services};
+use vivace_analysis::suggestions::Outcome;
+use vivace_analysis::{Scope, differences, facets, peers, service_map, services};
 use vivace_query::QueryError;
 use vivace_traceql::ast::{Attribute, Body, Kind, Pipeline};
 
@@ -29,6 +30,8 @@ const ROWS_MAX: u32 = 10_000;
 pub(crate) fn routes() -> Vec<Route> {
     vec![
         ("/api/search/facets", get(facets)),
+        ("/api/search/check", get(check)),
+        ("/api/metrics/differences", get(differences)),
         ("/api/metrics/peers", get(peers)),
         ("/api/metrics/services", get(services)),
         ("/api/metrics/service-map", get(service_map)),
@@ -60,6 +63,24 @@ async fn facets(request: ApiRequest) -> Result<Response, ApiError> {
     let spans = search(&request).await?.unwrap_or_else(|| Pipeline::filter([]));
     let name = params.get("q").unwrap_or("{ }");
     respond(&request, name, |scope| facets::facets(scope, spans, attributes, limit, values)).await
+}
+
+async fn check(ApiRequest { api, caller, params, .. }: ApiRequest) -> Result<Response, ApiError> {
+    let text = params.get("q").ok_or_else(|| invalid("q is missing".into()))?;
+    let checked = api.sent(&caller, text, params.range_or_since(api.now())?).check().await?;
+    Ok(encode_json(checked, &api).await?)
+}
+
+async fn differences(ApiRequest { api, caller, params, .. }: ApiRequest) -> Result<Response, ApiError> {
+    let (text, range) = (params.get("q").unwrap_or("{ }"), params.range_or_last_hour(api.now())?);
+    let sent = params.flag("hints")?.then(|| api.sent(&caller, text, Some(range.clone())));
+    let query = api.parse(&caller, text, Some(range.clone())).await?.ast().clone();
+    let mut answer = differences::differences(&api.engine, &caller, query, range).await?;
+    if let Some(sent) = sent {
+        let spans = answer.value.spans.selected + answer.value.spans.others;
+        answer.value.suggestions.extend(sent.suggestions(Outcome::Count(spans as usize)).await);
+    }
+    Ok((describe(&answer), encode_json(answer.value, &api).await?).into_response())
 }
 
 async fn peers(request: ApiRequest) -> Result<Response, ApiError> {

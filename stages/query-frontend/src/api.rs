@@ -1,23 +1,68 @@
-//! The APIs that clients query. Each has a folder, and nothing outside of it knows its parameters and formats.
+//! What the handlers of all APIs share: the engine, and who the sender of a request is to it.
 
-pub(crate) mod common;
-pub(crate) mod jaeger;
-pub(crate) mod llm;
-pub(crate) mod mcp;
-pub(crate) mod tempo;
+use std::ops::Range;
+use std::sync::Arc;
 
-use vivace_runtime::WebPages;
+use axum::http::{Extensions, HeaderMap};
+use vivace_access::Mask;
+use vivace_analysis::suggestions::SentQuery;
+use vivace_api::REMOTE_HEADER;
+use vivace_memory::Governor;
+use vivace_model::UnixNanos;
+use vivace_query::{Caller, Config, Engine, ParsedQuery, QueryError};
+use vivace_runtime::BuildInfo;
 
-pub use self::jaeger::JaegerApi;
-pub use self::tempo::StreamingApi;
-use crate::Config;
+use crate::request::tenants::Tenancy;
+use crate::{LlmMapping, Metrics};
 
-/// The web pages that may use the APIs. The server of their port must apply it, as it also refuses requests.
-#[must_use]
-pub fn web_pages(config: &Config) -> Option<WebPages> {
-    let paths = tempo::paths().into_iter().chain([jaeger::PATH, mcp::PATH]).map(|route| {
-        let start = route.split('{').next().unwrap_or(route);
-        format!("{}{start}", config.http_api_prefix)
-    });
-    WebPages::new(&config.cors_origins, paths)
+/// The state of all handlers.
+pub(crate) struct Api {
+    pub(crate) config: Config,
+    pub(crate) engine: Arc<Engine>,
+    pub(crate) tenancy: Tenancy,
+    pub(crate) build: BuildInfo,
+    /// The page of `/api/status/services`.
+    pub(crate) services: Arc<dyn Fn() -> String + Send + Sync>,
+    pub(crate) metrics: Metrics,
+    /// For answers.
+    pub(crate) memory: Arc<Governor>,
+    pub(crate) llm_mapping: Arc<LlmMapping>,
+}
+
+impl Api {
+    /// For time ranges relative to now.
+    pub(crate) fn now(&self) -> UnixNanos {
+        self.engine.now()
+    }
+
+    /// The sender of a request, over HTTP or gRPC. The guard of the port has put the mask into the extensions.
+    pub(crate) fn caller(&self, headers: &HeaderMap, extensions: &Extensions) -> Result<Caller, QueryError> {
+        let mask = extensions.get().map(|Mask(visible)| Arc::clone(visible));
+        let caller = Caller::new(self.tenancy.tenants(headers)?, mask);
+        let is_local = headers.get(REMOTE_HEADER).is_some_and(|value| value == "off");
+        Ok(if is_local { caller.without_remote() } else { caller })
+    }
+
+    /// Parses a user's query. A syntax error suggests a correction, with names and values from the time range.
+    pub(crate) async fn parse(
+        &self,
+        caller: &Caller,
+        query: &str,
+        range: Option<Range<UnixNanos>>,
+    ) -> Result<ParsedQuery, QueryError> {
+        match self.engine.parse(caller, query).await {
+            Err(error) => Err(self.sent(caller, query, range).with_advice(error).await),
+            parsed => parsed,
+        }
+    }
+
+    /// A user's query, to make suggestions for.
+    pub(crate) fn sent<'a>(
+        &'a self,
+        caller: &'a Caller,
+        text: &'a str,
+        range: Option<Range<UnixNanos>>,
+    ) -> SentQuery<'a> {
+        SentQuery { engine: &self.engine, caller, text, range }
+    }
 }

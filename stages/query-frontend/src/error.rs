@@ -1,181 +1,73 @@
-//! Errors of queries, and the HTTP and gRPC status of each.
+//! The code, and the HTTP and gRPC status, of each error of a query.
 
-use http::StatusCode;
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
-use vivace_ledger::LedgerError;
-use vivace_memory::MemoryExhausted;
-use vivace_model::{ErrorKind, Partition, TenantError, WorkEnd, causes};
-use vivace_runtime::{Panicked, RefusalLog};
-use vivace_traceql::{EvalError, ParseError};
+use vivace_model::{ErrorCode, ErrorKind};
+use vivace_query::QueryError;
+use vivace_runtime::RefusalLog;
+
+const PLAIN_TEXT: &str = "text/plain; charset=utf-8";
+/// `Retry-After` of a query that was refused because of load: most queries are done by then.
+const RETRY_AFTER_SECONDS: u16 = 5;
 
 static REFUSED: RefusalLog = RefusalLog::new("queries refused");
 
-/// Why a query has no answer.
+/// An error as an HTTP response in plain text.
 #[derive(Debug, thiserror::Error)]
-pub enum QueryError {
-    /// The request is invalid.
-    #[error("{0}")]
-    Invalid(String),
-    /// The text of the query is no valid TraceQL.
-    #[error("{problem}{}{advice}", if advice.is_empty() { "" } else { ". " })]
-    Unparsed {
-        /// What the parser says.
-        problem: String,
-        /// What to write instead; may be empty. It may have names and values of spans.
-        advice: String,
-    },
-    /// The request names no tenant.
-    #[error("{}", TenantError::Missing)]
-    NoTenant,
-    /// The name of a tenant is not valid.
-    #[error("{0}")]
-    Tenant(TenantError),
-    /// The credential of the caller does not permit the query.
-    #[error("{0}")]
-    Forbidden(String),
-    /// The query or its answer exceeds a limit.
-    #[error("{0}")]
-    TooLarge(String),
-    /// The query needs more processor time than allowed.
-    #[error("{0}")]
-    OutOfTime(String),
-    /// Too many queries at the same time.
-    #[error("{0}")]
-    Busy(&'static str),
-    /// The tenant runs as many queries as it may.
-    #[error(
-        "the tenant runs {concurrent_max} queries already, as many as it may at the same time (max_concurrent_queries), try again later"
-    )]
-    TenantBusy {
-        /// The limit.
-        concurrent_max: usize,
-    },
-    /// Memory is short.
-    #[error(transparent)]
-    Memory(#[from] MemoryExhausted),
-    /// The ledger has not been read yet.
-    #[error("still starting: the ledger has not been read yet")]
-    Starting,
-    /// The ledger cannot be read.
-    #[error("failed to read the ledger of partition {partition}")]
-    Ledger {
-        /// The partition.
-        partition: Partition,
-        /// The cause.
-        source: LedgerError,
-    },
-    /// Each View was too old when the queriers used it.
-    #[error(
-        "partition {partition} was queried {rounds} times, each time its ledger had moved on meanwhile: {message}"
-    )]
-    Stale {
-        /// The partition.
-        partition: Partition,
-        /// How often the partition was planned.
-        rounds: usize,
-        /// The last error of a querier.
-        message: String,
-    },
-    /// A block is damaged, and an answer without it is useless or not allowed.
-    #[error("{0}")]
-    Damaged(String),
-    /// The answer would come from the old Tempo alone, and that has failed.
-    #[error("{0}")]
-    History(String),
-    /// A job failed on all queriers that were tried.
-    #[error("job failed: {}", .0.message())]
-    Job(Status),
-    /// No answer in time.
-    #[error("query was not answered within {0}")]
-    Timeout(humantime::FormattedDuration),
-    /// The work on the query panicked.
-    #[error("internal error: the query {0}")]
-    Panicked(Panicked),
-    /// The query was stopped by a shutdown.
-    #[error("query was stopped")]
-    Stopped,
-}
+#[error(transparent)]
+pub(crate) struct ApiError(#[from] pub(crate) QueryError);
 
-impl From<ParseError> for QueryError {
-    fn from(error: ParseError) -> Self {
-        Self::Unparsed { problem: error.to_string(), advice: String::new() }
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        let (status, text) = self.0.refusal();
+        let mut response =
+            (status, self.0.code().header(), [(header::CONTENT_TYPE, PLAIN_TEXT)], text).into_response();
+        if status == StatusCode::TOO_MANY_REQUESTS {
+            response.headers_mut().insert(header::RETRY_AFTER, RETRY_AFTER_SECONDS.into());
+        }
+        response
     }
 }
 
-impl QueryError {
-    /// A querier sent results of another kind than requested.
-    pub(crate) fn unexpected_answer() -> Self {
-        Self::Job(Status::data_loss("querier sent results of another kind than requested"))
-    }
+/// How the APIs report an error of the engine.
+pub(crate) trait ErrorStatus {
+    /// The code for programs.
+    fn code(&self) -> ErrorCode;
+    /// The HTTP status.
+    fn status(&self) -> StatusCode;
+    /// The HTTP status and the text for the client. Also logs the error.
+    fn refusal(&self) -> (StatusCode, String);
+    /// The gRPC status. Also logs the error.
+    fn grpc(&self) -> Status;
+}
 
-    /// Evaluating spans or merging results in this process failed.
-    pub(crate) fn of_evaluation(error: EvalError) -> Self {
-        match error {
-            EvalError::Query(text) => Self::Invalid(text),
-            EvalError::TooLarge(_) => Self::TooLarge(error.to_string()),
-            EvalError::Batch(_) => Self::Job(Status::data_loss(error.to_string())),
-            EvalError::Ended(WorkEnd::Cancelled) => Self::Stopped,
-            EvalError::Ended(WorkEnd::OutOfTime { .. }) => {
-                Self::OutOfTime(format!("{error} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT): ask for less"))
-            }
-        }
-    }
-
-    /// The kind of the error: what the caller should do.
-    #[must_use]
-    pub fn kind(&self) -> ErrorKind {
+impl ErrorStatus for QueryError {
+    fn code(&self) -> ErrorCode {
         match self {
-            Self::Invalid(_)
-            | Self::Unparsed { .. }
-            | Self::NoTenant
-            | Self::Tenant(_)
-            | Self::Forbidden(_)
-            | Self::TooLarge(_)
-            | Self::OutOfTime(_) => ErrorKind::Invalid,
-            Self::Ledger { source, .. } => source.kind(),
-            Self::Memory(short) => short.kind(),
-            Self::Damaged(_) => ErrorKind::Corrupt,
-            Self::Job(status)
-                if matches!(
-                    status.code(),
-                    Code::DataLoss | Code::InvalidArgument | Code::Internal | Code::Unimplemented
-                ) =>
-            {
-                ErrorKind::Corrupt
-            }
-            Self::Panicked(_) => ErrorKind::Corrupt,
-            Self::Busy(_)
-            | Self::TenantBusy { .. }
-            | Self::Starting
-            | Self::Stale { .. }
-            | Self::History(_)
-            | Self::Job(_)
-            | Self::Timeout(_)
-            | Self::Stopped => ErrorKind::Unavailable,
-        }
-    }
-
-    /// The HTTP status of the error.
-    #[must_use]
-    pub fn status(&self) -> StatusCode {
-        match self {
-            Self::NoTenant => StatusCode::UNAUTHORIZED,
-            Self::Forbidden(_) => StatusCode::FORBIDDEN,
-            Self::TooLarge(_) | Self::OutOfTime(_) => StatusCode::UNPROCESSABLE_ENTITY,
-            Self::Memory(short) if short.never => StatusCode::UNPROCESSABLE_ENTITY,
-            Self::Busy(_) | Self::TenantBusy { .. } | Self::Memory(_) => StatusCode::TOO_MANY_REQUESTS,
-            Self::Job(status) if status.code() == Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
-            Self::Timeout(_) => StatusCode::GATEWAY_TIMEOUT,
+            Self::Unparsed { .. } => ErrorCode::InvalidQuery,
+            Self::RangeTooLong(_) => ErrorCode::RangeTooLong,
+            Self::NoTenant => ErrorCode::TenantMissing,
+            Self::Forbidden(_) => ErrorCode::Forbidden,
+            Self::TooLarge(_) | Self::OutOfTime(_) => ErrorCode::TooLarge,
+            Self::Memory(short) if short.never => ErrorCode::TooLarge,
+            Self::Busy(_) | Self::TenantBusy { .. } | Self::Memory(_) => ErrorCode::Busy,
+            Self::Job(status) if status.code() == Code::ResourceExhausted => ErrorCode::Busy,
+            Self::Timeout(_) => ErrorCode::Timeout,
             _ => match self.kind() {
-                ErrorKind::Invalid => StatusCode::BAD_REQUEST,
-                ErrorKind::Unavailable | ErrorKind::Fenced => StatusCode::SERVICE_UNAVAILABLE,
-                ErrorKind::Corrupt => StatusCode::INTERNAL_SERVER_ERROR,
+                ErrorKind::Invalid => ErrorCode::InvalidRequest,
+                ErrorKind::Unavailable | ErrorKind::Fenced => ErrorCode::Unavailable,
+                ErrorKind::Corrupt => ErrorCode::Internal,
             },
         }
     }
 
-    /// The HTTP status and the text for the client. Also logs the error.
-    pub(crate) fn refusal(&self) -> (StatusCode, String) {
+    fn status(&self) -> StatusCode {
+        statuses(self.code()).0
+    }
+
+    fn refusal(&self) -> (StatusCode, String) {
         let (status, text) = (self.status(), self.text());
         // Advice may have values of spans, which are not for those who read the log.
         let logged = if let Self::Unparsed { problem, .. } = self { problem } else { &text };
@@ -183,27 +75,34 @@ impl QueryError {
         (status, text)
     }
 
-    /// The gRPC status of the error.
-    pub(crate) fn grpc(&self) -> Status {
-        let (status, text) = self.refusal();
-        let code = match status {
-            StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Code::InvalidArgument,
-            StatusCode::UNAUTHORIZED => Code::Unauthenticated,
-            StatusCode::FORBIDDEN => Code::PermissionDenied,
-            StatusCode::NOT_FOUND => Code::NotFound,
-            StatusCode::TOO_MANY_REQUESTS => Code::ResourceExhausted,
-            StatusCode::GATEWAY_TIMEOUT => Code::DeadlineExceeded,
-            StatusCode::SERVICE_UNAVAILABLE => Code::Unavailable,
-            _ => Code::Internal,
-        };
-        Status::new(code, text)
+    fn grpc(&self) -> Status {
+        let mut status = Status::new(statuses(self.code()).1, self.refusal().1);
+        status.metadata_mut().insert(ErrorCode::HEADER, MetadataValue::from_static(self.code().name()));
+        status
     }
+}
 
-    /// The error and its causes in one line.
-    #[must_use]
-    pub fn text(&self) -> String {
-        causes(self)
+const fn statuses(code: ErrorCode) -> (StatusCode, Code) {
+    match code {
+        ErrorCode::InvalidRequest | ErrorCode::InvalidQuery | ErrorCode::RangeTooLong => {
+            (StatusCode::BAD_REQUEST, Code::InvalidArgument)
+        }
+        ErrorCode::TenantMissing | ErrorCode::Unauthenticated => {
+            (StatusCode::UNAUTHORIZED, Code::Unauthenticated)
+        }
+        ErrorCode::Forbidden => (StatusCode::FORBIDDEN, Code::PermissionDenied),
+        ErrorCode::NotFound => (StatusCode::NOT_FOUND, Code::NotFound),
+        ErrorCode::TooLarge => (StatusCode::UNPROCESSABLE_ENTITY, Code::InvalidArgument),
+        ErrorCode::Busy => (StatusCode::TOO_MANY_REQUESTS, Code::ResourceExhausted),
+        ErrorCode::Timeout => (StatusCode::GATEWAY_TIMEOUT, Code::DeadlineExceeded),
+        ErrorCode::Unavailable => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable),
+        ErrorCode::Internal => (StatusCode::INTERNAL_SERVER_ERROR, Code::Internal),
     }
+}
+
+/// The response for a trace or a span that does not exist. An unknown route has the same status, but no code.
+pub(crate) fn not_found(body: impl IntoResponse) -> Response {
+    (StatusCode::NOT_FOUND, ErrorCode::NotFound.header(), body).into_response()
 }
 
 #[cfg(test)]

@@ -1,11 +1,10 @@
-//! Metrics of the query-frontend.
+//! Metrics of the routes. The engine has its own.
 
-use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
+use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
-use vivace_model::{NamedTenants, histogram, metrics};
+use vivace_model::{histogram, metrics};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct RequestLabels {
@@ -18,47 +17,6 @@ pub(crate) struct RouteLabels {
     pub(crate) route: &'static str,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
-pub(crate) enum JobOutcome {
-    Done,
-    Stale,
-    Unreadable,
-    Failed,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
-pub(crate) enum JobKind {
-    Trace,
-    Search,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct JobLabels {
-    pub(crate) kind: JobKind,
-    pub(crate) outcome: JobOutcome,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct TenantLabels {
-    pub(crate) tenant: String,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct HistoryLabels {
-    pub(crate) kind: &'static str,
-    pub(crate) status_code: u16,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct HistoryKindLabels {
-    pub(crate) kind: &'static str,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub(crate) struct GapLabels {
-    pub(crate) cause: &'static str,
-}
-
 metrics! {
     /// The metrics.
     pub struct Metrics: "vivace_query_frontend_" {
@@ -68,52 +26,5 @@ metrics! {
         /// Time until an answer begins.
         pub(crate) seconds as "request_duration_seconds": Family<RouteLabels, Histogram> =
             Family::new_with_constructor(|| histogram(0.000_5, 16)),
-        /// Jobs given to queriers.
-        pub(crate) jobs: Family<JobLabels, Counter>,
-        /// Jobs tried again, elsewhere if possible.
-        pub(crate) retries as "job_retries": Counter,
-        /// Times that a partition was planned again with a newer View.
-        pub(crate) stale_views: Counter,
-        /// Blocks that could not be read because their file is damaged or missing, each once; the log names them.
-        pub(crate) damaged_blocks: Counter,
-        /// Queries that are being answered.
-        pub(crate) queries_running: Gauge,
-        /// Queriers known.
-        pub(crate) queriers: Gauge,
-        /// Partitions that queries leave out because their ledger is damaged; the log says what helps.
-        pub(crate) partitions_refused: Gauge,
-        /// Bytes that queriers read for the queries of a tenant.
-        pub(crate) bytes_read: Family<TenantLabels, Counter>,
-        /// Bytes that queriers read for queries, of all tenants.
-        read_bytes: Counter,
-        #[metric(skip)]
-        tenants: NamedTenants,
-        /// Spans that searches looked at.
-        pub(crate) spans_inspected as "inspected_spans": Counter,
-        /// Jobs whose answer was cached.
-        pub(crate) cache_hits as "result_cache_hits": Counter,
-        /// Jobs whose answer was not cached yet.
-        pub(crate) cache_misses as "result_cache_misses": Counter,
-        /// Bytes of cached answers of jobs.
-        pub(crate) cache_bytes as "result_cache_bytes": Gauge,
-        /// Requests to the old Tempo; status 0: no complete answer.
-        pub(crate) history_requests: Family<HistoryLabels, Counter>,
-        // From 2 ms to 32 s.
-        /// Time of requests to the old Tempo.
-        pub(crate) history_seconds as "history_request_duration_seconds": Family<HistoryKindLabels, Histogram> =
-            Family::new_with_constructor(|| histogram(0.002, 15)),
-        /// Times that the part of the old Tempo was missing in an answer, or was not complete.
-        pub(crate) history_gaps: Family<GapLabels, Counter>,
-    }
-}
-
-impl Metrics {
-    /// Counts bytes that were read for a query of the tenant.
-    pub(crate) fn read_for(&self, tenant: &str, bytes: u64) {
-        if bytes == 0 {
-            return;
-        }
-        self.read_bytes.inc_by(bytes);
-        self.bytes_read.get_or_create(&TenantLabels { tenant: self.tenants.label(tenant) }).inc_by(bytes);
     }
 }

@@ -12,7 +12,7 @@ use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
-    FarBlock, FarBlocks, JointSearch, ScanBlock, Search, SearchJob, SummariesKind, TracesKind,
+    JointSearch, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJob, SummariesKind, TracesKind,
 };
 use vivace_traceql::CompiledQuery;
 
@@ -103,7 +103,7 @@ pub(crate) struct PlannedJob {
     /// Newest first.
     pub(crate) blocks: Vec<Arc<BlockMeta>>,
     /// Blocks that are read only for traces that reach far.
-    pub(crate) far: Vec<Arc<BlockMeta>>,
+    pub(crate) out_of_range: Vec<Arc<BlockMeta>>,
     /// Whether it also reads recent data.
     pub(crate) recent: bool,
 }
@@ -138,15 +138,20 @@ impl Planner<'_> {
     /// The jobs that find results: one if the search needs full traces, otherwise several, newest first.
     pub(crate) fn find_jobs(&self) -> Vec<PlannedJob> {
         let Self { query, shard, config, .. } = *self;
-        let job =
-            |blocks, recent| PlannedJob { shard, purpose: Purpose::Find, blocks, far: Vec::new(), recent };
+        let job = |blocks, recent| PlannedJob {
+            shard,
+            purpose: Purpose::Find,
+            blocks,
+            out_of_range: Vec::new(),
+            recent,
+        };
         if query.full_traces {
             let blocks = self.blocks(&query.blocks.widened(config.trace_slack));
-            let far = match query.blocks {
+            let out_of_range = match query.blocks {
                 Window::Of(_) => self.other_blocks(&Window::Any, &blocks),
                 Window::Any | Window::Since(_) => Vec::new(),
             };
-            return vec![PlannedJob { far, ..job(blocks, true) }];
+            return vec![PlannedJob { out_of_range, ..job(blocks, true) }];
         }
         let mut jobs = vec![job(Vec::new(), true)];
         // The newest traces are most often in the newest block. With a cache, each block is a job of its own, so that
@@ -175,7 +180,7 @@ impl Planner<'_> {
     /// A job for the summaries of some traces, of which these extents are known.
     pub(crate) fn summaries_job(&self, traces: &[([u8; 16], Extent)], reach: Reach) -> PlannedJob {
         let near = |extent: Extent| widened(&extent.range(), self.config.trace_slack);
-        let (mut blocks, mut far) = (Vec::new(), Vec::new());
+        let (mut blocks, mut out_of_range) = (Vec::new(), Vec::new());
         if let Some(all) = traces.iter().map(|(_, extent)| *extent).reduce(Extent::merged) {
             blocks = self.blocks(&Window::Of(near(all)));
             blocks.retain(|block| traces.iter().any(|(_, extent)| block.overlaps(&near(*extent))));
@@ -184,18 +189,18 @@ impl Planner<'_> {
                 Window::Of(range) => range.end,
                 Window::Any | Window::Since(_) => UnixNanos(u64::MAX),
             };
-            let wide = self.rule.wide_range(all);
+            let wide = self.rule.range_without_root(all);
             let window = match reach {
                 Reach::Near => Window::Of(all.range().start..end),
-                Reach::Wide => Window::Of(wide.start..wide.end.max(end)),
+                Reach::SlackWithoutRoot => Window::Of(wide.start..wide.end.max(end)),
                 Reach::Everywhere => Window::Any,
             };
-            far = self.other_blocks(&window, &blocks);
+            out_of_range = self.other_blocks(&window, &blocks);
         }
         let mut ids: Vec<_> = traces.iter().map(|(id, _)| *id).collect();
         ids.sort_unstable();
         let purpose = Purpose::Summaries(ids.into(), reach);
-        PlannedJob { shard: self.shard, purpose, blocks, far, recent: true }
+        PlannedJob { shard: self.shard, purpose, blocks, out_of_range, recent: true }
     }
 
     /// A job as a protobuf message. `limit` is the number of traces.
@@ -233,7 +238,8 @@ impl Planner<'_> {
             recent: job.recent.then(|| recent_source(self.planned)),
             read_start,
             read_end,
-            far: (query.full_traces || !job.far.is_empty()).then(|| far_blocks(&job.far, self.rule)),
+            out_of_range: (query.full_traces || !job.out_of_range.is_empty())
+                .then(|| out_of_range_blocks(&job.out_of_range, self.rule)),
             joint,
         }
     }
@@ -274,15 +280,15 @@ fn blocks_of(
     }
 }
 
-fn far_blocks(blocks: &[Arc<BlockMeta>], rule: &ReachRule) -> FarBlocks {
+fn out_of_range_blocks(blocks: &[Arc<BlockMeta>], rule: &ReachRule) -> OutOfRangeBlocks {
     let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-    let far = |block: &Arc<BlockMeta>| FarBlock {
+    let out_of_range = |block: &Arc<BlockMeta>| OutOfRangeBlock {
         block: Some(block_ref(block)),
         start_min: block.start_min.0,
         end_max: block.end_max.0,
     };
-    FarBlocks {
-        blocks: blocks.iter().map(far).collect(),
+    OutOfRangeBlocks {
+        blocks: blocks.iter().map(out_of_range).collect(),
         long: nanos(rule.long),
         slack_without_root: nanos(rule.slack_without_root),
         arriving_since: rule.arriving_since.0,

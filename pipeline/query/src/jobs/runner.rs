@@ -394,7 +394,7 @@ impl<'a> JobRunner<'a> {
         let Some(planned) = &mut self.shards[job.shard].planned else { return Ok(()) };
         self.engine.damage.exclude(block, &planned.state, &mut planned.damaged)?;
         job.blocks.retain(|block| planned.reads(block));
-        job.far.retain(|block| planned.reads(block));
+        job.out_of_range.retain(|block| planned.reads(block));
         if job.finds() {
             self.enqueue(vec![job])
         } else {

@@ -2,7 +2,7 @@
 //! Guarantee: a trace that both have is in the answer once, as one of them has found it: nothing is added up.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::ops::Range;
 
 use vivace_api::KeyValue;

@@ -216,7 +216,7 @@ impl Subquery {
         Ok(if weighted > stored { Weighting::Sampled } else { Weighting::Unsampled })
     }
 
-    /// Tempo groups a list as if the attribute were missing. The subrange with most such spans shows whether they have it.
+    /// Tempo groups a list as if the attribute were missing. The subrange with most such spans is checked.
     async fn check_lists(
         &self,
         call: &Call,

@@ -29,7 +29,7 @@ use vivace_proto::tempopb::{
 
 use super::fixture::{Fixture, NOW, Options, PARTITIONS, SPANS, TRACE, TRACE_HEX, home};
 use crate::Config;
-use crate::api::tempo::paths;
+use crate::tempo::paths;
 
 /// The start of everything that spans say, by who may see it.
 const SHOWN: &str = "shown-";

@@ -4,7 +4,7 @@ use vivace_model::{ByteSize, Limits, Overrides, Partition, TenantId, TenantLimit
 use vivace_proto::tempopb::{PartialStatus, Trace, TraceByIdResponse};
 
 use super::fixture::{Fixture, Options, PARTITIONS, TRACE, TRACE_HEX, home, names, part, span, traces};
-use crate::api::tempo::paths;
+use crate::tempo::paths;
 use crate::{Config, web_pages};
 
 fn v1() -> String {

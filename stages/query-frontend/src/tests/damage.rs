@@ -6,9 +6,9 @@ use serde_json::json;
 use vivace_block::as_newer_version;
 use vivace_ledger::BlockMeta;
 use vivace_model::{Partition, partition_of};
+use vivace_query::{Config, DamagedBlocks};
 
 use super::fixture::{Fixture, Options, PARTITIONS, SPANS, TRACE_HEX, home, span, traces};
-use crate::{Config, DamagedBlocks};
 
 const HEADER: &str = "x-vivace-damaged-blocks";
 const SEARCHES: [&str; 5] = [

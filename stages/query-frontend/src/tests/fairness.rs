@@ -10,11 +10,11 @@ use tonic::Request;
 use vivace_model::{ByteSize, Limits, Overrides, QueryLimits, TenantId, TenantLimits};
 use vivace_proto::tempopb::SearchRequest;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
+use vivace_query::TenantLabels;
 
 use super::fixture::{Answer, Fixture, Options, PARTITIONS, home, span, traces};
 use super::scripted::{Scripted, nothing};
 use crate::Config;
-use crate::metrics::TenantLabels;
 
 const SEARCH: &str = "/api/search?q=%7B%7D";
 const JOB: Duration = Duration::from_secs(1);

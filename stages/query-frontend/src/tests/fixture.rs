@@ -17,13 +17,12 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tonic::{Response, Status};
 use tower::ServiceExt;
-use vivace_block::{
-    BlockConfig, BlockLayout, BlockReader, Description, DuplicateFilter, OpenBlock, ReaderConfig, write_block,
-};
+use vivace_block::{BlockReader, ReaderConfig, write_block};
 use vivace_ledger::{BlockMeta, Chain, EntryBody, Proposal, ViewKeeper};
 use vivace_log::memory::MemoryHandle;
 use vivace_log::{MemoryLog, NewRecord, Retention, SharedLog, TopicSpec};
 use vivace_memory::Governor;
+use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{
     BlockId, ByteSize, Clock, Limits, ManualClock, Offset, OffsetRange, Partition, Sharding, TenantId,
     UnixNanos, partition_of,
@@ -37,7 +36,9 @@ use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
 use vivace_proto::owners::Owner;
 use vivace_proto::tempopb::Trace;
 use vivace_querier::{Querier, RecentServices};
+use vivace_query::Engine;
 use vivace_runtime::{BuildInfo, GrpcClient, Readiness, Watched};
+use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
 
 use crate::{Config, Dependencies, Metrics, QueryFrontend, StreamingApi};
 
@@ -104,7 +105,8 @@ pub(super) struct Fixture {
     pub(super) views: ViewKeeper,
     pub(super) ingester: Arc<FakeIngester>,
     pub(super) querier: Querier,
-    pub(super) metrics: Metrics,
+    pub(super) metrics: vivace_query::Metrics,
+    pub(super) routes_metrics: Metrics,
     pub(super) router: Router,
     pub(super) routes: vivace_access::Routes,
     pub(super) streaming: StreamingApi,
@@ -153,12 +155,8 @@ impl Fixture {
         let store = options.store.unwrap_or_else(|| Arc::new(InMemory::new()));
         let clock: Arc<dyn Clock> = Arc::new(ManualClock::new(NOW));
         let ingester = Arc::new(FakeIngester::default());
-        // With a cache of small files, only the first query would read them, and others would report no bytes.
-        let nothing_kept = ReaderConfig { small_file_cache_bytes: ByteSize(0), ..ReaderConfig::default() };
-        let config = options.reader.unwrap_or(nothing_kept);
-        let reader = BlockReader::new(Arc::clone(&store), config, vivace_block::Metrics::default());
         let dependencies = vivace_querier::Dependencies {
-            blocks: Arc::new(reader),
+            blocks: block_reader(&store, options.reader),
             log: Arc::clone(&log),
             spans_topic: SPANS.into(),
             owners_topic: OWNERS.into(),
@@ -168,8 +166,9 @@ impl Fixture {
         };
         let querier = Querier::new(options.querier, dependencies);
         let views = ViewKeeper::new(Arc::clone(&store), SPANS, PARTITIONS, Arc::clone(&clock));
-        let metrics = Metrics::new(&mut Registry::default());
-        let dependencies = Dependencies {
+        let metrics = vivace_query::Metrics::new(&mut Registry::default());
+        let routes_metrics = Metrics::new(&mut Registry::default());
+        let dependencies = vivace_query::Dependencies {
             views: views.clone(),
             log: Arc::clone(&log),
             limits: Watched::fixed(options.limits),
@@ -179,20 +178,17 @@ impl Fixture {
             client: GrpcClient::default(),
             clock: Arc::clone(&clock),
             multitenancy_enabled: options.multitenancy,
-            build: BuildInfo::new("1.2.3"),
-            services: Arc::new(|| "querier running\n".into()),
-            llm_mapping: crate::LlmMapping::load(&options.config.llm_file).unwrap(),
             memory,
             metrics: metrics.clone(),
         };
-        let frontend = QueryFrontend::new(options.config, dependencies);
+        let frontend = frontend(Engine::new(options.config, dependencies), routes_metrics.clone());
         let (routes, streaming) = (frontend.routes(), frontend.streaming_api());
         let (mut tasks, readiness) = (JoinSet::new(), Readiness::default());
         let (running, ready) = (querier.clone(), readiness.check("querier"));
         tasks.spawn(async move { running.run(ready, CancellationToken::new()).await.unwrap() });
         if !options.not_started {
             let ready = readiness.check("query-frontend");
-            tasks.spawn(async move { frontend.run(ready, CancellationToken::new()).await.unwrap() });
+            tasks.spawn(async move { frontend.engine().run(ready, CancellationToken::new()).await.unwrap() });
             while readiness.state().is_err() {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
@@ -205,6 +201,7 @@ impl Fixture {
             ingester,
             querier,
             metrics,
+            routes_metrics,
             router: routes.clone().into(),
             routes,
             streaming,
@@ -388,4 +385,22 @@ pub(super) fn part(spans: Vec<Span>, through_offset: u64) -> RecentTracePart {
 
 pub(super) fn attribute(key: &str, value: Value) -> KeyValue {
     KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
+}
+
+fn block_reader(store: &Arc<dyn ObjectStore>, config: Option<ReaderConfig>) -> Arc<BlockReader> {
+    // With a cache of small files, only the first query would read them, and others would report no bytes.
+    let nothing_kept = ReaderConfig { small_file_cache_bytes: ByteSize(0), ..ReaderConfig::default() };
+    let config = config.unwrap_or(nothing_kept);
+    let reader = BlockReader::new(Arc::clone(store), config, vivace_block::Metrics::default());
+    Arc::new(reader)
+}
+
+fn frontend(engine: Engine, metrics: Metrics) -> QueryFrontend {
+    QueryFrontend::new(Dependencies {
+        build: BuildInfo::new("1.2.3"),
+        services: Arc::new(|| "querier running\n".into()),
+        llm_mapping: crate::LlmMapping::load(&engine.config().llm_file).unwrap(),
+        metrics,
+        engine,
+    })
 }

@@ -18,7 +18,7 @@ use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesD
 
 use super::fixture::{Answer, Fixture, NOW, Options, TRACE, attribute, home};
 use crate::Config;
-use crate::api::mcp::{ANSWER_BYTES_MAX, PATH};
+use crate::mcp::{ANSWER_BYTES_MAX, PATH};
 
 const MS: u64 = 1_000_000;
 /// When the spans of these tests begin: 2026-05-28T20:16:40Z.

@@ -315,12 +315,11 @@ async fn errors_have_their_status_until_the_first_line_and_are_the_last_line_aft
     assert_eq!(fixture.get("/api/search?q=%7B", &[LINES]).await.status, 400);
     let answer = fixture.get("/api/search", &[LINES]).await;
     assert_eq!(answer.status, 200);
-    let error =
-        serde_json::json!({ "error": { "status": 504, "message": "query was not answered within 2s" } });
+    let error = serde_json::json!({ "error": { "status": 504, "code": "timeout", "message": "query was not answered within 2s" } });
     assert_eq!(lines(&answer.text()).last(), Some(&error));
     let counted = |status_code| {
         let labels = crate::metrics::RequestLabels { route: "/api/search", status_code };
-        fixture.metrics.requests.get_or_create(&labels).get()
+        fixture.routes_metrics.requests.get_or_create(&labels).get()
     };
     assert_eq!([200, 400, 504].map(counted), [0, 1, 1]);
     let zipped = fixture.get("/api/search", &[LINES, ("accept-encoding", "gzip")]).await;

@@ -43,6 +43,8 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
             true,
             &["", "q=%7B%7D%3E%3E%7B%7D&limit=50", "attribute=name", "attribute=event.note&attribute=.note"],
         ),
+        "/api/search/check" => (false, &["q=%7B%7D"]),
+        "/api/metrics/differences" => (false, &["q=%7B%7D%7Ccompare(%7Bfalse%7D)"]),
         "/api/metrics/peers" => (false, &["service=shop&name=&duration=1s", "service=&name=&duration=1s"]),
         "/api/metrics/services" | "/api/metrics/service-map" => (false, &[""]),
         "/api/llm/sessions" => (true, &["", "text=llm", "q=%7B%7D"]),

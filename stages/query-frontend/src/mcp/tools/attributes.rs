@@ -84,12 +84,15 @@ async fn values(call: Call) -> Result<Answer, QueryError> {
     let Facets { spans, facets } = &found.value;
     let title = format!("{} {}.", counted(*spans, "span"), during(&call.range()?));
     let mut answer = Answer::new(&title, found.warnings.message());
-    answer.hints(&match &facets[..] {
+    answer.suggestions(&match &facets[..] {
         [Facet { spans: 0, .. }] if *spans > 0 => {
-            call.hints(&Pipeline::filter(attribute.map(|it| it.is_present())).to_string(), Outcome::Count(0))
-                .await?
+            call.suggestions(
+                &Pipeline::filter(attribute.map(|it| it.is_present())).to_string(),
+                Outcome::Count(0),
+            )
+            .await?
         }
-        _ => call.hints(&query, Outcome::Count(*spans as usize)).await?,
+        _ => call.suggestions(&query, Outcome::Count(*spans as usize)).await?,
     });
     let count = facets.iter().map(|facet| 1 + facet.values.len()).sum();
     answer.list(facets.iter().flat_map(lines), count, "lines; name one attribute, or narrow query");
@@ -100,7 +103,7 @@ async fn values(call: Call) -> Result<Answer, QueryError> {
 }
 
 fn lines(facet: &Facet) -> impl Iterator<Item = String> {
-    let hint = match facet {
+    let suggestion = match facet {
         Facet { spans: 0, .. } => ".",
         Facet { more: true, .. } => ", most often:",
         _ => ":",
@@ -108,6 +111,6 @@ fn lines(facet: &Facet) -> impl Iterator<Item = String> {
     let line = |FacetValue { value, literal, count }: &FacetValue| {
         format!("  {count} {}", if literal.starts_with('"') { data(value) } else { literal.clone() })
     };
-    let heading = format!("{} is in {}{hint}", data(&facet.attribute), counted(facet.spans, "span"));
+    let heading = format!("{} is in {}{suggestion}", data(&facet.attribute), counted(facet.spans, "span"));
     [heading].into_iter().chain(facet.values.iter().map(line))
 }

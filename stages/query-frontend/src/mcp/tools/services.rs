@@ -42,7 +42,7 @@ async fn all_services(call: Call) -> Result<Answer, QueryError> {
     let title = format!("{} {}; {ESTIMATES}.", counted(services.len(), "service"), during(&call.range()?));
     let line = |row: &services::Service| format!("{}: {}", data(&row.name), numbers(&row.latency, "request"));
     let mut answer = begin(&title, &scope, &found.warnings);
-    answer.hints(&call.hints("{ }", Outcome::Count(services.len())).await?);
+    answer.suggestions(&call.suggestions("{ }", Outcome::Count(services.len())).await?);
     Ok(page(&call, answer, services, line))
 }
 
@@ -54,7 +54,7 @@ async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
     let (count, range) = (counted(found.value.len(), "operation"), during(&call.range()?));
     let mut answer =
         begin(&format!("{count} of {} {range}; {ESTIMATES}.", data(&service)), &scope, &found.warnings);
-    answer.hints(&call.hints(&query, Outcome::Count(found.value.len())).await?);
+    answer.suggestions(&call.suggestions(&query, Outcome::Count(found.value.len())).await?);
     Ok(page(&call, answer, &found.value, |((name, kind), of)| {
         format!("{} {kind}: {}", data(name), numbers(of, "span"))
     }))

@@ -5,7 +5,7 @@ use axum::http::Request;
 use vivace_access::Port;
 
 use super::{CALLERS, Guarded, HIDDEN, MARKS, SHOWN, TRACE_HEX};
-use crate::api::jaeger::{CALLS, paths};
+use crate::jaeger::{CALLS, paths};
 use crate::tests::jaeger::{grpc_examples, grpc_request};
 
 /// Which texts of spans an answer has.

@@ -12,11 +12,11 @@ use vivace_access::Mask;
 use vivace_ledger::{EntryBody, Proposal};
 use vivace_memory::{Governor, Part};
 use vivace_model::{ByteSize, Partition};
+use vivace_query::{GapLabels, RemoteLabels};
 use vivace_traceql::VisibleSpans;
 
 use super::{NEW, OLD, Old, UNTIL, filled, path, trace_of};
 use crate::Config;
-use crate::metrics::{GapLabels, HistoryLabels};
 use crate::tests::fixture::{Fixture, Options};
 
 const GAP: &str = "x-vivace-history-gap";
@@ -90,7 +90,7 @@ async fn only_one_query_waits_for_a_silent_tempo() {
         assert_eq!(answers.iter().filter(|(_, message)| message.contains("within 2s")).count(), waiting);
     }
     assert_eq!(
-        new.metrics.history_requests.get_or_create(&HistoryLabels { kind: "status", status_code: 0 }).get(),
+        new.metrics.history_requests.get_or_create(&RemoteLabels { kind: "status", status_code: 0 }).get(),
         5
     );
     assert_eq!(new.metrics.history_gaps.get_or_create(&GapLabels { cause: "unanswered" }).get(), 8);
@@ -118,7 +118,9 @@ async fn tempo_gets_the_tenants_and_its_own_credential() {
         }
     }
     let config = Config { history_ca_file: secret.path().into(), ..server.config(UNTIL) };
-    assert!(crate::check_history_files(&config).unwrap_err().contains("HISTORY_CA_FILE cannot be used"));
+    assert!(
+        vivace_query::check_history_files(&config).unwrap_err().contains("HISTORY_CA_FILE cannot be used")
+    );
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use serde_json::json;
 use tower::ServiceExt;
 
 use super::*;
-use crate::api::jaeger::{
+use crate::jaeger::{
     DependenciesResponse, FindTraceSummariesResponse, FindTracesRequest, GetOperationsRequest,
     GetOperationsResponse, GetServicesResponse, GetTraceRequest, Time, TraceQueryParameters,
 };
@@ -130,7 +130,7 @@ async fn errors_have_their_codes_and_are_counted() {
         assert_eq!(jaeger.call(name, &message).await, Err(code.into()), "{name}");
     }
     let labels = RequestLabels { route: "/jaeger.api_v3.QueryService/GetTrace", status_code: 404 };
-    assert_eq!(jaeger.0.metrics.requests.get_or_create(&labels).get(), 1);
+    assert_eq!(jaeger.0.routes_metrics.requests.get_or_create(&labels).get(), 1);
 }
 
 #[tokio::test]

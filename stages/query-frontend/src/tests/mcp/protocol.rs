@@ -9,14 +9,14 @@ use tokio::time::{sleep, timeout};
 use vivace_model::ByteSize;
 
 use super::{Agent, enabled, order, request, tool_request};
-use crate::api::mcp::PATH;
+use crate::mcp::PATH;
 use crate::metrics::RequestLabels;
 use crate::tests::fixture::{Fixture, Options, TRACE_HEX, home};
 use crate::web_pages;
 
 impl Agent {
     fn requests(&self, status_code: u16) -> u64 {
-        self.0.metrics.requests.get_or_create(&RequestLabels { route: PATH, status_code }).get()
+        self.0.routes_metrics.requests.get_or_create(&RequestLabels { route: PATH, status_code }).get()
     }
 }
 

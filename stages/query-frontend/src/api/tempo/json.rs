@@ -1,9 +1,0 @@
-//! Writes Tempo's messages as JSON, in the dialect of Go's jsonpb.
-
-mod hinted;
-mod search_json;
-mod trace_json;
-
-pub(crate) use hinted::Hinted;
-pub(crate) use search_json::WriteJson;
-pub(crate) use trace_json::{trace_by_id_response, trace_v1};

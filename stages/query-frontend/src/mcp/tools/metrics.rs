@@ -1,0 +1,118 @@
+//! The tool `metrics`.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use vivace_analysis::suggestions::Outcome;
+use vivace_model::UnixNanos;
+use vivace_query::{ESTIMATED, QueryError, Reports, SeriesRequest, compute, go_duration};
+use vivace_traceql::Series;
+use vivace_traceql::ast::Body;
+
+use crate::mcp::answer::Answer;
+use crate::mcp::arguments::Parameter;
+use crate::mcp::call::{Call, END, START};
+use crate::mcp::data::{data, value};
+use crate::mcp::measure::{duration, during, number, time};
+use crate::mcp::tool::Tool;
+
+const QUERY: Parameter =
+    Parameter::text("query", "TraceQL with a function, such as { kind = server } | rate() by (name)")
+        .required();
+const STEP: Parameter = Parameter::text(
+    "step",
+    "Such as 5m: one value for each step, up to 120. Default: one for the whole range",
+);
+const LIMIT: Parameter = Parameter::count("limit", 20, 500, "Series, the largest first");
+const POINTS_MAX: u32 = 120;
+
+pub(super) const METRICS: Tool = Tool {
+    name: "metrics",
+    description: "Numbers over all spans that match: rate(), count_over_time(), quantile_over_time(duration, .95), \
+                  and avg_, min_, max_, sum_ or histogram_over_time(x), each with by (…) if you like.",
+    parameters: &[QUERY, STEP, LIMIT, START, END],
+    run: |call| Box::pin(metrics(call)),
+};
+
+async fn metrics(call: Call) -> Result<Answer, QueryError> {
+    let (query, range) = (call.query(QUERY).await?, call.range()?);
+    if !matches!(query.body, Body::Metrics(_)) {
+        let advice =
+            "query needs a function, such as | rate() or | count_over_time(); the tool search lists traces";
+        return Err(QueryError::Invalid(advice.into()));
+    }
+    let step = call.arguments.text(STEP).map(|text| step(text, &range)).transpose()?;
+    let request = SeriesRequest {
+        step: step.unwrap_or(0),
+        // They are not shown, and 0 would be the default.
+        exemplars: 1,
+        instant: step.is_none(),
+        ..SeriesRequest::new(query.clone().into(), range.clone())
+    };
+    let mut found = call.api.engine.series(&call.caller, request, Reports::none()).await?;
+    let is_truncated = found.warnings.truncated.take().is_some();
+    let suggestions =
+        call.suggestions(&query.to_string(), Outcome::Series(&found.value.finished.series)).await?;
+    let limit = call.arguments.number(LIMIT);
+    compute(move || {
+        let (all, grid) = (&found.value.finished.series, found.value.grid);
+        let title =
+            format!("{} series {}. Rates are per second, durations in seconds.", all.len(), during(&range));
+        let mut answer = Answer::new(&title, found.warnings.message());
+        answer.suggestions(&suggestions);
+        if found.value.finished.sampling.sampled {
+            answer.add(ESTIMATED);
+        }
+        if step.is_some() {
+            let [first, last] =
+                [0, grid.intervals - 1].map(|interval| time(UnixNanos(grid.timestamp(interval))));
+            let unfinished =
+                if grid.timestamp(grid.intervals - 1) > call.now.0 { ", which is still to come" } else { "" };
+            let step = duration(grid.step);
+            answer.add(&format!(
+                "One value for each {step}: the first ends at {first}, the last at {last}{unfinished}."
+            ));
+        }
+        let mut ranked: Vec<_> = all.iter().map(|series| (size(series), series)).collect();
+        ranked.sort_by(|(a, _), (b, _)| b.total_cmp(a));
+        let lines = ranked.into_iter().take(limit).map(|(_, series)| line(series));
+        answer.list(
+            lines,
+            all.len(),
+            "series, the smallest; raise limit, take a longer step, or narrow query",
+        );
+        if is_truncated {
+            answer.leave_out("series beyond the limit of a query, perhaps large ones; group by fewer values");
+        }
+        Ok(answer)
+    })
+    .await
+}
+
+/// Nanoseconds. A plain number is seconds.
+fn step(text: &str, range: &Range<UnixNanos>) -> Result<u64, QueryError> {
+    let least = range.end.since(range.start) / POINTS_MAX;
+    let step = vivace_human::read_seconds_or_duration(text);
+    let step = step.filter(|step| *step >= least && !step.is_zero());
+    step.and_then(|step| u64::try_from(step.as_nanos()).ok()).ok_or_else(|| {
+        let least = go_duration(Duration::from_secs(least.as_secs_f64().ceil() as u64));
+        QueryError::Invalid(format!(
+            "step must be a duration of at least {least} for this time range, not {text:?}"
+        ))
+    })
+}
+
+/// The buckets of a histogram are all equal in this, so they stay in their order.
+fn size(series: &Series) -> f64 {
+    if series.labels.iter().any(|(name, _)| &**name == "__bucket") {
+        return 0.0;
+    }
+    series.samples.iter().filter(|sample| !sample.is_nan()).map(|sample| sample.abs()).sum()
+}
+
+fn line(series: &Series) -> String {
+    let labels: Vec<_> =
+        series.labels.iter().map(|(name, it)| format!("{}={}", data(name), value(it))).collect();
+    let samples: Vec<_> = series.samples.iter().copied().map(number).collect();
+    format!("{{{}}} {}", labels.join(", "), samples.join(" "))
+}

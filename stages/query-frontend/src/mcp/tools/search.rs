@@ -1,0 +1,139 @@
+//! The tool `search`.
+
+use vivace_analysis::suggestions::Outcome;
+use vivace_human::outline::outlasts_root;
+use vivace_model::{TraceId, UnixNanos};
+use vivace_proto::internal::label_value::Value;
+use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, Label, TraceSummary};
+use vivace_query::{QueryError, Reports, SearchRequest, TraceRequest};
+use vivace_traceql::ast::{Kind, Literal, Status};
+
+use crate::error::ErrorStatus;
+use crate::mcp::answer::Answer;
+use crate::mcp::arguments::Parameter;
+use crate::mcp::call::{Call, END, START};
+use crate::mcp::data::{data, value};
+use crate::mcp::measure::{counted, duration, during, time};
+use crate::mcp::tool::Tool;
+use crate::request::params::trace_order;
+
+const QUERY: Parameter = Parameter::text(
+    "query",
+    "TraceQL, such as { resource.service.name = \"cart\" && status = error } | select(statusMessage)",
+);
+const ORDER: Parameter =
+    Parameter::one_of("order", &["newest", "slowest"], "By the whole trace. Default: newest");
+const LIMIT: Parameter = Parameter::count("limit", 10, 100, "Traces");
+const SPANS: Parameter = Parameter::count("spans", 2, 20, "Matching spans shown of each trace");
+/// Attributes that are shown of a span.
+const ATTRIBUTES_MAX: usize = 10;
+/// A trace gets no further lines beyond this size, so that several fit into an answer.
+const TRACE_BYTES: usize = 4 << 10;
+/// The first traces of a list are looked up for the reasons of their errors, unless they are large.
+const LOOKUPS_MAX: usize = 10;
+const LOOKUP_SPANS_MAX: u64 = 10_000;
+
+pub(super) const SEARCH: Tool = Tool {
+    name: "search",
+    description: "The newest or slowest traces that have matching spans, with their ids. To count, use metrics.",
+    parameters: &[QUERY, ORDER, LIMIT, SPANS, START, END],
+    run: |call| Box::pin(search(call)),
+};
+
+async fn search(call: Call) -> Result<Answer, QueryError> {
+    let (range, limit) = (call.range()?, call.arguments.number(LIMIT));
+    let order = call.arguments.text(ORDER).unwrap_or("newest");
+    let request = SearchRequest {
+        query: call.search(QUERY).await?.into(),
+        order: trace_order(order)?,
+        // One more tells whether there are more.
+        limit: limit as u32 + 1,
+        spans_max: call.arguments.number(SPANS) as u32,
+        range: Some(range.clone()),
+    };
+    let found = call.api.engine.search(&call.caller, request.clone(), Reports::none()).await?;
+    let traces = &found.value[..found.value.len().min(limit)];
+    let title = format!("{} {}, the {order} first.", counted(traces.len(), "trace"), during(&range));
+    let mut answer = Answer::new(&title, found.warnings.message());
+    answer.suggestions(&call.suggestions(request.query.text(), Outcome::Count(traces.len())).await?);
+    let mut listed: Vec<String> = traces.iter().map(lines).collect();
+    for (trace, lines) in traces.iter().zip(&mut listed).take(LOOKUPS_MAX) {
+        lines.extend(failure(&call, trace).await.map(|failure| format!("\n  error in {failure}")));
+    }
+    answer.list(listed, traces.len(), "traces, for lack of room; ask for fewer spans or attributes");
+    if found.value.len() > limit {
+        answer.leave_out("more traces that match; raise limit, or narrow query or the time range");
+    }
+    Ok(answer)
+}
+
+/// Where the error of a trace began, and why.
+async fn failure(call: &Call, trace: &FoundTrace) -> Option<String> {
+    let services = &trace.summary.as_ref()?.services;
+    let spans: u64 = services.iter().map(|service| u64::from(service.spans)).sum();
+    if spans > LOOKUP_SPANS_MAX || services.iter().all(|service| service.errors == 0) {
+        return None;
+    }
+    let trace_id = TraceId::new(&trace.trace_id).ok()?;
+    match call.outline(&TraceRequest::new(trace_id), 1).await {
+        Ok(found) => found.value.data.failure(data),
+        Err(error) => Some(format!("a span that could not be fetched: {}", data(&error.refusal().1))),
+    }
+}
+
+fn lines(trace: &FoundTrace) -> String {
+    let none = TraceSummary::default();
+    let summary @ TraceSummary { root, services, .. } = trace.summary.as_ref().unwrap_or(&none);
+    let (start, nanos) = summary.start_and_duration();
+    let of_root = root.as_ref().and_then(|root| root.duration).filter(|root| outlasts_root(nanos, *root));
+    let of_root = of_root.map(|nanos| format!(" (its root {})", duration(nanos))).unwrap_or_default();
+    let succeeded = root.as_ref().is_some_and(|root| root.failed == Some(false));
+    let root = root
+        .as_ref()
+        .map_or("no root".to_owned(), |root| format!("{} {}", data(&root.service), data(&root.name)));
+    let spans = counted(services.iter().map(|service| u64::from(service.spans)).sum::<u64>(), "span");
+    let failed = match services.iter().map(|service| u64::from(service.errors)).sum::<u64>() {
+        0 => String::new(),
+        errors if succeeded => format!(", {errors} failed but not the root"),
+        errors => format!(", {errors} failed"),
+    };
+    let matched: u64 = trace.spansets.iter().map(|spanset| u64::from(spanset.matched)).sum();
+    let (id, at, took) = (hex::encode(&trace.trace_id), time(UnixNanos(start)), duration(nanos));
+    let mut text =
+        format!("trace {id} at {at} took {took}{of_root}: {root}, {spans}{failed}, {matched} matching");
+    for line in trace.spansets.iter().flat_map(|spanset| spanset_lines(spanset, start)) {
+        if text.len() > TRACE_BYTES {
+            return text + "\n  (no room for its other spans)";
+        }
+        text.extend(["\n  ", &line]);
+    }
+    text
+}
+
+fn spanset_lines(spanset: &FoundSpanset, trace_start: u64) -> impl Iterator<Item = String> {
+    let group = (!spanset.attributes.is_empty()).then(|| format!("group{}", attributes(&spanset.attributes)));
+    let line = move |span: &FoundSpan| {
+        let (id, after) = (hex::encode(&span.span_id), duration(span.start.saturating_sub(trace_start)));
+        let name = if span.name.is_empty() { String::new() } else { format!(" {}", data(&span.name)) };
+        format!("span {id} +{after} took {}{name}{}", duration(span.duration), attributes(&span.attributes))
+    };
+    group.into_iter().chain(spanset.spans.iter().map(line))
+}
+
+fn attributes(labels: &[Label]) -> String {
+    let shown = labels.iter().take(ATTRIBUTES_MAX).map(|label| {
+        let shown = match label.value.as_ref().and_then(|value| value.value.as_ref()) {
+            None => Literal::Nil,
+            Some(Value::Text(text)) => return format!(" {}={}", data(&label.name), data(text)),
+            Some(Value::Bool(value)) => Literal::Bool(*value),
+            Some(Value::Int(value)) => Literal::Int(*value),
+            Some(Value::Float(value)) => Literal::Float(*value),
+            Some(Value::Duration(nanos)) => Literal::Duration(*nanos),
+            Some(Value::Status(number)) => Literal::Status(Status::from_number(number.cast_signed())),
+            Some(Value::Kind(number)) => Literal::Kind(Kind::from_number(number.cast_signed())),
+        };
+        format!(" {}={}", data(&label.name), value(&shown))
+    });
+    let more = labels.len().checked_sub(ATTRIBUTES_MAX).filter(|more| *more > 0);
+    shown.chain(more.map(|more| format!(" (+{more} in span_details)"))).collect()
+}

@@ -1,0 +1,28 @@
+//! Reads which trace or span a request names.
+
+use vivace_human::{PastedTrace, read_span_id};
+use vivace_model::{SpanId, UnixNanos};
+use vivace_query::{QueryError, TraceRequest};
+
+use super::params::Params;
+
+/// What an answer without a trace says. Grafana knows such a text by its first words.
+pub(crate) const TRACE_NOT_FOUND: &str = "trace not found: check that the id has all its digits, and the tenant. \
+    The trace may also not have been sampled, still be on its way, or have expired";
+
+/// The trace that a request names.
+pub(crate) fn trace_request(id: &str, params: &Params, now: UnixNanos) -> Result<TraceRequest, QueryError> {
+    let (trace_id, range, crop) = (pasted_trace(id)?.id(), params.range(now)?, params.flag("crop")?);
+    if crop && range.is_none() {
+        return Err(QueryError::Invalid("crop needs start and end".into()));
+    }
+    Ok(TraceRequest { trace_id, range, crop })
+}
+
+pub(crate) fn pasted_trace(text: &str) -> Result<PastedTrace, QueryError> {
+    PastedTrace::read(text).map_err(|error| QueryError::Invalid(error.to_string()))
+}
+
+pub(crate) fn span_id(text: &str) -> Result<SpanId, QueryError> {
+    read_span_id(text).map_err(|error| QueryError::Invalid(error.to_string()))
+}

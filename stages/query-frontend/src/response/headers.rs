@@ -1,0 +1,97 @@
+//! The headers that say what an answer cost and lacks. Tempo's and Jaeger's messages have no fields for that, and
+//! clients in Go refuse unknown ones.
+
+use axum::http::{HeaderMap, HeaderName, HeaderValue};
+use vivace_proto::internal::JobCosts;
+use vivace_query::{Answer, Engine, FAR_TRACES, Trace, Warnings};
+
+/// Browsers and Grafana show it, and proxies keep it.
+const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
+/// Names the offset of each partition below which the answer is complete.
+const COMPLETE_THROUGH: HeaderName = HeaderName::from_static("x-vivace-complete-through");
+const BLOCKS_INSPECTED: HeaderName = HeaderName::from_static("x-vivace-blocks-inspected");
+const BLOCKS_SKIPPED: HeaderName = HeaderName::from_static("x-vivace-blocks-skipped");
+const BYTES_READ: HeaderName = HeaderName::from_static("x-vivace-bytes-read");
+/// Names the files that are missing in an answer.
+const DAMAGED_BLOCKS: HeaderName = HeaderName::from_static("x-vivace-damaged-blocks");
+/// Says why an answer lacks spans of the remote source.
+const REMOTE_WARNING: HeaderName = HeaderName::from_static("x-vivace-history-gap");
+/// Says why else an answer is partial.
+pub(crate) const WARNING: HeaderName = HeaderName::from_static("x-vivace-warning");
+/// Proxies and clients refuse longer headers.
+const HEADER_BYTES_MAX: usize = 4 << 10;
+
+/// The costs of an answer, and the spans that it lacks.
+pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
+    let Warnings { damaged, remote, far_traces, .. } = &answer.warnings;
+    let mut bytes = 0;
+    let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {
+        bytes += path.len() + 1;
+        bytes <= HEADER_BYTES_MAX
+    });
+    let headers = [
+        (SERVER_TIMING, server_timing(answer.totals.costs)),
+        (DAMAGED_BLOCKS, printable(&Vec::from_iter(paths).join(","))),
+        (REMOTE_WARNING, remote.as_deref().and_then(printable)),
+        (WARNING, far_traces.then_some(FAR_TRACES).and_then(printable)),
+    ];
+    headers.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}
+
+/// As [`describe`], with what a lookup has read, and through which offsets it is complete.
+pub(crate) fn describe_trace<T>(engine: &Engine, found: &Answer<Trace<T>>) -> HeaderMap {
+    let mut headers = describe(found);
+    let topic = engine.topic();
+    let through =
+        found.value.through.iter().map(|(partition, offset)| format!("{topic}/{partition}@{offset}"));
+    let through = through.collect::<Vec<_>>().join(",");
+    if through.len() <= HEADER_BYTES_MAX
+        && let Ok(value) = HeaderValue::from_str(&through)
+    {
+        headers.insert(COMPLETE_THROUGH, value);
+    }
+    headers.insert(BLOCKS_INSPECTED, found.totals.blocks.into());
+    headers.insert(BLOCKS_SKIPPED, found.value.blocks_skipped.into());
+    headers.insert(BYTES_READ, found.totals.bytes_inspected.into());
+    headers
+}
+
+/// A message as the value of a header, unless it is empty.
+pub(crate) fn printable(text: &str) -> Option<HeaderValue> {
+    let text = text.replace(|char: char| !char.is_ascii_graphic(), " ");
+    HeaderValue::try_from(text).ok().filter(|value| !value.is_empty())
+}
+
+/// Processor time of the queriers in milliseconds, requests to the object store, and bytes by where they came from.
+fn server_timing(costs: Option<JobCosts>) -> Option<HeaderValue> {
+    let JobCosts { store_requests, store_bytes, memcached_bytes, disk_bytes, memory_bytes, cpu } =
+        costs.unwrap_or_default();
+    let millis = cpu as f64 / 1e6;
+    let text = format!(
+        "cpu;dur={millis:.3}, store_requests;val={store_requests}, store_bytes;val={store_bytes}, \
+         memcached_bytes;val={memcached_bytes}, disk_bytes;val={disk_bytes}, memory_bytes;val={memory_bytes}"
+    );
+    HeaderValue::try_from(text).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn all_costs_are_named() {
+        let costs = JobCosts {
+            store_requests: 1,
+            store_bytes: 2,
+            memcached_bytes: 3,
+            disk_bytes: 4,
+            memory_bytes: 5,
+            cpu: 6_543_210,
+        };
+        assert_eq!(
+            server_timing(Some(costs)).unwrap(),
+            "cpu;dur=6.543, store_requests;val=1, store_bytes;val=2, memcached_bytes;val=3, disk_bytes;val=4, \
+             memory_bytes;val=5"
+        );
+    }
+}

@@ -1,0 +1,263 @@
+//! Tempo's `StreamingQuerier`: the same queries as over HTTP, with streamed results.
+//! Owns: when results are sent, and how they are split into messages. Does not own: searching (vivace-query).
+//! Guarantee: each message has metrics, the last one completes the answer, and there is at least one. A query ends in
+//! time, also if its client does not read.
+
+use std::fmt;
+use std::future::Future;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt, stream};
+use prost::Message;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Request, Response, Status};
+use vivace_human::time_of_number;
+use vivace_memory::Part;
+use vivace_model::UnixNanos;
+use vivace_proto::internal::{FoundTags, PartStream};
+use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
+use vivace_proto::tempopb::{
+    QueryInstantRequest, QueryInstantResponse, QueryRangeRequest, QueryRangeResponse, SearchRequest,
+    SearchResponse, SearchTagValuesRequest, SearchTagValuesResponse, SearchTagValuesV2Response,
+    SearchTagsRequest, SearchTagsResponse, SearchTagsV2Response,
+};
+use vivace_query::{Answer, Caller, QueryError, Reports, SeriesRequest, TimeSeries, compute};
+
+use super::legacy_search::search_of_tags;
+use super::tags::{Subject, TagLookup, unscoped};
+use crate::api::Api;
+use crate::error::ErrorStatus;
+use crate::request::params::{DEFAULT_LOOKBACK, LIMIT_DEFAULT, trace_order};
+use crate::response::encoded_body::check_size;
+use crate::serving::apart::run_apart;
+use crate::serving::{Counted, RouteCounter};
+use crate::tempo::responses::{
+    instant_response, names_v1, names_v2, range_response, search_response, split_instant, split_names_v1,
+    split_names_v2, split_range, split_traces, split_values_v1, split_values_v2, values_v1, values_v2,
+};
+
+/// Reports that wait for a slow client.
+const REPORTS_WAITING: usize = 1;
+
+type Streamed<M> = Result<Response<PartStream<M>>, Status>;
+
+/// The streams of the API.
+#[derive(Clone)]
+pub struct StreamingApi(Arc<Api>);
+
+impl fmt::Debug for StreamingApi {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StreamingApi").finish_non_exhaustive()
+    }
+}
+
+impl StreamingApi {
+    pub(crate) const fn new(api: Arc<Api>) -> Self {
+        Self(api)
+    }
+
+    fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
+        self.0.caller(request.metadata().as_ref(), request.extensions()).map_err(|error| error.grpc())
+    }
+
+    fn names<M: Message + 'static>(
+        &self,
+        route: &'static str,
+        request: Request<SearchTagsRequest>,
+        messages: fn(&str, Answer<FoundTags>) -> Vec<M>,
+    ) -> Streamed<M> {
+        let caller = self.caller(&request)?;
+        let SearchTagsRequest { scope, query: filter, start, end, max_tags_per_scope: limit, .. } =
+            request.into_inner();
+        let lookup =
+            TagLookup { subject: Subject::Scope(scope.clone()), filter, range: seconds(start, end)?, limit };
+        let work = async |api: Arc<Api>, caller, reports| lookup.run(&api.engine, &caller, reports).await;
+        Ok(self.stream(route, caller, work, move |found| messages(&scope, found)))
+    }
+
+    fn values<M: Message + 'static>(
+        &self,
+        route: &'static str,
+        request: Request<SearchTagValuesRequest>,
+        messages: fn(Answer<FoundTags>) -> Vec<M>,
+    ) -> Streamed<M> {
+        let caller = self.caller(&request)?;
+        let SearchTagValuesRequest { tag_name, query: filter, start, end, max_tag_values: limit, .. } =
+            request.into_inner();
+        let lookup =
+            TagLookup { subject: Subject::Tag(tag_name), filter, range: seconds(start, end)?, limit };
+        let work = async |api: Arc<Api>, caller, reports| lookup.run(&api.engine, &caller, reports).await;
+        Ok(self.stream(route, caller, work, messages))
+    }
+
+    fn series<M: Message + 'static>(
+        &self,
+        route: &'static str,
+        request: Request<QueryRangeRequest>,
+        instant: bool,
+        messages: fn(Answer<TimeSeries>) -> Vec<M>,
+    ) -> Streamed<M> {
+        let (caller, now) = (self.caller(&request)?, self.0.now());
+        let QueryRangeRequest { query, start, end, step, exemplars, max_series: series_max } =
+            request.into_inner();
+        let range = match (start, end) {
+            (0, 0) => now.before(DEFAULT_LOOKBACK)..now,
+            _ => time_of_number(start)..time_of_number(end),
+        };
+        let work = move |api: Arc<Api>, caller, reports| async move {
+            let query = api.parse(&caller, &query, Some(range.clone())).await?;
+            let request =
+                SeriesRequest { step, exemplars, series_max, instant, ..SeriesRequest::new(query, range) };
+            api.engine.series(&caller, request, reports).await
+        };
+        Ok(self.stream(route, caller, work, messages))
+    }
+
+    /// Streams the progress reports of `work`, then its result; `messages` converts both.
+    fn stream<T, M, F>(
+        &self,
+        route: &'static str,
+        caller: Caller,
+        work: impl FnOnce(Arc<Api>, Caller, Reports<T>) -> F,
+        messages: impl Fn(Answer<T>) -> Vec<M> + Send + Sync + 'static,
+    ) -> Response<PartStream<M>>
+    where
+        T: Send + 'static,
+        M: Message + 'static,
+        F: Future<Output = Result<Answer<T>, QueryError>> + Send + 'static,
+    {
+        let (to, reports) = mpsc::channel(REPORTS_WAITING);
+        let tenant = caller.tenant_context();
+        let work = work(Arc::clone(&self.0), caller, Reports::to(to));
+        let api = Arc::clone(&self.0);
+        let messages = Arc::new(messages);
+        let cut = {
+            let tenant = tenant.clone();
+            move |found: Answer<T>| {
+                let (messages, api) = (Arc::clone(&messages), Arc::clone(&api));
+                tenant.clone().run(compute(move || {
+                    let messages = messages(found);
+                    let bytes = messages.iter().map(Message::encoded_len).sum();
+                    check_size(bytes, api.config.answer_bytes_max)?;
+                    Ok((messages, api.memory.reserve(Part::Answers, bytes)?))
+                }))
+            }
+        };
+        let cut_answer = cut.clone();
+        let answer = tenant.run(async move { cut_answer(work.await?).await });
+        let counted = Counted::new(RouteCounter { metrics: self.0.metrics.clone(), route });
+        let answer = stream::once(run_apart(counted.route(), answer, |status| counted.end(status)));
+        // The reports end with the query.
+        let stream = ReceiverStream::new(reports).then(cut).chain(answer).flat_map(|cut| match cut {
+            Ok((messages, memory)) => {
+                // Released when the client has taken the last message.
+                let keep = move |message| {
+                    let _memory = &memory;
+                    Ok(message)
+                };
+                stream::iter(messages).map(keep).left_stream()
+            }
+            Err(error) => stream::iter([Err(error.grpc())]).right_stream(),
+        });
+        Response::new(stream.boxed())
+    }
+}
+
+#[tonic::async_trait]
+impl StreamingQuerier for StreamingApi {
+    type SearchStream = PartStream<SearchResponse>;
+    type SearchTagsStream = PartStream<SearchTagsResponse>;
+    type SearchTagsV2Stream = PartStream<SearchTagsV2Response>;
+    type SearchTagValuesStream = PartStream<SearchTagValuesResponse>;
+    type SearchTagValuesV2Stream = PartStream<SearchTagValuesV2Response>;
+    type MetricsQueryRangeStream = PartStream<QueryRangeResponse>;
+    type MetricsQueryInstantStream = PartStream<QueryInstantResponse>;
+
+    async fn search(&self, request: Request<SearchRequest>) -> Streamed<SearchResponse> {
+        let (caller, request) = (self.caller(&request)?, request.into_inner());
+        let query = query_of(&request).map_err(|error| error.grpc())?;
+        let order = trace_order(&request.order).map_err(|error| error.grpc())?;
+        let limit = if request.limit == 0 { LIMIT_DEFAULT } else { request.limit };
+        let (spans_max, range) = (request.spans_per_span_set, seconds(request.start, request.end)?);
+        let work = move |api: Arc<Api>, caller, reports| async move {
+            let query = api.parse(&caller, &query, range.clone()).await?;
+            let request = vivace_query::SearchRequest { query, order, limit, spans_max, range };
+            api.engine.search(&caller, request, reports).await
+        };
+        let messages = |found| split_traces(search_response(found));
+        Ok(self.stream("/tempopb.StreamingQuerier/Search", caller, work, messages))
+    }
+
+    async fn search_tags(&self, request: Request<SearchTagsRequest>) -> Streamed<SearchTagsResponse> {
+        let route = "/tempopb.StreamingQuerier/SearchTags";
+        self.names(route, request, |scope, found| split_names_v1(names_v1(scope, found)))
+    }
+
+    async fn search_tags_v2(&self, request: Request<SearchTagsRequest>) -> Streamed<SearchTagsV2Response> {
+        let route = "/tempopb.StreamingQuerier/SearchTagsV2";
+        self.names(route, request, |scope, found| split_names_v2(names_v2(scope, found)))
+    }
+
+    async fn search_tag_values(
+        &self,
+        request: Request<SearchTagValuesRequest>,
+    ) -> Streamed<SearchTagValuesResponse> {
+        let route = "/tempopb.StreamingQuerier/SearchTagValues";
+        let request = request.map(|it| SearchTagValuesRequest { tag_name: unscoped(&it.tag_name), ..it });
+        self.values(route, request, |found| split_values_v1(values_v1(found)))
+    }
+
+    async fn search_tag_values_v2(
+        &self,
+        request: Request<SearchTagValuesRequest>,
+    ) -> Streamed<SearchTagValuesV2Response> {
+        let route = "/tempopb.StreamingQuerier/SearchTagValuesV2";
+        self.values(route, request, |found| split_values_v2(values_v2(found)))
+    }
+
+    async fn metrics_query_range(&self, request: Request<QueryRangeRequest>) -> Streamed<QueryRangeResponse> {
+        let route = "/tempopb.StreamingQuerier/MetricsQueryRange";
+        self.series(route, request, false, |found| split_range(range_response(found)))
+    }
+
+    async fn metrics_query_instant(
+        &self,
+        request: Request<QueryInstantRequest>,
+    ) -> Streamed<QueryInstantResponse> {
+        let route = "/tempopb.StreamingQuerier/MetricsQueryInstant";
+        let request = request.map(|QueryInstantRequest { query, start, end }| QueryRangeRequest {
+            query,
+            start,
+            end,
+            ..QueryRangeRequest::default()
+        });
+        self.series(route, request, true, |found| split_instant(instant_response(found)))
+    }
+}
+
+/// The TraceQL of a search: its query, or a filter for each tag.
+fn query_of(request: &SearchRequest) -> Result<String, QueryError> {
+    let SearchRequest { tags, min_duration_ms, max_duration_ms, query, .. } = request;
+    let duration = |millis: u32| (millis > 0).then(|| Duration::from_millis(u64::from(millis)));
+    if query.is_empty() {
+        Ok(search_of_tags(tags, duration(*min_duration_ms), duration(*max_duration_ms), &[])?.to_string())
+    } else if tags.is_empty() {
+        Ok(query.clone())
+    } else {
+        Err(QueryError::Invalid("Query and Tags exclude each other".into()))
+    }
+}
+
+/// Both 0: no time range.
+fn seconds(start: u32, end: u32) -> Result<Option<Range<UnixNanos>>, Status> {
+    let time = |seconds: u32| UnixNanos::from_secs(u64::from(seconds));
+    match (start, end) {
+        (0, 0) => Ok(None),
+        (_, 0) => Err(QueryError::Invalid("start and end must be given together".into()).grpc()),
+        _ if start >= end => Err(QueryError::Invalid("start must be before end".into()).grpc()),
+        _ => Ok(Some(time(start)..time(end))),
+    }
+}

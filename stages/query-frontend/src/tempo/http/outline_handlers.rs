@@ -1,0 +1,130 @@
+//! Parts of a trace: its outline, single spans, its events.
+
+mod outline_format;
+
+use std::io::{self, Write};
+
+use axum::extract::Path;
+use axum::http::{HeaderValue, header};
+use axum::response::Response;
+use axum::routing::get;
+use vivace_human::outline::WaitRows;
+use vivace_query::{Answer, QueryError, Trace, TraceEvents, TraceRequest};
+
+use self::outline_format::{Format, OutlineAnswer};
+use super::joined;
+use super::trace_handlers::v2_response;
+use crate::api::Api;
+use crate::error::ApiError;
+use crate::request::ApiRequest;
+use crate::request::lookup::{span_id, trace_request};
+use crate::request::params::Params;
+use crate::response::headers::describe_trace;
+use crate::response::json::{self, Object};
+use crate::response::otlp_json::key_value;
+use crate::response::streamed_body::written;
+use crate::serving::{OUTLINE, Route};
+
+/// Events in an answer, without a `limit` and at most.
+const EVENTS_DEFAULT: u32 = 1000;
+const EVENTS_MAX: u32 = 10_000;
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        ("/api/traces/{id}/outline", get(outline)),
+        ("/api/traces/{id}/spans/{spanId}", get(span)),
+        ("/api/traces/{id}/events", get(events)),
+    ]
+}
+
+async fn outline(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
+    let ApiRequest { api, caller, params, headers } = request;
+    let lookup = uncropped(&api, &id, &params)?;
+    let waits = if params.flag("waits")? { WaitRows::Included } else { WaitRows::Omitted };
+    let format = match params.get("format") {
+        None if joined(&headers, &header::ACCEPT).contains("application/json") => Format::Json,
+        Some("json") => Format::Json,
+        None | Some("binary") => Format::Binary,
+        Some(other) => {
+            return Err(QueryError::Invalid(format!("format must be json or binary, not {other:?}")).into());
+        }
+    };
+    let format = if params.flag("summary")? { Format::Summary } else { format };
+    let found = api.engine.outline(&caller, &lookup, waits).await?;
+    if found.value.spans == 0 {
+        return absent(&api, &found, format!("there is no trace {}", lookup.trace_id));
+    }
+    let description = describe_trace(&api.engine, &found);
+    let answer = OutlineAnswer {
+        outline: found.value.data,
+        trace_id: lookup.trace_id,
+        message: found.warnings.message(),
+    };
+    let mut response = written(found.value.spans, found.memory, move |out| answer.write(format, out))?;
+    if format == Format::Binary {
+        let content_type = HeaderValue::from_static(OUTLINE);
+        response.headers_mut().insert(header::CONTENT_TYPE, content_type);
+    }
+    response.headers_mut().extend(description);
+    Ok(response)
+}
+
+async fn span(Path((id, span)): Path<(String, String)>, request: ApiRequest) -> Result<Response, ApiError> {
+    let ApiRequest { api, caller, params, headers } = request;
+    let (lookup, span_id) = (uncropped(&api, &id, &params)?, span_id(&span)?);
+    let found = api.engine.span(&caller, &lookup, span_id).await?;
+    if found.value.spans == 0 {
+        return absent(&api, &found, format!("there is no span {span_id} in trace {}", lookup.trace_id));
+    }
+    Ok(v2_response(&api, found, &headers).await?)
+}
+
+async fn events(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
+    let ApiRequest { api, caller, params, .. } = request;
+    let lookup = uncropped(&api, &id, &params)?;
+    let events_max = params.number("limit")?.unwrap_or(EVENTS_DEFAULT);
+    if events_max > EVENTS_MAX {
+        return Err(
+            QueryError::Invalid(format!("limit must be at most {EVENTS_MAX}, not {events_max}")).into()
+        );
+    }
+    let found = api.engine.events(&caller, &lookup, events_max).await?;
+    if !found.value.exists {
+        return absent(&api, &found, format!("there is no trace {}", lookup.trace_id));
+    }
+    let (description, message) = (describe_trace(&api.engine, &found), found.warnings.message());
+    let (count, events) = (found.value.data.first.len(), found.value.data);
+    let mut response =
+        written(count, found.memory, move |out| write_events(out, &events, message.as_deref()))?;
+    response.headers_mut().extend(description);
+    Ok(response)
+}
+
+fn write_events(out: &mut impl Write, events: &TraceEvents, message: Option<&str>) -> io::Result<()> {
+    Object::write(out, |object| {
+        object.full_list("events", &events.first, |out, (key, event)| {
+            Object::write(out, |object| {
+                object.string("spanId", &hex::encode(key.span_id))?;
+                write!(object.field("timeUnixNano")?, "\"{}\"", event.time_unix_nano)?;
+                json::string(object.field("name")?, &event.name)?;
+                object.full_list("attributes", &event.attributes, key_value)
+            })
+        })?;
+        write!(object.field("total")?, "{}", events.total)?;
+        object.string("message", message.unwrap_or_default())
+    })
+}
+
+fn uncropped(api: &Api, id: &str, params: &Params) -> Result<TraceRequest, QueryError> {
+    let lookup = trace_request(id, params, api.now())?;
+    if lookup.crop {
+        return Err(QueryError::Invalid("crop is not available for this route".into()));
+    }
+    Ok(lookup)
+}
+
+/// 404, unless what was asked for may be in a part of the trace that is missing.
+fn absent<T>(api: &Api, found: &Answer<Trace<T>>, text: String) -> Result<Response, ApiError> {
+    found.warnings.require_complete()?;
+    Ok(crate::error::not_found((describe_trace(&api.engine, found), text)))
+}

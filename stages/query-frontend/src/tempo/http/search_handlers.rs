@@ -1,0 +1,284 @@
+//! `/api/search`, `/api/metrics/…` and lookups of tags.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use axum::extract::{Extension, Path};
+use axum::response::{IntoResponse, Response};
+use prost::Message;
+use vivace_analysis::suggestions::Outcome;
+use vivace_proto::internal::FoundTags;
+use vivace_query::{Answer, ESTIMATED, QueryError, Reports, SearchRequest, SeriesRequest, TimeSeries};
+use vivace_traceql::ast::{Attribute, SpansetOp};
+
+use self::suggestions::Suggestions;
+use super::accept::{Format, accepts_lines, accepts_simplified, as_simplified};
+use super::encoded_response::encode_answer;
+use super::logfmt;
+use crate::api::Api;
+use crate::error::ApiError;
+use crate::request::ApiRequest;
+use crate::request::params::{LIMIT_DEFAULT, Params, trace_order};
+use crate::response::encoded_body::encode_json;
+use crate::response::headers::describe;
+use crate::serving::Uncounted;
+use crate::tempo::json::{WithSuggestions, WriteJson};
+use crate::tempo::legacy_search::search_of_tags;
+use crate::tempo::responses::{
+    instant_response, names_v1, names_v2, range_response, search_response, values_v1, values_v2,
+};
+use crate::tempo::simplified;
+use crate::tempo::tags::{Subject, TagLookup, unscoped};
+
+mod search_lines;
+mod suggestions;
+
+/// Marks truncated lists of tags, because the body has no field for that.
+const TRUNCATED: [(&str, &str); 1] = [("x-vivace-truncated", "true")];
+/// Known parameters of a search. Old clients send attributes as further parameters.
+const SEARCH_PARAMETERS: &[&str] = &[
+    "q",
+    "tags",
+    "minDuration",
+    "maxDuration",
+    "service",
+    "operation",
+    "slowerThan",
+    "errors",
+    "order",
+    "limit",
+    "start",
+    "end",
+    "since",
+    "spss",
+    "mode",
+    "skip_ast_transformations",
+    "hints",
+];
+const ALSO_TAGS: [&str; 3] = ["service", "operation", "errors"];
+const SERIES_PARAMETERS: &[&str] = &[
+    "q",
+    "query",
+    "start",
+    "end",
+    "since",
+    "step",
+    "exemplars",
+    "maxSeries",
+    "mode",
+    "hints",
+    "extrapolate",
+];
+
+/// `/api/search`.
+pub(super) async fn traces(
+    Extension(uncounted): Extension<Uncounted>,
+    request: ApiRequest,
+) -> Result<Response, ApiError> {
+    let ApiRequest { api, caller, params, headers } = request;
+    let (query, range) = (query_of(&params).await?, params.range_or_since(api.now())?);
+    let requested = Suggestions::of(&params, &headers, SEARCH_PARAMETERS, others_are_tags(&params))?;
+    let request = SearchRequest {
+        order: trace_order(params.get("order").unwrap_or_default())?,
+        limit: params.number("limit")?.unwrap_or(LIMIT_DEFAULT),
+        spans_max: params.number("spss")?.unwrap_or(0),
+        query: api.parse(&caller, &query, range.clone()).await?,
+        range: range.clone(),
+    };
+    let search = |api: Arc<Api>, reports| async move {
+        let found = api.engine.search(&caller, request, reports).await?;
+        let sent = api.sent(&caller, &query, range);
+        let suggestions = requested.find(sent, Outcome::Count(found.value.len())).await;
+        Ok::<_, QueryError>((found, suggestions))
+    };
+    if accepts_lines(&headers) {
+        return Ok(search_lines::respond(api, search, uncounted.take()).await?);
+    }
+    let (found, suggestions) = search(Arc::clone(&api), Reports::none()).await?;
+    Ok(encode_answer(
+        Format::of(&headers),
+        found,
+        |found| WithSuggestions(search_response(found), suggestions),
+        &api,
+    )
+    .await?)
+}
+
+/// Where other parameters are attributes to search for, so were `service`, `operation` and `errors` in earlier
+/// releases. Such a request finds the spans of both meanings.
+async fn query_of(params: &Params) -> Result<String, QueryError> {
+    let (least, most) = (params.duration("minDuration")?, params.duration("maxDuration")?);
+    match (params.get("q"), params.get("tags")) {
+        (Some(_), Some(_)) => return Err(QueryError::Invalid("q and tags exclude each other".into())),
+        (Some(query), None) => return params.narrowed(query.to_owned()).await,
+        (None, _) => {}
+    }
+    let known: Vec<&str> =
+        SEARCH_PARAMETERS.iter().copied().filter(|name| !ALSO_TAGS.contains(name)).collect();
+    let (tags, earlier_tags) = (tags_of(params, SEARCH_PARAMETERS)?, tags_of(params, &known)?);
+    let current = || search_of_tags(&tags, least, most, &params.simple_search()?.conditions());
+    if tags == earlier_tags {
+        return Ok(current()?.to_string());
+    }
+    let earlier = search_of_tags(&earlier_tags, least, most, &[])?;
+    Ok(if params.flag("errors").is_err() { earlier } else { current()?.join(SpansetOp::Or, &earlier) }
+        .to_string())
+}
+
+/// The attributes that a search without `q` asks for.
+fn tags_of(params: &Params, known: &[&str]) -> Result<BTreeMap<String, String>, QueryError> {
+    let mut attributes = BTreeMap::new();
+    if let Some(tags) = params.get("tags") {
+        attributes = logfmt::parse(tags).map_err(|error| QueryError::Invalid(format!("tags: {error}")))?;
+    } else if others_are_tags(params) {
+        let others = params.others(known);
+        attributes.extend(others.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    }
+    Ok(attributes)
+}
+
+/// Whether unknown parameters are attributes to search for.
+fn others_are_tags(params: &Params) -> bool {
+    ["q", "tags", "start", "end"].iter().all(|name| params.get(name).is_none())
+}
+
+/// `/api/metrics/query_range`.
+pub(super) async fn range(request: ApiRequest) -> Result<Response, ApiError> {
+    let ((found, suggestions), format) = (series(&request, false).await?, Format::of(&request.headers));
+    Ok(encode_answer(
+        format,
+        found,
+        |found| WithSuggestions(range_response(found), suggestions),
+        &request.api,
+    )
+    .await?)
+}
+
+/// `/api/metrics/query`.
+pub(super) async fn instant(request: ApiRequest) -> Result<Response, ApiError> {
+    let (found, suggestions) = series(&request, true).await?;
+    Ok(encode_answer(
+        Format::Json,
+        found,
+        |found| WithSuggestions(instant_response(found), suggestions),
+        &request.api,
+    )
+    .await?)
+}
+
+/// The series of a metrics query, and suggestions for it.
+async fn series(
+    request: &ApiRequest,
+    instant: bool,
+) -> Result<(Answer<TimeSeries>, Vec<String>), QueryError> {
+    let ApiRequest { api, caller, params, headers } = request;
+    let missing = || QueryError::Invalid("q is missing: a metrics query such as { } | rate()".into());
+    let query = params.get("q").or_else(|| params.get("query")).ok_or_else(missing)?;
+    let range = params.range_or_last_hour(api.now())?;
+    let requested = Suggestions::of(params, headers, SERIES_PARAMETERS, false)?;
+    let request = SeriesRequest {
+        step: if instant { 0 } else { params.step()? },
+        exemplars: params.number("exemplars")?.unwrap_or(0),
+        series_max: params.number("maxSeries")?.unwrap_or(0),
+        instant,
+        extrapolate: params.flag("extrapolate")?,
+        query: api.parse(caller, query, Some(range.clone())).await?,
+        range: range.clone(),
+    };
+    let found = api.engine.series(caller, request, Reports::none()).await?;
+    let (sent, finished) = (api.sent(caller, query, Some(range)), &found.value.finished);
+    let mut suggestions = requested.find(sent, Outcome::Series(&finished.series)).await;
+    if finished.sampling.sampled && params.flag("hints")? {
+        suggestions.push(format!("{ESTIMATED} `with(extrapolate=false)` counts the stored spans."));
+    }
+    Ok((found, suggestions))
+}
+
+/// `/api/search/tags`.
+pub(super) async fn tag_names_v1(request: ApiRequest) -> Result<Response, ApiError> {
+    let scope = request.params.get("scope").unwrap_or_default().to_owned();
+    tags(&request, Subject::Scope(scope.clone()), move |found| names_v1(&scope, found)).await
+}
+
+/// `/api/v2/search/tags`.
+pub(super) async fn tag_names_v2(request: ApiRequest) -> Result<Response, ApiError> {
+    let scope = request.params.get("scope").unwrap_or_default().to_owned();
+    tags(&request, Subject::Scope(scope.clone()), move |found| names_v2(&scope, found)).await
+}
+
+/// `/api/search/tag/{tag}/values`.
+pub(super) async fn tag_values_v1(
+    Path(path): Path<String>,
+    request: ApiRequest,
+) -> Result<Response, ApiError> {
+    let Some(tag) = tag_of(&path) else { return Ok(super::not_found()) };
+    tags(&request, Subject::Tag(unscoped(tag)), values_v1).await
+}
+
+/// `/api/v2/search/tag/{tag}/values`.
+pub(super) async fn tag_values_v2(
+    Path(path): Path<String>,
+    request: ApiRequest,
+) -> Result<Response, ApiError> {
+    let Some(tag) = tag_of(&path).map(known_tag).map(Subject::Tag) else { return Ok(super::not_found()) };
+    if !accepts_simplified(&request.headers) {
+        return tags(&request, tag, values_v2).await;
+    }
+    let found = find_tags(&request, tag).await?;
+    let (truncated, headers) = (found.value.truncated.then_some(TRUNCATED), describe(&found));
+    let response = encode_json(simplified::tag_values(values_v2(found)), &request.api).await?;
+    Ok((truncated, headers, as_simplified(response)).into_response())
+}
+
+/// Names or values; `convert` makes the message of one version of the API.
+async fn tags<M: Message + WriteJson + 'static>(
+    request: &ApiRequest,
+    subject: Subject,
+    convert: impl FnOnce(Answer<FoundTags>) -> M + Send + 'static,
+) -> Result<Response, ApiError> {
+    let found = find_tags(request, subject).await?;
+    let (truncated, format) = (found.value.truncated.then_some(TRUNCATED), Format::of(&request.headers));
+    Ok((truncated, encode_answer(format, found, convert, &request.api).await?).into_response())
+}
+
+async fn find_tags(request: &ApiRequest, subject: Subject) -> Result<Answer<FoundTags>, QueryError> {
+    let ApiRequest { api, caller, params, .. } = request;
+    let filter = params.get("q").unwrap_or_default().to_owned();
+    let (range, limit) = (params.range_or_since(api.now())?, params.number("limit")?.unwrap_or(0));
+    TagLookup { subject, filter, range, limit }.run(&api.engine, caller, Reports::none()).await
+}
+
+/// The tag in the rest of a path, which is decoded already.
+fn tag_of(rest: &str) -> Option<&str> {
+    rest.strip_suffix("/values").filter(|tag| !tag.is_empty())
+}
+
+/// Grafana before 12.4 encodes tags twice, so an invalid tag such as `span%3Akind` is decoded again. A valid name may
+/// contain `%`.
+fn known_tag(tag: &str) -> String {
+    if Attribute::parse(tag).is_ok() {
+        return tag.to_owned();
+    }
+    percent_encoding::percent_decode_str(tag).decode_utf8_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tags_in_paths_are_decoded_again_only_if_they_are_none() {
+        for (rest, tag) in [
+            ("name/values", Some("name")),
+            ("span.a/b/values", Some("span.a/b")),
+            ("span.a%2Fb/values", Some("span.a%2Fb")),
+            ("span%3Akind/values", Some("span:kind")),
+            ("span.100%/values", Some("span.100%")),
+            (".\"a b\"/values", Some(".\"a b\"")),
+            ("/values", None),
+            ("name", None),
+        ] {
+            assert_eq!(tag_of(rest).map(known_tag).as_deref(), tag, "{rest}");
+        }
+    }
+}

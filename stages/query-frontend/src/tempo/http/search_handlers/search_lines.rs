@@ -1,0 +1,80 @@
+//! Answers a search with lines of JSON while it runs: each is the whole answer so far.
+//! Guarantee: the last line has `done` or `error`. The search never waits for its client, and ends when that has gone.
+
+use std::future::ready;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::http::{HeaderName, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use futures::{StreamExt, TryFutureExt, TryStreamExt, stream};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+use vivace_compute::TenantContext;
+use vivace_proto::internal::FoundTrace;
+use vivace_query::{Answer, QueryError, Reports};
+
+use crate::api::Api;
+use crate::error::ErrorStatus;
+use crate::serving::apart::run_apart;
+use crate::tempo::http::accept::{Format, JSON_LINES};
+use crate::tempo::http::encoded_response::encode_answer;
+use crate::tempo::json::WithSuggestions;
+use crate::tempo::responses::search_line;
+
+/// Reports that wait for a slow client.
+const REPORTS_WAITING: usize = 1;
+/// Tells nginx to pass each line on at once.
+const PROXY_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
+
+type Traces = Answer<Vec<FoundTrace>>;
+
+/// The response begins with the first line, so that errors until then have their own status. `ended` gets that of
+/// the search.
+pub(super) async fn respond<F>(
+    api: Arc<Api>,
+    search: impl FnOnce(Arc<Api>, Reports<Vec<FoundTrace>>) -> F,
+    ended: impl FnOnce(StatusCode) + Send + 'static,
+) -> Result<Response, QueryError>
+where
+    F: Future<Output = Result<(Traces, Vec<String>), QueryError>> + Send + 'static,
+{
+    let (to, reports) = mpsc::channel(REPORTS_WAITING);
+    let tenant = TenantContext::current();
+    let search = search(Arc::clone(&api), Reports::snapshots(to))
+        .map_ok(|(found, suggestions)| (found, Some(suggestions)));
+    let answer = run_apart("/api/search", tenant.clone().run(search), ended);
+    // The reports end with the search.
+    let reports = ReceiverStream::new(reports).map(|found| Ok((found, None)));
+    let results = reports.chain(stream::once(answer));
+    let encode = move |(found, suggestions)| tenant.clone().run(line(Arc::clone(&api), found, suggestions));
+    let mut lines = results.and_then(encode).boxed();
+    let first = lines.try_next().await?.ok_or(QueryError::Stopped)?;
+    let rest = stream::unfold(Some(lines), |lines| async move {
+        let mut lines = lines?;
+        Some(match lines.next().await? {
+            Ok(line) => (line, Some(lines)),
+            Err(error) => (error_line(&error), None),
+        })
+    });
+    let chunks = stream::once(ready(first)).chain(rest).flat_map(Body::into_data_stream);
+    // Compression asks a body again after its end, for trailers.
+    let body = Body::from_stream(chunks.fuse());
+    Ok(([(header::CONTENT_TYPE, JSON_LINES), (PROXY_BUFFERING, "no")], body).into_response())
+}
+
+/// Each line has the limits of an answer, in size and in memory. The last one has `hints`, also empty ones.
+async fn line(api: Arc<Api>, found: Traces, suggestions: Option<Vec<String>>) -> Result<Body, QueryError> {
+    let line = move |found| {
+        WithSuggestions(search_line(found, suggestions.is_some()), suggestions.unwrap_or_default())
+    };
+    let response = encode_answer(Format::Json, found, line, &api).await?;
+    Ok(response.into_body())
+}
+
+fn error_line(error: &QueryError) -> Body {
+    let (status, message) = error.refusal();
+    let (status, code) = (status.as_u16(), error.code().name());
+    let line = serde_json::json!({ "error": { "status": status, "code": code, "message": message } });
+    format!("{line}\n").into()
+}

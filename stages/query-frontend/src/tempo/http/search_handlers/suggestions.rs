@@ -1,0 +1,81 @@
+//! Which suggestions an answer gets: those on its query if they are requested, and those on unknown parameters.
+
+use axum::http::{HeaderMap, header};
+use vivace_analysis::suggestions::{Outcome, SentQuery, similar};
+use vivace_query::QueryError;
+
+use crate::request::params::Params;
+use crate::tempo::http::accept::Format;
+use crate::tempo::http::joined;
+
+/// Unknown parameters that are named.
+const NAMED_MAX: usize = 3;
+const NAME_BYTES_MAX: usize = 60;
+/// Parameters, and what other APIs call them.
+const OTHER_NAMES: [(&str, &[&str]); 7] = [
+    ("q", &["query", "traceql", "filter", "search", "expr"]),
+    ("start", &["from", "startTime", "begin"]),
+    ("end", &["to", "endTime", "until"]),
+    ("since", &["lookback", "last", "range"]),
+    ("limit", &["size", "count", "max"]),
+    ("order", &["sort", "orderBy", "sortBy"]),
+    ("step", &["interval"]),
+];
+
+/// The suggestions that a request asks for.
+#[derive(Debug, Default)]
+pub(super) struct Suggestions {
+    of_query: bool,
+    of_parameters: Vec<String>,
+    /// Unknown parameters are attributes to search for, as in Tempo: they are right if that finds something.
+    as_tags: bool,
+}
+
+impl Suggestions {
+    /// `known` are the parameters of the route.
+    pub(super) fn of(
+        params: &Params,
+        headers: &HeaderMap,
+        known: &[&str],
+        as_tags: bool,
+    ) -> Result<Self, QueryError> {
+        let of_query = params.flag("hints")? && Format::of(headers) == Format::Json;
+        // Tempo's clients reject unknown fields. They name a format or none, unlike curl and browsers.
+        let accept = joined(headers, &header::ACCEPT);
+        if !(of_query || accept == "*/*" || accept.starts_with("text/html")) {
+            return Ok(Self::default());
+        }
+        let unknown = params.others(known).take(NAMED_MAX).map(|(name, _)| unknown(name, known, as_tags));
+        let mut of_parameters: Vec<_> = unknown.collect();
+        of_parameters.dedup();
+        let of_old_search = ["minDuration", "maxDuration"].into_iter().filter(|name| known.contains(name));
+        let ignored = of_old_search.filter(|name| params.get(name).is_some() && params.get("q").is_some());
+        of_parameters.extend(ignored.map(|name| {
+            format!("The parameter `{name}` is ignored beside `q`. Compare `traceDuration` there.")
+        }));
+        Ok(Self { of_query, of_parameters, as_tags })
+    }
+
+    pub(super) async fn find(mut self, query: SentQuery<'_>, outcome: Outcome<'_>) -> Vec<String> {
+        if self.as_tags && !outcome.is_empty() {
+            self.of_parameters.clear();
+        }
+        // The query that was made of a wrong parameter is not the caller's.
+        if self.of_query && (!self.as_tags || self.of_parameters.is_empty()) {
+            self.of_parameters.extend(query.suggestions(outcome).await);
+        }
+        self.of_parameters
+    }
+}
+
+fn unknown(name: &str, known: &[&str], as_tag: bool) -> String {
+    let name = &name[..name.floor_char_boundary(NAME_BYTES_MAX)];
+    let is_it = |other: &&str| other.eq_ignore_ascii_case(name);
+    let other = OTHER_NAMES.iter().find(|(own, others)| known.contains(own) && others.iter().any(is_it));
+    let effect = if as_tag { "was searched for as an attribute" } else { "was ignored" };
+    let advice = match other.map(|(own, _)| *own).or_else(|| similar(name, known)) {
+        Some(own) => format!("Use `{own}`."),
+        None => "Conditions go into `q`, as TraceQL: see docs/api/search.md.".to_owned(),
+    };
+    format!("The parameter `{name}` is unknown, and {effect}. {advice}")
+}

@@ -1,0 +1,118 @@
+//! `/api/traces/{id}` and `/api/v2/traces/{id}`.
+
+use axum::body::Body;
+use axum::extract::Path;
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use prost::Message;
+use vivace_proto::tempopb::{PartialStatus, Trace, TraceByIdMetrics, TraceByIdResponse};
+use vivace_query::{Answer, Hierarchy, MemoryPermit, QueryError, compute};
+
+use super::accept::{Format, accepts_simplified, as_simplified};
+use crate::api::Api;
+use crate::error::ApiError;
+use crate::request::ApiRequest;
+use crate::request::lookup::{TRACE_NOT_FOUND, trace_request};
+use crate::request::params::Params;
+use crate::response::headers::describe_trace;
+use crate::response::streamed_body::{SPANS_INLINE_MAX, written};
+use crate::tempo::{json, simplified};
+
+/// The trace alone; 404 if there is none, 422 if it is too large.
+pub(super) async fn v1(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
+    let ApiRequest { api, caller, params, headers } = request;
+    let found = api.engine.trace(&caller, &trace_request(&id, &params, api.now())?).await?;
+    // A trace that was not found may be in a damaged block or in Tempo, so 404 would be wrong.
+    if found.value.spans == 0 || found.warnings.truncated.is_some() {
+        found.warnings.require_complete()?;
+    }
+    let description = describe_trace(&api.engine, &found);
+    let mut response = if found.value.spans == 0 {
+        crate::error::not_found(TRACE_NOT_FOUND)
+    } else {
+        let (format, spans, permit) = (Format::of(&headers), found.value.spans, found.memory);
+        let trace = Trace { resource_spans: found.value.data.resource_spans };
+        match format {
+            Format::Protobuf => protobuf(trace, spans, permit).await?,
+            Format::Json => written(spans, permit, move |out| json::trace_v1(out, &trace.resource_spans))?,
+        }
+    };
+    response.headers_mut().extend(description);
+    Ok(response)
+}
+
+/// The trace with metrics and status: empty if there is no such trace, truncated if it is too large, with a filter only
+/// the spans that match.
+pub(super) async fn v2(Path(id): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
+    let ApiRequest { api, caller, params, headers } = request;
+    let lookup = trace_request(&id, &params, api.now())?;
+    let found = match params.get("q") {
+        Some(filter) => {
+            let filter = api.engine.parse(&caller, filter).await?;
+            api.engine.filtered_trace(&caller, &lookup, filter, hierarchy(&params)?).await?
+        }
+        None => api.engine.trace(&caller, &lookup).await?,
+    };
+    Ok(v2_response(&api, found, &headers).await?)
+}
+
+/// The spans in the form of the second version.
+pub(super) async fn v2_response(
+    api: &Api,
+    found: Answer<vivace_query::Trace>,
+    headers: &HeaderMap,
+) -> Result<Response, QueryError> {
+    let description = describe_trace(&api.engine, &found);
+    let message = found.warnings.message();
+    let status = if message.is_none() { PartialStatus::Complete } else { PartialStatus::Partial };
+    let answer = TraceByIdResponse {
+        trace: Some(Trace { resource_spans: found.value.data.resource_spans }),
+        metrics: Some(TraceByIdMetrics { inspected_bytes: found.totals.bytes_inspected }),
+        status: status.into(),
+        message: message
+            .unwrap_or_else(|| if found.value.spans == 0 { TRACE_NOT_FOUND } else { "" }.to_owned()),
+    };
+    let mut response = match Format::of(headers) {
+        Format::Protobuf => protobuf(answer, found.value.spans, found.memory).await?,
+        Format::Json if accepts_simplified(headers) => {
+            as_simplified(written(found.value.spans, found.memory, move |out| {
+                simplified::trace(out, &answer)
+            })?)
+        }
+        Format::Json => {
+            written(found.value.spans, found.memory, move |out| json::trace_by_id_response(out, &answer))?
+        }
+    };
+    response.headers_mut().extend(description);
+    Ok(response)
+}
+
+/// The generations of ancestors and descendants that are returned with the spans that match `q`.
+fn hierarchy(params: &Params) -> Result<Hierarchy, QueryError> {
+    // -1: all.
+    let generations = |name: &str, default| match params.get(name) {
+        Some("-1") => Ok(usize::MAX),
+        _ => params.number(name).map(|number| number.map_or(default, |number| number as usize)),
+    };
+    let ancestors =
+        if params.flag("keep_hierarchy")? { generations("ancestor_depth", usize::MAX)? } else { 0 };
+    Ok(Hierarchy { ancestors, descendants: generations("match_depth", 0)? })
+}
+
+fn response(format: Format, body: Body) -> Response {
+    (StatusCode::OK, [(header::CONTENT_TYPE, format.content_type())], body).into_response()
+}
+
+/// `permit` is released when the answer has been encoded: from then on hyper owns the bytes.
+async fn protobuf(
+    message: impl Message + 'static,
+    spans: usize,
+    permit: MemoryPermit,
+) -> Result<Response, QueryError> {
+    let encode = move || {
+        let _permit = permit;
+        Ok(message.encode_to_vec())
+    };
+    let bytes = if spans <= SPANS_INLINE_MAX { encode()? } else { compute(encode).await? };
+    Ok(response(Format::Protobuf, bytes.into()))
+}

@@ -1,0 +1,104 @@
+//! Converts results to the messages of Tempo's API, for HTTP and gRPC alike.
+//! Owns: the format of values, ids and times. Does not own: JSON (`json`).
+
+use std::time::Duration;
+
+use vivace_proto::internal::{Label, LabelValue, label_value};
+use vivace_proto::otlp::common::any_value::Value;
+use vivace_proto::otlp::common::{AnyValue, KeyValue};
+use vivace_proto::tempopb::{MetadataMetrics, SearchMetrics};
+use vivace_query::{Totals, go_duration};
+use vivace_traceql::ast::{Kind, Status};
+
+mod search_responses;
+mod series_responses;
+mod shorten_trace;
+mod stream_messages;
+mod tag_responses;
+
+pub(crate) use search_responses::{SearchLine, search_line, search_response};
+pub(crate) use series_responses::{instant_response, range_response};
+pub(crate) use stream_messages::{
+    split_instant, split_names_v1, split_names_v2, split_range, split_traces, split_values_v1,
+    split_values_v2,
+};
+pub(crate) use tag_responses::{names_v1, names_v2, values_v1, values_v2};
+
+/// Metrics of a search.
+pub(crate) fn search_metrics(totals: &Totals) -> SearchMetrics {
+    SearchMetrics {
+        inspected_traces: narrow(totals.traces_inspected),
+        inspected_bytes: totals.bytes_inspected,
+        total_blocks: narrow(totals.blocks),
+        completed_jobs: narrow(totals.jobs_completed),
+        total_jobs: narrow(totals.jobs),
+        total_block_bytes: totals.block_bytes,
+        inspected_spans: totals.spans_inspected,
+    }
+}
+
+/// Metrics of a lookup.
+pub(crate) fn metadata_metrics(totals: &Totals) -> MetadataMetrics {
+    MetadataMetrics {
+        inspected_bytes: totals.bytes_inspected,
+        total_jobs: narrow(totals.jobs),
+        completed_jobs: narrow(totals.jobs_completed),
+        total_blocks: narrow(totals.blocks),
+        total_block_bytes: totals.block_bytes,
+    }
+}
+
+fn narrow(number: u64) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}
+
+fn key_value(label: Label) -> KeyValue {
+    let value = label.value.and_then(|value| value.value).map(any_value);
+    KeyValue { key: label.name, value: Some(AnyValue { value }), ..KeyValue::default() }
+}
+
+fn any_value(value: label_value::Value) -> Value {
+    match value {
+        label_value::Value::Bool(value) => Value::BoolValue(value),
+        label_value::Value::Int(value) => Value::IntValue(value),
+        label_value::Value::Float(value) => Value::DoubleValue(value),
+        other => Value::StringValue(text(other)),
+    }
+}
+
+/// A value as text.
+fn text(value: label_value::Value) -> String {
+    match value {
+        label_value::Value::Text(text) => text,
+        label_value::Value::Bool(value) => value.to_string(),
+        label_value::Value::Int(value) => value.to_string(),
+        label_value::Value::Float(value) => value.to_string(),
+        label_value::Value::Duration(value) => {
+            let sign = if value < 0 { "-" } else { "" };
+            format!("{sign}{}", go_duration(Duration::from_nanos(value.unsigned_abs())))
+        }
+        label_value::Value::Status(number) => Status::from_number(wire(number)).name().to_owned(),
+        label_value::Value::Kind(number) => Kind::from_number(wire(number)).name().to_owned(),
+    }
+}
+
+/// The type of a value in lookups.
+const fn type_name(value: &label_value::Value) -> &'static str {
+    match value {
+        label_value::Value::Text(_) => "string",
+        label_value::Value::Bool(_) => "bool",
+        label_value::Value::Int(_) => "int",
+        label_value::Value::Float(_) => "float",
+        label_value::Value::Duration(_) => "duration",
+        label_value::Value::Status(_) | label_value::Value::Kind(_) => "keyword",
+    }
+}
+
+fn wire(number: u32) -> i32 {
+    i32::try_from(number).unwrap_or(0)
+}
+
+/// The type and text of all values that are set.
+fn typed(values: Vec<LabelValue>) -> impl Iterator<Item = (&'static str, String)> {
+    values.into_iter().filter_map(|value| value.value).map(|value| (type_name(&value), text(value)))
+}

@@ -1,0 +1,88 @@
+//! Converts found traces to the messages of Tempo's API.
+
+use prost::Message;
+use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, TraceSummary};
+use vivace_proto::tempopb::{SearchResponse, ServiceStats, Span, SpanSet, TraceSearchMetadata};
+use vivace_query::Answer;
+
+use super::{key_value, search_metrics};
+
+/// Root service name of a trace whose root span was not found.
+const NO_ROOT: &str = "<root span not yet received>";
+
+/// The answer of a search.
+pub(crate) fn search_response(found: Answer<Vec<FoundTrace>>) -> SearchResponse {
+    SearchResponse {
+        traces: found.value.into_iter().map(trace).collect(),
+        metrics: Some(search_metrics(&found.totals)),
+    }
+}
+
+/// A line of a streamed answer. It is sent only as JSON; as a message it has a size before that.
+#[derive(Message)]
+pub(crate) struct SearchLine {
+    #[prost(message, required, tag = 1)]
+    pub(crate) answer: SearchResponse,
+    /// For each trace, its times and those of its root.
+    #[prost(message, repeated, tag = 2)]
+    pub(crate) summaries: Vec<TraceSummary>,
+    /// It is the last line.
+    #[prost(bool, tag = 3)]
+    pub(crate) done: bool,
+    /// What is missing in the answer.
+    #[prost(string, tag = 4)]
+    pub(crate) message: String,
+}
+
+/// The answer of a search so far, or the final one.
+pub(crate) fn search_line(found: Answer<Vec<FoundTrace>>, done: bool) -> SearchLine {
+    let summary = |trace: &FoundTrace| TraceSummary {
+        services: Vec::new(),
+        ..trace.summary.clone().unwrap_or_default()
+    };
+    let summaries = found.value.iter().map(summary).collect();
+    let message = found.warnings.message().unwrap_or_default();
+    SearchLine { answer: search_response(found), summaries, done, message }
+}
+
+fn trace(found: FoundTrace) -> TraceSearchMetadata {
+    let summary = found.summary.unwrap_or_default();
+    let (start, duration) = summary.start_and_duration();
+    let TraceSummary { root, services, .. } = summary;
+    let (root_service_name, root_trace_name) =
+        root.map_or_else(|| (NO_ROOT.to_owned(), String::new()), |root| (root.service, root.name));
+    let span_sets: Vec<_> = found.spansets.into_iter().map(span_set).collect();
+    let stats = services
+        .into_iter()
+        .map(|stats| (stats.service, ServiceStats { span_count: stats.spans, error_count: stats.errors }));
+    TraceSearchMetadata {
+        // Lookups accept ids without leading zeros.
+        trace_id: hex::encode(&found.trace_id).trim_start_matches('0').to_owned(),
+        root_service_name,
+        root_trace_name,
+        start_time_unix_nano: start,
+        duration_ms: u32::try_from(duration / 1_000_000).unwrap_or(u32::MAX),
+        // Clients that find it read no other spanset.
+        span_set: if span_sets.len() == 1 { span_sets.first().cloned() } else { None },
+        service_stats: stats.collect(),
+        span_sets,
+    }
+}
+
+fn span_set(found: FoundSpanset) -> SpanSet {
+    SpanSet {
+        spans: found.spans.into_iter().map(span).collect(),
+        matched: found.matched,
+        attributes: found.attributes.into_iter().map(key_value).collect(),
+    }
+}
+
+fn span(found: FoundSpan) -> Span {
+    Span {
+        span_id: hex::encode(&found.span_id),
+        name: found.name,
+        start_time_unix_nano: found.start,
+        duration_nanos: found.duration,
+        attributes: found.attributes.into_iter().map(key_value).collect(),
+    }
+}

@@ -1,0 +1,106 @@
+//! Converts series to the messages of Tempo's API.
+
+use std::sync::Arc;
+
+use vivace_proto::internal;
+use vivace_proto::internal::label_value;
+use vivace_proto::otlp::common::any_value::Value;
+use vivace_proto::otlp::common::{AnyValue, KeyValue};
+use vivace_proto::tempopb::{
+    Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample, TimeSeries,
+};
+use vivace_query::{Answer, Warnings};
+use vivace_traceql::ast::Literal;
+use vivace_traceql::{Grid, Series};
+
+use super::{any_value, search_metrics, text};
+
+const NANOS_PER_MILLI: u64 = 1_000_000;
+
+/// Series over time.
+pub(crate) fn range_response(found: Answer<vivace_query::TimeSeries>) -> QueryRangeResponse {
+    let (status, message) = status(&found.warnings);
+    QueryRangeResponse {
+        series: found
+            .value
+            .finished
+            .series
+            .into_iter()
+            .map(|series| time_series(&found.value.grid, series))
+            .collect(),
+        metrics: Some(search_metrics(&found.totals)),
+        status,
+        message,
+    }
+}
+
+/// One value of each series.
+pub(crate) fn instant_response(found: Answer<vivace_query::TimeSeries>) -> QueryInstantResponse {
+    let (status, message) = status(&found.warnings);
+    let series = found.value.finished.series.into_iter().filter_map(|series| {
+        let value = series.samples.iter().copied().find(|sample| !sample.is_nan())?;
+        Some(InstantSeries { labels: labels(series.labels), value })
+    });
+    QueryInstantResponse {
+        series: series.collect(),
+        metrics: Some(search_metrics(&found.totals)),
+        status,
+        message,
+    }
+}
+
+fn status(warnings: &Warnings) -> (i32, String) {
+    let status = if warnings.is_empty() { PartialStatus::Complete } else { PartialStatus::Partial };
+    (status.into(), warnings.message().unwrap_or_default())
+}
+
+fn time_series(grid: &Grid, series: Series) -> TimeSeries {
+    let samples = (0..).zip(&series.samples).filter(|(_, value)| !value.is_nan());
+    let samples =
+        samples.map(|(interval, &value)| Sample { value, timestamp_ms: millis(grid.timestamp(interval)) });
+    TimeSeries {
+        samples: samples.collect(),
+        exemplars: series.exemplars.into_iter().map(exemplar).collect(),
+        labels: labels(series.labels),
+    }
+}
+
+fn exemplar(exemplar: internal::Exemplar) -> Exemplar {
+    let id = |key: &str, bytes: &[u8]| KeyValue {
+        key: key.to_owned(),
+        value: Some(AnyValue { value: Some(Value::StringValue(hex::encode(bytes))) }),
+        ..KeyValue::default()
+    };
+    let mut labels = vec![id("trace:id", &exemplar.trace_id)];
+    if !exemplar.span_id.is_empty() {
+        labels.push(id("span:id", &exemplar.span_id));
+    }
+    Exemplar { labels, value: exemplar.value, timestamp_ms: millis(exemplar.time) }
+}
+
+fn labels(labels: Vec<(Arc<str>, Literal)>) -> Vec<KeyValue> {
+    let label = |(key, value): (Arc<str>, Literal)| KeyValue {
+        key: key.to_string(),
+        value: Some(AnyValue { value: literal(value) }),
+        ..KeyValue::default()
+    };
+    labels.into_iter().map(label).collect()
+}
+
+/// A label without a value keeps its name.
+fn literal(literal: Literal) -> Option<Value> {
+    match literal {
+        Literal::Nil => None,
+        Literal::Bool(value) => Some(Value::BoolValue(value)),
+        Literal::Int(value) => Some(Value::IntValue(value)),
+        Literal::Float(value) => Some(Value::DoubleValue(value)),
+        Literal::Text(value) => Some(Value::StringValue(value.to_string())),
+        Literal::Duration(value) => Some(Value::StringValue(text(label_value::Value::Duration(value)))),
+        Literal::Status(value) => Some(any_value(label_value::Value::Status(value as u32))),
+        Literal::Kind(value) => Some(any_value(label_value::Value::Kind(value as u32))),
+    }
+}
+
+fn millis(nanoseconds: u64) -> i64 {
+    i64::try_from(nanoseconds / NANOS_PER_MILLI).unwrap_or(i64::MAX)
+}

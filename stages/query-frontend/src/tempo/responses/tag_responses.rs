@@ -1,0 +1,60 @@
+//! Converts names and values of attributes to the messages of Tempo's API.
+
+use std::collections::BTreeSet;
+
+use vivace_proto::internal::{FoundTags, LabelValue};
+use vivace_proto::tempopb::{
+    SearchTagValuesResponse, SearchTagValuesV2Response, SearchTagsResponse, SearchTagsV2Response,
+    SearchTagsV2Scope, TagValue,
+};
+use vivace_query::Answer;
+use vivace_traceql::ast::Intrinsic;
+
+use super::{metadata_metrics, typed};
+use crate::tempo::tags::{ALL_SCOPES, INTRINSIC_SCOPE};
+
+/// Names without their scopes and without duplicates.
+pub(crate) fn names_v1(scope: &str, found: Answer<FoundTags>) -> SearchTagsResponse {
+    let mut names: BTreeSet<String> = found.value.scopes.into_iter().flat_map(|scope| scope.tags).collect();
+    if scope == INTRINSIC_SCOPE {
+        names.extend(Intrinsic::tag_names().into_iter().map(str::to_owned));
+    }
+    SearchTagsResponse {
+        tag_names: names.into_iter().collect(),
+        metrics: Some(metadata_metrics(&found.totals)),
+    }
+}
+
+/// Names by scope.
+pub(crate) fn names_v2(scope: &str, found: Answer<FoundTags>) -> SearchTagsV2Response {
+    let scopes = found.value.scopes.into_iter().filter(|scope| !scope.tags.is_empty());
+    let mut scopes: Vec<_> =
+        scopes.map(|scope| SearchTagsV2Scope { name: scope.name, tags: scope.tags }).collect();
+    if scope == INTRINSIC_SCOPE || ALL_SCOPES.contains(&scope) {
+        let tags = Intrinsic::tag_names().into_iter().map(str::to_owned).collect();
+        scopes.push(SearchTagsV2Scope { name: INTRINSIC_SCOPE.to_owned(), tags });
+    }
+    SearchTagsV2Response { scopes, metrics: Some(metadata_metrics(&found.totals)) }
+}
+
+/// Values as text, without duplicates.
+pub(crate) fn values_v1(found: Answer<FoundTags>) -> SearchTagValuesResponse {
+    let values: BTreeSet<String> = non_empty(found.value.values).map(|(_, value)| value).collect();
+    SearchTagValuesResponse {
+        tag_values: values.into_iter().collect(),
+        metrics: Some(metadata_metrics(&found.totals)),
+    }
+}
+
+/// Values with their types.
+pub(crate) fn values_v2(found: Answer<FoundTags>) -> SearchTagValuesV2Response {
+    let value = |(r#type, value): (&str, String)| TagValue { r#type: r#type.to_owned(), value };
+    SearchTagValuesV2Response {
+        tag_values: non_empty(found.value.values).map(value).collect(),
+        metrics: Some(metadata_metrics(&found.totals)),
+    }
+}
+
+fn non_empty(values: Vec<LabelValue>) -> impl Iterator<Item = (&'static str, String)> {
+    typed(values).filter(|(_, value)| !value.is_empty())
+}
