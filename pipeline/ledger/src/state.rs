@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use vivace_model::{Offset, OffsetRange, Partition, TenantId, TraceId, UnixNanos};
+use vivace_model::{Offset, OffsetRange, Partition, TenantId, UnixNanos};
 
 use self::redacted_tenants::RedactedTenants;
 use crate::{BlockMeta, Entry, EntryBody, Fingerprint, Violation};
@@ -206,16 +206,6 @@ impl PartitionState {
         // The list is sorted by `end_max`, so that all blocks after the first too old one are too old.
         let young = self.live().partition_point(|block| block.end_max >= range.start);
         self.live()[..young].iter().filter(move |block| block.overlaps(&range) && block.tenant == *tenant)
-    }
-
-    /// [`Self::blocks`] that can hold spans of that trace.
-    pub fn blocks_of_trace<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        trace_id: &'a TraceId,
-        range: Option<Range<UnixNanos>>,
-    ) -> impl Iterator<Item = &'a Arc<BlockMeta>> + 'a {
-        self.blocks(tenant, range).filter(|block| block.may_contain(trace_id))
     }
 
     /// The state after one more entry.

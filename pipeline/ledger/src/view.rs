@@ -1,11 +1,10 @@
 //! An immutable snapshot of all partitions, used by a query from start to end.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use vivace_model::{Offset, Partition, TenantId, TraceId, UnixNanos};
+use vivace_model::{Offset, Partition};
 
-use crate::{BlockMeta, PartitionState};
+use crate::PartitionState;
 
 /// The state of all partitions for a query: the last ledger entry, the live blocks, and the end offset from which
 /// recent data is used. It never changes; cheap to clone.
@@ -44,81 +43,22 @@ impl View {
     pub fn end(&self, partition: Partition) -> Offset {
         self.partition(partition).map_or(Offset::ZERO, PartitionState::end)
     }
-
-    /// The live blocks of a tenant that can hold spans of `[range.start, range.end)`, of all partitions together,
-    /// newest first; of any time if no range is given.
-    pub fn blocks<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        range: Option<Range<UnixNanos>>,
-    ) -> impl Iterator<Item = &'a Arc<BlockMeta>> + 'a {
-        newest_first(self.partitions.iter().flat_map(move |state| state.blocks(tenant, range.clone())))
-    }
-
-    /// [`Self::blocks`] that can hold spans of that trace: those of its partition, and older ones from when the topic
-    /// had another number of partitions.
-    pub fn blocks_of_trace<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        trace_id: &'a TraceId,
-        range: Option<Range<UnixNanos>>,
-    ) -> impl Iterator<Item = &'a Arc<BlockMeta>> + 'a {
-        let of_partition =
-            move |state: &'a PartitionState| state.blocks_of_trace(tenant, trace_id, range.clone());
-        newest_first(self.partitions.iter().flat_map(of_partition))
-    }
-}
-
-fn newest_first<'a>(
-    blocks: impl Iterator<Item = &'a Arc<BlockMeta>>,
-) -> impl Iterator<Item = &'a Arc<BlockMeta>> {
-    let mut blocks: Vec<_> = blocks.collect();
-    // The blocks of each partition are already sorted, which a stable sort exploits.
-    blocks.sort_by(|a, b| a.newest_first(b));
-    blocks.into_iter()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{TOPIC, block, entry, ids, ingested};
-    use crate::{Entry, EntryBody};
-    use vivace_model::partition_of;
+    use crate::Entry;
+    use crate::testing::{TOPIC, entry, ingested};
 
-    /// Four partitions with two blocks each; block `n` ends at time `n`.
+    /// Four partitions that end at offset 10.
     fn view() -> View {
         let state = |number: u32| {
             let partition = Partition(number);
-            let of = |id: u64| BlockMeta {
-                partition,
-                start_min: UnixNanos(id),
-                end_max: UnixNanos(id),
-                ..block(id, 0..10)
-            };
-            let body: EntryBody = ingested(vec![of(u64::from(number)), of(u64::from(number) + 4)], 0..10);
+            let body = ingested(vec![], 0..10);
             PartitionState::empty(TOPIC, partition).apply(&Entry { partition, ..entry(1, body) }).unwrap()
         };
         View::new((0..4).map(state).collect())
-    }
-
-    #[test]
-    fn blocks_of_all_partitions_come_newest_first() {
-        let (view, tenant) = (view(), TenantId::default());
-        let found = |range| ids(&view.blocks(&tenant, range).cloned().collect::<Vec<_>>());
-        assert_eq!(found(None), [7, 6, 5, 4, 3, 2, 1, 0]);
-        assert_eq!(found(Some(UnixNanos(3)..UnixNanos(5))), [4, 3]);
-        assert_eq!(view.blocks(&"other".parse().unwrap(), None).count(), 0);
-    }
-
-    #[test]
-    fn a_trace_is_looked_for_in_its_partition() {
-        let (view, tenant) = (view(), TenantId::default());
-        for byte in 0..=255 {
-            let trace_id = TraceId::from_bytes([byte; 16]);
-            let partition = partition_of(trace_id.as_bytes(), 4);
-            let found: Vec<_> = view.blocks_of_trace(&tenant, &trace_id, None).cloned().collect();
-            assert_eq!(ids(&found), [u64::from(partition.0) + 4, u64::from(partition.0)]);
-        }
     }
 
     #[test]

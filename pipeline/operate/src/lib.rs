@@ -1,8 +1,8 @@
 //! The operator's commands on a bucket.
 //! Owns: the audit ([`Auditor`]), listing live blocks ([`live_blocks`]), redaction ([`Redactor`]), discarding
 //! superseded blocks ([`discard`]), replaying the topic ([`Replayer`]).
-//! Does not own: the rules of a chain (`vivace_ledger::invariants`), building blocks from records (`vivace_block_builder`), the
-//! command line.
+//! Does not own: the rules of a chain (`vivace_ledger::invariants`), building blocks from records
+//! (`vivace_block_builder`), the command line.
 //! Guarantee: other processes can go on meanwhile; each change is a single ledger entry.
 
 mod audit;

@@ -12,7 +12,7 @@ use vivace_runtime::Watched;
 use crate::{Metrics, Random};
 
 /// Dependencies of a compactor. Tests can replace all of them.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Dependencies {
     /// The message log.
     pub log: SharedLog,
@@ -34,15 +34,6 @@ pub struct Dependencies {
     pub metrics: Metrics,
     /// Metrics of the ledger.
     pub ledger_metrics: vivace_ledger::Metrics,
-}
-
-impl std::fmt::Debug for Dependencies {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Dependencies")
-            .field("log", &self.log)
-            .field("store", &self.store)
-            .finish_non_exhaustive()
-    }
 }
 
 /// The clock behind the store's timestamps.

@@ -1,8 +1,8 @@
 //! The ingester turns the records of its partitions into blocks, and serves recent data until it is in a View.
 //! Owns: membership of the consumer group, one pipeline per assigned partition, when a segment is stored, the memory
 //! budget of recent data, the search for records that cannot be stored, the status.
-//! Does not own: the steps from a record to a listed block, and answers from recent data (`vivace_block_builder`); the log, the
-//! gRPC server.
+//! Does not own: the steps from a record to a listed block, and answers from recent data (`vivace_block_builder`); the
+//! log, the gRPC server.
 //! Guarantee: a record is in the blocks of one ledger entry, or named there as rejected or lost, even after crashes and
 //! while two ingesters believe to own its partition. An offset is committed only after every earlier span is queryable.
 //! Memory is bounded.

@@ -1,6 +1,7 @@
 //! Finds records that make work on a partition fail, and quarantines them so that the partition goes on.
 //! Owns: the search. Failed work is retried once; then sets are halved until a single record fails.
-//! Does not own: catching a failure and the topic of rejected records (`vivace_block_builder`), cutting the sets (`fetch`).
+//! Does not own: catching a failure and the topic of rejected records (`vivace_block_builder`), cutting the sets
+//! (`fetch`).
 //! Guarantee: a record is quarantined only if decoding it failed twice, or building a set of it alone failed three
 //! times in a row. In a set of `n` records it is found after at most `2 * log2(n) + 5` failures. The state is in memory
 //! only: the next owner of the partition repeats the search.
