@@ -16,6 +16,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
+use vivace_model::ErrorCode;
 use vivace_runtime::{Anonymous, ClientCertificate, Guard, ReadinessCheck, Watched, WatchedError};
 
 use crate::credentials::Credentials;
@@ -28,7 +29,8 @@ use crate::secret_hash::SecretHash;
 use crate::{Config, Mode};
 
 /// The answer to requests for routes that are not there yet.
-pub const STARTING: (StatusCode, &str) = (StatusCode::SERVICE_UNAVAILABLE, "starting, see /ready\n");
+pub const STARTING: (StatusCode, [(&str, &str); 1], &str) =
+    (StatusCode::SERVICE_UNAVAILABLE, ErrorCode::Unavailable.header(), "starting, see /ready\n");
 
 /// Why access control cannot start.
 #[derive(Debug, thiserror::Error)]

@@ -8,7 +8,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use tonic::{Code, Status};
-use vivace_model::metrics;
+use vivace_model::{ErrorCode, metrics};
 use vivace_runtime::{RefusalLog, is_grpc};
 
 use crate::permissions::{Reason, Refusal, Verb};
@@ -90,23 +90,24 @@ impl Refusals {
     pub(crate) fn refuse(&self, port: Port, request: &Parts, need: Need, refusal: Refusal) -> Response {
         let (port, Refusal { reason, detail }) = (port.name(), refusal);
         self.metrics.refused.get_or_create(&Labels { port, reason }).inc();
-        let (status, code) = match reason {
+        let (status, grpc_code, code) = match reason {
             Reason::Missing | Reason::Unknown | Reason::Stage => {
-                (StatusCode::UNAUTHORIZED, Code::Unauthenticated)
+                (StatusCode::UNAUTHORIZED, Code::Unauthenticated, ErrorCode::Unauthenticated)
             }
             Reason::Verb | Reason::Tenant | Reason::NoTenant => {
-                (StatusCode::FORBIDDEN, Code::PermissionDenied)
+                (StatusCode::FORBIDDEN, Code::PermissionDenied, ErrorCode::Forbidden)
             }
             // Senders retry after 503. After 401 they would drop their spans.
-            Reason::Keys => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable),
+            Reason::Keys => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, ErrorCode::Unavailable),
         };
         let text = reason.text(need, &self.tenants_claim);
         let detail = detail.map(|detail| format!(": {detail}")).unwrap_or_default();
         REFUSED.note(status.as_u16(), &format!("{port} port: {text}{detail}"));
         if is_grpc(&request.headers) {
-            return Status::new(code, text).into_http();
+            let response: Response = Status::new(grpc_code, text).into_http();
+            return (code.header(), response).into_response();
         }
-        let mut response = (status, format!("{text}\n")).into_response();
+        let mut response = (status, code.header(), format!("{text}\n")).into_response();
         if status == StatusCode::UNAUTHORIZED {
             for scheme in &self.schemes {
                 let (name, value) = match scheme.split(' ').next() {
@@ -123,6 +124,21 @@ impl Refusals {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refusals_have_a_code_over_http_and_grpc() {
+        for (reason, content_type, code) in [
+            (Reason::Missing, "text/plain", "unauthenticated"),
+            (Reason::Verb, "application/grpc", "forbidden"),
+        ] {
+            let request = axum::http::Request::post("/").header(header::CONTENT_TYPE, content_type);
+            let (request, ()) = request.body(()).unwrap().into_parts();
+            let refusal = Refusal { reason, detail: None };
+            let response =
+                Refusals::new(&Config::default()).refuse(Port::Http, &request, Need::Operator, refusal);
+            assert_eq!(response.headers()[ErrorCode::HEADER], code);
+        }
+    }
 
     #[test]
     fn answers_advise_what_helps() {

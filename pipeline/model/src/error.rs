@@ -54,6 +54,54 @@ impl TooNew {
     }
 }
 
+/// What clients tell errors of the API apart by. Messages may change between releases; codes do not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(missing_docs, reason = "docs/api.md describes them")]
+pub enum ErrorCode {
+    InvalidRequest,
+    InvalidQuery,
+    RangeTooLong,
+    TenantMissing,
+    Unauthenticated,
+    Forbidden,
+    NotFound,
+    TooLarge,
+    Busy,
+    Timeout,
+    Unavailable,
+    Internal,
+}
+
+impl ErrorCode {
+    /// The HTTP header, and the key in the metadata of gRPC.
+    pub const HEADER: &str = "x-vivace-error-code";
+
+    /// The code on the wire.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::InvalidRequest => "invalid_request",
+            Self::InvalidQuery => "invalid_query",
+            Self::RangeTooLong => "range_too_long",
+            Self::TenantMissing => "tenant_missing",
+            Self::Unauthenticated => "unauthenticated",
+            Self::Forbidden => "forbidden",
+            Self::NotFound => "not_found",
+            Self::TooLarge => "too_large",
+            Self::Busy => "busy",
+            Self::Timeout => "timeout",
+            Self::Unavailable => "unavailable",
+            Self::Internal => "internal",
+        }
+    }
+
+    /// The name and the value of the header.
+    #[must_use]
+    pub const fn header(self) -> [(&'static str, &'static str); 1] {
+        [(Self::HEADER, self.name())]
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::io;

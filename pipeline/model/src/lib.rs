@@ -34,7 +34,7 @@ pub use backoff::Backoff;
 pub use block::BlockId;
 pub use byte_size::{ByteSize, ByteSizeError};
 pub use clock::{Clock, ManualClock, SystemClock, UnixNanos};
-pub use error::{ErrorKind, TooNew, causes};
+pub use error::{ErrorCode, ErrorKind, TooNew, causes};
 pub use generator_settings::{
     DimensionMapping, FilterPolicy, GeneratorOverrides, GeneratorSettings, HistogramKind, HostInfoOverrides,
     HostInfoSettings, IntrinsicDimensionOverrides, IntrinsicDimensions, MatchType, PolicyAttribute,
