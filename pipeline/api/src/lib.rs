@@ -3,13 +3,16 @@
 //! with the caller's HTTP client; retries; advice for users.
 //! Guarantee: unknown fields are ignored and absent ones have defaults, so Tempo and other releases can be read.
 
+mod check;
 mod client;
+pub mod differences;
 mod error;
 pub mod generator;
 pub mod messages;
 mod response;
 mod value;
 
+pub use check::{QueryCheck, QueryPosition};
 pub use client::{Client, PROTOBUF, REMOTE_HEADER, Request};
 pub use error::ApiError;
 pub use response::Response;

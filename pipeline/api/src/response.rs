@@ -6,6 +6,7 @@ use bytes::Bytes;
 use reqwest::StatusCode;
 use reqwest::header::HeaderMap;
 use serde::de::DeserializeOwned;
+use vivace_model::ErrorCode;
 
 use crate::error::ApiError;
 
@@ -28,7 +29,7 @@ impl Response {
         if self.status == StatusCode::OK {
             return Ok(self);
         }
-        let (code, text) = (self.header("x-vivace-error-code"), self.text().trim().to_owned());
+        let (code, text) = (self.header(ErrorCode::HEADER), self.text().trim().to_owned());
         Err(ApiError::Refused { path: self.path, status: self.status, code, text })
     }
 

@@ -8,13 +8,11 @@ use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
 use vivace_api::messages::SearchResponse;
 use vivace_api::{ApiError, Client, Response};
+use vivace_model::ErrorCode;
 
 use super::certificates::TOKEN_VARIABLE;
 use super::terminal::printable;
 use super::{ENDPOINT_DEFAULT, Options, response};
-
-/// How a server begins its answer to a request without a tenant.
-const NO_TENANT: &str = "no org id";
 
 /// The query API.
 pub const QUERY_API: Endpoint = Endpoint {
@@ -111,7 +109,9 @@ impl Api {
     pub(super) fn explain(&self, error: ApiError) -> anyhow::Error {
         match error {
             ApiError::Transport { source, .. } => self.unreached(&source),
-            ApiError::Refused { status, text, .. } => anyhow!(self.refused(status, &text)),
+            ApiError::Refused { status, code, text, .. } => {
+                anyhow!(self.refused(status, code.as_deref(), &text))
+            }
             other => other.into(),
         }
     }
@@ -141,14 +141,18 @@ impl Api {
     }
 
     /// The error for a refused request, with advice.
-    fn refused(&self, status: StatusCode, text: &str) -> String {
+    fn refused(&self, status: StatusCode, code: Option<&str>, text: &str) -> String {
         let (endpoint, text) = (&self.name, printable(text.trim()));
         match status {
             StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY if !text.is_empty() => {
                 text.into_owned()
             }
-            StatusCode::UNAUTHORIZED if text.starts_with(NO_TENANT) => {
+            StatusCode::UNAUTHORIZED if code == Some(ErrorCode::TenantMissing.name()) => {
                 format!("{endpoint} requires a tenant (header X-Scope-OrgID). Set --tenant.")
+            }
+            // Tempo, proxies and earlier releases do not say which of the two they lack.
+            StatusCode::UNAUTHORIZED if code.is_none() => {
+                format!("{endpoint} refuses: {text}. Set {TOKEN_VARIABLE} or --tenant.")
             }
             StatusCode::UNAUTHORIZED => format!("{endpoint} refuses: {text}. Set {TOKEN_VARIABLE}."),
             StatusCode::NOT_FOUND => {
@@ -187,8 +191,6 @@ fn innermost(error: &(dyn Error + 'static)) -> String {
 
 #[cfg(test)]
 mod tests {
-    use vivace_model::TenantError;
-
     use super::*;
 
     #[test]
@@ -233,11 +235,11 @@ mod tests {
         );
         let status = Api::new(ADMIN_PORT, &options).unwrap().raw_json(&[], &Vec::new()).await.unwrap_err();
         assert!(status.to_string().ends_with("Is Vivace running? Set --endpoint."), "{status}");
-        let refused = |status, text| api.refused(status, text);
-        let no_tenant = TenantError::Missing.to_string();
-        let missing = refused(StatusCode::UNAUTHORIZED, &no_tenant);
+        let refused = |status, text| api.refused(status, None, text);
+        let missing = api.refused(StatusCode::UNAUTHORIZED, Some("tenant_missing"), "");
         assert!(missing.ends_with("(header X-Scope-OrgID). Set --tenant."), "{missing}");
-        let missing = refused(StatusCode::UNAUTHORIZED, "credentials are missing\n");
+        let missing =
+            api.refused(StatusCode::UNAUTHORIZED, Some("unauthenticated"), "credentials are missing\n");
         assert!(missing.ends_with("credentials are missing. Set VIVACE_TOKEN."), "{missing}");
         assert_eq!(refused(StatusCode::BAD_REQUEST, "invalid\x1b query\n"), "invalid\\u{1b} query");
         assert!(

@@ -16,9 +16,9 @@ use vivace_traceql::ast::Body;
 
 use self::table::Table;
 use super::api::{Api, Parameters};
-use super::hints;
 use super::period::{Period, parameters};
 use super::series::{self, MetricsQuery};
+use super::suggestions;
 use super::terminal::{Line, Style, Terminal, printable};
 use crate::times;
 
@@ -68,7 +68,7 @@ pub(super) async fn run(
     let QueryOptions { service, operation, slower_than, errors, .. } = options.clone();
     let simple = SimpleSearch { service, operation, slower_than, errors };
     let written = options.traceql.as_deref().unwrap_or("{ }");
-    hints::check(api, written).await?;
+    suggestions::check(api, written).await?;
     let traceql = simple.narrow(written)?;
     if !simple.is_empty() {
         // This goes to stderr, because scripts read stdout.
@@ -96,14 +96,15 @@ pub(super) async fn run(
     if api.json {
         return Ok((api.raw_json(&["api", "search"], &parameters).await?, None));
     }
-    parameters.push(hints::wanted());
+    parameters.push(suggestions::parameter());
     let answer = api.search(&parameters).await?;
     let failures = failures::fetch(api, &answer.traces).await;
     let is_written = options.traceql.is_some();
     let spans =
         options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(!simple.is_empty()) });
     let table = Table { terminal, spans: spans as usize, attributes: is_written, now, failures };
-    let shown = traces(&answer, options, &hints::searched(api, &traceql, range.as_ref(), terminal), &table);
+    let shown =
+        traces(&answer, options, &suggestions::searched(api, &traceql, range.as_ref(), terminal), &table);
     let range = range.unwrap_or(with_traces(options.period.range_or_hour(now)?, &answer));
     Ok((shown, api.page(&["search"], &page_parameters(&traceql, options, &range))))
 }
@@ -137,7 +138,8 @@ fn traces(answer: &SearchResponse, options: &QueryOptions, searched: &str, table
         let line = format!("these are the {order} {}: --limit lists more", options.limit);
         Line::styled(Style::Dim, &line).end(table.terminal, &mut out);
     }
-    out + &series::partial(&answer.message, table.terminal) + &hints::of(&answer.suggestions, table.terminal)
+    out + &series::partial(&answer.message, table.terminal)
+        + &suggestions::of(&answer.suggestions, table.terminal)
 }
 
 #[cfg(test)]

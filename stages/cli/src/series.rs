@@ -5,9 +5,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::Result;
+use vivace_api::differences::{Comparison, Sides};
 use vivace_api::messages::{self, MetricsResponse};
 use vivace_model::UnixNanos;
-use vivace_traceql::ast::{Body, FieldExpr, MetricsExpr, MetricsFunction, Query};
+use vivace_traceql::ast::{Body, MetricsExpr, MetricsFunction, Query};
 use vivace_traceql::{Grid, default_step};
 
 use super::api::Api;
@@ -16,7 +17,7 @@ use super::measure::Unit;
 use super::period::parameters;
 use super::response::attributes;
 use super::terminal::{Line, Style, Terminal};
-use super::{compare, hints};
+use super::{compare, suggestions};
 
 /// SDKs send spans every 5 s by default, so an interval lacks some until this long after its end.
 const ARRIVAL_NANOS: u64 = 5_000_000_000;
@@ -54,20 +55,21 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     parameters.push(("q", (*text).to_owned()));
     if !api.json {
         // A suggestion says so if spans were sampled.
-        parameters.extend([hints::wanted(), ("extrapolate", "true".to_owned())]);
+        parameters.extend([suggestions::parameter(), ("extrapolate", "true".to_owned())]);
     }
-    let notes = |response: &MetricsResponse| {
-        let samples = response.series.iter().flat_map(|series| &series.samples).map(|sample| sample.value);
-        let is_empty = samples.chain(response.series.iter().map(|series| series.value)).all(|it| it.0 == 0.0);
-        let searched = is_empty.then(|| hints::searched(api, text, Some(range), terminal));
-        searched.unwrap_or_default()
-            + &partial(&response.message, terminal)
-            + &hints::of(&response.suggestions, terminal)
+    let notes = |is_empty: bool, message: &str, sentences: &[String]| {
+        let searched = is_empty.then(|| suggestions::searched(api, text, Some(range), terminal));
+        searched.unwrap_or_default() + &partial(message, terminal) + &suggestions::of(sentences, terminal)
     };
-    if let Some(selection) = selection(query).filter(|_| !api.json) {
-        // One count for the period: a chart for each value of each attribute would take thousands of lines.
-        let response = api.json(&["api", "metrics", "query"], &parameters).await?;
-        return Ok(compare::table(&response, selection, *limit, terminal) + &notes(&response));
+    if !api.json
+        && let Body::Metrics(MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. }) =
+            query.body
+    {
+        // A chart for each value of each attribute would take thousands of lines.
+        let found: Comparison = api.json(&["api", "metrics", "differences"], &parameters).await?;
+        let message = found.message.as_deref().unwrap_or_default();
+        let notes = notes(found.spans == Sides::default(), message, &found.suggestions);
+        return Ok(compare::table(&found, *limit, terminal) + &notes);
     }
     let step = asked.step.and_then(|step| u64::try_from(step.as_nanos()).ok());
     let step = step.unwrap_or_else(|| default_step(range.end.0 - range.start.0));
@@ -76,10 +78,12 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     if api.json {
         return api.raw_json(&path, &parameters).await;
     }
-    let response = api.json(&path, &parameters).await?;
+    let response: MetricsResponse = api.json(&path, &parameters).await?;
+    let is_empty = response.series.iter().flat_map(|series| &series.samples).all(|it| it.value.0 == 0.0);
+    let notes = notes(is_empty, &response.message, &response.suggestions);
     let grid = Grid::range(range.start.0, range.end.0, step);
     let view = View { unit: Unit::of(query), grid, now: *now, limit: *limit };
-    Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes(&response))
+    Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes)
 }
 
 /// The line that says how exact quantiles are; empty if there are none, or the response says it itself.
@@ -99,16 +103,6 @@ fn has_quantiles(series: &MetricsExpr) -> bool {
         MetricsExpr::Stage { input, .. } => has_quantiles(input),
         MetricsExpr::Number(_) => false,
         MetricsExpr::Binary { left, right, .. } => has_quantiles(left) || has_quantiles(right),
-    }
-}
-
-/// The spans that `compare()` selects, if the query is one.
-const fn selection(query: &Query) -> Option<&FieldExpr> {
-    match &query.body {
-        Body::Metrics(MetricsExpr::Pipeline {
-            function: MetricsFunction::Compare { selection, .. }, ..
-        }) => Some(selection),
-        _ => None,
     }
 }
 
@@ -289,14 +283,5 @@ mod tests {
         let names: Vec<_> = drawn.lines().filter(|line| line.starts_with("name=")).collect();
         assert_eq!(names, ["name=48  mean 48 spans", "name=49  mean 49 spans"]);
         assert!(drawn.contains("\n… and 47 series with lower means: --limit 49 draws all"), "{drawn}");
-    }
-
-    #[test]
-    fn only_comparisons_are_tables() {
-        for (query, expected) in
-            [("{ } | compare({ status = error })", true), ("{ } | rate()", false), ("{ }", false)]
-        {
-            assert_eq!(selection(&vivace_traceql::parse(query).unwrap()).is_some(), expected, "{query}");
-        }
     }
 }

@@ -10,7 +10,7 @@ use vivace_traceql::ast::Attribute;
 use super::api::Api;
 use super::period::{Period, parameters};
 use super::terminal::{Line, Terminal};
-use super::{hints, response};
+use super::{response, suggestions};
 
 /// Names of attributes by scope, or the values of one.
 pub(super) async fn run(
@@ -39,7 +39,7 @@ pub(super) async fn run(
         && fetched
             .as_ref()
             .map_or_else(|_| Attribute::parse(name).is_err(), |(it, _)| it.tag_values.is_empty())
-        && let Some(meant) = hints::attribute_meant(api, name).await
+        && let Some(meant) = suggestions::attribute_meant(api, name).await
     {
         let advice = format!("no span has {name}. Did you mean `vivace tags {meant}`?");
         ensure!(fetched.is_ok(), advice);

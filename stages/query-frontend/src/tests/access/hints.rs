@@ -40,7 +40,10 @@ async fn hints_do_not_tell_whether_a_hidden_span_matches() {
 #[tokio::test(start_paused = true)]
 async fn checks_and_differences_know_only_what_the_caller_sees() {
     let guarded = Guarded::new("").await;
-    for (route, text) in [("search/check", "{ span.hiden-key = `x` }"), ("metrics/differences", "{ } | compare({ name =~ `h.*` })")] {
+    for (route, text) in [
+        ("search/check", "{ span.hiden-key = `x` }"),
+        ("metrics/differences", "{ } | compare({ name =~ `h.*` })"),
+    ] {
         for (caller, sees) in [("all-of-one", true), ("some-of-one", false), ("other", false)] {
             let request = Request::get(format!("/api/{route}?{}", query(text))).body(Body::empty());
             let (status, answer) = guarded.ask(Port::Http, request.unwrap(), Some(caller)).await;

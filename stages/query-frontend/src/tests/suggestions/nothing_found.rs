@@ -1,6 +1,6 @@
 //! Valid queries that find nothing or not what was meant, and their suggestions.
 
-use super::{suggestions, rows, shop};
+use super::{rows, shop, suggestions};
 
 /// What people type, and below it the suggestions that they get.
 const TABLE: &str = r#"

@@ -83,6 +83,11 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
             let more = filters.map(|filter| ("q", filter)).into_iter().chain([("by", "service".into())]);
             more.map(|more| with([&range[..], &[more]].concat())).collect()
         }
+        "/api/search/check" => searches(filters).map(with).collect(),
+        "/api/metrics/differences" => {
+            let queries = filters.map(|filter| ("q", format!("{{ }} | compare({filter})")));
+            queries.map(|query| with([&range[..], &[query]].concat())).into()
+        }
         "/api/metrics/peers" => {
             let of =
                 |word: &str| [("service", word.into()), ("name", word.into()), ("duration", "1s".into())];

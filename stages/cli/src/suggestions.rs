@@ -3,8 +3,8 @@
 use std::ops::Range;
 
 use anyhow::{Result, bail};
-use vivace_api::messages::SearchResponse;
-use vivace_model::UnixNanos;
+use vivace_api::{ApiError, QueryCheck};
+use vivace_model::{ErrorCode, UnixNanos};
 
 use super::api::Api;
 use super::terminal::{Line, Style, Terminal, printable};
@@ -14,20 +14,19 @@ use crate::times::shown;
 const BEFORE_QUERY: [(&str, &str, &str); 2] =
     [("Did you mean `", "`?", "Did you mean:"), ("A query looks like `", "`.", "A query looks like this:")];
 
-/// The parameter that asks for hints.
-pub(super) fn wanted() -> (&'static str, String) {
+/// The parameter that asks for suggestions.
+pub(super) fn parameter() -> (&'static str, String) {
     ("hints", "true".to_owned())
 }
 
 /// Checks a query. The error is the server's, with its advice; if it has none to give, that of our own parser.
 pub(super) async fn check(api: &Api, text: &str) -> Result<()> {
     let Err(own) = vivace_traceql::parse(text) else { return Ok(()) };
-    let asked = api.raw_json(&["api", "search"], &vec![("q", text.to_owned())]).await;
-    let is_about_query =
-        |error: &String| ["parse error", "invalid query"].iter().any(|start| error.starts_with(start));
-    match asked.err().map(|error| error.to_string()).filter(is_about_query) {
-        Some(error) => bail!("{}", laid_out(&error, Terminal::default()).trim_end()),
-        None => bail!("{own}. See docs/traceql.md for examples."),
+    match api.client.get_segments(&["api", "search"]).query(&[("q", text)]).send().await {
+        Err(ApiError::Refused { code: Some(code), text, .. }) if code == ErrorCode::InvalidQuery.name() => {
+            bail!("{}", laid_out(&text, Terminal::default()).trim_end())
+        }
+        _ => bail!("{own}. See docs/traceql.md for examples."),
     }
 }
 
@@ -52,19 +51,16 @@ pub(super) fn searched(
 
 /// The attribute that was meant by a name without values, if the server knows one.
 pub(super) async fn attribute_meant(api: &Api, name: &str) -> Option<String> {
-    let parameters = vec![("q", format!("{{ {name} != nil }}")), ("limit", "1".to_owned()), wanted()];
-    let text = match api.json::<SearchResponse>(&["api", "search"], &parameters).await {
-        Ok(answer) => answer.suggestions.first()?.clone(),
-        Err(error) => error.to_string(),
-    };
-    let (meant, _) = text.split_once("Did you mean `{ ")?.1.split_once(" != nil }`?")?;
+    let parameters = vec![("q", format!("{{ {name} != nil }}"))];
+    let corrected = api.json::<QueryCheck>(&["api", "search", "check"], &parameters).await.ok()?.correction?;
+    let meant = corrected.strip_prefix("{ ")?.strip_suffix(" != nil }")?;
     // Without a scope, it is only the name made valid.
     (!meant.starts_with('.')).then(|| printable(meant).into_owned())
 }
 
-/// The hints of an answer, to follow its results.
+/// The suggestions of an answer, to follow its results.
 pub(super) fn of(suggestions: &[String], terminal: Terminal) -> String {
-    suggestions.iter().map(|hint| laid_out(hint, terminal)).collect()
+    suggestions.iter().map(|it| laid_out(it, terminal)).collect()
 }
 
 /// A query that the text suggests gets a line of its own, to be copied. No line is cut.

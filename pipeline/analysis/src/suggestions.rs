@@ -1,0 +1,167 @@
+//! Tells people why their query failed or found nothing, and what they may have meant.
+//!
+//! ```text
+//! invalid   ─► syntax_errors ─► repair: habits of other languages ─► misspellings: names and values that exist
+//! an answer ─► lints: valid but suspicious ─► empty: which part matches nothing ─► misspellings
+//! ```
+//!
+//! Owns: the sentences, and the queries that they suggest. Does not own: where an API shows them.
+//! Guarantee: it knows only what `lookups` finds as the caller, within a limit of queries and of time. It never fails:
+//! what it cannot find out, it does not say. A query that it suggests is valid.
+
+pub(crate) mod conditions;
+mod empty;
+mod findings;
+mod lints;
+mod lookups;
+mod misspellings;
+pub(crate) mod names;
+mod repair;
+mod syntax_errors;
+#[cfg(test)]
+mod tests;
+mod values;
+mod written;
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use tokio::time::timeout;
+use tracing::error;
+use vivace_api::{QueryCheck, QueryPosition};
+use vivace_query::{QueryError, compute};
+use vivace_runtime::caught;
+use vivace_traceql::ast::Literal;
+use vivace_traceql::{ParseError, Series, parse};
+
+use self::findings::Findings;
+pub use self::lookups::SentQuery;
+use self::lookups::{Lookups, computed};
+pub use self::names::similar;
+
+/// The end of all advice.
+pub const SEE_DOCS: &str = " See docs/traceql.md for examples.";
+/// Longer queries are written by programs, and are not examined.
+const QUERY_BYTES_MAX: usize = 2 << 10;
+/// How long the lookups for requested suggestions may take.
+const LOOKUPS_WAIT: Duration = Duration::from_secs(3);
+/// How long an error waits for names and values. Nobody has asked for them.
+const ADVICE_WAIT: Duration = Duration::from_secs(2);
+/// How long either waits in all, also for a processor.
+const WORK_WAIT: Duration = Duration::from_secs(5);
+
+/// What a query has found.
+#[derive(Clone, Copy, Debug)]
+pub enum Outcome<'a> {
+    /// So many traces or spans.
+    Count(usize),
+    /// The series of a metrics query.
+    Series(&'a [Series]),
+}
+
+impl Outcome<'_> {
+    /// Whether nothing was found.
+    pub fn is_empty(self) -> bool {
+        match self {
+            Self::Count(count) => count == 0,
+            Self::Series(all) => {
+                all.iter().flat_map(|series| &series.samples).all(|sample| *sample == 0.0 || sample.is_nan())
+            }
+        }
+    }
+
+    /// Whether a series has a value for this label.
+    fn has_label(self, name: &str) -> bool {
+        let Self::Series(all) = self else { return false };
+        all.iter()
+            .flat_map(|series| &series.labels)
+            .any(|(own, value)| **own == *name && *value != Literal::Nil)
+    }
+}
+
+impl<'a> SentQuery<'a> {
+    /// Sentences on an answer that is empty, or whose query is suspicious; the likeliest reason first. Other answers
+    /// have none, and cost no lookup.
+    pub fn suggestions(self, outcome: Outcome<'a>) -> BoxFuture<'a, Vec<String>> {
+        let find = best_effort(async move {
+            let text = examined(self.text)?;
+            let mut findings = Findings::new(computed(move || parse(&text).ok()).await?);
+            let mut lookups = Lookups::new(self, LOOKUPS_WAIT);
+            lints::check(&mut lookups, &mut findings).await;
+            if outcome.is_empty() {
+                empty::explain(&mut lookups, &mut findings).await;
+            } else {
+                lints::check_groups(&mut lookups, &mut findings, |name| outcome.has_label(name)).await;
+            }
+            computed(move || Some(findings.sentences())).await
+        });
+        Box::pin(async { find.await.unwrap_or_default() })
+    }
+
+    /// Adds advice to the error that the query is not valid TraceQL. Other errors stay as they are.
+    pub fn with_advice(self, error: QueryError) -> BoxFuture<'a, QueryError> {
+        Box::pin(async move {
+            let QueryError::Unparsed { problem, .. } = error else { return error };
+            let (text, mut lookups) = (self.text, Lookups::new(self, ADVICE_WAIT));
+            let guess =
+                best_effort(async { syntax_errors::guess(&mut lookups, examined(text)?).await }).await;
+            let problem = syntax_errors::problem(text, problem);
+            QueryError::Unparsed { problem, advice: syntax_errors::advice(text, guess) }
+        })
+    }
+
+    /// Checks the syntax, names and units of the query without running it. Fails only if it is not admitted in time.
+    pub fn check(self) -> BoxFuture<'a, Result<QueryCheck, QueryError>> {
+        let Self { engine, caller, text, range } = self;
+        engine.as_one_query(caller, "check", move |caller| async move {
+            let owned = text.to_owned();
+            let parsed = compute(move || Ok(parse(&owned))).await?;
+            let mut lookups = Lookups::new(SentQuery { engine, caller: &caller, text, range }, LOOKUPS_WAIT);
+            lookups.sample = lookups.range.clone();
+            Ok(match parsed {
+                Ok(query) => check_valid(lookups, text, Findings::new(query)).await,
+                Err(error) => check_invalid(lookups, text, error).await,
+            })
+        })
+    }
+}
+
+async fn check_valid(mut lookups: Lookups<'_>, text: &str, mut findings: Findings) -> QueryCheck {
+    let find = async move {
+        examined(text)?;
+        lints::check(&mut lookups, &mut findings).await;
+        misspellings::check(&mut lookups, &mut findings).await;
+        computed(move || findings.correction()).await
+    };
+    let (problem, correction) = best_effort(find).await.unzip();
+    QueryCheck { valid: true, problem, position: None, correction }
+}
+
+async fn check_invalid(mut lookups: Lookups<'_>, text: &str, error: ParseError) -> QueryCheck {
+    let (message, position) = match error {
+        ParseError::Syntax { position: at, message } => {
+            (message, Some(QueryPosition { line: at.line, column: at.column }))
+        }
+        ParseError::Invalid { message } => (message, None),
+    };
+    let guess = best_effort(async { syntax_errors::guess(&mut lookups, examined(text)?).await }).await;
+    let note = guess.as_ref().map_or("", |it| it.note());
+    let problem = format!("{}. {note}", syntax_errors::problem(text, message)).trim_end().to_owned();
+    QueryCheck { valid: false, problem: Some(problem), position, correction: guess.map(|it| it.query) }
+}
+
+fn examined(query: &str) -> Option<String> {
+    (query.len() <= QUERY_BYTES_MAX).then(|| query.to_owned())
+}
+
+/// Returns none if the work panics or takes too long, so that the caller still gets the answer.
+fn best_effort<T>(work: impl Future<Output = Option<T>>) -> impl Future<Output = Option<T>> {
+    // Boxed: its state is large, and few queries need it.
+    let work = timeout(WORK_WAIT, Box::pin(work));
+    async {
+        let done = caught(work)
+            .await
+            .inspect_err(|panicked| error!(error = %panicked, "making suggestions panicked"));
+        done.ok()?.ok()?
+    }
+}

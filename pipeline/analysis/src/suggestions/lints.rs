@@ -1,0 +1,88 @@
+//! Finds what is valid TraceQL but hardly meant, whether or not the query has found something.
+
+use std::sync::Arc;
+
+use vivace_traceql::ast::{FieldExpr, Intrinsic, Literal, MetricsExpr, Query, ScalarExpr, Stage, Target};
+
+use super::conditions::{Condition, comparisons, functions, pipelines};
+use super::findings::{Finding, Findings};
+use super::lookups::{Lookups, computed};
+use super::misspellings::correct_name;
+use super::names::Names;
+use super::written::{Written, duration};
+
+/// A larger duration without a unit is meant as nanoseconds.
+const UNITLESS_MAX: f64 = 100_000.0;
+
+/// Durations without a unit, and HTTP status codes as a status.
+pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
+    let mut original = findings.original();
+    for expr in comparisons(&mut original) {
+        if let Some(finding) = of_condition(lookups, expr).await {
+            findings.add(expr, finding);
+        }
+    }
+    for reason in aggregates_without_unit(&mut findings.meant) {
+        findings.changed(reason);
+    }
+}
+
+async fn of_condition(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<Finding> {
+    let Condition { attribute, op, value } = Condition::of(expr)?;
+    let (reason, names) = match (&attribute.target, &value) {
+        (Target::Intrinsic(Intrinsic::Status), Literal::Int(100..600)) => {
+            let reason = "`status` is error, ok or unset, not the code of an HTTP response.".to_owned();
+            (reason, lookups.names().await)
+        }
+        _ if attribute.is_duration() => (without_unit(&value)?, None),
+        _ => return None,
+    };
+    let names = names.unwrap_or_else(|| Arc::new(Names::of(&[])));
+    let better = computed(move || Written::of(&value).compared(&attribute, op, &names)).await;
+    Some(Finding { reason, better })
+}
+
+/// Gives a unit to those such as `avg(duration) > 1`, and returns the reasons.
+fn aggregates_without_unit(query: &mut Query) -> Vec<String> {
+    let correct = |stage: &mut Stage| match stage {
+        Stage::ScalarFilter {
+            left: ScalarExpr::Aggregate(_, Some(FieldExpr::Attribute(attribute))),
+            right: ScalarExpr::Literal(value),
+            ..
+        } if attribute.is_duration() => {
+            let reason = without_unit(value)?;
+            *value = duration(&value.plain())?;
+            Some(reason)
+        }
+        _ => None,
+    };
+    pipelines(query).into_iter().flat_map(|pipeline| &mut pipeline.stages).filter_map(correct).collect()
+}
+
+fn without_unit(value: &Literal) -> Option<String> {
+    let number = match value {
+        Literal::Int(number) => *number as f64,
+        Literal::Float(number) => *number,
+        _ => return None,
+    };
+    (number > 0.0 && number < UNITLESS_MAX)
+        .then(|| format!("A duration without a unit is in nanoseconds: {value} means {value}ns."))
+}
+
+/// Attributes in `by (…)` that no series has a value of, as no span has them.
+pub(super) async fn check_groups(
+    lookups: &mut Lookups<'_>,
+    findings: &mut Findings,
+    has_label: impl Fn(&str) -> bool,
+) {
+    let mut meant = findings.meant.clone();
+    for function in functions(&mut meant) {
+        let MetricsExpr::Pipeline { by, .. } = function else { continue };
+        for attribute in by {
+            if !has_label(&attribute.written) {
+                correct_name(lookups, findings, attribute).await;
+            }
+        }
+    }
+    findings.meant = meant;
+}

@@ -1,0 +1,25 @@
+//! The response of `/api/search/check`.
+
+use serde::{Deserialize, Serialize};
+
+/// What is wrong with a query, and what was probably meant.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct QueryCheck {
+    /// Whether the query is valid TraceQL.
+    pub valid: bool,
+    /// Why the query is invalid or suspicious, in sentences.
+    pub problem: Option<String>,
+    /// Where the syntax error is.
+    pub position: Option<QueryPosition>,
+    /// A valid query to run instead.
+    pub correction: Option<String>,
+}
+
+/// A position in a query.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct QueryPosition {
+    /// From 1.
+    pub line: usize,
+    /// In characters, from 1.
+    pub column: usize,
+}

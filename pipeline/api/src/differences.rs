@@ -1,0 +1,55 @@
+//! The response of `/api/metrics/differences`.
+
+use serde::{Deserialize, Serialize};
+
+/// What distinguishes selected spans from the others.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Comparison {
+    /// All spans.
+    #[serde(flatten)]
+    pub spans: Sides,
+    /// The likeliest cause first.
+    pub differences: Vec<Difference>,
+    /// Why the answer is partial.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// Suggestions for the query, if they were requested.
+    #[serde(rename = "hints", default, skip_serializing_if = "Vec::is_empty")]
+    pub suggestions: Vec<String>,
+}
+
+/// Numbers of spans.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sides {
+    /// In the selection.
+    pub selected: u64,
+    /// In the baseline.
+    pub others: u64,
+}
+
+/// An attribute whose values differ between the sides.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Difference {
+    /// The name, with its scope.
+    pub attribute: String,
+    /// The values that differ, the largest difference first. Never empty.
+    pub values: Vec<ValueCount>,
+    /// Whether all spans have the attribute.
+    pub everywhere: bool,
+    /// Whether rare values were dropped, so that counts may be too low.
+    pub truncated: bool,
+    /// Other attributes whose first value has the same counts, such as the deployment of a service.
+    pub alike: Vec<Self>,
+}
+
+/// The spans that have a value.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ValueCount {
+    /// The value for display.
+    pub text: String,
+    /// The value in TraceQL; none stands for any value.
+    pub literal: Option<String>,
+    /// How many spans have the value.
+    #[serde(flatten)]
+    pub spans: Sides,
+}
