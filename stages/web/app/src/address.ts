@@ -1,5 +1,5 @@
-// The page's one state: its address.
-// Owns: reading and changing it, and the time range. An address has absolute times, so that others see the same. That
+// The page's one state: its URL.
+// Owns: reading and changing it, and the time range. A URL has absolute times, so that others see the same. That
 // the range is "the last 15 minutes" is known only to the tab in which it was chosen.
 
 import { createMemo, createRoot, createSignal } from "solid-js";
@@ -11,13 +11,13 @@ export interface Range {
   to: number;
 }
 
-/** Parameters to set; `undefined` and the empty text remove one. */
+/** Parameters to set; `undefined` and the empty string remove one. */
 export type Changes = Record<string, string | number | undefined>;
 
 export const MINUTE = 60_000;
 const LAST_DEFAULT = 15 * MINUTE;
 const UNITS: Record<string, number> = { m: MINUTE, h: 60 * MINUTE, d: 1440 * MINUTE };
-/** Views whose addresses always have their times. */
+/** Views whose URLs always have their times. */
 const TIMED = ["search", "compare", "services"];
 /** The latest time that the API takes. */
 export const TIME_MAX = 2 ** 32 * 1000;
@@ -61,13 +61,13 @@ function pathOf(url: URL): string {
   return url.pathname.slice(BASE.pathname.length).replace(/\/$/, "");
 }
 
-/** The place of an address. With `last`, its range is moved to end now. */
+/** The place of a URL. With `last`, its range is moved to end now. */
 function placeOf(url: URL, last: number | undefined): Place {
   const [path, params] = [pathOf(url), new URLSearchParams(url.search)];
   const given = absolute(params);
   const length = relative(params) ?? last ?? (given ? undefined : LAST_DEFAULT);
   const range = length ? ending(length) : (given as Range);
-  // The start follows the present, for others, too.
+  // The start page always ends now, also in a shared link.
   const follows = length !== undefined && !TIMED.includes(path);
   const bookmark = follows && path === "" && length !== LAST_DEFAULT ? spelled(length) : undefined;
   apply(params, { last: bookmark, ...(follows ? { from: undefined, to: undefined } : range) });
@@ -110,19 +110,19 @@ export const range = createRoot(() =>
   createMemo(() => place().range, place().range, { equals: (a, b) => a.from === b.from && a.to === b.to }),
 );
 
-/** The address of a view, with the tenant and the time range of this one. */
+/** The URL of a view, with the tenant and the time range of this one. */
 export function href(to: string, changes: Changes = {}): string {
   const kept = { tenant: param("tenant"), ...(last() && !TIMED.includes(to) ? {} : range()) };
   return urlOf(to, apply(new URLSearchParams(), { ...kept, ...changes }));
 }
 
-/** The address of this view with other parameters. */
+/** The URL of this view with other parameters. */
 export function hrefWith(changes: Changes): string {
   const replaced = "from" in changes ? { last: undefined } : {};
   return urlOf(path(), apply(new URLSearchParams(place().params), { ...replaced, ...changes }));
 }
 
-/** Goes to an address. A range that ends now goes on doing so, unless the address has another. */
+/** Goes to a URL. A range that ends now goes on doing so, unless the URL has another. */
 export function go(address: string): void {
   const url = new URL(address, BASE);
   const given = absolute(url.searchParams);
@@ -130,14 +130,14 @@ export function go(address: string): void {
   enter(placeOf(url, same ? last() : undefined), url.href === location.href ? "replaceState" : "pushState");
 }
 
-/** A step back, which never leaves the page. */
+/** Goes back in the history, but never leaves the page. */
 export function back(): void {
   if (!history.state?.isFirst) history.back();
   else if (path() !== "")
     enter(placeOf(new URL(href(path().startsWith("trace/") ? "search" : ""), BASE), last()), "replaceState");
 }
 
-/** Changes parameters that are not worth a step back, such as the selected span. The range stays. */
+/** Changes parameters that are not worth a history entry, such as the selected span. The range stays. */
 export function amend(changes: Changes): void {
   enter({ ...place(), params: apply(new URLSearchParams(place().params), changes) }, "replaceState");
 }
@@ -154,7 +154,7 @@ export function refresh(): void {
   enter(placeOf(new URL(location.href), last()), "replaceState");
 }
 
-/** Lets links to views of the page change the address without loading it again. */
+/** Lets links to views of the page change the URL without loading it again. */
 export function followLinks(event: MouseEvent): void {
   const link = (event.target as Element).closest("a");
   const plain = event.button === 0 && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey);

@@ -3,15 +3,15 @@
 
 import { createSignal } from "solid-js";
 import { getJson } from "./api/http";
-import { recall, remember } from "./storage";
+import { readStorage, writeStorage } from "./storage";
 
-/** `--service-0` and following in the style sheet. */
+/** `--service-0` and following in the stylesheet. */
 const COLORS = 10;
-/** The first ones are told apart best, so they are used first. */
+/** The first colours are the most distinct, so they are assigned first. */
 const BEST = 6;
 const SERVICES_MAX = 500;
 /** Milliseconds after which a name that has no colour of its own is a reason to ask again. */
-const ASKED_EVERY = 30_000;
+const REFETCH_MILLIS = 30_000;
 
 function hash(text: string): number {
   let value = 0;
@@ -31,22 +31,22 @@ function assigned(names: string[]): Map<string, number> {
 }
 
 // The names of the last visit keep colours from changing while a view opens.
-const [colors, setColors] = createSignal(assigned(recall("services")?.split("\n") ?? []));
-let asked: number | undefined;
+const [colors, setColors] = createSignal(assigned(readStorage("services")?.split("\n") ?? []));
+let fetchedAt: number | undefined;
 
 async function learn(): Promise<void> {
-  asked = Date.now();
+  fetchedAt = Date.now();
   const path = "v2/search/tag/resource.service.name/values";
   const { tagValues } = await getJson<{ tagValues: { value?: string }[] }>(path, { since: "1h", limit: SERVICES_MAX });
   const names = tagValues.flatMap(({ value }) => value || []);
-  remember("services", names.join("\n"));
+  writeStorage("services", names.join("\n"));
   setColors(assigned(names));
 }
 
 /** The number of a service's colour. Reactive. */
 export function colorIndex(service: string): number {
   const known = colors().get(service);
-  if (asked === undefined || (known === undefined && Date.now() - asked > ASKED_EVERY)) {
+  if (fetchedAt === undefined || (known === undefined && Date.now() - fetchedAt > REFETCH_MILLIS)) {
     learn().catch((error: unknown) => console.warn("Services have the colours of their hashes", error));
   }
   return known ?? hash(service) % COLORS;

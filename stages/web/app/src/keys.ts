@@ -1,4 +1,4 @@
-// Keys without a modifier. The view that was mounted last has the first choice.
+// Keyboard shortcuts. The view that was mounted last has priority.
 
 import { onCleanup } from "solid-js";
 

@@ -31,7 +31,7 @@ export function createLoad<Q, T>(
   const [error, setError] = createSignal<Error>();
   const [loading, setLoading] = createSignal(true);
   const [round, setRound] = createSignal(0);
-  const asked = createMemo(question, undefined, { equals: (a, b) => JSON.stringify(a) === JSON.stringify(b) });
+  const request = createMemo(question, undefined, { equals: (a, b) => JSON.stringify(a) === JSON.stringify(b) });
   const finish = (value: T | undefined, error: Error | undefined): void =>
     batch(() => {
       setValue(() => value);
@@ -40,7 +40,7 @@ export function createLoad<Q, T>(
     });
 
   createEffect(
-    on([asked, round], ([question]) => {
+    on([request, round], ([question]) => {
       if (question === undefined) return finish(undefined, undefined);
       const [control, mine] = [new AbortController(), { done: 0 }];
       const leave = (): unknown => setRunning((all) => all.filter((load) => load !== mine));

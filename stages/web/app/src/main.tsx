@@ -1,4 +1,4 @@
-// Starts the page, and chooses the view for the address.
+// Starts the page, and chooses the view for the URL.
 
 import { type Component, createEffect, createMemo, ErrorBoundary, type JSX, lazy, on, Show, Suspense } from "solid-js";
 import { Dynamic, render } from "solid-js/web";

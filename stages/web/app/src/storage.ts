@@ -1,8 +1,8 @@
-// What the browser remembers. Where it is told to remember nothing, the page works all the same.
+// Local and session storage. The page also works where the browser has disabled them.
 
 type Kind = "localStorage" | "sessionStorage";
 
-export function recall(key: string, kind: Kind = "localStorage"): string | undefined {
+export function readStorage(key: string, kind: Kind = "localStorage"): string | undefined {
   try {
     return window[kind].getItem(`vivace.${key}`) ?? undefined;
   } catch {
@@ -10,12 +10,12 @@ export function recall(key: string, kind: Kind = "localStorage"): string | undef
   }
 }
 
-/** Without a value, forgets it. */
-export function remember(key: string, value: string | undefined, kind: Kind = "localStorage"): void {
+/** Without a value, removes the key. */
+export function writeStorage(key: string, value: string | undefined, kind: Kind = "localStorage"): void {
   try {
     if (value === undefined) window[kind].removeItem(`vivace.${key}`);
     else window[kind].setItem(`vivace.${key}`, value);
   } catch (error) {
-    console.warn(`The browser does not remember ${key}`, error);
+    console.warn(`The browser does not store ${key}`, error);
   }
 }

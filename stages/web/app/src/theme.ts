@@ -1,20 +1,20 @@
-// Light or dark: as the system says, or as the person chose.
+// Light or dark: as the system says, or as the user chose.
 
 import { createEffect, createRoot, createSignal } from "solid-js";
-import { recall, remember } from "./storage";
+import { readStorage, writeStorage } from "./storage";
 
 const system = matchMedia("(prefers-color-scheme: dark)");
 const [systemDark, setSystemDark] = createSignal(system.matches);
-const [choice, setChoice] = createSignal(recall("theme"));
+const [choice, setChoice] = createSignal(readStorage("theme"));
 system.addEventListener("change", () => setSystemDark(system.matches));
 
 const [dark, setDark] = createSignal(false);
 createRoot(() =>
   createEffect(() => {
-    const wanted = choice() ? choice() === "dark" : systemDark();
-    document.documentElement.dataset.theme = wanted ? "dark" : "light";
-    // Only now do the variables have their new values.
-    setDark(wanted);
+    const isDarkTheme = choice() ? choice() === "dark" : systemDark();
+    document.documentElement.dataset.theme = isDarkTheme ? "dark" : "light";
+    // Only now do the CSS variables have their new values.
+    setDark(isDarkTheme);
   }),
 );
 
@@ -23,11 +23,11 @@ export { dark };
 /** Switching back to the system's choice follows the system again. */
 export function switchTheme(): void {
   const next = dark() === systemDark() ? (dark() ? "light" : "dark") : undefined;
-  remember("theme", next);
+  writeStorage("theme", next);
   setChoice(next);
 }
 
-/** The value of a colour of the style sheet, for a canvas. Reactive. */
+/** The value of a colour of the stylesheet, for a canvas. Reactive. */
 export function paint(name: string): string {
   dark();
   return getComputedStyle(document.documentElement).getPropertyValue(`--${name}`);

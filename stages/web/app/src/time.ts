@@ -1,7 +1,7 @@
-// Times as people type them: the twin of `pipeline/human/src/time.rs`. Both are tested by its `cases.json`.
-// Without an offset a time is in the browser's zone. One that a change of clocks skips or repeats is refused.
+// Times as people type them: the counterpart of `pipeline/human/src/time.rs`. Both are tested by its `cases.json`.
+// Without an offset a time is in the browser's zone. One that daylight saving time skips or repeats is refused.
 
-/** Why a text is no time. */
+/** Why a string is not a valid time. */
 export type NoTime = "unknown" | "early" | "skipped" | "repeated";
 
 const MINUTE = 60_000;

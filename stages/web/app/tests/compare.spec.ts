@@ -1,7 +1,8 @@
 // The comparison, with spans in which one version of a service fails and one region is slow.
 
+import { execFileSync } from "node:child_process";
 import { answerOnce, expect, expectAccessible, holdBack, reloadWithAnswer, test } from "./fixtures";
-import { until } from "./server";
+import { BINARY, until } from "./server";
 import { otlp, type Span, traceId } from "./spans";
 
 const SERVICE = 'resource.service.name = "compared"';
@@ -63,8 +64,8 @@ test("the selection can be the slowest spans or a condition, and a value can be 
 });
 
 test("loading, error, partial and empty", async ({ page }) => {
-  const release = await holdBack(page, "metrics/query");
-  await answerOnce(page, "metrics/query", 503, "no querier answers");
+  const release = await holdBack(page, "metrics/differences");
+  await answerOnce(page, "metrics/differences", 503, "no querier answers");
   await page.goto(address(`{ ${SERVICE} && span.region = "far" && span.version = "1" }`));
   await expect(page.getByRole("alert")).toContainText("No querier answers");
   await page.getByRole("button", { name: "Try again" }).click();
@@ -72,11 +73,41 @@ test("loading, error, partial and empty", async ({ page }) => {
   release();
   await expect(page.locator('[data-state="empty"]')).toContainText("No failure in 6 spans");
 
-  await reloadWithAnswer(page, "metrics/query", 200, '{"series":[],"message":"A block is damaged."}');
+  await reloadWithAnswer(
+    page,
+    "metrics/differences",
+    200,
+    '{"selected":0,"others":0,"differences":[],"message":"A block is damaged."}',
+  );
   await expect(page.locator('[data-state="partial"]')).toContainText("A block is damaged.");
   await expect(page.locator('[data-state="empty"]')).toContainText("No spans to compare");
 
   await page.goto(address("{ status = error && nonsense = 1 }"));
   await expect(page.locator('main [data-state="error"]')).toContainText("Correct the query above");
   await expect(page.locator("body")).toContainText(/unknown name "nonsense"/i);
+});
+
+test("the page, the terminal and agents name the same causes in the same order", async ({ page, start }) => {
+  const server = await start([], { QUERY_FRONTEND_MCP_ENABLED: "true" });
+  const spans = SPANS.map((span, at) => {
+    const noCauses = { "client.port": at < 20 ? "1" : "2", "http.status_code": at < 20 ? "500" : "200" };
+    const causes = { zone: at < 22 ? "a" : "b", customer: at < 10 ? "big" : `small ${at}` };
+    return { ...span, attributes: { ...span.attributes, ...noCauses, ...causes } };
+  });
+  await server.send(otlp(traceId(0xc1), spans, Date.now() - 60_000));
+  await until(async () => (await server.api<{ traces: [] }>("search")).traces.length > 0);
+  const causes = ["span.zone", "span.version", "span.customer"];
+  await page.goto(`${server.url}/compare`);
+  await expect(page.locator("td.attribute .cut")).toHaveText(causes);
+
+  const table = execFileSync(BINARY, ["query", "{ } | compare({ status = error })", "--endpoint", server.url]);
+  expect([...new Set(String(table).match(/(?<=% {2})\S+(?==)/g))]).toEqual(causes);
+
+  const params = { name: "compare", arguments: { selection: "status = error" } };
+  const answer = await fetch(`${server.url}/api/mcp`, {
+    method: "POST",
+    headers: { "Content-Type": "application/json", Accept: "application/json, text/event-stream" },
+    body: JSON.stringify({ jsonrpc: "2.0", id: 1, method: "tools/call", params }),
+  });
+  expect((await answer.text()).match(/(?<=«)[^»]+(?=»: )/g)).toEqual(causes);
 });

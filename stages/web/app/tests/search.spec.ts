@@ -104,7 +104,7 @@ test("an empty answer says why, and links to the query that was meant", async ({
     [" | rate()", ".series canvas"],
   ] as const) {
     await page.goto(`${demo.server.url}/search?${demo.times}&q={ resource.service.name = "chekout" }${stage}`);
-    await page.locator("[data-hint]").getByRole("link", { name: '"checkout"' }).click();
+    await page.locator("[data-suggestion]").getByRole("link", { name: '"checkout"' }).click();
     await expect(page.locator(shown).first()).toBeVisible();
   }
 });

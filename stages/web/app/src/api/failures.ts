@@ -8,7 +8,7 @@ const SPANS_MAX = 10_000;
 const KNOWN_MAX = 2000;
 
 const known = new Map<string, string | undefined>();
-/** Lookups take turns, so that they leave connections and the tenant's query limit to the view. */
+/** Lookups run one at a time, so that they leave connections and the tenant's query limit to the view. */
 let last: Promise<unknown> = Promise.resolve();
 
 export async function failureOf(trace: FoundTrace, signal: AbortSignal): Promise<string | undefined> {

@@ -1,24 +1,24 @@
-// Requests to the API: their address, who sends them, and their errors.
+// Requests to the API: their URL, who sends them, and their errors.
 
 import { createSignal } from "solid-js";
 import { BASE, param, type Range } from "../address";
-import { recall, remember } from "../storage";
+import { readStorage, writeStorage } from "../storage";
 
 export type Params = Record<string, string | number | string[] | undefined>;
 
-/** An answer other than 200; status 0 if there was none. */
+/** An answer other than 200; status 0 if there was none. docs/api.md lists the codes; proxies send none. */
 export class ApiError extends Error {
   constructor(
     readonly status: number,
     message: string,
+    readonly code?: string,
   ) {
     super(message);
   }
 }
 
-/** Counts are limited to a shorter time than searches. */
-export function isRangeTooLong(error: Error | undefined): boolean {
-  return error instanceof ApiError && error.status === 400 && error.message.includes("_RANGE_MAX");
+export function hasCode(error: Error | undefined, code: "invalid_query" | "range_too_long"): boolean {
+  return error instanceof ApiError && error.code === code;
 }
 
 /** What the server asks for before it answers. */
@@ -28,13 +28,13 @@ export interface Challenge {
   message: string;
 }
 
-const [authorization, setAuthorization] = createSignal(recall("authorization", "sessionStorage"));
+const [authorization, setAuthorization] = createSignal(readStorage("authorization", "sessionStorage"));
 export const [challenge, setChallenge] = createSignal<Challenge>();
 export const isSignedIn = (): boolean => authorization() !== undefined;
 
 /** Keeps credentials until the tab is closed; without a value, forgets them. */
 export function signIn(value: string | undefined): void {
-  remember("authorization", value, "sessionStorage");
+  writeStorage("authorization", value, "sessionStorage");
   setAuthorization(value);
 }
 
@@ -74,7 +74,7 @@ export async function request(path: string, params: Params, signal?: AbortSignal
   if (response.status === 401) {
     setChallenge({ schemes: response.headers.get("X-Vivace-Schemes")?.split(", ") ?? [], message });
   }
-  throw new ApiError(response.status, message);
+  throw new ApiError(response.status, message, response.headers.get("X-Vivace-Error-Code") ?? undefined);
 }
 
 export async function getJson<T>(path: string, params: Params, signal?: AbortSignal): Promise<T> {

@@ -29,10 +29,10 @@ export interface Found {
   traces: FoundTrace[];
   metrics?: { completedJobs?: number; totalJobs?: number };
   done?: boolean;
-  /** Why it is partial. */
+  /** Why the answer is partial. */
   message?: string;
   hints?: string[];
-  error?: { status: number; message: string };
+  error?: { status: number; code?: string; message: string };
 }
 
 export interface Search {
@@ -53,12 +53,16 @@ async function* lines(response: Response): AsyncGenerator<string> {
   }
 }
 
-export async function search({ range, ...asked }: Search, signal: AbortSignal, report?: Report<Found>): Promise<Found> {
-  const response = await request("search", { ...asked, ...during(range), spss: 1 }, signal, "application/x-ndjson");
+export async function search(
+  { range, ...params }: Search,
+  signal: AbortSignal,
+  report?: Report<Found>,
+): Promise<Found> {
+  const response = await request("search", { ...params, ...during(range), spss: 1 }, signal, "application/x-ndjson");
   let answer: Found | undefined;
   for await (const line of lines(response)) {
     const found: Found = JSON.parse(line);
-    if (found.error) throw new ApiError(found.error.status, found.error.message);
+    if (found.error) throw new ApiError(found.error.status, found.error.message, found.error.code);
     if (found.done) answer = found;
     else if (found.traces.length)
       report?.(found, (found.metrics?.completedJobs ?? 0) / (found.metrics?.totalJobs || 1));

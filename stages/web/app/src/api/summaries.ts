@@ -28,7 +28,7 @@ export interface Requests {
   errors: number;
   p50: number | null;
   p95: number | null;
-  /** Finds them. */
+  /** TraceQL that finds these requests. */
   query: string;
 }
 
@@ -51,6 +51,30 @@ export interface Peers extends Answer {
   query: string;
 }
 
+/** Numbers of spans. */
+interface Sides {
+  selected: number;
+  others: number;
+}
+
+export interface Value extends Sides {
+  text: string;
+  /** `null` stands for any value. */
+  literal: string | null;
+}
+
+export interface Difference {
+  attribute: string;
+  values: Value[];
+  everywhere: boolean;
+  truncated: boolean;
+  alike: Difference[];
+}
+
+export interface Comparison extends Answer, Sides {
+  differences: Difference[];
+}
+
 export interface OverTime extends Answer {
   hints?: string[];
   series: { labels: KeyValue[]; samples: { timestampMs: string; value: number | string }[] }[];
@@ -67,6 +91,7 @@ function ask<T>(path: string, always?: Params): (range: Range, params: Params, s
 export const facets = ask<Facets>("search/facets");
 export const services = ask<Services>("metrics/services", { extrapolate: "true" });
 export const serviceMap = ask<ServiceMap>("metrics/service-map", { extrapolate: "true" });
+export const differences = ask<Comparison>("metrics/differences");
 export const peers = ask<Peers>("metrics/peers");
 export const overTime = ask<OverTime>("metrics/query_range");
 export const instant = ask<Instant>("metrics/query");

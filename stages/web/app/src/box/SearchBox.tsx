@@ -8,9 +8,11 @@ import { progress } from "../load";
 import { ALL_INTRINSICS } from "../query/known";
 import { tokensOf } from "../query/tokens";
 import { isWords } from "../query/words";
+import { withCode } from "../ui/Suggestions";
 import "./box.css";
+import { finding, query, words } from "./check";
 import type { Editor } from "./editor";
-import { draft, finding, followAddress, guessed, query, search, setDraft, waiting, words } from "./state";
+import { draft, followAddress, guessed, search, setDraft, waiting } from "./state";
 
 /** Milliseconds. */
 const EDITOR_DELAY = 700;
@@ -54,10 +56,10 @@ export function SearchBox(): JSX.Element {
   followAddress();
   onKeys({ "/": () => focus(0, draft().length) });
   // The editor is most of the page's code, so it waits for the view, unless somebody wants to type.
-  const [isWanted, setWanted] = createSignal(false);
-  const timer = setInterval(() => progress() === undefined && setWanted(true), EDITOR_DELAY);
+  const [needsEditor, setNeedsEditor] = createSignal(false);
+  const timer = setInterval(() => progress() === undefined && setNeedsEditor(true), EDITOR_DELAY);
   createEffect(() => {
-    if (!isWanted()) return;
+    if (!needsEditor()) return;
     clearInterval(timer);
     // The plain box works without it.
     loadEditor(host).catch((error: unknown) => console.warn("The editor could not be loaded", error));
@@ -87,7 +89,7 @@ export function SearchBox(): JSX.Element {
             value={draft()}
             onInput={(event) => setDraft(event.currentTarget.value)}
             onKeyDown={onKeyDown}
-            onFocus={() => setWanted(true)}
+            onFocus={() => setNeedsEditor(true)}
             autocomplete="off"
             autocapitalize="off"
             spellcheck={false}
@@ -151,7 +153,9 @@ export function Understood(): JSX.Element {
           {(found) => (
             <section class="understood" aria-label="What is wrong">
               <p role={found().refused ? "alert" : "status"}>
-                <span classList={{ error: found().refused }}>{found().text}.</span>
+                <span classList={{ error: found().refused }}>
+                  {found().refused ? found().text : withCode(found().text)}
+                </span>
                 <Show when={found().correction}>
                   {(fixed) => (
                     <>

@@ -9,11 +9,11 @@ import {
 import { brief } from "../format";
 import { quote, withCondition } from "../query/conditions";
 import { type Gap, gapAt } from "../query/cursor";
-import { constantsOf, FUNCTIONS, INTRINSICS, isDuration, keyOf, nameFor, SERVICE } from "../query/known";
+import { constantsOf, FUNCTIONS, INTRINSICS, isDuration, keyOf, NOTHING_KNOWN, nameFor, SERVICE } from "../query/known";
 import { escaped, isWords } from "../query/words";
-import { attributes, frequent, knownToQueries, valuesOf } from "./names";
+import { attributes, frequent, valuesOf } from "./names";
 
-/** As many as fit without scrolling. */
+/** The number of completions that fit without scrolling. */
 const OPTIONS_MAX = 10;
 const WORDS = { slow: "slowest first", error: "failed spans" };
 const COMPARISONS = {
@@ -27,7 +27,7 @@ const COMPARISONS = {
 const LOGIC = { "&&": "and", "||": "or", "}": "end of the filter" };
 const DURATIONS = ["10ms", "100ms", "500ms", "1s", "5s"];
 
-/** Inserts a text, and offers what may follow it. The cursor stops `back` characters before its end. */
+/** Inserts a string, and offers what may follow it. The cursor stops `back` characters before its end. */
 function leading(insert: string, back = 0): Completion["apply"] {
   return (view, _, from, to) => {
     view.dispatch({ changes: { from, to, insert }, selection: { anchor: from + insert.length - back } });
@@ -39,7 +39,7 @@ function described(choices: Record<string, string>): Completion[] {
   return Object.entries(choices).map(([label, detail]) => ({ label, detail, apply: leading(`${label} `) }));
 }
 
-/** Those that contain what was typed: first those that begin with it, and otherwise in their order. */
+/** The completions that contain what was typed: first those that begin with it, and otherwise in their order. */
 function result(options: Completion[], typed: string, from: number, to: number): CompletionResult {
   const lower = typed.toLowerCase();
   const at = ({ label }: Completion): number => label.toLowerCase().indexOf(lower);
@@ -87,7 +87,7 @@ async function optionsFor(gap: Gap, isLast: boolean): Promise<Completion[]> {
 
 async function forWords(before: string, explicit: boolean): Promise<CompletionResult | null> {
   const [, key, value = ""] = /([\w.:]+)\s*!?=\s*"?([^\s"]*)$/.exec(before) ?? [];
-  const attribute = key && nameFor(key, await knownToQueries());
+  const attribute = key && nameFor(key, { ...NOTHING_KNOWN, attributes: await attributes() });
   if (attribute) {
     const from = before.length - value.length;
     return result(await values(attribute, "{ }", value), value, from - Number(before[from - 1] === '"'), before.length);

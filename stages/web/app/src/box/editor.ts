@@ -15,7 +15,7 @@ import { HighlightStyle, LRLanguage, syntaxHighlighting } from "@codemirror/lang
 import { Compartment, EditorState, type Extension } from "@codemirror/state";
 import { Decoration, EditorView, type KeyBinding, keymap, placeholder } from "@codemirror/view";
 import { styleTags, tags } from "@lezer/highlight";
-import type { Place } from "../query/corrections";
+import type { Place } from "../query/finding";
 import { parser } from "../query/traceql.grammar";
 import { isWords } from "../query/words";
 import { complete } from "./completion";
@@ -79,7 +79,7 @@ function keys(options: Options): KeyBinding[] {
     action();
     return true;
   };
-  // Tab takes the first offer only to finish a word; otherwise it moves the focus, as everywhere.
+  // Tab takes the first completion only to finish a word; otherwise it moves the focus, as everywhere.
   const tab = (view: EditorView): boolean => {
     const { head } = view.state.selection.main;
     const inWord = /[\w."]/.test(view.state.sliceDoc(Math.max(head - 1, 0), head));

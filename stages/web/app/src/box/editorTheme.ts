@@ -1,4 +1,4 @@
-// The look of the editor. The page's style sheets do not reach into its shadow root, but their variables do.
+// The look of the editor. The page's stylesheets do not reach into its shadow root, but their variables do.
 
 import { EditorView } from "@codemirror/view";
 

@@ -1,4 +1,4 @@
-// Asks the API for the names and values in the time range, and keeps them for a short time.
+// Asks the API for the names and values in the time range, and caches them for a short time.
 
 import { last, param, type Range, range } from "../address";
 import { during, getJson, isSignedIn } from "../api/http";
@@ -53,7 +53,7 @@ export async function requests(): Promise<Services["services"]> {
   return (await keep(["requests"], () => services(present(), { points: 1 }))).services;
 }
 
-/** All that these words may name. */
+/** The names and values that these words may refer to. */
 export async function knownTo(words: string): Promise<Known> {
   const services = await valuesOf(SERVICE);
   if (needsOnlyServices(words, services)) return { ...NOTHING_KNOWN, services };
@@ -70,17 +70,6 @@ async function systemsInData(): Promise<Known["systems"]> {
   const names = (await attributes()).filter((name) => /^span\.(db|messaging)\.system(\.name)?$/.test(name));
   const found = names.map(async (attribute) => (await valuesOf(attribute)).map((value) => ({ attribute, value })));
   return (await Promise.all(found)).flat();
-}
-
-/** As much as corrections need. */
-export async function knownToQueries(): Promise<Known> {
-  const [names, services] = await Promise.all([attributes(), valuesOf(SERVICE)]);
-  return { ...NOTHING_KNOWN, attributes: names, services };
-}
-
-/** Whether a name that is not among these may be in the data all the same. */
-export function mayLackNames(names: Known): boolean {
-  return Math.max(names.attributes.length, names.services.length) >= NAMES_MAX;
 }
 
 /** The most frequent values of an attribute among the spans of a query. */

@@ -1,23 +1,18 @@
 // The view "what is different about these?". Owns: its requests, the choice of the selection, and its states.
 
-import { createEffect, createMemo, type JSX, Match, on, onCleanup, Show, Switch } from "solid-js";
+import { createMemo, type JSX, Match, Show, Switch } from "solid-js";
 import { href, hrefWith, param, type Range, range } from "../address";
-import { ApiError, during, request } from "../api/http";
-import { instant } from "../api/summaries";
+import { differences, instant } from "../api/summaries";
+import { isExplained } from "../box/check";
 import { count, counted } from "../format";
 import { createLoad } from "../load";
 import { isMetrics, withCondition, withStage } from "../query/conditions";
-import { problem, setProblem } from "../query/problem";
 import { isWords } from "../query/words";
 import { Choices, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { type Compared, Differences } from "./Differences";
-import { rank } from "./ranking";
 import { FAILED, type Selection, SLOWEST, selectionOf, selectionsOf, slowestOf } from "./selection";
 import "./compare.css";
-
-/** Values of each attribute that the server returns: those with the largest share on either side. */
-const VALUES = 20;
 
 interface Question {
   query: string;
@@ -33,23 +28,8 @@ async function slowest(population: string, range: Range, signal: AbortSignal): P
 
 async function compare({ query, selection, range }: Question, signal: AbortSignal): Promise<Compared> {
   const condition = selection.condition ?? (await slowest(selection.population, range, signal));
-  const q = withStage(selection.population, `compare({ ${condition} }, ${VALUES})`);
-  const { series, message } = await instant(range, { q }, signal);
-  return { ...selection, ...rank(series, condition), query, condition, message };
-}
-
-/** The places in a message about the composed query are not those in the box, so the server gets the query alone. */
-async function blame({ query, range }: Question, error: unknown, signal: AbortSignal): Promise<never> {
-  const isRefusal = (error: unknown): error is ApiError =>
-    error instanceof ApiError && error.status === 400 && /^(parse error|invalid query)/.test(error.message);
-  if (query && isRefusal(error)) {
-    await request("search", { ...during(range), q: query, limit: 1 }, signal).catch((own: unknown) => {
-      if (!isRefusal(own)) return;
-      setProblem({ query, message: own.message });
-      throw own;
-    });
-  }
-  throw error;
+  const q = withStage(selection.population, `compare({ ${condition} })`);
+  return { ...selection, ...(await differences(range, { q }, signal)), query, condition };
 }
 
 export default function Compare(): JSX.Element {
@@ -63,10 +43,8 @@ export default function Compare(): JSX.Element {
   );
   const load = createLoad(
     () => (hasWords() || isMetrics(query()) ? undefined : { query: query(), selection: selection(), range: range() }),
-    (question, signal) => compare(question, signal).catch((error: unknown) => blame(question, error, signal)),
+    compare,
   );
-  createEffect(on(query, () => setProblem(undefined)));
-  onCleanup(() => setProblem(undefined));
   return (
     <section class="compare">
       <div class="heading">
@@ -81,7 +59,7 @@ export default function Compare(): JSX.Element {
         />
       </div>
       <Switch>
-        <Match when={problem()}>
+        <Match when={isExplained(load.error())}>
           <p class="state soft" data-state="error">
             Correct the query above, or use plain words, such as <code>checkout slow</code>.
           </p>

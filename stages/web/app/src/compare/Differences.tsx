@@ -2,18 +2,17 @@
 
 import { createSignal, For, type JSX, Show } from "solid-js";
 import { href, hrefWith } from "../address";
+import type { Comparison, Difference, Value } from "../api/summaries";
 import { count, counted, percent } from "../format";
 import { excluding, withCondition } from "../query/conditions";
 import { Service } from "../ui/parts";
 import { Partial } from "../ui/states";
-import type { Comparison, Difference, Value } from "./ranking";
 import { FAILED, type Selection, SLOWEST } from "./selection";
 
 export interface Compared extends Comparison, Selection {
   /** The text of the search box. */
   query: string;
   condition: string;
-  message: string | undefined;
 }
 
 /** Attributes that are shown at first. */
@@ -27,7 +26,7 @@ export function Differences(props: { compared: Compared }): JSX.Element {
   const more = (): number => props.compared.differences.length - FIRST;
   const cut = (): string =>
     shown()
-      .flatMap((it) => (it.cut ? it.attribute : []))
+      .flatMap((it) => (it.truncated ? it.attribute : []))
       .join(", ");
   return (
     <>
@@ -107,8 +106,10 @@ function Attribute(props: { difference: Difference; compared: Compared }): JSX.E
 
 function Cells(props: { value: Value; difference: Difference; compared: Compared }): JSX.Element {
   const name = (): string => props.difference.attribute;
-  const equal = (): string => `${name()} = ${props.value.literal}`;
-  const unequal = (): string => excluding(name(), props.value.literal, props.difference.everywhere);
+  const literal = (): string | null => props.value.literal;
+  const equal = (): string => `${name()} ${literal() ? `= ${literal()}` : "!= nil"}`;
+  const unequal = (): string =>
+    props.value.literal ? excluding(name(), props.value.literal, props.difference.everywhere) : `${name()} = nil`;
   const narrowed = (condition: string): string =>
     hrefWith({ q: withCondition(props.compared.query, condition), words: undefined, by: props.compared.by });
   // Only the others may have the value.
@@ -128,7 +129,10 @@ function Cells(props: { value: Value; difference: Difference; compared: Compared
           title={`${equal()}\n${spans("selected")}, against ${spans("others")}`}
         >
           <span class="unseen">{name()} </span>
-          <Show when={SERVICES.includes(name())} fallback={props.value.text || <span class="soft">empty</span>}>
+          <Show
+            when={SERVICES.includes(name())}
+            fallback={(literal() && props.value.text) || <span class="soft">{props.value.text || "empty"}</span>}
+          >
             <Service name={props.value.text} />
           </Show>
         </a>

@@ -1,11 +1,11 @@
-// Which spans are compared with which. Owns: the choices that a query offers, their names in the address, the default.
+// Which spans are compared with which. Owns: the choices that a query offers, their names in the URL, the default.
 
 import { conditionsOf, queryOf } from "../query/conditions";
 import { QUANTILE_ERROR } from "../query/slow";
 import { tokensOf } from "../query/tokens";
 
 export interface Selection {
-  /** Its name in the address. */
+  /** Its name in the URL. */
   by: string;
   label: string;
   /** The query for the spans of both sides. */
@@ -33,7 +33,7 @@ export function selectionsOf(query: string): Selection[] {
   ];
 }
 
-/** The one that the address names; else the last condition on status or duration; else `otherwise`. */
+/** The one that the URL names; else the last condition on status or duration; else `otherwise`. */
 export function selectionOf(query: string, by: string | undefined, otherwise = FAILED): Selection {
   const all = selectionsOf(query);
   const telling = conditionsOf(query)?.findLast((condition) =>
@@ -53,12 +53,4 @@ export function slowerThan(seconds: number): string {
 export function slowestOf(p50: number, p95: number): string {
   const usual = p50 * (1 + QUANTILE_ERROR);
   return slowerThan(Math.max(p95 * (1 - QUANTILE_ERROR), usual));
-}
-
-/** Whether a condition tests the attribute that `compare()` calls so. */
-export function tests(condition: string, attribute: string): boolean {
-  const names = [attribute.replace(/^span:/, ""), attribute.replace(/^(span|resource)(?=\.)/, "")];
-  return spelled(condition).some((word) =>
-    names.includes(word.replace(/^trace:rootService$/, "rootServiceName").replace(/^trace:/, "")),
-  );
 }

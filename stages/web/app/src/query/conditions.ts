@@ -11,7 +11,7 @@ const PASSING = /^(select|by|coalesce)$/;
 /** Operators between filters that return spans of their right side only. */
 const RIGHT_SIDE = /^!?(>>?|<<?|~)$/;
 
-/** A text as a literal. */
+/** A string as a literal. */
 export function quote(text: string): string {
   return JSON.stringify(text.replace(/\p{Surrogate}/gu, "\ufffd"));
 }

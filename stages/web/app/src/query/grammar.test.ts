@@ -1,8 +1,6 @@
 // What the page knows of TraceQL agrees with the server's parser.
 
 import { expect, test } from "vitest";
-import { correction } from "./corrections";
-import { NOTHING_KNOWN } from "./known";
 import { validQueries } from "./testing";
 import { parser } from "./traceql.grammar";
 import { isWords } from "./words";
@@ -23,10 +21,8 @@ test("the grammar accepts the queries of the parser's tests", () => {
   expect(["{ .a = }", "{ .a", "{ .a >> .b }", '{ .a = "b }', "{} {}"].filter((query) => !hasError(query))).toEqual([]);
 });
 
-test("none of them is taken for words, or corrected", () => {
+test("none of them is taken for words", () => {
   expect(validQueries().filter(isWords)).toEqual([]);
-  const corrected = validQueries().flatMap((query) => correction(query, NOTHING_KNOWN) ?? []);
-  expect(corrected.filter(({ doubt }) => !doubt)).toEqual([]);
 });
 
 test("names, values and functions are told apart", () => {

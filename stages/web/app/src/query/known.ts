@@ -1,4 +1,4 @@
-// The names that a query may use: those of the language, and those in the data. Owns: finding the one that was meant.
+// The names that a query may use: those of the language, and those in the data. Owns: matching words with them.
 
 /** What the spans of the time range have. */
 export interface Known {
@@ -28,7 +28,6 @@ export const FUNCTIONS = list(`select count avg max min sum by coalesce rate cou
   histogram_over_time avg_over_time max_over_time min_over_time sum_over_time compare topk bottomk with`);
 export const STATUSES = list("error ok unset");
 export const KINDS = list("server client internal producer consumer unspecified");
-export const CONSTANTS = [...list("true false nil minInt maxInt"), ...STATUSES, ...KINDS];
 
 /** What other tools call them. */
 const ALIASES = new Map([

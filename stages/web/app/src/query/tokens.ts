@@ -1,4 +1,4 @@
-// Splits TraceQL into tokens as the server does, but accepts any text. It is small enough for the first load.
+// Splits TraceQL into tokens as the server does, but accepts any string. It is small enough for the first load.
 
 export interface Token {
   kind: "text" | "number" | "attribute" | "word" | "symbol";
@@ -21,7 +21,7 @@ const PATTERNS: [Token["kind"] | "comment", string][] = [
 ];
 const TOKEN = new RegExp(PATTERNS.map(([, pattern]) => `(${pattern})`).join("|"), "gu");
 
-/** The tokens of a text, without its comments. */
+/** The tokens of a string, without its comments. */
 export function tokensOf(query: string): Token[] {
   const tokens: Token[] = [];
   let depth = 0;

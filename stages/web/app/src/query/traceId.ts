@@ -1,5 +1,5 @@
 // Finds a trace id in what somebody pasted: the id in any spelling, a header, a line of a log, or a URL.
-// It is the twin of `pipeline/human/src/id.rs`. Both are tested by its `cases.json`.
+// It is the counterpart of `pipeline/human/src/id.rs`. Both are tested by its `cases.json`.
 
 import { hexOfBase64 } from "../api/values";
 
@@ -34,20 +34,20 @@ function found(trace: string | undefined, span: string | undefined): TraceId | u
   return span && /[^0]/.test(span) ? { traceId, spanId: span.toLowerCase().padStart(16, "0") } : { traceId };
 }
 
-/** Decodes the ASCII characters of a URL. Unlike `decodeURIComponent`, it accepts any text. */
+/** Decodes the ASCII characters of a URL. Unlike `decodeURIComponent`, it accepts any string. */
 function decoded(url: string): string {
   return url.replace(/%([0-7][\da-f])/gi, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)));
 }
 
 const bare = (pasted: string): string => pasted.trim().replace(/^["'`“‘<[]+|["'`”’>\],;.…]+$/g, "");
 
-/** None if they differ. */
+/** The one id that all candidates agree on; none if they differ. */
 function only(ids: (string | undefined)[]): string | undefined {
   const distinct = new Set(ids.flatMap((id) => id?.toLowerCase().padStart(32, "0") ?? []));
   return distinct.size === 1 ? [...distinct][0] : undefined;
 }
 
-/** Where nothing but an id is asked for: it may be short, or be the only 32 digits of a text. */
+/** For an input that takes only ids. The id may be short, or be the only 32 digits of a string. */
 export function traceIdOf(pasted: string): string | undefined {
   const anywhere =
     decoded(pasted)
@@ -56,7 +56,7 @@ export function traceIdOf(pasted: string): string | undefined {
   return traceIdIn(pasted)?.traceId ?? only([digitsOf(bare(pasted), 1)]) ?? only(anywhere);
 }
 
-/** Where words and TraceQL may stand, too. */
+/** For an input that also takes words and TraceQL. */
 export function traceIdIn(pasted: string): TraceId | undefined {
   const trimmed = bare(pasted);
   // TraceQL may name an id, and stays a query. A line of JSON begins with a key.

@@ -25,7 +25,7 @@ export interface Meaning {
 interface Reading {
   known: Known;
   conditions: string[];
-  /** Any of them: a span has only one. */
+  /** Alternatives, as a span has only one service. */
   services: string[];
   /** Words that no rule knows. */
   others: string[];
@@ -47,7 +47,7 @@ const FAILED = "errors?|errored|err|fail(?:s|ed|ing|ures?)?|broken|exceptions?";
 const FILLERS = `&&|a|all|an|and|any|are|at|by|calls?|find|for|from|in|is|me|not|of|on|or|requests?|services?|show|spans?|\
 that|the|to|took|traces?|was|what|where|which|why|with`;
 
-/** Whether a text is words, as opposed to TraceQL or an attempt at it. */
+/** Whether a string is words, as opposed to TraceQL or an attempt at it. */
 export function isWords(text: string): boolean {
   const bare = text.replace(new RegExp(PHRASE, "g"), '""').trim();
   if (bare === "" || /^([{(]|\/[/*])|\|/.test(bare) || FUNCTIONS.includes(/^(\w+)\(/.exec(bare)?.[1] ?? ""))
@@ -200,12 +200,12 @@ function present(names: string[], known: Known): string[] {
   return names.filter((name) => known.attributes.includes(name));
 }
 
-/** A text as a regular expression. */
+/** A string as a regular expression. */
 export function escaped(text: string): string {
   return text.replace(/[\\.+*?()|[\]{}^$]/g, "\\$&");
 }
 
-/** Matches texts that have these parts in this order, in any case and on any line. */
+/** Matches strings that have these parts in this order, in any case and on any line. */
 function pattern(parts: string[]): string {
   return quote(`(?is).*${parts.map(escaped).join(".*")}.*`);
 }
@@ -226,7 +226,7 @@ function statusCode(code: string, known: Known): string[] {
 }
 
 /** `1.5 seconds` as `1.5s`. A number alone is milliseconds. */
-export function durationOf(text: string): string | undefined {
+function durationOf(text: string): string | undefined {
   const [, number, unit = "ms"] = new RegExp(String.raw`^(\d*\.?\d+)\s*(${UNIT})?$`, "i").exec(text) ?? [];
   const short = unit.toLowerCase().replace(/^milli.*/, "ms");
   return number && number.replace(/^\./, "0.") + (/^.s$/.test(short) ? short : short[0]);
@@ -237,7 +237,7 @@ function unquoted(value: string): string {
   return value.startsWith('"') ? value.slice(1, -1).replace(/\\(["\\])/g, "$1") : value.slice(1, -1);
 }
 
-/** Programs send `17` and `true` as texts, too. */
+/** Programs send `17` and `true` as strings, too. */
 function literals(value: string): string[] {
   return /^(-?(0|[1-9]\d{0,17})(\.\d+)?|true|false)$/.test(value) ? [value, quote(value)] : [quote(unquoted(value))];
 }

@@ -20,13 +20,13 @@ interface Bars {
   failed: number[];
 }
 
-async function bars(asked: { query: string; range: Range }, signal: AbortSignal): Promise<Bars> {
-  const step = stepFor(asked.range, Math.min(innerWidth / 10, 120));
-  const q = withStage(asked.query, "count_over_time() by (status)");
-  const { series } = await overTime(asked.range, { q, step: `${step / 1000}s`, exemplars: 1 }, signal);
-  const first = Math.floor(asked.range.from / step);
+async function bars(request: { query: string; range: Range }, signal: AbortSignal): Promise<Bars> {
+  const step = stepFor(request.range, Math.min(innerWidth / 10, 120));
+  const q = withStage(request.query, "count_over_time() by (status)");
+  const { series } = await overTime(request.range, { q, step: `${step / 1000}s`, exemplars: 1 }, signal);
+  const first = Math.floor(request.range.from / step);
   const middles = Array.from(
-    { length: Math.ceil(asked.range.to / step) - first },
+    { length: Math.ceil(request.range.to / step) - first },
     (_, at) => (first + at + 0.5) * step,
   );
   const [all, failed] = [middles.map(() => 0), middles.map(() => 0)];
@@ -39,7 +39,7 @@ async function bars(asked: { query: string; range: Range }, signal: AbortSignal)
       }
     }
   }
-  return { range: asked.range, step, middles, all, failed };
+  return { range: request.range, step, middles, all, failed };
 }
 
 /** `spans` is the exact number in the range: the first and the last bar reach beyond it. */

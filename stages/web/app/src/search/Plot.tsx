@@ -21,7 +21,7 @@ export interface Area extends Range {
 }
 
 interface Props {
-  /** What a screen reader says in its place. */
+  /** The chart's label for screen readers. */
   label: string;
   height: number;
   /** The first row has Unix milliseconds. */

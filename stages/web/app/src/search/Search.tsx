@@ -1,18 +1,18 @@
 // Which requests: their number over time, facets, and the traces as a table or as points.
 
-import { createEffect, createSignal, type JSX, Match, on, onCleanup, Show, Switch } from "solid-js";
+import { createEffect, createSignal, type JSX, Match, on, Show, Switch } from "solid-js";
 import { href, hrefWith, param, range } from "../address";
-import { ApiError, isRangeTooLong } from "../api/http";
-import { type Search as Asked, type Found, search } from "../api/search";
+import { hasCode } from "../api/http";
+import { type Found, type Search as SearchRequest, search } from "../api/search";
 import { facets } from "../api/summaries";
+import { isExplained } from "../box/check";
 import { count, counted } from "../format";
-import { createLoad, type Load } from "../load";
+import { createLoad } from "../load";
 import { conditionsOf, isMetrics, withStage } from "../query/conditions";
-import { problem, setProblem } from "../query/problem";
 import { isWords } from "../query/words";
 import { createNewest, Earlier } from "../ui/Earlier";
-import { Hints } from "../ui/Hints";
 import { Choices, useTitle } from "../ui/parts";
+import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial, Waiting } from "../ui/states";
 import { Facets } from "./Facets";
 import { Histogram } from "./Histogram";
@@ -26,24 +26,12 @@ const LIMITS = [50, 250, 1000];
 const POINTS = 500;
 
 const query = (): string => param("q")?.trim() || "{ }";
-const order = (): Asked["order"] => (param("order") === "slowest" ? "slowest" : "newest");
+const order = (): SearchRequest["order"] => (param("order") === "slowest" ? "slowest" : "newest");
 const isScatter = (): boolean => param("view") === "scatter";
 
 /** A search for errors also gets their messages. */
 function withMessages(query: string): string {
   return conditionsOf(query)?.includes("status = error") ? withStage(query, "select(statusMessage)") : query;
-}
-
-/** Hands what the server says against the query to the search box. */
-function reportProblems(load: Load<unknown>): void {
-  createEffect(
-    on(load.error, (error) => {
-      const isWrong =
-        error instanceof ApiError && error.status === 400 && /^(parse error|invalid query)/.test(error.message);
-      setProblem(isWrong ? { query: query(), message: error.message } : undefined);
-    }),
-  );
-  onCleanup(() => setProblem(undefined));
 }
 
 function Invalid(): JSX.Element {
@@ -70,13 +58,13 @@ function Invalid(): JSX.Element {
   );
 }
 
-function Nothing(props: { hints: string[] | undefined }): JSX.Element {
+function Nothing(props: { sentences: string[] | undefined }): JSX.Element {
   const newest = createNewest(query);
   return (
     <Empty title="No trace matches in this time">
-      <Hints hints={props.hints} />
+      <Suggestions sentences={props.sentences} />
       <Earlier start={newest.value()?.start} />
-      <Show when={!props.hints?.length && newest.value() && !newest.value()?.start}>
+      <Show when={!props.sentences?.length && newest.value() && !newest.value()?.start}>
         <p>
           None does in the last 7 days. Leave out a condition, or{" "}
           <a class="link" href={href("search")}>
@@ -93,7 +81,7 @@ function Traces(): JSX.Element {
   const [step, setStep] = createSignal(0);
   createEffect(on(query, () => setStep(0)));
   const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
-  const found = createLoad<Asked, Found>(
+  const found = createLoad<SearchRequest, Found>(
     () => ({ q: withMessages(query()), order: order(), range: range(), limit: limit(), hints: "true" }),
     search,
   );
@@ -101,12 +89,12 @@ function Traces(): JSX.Element {
     () => ({ q: query(), range: range() }),
     ({ q, range }, signal) => facets(range, { q }, signal),
   );
-  const isCounted = (): boolean => !isRangeTooLong(summary.error());
-  reportProblems(found);
+  // Counts are limited to a shorter time range than searches.
+  const isCounted = (): boolean => !hasCode(summary.error(), "range_too_long");
   const title = (traces: number): string =>
     traces < limit() ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
   return (
-    <Show when={!problem()} fallback={<Invalid />}>
+    <Show when={!isExplained(found.error())} fallback={<Invalid />}>
       <Loaded load={found} doing="Searching">
         {(answer) => (
           <Show
@@ -114,14 +102,14 @@ function Traces(): JSX.Element {
             fallback={
               <>
                 <Partial message={answer().message} />
-                <Nothing hints={answer().hints} />
+                <Nothing sentences={answer().hints} />
               </>
             }
           >
             <div class="search">
               <section>
                 <Partial message={answer().message} />
-                <Hints hints={answer().hints} notice />
+                <Suggestions sentences={answer().hints} notice />
                 <Show
                   when={isCounted()}
                   fallback={
@@ -173,9 +161,8 @@ function Traces(): JSX.Element {
 
 function Metrics(): JSX.Element {
   const series = createSeries(query);
-  reportProblems(series);
   return (
-    <Show when={!problem()} fallback={<Invalid />}>
+    <Show when={!isExplained(series.error())} fallback={<Invalid />}>
       <Series load={series} />
     </Show>
   );

@@ -8,7 +8,7 @@ import { colorIndex } from "../colors";
 import { counted, digits } from "../format";
 import { createLoad, type Load } from "../load";
 import { paint } from "../theme";
-import { Hints } from "../ui/Hints";
+import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { Plot, stepFor } from "./Plot";
 
@@ -21,7 +21,7 @@ export function createSeries(query: () => string): Load<OverTime> {
     () => ({ q: query(), range: range() }),
     ({ q, range }, signal) => {
       const step = `${stepFor(range, 120) / 1000}s`;
-      // A hint says so if spans were sampled.
+      // A suggestion says so if spans were sampled.
       return overTime(range, { q, step, exemplars: 1, hints: "true", extrapolate: "true" }, signal);
     },
   );
@@ -106,12 +106,12 @@ export function Series(props: { load: Load<OverTime> }): JSX.Element {
             fallback={
               <Empty title="No span matches in this time">
                 <Show when={answer().hints?.length} fallback="Choose a longer time, or leave out a condition.">
-                  <Hints hints={answer().hints} />
+                  <Suggestions sentences={answer().hints} />
                 </Show>
               </Empty>
             }
           >
-            <Hints hints={answer().hints} notice />
+            <Suggestions sentences={answer().hints} notice />
             <Lines answer={answer()} />
           </Show>
         </>

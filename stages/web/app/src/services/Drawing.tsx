@@ -85,7 +85,7 @@ export function Drawing(props: { map: ServiceMap }): JSX.Element {
 function Picture(props: { drawn: Drawn }): JSX.Element {
   const [hovered, setHovered] = createSignal<Node | Edge>();
   const [focused, setFocused] = createSignal<Node | Edge>();
-  /** What is pointed at, its edges, and their nodes. */
+  /** The hovered item, its edges, and their nodes. */
   const near = createMemo(() => {
     const [it, { nodes, edges }] = [hovered() ?? focused(), props.drawn.map];
     if (!it || ![...nodes, ...edges].includes(it)) return undefined;

@@ -7,7 +7,7 @@ export type Node = ServiceMap["nodes"][number];
 export type Edge = ServiceMap["edges"][number];
 
 export const NODE_HEIGHT = 68;
-/** More cannot be read, and their layout takes too long. */
+/** A larger map is unreadable, and its layout takes too long. */
 export const NODES_MAX = 200;
 export const EDGES_MAX = 300;
 
@@ -16,7 +16,7 @@ export const errorShare = ({ errors, requests }: Requests): number => (requests 
 export const isFailing = (calls: Requests): boolean => errorShare(calls) >= 0.01;
 export const timeOf = (nanos: number | null): string => (nanos === null ? "–" : duration(nanos));
 
-/** The numbers in words. */
+/** Requests, errors and latency as a sentence. */
 export function described(calls: Requests, seconds: number): string {
   return `${rate(calls.requests / seconds)}, ${percent(errorShare(calls))} errors, p95 ${timeOf(calls.p95)}`;
 }

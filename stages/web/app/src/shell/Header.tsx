@@ -1,4 +1,4 @@
-// What stands above every view: the views, the search box, the time range, and how far loading is.
+// The header of every view: navigation, search box, time range and progress bar.
 
 import { For, type JSX, Show } from "solid-js";
 import { href, param } from "../address";
@@ -61,7 +61,7 @@ function Keys(): JSX.Element {
 }
 
 export function Header(props: { view: string; children: JSX.Element }): JSX.Element {
-  // Search and compare are two looks at one query.
+  // Search and compare are two views of one query.
   const kept = (view: string) =>
     ["search", "compare"].includes(view) ? { q: param("q"), words: param("words"), order: param("order") } : {};
   return (

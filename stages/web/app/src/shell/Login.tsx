@@ -1,4 +1,4 @@
-// Asks for what the server wants to know: a token, or a name and a password, and the tenant.
+// The login form: a token, or a name and a password, and the tenant.
 
 import { batch, createSignal, type JSX, Show } from "solid-js";
 import { amend, go, href, param, path } from "../address";

@@ -6,7 +6,7 @@ import { lasting, period, utc } from "../format";
 import { beforeNow, type NoTime, readTime } from "../time";
 
 const MINUTES = [5, 15, 60, 3 * 60, 12 * 60, 24 * 60, 7 * 24 * 60];
-/** In an address, fewer milliseconds would be read as seconds. */
+/** In a URL, fewer milliseconds would be read as seconds. */
 const TIME_MIN = Date.UTC(1974, 0);
 const PROBLEMS: Record<NoTime, string> = {
   unknown: "must be a time, such as now-2h, 14:05, yesterday 9am or 2026-01-31 14:05.",
@@ -32,7 +32,7 @@ export function RangePicker(): JSX.Element {
     const form = new FormData(event.target as HTMLFormElement);
     const [start, end, now] = [String(form.get("from")), String(form.get("to")).trim() || "now", Date.now()];
     const [from, to] = [start, end].map((text, at) => {
-      // What was not changed has its meaning, also in an hour that a change of clocks repeats.
+      // An unedited time keeps its value, also in the hour that daylight saving time repeats.
       const shown = at === 0 ? range().from : range().to;
       return text === local(shown) ? shown : readTime(text, now);
     }) as [number | NoTime, number | NoTime];

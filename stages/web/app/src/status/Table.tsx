@@ -4,7 +4,7 @@ import { Index, type JSX, Show } from "solid-js";
 
 export interface Column<T> {
   name: string;
-  /** `null` if it is not known. */
+  /** `null` if the value is not known. */
   cell: (row: T) => JSX.Element;
   /** Left-aligned. */
   text?: boolean;
@@ -14,7 +14,7 @@ export interface Column<T> {
 
 interface Props<T> {
   title: string;
-  /** `null` if they are not known. */
+  /** `null` if the rows are not known. */
   rows: T[] | null;
   columns: Column<T>[];
   /** Stands in place of no rows. */

@@ -47,7 +47,7 @@ export function overview(signal: AbortSignal): Promise<Overview> {
   return getJson("status/overview", {}, signal);
 }
 
-/** What is missing in the answer. To run no prober is a choice, so the sentence on that stands apart. */
+/** What is missing in the answer. Running no prober is a choice, so that note is separate. */
 export function gaps({ missing }: Overview): { prober: string | undefined; others: string[] } {
   const prober = missing.find((sentence) => sentence.startsWith("No prober"));
   return { prober, others: missing.filter((sentence) => sentence !== prober) };

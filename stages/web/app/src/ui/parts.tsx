@@ -19,7 +19,7 @@ export function Service(props: { name: string }): JSX.Element {
   );
 }
 
-/** In the person's zone, and in UTC on hover. */
+/** In the user's zone, and in UTC on hover. */
 export function Time(props: { millis: number }): JSX.Element {
   return <time title={utc(props.millis)}>{props.millis > 0 ? time(props.millis) : "unknown"}</time>;
 }
@@ -56,7 +56,7 @@ export function Choices(props: { label: string; choices: Choice[] }): JSX.Elemen
 
 async function copy(text: string): Promise<void> {
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
-  // Pages that are served over plain HTTP have only this way.
+  // The Clipboard API is missing on pages that are served over plain HTTP.
   const put = (event: ClipboardEvent): void => {
     event.clipboardData?.setData("text/plain", text);
     event.preventDefault();
@@ -83,7 +83,7 @@ export function Copy(props: { text: () => string; label?: string }): JSX.Element
   );
 }
 
-/** Names the tab. */
+/** Sets the title of the document. */
 export function useTitle(title: () => string | undefined): void {
   createEffect(() => {
     document.title = title() ? `${title()} · Vivace` : "Vivace";

@@ -2,7 +2,7 @@
 
 import { type JSX, Match, Show, Switch } from "solid-js";
 import { href, last, MINUTE, path, range, setRange } from "../address";
-import { ApiError, isRangeTooLong } from "../api/http";
+import { ApiError, hasCode } from "../api/http";
 import { lasting } from "../format";
 import type { Load } from "../load";
 
@@ -46,7 +46,7 @@ export function Extrapolated(props: { when: boolean | undefined }): JSX.Element 
 export function Failure(props: { error: Error; retry: () => void }): JSX.Element {
   const status = (): number => (props.error instanceof ApiError ? props.error.status : 500);
   const shorter = (): number | undefined => SHORTER.find((length) => length < range().to - range().from);
-  const isTooMuch = (): boolean => [422, 504].includes(status()) || isRangeTooLong(props.error);
+  const isTooMuch = (): boolean => [422, 504].includes(status()) || hasCode(props.error, "range_too_long");
   const shorten = (length: number): void => setRange(last() ? length : { from: range().to - length, to: range().to });
   return (
     <div class="state" data-state="error" role="alert">

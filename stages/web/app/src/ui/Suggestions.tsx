@@ -1,0 +1,39 @@
+// What the server says of a query that found nothing or is suspicious: docs/api/search.md.
+
+import { For, type JSX } from "solid-js";
+import { hrefWith } from "../address";
+
+/** A suggested query ends its sentence. It may have backticks itself. */
+const SUGGESTION = /^(.*?Did you mean )`(.*)`\?$/s;
+
+/** Text in backticks is code. */
+export function withCode(text: string): JSX.Element {
+  return text.split("`").map((part, at) => (at % 2 ? <code>{part}</code> : part));
+}
+
+function sentence(suggestion: string): JSX.Element {
+  const [, before = "", q] = SUGGESTION.exec(suggestion) ?? [];
+  if (!q) return withCode(suggestion);
+  return (
+    <>
+      {withCode(before)}
+      <a class="link mono" href={hrefWith({ q })}>
+        {q}
+      </a>
+      ?
+    </>
+  );
+}
+
+/** `notice` sets the suggestions off from results. */
+export function Suggestions(props: { sentences: string[] | undefined; notice?: boolean }): JSX.Element {
+  return (
+    <For each={props.sentences}>
+      {(suggestion) => (
+        <p classList={{ notice: props.notice }} data-suggestion>
+          {sentence(suggestion)}
+        </p>
+      )}
+    </For>
+  );
+}
