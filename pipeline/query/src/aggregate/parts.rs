@@ -1,6 +1,6 @@
 //! Runs an aggregate part by part of its time range, for groupings with more groups than a job returns.
-//! Owns: where the range is divided. A pass over full traces also reads the time around it, so there must be few passes:
-//! each takes as many parts as its groups have room for.
+//! Owns: where the range is divided. A pass over full traces also reads the time around it, so there must be few
+//! passes: each takes as many parts as its groups have room for.
 
 use std::ops::Range;
 
@@ -60,8 +60,8 @@ impl Engine {
         self.as_one_query(caller, "aggregate", run).await
     }
 
-    /// Divides the time of the aggregate so that no part has more of these spans than an answer has series, the earliest
-    /// first. Times without any are left out.
+    /// Divides the time of the aggregate so that no part has more of these spans than an answer has series, the
+    /// earliest first. Times without any are left out.
     async fn parts(
         &self,
         caller: &Caller,

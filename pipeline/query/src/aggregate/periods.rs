@@ -53,8 +53,8 @@ struct Row {
 }
 
 impl Engine {
-    /// As [`Self::aggregate`] without a grid, but reads only the periods that are not cached. The groupings may depend on
-    /// a span's parent and children, and on no other span.
+    /// As [`Self::aggregate`] without a grid, but reads only the periods that are not cached. The groupings may depend
+    /// on a span's parent and children, and on no other span.
     pub async fn aggregate_by_periods(
         &self,
         caller: &Caller,
