@@ -9,6 +9,7 @@ use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
+use parquet::basic::{Compression, ZstdLevel};
 use parquet::file::properties::WriterProperties;
 use prost::Message;
 use vivace_block::{BlockReader, Metrics, ReaderConfig, write_block};
@@ -52,7 +53,8 @@ fn data() -> TracesData {
 fn file(sealed: &SealedBlock, config: &BlockConfig) -> Vec<u8> {
     let batch = &sealed.batches()[0];
     let schema = Arc::new(without_views(batch.schema_ref()));
-    let mut file = FileWriter::new(Vec::new(), schema, WriterProperties::default()).unwrap();
+    let properties = WriterProperties::builder().set_compression(Compression::ZSTD(ZstdLevel::default()));
+    let mut file = FileWriter::new(Vec::new(), schema, properties.build()).unwrap();
     file.row_group().unwrap().batch(batch).unwrap();
     let current = write_block(sealed, &description(), config).unwrap();
     let current = ParquetRecordBatchReaderBuilder::try_new(current).unwrap();
