@@ -1,23 +1,22 @@
 //! Rules of the house that no other tool checks: length of files, width of comments, headers, layers of crates, circles
-//! of imports, spawned tasks, links of pages. Each is a function from text to violations, with a test of a text that
-//! breaks it.
+//! of imports, spawned tasks, links of pages, retired words. Each is a function from text to violations, with a test of
+//! a text that breaks it.
 //! Quick, without a network: `cargo test -p vivace-integration-tests --test tidy`.
 
 #![allow(clippy::unwrap_used, reason = "a test ends by it")]
 
 mod imports;
-mod known_circles;
 mod lanes;
 mod layers;
 mod pages;
 mod shape;
 mod sources;
 mod spawners;
+mod words;
 
 use std::collections::BTreeMap;
 
 use crate::imports::circles;
-use crate::known_circles::KNOWN_CIRCLES;
 use crate::sources::{File, files};
 
 /// Fails with all violations, one a line.
@@ -50,8 +49,11 @@ fn pages_are_in_the_index_and_their_links_lead_somewhere() {
     assert_none(&pages::violations(&files("md"), &others));
 }
 
-fn is_known(name: &str, circle: &str) -> bool {
-    KNOWN_CIRCLES.iter().any(|(known, files, _)| *known == name && *files == circle)
+#[test]
+fn words_are_those_of_the_field() {
+    let files = ["rs", "md", "py", "ts", "yaml", "tpl"].into_iter().flat_map(files);
+    let others = files.filter(|file| !file.path.ends_with("tidy/words.rs"));
+    assert_none(&others.flat_map(|file| words::violations(&file)).collect::<Vec<_>>());
 }
 
 #[test]
@@ -63,18 +65,10 @@ fn files_do_not_import_each_other_in_circles() {
             crates.entry(name).or_default().push(file);
         }
     }
-    let found: Vec<_> = crates
-        .iter()
-        .flat_map(|(name, files)| circles(files).into_iter().map(move |circle| (*name, circle.join(" "))))
-        .collect();
-    let new = found.iter().filter(|(name, circle)| !is_known(name, circle));
-    let mut violations: Vec<_> =
-        new.map(|(name, circle)| format!("{name}: these import each other: {circle}")).collect();
-    let gone = KNOWN_CIRCLES
-        .iter()
-        .filter(|(name, files, _)| !found.iter().any(|(found, circle)| found == name && circle == files));
-    violations.extend(
-        gone.map(|(name, files, _)| format!("{name}: no circle any more, take it off the list: {files}")),
-    );
-    assert_none(&violations);
+    let found = crates.iter().flat_map(|(name, files)| {
+        circles(files)
+            .into_iter()
+            .map(move |circle| format!("{name}: these import each other: {}", circle.join(" ")))
+    });
+    assert_none(&found.collect::<Vec<_>>());
 }

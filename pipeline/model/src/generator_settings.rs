@@ -159,7 +159,7 @@ overridable! {
 }
 
 overridable! {
-    /// How hosts are told.
+    /// Settings of the host info metric.
     HostInfoSettings, HostInfoOverrides
     {
         /// Resource attributes that name a host, best first.
@@ -177,19 +177,19 @@ overridable! {
 pub enum Processor {
     /// The service graph, without the gauge, which tells nothing that the counters do not.
     ServiceGraphs,
-    /// Its counters of requests.
+    /// The request counters of the service graph.
     ServiceGraphsRequest,
-    /// Its histograms.
+    /// The latency histograms of the service graph.
     ServiceGraphsLatency,
     /// A gauge for each edge. It is made only if it is named here.
     ServiceGraphsConnectionInfo,
     /// All span metrics.
     SpanMetrics,
-    /// Their counter of spans.
+    /// The span counter of span metrics.
     SpanMetricsCount,
-    /// Their histogram of durations.
+    /// The duration histogram of span metrics.
     SpanMetricsLatency,
-    /// Their counter of bytes.
+    /// The byte counter of span metrics.
     SpanMetricsSize,
     /// A gauge for each host.
     HostInfo,
@@ -205,7 +205,7 @@ pub enum HistogramKind {
     Classic,
     /// One series with exponential buckets.
     Native,
-    /// Both.
+    /// Classic and native histograms.
     Both,
 }
 
@@ -219,7 +219,7 @@ pub enum SpanNameSanitization {
     Disabled,
     /// Names stay, and the status tells how many there would be.
     DryRun,
-    /// They are replaced.
+    /// The changing parts of span names are replaced.
     Enabled,
 }
 
@@ -241,7 +241,7 @@ pub struct DimensionMapping {
     pub name: String,
     /// The attributes.
     pub source_labels: Vec<String>,
-    /// What is written between their values.
+    /// The separator between the values.
     pub join: String,
 }
 
@@ -271,7 +271,7 @@ pub struct PolicyMatch {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MatchType {
-    /// They are equal.
+    /// Values must be equal.
     Strict,
     /// The value is text, and the pattern is found in it.
     Regex,

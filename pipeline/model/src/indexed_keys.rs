@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-/// In a name, it stands for any index.
+/// The wildcard for any index in a name.
 const ANY: &str = "*";
 
 /// The name of a key: `a.*.b` for `a.7.b`. A key without an index is its own name.

@@ -7,11 +7,11 @@ use serde::{Deserialize, Deserializer};
 /// A key of the overrides.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
-    /// Its name in a file.
+    /// The key in an overrides file.
     pub name: &'static str,
     /// The type of its value, as in Rust. Empty for a group.
     pub value: &'static str,
-    /// What it means.
+    /// The description of the key.
     pub meaning: &'static str,
     /// The keys of a group.
     pub keys: &'static [Self],
@@ -77,7 +77,7 @@ macro_rules! overridable {
         }
 
         impl $settings {
-            /// These settings, where the overrides have no other.
+            /// These settings with the overrides applied.
             pub(crate) fn overridden(&self, by: &$overrides) -> Self {
                 Self {
                     $($field: by.$field.clone().unwrap_or_else(|| self.$field.clone()),)*

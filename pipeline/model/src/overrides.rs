@@ -46,7 +46,7 @@ const OTHERS: &str = "*";
 pub struct Overrides {
     /// Defaults for all tenants.
     pub defaults: TenantOverrides,
-    /// Of tenants that are not in `tenants`.
+    /// Overrides of the tenants that are not in `tenants`.
     pub others: TenantOverrides,
     /// By tenant.
     pub tenants: BTreeMap<TenantId, TenantOverrides>,
@@ -78,10 +78,10 @@ pub struct TenantOverrides {
     /// How long traces are kept.
     #[serde(deserialize_with = "or_default")]
     pub retention: RetentionOverrides,
-    /// What the tenant may send.
+    /// Ingestion limits.
     #[serde(deserialize_with = "or_default")]
     pub ingestion: IngestionOverrides,
-    /// What the tenant may ask.
+    /// Query limits.
     #[serde(deserialize_with = "or_default", rename = "read")]
     pub queries: QueryOverrides,
     /// By which attributes the tenant's usage is counted.
@@ -168,7 +168,7 @@ impl Limits {
         Self { others: defaults.overridden(&overrides.others), tenants }
     }
 
-    /// These limits, where users have set no other.
+    /// These limits with the overrides of users applied.
     #[must_use]
     pub fn overridden(mut self, by: &BTreeMap<TenantId, TenantOverrides>) -> Self {
         for (tenant, own) in by {
@@ -180,7 +180,7 @@ impl Limits {
 }
 
 impl TenantLimits {
-    /// These limits, where the overrides have no other.
+    /// These limits with the overrides applied.
     fn overridden(&self, by: &TenantOverrides) -> Self {
         let mut retention = self.retention.overridden(&by.retention);
         if let (None, Some(keep)) = (by.retention.keep, by.compaction.block_retention) {

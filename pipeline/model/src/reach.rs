@@ -44,14 +44,14 @@ pub struct ReachRule {
 }
 
 impl Extent {
-    /// Of spans from `start` until `end`.
+    /// The extent of spans from `start` until `end`.
     #[must_use]
     pub fn new(start: UnixNanos, end: UnixNanos, has_root: bool) -> Self {
         let second = |time: UnixNanos| u32::try_from(time.as_secs()).unwrap_or(u32::MAX);
         Self { first_second: second(start), last_second: second(end.max(start)), has_root }
     }
 
-    /// Of the spans of both.
+    /// The union of both extents.
     #[must_use]
     pub fn merged(self, other: Self) -> Self {
         Self {

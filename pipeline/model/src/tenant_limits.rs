@@ -15,7 +15,7 @@ use crate::{ByteSize, Secret, Sharding, TenantId};
 /// The limits of all tenants at one point in time. Stages get them as `Watched<Limits>`, which follows the overrides.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Limits {
-    /// Of tenants without overrides.
+    /// Limits of tenants without overrides.
     pub(crate) others: TenantLimits,
     pub(crate) tenants: BTreeMap<TenantId, TenantLimits>,
 }
@@ -31,9 +31,9 @@ pub struct TenantLimits {
     pub metrics_generator: Arc<GeneratorSettings>,
     /// Headers of the tenant's remote-write requests.
     pub remote_write_headers: Arc<BTreeMap<String, Secret>>,
-    /// What the tenant may send.
+    /// Ingestion limits.
     pub ingestion: IngestionLimits,
-    /// What the tenant may ask.
+    /// Query limits.
     pub queries: QueryLimits,
     /// By which attributes the tenant's usage is counted.
     pub cost_attribution: Arc<CostAttribution>,
@@ -83,7 +83,7 @@ pub struct MatchingTraces {
 }
 
 overridable! {
-    /// What a tenant may send.
+    /// Ingestion limits of a tenant.
     #[derive(Copy, Eq)]
     IngestionLimits, IngestionOverrides
     {
@@ -110,7 +110,7 @@ overridable! {
     {}
 }
 
-/// For whom a rate holds.
+/// Whether a rate limit applies to each distributor or to all together.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RateStrategy {
@@ -125,15 +125,15 @@ pub enum RateStrategy {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LongAttributes {
-    /// They are cut.
+    /// The attribute is truncated.
     #[default]
     Cut,
-    /// Their span is refused.
+    /// The span is refused.
     Refuse,
 }
 
 overridable! {
-    /// What a tenant may ask.
+    /// Query limits of a tenant.
     #[derive(Copy, Eq)]
     QueryLimits, QueryOverrides
     {

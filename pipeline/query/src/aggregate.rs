@@ -77,7 +77,7 @@ impl Engine {
             for Pass { query, columns } in compute(move || planner.passes()).await? {
                 let read = move |merger: &SeriesMerger| {
                     groups.read(merger, &columns)?;
-                    Ok((groups, merger.is_truncated(), merger.is_rough()))
+                    Ok((groups, merger.is_truncated(), merger.is_approximate()))
                 };
                 let mut pass = self.merged_series(&query, Reports::none(), read).await?;
                 let (_, truncated, approximate) = pass.value;

@@ -5,12 +5,10 @@
 
 mod arithmetic;
 mod compile;
-mod correlate;
 mod leaf;
 mod mask;
 mod node;
 mod number;
-mod operand;
 mod predicate;
 mod vectors;
 
@@ -24,8 +22,8 @@ pub(crate) use compile::{filter, operand};
 pub(crate) use leaf::{Leaf, LeafTest};
 pub(crate) use mask::Mask;
 pub(crate) use node::Node;
+pub(crate) use node::operand::{Bound, Operand};
 pub(crate) use number::Number;
-pub(crate) use operand::{Bound, Operand};
 pub(crate) use predicate::{Predicate, TextTest};
 
 /// A compiled filter.

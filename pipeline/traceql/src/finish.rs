@@ -47,7 +47,7 @@ pub struct FinishOptions {
     pub extrapolate: bool,
 }
 
-/// What a query that extrapolates has met.
+/// The sampling that a query with extrapolation has found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Sampling {
     /// Some spans stood for others, so the result is an estimate.
@@ -73,12 +73,12 @@ impl Sampling {
 /// The series of a query.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Finished {
-    /// By their labels.
+    /// The series, sorted by their labels.
     pub series: Vec<Series>,
     /// Whether series were dropped, here or by a job.
     pub truncated: bool,
-    /// See [`SeriesMerger::is_rough`].
-    pub rough: bool,
+    /// See [`SeriesMerger::is_approximate`].
+    pub approximate: bool,
     /// See [`SeriesMerger::sampling`].
     pub sampling: Sampling,
 }
@@ -195,8 +195,8 @@ impl SeriesMerger {
 
     /// Whether quantiles are only within a factor of 1.5, because a job counted by powers of two.
     #[must_use]
-    pub fn is_rough(&self) -> bool {
-        self.pipelines.iter().any(|merged| merged.rough)
+    pub fn is_approximate(&self) -> bool {
+        self.pipelines.iter().any(|merged| merged.approximate)
     }
 
     /// What the jobs have met; nothing unless the query extrapolates.
@@ -233,7 +233,7 @@ impl SeriesMerger {
         Ok(Finished {
             series: lines.into_iter().map(Line::finish).collect(),
             truncated,
-            rough: self.is_rough(),
+            approximate: self.is_approximate(),
             sampling: self.sampling(),
         })
     }
@@ -251,7 +251,7 @@ impl Line {
             Some(exemplar)
         });
         let mut exemplars: Vec<_> = exemplars.collect();
-        // By more than time, so that the order does not depend on that of the jobs.
+        // Ties in time are broken, so that the order does not depend on that of the jobs.
         exemplars.sort_by(|a, b| order_of(a).cmp(&order_of(b)));
         let labels = labels.into_iter().map(|(name, value)| (name, value.literal())).collect();
         Series { labels, samples, exemplars }

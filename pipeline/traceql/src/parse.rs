@@ -9,7 +9,6 @@ mod field;
 #[cfg(test)]
 mod grammar_tests;
 mod lenient;
-mod metrics;
 mod outer;
 #[cfg(test)]
 mod print_tests;

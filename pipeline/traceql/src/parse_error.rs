@@ -23,11 +23,11 @@ pub enum ParseError {
 /// A place in the text of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
-    /// From 1.
+    /// The line, from 1.
     pub line: usize,
-    /// In characters, from 1.
+    /// The column in characters, from 1.
     pub column: usize,
-    /// In bytes, from 0.
+    /// The offset in bytes, from 0.
     pub offset: usize,
 }
 

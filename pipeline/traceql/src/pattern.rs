@@ -55,8 +55,8 @@ impl Pattern {
         self.0.regex.is_match(Input::new(text))
     }
 
-    /// The cost of matching a text, in units of [`Spans::tick`](crate::Spans::tick). If a pattern is too large for the
-    /// DFA cache, each byte goes through all of it.
+    /// The cost of matching a string, in units of [`Spans::tick`](crate::Spans::tick). If a pattern is too large for
+    /// the DFA cache, each byte goes through all of it.
     pub(crate) fn units(&self, text: &str) -> usize {
         8 + text.len().saturating_mul(self.0.bytes >> 14)
     }
@@ -111,7 +111,7 @@ impl PatternBudget {
 /// Why a pattern is refused.
 #[derive(Debug)]
 pub(crate) enum PatternError {
-    /// It is invalid, or too large by itself.
+    /// The pattern is invalid, or too large by itself.
     Bad(Arc<str>),
     /// All patterns of the query together are too large or too many.
     TooMany(String),

@@ -6,7 +6,7 @@ use crate::{EvalError, PlanKind, ScanPlan, Spans};
 /// The part of a batch that may matter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Relevant {
-    /// All of it.
+    /// The whole batch.
     All,
     /// All rows of these traces, as ascending trace numbers in the batch: a trace summary covers every span.
     Traces(Vec<u32>),

@@ -5,7 +5,6 @@ mod compile;
 mod execute;
 mod matching_records;
 mod matching_values;
-mod scalar;
 mod sets;
 mod structure;
 
@@ -13,11 +12,10 @@ use std::sync::Arc;
 
 use vivace_model::scan::TraceRuns;
 
-use crate::ast::{BinaryOp, Literal, Pipeline, Relation};
+use crate::ast::{Aggregate, BinaryOp, Literal, Pipeline, Relation};
 use crate::eval::{Mask, Node, Operand};
 use crate::{EvalError, Spans};
 
-pub(crate) use self::scalar::Scalar;
 use self::sets::StageOutput;
 
 /// The spansets that match a pipeline.
@@ -88,7 +86,7 @@ pub(crate) struct Selector {
 /// How the time range of the search limits the spansets.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum RangeFilter<'m> {
-    /// All.
+    /// No limit.
     All,
     /// Only these rows of each spanset.
     Rows(&'m Mask),
@@ -110,6 +108,26 @@ pub(crate) enum SelectorStage {
     Coalesce,
 }
 
+/// A number of a spanset.
+#[derive(Clone, Debug)]
+pub(crate) enum Scalar {
+    /// The same for all.
+    Constant(Literal),
+    /// An aggregate of the spans; `key` is its name in results.
+    Aggregate {
+        /// The function.
+        function: Aggregate,
+        /// The aggregate as it is printed.
+        key: Arc<str>,
+        /// The aggregated field; none for `count()`.
+        field: Option<Operand>,
+    },
+    /// Arithmetic.
+    Binary(BinaryOp, Box<Self>, Box<Self>),
+    /// A number of the spans that a nested pipeline selects in the trace.
+    Pipeline(Selector, Box<Self>),
+}
+
 /// Operators between spansets.
 #[derive(Clone, Debug)]
 pub(crate) enum Spansets {
@@ -119,9 +137,9 @@ pub(crate) enum Spansets {
     And(Box<Self>, Box<Self>),
     /// `||`
     Or(Box<Self>, Box<Self>),
-    /// All others.
+    /// A structural operator, such as `>>`.
     Structural {
-        /// Which relation.
+        /// The relation.
         relation: Relation,
         /// `!`
         negated: bool,
@@ -132,7 +150,7 @@ pub(crate) enum Spansets {
         /// Right side.
         right: Box<Self>,
     },
-    /// In brackets.
+    /// A pipeline in brackets.
     Pipeline(Selector),
 }
 

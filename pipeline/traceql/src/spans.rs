@@ -21,7 +21,6 @@ use vivace_model::scan::TraceRuns;
 
 use crate::EvalError;
 use crate::ast::Attribute;
-use crate::select::Selector;
 
 pub(crate) use self::attributes::Items;
 pub use self::lists::Lists;
@@ -37,9 +36,14 @@ pub struct Spans<'a> {
     meter: Option<&'a WorkMeter>,
     /// Set if the rows are events or links, not spans.
     records: Option<&'a Records<'a>>,
-    /// Its conditions choose the value where a row has several; none: all are values of the row.
-    selector: Option<&'a Selector>,
+    /// Chooses the value where a row has several; without it, the row has them all.
+    selector: Option<&'a dyn ValueSelector>,
     lists: Lists,
+}
+
+/// Chooses among several values of a row. The conditions that decide this are evaluated above this module.
+pub(crate) trait ValueSelector: std::fmt::Debug + Sync {
+    fn keep_matching(&self, attribute: &Attribute, values: &mut Values<'_>);
 }
 
 /// The values of one property. A row has its values in at most one vector, unless it has several.
@@ -101,7 +105,7 @@ impl<'a> Spans<'a> {
     }
 
     /// The same batch, with one value where a row has several: one that met the conditions of the selector.
-    pub(crate) const fn matching(self, selector: &'a Selector) -> Self {
+    pub(crate) const fn matching(self, selector: &'a dyn ValueSelector) -> Self {
         Self { selector: Some(selector), ..self }
     }
 

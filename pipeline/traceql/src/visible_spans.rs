@@ -19,12 +19,12 @@ pub struct VisibleSpans(FieldExpr);
 /// Why a query cannot be limited.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LimitError {
-    /// It reads a property of other spans, which may be hidden.
+    /// The query reads a property of other spans, which may be hidden.
     #[error(
         "this credential sees some spans only, so its queries cannot use {0}, which belongs to other spans"
     )]
     OtherSpans(String),
-    /// With the filter it is larger than queries may be.
+    /// With the mask, the query exceeds the size limit.
     #[error("the query is too long with the filter of this credential: {0}")]
     TooLong(String),
 }
@@ -86,7 +86,7 @@ impl VisibleSpans {
         };
         own(&filter)?;
         let both = self.and(filter);
-        // Readers drop invalid parts of such a text. This must never be the part that hides spans.
+        // The lenient parser drops invalid parts of a filter. It must never drop the mask.
         let same = parse_lenient_filter(&format!("{{ {both} }}")).is_some_and(|read| read == both);
         Ok(if same { both } else { self.0.clone() })
     }

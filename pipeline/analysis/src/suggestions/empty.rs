@@ -13,7 +13,7 @@ use vivace_traceql::ast::{
 use super::conditions::{Condition, filters, functions, measured, operands, pipelines};
 use super::findings::{Finding, Findings};
 use super::lookups::Lookups;
-use super::misspellings::{correct_name, names_without, of_name, of_value};
+use super::misspellings::{correct_names, names_without, of_name, of_value};
 use super::values::{PART_BYTES_MIN, unmatched};
 use super::written::matching;
 
@@ -234,18 +234,16 @@ async fn replace_if_found(
 
 /// Functions of an attribute that no span has as a number.
 async fn check_functions(lookups: &mut Lookups<'_>, findings: &mut Findings) {
-    let mut meant = findings.meant.clone();
-    for series in functions(&mut meant) {
+    for series in functions(&mut findings.original()) {
         let MetricsExpr::Pipeline { function, .. } = series else { continue };
         let name = function.name();
         let Some(attribute) = measured(function) else { continue };
         if lookups.values(attribute).await.is_some_and(|values| values.are_strings()) {
-            findings.say(format!("`{attribute}` is a text, and {name}() needs a number."));
+            findings.say(format!("`{attribute}` is a string, and {name}() needs a number."));
         } else {
-            correct_name(lookups, findings, attribute).await;
+            correct_names(lookups, findings).await;
         }
     }
-    findings.meant = meant;
 }
 
 /// Whether the same spans are there in the last day.

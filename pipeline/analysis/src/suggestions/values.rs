@@ -49,7 +49,7 @@ impl Values {
             }
             Literal::Text(_) => None,
             _ => self.are_strings().then(|| Finding {
-                reason: format!("`{attribute}` is a text, so its value needs quotes."),
+                reason: format!("`{attribute}` is a string, so its value needs quotes."),
                 better: Some(attribute.op(*op, Literal::Text(value.plain().into()))),
             }),
         }
@@ -64,7 +64,7 @@ impl Values {
         };
         let plain = || Some(attribute.op(op, constant(&text.to_lowercase())?));
         let better = in_hundred(attribute, op, text).or_else(plain);
-        Finding { reason: format!("`{attribute}` is {what}, not a text."), better }
+        Finding { reason: format!("`{attribute}` is {what}, not a string."), better }
     }
 
     fn other_text(&self, attribute: &Attribute, text: &str) -> Option<Finding> {

@@ -64,7 +64,7 @@ impl Engine {
             let mut answer = self.merged_series(&query, reports, finish).await?;
             let too_many = "there are more series than the limit; some of them are missing";
             answer.warnings.truncated = answer.value.truncated.then(|| too_many.to_owned());
-            answer.warnings.approximate = answer.value.rough;
+            answer.warnings.approximate = answer.value.approximate;
             answer.warnings.unweighted = answer.value.sampling.unweighted;
             Ok(answer.map(|finished| TimeSeries { grid: query.grid, finished }))
         })

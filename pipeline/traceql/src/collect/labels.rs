@@ -60,7 +60,7 @@ impl LabelKey {
         }
     }
 
-    /// As [`Self::of`], but a text of more than [`RETURNED_BYTES_MAX`] is its beginning, and `…`.
+    /// As [`Self::of`], but a string of more than [`RETURNED_BYTES_MAX`] is its beginning, and `…`.
     pub(crate) fn shortened(value: Value<'_>) -> Self {
         let shortened = |text: &str| match text.len() {
             ..=RETURNED_BYTES_MAX => Self::text(text),

@@ -58,7 +58,7 @@ impl TagsCollector {
 
     pub(super) fn add(&mut self, batch: &Batch<'_>) -> Result<(), EvalError> {
         let What::Values(attribute) = &self.what else { return self.add_names(batch.columns()) };
-        // They are suggestions for a condition, which tests the elements of a list.
+        // Tag values complete a condition, which tests the elements of a list.
         add_values(&mut self.sets, &batch.values(attribute, Lists::Elements)?);
         Ok(())
     }

@@ -36,7 +36,7 @@ pub(super) struct TracesCollector {
 struct CandidateTrace {
     rank: u64,
     id: [u8; 16],
-    /// Its number in the batch.
+    /// The trace's number in the batch.
     number: u32,
 }
 
@@ -165,7 +165,7 @@ fn candidates(
 struct TraceColumns<'a> {
     summary: SummaryColumns<'a>,
     lefts: &'a [i32],
-    /// With their names in results.
+    /// The returned attributes, with their names in results.
     attributes: Vec<(&'a str, Values<'a>)>,
 }
 

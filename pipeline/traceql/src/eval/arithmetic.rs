@@ -34,7 +34,7 @@ pub(crate) fn compare(op: BinaryOp, left: Value<'_>, right: Value<'_>) -> bool {
     }
 }
 
-/// As a number to compare with.
+/// The value as a number to compare with.
 const fn numbered(value: Value<'_>) -> Option<Number> {
     match value {
         Value::Int(value) | Value::Duration(value) => Some(Number::Int(value)),
@@ -127,7 +127,7 @@ fn integers<'a>(op: BinaryOp, left: i64, right: i64) -> Result<Option<Value<'a>>
     }))
 }
 
-/// With the sign turned; none for what is no number.
+/// The negated value; `None` if it is no number.
 pub(crate) const fn negated(value: Value<'_>) -> Option<Value<'_>> {
     match value {
         Value::Int(value) => Some(Value::Int(value.wrapping_neg())),
@@ -138,7 +138,7 @@ pub(crate) const fn negated(value: Value<'_>) -> Option<Value<'_>> {
 }
 
 impl Literal {
-    /// As a value; none for nil.
+    /// The literal as a value; `None` for nil.
     pub(crate) fn value(&self) -> Option<Value<'_>> {
         Some(match self {
             Self::Nil => return None,
@@ -154,7 +154,7 @@ impl Literal {
 }
 
 impl Value<'_> {
-    /// As a constant. Ids, lists, maps and bytes become text.
+    /// The value as a literal. Ids, lists, maps and bytes become strings.
     #[must_use]
     pub fn literal(&self) -> Literal {
         match *self {

@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use super::arithmetic::{compare, compute, negated as turned};
-use super::correlate::correlate;
+use super::arithmetic::{compare, compute, negated as negate};
 use super::leaf::{Leaf, LeafTest};
 use super::node::Node;
-use super::operand::Operand;
+use super::node::correlate::correlate;
+use super::node::operand::Operand;
 use super::predicate::Predicate;
 use crate::EvalError;
 use crate::ast::{Attribute, BinaryOp, FieldExpr, IntrinsicType, Literal};
@@ -172,7 +172,7 @@ fn constant(expr: &FieldExpr) -> Result<Option<Literal>, EvalError> {
         FieldExpr::Attribute(_) | FieldExpr::Not(_) => None,
         FieldExpr::Negate(inner) => {
             let inner = constant(inner)?;
-            inner.and_then(|literal| literal.value().and_then(turned).map(|value| value.literal()))
+            inner.and_then(|literal| literal.value().and_then(negate).map(|value| value.literal()))
         }
         FieldExpr::Binary { op, left, right } if op.is_arithmetic() => {
             match (constant(left)?, constant(right)?) {

@@ -28,9 +28,9 @@ pub(crate) enum LeafTest {
     Values {
         /// What a value must meet.
         predicate: Predicate,
-        /// It must not meet it.
+        /// Whether the predicate is negated.
         invert: bool,
-        /// All values, not just one.
+        /// Whether all values must pass, not just one.
         all: bool,
     },
 }

@@ -140,7 +140,7 @@ impl Mask {
         rows
     }
 
-    /// Those of some rows that are in, ascending.
+    /// The set rows within a range, ascending.
     pub(crate) fn rows_in(&self, rows: Range<usize>) -> impl Iterator<Item = u32> + '_ {
         words_of(rows)
             .flat_map(|(index, part)| Bits { word: self.words[index] & part, base: (index * 64) as u32 })

@@ -1,10 +1,13 @@
 //! Compiled expressions: conditions joined by "all" and "any", without negations.
 
+pub(super) mod correlate;
+pub(super) mod operand;
+
+use self::correlate::with_record;
+use self::operand::{Bound, Operand};
 use super::arithmetic::compare;
-use super::correlate::with_record;
 use super::leaf::{Leaf, LeafTest};
 use super::mask::Mask;
-use super::operand::{Bound, Operand};
 use crate::ast::{BinaryOp, Target};
 use crate::spans::RecordKind;
 use crate::{EvalError, Spans, Value};
@@ -35,7 +38,7 @@ pub(crate) enum Node {
         /// Negated: both sides have values, but the comparison is false.
         negated: bool,
     },
-    /// All of them, the cheapest first.
+    /// A conjunction, with the cheapest condition first.
     All(Vec<Self>),
     /// One of them, the cheapest first.
     Any(Vec<Self>),

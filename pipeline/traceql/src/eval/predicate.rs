@@ -20,7 +20,7 @@ pub(crate) struct Predicate {
     pub(crate) kinds: u8,
 }
 
-/// A test of a text.
+/// A test of a string.
 #[derive(Clone, Debug)]
 pub(crate) enum TextTest {
     /// This text.
@@ -123,7 +123,7 @@ impl TextTest {
         }))
     }
 
-    /// The cost for a text, in units of [`Spans::tick`](crate::Spans::tick). For a pattern it depends on the size of
+    /// The cost for a string, in units of [`Spans::tick`](crate::Spans::tick). For a pattern it depends on the size of
     /// the pattern, too.
     pub(super) fn units(&self, text: &str) -> usize {
         match self {

@@ -9,7 +9,7 @@ use hashbrown::HashMap;
 use vivace_proto::internal::Exemplar;
 
 use super::merged_pipeline::{MergedPipeline, Partial};
-use super::{Labels, Line, functions};
+use super::{Labels, Line};
 use crate::EvalError;
 use crate::collect::labels::LabelKey;
 use crate::collect::series::compare::{META_ERROR, META_TYPE, TOO_MANY_VALUES, TOTAL_TYPES, TYPES};
@@ -64,9 +64,9 @@ impl AttributeParts<'_> {
     fn lines(&self, name: &Arc<str>, merged: &MergedPipeline, top_n: usize, lines: &mut Vec<Line>) {
         for ((totals, exemplars), kind) in self.totals.iter().zip(&self.exemplars).zip(TOTAL_TYPES) {
             let Some((first, others)) = totals.split_first() else { continue };
-            let mut samples = functions::counts(merged, first);
+            let mut samples = merged.counts(first);
             for other in others {
-                samples.iter_mut().zip(functions::counts(merged, other)).for_each(|(sum, more)| *sum += more);
+                samples.iter_mut().zip(merged.counts(other)).for_each(|(sum, more)| *sum += more);
             }
             let mut labels = labels(kind, name, &LabelKey::Nil);
             if self.cut {
@@ -92,11 +92,7 @@ impl AttributeParts<'_> {
             for (partial, kind) in parts.iter().zip(TYPES) {
                 if let Some(partial) = partial {
                     let labels = labels(kind, name, value);
-                    lines.push(Line {
-                        labels,
-                        samples: functions::counts(merged, partial),
-                        exemplars: Vec::new(),
-                    });
+                    lines.push(Line { labels, samples: merged.counts(partial), exemplars: Vec::new() });
                 }
             }
         }

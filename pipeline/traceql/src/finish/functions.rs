@@ -33,7 +33,7 @@ pub(super) fn lines(
             let seconds = merged.grid.step_seconds().max(1e-9);
             each(&|partial| merged.samples(partial, 0.0, |count, _| count / seconds))
         }
-        MetricsFunction::CountOverTime => each(&|partial| counts(merged, partial)),
+        MetricsFunction::CountOverTime => each(&|partial| merged.counts(partial)),
         MetricsFunction::MinOverTime(_)
         | MetricsFunction::MaxOverTime(_)
         | MetricsFunction::SumOverTime(_) => each(&|partial| merged.samples(partial, f64::NAN, value)),
@@ -51,11 +51,6 @@ pub(super) fn lines(
         }
         MetricsFunction::Compare { top_n, .. } => compare::lines(merged, *top_n, memory),
     }
-}
-
-/// Counts of all intervals; 0 for those without spans.
-pub(super) fn counts(merged: &MergedPipeline, partial: &Partial) -> Vec<f64> {
-    merged.samples(partial, 0.0, |count, _| count)
 }
 
 /// Makes one series of each partial series.
@@ -95,7 +90,7 @@ fn histogram_lines(merged: &MergedPipeline, divisor: f64) -> Vec<Line> {
     let lines = merged.partials.iter().zip(exemplars(merged)).map(|(partial, exemplars)| {
         let (mut labels, edge) = split_bucket(&partial.labels);
         labels.push((Arc::clone(&bucket), LabelKey::float(edge / divisor)));
-        Line { labels, samples: counts(merged, partial), exemplars }
+        Line { labels, samples: merged.counts(partial), exemplars }
     });
     lines.collect()
 }

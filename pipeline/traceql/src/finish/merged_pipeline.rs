@@ -32,7 +32,7 @@ pub(super) struct MergedPipeline {
     /// Whether its series have sketches in place of steps.
     pub(super) sketched: bool,
     /// Whether a job gave counts by powers of two for them.
-    pub(super) rough: bool,
+    pub(super) approximate: bool,
     /// The count of a span that stands for itself.
     pub(super) unit: u64,
     pub(super) partials: Vec<Partial>,
@@ -41,7 +41,7 @@ pub(super) struct MergedPipeline {
     numbers: HashTable<(u64, u32)>,
     hasher: RandomState,
     names: HashSet<Arc<str>, RandomState>,
-    /// Of labels and steps.
+    /// Memory of the labels and steps.
     bytes: usize,
 }
 
@@ -64,7 +64,7 @@ impl MergedPipeline {
             single,
             grid,
             sketched,
-            rough: false,
+            approximate: false,
             unit: if options.extrapolate { Weight::ONE.millionths() } else { 1 },
             partials,
             exemplars,
@@ -118,7 +118,7 @@ impl MergedPipeline {
             let edge;
             (labels, edge) = split_bucket(&labels);
             series.values = vec![edge * FRAC_1_SQRT_2; series.intervals.len()];
-            self.rough = true;
+            self.approximate = true;
         }
         let number = self.number(labels)?;
         let sketches = &mut self.partials[number as usize].sketches;
@@ -190,6 +190,11 @@ impl MergedPipeline {
             samples[interval as usize] = sample(self.spans(count), value);
         }
         samples
+    }
+
+    /// Counts of all intervals; 0 for those without spans.
+    pub(super) fn counts(&self, partial: &Partial) -> Vec<f64> {
+        self.samples(partial, 0.0, |count, _| count)
     }
 }
 

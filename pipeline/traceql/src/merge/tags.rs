@@ -107,7 +107,7 @@ impl TagSets {
         }
     }
 
-    /// Adds a text. Copies it only if it is within the limit.
+    /// Adds a string. Copies it only if it is within the limit.
     pub(crate) fn insert_text(&mut self, text: &str) {
         match self.values.bar() {
             _ if text.len() > RETURNED_BYTES_MAX => self.values.truncated = true,

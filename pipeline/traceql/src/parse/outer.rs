@@ -2,8 +2,10 @@
 //! Brackets may contain spansets, a number or series. Only their content shows which, so all are parsed as an
 //! [`Outer`].
 
+mod metrics;
+
 use super::climb::{Node, Operands, Operator, climb};
-use super::{Parser, Result, metrics};
+use super::{Parser, Result};
 use crate::ast::BinaryOp;
 use crate::ast::{
     Aggregate, Body, FieldExpr, Literal, MetricsExpr, Pipeline, ScalarExpr, SpansetExpr, Stage,

@@ -56,9 +56,9 @@ fn add_columns(condition: &Condition, columns: &mut Projection) -> bool {
 
 /// How the column of a condition is read.
 enum Read {
-    /// As it is stored.
+    /// A fixed column, as it is stored.
     Fixed(&'static str),
-    /// As a query reads it.
+    /// An attribute, as a query reads it.
     Attribute(Attribute),
 }
 

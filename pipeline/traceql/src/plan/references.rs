@@ -8,9 +8,9 @@ use crate::ast::{
 /// The attributes of a pipeline, in the order in which they are written.
 #[derive(Debug, Default)]
 pub(super) struct References {
-    /// In filters, aggregates and groups.
+    /// Attributes in filters, aggregates and groups.
     pub(super) in_conditions: Vec<Attribute>,
-    /// By `select()`.
+    /// Attributes in `select()`.
     pub(super) selected: Vec<Attribute>,
     /// Whether there is a structural operator.
     pub(super) structural: bool,

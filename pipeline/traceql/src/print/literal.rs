@@ -95,8 +95,8 @@ impl Literal {
         })
     }
 
-    /// The value as text for results: as in queries, but texts without quotes and durations as Go prints them (`1.5s`,
-    /// `1h0m0s`).
+    /// The value as text for results: as in queries, but strings without quotes and durations as Go prints them
+    /// (`1.5s`, `1h0m0s`).
     #[must_use]
     pub fn plain(&self) -> Cow<'_, str> {
         match self {

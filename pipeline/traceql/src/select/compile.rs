@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use super::scalar::Scalar;
-use super::{Selector, SelectorStage, Spansets};
+use super::{Scalar, Selector, SelectorStage, Spansets};
 use crate::EvalError;
 use crate::ast::{Pipeline, ScalarExpr, SpansetExpr, SpansetOp, Stage};
 use crate::eval::{filter, operand};

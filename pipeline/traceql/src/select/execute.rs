@@ -1,14 +1,16 @@
 //! Runs a pipeline on one batch.
 
-use super::scalar::BoundScalar;
+mod scalar;
+
+use self::scalar::BoundScalar;
 use super::sets::{Sets, StageOutput, Units};
-use super::structure::Tree;
+use super::structure::{StructuralOp, Tree};
 use super::{Selector, SelectorStage, Spansets};
 use crate::ast::BinaryOp;
 use crate::eval::{Mask, Operand, compare};
 use crate::{EvalError, Lists, Spans};
 
-/// A batch.
+/// The evaluation of a pipeline on one batch.
 #[derive(Debug)]
 pub(super) struct Execution<'a> {
     pub(super) spans: Spans<'a>,
@@ -45,14 +47,14 @@ impl<'a> Execution<'a> {
                         found => Some(found.unwrap_or_else(|| self.all(within)).into_sets(units)),
                     };
                     let mask = input.as_ref().map(|sets| sets.mask(self.rows()));
-                    let left = BoundScalar::new(self, left, units, (within, mask.as_ref()))?;
-                    let right = BoundScalar::new(self, right, units, (within, mask.as_ref()))?;
+                    let left = BoundScalar::new(self, left, units, within, mask.as_ref())?;
+                    let right = BoundScalar::new(self, right, units, within, mask.as_ref())?;
                     let input = input.unwrap_or_else(|| {
                         let mut mask = Mask::none(self.rows());
                         [&left, &right].into_iter().for_each(|side| side.spans(&mut mask));
                         StageOutput::One(mask).into_sets(units)
                     });
-                    StageOutput::Several(kept(&self.spans, *op, &input, (&left, &right))?)
+                    StageOutput::Several(kept(&self.spans, *op, &input, &left, &right)?)
                 }
                 (SelectorStage::By(key, operand), found) => {
                     let sets = found.unwrap_or_else(|| self.all(within)).into_sets(units);
@@ -131,8 +133,8 @@ impl<'a> Execution<'a> {
                 if !left.any() {
                     return Ok(if *negated { right } else { left });
                 }
-                let tree = Tree::new(&self.spans)?;
-                tree.relate(&self.spans, (*relation, *negated, *union), units, (&left, &right))
+                let op = StructuralOp { relation: *relation, negated: *negated, union: *union };
+                Tree::new(&self.spans)?.relate(&self.spans, op, units, &left, &right)
             }
             Spansets::Pipeline(inner) => Ok(self.pipeline(inner, units, within)?.into_mask(self.rows())),
         }
@@ -180,7 +182,7 @@ impl<'a> Execution<'a> {
 }
 
 /// The error if a trace has several spansets where only one is allowed.
-pub(super) fn one_spanset() -> EvalError {
+fn one_spanset() -> EvalError {
     EvalError::Query(
         "a trace has more than one spanset here, as by() makes them: use coalesce() to make them one".into(),
     )
@@ -191,7 +193,8 @@ fn kept(
     spans: &Spans<'_>,
     op: BinaryOp,
     sets: &Sets,
-    (left, right): (&BoundScalar<'_>, &BoundScalar<'_>),
+    left: &BoundScalar<'_>,
+    right: &BoundScalar<'_>,
 ) -> Result<Sets, EvalError> {
     let mut keys = Vec::new();
     left.keys(&mut keys);

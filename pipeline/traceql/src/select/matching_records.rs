@@ -10,8 +10,7 @@ use arrow::compute::take;
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 
-use super::scalar::Scalar;
-use super::{Selector, SelectorStage, Spansets};
+use super::{Scalar, Selector, SelectorStage, Spansets};
 use crate::ast::{Attribute, Target};
 use crate::eval::{Leaf, LeafTest, Mask, Node, Operand};
 use crate::spans::RecordKind;
@@ -69,8 +68,9 @@ impl Selector {
             let unscoped = conditions.iter().any(|one| one.has_unscoped());
             for unscoped in [false, true].into_iter().take(1 + usize::from(unscoped)) {
                 let within = without_met(&known, rows, &met);
-                let with = (kind, unscoped);
-                conditions.iter().try_for_each(|one| mark(one, filter_batch, &within, with, &mut met))?;
+                conditions
+                    .iter()
+                    .try_for_each(|one| mark(one, filter_batch, &within, kind, unscoped, &mut met))?;
             }
             if met.contains(&true) {
                 let list = only_met(&list, &known, rows, &met).and_then(|list| replaced(batch, kind, list));
@@ -157,17 +157,18 @@ fn mark(
     node: &Node,
     spans: &Spans<'_>,
     within: &Mask,
-    (kind, unscoped): (RecordKind, bool),
+    kind: RecordKind,
+    unscoped: bool,
     met: &mut [bool],
 ) -> Result<(), EvalError> {
     let (of, condition) = match node {
         Node::All(nodes) => {
             let mut rows = node.matches(spans, Some(within))?;
             rows.and(within);
-            return nodes.iter().try_for_each(|node| mark(node, spans, &rows, (kind, unscoped), met));
+            return nodes.iter().try_for_each(|node| mark(node, spans, &rows, kind, unscoped, met));
         }
         Node::Any(nodes) => {
-            return nodes.iter().try_for_each(|node| mark(node, spans, within, (kind, unscoped), met));
+            return nodes.iter().try_for_each(|node| mark(node, spans, within, kind, unscoped, met));
         }
         Node::Record(of, inner) => (*of, &**inner),
         Node::Leaf(leaf) if kind.has(&leaf.attribute) && !matches!(leaf.test, LeafTest::Missing) => {
@@ -177,7 +178,7 @@ fn mark(
             let Some(own) = of_record(leaf, kind) else { return Ok(()) };
             let mut rows = node.matches(spans, Some(within))?;
             rows.and(within);
-            return mark(&own, spans, &rows, (kind, false), met);
+            return mark(&own, spans, &rows, kind, false, met);
         }
         Node::Constant(_) | Node::Leaf(_) | Node::Computed(..) | Node::Pair { .. } => return Ok(()),
     };
@@ -185,7 +186,7 @@ fn mark(
     let view = records.spans();
     let found = condition.matches(&view, None)?;
     if of != kind {
-        return mark(condition, &view, &found, (kind, unscoped), met);
+        return mark(condition, &view, &found, kind, unscoped, met);
     }
     found.rows().for_each(|record| met[records.numbers()[record as usize] as usize] = true);
     Ok(())

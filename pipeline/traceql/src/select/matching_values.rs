@@ -5,23 +5,24 @@
 use super::Selector;
 use crate::ast::Attribute;
 use crate::eval::{LeafTest, Node};
+use crate::spans::ValueSelector;
 use crate::{ColumnVector, Value, Values};
 
 /// How far a value meets the conditions on its attribute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fit {
-    /// It meets none.
+    /// The value meets no condition.
     No,
-    /// It meets some, but other values of the span have to meet the others.
+    /// The value meets some conditions; other values of the span have to meet the rest.
     Partly,
-    /// It meets them alone.
+    /// The value meets the conditions alone.
     Fully,
 }
 
-impl Selector {
+impl ValueSelector for Selector {
     /// Keeps one value where a row has several: the one that meets the most filters or, if none meets any, one that
     /// meets a part of one. Among equal ones, the first.
-    pub(crate) fn keep_matching(&self, attribute: &Attribute, values: &mut Values<'_>) {
+    fn keep_matching(&self, attribute: &Attribute, values: &mut Values<'_>) {
         let several = |items: &[(u32, Value<'_>)]| items.windows(2).any(|pair| pair[0].0 == pair[1].0);
         let lists = values.vectors.iter_mut().filter_map(|vector| match vector {
             ColumnVector::Sparse(items) if several(items.as_slice()) => Some(items),

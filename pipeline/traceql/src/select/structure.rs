@@ -58,6 +58,14 @@ struct RelativesIndex {
     reach: Vec<i32>,
 }
 
+/// A structural operator, such as `>>`, `!>>` or `&>>`.
+#[derive(Clone, Copy)]
+pub(super) struct StructuralOp {
+    pub(super) relation: Relation,
+    pub(super) negated: bool,
+    pub(super) union: bool,
+}
+
 impl<'a> Tree<'a> {
     pub(super) fn new(spans: &Spans<'a>) -> Result<Self, EvalError> {
         let column = |name| {
@@ -76,9 +84,10 @@ impl<'a> Tree<'a> {
     pub(super) fn relate(
         &self,
         spans: &Spans<'_>,
-        (relation, negated, union): (Relation, bool, bool),
+        StructuralOp { relation, negated, union }: StructuralOp,
         units: &Units<'_>,
-        (left, right): (&Mask, &Mask),
+        left: &Mask,
+        right: &Mask,
     ) -> Result<Mask, EvalError> {
         let mut result = Mask::none(right.len());
         let (mut lefts, mut rights) = (Vec::new(), Vec::new());

@@ -24,7 +24,7 @@ pub(super) enum Field<'a> {
 }
 
 impl<'a> Field<'a> {
-    /// Of an element of a row's span.
+    /// The value of an element of a row's span.
     pub(super) fn value(&self, element: usize, row: usize) -> Option<Value<'a>> {
         match self {
             Self::Name(names) => Some(Value::Text(names.value(element))),

@@ -67,7 +67,7 @@ fn elements<'a>(list: &'a [u8], take: &mut impl FnMut(Value<'a>)) -> Result<(), 
         match item? {
             AnyValue::Empty => continue,
             inner @ AnyValue::Array(list) => {
-                // It limits the depth of this recursion.
+                // The check limits the depth of this recursion.
                 inner.check_nested()?;
                 elements(list, take)?;
             }

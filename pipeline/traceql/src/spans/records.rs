@@ -110,7 +110,7 @@ impl<'a> Records<'a> {
         self.kind
     }
 
-    /// What they belong to.
+    /// The rows that the records belong to.
     pub(crate) const fn outer(&self) -> &Spans<'a> {
         &self.outer
     }

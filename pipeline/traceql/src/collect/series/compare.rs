@@ -34,7 +34,7 @@ use crate::{Batch, ColumnVector, EvalError, Grid, Lists, Values};
 pub(crate) const META_TYPE: &str = "__meta_type";
 /// Label of an attribute of which not all values were counted.
 pub(crate) const META_ERROR: &str = "__meta_error";
-/// Its value.
+/// The value of that label.
 pub(crate) const TOO_MANY_VALUES: &str = "__too_many_values__";
 
 /// The series of a value, by [`BASELINE`] and [`SELECTION`].
@@ -54,7 +54,7 @@ const INTRINSICS: [(&str, Intrinsic); 9] = [
     ("rootServiceName", Intrinsic::RootServiceName),
     ("instrumentation:name", Intrinsic::InstrumentationName),
     ("instrumentation:version", Intrinsic::InstrumentationVersion),
-    // Only if the plan reads full traces.
+    // The child count is known only if the plan reads full traces.
     ("span:childCount", Intrinsic::ChildCount),
 ];
 /// Every span has this attribute; it may be empty.
@@ -323,7 +323,7 @@ impl CompareCollector {
         for attribute in self.attributes {
             attribute.finish(pipeline, &mut found.series);
         }
-        // It has a third label if values are missing.
+        // The total has a third label if values are missing.
         let total =
             found.series.iter_mut().find(|it| it.pipeline == pipeline && it.labels.starts_with(&total));
         if let Some(total) = total {

@@ -32,7 +32,7 @@ pub(crate) struct Counter {
     /// Numbers the pairs of series and bucket, if there are buckets.
     buckets: Option<PairIds>,
     table: IntervalTable,
-    /// In place of the buckets and the table.
+    /// Quantile sketches, which replace the buckets and the table.
     sketches: Option<SketchTable>,
     pub(super) exemplars: Exemplars,
     scratch: Scratch,

@@ -18,7 +18,7 @@ use crate::{Batch, ColumnVector, EvalError, Lists, Value, Values};
 pub(crate) const NIL: u32 = 0;
 /// Code of all values that exceed a limit.
 pub(crate) const DROPPED: u32 = u32::MAX;
-/// In tables: not looked up yet.
+/// Marks an entry of a table that was not looked up yet.
 const UNKNOWN: u32 = u32::MAX - 1;
 
 /// Codes of values, from 0.

@@ -28,7 +28,7 @@ const TABLE: &str = r#"
 { resource.http.route != nil }
     No span has `resource.http.route`; it is in another scope, as `span.http.route`. Did you mean `{ span.http.route != nil }`?
 { span.http.status_code = "200" }
-    No span has `span.http.status_code`, but there is `span.http.response.status_code`. `span.http.response.status_code` is a number, not a text. Did you mean `{ span.http.response.status_code = 200 }`?
+    No span has `span.http.status_code`, but there is `span.http.response.status_code`. `span.http.response.status_code` is a number, not a string. Did you mean `{ span.http.response.status_code = 200 }`?
 { span.exception.type != nil }
     No span has `span.exception.type`; it is in another scope, as `event.exception.type`. Did you mean `{ event.exception.type != nil }`?
 { span.name = "POST /checkout" }
@@ -59,15 +59,15 @@ const TABLE: &str = r#"
 { name =~ "post.*" }
     `=~` must match the whole text, and tells upper from lower case. Did you mean `{ name =~ "(?i).*post.*" }`?
 { span.http.response.status_code = "200" }
-    `span.http.response.status_code` is a number, not a text. Did you mean `{ span.http.response.status_code = 200 }`?
+    `span.http.response.status_code` is a number, not a string. Did you mean `{ span.http.response.status_code = 200 }`?
 { span.http.response.status_code =~ "2.." }
-    `span.http.response.status_code` is a number, not a text. Did you mean `{ span.http.response.status_code >= 200 && span.http.response.status_code < 300 }`?
+    `span.http.response.status_code` is a number, not a string. Did you mean `{ span.http.response.status_code >= 200 && span.http.response.status_code < 300 }`?
 { span.http.response.status_code = 418 }
     No span matches `span.http.response.status_code = 418`. Recent values are 200, 409, 500, 503, 504.
 { span.shop.order.coupon_used = "true" }
-    `span.shop.order.coupon_used` is true or false, not a text. Did you mean `{ span.shop.order.coupon_used = true }`?
+    `span.shop.order.coupon_used` is true or false, not a string. Did you mean `{ span.shop.order.coupon_used = true }`?
 { resource.service.version = 2 }
-    `resource.service.version` is a text, so its value needs quotes. Did you mean `{ resource.service.version = "2" }`?
+    `resource.service.version` is a string, so its value needs quotes. Did you mean `{ resource.service.version = "2" }`?
 { span.error.type }
     `span.error.type` alone asks whether its value is true. Did you mean `{ span.error.type != nil }`?
 { duration > 1h }
@@ -93,7 +93,7 @@ const TABLE: &str = r#"
 { } | avg_over_time(span.order.total)
     No span has `span.order.total`, but there is `span.shop.order.total`. Did you mean `{ } | avg_over_time(span.shop.order.total)`?
 { } | max_over_time(span.http.route)
-    `span.http.route` is a text, and max_over_time() needs a number.
+    `span.http.route` is a string, and max_over_time() needs a number.
 { } | rate() > 1000
     Spans match, but `> 1000` keeps no value of their series.
 

@@ -32,16 +32,16 @@ const PARTS: u32 = 2;
 #[derive(Debug)]
 pub(super) struct AttributeCounts {
     name: Arc<str>,
-    /// By code; none for a free code.
+    /// The values by code; `None` for a free code.
     values: Vec<Option<Counted<'static>>>,
     /// The codes, by the hashes of their values.
     codes: HashTable<u32>,
     free_codes: Vec<u32>,
     hasher: RandomState,
     text_bytes: usize,
-    /// By code and part.
+    /// The counts by code and part.
     cells: IntervalTable,
-    /// By part: all values that were dropped.
+    /// The counts of all dropped values, by part.
     others: IntervalTable,
     values_max: usize,
     /// If one value is dropped, all are.

@@ -1,5 +1,5 @@
 //! Groups the rows of a batch that count alike, so that a value is looked up and counted once per group.
-//! Owns: comparing values as they are stored: a text by its key in the column's dictionary, a number by its bits.
+//! Owns: comparing values as they are stored: a string by its key in the column's dictionary, a number by its bits.
 //! Guarantee: groups are in the order of their first rows. So values meet the limits of a job in the order of the rows.
 
 use std::mem::take;
@@ -69,7 +69,7 @@ pub(super) struct GroupList<'a> {
 pub(super) struct Grouper {
     /// The rows that are counted.
     counted: BooleanBuffer,
-    /// For each row of the batch.
+    /// The cell of each row of the batch.
     cells: Vec<Cell>,
     /// The cells of the counted rows lie in this range. It is short unless their weights differ.
     used: Range<u64>,

@@ -3,10 +3,10 @@
 use arrow::array::{DictionaryArray, Int64Array};
 use arrow::datatypes::Int32Type;
 
-use super::arithmetic::{compute, negated};
-use super::mask::Mask;
-use super::node::Node;
+use super::Node;
 use crate::ast::{Attribute, BinaryOp, Literal};
+use crate::eval::arithmetic::{compute, negated};
+use crate::eval::mask::Mask;
 use crate::{ColumnVector, EvalError, Spans, Value, Values};
 
 /// A compiled expression that has a value.
@@ -18,7 +18,7 @@ pub(crate) enum Operand {
     Attribute(Attribute),
     /// True where the first is met, false where the second is.
     Truth(Box<Node>, Box<Node>),
-    /// With the sign turned.
+    /// Unary minus.
     Negate(Box<Self>),
     /// Two operands and an arithmetic operator.
     Arithmetic(BinaryOp, Box<Self>, Box<Self>),
@@ -71,7 +71,7 @@ impl<'a> Bound<'a> {
         })
     }
 
-    /// The column if these are texts of one column.
+    /// The column if these are strings of one column.
     pub(crate) fn texts(&self) -> Option<&'a DictionaryArray<Int32Type>> {
         match self {
             Self::Values(values) => match values.vectors.as_slice() {
@@ -104,7 +104,7 @@ impl<'a> Bound<'a> {
         }
     }
 
-    /// All values of a row. What is computed is computed of the first ones.
+    /// Visits all values of a row. Arithmetic uses only the first value of each operand.
     pub(crate) fn each(&self, row: usize, take: &mut dyn FnMut(Value<'a>)) -> Result<(), EvalError> {
         if let Self::Values(values) = self {
             values.each(row, take);

@@ -3,16 +3,16 @@
 //! are joined by "and" must hold for the same event; the same goes for links. If all of them test that something is
 //! missing, it must be missing in every record.
 
-use super::leaf::{Leaf, LeafTest};
-use super::mask::Mask;
-use super::node::Node;
+use super::Node;
 use super::operand::Operand;
 use crate::ast::{Attribute, Target};
+use crate::eval::leaf::{Leaf, LeafTest};
+use crate::eval::mask::Mask;
 use crate::spans::RecordKind;
 use crate::{EvalError, Spans};
 
 /// Groups the conditions that one record has to meet.
-pub(super) fn correlate(node: Node) -> Node {
+pub(crate) fn correlate(node: Node) -> Node {
     RecordKind::ALL.into_iter().fold(node, grouped)
 }
 
@@ -41,7 +41,7 @@ fn grouped(node: Node, kind: RecordKind) -> Node {
 }
 
 /// Rows that have a record that meets the condition. Only rows `within` have to be correct.
-pub(super) fn with_record(
+pub(crate) fn with_record(
     kind: RecordKind,
     condition: &Node,
     spans: &Spans<'_>,

@@ -1,36 +1,16 @@
-//! Numbers of spansets.
+//! Evaluates the numbers of spansets.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use arrow::array::{Array, Int64Array};
 
-use super::Selector;
-use super::execute::{Execution, one_spanset};
-use super::sets::{Sets, Units};
+use super::{Execution, one_spanset};
 use crate::ast::{Aggregate, BinaryOp, Literal};
-use crate::eval::{Bound, Mask, Number, Operand, compute};
+use crate::eval::{Bound, Mask, Number, compute};
+use crate::select::Scalar;
+use crate::select::sets::{Sets, Units};
 use crate::{EvalError, Value};
-
-/// A number of a spanset.
-#[derive(Clone, Debug)]
-pub(crate) enum Scalar {
-    /// The same for all.
-    Constant(Literal),
-    /// An aggregate of the spans; `key` is its name in results.
-    Aggregate {
-        /// Which.
-        function: Aggregate,
-        /// As it is printed.
-        key: Arc<str>,
-        /// The aggregated field; none for `count()`.
-        field: Option<Operand>,
-    },
-    /// Arithmetic.
-    Binary(BinaryOp, Box<Self>, Box<Self>),
-    /// A number of the spans that a nested pipeline selects in the trace.
-    Pipeline(Selector, Box<Self>),
-}
 
 /// A scalar with the values of a batch.
 #[derive(Debug)]
@@ -47,10 +27,11 @@ impl<'a> BoundScalar<'a> {
         run: &Execution<'a>,
         scalar: &'a Scalar,
         units: &Units<'_>,
-        (within, input): (Option<&Mask>, Option<&Mask>),
+        within: Option<&Mask>,
+        input: Option<&Mask>,
     ) -> Result<Self, EvalError> {
         let boxed = |scalar: &'a Scalar| {
-            Ok::<_, EvalError>(Box::new(BoundScalar::new(run, scalar, units, (within, input))?))
+            Ok::<_, EvalError>(Box::new(BoundScalar::new(run, scalar, units, within, input)?))
         };
         Ok(match scalar {
             Scalar::Constant(literal) => Self::Constant(literal.value()),
@@ -62,7 +43,7 @@ impl<'a> BoundScalar<'a> {
             Scalar::Pipeline(selector, inner) => {
                 let sets = run.pipeline(selector, units, within)?.into_sets(units);
                 let mask = sets.mask(run.spans.rows());
-                let inner = BoundScalar::new(run, inner, units, (within, Some(&mask)))?;
+                let inner = BoundScalar::new(run, inner, units, within, Some(&mask))?;
                 Self::Pipeline(sets, Box::new(inner))
             }
         })

@@ -1,11 +1,11 @@
 //! Parses metrics expressions: functions, second stages, and math between them.
 
-use super::climb::{Node, Operator, climb};
-use super::outer::Outer;
-use super::{Parser, Result};
+use super::Outer;
 use crate::ast::{BinaryOp, Literal, MetricsExpr, MetricsFunction, Pipeline, ScalarExpr, SecondStage};
 use crate::lex::Symbol;
 use crate::operator::{Level, binary_op};
+use crate::parse::climb::{Node, Operator, climb};
+use crate::parse::{Parser, Result};
 use crate::parse_error::ParseError;
 
 /// Default number of values that `compare` returns for each attribute.
