@@ -9,7 +9,15 @@ mod url;
 use std::borrow::Cow;
 
 pub use self::url::host_of;
-use crate::span_tree::{CLIENT, CONSUMER, PRODUCER};
+
+/// OTLP's number of this span kind. Lower numbers are internal spans.
+pub const SERVER: u8 = 2;
+/// OTLP's number of this span kind.
+pub const CLIENT: u8 = 3;
+/// OTLP's number of this span kind.
+pub const PRODUCER: u8 = 4;
+/// OTLP's number of this span kind.
+pub const CONSUMER: u8 = 5;
 
 type Keys = &'static [&'static str];
 

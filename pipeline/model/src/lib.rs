@@ -1,5 +1,4 @@
-//! The vocabulary of Vivace: ids, offsets, tenants and their limits, the clock, partitioning, columns of spans, the
-//! tree of a trace.
+//! The vocabulary of Vivace: ids, offsets, tenants and their limits, the clock, partitioning, columns of spans.
 //! Owns: types that all crates share, and the rules that make their values valid.
 //! Does not own: any I/O, anything async, any message format.
 
@@ -14,7 +13,6 @@ mod ids;
 pub mod indexed_keys;
 mod metrics;
 mod offset;
-mod outline_flags;
 mod overridable;
 mod overrides;
 mod random;
@@ -25,7 +23,6 @@ mod secret;
 mod settings;
 mod sharding;
 pub mod span_time;
-pub mod span_tree;
 mod tenant;
 mod tenant_limits;
 mod weight;
@@ -45,7 +42,6 @@ pub use generator_settings::{
 pub use ids::{IdError, SpanId, TraceId};
 pub use metrics::{NamedTenants, histogram, register_metric};
 pub use offset::{Offset, OffsetRange, Partition};
-pub use outline_flags::OutlineFlags;
 pub use overridable::Key;
 pub use overrides::{CompactionOverrides, GlobalOverrides, Overrides, TenantOverrides};
 pub use random::Random;

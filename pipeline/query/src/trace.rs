@@ -7,13 +7,12 @@ pub(crate) mod filter;
 mod map_values;
 mod mask;
 mod outline;
-mod span_ids;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_model::{Offset, Partition, TraceId, UnixNanos};
-use vivace_proto::otlp::trace::TracesData;
+use vivace_proto::otlp::trace::{Span, TracesData};
 
 /// A lookup of one trace.
 #[derive(Clone, Debug)]
@@ -58,4 +57,15 @@ impl<T> Trace<T> {
         let Self { spans, exists, through, blocks_skipped, .. } = self;
         Trace { data, spans, exists, through, blocks_skipped }
     }
+}
+
+/// Removes the other spans, and the scopes and resources that have none left.
+pub(crate) fn retain(fragment: &mut TracesData, mut keep: impl FnMut(&mut Span) -> bool) {
+    fragment.resource_spans.retain_mut(|resource_spans| {
+        resource_spans.scope_spans.retain_mut(|scope_spans| {
+            scope_spans.spans.retain_mut(&mut keep);
+            !scope_spans.spans.is_empty()
+        });
+        !resource_spans.scope_spans.is_empty()
+    });
 }

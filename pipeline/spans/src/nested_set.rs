@@ -5,6 +5,7 @@ use hashbrown::HashMap;
 use vivace_model::schema::{
     NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, ROOT_SERVICE_NAME, ROOT_SPAN_NAME,
 };
+use vivace_trace::shared_ids::SameId;
 
 /// The columns that are computed from all spans of a trace.
 pub(crate) const STRUCTURE_COLUMNS: [&str; 5] =
@@ -21,36 +22,14 @@ pub struct Node {
     pub kind: i32,
 }
 
-/// Span kinds that may share an id, as in Zipkin and B3: the server span is then the child of the client span, and the
-/// parent of all other spans with that parent id.
-const SERVER: i32 = 2;
-const CLIENT: i32 = 3;
-
-/// The spans that have one id, by their positions.
-#[derive(Clone, Copy, Debug)]
-struct Holders {
-    first: u32,
-    /// The first client span, or [`NONE`].
-    client: u32,
-    /// The first server span, or [`NONE`].
-    server: u32,
-}
-
 /// Numbers the spans of one trace after the other, re-using its memory.
 #[derive(Debug, Default)]
 pub struct Numbering {
-    by_id: HashMap<u64, Holders>,
+    by_id: HashMap<u64, SameId>,
     parent: Vec<u32>,
     first_child: Vec<u32>,
     next_sibling: Vec<u32>,
     stack: Vec<(u32, u32)>,
-}
-
-impl Holders {
-    /// The parent of spans that name the id: the first server span below a client span, else the first span.
-    const fn parent(self) -> u32 {
-        if self.client != NONE && self.server != NONE { self.server } else { self.first }
-    }
 }
 
 /// An id as a number, which is quicker to compare.
@@ -70,9 +49,8 @@ impl Numbering {
     /// Appends the nested sets of a trace's spans, which are ordered by start. Returns the position of the root span:
     /// the first one without a parent.
     ///
-    /// Spans without a parent or with a missing one are the roots of separate trees, numbered consecutively from 1. If
-    /// several spans share an id, the first one, or the first server span below a client span, is the parent. A cycle
-    /// is cut at its first span.
+    /// Spans without a parent or with a missing one are the roots of separate trees, numbered consecutively from 1.
+    /// [`SameId`] relates spans that share an id. A cycle is cut at its first span.
     pub fn number(
         &mut self,
         nodes: impl ExactSizeIterator<Item = Node> + Clone,
@@ -110,10 +88,7 @@ impl Numbering {
         // Clearing takes as long as the table is large.
         self.by_id.shrink_to(count.max(IDS_KEPT));
         for (node, position) in nodes.clone().zip(0_u32..) {
-            let holders = Holders { first: position, client: NONE, server: NONE };
-            let holders = self.by_id.entry(key(node.id)).or_insert(holders);
-            holders.client = holders.client.min(if node.kind == CLIENT { position } else { NONE });
-            holders.server = holders.server.min(if node.kind == SERVER { position } else { NONE });
+            self.by_id.entry(key(node.id)).or_insert(SameId::EMPTY).add(position, node.kind);
         }
         for list in [&mut self.parent, &mut self.first_child, &mut self.next_sibling] {
             list.clear();
@@ -121,9 +96,8 @@ impl Numbering {
         }
         let (any_shared, holders) = (self.by_id.len() < count, |id| self.by_id.get(&key(id)).copied());
         for (parent, node) in self.parent.iter_mut().zip(nodes) {
-            let own = (any_shared && node.kind == SERVER).then(|| holders(node.id)).flatten();
-            let client = own.map(|own| own.client).filter(|client| *client != NONE);
-            let named = || node.parent.filter(|id| *id != node.id).and_then(holders).map(Holders::parent);
+            let client = any_shared.then(|| holders(node.id)?.client_above(node.kind)).flatten();
+            let named = || node.parent.filter(|id| *id != node.id).and_then(holders).map(SameId::parent);
             *parent = client.or_else(named).unwrap_or(NONE);
         }
         for position in (0..count).rev() {
@@ -172,6 +146,9 @@ impl Numbering {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    const SERVER: i32 = 2;
+    const CLIENT: i32 = 3;
 
     fn id(n: u8) -> [u8; 8] {
         [0, 0, 0, 0, 0, 0, 0, n]

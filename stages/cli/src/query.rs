@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use reqwest::Url;
 use vivace_api::messages::SearchResponse;
-use vivace_human::SimpleSearch;
+use vivace_input::SimpleSearch;
 use vivace_model::{Clock, SystemClock, UnixNanos};
 use vivace_traceql::ast::Body;
 

@@ -1,5 +1,5 @@
 //! Times and durations in the arguments and the output of commands.
-//! Owns: the time zone of the terminal, which is that of `TZ` or of the system. Does not own: spellings (vivace-human).
+//! Owns: the time zone of the terminal, which is that of `TZ` or of the system. Does not own: spellings (vivace-input).
 
 use std::env;
 use std::sync::LazyLock;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
-use vivace_human::{read_duration, read_seconds_or_duration, read_time};
+use vivace_input::{read_duration, read_seconds_or_duration, read_time};
 use vivace_model::{Clock, SystemClock, UnixNanos};
 
 /// Read once, so that `--start now-1h --end now` is an hour.

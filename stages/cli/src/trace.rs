@@ -1,5 +1,5 @@
 //! `vivace trace`: finds and prints a trace.
-//! Owns: which server is asked, and for which id. Does not own: spellings of ids (vivace-human), drawing (`tree`).
+//! Owns: which server is asked, and for which id. Does not own: spellings of ids (vivace-input), drawing (`tree`).
 
 mod bar;
 mod details;
@@ -12,7 +12,7 @@ use clap::Args;
 use reqwest::Url;
 use vivace_api::PROTOBUF;
 use vivace_api::messages::SearchResponse;
-use vivace_human::{PastedTrace, read_span_id};
+use vivace_input::{PastedTrace, read_span_id};
 use vivace_model::{Clock, SpanId, SystemClock, TraceId};
 use vivace_proto::otlp::trace::ResourceSpans;
 use vivace_proto::tempopb::TraceByIdResponse;

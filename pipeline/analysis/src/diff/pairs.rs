@@ -4,11 +4,11 @@
 
 use std::collections::{HashMap, VecDeque};
 
-use vivace_human::outline::{Outline, OutlineBuilder, WaitRows};
-use vivace_model::span_tree::{SpanTree, TreeSpan};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::service_of;
+use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
+use vivace_trace::span_tree::{SpanTree, TreeSpan};
 
 use crate::plain::{attributes_of, spans_of};
 

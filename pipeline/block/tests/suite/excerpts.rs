@@ -10,11 +10,12 @@ use proptest::prelude::*;
 use prost::Message;
 use vivace_block::{BlockReader, Metrics, ReaderConfig};
 use vivace_model::block::BlockLayout;
-use vivace_model::{ByteSize, OutlineFlags, SpanId, TraceId};
+use vivace_model::{ByteSize, SpanId, TraceId};
 use vivace_proto::internal::OutlineFragment;
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, EventKey, Excerpt, ExcerptEncoder, service_of};
+use vivace_trace::OutlineFlags;
 
 use crate::round_trip::{config, only, open};
 use crate::support::blocks::{file, stored, trace_id, traces};

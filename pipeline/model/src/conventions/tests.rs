@@ -1,7 +1,6 @@
 //! Labels and reasons, in both generations of the conventions.
 
 use super::*;
-use crate::span_tree::SERVER;
 
 /// `key=value|key=value`: the attributes of the span and of its events, and `message`.
 struct Fields(&'static str);

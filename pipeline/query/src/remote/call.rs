@@ -9,7 +9,7 @@ use reqwest::{Client, StatusCode, Url, header};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use vivace_api::REMOTE_HEADER;
-use vivace_human::read_duration;
+use vivace_input::read_duration;
 use vivace_memory::Permit;
 use vivace_model::{ByteSize, TenantId, causes};
 

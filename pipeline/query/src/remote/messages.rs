@@ -1,6 +1,6 @@
 //! Converts the ids and values of Tempo's responses to those of queriers.
 
-use vivace_human::read_duration;
+use vivace_input::read_duration;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{Label, LabelValue};
 use vivace_traceql::ast::{Attribute, IntrinsicType, Kind, Status, Target};

@@ -2,25 +2,23 @@
 //! Owns: which traces may have spans there, and which spans are the same in both. Does not own: masks, excerpts and
 //! the limit of spans: they are applied to all fragments alike.
 
-use std::collections::HashMap;
-
 use bytes::Bytes;
 use prost::Message;
 use reqwest::StatusCode;
 use vivace_memory::Part;
 use vivace_model::{ByteSize, TraceId};
 use vivace_proto::internal::OutlineColumns;
-use vivace_proto::otlp::trace::span::SpanKind;
-use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::tempopb::{PartialStatus, TraceByIdResponse};
 use vivace_spans::Excerpt;
+use vivace_trace::shared_ids::{KnownSpans, id_number};
 
 use super::RemoteSource;
 use super::call::{Call, Version, decode, refusal};
 use super::error::{RemoteError, clipped};
+use crate::trace::retain;
 use crate::{Answer, Caller};
 
-const SERVER: i32 = SpanKind::Server as i32;
 /// Memory of a span in [`OwnSpans`], and while it is read.
 const SPAN_BYTES: usize = 128;
 
@@ -60,8 +58,7 @@ struct SpanIds {
 /// The spans that Vivace has.
 #[derive(Default)]
 struct OwnSpans {
-    /// By id, and whether it is a server, which may share the id of its client.
-    starts: HashMap<(u64, bool), u64>,
+    spans: KnownSpans,
     has_root: bool,
 }
 
@@ -81,7 +78,7 @@ impl RemoteSource {
             let mut own = OwnSpans::default();
             for fragment in fragments {
                 own.add(Fragment::decode(fragment).map_err(RemoteError::unreadable)?);
-                memory.resize(own.starts.len() * SPAN_BYTES).map_err(RemoteError::unreadable)?;
+                memory.resize(own.spans.starts.len() * SPAN_BYTES).map_err(RemoteError::unreadable)?;
             }
             Ok((own, memory))
         };
@@ -89,7 +86,7 @@ impl RemoteSource {
         // A root that is missing may have begun earlier. Fragments with events have no parents.
         let has_root = own.has_root && !matches!(excerpt, Excerpt::Events { .. });
         let since = if has_root { self.until } else { self.until.after(self.config.trace_slack) };
-        if own.starts.values().min().is_some_and(|first| *first >= since.0) {
+        if own.spans.starts.values().min().is_some_and(|first| *first >= since.0) {
             return Ok(Answer::default());
         }
         let (until, bytes_max) =
@@ -131,49 +128,32 @@ fn spans(call: &Call, body: &[u8]) -> Result<TracesData, RemoteError> {
 impl OwnSpans {
     fn add(&mut self, Fragment { resources, outline }: Fragment) {
         let spans = resources.into_iter().flat_map(|it| it.scopes).flat_map(|it| it.spans);
-        let spans = spans.map(|span| (number(&span.id), number(&span.parent_id), span.kind, span.start));
+        let spans =
+            spans.map(|span| (id_number(&span.id), id_number(&span.parent_id), span.kind, span.start));
         let OutlineColumns { ids, parent_ids, kinds, starts, .. } = outline.unwrap_or_default();
         let rows = ids.into_iter().zip(parent_ids).zip(kinds.into_iter().zip(starts));
         let rows = rows.map(|((id, parent_id), (kind, start))| (id, parent_id, i32::from(kind), start));
         for (id, parent_id, kind, start) in spans.chain(rows) {
-            self.starts.insert((id, kind == SERVER), start);
+            self.spans.insert(id, kind, start);
             self.has_root |= parent_id == 0;
         }
-    }
-
-    /// By ids alone: Tempo shortens long values, so the copies of a span need not be equal.
-    fn has(&self, span: &Span) -> bool {
-        // Tempo gives a server with the id of its client another one, and makes it the child of that.
-        let is_renamed = span.kind == SERVER
-            && self.starts.get(&(number(&span.parent_span_id), true)) == Some(&span.start_time_unix_nano);
-        is_renamed || self.starts.contains_key(&(number(&span.span_id), span.kind == SERVER))
     }
 
     /// The other spans of Tempo's trace, if that began before `until`.
     fn missing(&self, mut trace: TracesData, id: TraceId, until: u64) -> Option<Bytes> {
         let mut is_early = false;
-        trace.resource_spans.retain_mut(|resource| {
-            resource.scope_spans.retain_mut(|scope| {
-                is_early |= scope.spans.iter().any(|span| span.start_time_unix_nano < until);
-                scope.spans.retain(|span| !self.has(span));
-                for span in &mut scope.spans {
-                    // What reads fragments relies on the ids that a distributor has checked, and clients on a status.
-                    span.trace_id = id.as_bytes().to_vec();
-                    span.span_id = number(&span.span_id).to_be_bytes().to_vec();
-                    if number(&span.parent_span_id) == 0 {
-                        span.parent_span_id.clear();
-                    }
-                    span.status.get_or_insert_default();
-                }
-                !scope.spans.is_empty()
-            });
-            !resource.scope_spans.is_empty()
+        retain(&mut trace, |span| {
+            is_early |= span.start_time_unix_nano < until;
+            let is_missing = !self.spans.contains(span);
+            // What reads fragments relies on the ids that a distributor has checked, and clients on a status.
+            span.trace_id = id.as_bytes().to_vec();
+            span.span_id = id_number(&span.span_id).to_be_bytes().to_vec();
+            if id_number(&span.parent_span_id) == 0 {
+                span.parent_span_id.clear();
+            }
+            span.status.get_or_insert_default();
+            is_missing
         });
         (is_early && !trace.resource_spans.is_empty()).then(|| trace.encode_to_vec().into())
     }
-}
-
-/// 0 unless it has eight bytes.
-fn number(id: &[u8]) -> u64 {
-    id.try_into().map_or(0, u64::from_be_bytes)
 }

@@ -14,12 +14,11 @@ use vivace_model::scan::ran_during;
 use vivace_model::{Offset, Partition, Sharding, SpanId, UnixNanos, WorkBudget};
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{JobMetrics, TraceJob};
-use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{Combined, Excerpt, TraceCombiner};
 
 use super::filter::{Hierarchy, TraceFilter};
 use super::mask::mask;
-use super::{Trace, TraceRequest};
+use super::{Trace, TraceRequest, retain};
 use crate::answer::Reply;
 use crate::jobs::trace_planner::TraceQuery;
 use crate::queriers::{JobFailure, TraceJobAnswer};
@@ -289,18 +288,8 @@ fn assemble(
     let mut combined = combiner.finish();
     // Spans that were asked for by their id keep it.
     if excerpt == Excerpt::Full {
-        super::span_ids::separate(&mut combined.traces_data);
+        vivace_trace::shared_ids::separate(&mut combined.traces_data);
     }
     super::map_values::complete(&mut combined.traces_data);
     Ok(combined)
-}
-
-fn retain(fragment: &mut TracesData, keep: impl Fn(&Span) -> bool) {
-    fragment.resource_spans.retain_mut(|resource_spans| {
-        resource_spans.scope_spans.retain_mut(|scope_spans| {
-            scope_spans.spans.retain(&keep);
-            !scope_spans.spans.is_empty()
-        });
-        !resource_spans.scope_spans.is_empty()
-    });
 }

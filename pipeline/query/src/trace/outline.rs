@@ -1,8 +1,8 @@
 //! Looks up the outline of a trace.
-//! Owns: its limit and its memory. Does not own: its shape (vivace-human).
+//! Owns: its limit and its memory. Does not own: its shape (vivace-trace).
 
-use vivace_human::outline::{Outline, OutlineBuilder, WaitRows};
 use vivace_spans::Excerpt;
+use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
 
 use super::by_id::{too_many_spans, unreadable};
 use super::excerpts::{AnswerMemory, Fragment, Fragments};

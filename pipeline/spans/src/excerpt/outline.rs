@@ -6,10 +6,11 @@ use arrow::datatypes::{Int32Type, Int64Type, TimestampNanosecondType};
 use bytes::Bytes;
 use prost::Message;
 use vivace_model::conventions::Description;
-use vivace_model::{OutlineFlags, schema};
+use vivace_model::schema;
 use vivace_proto::internal::{OutlineColumns, OutlineDescription, OutlineFragment};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
+use vivace_trace::OutlineFlags;
 
 use super::described_rows::{DescribedRow, DescribedRows};
 use super::missing;

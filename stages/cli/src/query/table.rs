@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 
 use vivace_api::messages::{NO_ROOT, Spanset, Trace};
-use vivace_human::outline::outlasts_root;
 use vivace_model::UnixNanos;
+use vivace_trace::outline::outlasts_root;
 
 use super::super::measure::{counted, rounded_duration};
 use super::super::response::attributes;

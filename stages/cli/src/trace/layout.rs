@@ -1,6 +1,6 @@
 //! The columns of a drawn trace, and the guides that show its tree.
 
-use vivace_human::folding;
+use vivace_trace::folding;
 
 use super::super::terminal::{Line, Style, Terminal};
 use super::bar::Axis;

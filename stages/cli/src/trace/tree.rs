@@ -1,5 +1,5 @@
 //! A trace as a tree with times, bars, errors and the critical path.
-//! Owns: the layout. Does not own: which spans matter (vivace-human), which attributes (`details`).
+//! Owns: the layout. Does not own: which spans matter (vivace-trace), which attributes (`details`).
 //! Guarantee: time and output grow with the spans, however deep they are.
 
 #[cfg(test)]
@@ -10,12 +10,13 @@ use std::ops::Range;
 
 use anyhow::{Context, Result};
 use prost::Message;
-use vivace_human::folding::{self, Fold, Folding, Sums, shares};
-use vivace_human::outline::{Outline, OutlineBuilder, WaitRows};
-use vivace_model::span_tree::TreeSpan;
-use vivace_model::{OutlineFlags, SpanId, TraceId, UnixNanos};
+use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::ResourceSpans;
+use vivace_trace::OutlineFlags;
+use vivace_trace::folding::{self, Fold, Folding, Sums, shares};
+use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
+use vivace_trace::span_tree::TreeSpan;
 
 use super::super::measure::{counted, rounded_duration};
 use super::super::terminal::{Line, Style, Terminal, shortened, without_package};
@@ -68,6 +69,13 @@ pub(super) struct Tree<'a> {
     colors: HashMap<u32, Style>,
 }
 
+/// How the line of a span is shown, which decides the details below it.
+struct SpanLine {
+    closed: bool,
+    is_minor: bool,
+    is_cut: bool,
+}
+
 impl<'a> Tree<'a> {
     pub(super) fn new(resources: &'a [ResourceSpans]) -> Self {
         let mut spans = OutlineBuilder::default();
@@ -103,7 +111,7 @@ impl<'a> Tree<'a> {
                 folding::Line::Fold(ref fold) => self.fold(guide, fold, &layout).end(view.terminal, &mut out),
                 folding::Line::Span { row, closed } => {
                     let hidden = closed.then(|| folding.sums(row));
-                    self.span(guide, row, (*depth == 0, hidden), &layout).end(view.terminal, &mut out);
+                    self.span(guide, row, *depth == 0, hidden, &layout).end(view.terminal, &mut out);
                     let is_minor =
                         !view.all && self.is_minor(self.outline.tree.spans()[row].duration(), &folding);
                     let has_children = rows.get(position + 1).is_some_and(|(next, _)| next > depth);
@@ -112,7 +120,8 @@ impl<'a> Tree<'a> {
                     let needed =
                         2 * depth + self.title(row, *depth == 0, usize::MAX, layout.is_wide).columns();
                     let is_cut = view.terminal.columns.is_some() && needed > layout.names;
-                    for line in self.details(row, (closed, is_minor, is_cut), view, &mut resources) {
+                    for line in self.details(row, SpanLine { closed, is_minor, is_cut }, view, &mut resources)
+                    {
                         Line::styled(Style::Dim, &below).append(line).end(terminal, &mut out);
                     }
                 }
@@ -251,7 +260,7 @@ impl<'a> Tree<'a> {
     }
 
     /// `hidden` are the sums of the span, if nothing below it has a line.
-    fn span(&self, guide: Line, row: usize, (is_top, hidden): (bool, Option<Sums>), layout: &Layout) -> Line {
+    fn span(&self, guide: Line, row: usize, is_top: bool, hidden: Option<Sums>, layout: &Layout) -> Line {
         let span = &self.outline.tree.spans()[row];
         let more = hidden.filter(|sums| sums.spans > 1).map_or_else(Line::default, |sums| {
             let mark = if sums.errors > u32::from(span.data.failed()) { " ✗" } else { "" };
@@ -313,7 +322,7 @@ impl<'a> Tree<'a> {
     fn details(
         &self,
         row: usize,
-        (closed, is_minor, is_cut): (bool, bool, bool),
+        SpanLine { closed, is_minor, is_cut }: SpanLine,
         view: View,
         resources: &mut Resources,
     ) -> Vec<Line> {
@@ -338,10 +347,10 @@ impl<'a> Tree<'a> {
         }
         let mut failures = self.failures(row);
         if !closed && !failures.is_empty() {
-            // An error that is passed upwards is told where it began.
+            // An error that is passed upwards is reported where it began.
             for child in self.outline.tree.children(row) {
-                let told = self.failures(child);
-                failures.retain(|text| !told.iter().any(|it| it.ends_with(text)));
+                let reported = self.failures(child);
+                failures.retain(|text| !reported.iter().any(|it| it.ends_with(text)));
             }
         }
         let with_own =

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use jiff::tz::TimeZone;
 use serde_json::Value;
-use vivace_human::{TimeError, read_time};
+use vivace_input::{TimeError, read_time};
 use vivace_model::{TraceId, UnixNanos};
 use vivace_query::QueryError;
 

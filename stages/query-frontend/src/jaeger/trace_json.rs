@@ -1,6 +1,6 @@
 //! Writes a trace in Jaeger's own model, as Jaeger 2 makes it of OTLP: fields become tags, events logs, parents and
 //! links references, and resources processes.
-//! Does not own: ids that client and server share (`query::span_ids`).
+//! Does not own: ids that client and server share (`vivace_trace::shared_ids`).
 
 use std::borrow::Cow;
 use std::collections::HashMap;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use vivace_analysis::Scope;
 use vivace_analysis::suggestions::Outcome;
-use vivace_human::PastedTrace;
-use vivace_human::outline::{Outline, WaitRows};
+use vivace_input::PastedTrace;
 use vivace_memory::Part;
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_query::{Answer, Caller, QueryError, Reports, SearchRequest, Trace, TraceRequest, compute_over};
+use vivace_trace::outline::{Outline, WaitRows};
 use vivace_traceql::ast::{Body, FieldExpr, Pipeline, Query, SpansetExpr, Stage};
 use vivace_traceql::{TraceOrder, compile_bytes, parse};
 

@@ -1,6 +1,6 @@
 //! Reads which trace or span a request names.
 
-use vivace_human::{PastedTrace, read_span_id};
+use vivace_input::{PastedTrace, read_span_id};
 use vivace_model::{SpanId, UnixNanos};
 use vivace_query::{QueryError, TraceRequest};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::extract::Query;
 use axum::http::Uri;
 use jiff::tz::TimeZone;
-use vivace_human::{SimpleSearch, SimpleSearchError, read_duration, read_seconds_or_duration, read_time};
+use vivace_input::{SimpleSearch, SimpleSearchError, read_duration, read_seconds_or_duration, read_time};
 use vivace_model::UnixNanos;
 use vivace_query::{QueryError, compute_over};
 use vivace_traceql::{TraceOrder, compile_bytes, parse};

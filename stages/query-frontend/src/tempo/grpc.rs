@@ -3,8 +3,6 @@
 //! Guarantee: each message has metrics, the last one completes the answer, and there is at least one. A query ends in
 //! time, also if its client does not read.
 
-use std::fmt;
-use std::future::Future;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +12,7 @@ use prost::Message;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
-use vivace_human::time_of_number;
+use vivace_input::time_of_number;
 use vivace_memory::Part;
 use vivace_model::UnixNanos;
 use vivace_proto::internal::{FoundTags, PartStream};
@@ -45,20 +43,10 @@ const REPORTS_WAITING: usize = 1;
 type Streamed<M> = Result<Response<PartStream<M>>, Status>;
 
 /// The streams of the API.
-#[derive(Clone)]
-pub struct StreamingApi(Arc<Api>);
-
-impl fmt::Debug for StreamingApi {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StreamingApi").finish_non_exhaustive()
-    }
-}
+#[derive(Clone, Debug)]
+pub struct StreamingApi(pub(crate) Arc<Api>);
 
 impl StreamingApi {
-    pub(crate) const fn new(api: Arc<Api>) -> Self {
-        Self(api)
-    }
-
     fn caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
         self.0.caller(request.metadata().as_ref(), request.extensions()).map_err(|error| error.grpc())
     }

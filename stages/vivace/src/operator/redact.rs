@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tokio::time::sleep;
-use vivace_human::PastedTrace;
+use vivace_input::PastedTrace;
 use vivace_model::{Clock, SystemClock, TraceId, UnixNanos};
 use vivace_operate::{RedactLimits, Redaction, Redactor, Target};
 

@@ -7,7 +7,7 @@ use axum::extract::{Path, State};
 use axum::http::request::Parts;
 use axum::response::Response;
 use axum::routing::{MethodRouter, get};
-use vivace_human::read_duration;
+use vivace_input::read_duration;
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
 

@@ -1,10 +1,10 @@
 //! The tool `critical_path`.
-//! Owns: its lines. Does not own: the path (vivace-model) and its shares (vivace-human), which the terminal has, too.
+//! Owns: its lines. Does not own: the path and its shares (vivace-trace), which the terminal has, too.
 
-use vivace_human::folding::{Share, shares};
-use vivace_human::outline::Outline;
-use vivace_model::OutlineFlags;
 use vivace_query::{QueryError, compute};
+use vivace_trace::OutlineFlags;
+use vivace_trace::folding::{Share, shares};
+use vivace_trace::outline::Outline;
 
 use super::outline::{id_of, operation, remarks, title};
 use crate::mcp::answer::Answer;

@@ -1,14 +1,15 @@
 //! The tool `trace_outline`.
-//! Owns: its lines. Does not own: which spans matter (vivace-human).
+//! Owns: its lines. Does not own: which spans matter (vivace-trace).
 //! Guarantee: every span of a trace can be reached, by `span_id` and `offset`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
-use vivace_human::folding::{Folding, Line};
-use vivace_human::outline::Outline;
-use vivace_model::{OutlineFlags, SpanId, TraceId, UnixNanos};
+use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_query::{QueryError, compute_over};
+use vivace_trace::OutlineFlags;
+use vivace_trace::folding::{Folding, Line};
+use vivace_trace::outline::Outline;
 use vivace_traceql::ast::Kind;
 
 use crate::mcp::answer::Answer;

@@ -8,8 +8,8 @@ use axum::extract::Path;
 use axum::http::{HeaderValue, header};
 use axum::response::Response;
 use axum::routing::get;
-use vivace_human::outline::WaitRows;
 use vivace_query::{Answer, QueryError, Trace, TraceEvents, TraceRequest};
+use vivace_trace::outline::WaitRows;
 
 use self::outline_format::{Format, OutlineAnswer};
 use super::joined;

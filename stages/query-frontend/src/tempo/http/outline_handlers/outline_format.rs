@@ -3,8 +3,8 @@
 
 use std::io::{self, BufWriter, Write};
 
-use vivace_human::outline::Outline;
 use vivace_model::TraceId;
+use vivace_trace::outline::Outline;
 
 use crate::response::json::{self, Object};
 

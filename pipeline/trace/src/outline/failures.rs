@@ -1,8 +1,7 @@
 //! Finds calls that were retried, and where the error of a trace began.
 
-use vivace_model::span_tree::{CLIENT, CLOCK_RESOLUTION, SpanTree};
-
 use super::rows::{Labels, Row};
+use crate::span_tree::{CLIENT, CLOCK_RESOLUTION, SpanTree};
 
 /// Sibling client spans with one target, of which each began after the one before had failed. Sorted by the last.
 pub(super) fn attempts(tree: &SpanTree<Labels>) -> Vec<Vec<usize>> {

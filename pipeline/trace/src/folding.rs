@@ -6,10 +6,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, HashSet};
 use std::ops::Range;
 
-use vivace_model::OutlineFlags;
-use vivace_model::span_tree::{Section, SpanTree};
-
+use crate::OutlineFlags;
 use crate::outline::{Labels, Outline};
+use crate::span_tree::{Section, SpanTree};
 
 /// Siblings of one service and name that are shown; further ones only if each takes a tenth of the time.
 const ALIKE_MAX: usize = 2;

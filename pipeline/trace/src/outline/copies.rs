@@ -3,10 +3,10 @@
 
 use std::cmp::Reverse;
 
-use vivace_model::OutlineFlags;
 use vivace_model::span_time::is_timed;
 
 use super::rows::{Labels, Row};
+use crate::OutlineFlags;
 
 /// A span is compared with this many others of its id, so that a broken id generator costs linear time.
 const COMPARED_MAX: usize = 8;

@@ -2,10 +2,10 @@
 
 use vivace_model::UnixNanos;
 use vivace_model::span_time::start_at_arrival;
-use vivace_model::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 use vivace_proto::internal::{OutlineColumns, OutlineDescription};
 
 use super::*;
+use crate::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
 const MS: u64 = 1_000_000;
 const NOW: u64 = 1_800_000_000_000 * MS;

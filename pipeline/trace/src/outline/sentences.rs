@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use vivace_model::OutlineFlags;
-use vivace_model::span_tree::{CLOCK_RESOLUTION, SERVER};
-
 use super::Outline;
+use crate::OutlineFlags;
+use crate::span_tree::{CLOCK_RESOLUTION, SERVER};
 
 /// Writes a text that comes from spans. Answers for agents mark it as data.
 type Quote = fn(&str) -> String;

@@ -19,15 +19,14 @@ mod tests;
 
 use std::ops::Range;
 
-use vivace_model::OutlineFlags;
-use vivace_model::span_tree::{Section, SpanTree};
-
 pub use self::builder::{InvalidColumns, OutlineBuilder};
 use self::clocks::Adjustments;
 use self::queues::Wait;
 pub use self::queues::WaitRows;
 pub use self::rows::Labels;
 pub use self::sentences::outlasts_root;
+use crate::OutlineFlags;
+use crate::span_tree::{Section, SpanTree};
 
 /// A trace without its attributes. Rows are those of the tree.
 #[derive(Debug)]

@@ -1,13 +1,11 @@
-//! What people type and read, the same in the terminal, in all APIs and for agents.
-//! Owns: the spellings of times, durations and ids; searches without TraceQL; the shape of a trace.
-//! Does not own: the clock and the time zone, which are arguments; how anything is laid out.
+//! Parses what people type, the same in the terminal, in all APIs and for agents.
+//! Owns: the spellings of times, durations and ids; searches without TraceQL.
+//! Does not own: the clock and the time zone, which are arguments.
 //!
 //! The web page has twins of the readers of times and ids. `cases.json` tests both.
 
 mod duration;
-pub mod folding;
 mod id;
-pub mod outline;
 mod simple_search;
 mod time;
 

@@ -1,62 +1,49 @@
 //! Makes the span ids of a trace unique, because clients that draw it rely on that.
-//! Owns: ids of servers that share the id of their client, as in Zipkin and B3, and the parent ids of their children.
-//! Stored spans stay as they were sent. Searches relate such spans in the same way (vivace-block).
+//! Stored spans stay as they were sent.
 
 use std::collections::{HashMap, HashSet};
 
-use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_proto::otlp::trace::{Span, TracesData};
 
-/// The server spans with a shared id.
-struct Servers {
-    /// New id of the first one, which other spans have as their parent.
-    first: u64,
-    /// The new id that was given last; none yet.
-    last: Option<u64>,
-}
+use super::SameId;
 
-/// Gives each server span that shares its client's id a new id. It becomes the child of the client, and the parent of
-/// all other spans below the shared id. New ids are the same for each call.
-pub(crate) fn separate(trace: &mut TracesData) {
-    let spans = |trace: &TracesData| -> Vec<(u64, SpanKind)> {
-        let scopes = trace.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
-        scopes.flat_map(|scope| &scope.spans).map(|span| (number(&span.span_id), span.kind())).collect()
-    };
-    let all = spans(trace);
-    let clients: HashSet<u64> =
-        all.iter().filter(|(_, kind)| *kind == SpanKind::Client).map(|(id, _)| *id).collect();
-    let shared = |(id, kind): (u64, SpanKind)| kind == SpanKind::Server && clients.contains(&id);
-    if !all.iter().any(|span| shared(*span)) {
+/// Gives each server span that shares its client's id a new id, and sets the parent ids by [`SameId`]. New ids are the
+/// same for each call.
+pub fn separate(trace: &mut TracesData) {
+    let scopes = trace.resource_spans.iter_mut().flat_map(|resource| &mut resource.scope_spans);
+    let mut spans: Vec<&mut Span> = scopes.flat_map(|scope| &mut scope.spans).collect();
+    let mut used: HashSet<u64> = spans.iter().map(|span| id_number(&span.span_id)).collect();
+    if used.len() == spans.len() {
         return;
     }
-    let mut used: HashSet<u64> = all.iter().map(|(id, _)| *id).collect();
-    let mut servers: HashMap<u64, Servers> = HashMap::new();
-    for (id, _) in all.iter().filter(|span| shared(**span)) {
-        servers.entry(*id).or_insert_with(|| Servers { first: unused(*id, &mut used), last: None });
+    spans.sort_by_key(|span| span.start_time_unix_nano);
+    let mut ids: Vec<u64> = spans.iter().map(|span| id_number(&span.span_id)).collect();
+    let mut by_id = HashMap::new();
+    for ((span, id), position) in spans.iter().zip(&ids).zip(0..) {
+        by_id.entry(*id).or_insert(SameId::EMPTY).add(position, span.kind);
     }
-    let scopes = trace.resource_spans.iter_mut().flat_map(|resource| &mut resource.scope_spans);
-    for span in scopes.flat_map(|scope| &mut scope.spans) {
-        let id = number(&span.span_id);
-        if shared((id, span.kind())) {
-            let servers = servers.get_mut(&id).expect("all shared ids are there");
-            // Each from the one before: from the shared id, each would try all that were given already.
-            let own = servers.last.map_or(servers.first, |last| unused(last, &mut used));
-            servers.last = Some(own);
-            span.parent_span_id = std::mem::replace(&mut span.span_id, own.to_be_bytes().into());
-        } else if let Some(server) =
-            servers.get(&number(&span.parent_span_id)).filter(|_| !is_own_parent(span))
-        {
-            span.parent_span_id = server.first.to_be_bytes().into();
+    // Each new id derives from the previous one: from the shared id, each would try all that were given already.
+    let mut previous = HashMap::new();
+    for (span, id) in spans.iter().zip(&mut ids) {
+        if by_id[id].client_above(span.kind).is_some() {
+            let previous = previous.entry(*id).or_insert(*id);
+            *previous = unused(*previous, &mut used);
+            *id = *previous;
+        }
+    }
+    for (span, id) in spans.into_iter().zip(&ids) {
+        let parent_id = id_number(&span.parent_span_id);
+        if *id != id_number(&span.span_id) {
+            span.parent_span_id = std::mem::replace(&mut span.span_id, id.to_be_bytes().into());
+        } else if parent_id != *id && previous.contains_key(&parent_id) {
+            span.parent_span_id = ids[by_id[&parent_id].parent() as usize].to_be_bytes().into();
         }
     }
 }
 
-fn is_own_parent(span: &Span) -> bool {
-    span.parent_span_id == span.span_id
-}
-
-/// Ids have eight bytes, or none.
-fn number(id: &[u8]) -> u64 {
+/// A span id as a number; 0 unless it has eight bytes.
+#[must_use]
+pub fn id_number(id: &[u8]) -> u64 {
     id.try_into().map_or(0, u64::from_be_bytes)
 }
 
@@ -73,6 +60,7 @@ fn unused(id: u64, used: &mut HashSet<u64>) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use vivace_proto::otlp::trace::span::SpanKind;
     use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans};
 
     use super::*;
@@ -93,7 +81,7 @@ mod tests {
     fn separated(mut trace: TracesData) -> Vec<(String, u64, u64)> {
         separate(&mut trace);
         let spans = trace.resource_spans.remove(0).scope_spans.remove(0).spans.into_iter();
-        spans.map(|span| (span.name, number(&span.span_id), number(&span.parent_span_id))).collect()
+        spans.map(|span| (span.name, id_number(&span.span_id), id_number(&span.parent_span_id))).collect()
     }
 
     #[test]
@@ -119,6 +107,20 @@ mod tests {
         let found = separated(trace(&[("a", 2, 0, Client), ("b", 2, 0, Server), ("c", 2, 0, Server)]));
         let ids: HashSet<u64> = found.iter().map(|(_, id, _)| *id).collect();
         assert_eq!((ids.len(), found[1].2, found[2].2), (3, 2, 2));
+    }
+
+    #[test]
+    fn of_several_servers_the_earliest_is_the_parent_as_in_the_tree() {
+        use SpanKind::{Client, Internal, Server};
+        let mut sent = trace(&[
+            ("a", 2, 0, Client),
+            ("late", 2, 0, Server),
+            ("early", 2, 0, Server),
+            ("b", 3, 2, Internal),
+        ]);
+        sent.resource_spans[0].scope_spans[0].spans[1].start_time_unix_nano = 1;
+        let found = separated(sent);
+        assert_eq!(found[3].2, found[2].1);
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! Moves spans whose times cannot be right: servers outside their clients, and spans without a plausible date.
 //! Times that can be right stay as they were sent.
 
-use vivace_model::OutlineFlags;
 use vivace_model::span_time::is_timed;
-use vivace_model::span_tree::{CLIENT, CLOCK_RESOLUTION, SERVER, SpanTree};
 
 use super::rows::{Labels, Row};
+use crate::OutlineFlags;
+use crate::span_tree::{CLIENT, CLOCK_RESOLUTION, SERVER, SpanTree};
 
 /// No span takes longer, or starts further from the others.
 const YEAR: u64 = 365 * 24 * 3600 * 1_000_000_000;

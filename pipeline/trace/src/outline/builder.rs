@@ -3,16 +3,17 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-use vivace_model::OutlineFlags;
 use vivace_model::conventions::{Description, SpanFields};
 use vivace_model::schema::LARGE_VALUE_BYTES;
-use vivace_model::span_tree::{CLIENT, SERVER, Section, TreeSpan};
 use vivace_proto::internal::OutlineColumns;
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{ResourceSpans, Span};
 
 use super::rows::{Labels, Row};
+use crate::OutlineFlags;
+use crate::shared_ids::id_number;
+use crate::span_tree::{CLIENT, SERVER, Section, TreeSpan};
 
 /// Memory for a span: itself, its place in the tree, and two sections of the critical path.
 const SPAN_BYTES: usize = size_of::<Row>() + 16 + 2 * size_of::<Section>();
@@ -179,11 +180,10 @@ fn text<'a>(attributes: &'a [KeyValue], key: &str) -> Option<Cow<'a, str>> {
 
 /// The span as it would come in columns.
 fn placed(span: &Span, data: Labels) -> Row {
-    let number = |id: &[u8]| id.try_into().map_or(0, u64::from_be_bytes);
     let start = span.start_time_unix_nano;
     TreeSpan {
-        id: number(&span.span_id),
-        parent_id: number(&span.parent_span_id),
+        id: id_number(&span.span_id),
+        parent_id: id_number(&span.parent_span_id),
         start,
         end: span.end_time_unix_nano.clamp(start, start.saturating_add(i64::MAX as u64)),
         kind: u8::try_from(span.kind).unwrap_or(0),

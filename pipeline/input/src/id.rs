@@ -1,4 +1,4 @@
-//! Ids in what people paste: the id in any spelling, a header, a line of a log, or an address.
+//! Ids in what people paste: the id in any spelling, a header, a line of a log, or a URL.
 //! Guarantee: a text that names several traces is refused. Nothing takes longer than reading the text.
 
 use std::sync::LazyLock;
@@ -21,7 +21,7 @@ const PLACES: [&str; 8] = [
     r"\b([0-9a-f]{15,32}):[0-9a-f]{1,16}:[0-9a-f]{1,16}:[0-9a-f]{1,2}\b",
     r"^(?:b3:\s*)?([0-9a-f]{32}|[0-9a-f]{16})-[0-9a-f]{16}(?:-[01d](?:-[0-9a-f]{16})?)?$",
     r"(?:^|root=)1-([0-9a-f]{8})-([0-9a-f]{24})\b",
-    // The addresses of the web page, of the APIs, of Jaeger and Zipkin; of Grafana.
+    // The URLs of the web page, of the APIs, of Jaeger and Zipkin; of Grafana.
     r"/traces?/([0-9a-f]{1,32})(?:$|[/?#\s])",
     r#""query":\s*"([0-9a-f]{15,32})""#,
     r#"trace[_. -]?id\\?["']?\s*[=:]\s*\\?["']?(?:0x)?([0-9a-f]{1,32})(?:$|[\s"'\\,;&#)\]}])"#,
@@ -169,7 +169,7 @@ fn spelled(text: &str, digits_max: usize) -> Option<String> {
     is_id.then_some(digits)
 }
 
-/// In lower case, without the escapes of addresses and the dashes of UUIDs.
+/// In lower case, without the escapes of URLs and the dashes of UUIDs.
 fn plain(text: &str) -> String {
     let ascii =
         |escape: &Captures<'_>| u8::from_str_radix(&escape[1], 16).map_or('%', char::from).to_string();

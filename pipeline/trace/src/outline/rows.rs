@@ -1,7 +1,7 @@
 //! What an outline keeps of a span.
 
-use vivace_model::OutlineFlags;
-use vivace_model::span_tree::TreeSpan;
+use crate::OutlineFlags;
+use crate::span_tree::TreeSpan;
 
 pub(super) type Row = TreeSpan<Labels>;
 

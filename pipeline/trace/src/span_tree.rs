@@ -9,15 +9,10 @@ mod critical_path;
 mod tests;
 
 pub use critical_path::Section;
+pub use vivace_model::conventions::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
-/// OTLP's number of this kind. Lower numbers are internal spans.
-pub const SERVER: u8 = 2;
-/// OTLP's number of this kind.
-pub const CLIENT: u8 = 3;
-/// OTLP's number of this kind.
-pub const PRODUCER: u8 = 4;
-/// OTLP's number of this kind.
-pub const CONSUMER: u8 = 5;
+use crate::shared_ids::SameId;
+
 /// How far times within one process may be off, in nanoseconds: the JavaScript SDK cuts starts to milliseconds.
 pub const CLOCK_RESOLUTION: u64 = 1_000_000;
 /// In place of a position: there is no such span.
@@ -25,9 +20,8 @@ const NONE: u32 = u32::MAX;
 
 /// Spans in pre-order: depth first, siblings and roots by start, then by id. A position in this order is a row.
 ///
-/// - A server span with the id of a client span is its child, and the parent of the spans that name the id.
-/// - Of other spans with the same id, the first is that parent.
-/// - A span is a root if it names no parent, a missing one or itself, or if it is the first span of a cycle.
+/// [`SameId`] relates spans that share an id.
+/// A span is a root if it names no parent, a missing one or itself, or if it is the first span of a cycle.
 #[derive(Clone, Debug)]
 pub struct SpanTree<T> {
     spans: Vec<TreeSpan<T>>,
@@ -157,15 +151,12 @@ fn parents_of<T>(spans: &[TreeSpan<T>]) -> Vec<u32> {
     by_id.sort_unstable();
     let mut parents = vec![NONE; spans.len()];
     for same in by_id.chunk_by_mut(|a, b| a.0 == b.0).filter(|same| same.len() > 1) {
-        let of_kind = |kind: u8| {
-            let positions = same.iter().map(|(_, position)| *position);
-            positions.filter(move |position| spans[*position as usize].kind == kind)
-        };
-        let (Some(client), Some(server)) = (of_kind(CLIENT).next(), of_kind(SERVER).next()) else {
-            continue;
-        };
-        of_kind(SERVER).for_each(|server| parents[server as usize] = client);
-        same[0].1 = server;
+        let (mut id, kind) = (SameId::EMPTY, |position: u32| spans[position as usize].kind.into());
+        same.iter().for_each(|&(_, position)| id.add(position, kind(position)));
+        for &(_, position) in &*same {
+            parents[position as usize] = id.client_above(kind(position)).unwrap_or(NONE);
+        }
+        same[0].1 = id.parent();
     }
     by_id.dedup_by_key(|(id, _)| *id);
     // Neighbours often have the same parent.

@@ -2,10 +2,9 @@
 
 use std::collections::HashMap;
 
-use vivace_model::OutlineFlags;
-use vivace_model::span_tree::{CLOCK_RESOLUTION, CONSUMER, SpanTree};
-
 use super::rows::{Labels, Row};
+use crate::OutlineFlags;
+use crate::span_tree::{CLOCK_RESOLUTION, CONSUMER, SpanTree};
 
 /// A wait is shown if it takes more than one N-th of the trace.
 const WAIT_ONE_IN: u64 = 20;

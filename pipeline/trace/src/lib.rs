@@ -1,0 +1,11 @@
+//! The shape of one trace, the same on the page, in the terminal and for agents.
+//! Owns: which span is the parent of which, the critical path, the outline, and which spans are folded.
+//! Does not own: finding the spans, or how they are laid out.
+
+pub mod folding;
+pub mod outline;
+mod outline_flags;
+pub mod shared_ids;
+pub mod span_tree;
+
+pub use outline_flags::OutlineFlags;
