@@ -25,6 +25,13 @@ use crate::OwnTraces;
 /// that the store does not answer. The library of MCP would log several lines for each request. The configured level
 /// can override this.
 const QUIET: &str = "object_store=error,rmcp=off";
+/// Crates of earlier releases, each with a crate that has some of its code now, and so inherits its log level.
+const MOVED: [(&str, &str); 4] = [
+    ("vivace_query_frontend", "vivace_query"),
+    ("vivace_query_frontend", "vivace_analysis"),
+    ("vivace_build", "vivace_block_builder"),
+    ("vivace_block", "vivace_merge"),
+];
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 
 /// How log lines look.
@@ -84,7 +91,11 @@ impl TelemetryConfig {
     }
 
     fn filter(&self) -> EnvFilter {
-        EnvFilter::new(format!("{QUIET},{}", self.log_level))
+        let inherited = self.log_level.split(',').flat_map(|directive| {
+            let (target, level) = directive.trim().split_once('=').unwrap_or_default();
+            MOVED.iter().filter(move |(old, _)| *old == target).map(move |(_, new)| format!("{new}={level},"))
+        });
+        EnvFilter::new(format!("{QUIET},{}{}", inherited.collect::<String>(), self.log_level))
     }
 }
 
@@ -147,6 +158,15 @@ fn allows_colors(is_terminal: bool, no_color: Option<&OsStr>, term: Option<&OsSt
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_log_level_follows_code_that_moved_to_another_crate() {
+        let config = TelemetryConfig {
+            log_level: "warn,vivace_query_frontend=debug".into(),
+            ..TelemetryConfig::default()
+        };
+        assert!(config.filter().to_string().contains("vivace_query=debug"));
+    }
 
     #[test]
     fn levels_are_checked() {
