@@ -103,8 +103,8 @@ test("an empty answer says why, and links to the query that was meant", async ({
     ["", "[data-row]"],
     [" | rate()", ".series canvas"],
   ] as const) {
-    await page.goto(`${demo.server.url}/search?${demo.times}&q={ resource.service.name = "chekout" }${stage}`);
-    await page.locator("[data-suggestion]").getByRole("link", { name: '"checkout"' }).click();
+    await page.goto(`${demo.server.url}/search?${demo.times}&q={ name =~ "PlaceOrder" }${stage}`);
+    await page.locator("[data-suggestion]").getByRole("link", { name: ".*PlaceOrder.*" }).click();
     await expect(page.locator(shown).first()).toBeVisible();
   }
 });

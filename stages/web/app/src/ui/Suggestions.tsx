@@ -2,6 +2,7 @@
 
 import { For, type JSX } from "solid-js";
 import { hrefWith } from "../address";
+import { finding } from "../box/check";
 
 /** A suggested query ends its sentence. It may have backticks itself. */
 const SUGGESTION = /^(.*?Did you mean )`(.*)`\?$/s;
@@ -25,10 +26,14 @@ function sentence(suggestion: string): JSX.Element {
   );
 }
 
+/** The search box may offer the same query already. */
+const isNew = (suggestion: string): boolean =>
+  (SUGGESTION.exec(suggestion)?.[2] ?? "") !== finding()?.correction?.query;
+
 /** `notice` sets the suggestions off from results. */
 export function Suggestions(props: { sentences: string[] | undefined; notice?: boolean }): JSX.Element {
   return (
-    <For each={props.sentences}>
+    <For each={props.sentences?.filter(isNew)}>
       {(suggestion) => (
         <p classList={{ notice: props.notice }} data-suggestion>
           {sentence(suggestion)}
