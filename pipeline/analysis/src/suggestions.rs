@@ -31,7 +31,6 @@ use tracing::error;
 use vivace_api::{QueryCheck, QueryPosition};
 use vivace_query::{QueryError, compute};
 use vivace_runtime::caught;
-use vivace_traceql::ast::Literal;
 use vivace_traceql::{ParseError, Series, parse};
 
 use self::findings::Findings;
@@ -69,14 +68,6 @@ impl Outcome<'_> {
             }
         }
     }
-
-    /// Whether a series has a value for this label.
-    fn has_label(self, name: &str) -> bool {
-        let Self::Series(all) = self else { return false };
-        all.iter()
-            .flat_map(|series| &series.labels)
-            .any(|(own, value)| **own == *name && *value != Literal::Nil)
-    }
 }
 
 impl<'a> SentQuery<'a> {
@@ -90,8 +81,8 @@ impl<'a> SentQuery<'a> {
             lints::check(&mut lookups, &mut findings).await;
             if outcome.is_empty() {
                 empty::explain(&mut lookups, &mut findings).await;
-            } else {
-                lints::check_groups(&mut lookups, &mut findings, |name| outcome.has_label(name)).await;
+            } else if let Outcome::Series(series) = outcome {
+                lints::check_groups(&mut lookups, &mut findings, series).await;
             }
             computed(move || Some(findings.sentences())).await
         });
@@ -145,7 +136,7 @@ async fn check_invalid(mut lookups: Lookups<'_>, text: &str, error: ParseError) 
         ParseError::Invalid { message } => (message, None),
     };
     let guess = best_effort(async { syntax_errors::guess(&mut lookups, examined(text)?).await }).await;
-    let note = guess.as_ref().map_or("", |it| it.note());
+    let note = guess.as_ref().map_or("", |it| it.note);
     let problem = format!("{}. {note}", syntax_errors::problem(text, message)).trim_end().to_owned();
     QueryCheck { valid: false, problem: Some(problem), position, correction: guess.map(|it| it.query) }
 }

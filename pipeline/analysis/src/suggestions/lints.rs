@@ -2,12 +2,15 @@
 
 use std::sync::Arc;
 
-use vivace_traceql::ast::{FieldExpr, Intrinsic, Literal, MetricsExpr, Query, ScalarExpr, Stage, Target};
+use vivace_traceql::Series;
+use vivace_traceql::ast::{
+    Attribute, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, ScalarExpr, Stage, Target,
+};
 
 use super::conditions::{Condition, comparisons, functions, pipelines};
 use super::findings::{Finding, Findings};
 use super::lookups::{Lookups, computed};
-use super::misspellings::correct_name;
+use super::misspellings::correct_names;
 use super::names::Names;
 use super::written::{Written, duration};
 
@@ -69,20 +72,13 @@ fn without_unit(value: &Literal) -> Option<String> {
         .then(|| format!("A duration without a unit is in nanoseconds: {value} means {value}ns."))
 }
 
-/// Attributes in `by (…)` that no series has a value of, as no span has them.
-pub(super) async fn check_groups(
-    lookups: &mut Lookups<'_>,
-    findings: &mut Findings,
-    has_label: impl Fn(&str) -> bool,
-) {
-    let mut meant = findings.meant.clone();
-    for function in functions(&mut meant) {
-        let MetricsExpr::Pipeline { by, .. } = function else { continue };
-        for attribute in by {
-            if !has_label(&attribute.written) {
-                correct_name(lookups, findings, attribute).await;
-            }
-        }
+/// Corrects names if no series has a value for an attribute of `by (…)`.
+pub(super) async fn check_groups(lookups: &mut Lookups<'_>, findings: &mut Findings, all: &[Series]) {
+    let labels = || all.iter().flat_map(|series| &series.labels).filter(|(_, value)| *value != Literal::Nil);
+    let is_absent = |by: &Attribute| labels().all(|(name, _)| *name != by.written);
+    let lacks_label =
+        |it: &mut MetricsExpr| matches!(it, MetricsExpr::Pipeline { by, .. } if by.iter().any(is_absent));
+    if functions(&mut findings.meant).into_iter().any(lacks_label) {
+        correct_names(lookups, findings).await;
     }
-    findings.meant = meant;
 }

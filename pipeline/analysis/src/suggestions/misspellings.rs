@@ -53,11 +53,18 @@ pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
     correct_names(lookups, findings).await;
 }
 
-/// Applies [`correct_name`] to all attributes of the query.
+/// Reports each attribute that no span has, and replaces it by the one that was meant.
 pub(super) async fn correct_names(lookups: &mut Lookups<'_>, findings: &mut Findings) {
     let mut meant = findings.meant.clone();
     for attribute in attributes(&mut meant) {
-        correct_name(lookups, findings, attribute).await;
+        let Some(names) = names_without(lookups, attribute).await else { continue };
+        let Unknown { reason, meant } = unknown(names, attribute).await;
+        if let Some(meant) = meant {
+            *attribute = meant;
+            findings.changed(reason);
+        } else {
+            findings.say(reason);
+        }
     }
     findings.meant = meant;
 }
@@ -70,22 +77,6 @@ pub(super) async fn names_without(lookups: &mut Lookups<'_>, attribute: &Attribu
     let names = lookups.names().await.filter(|names| !names.has(attribute))?;
     let exists = lookups.matches(&attribute.is_present()).await?;
     (!exists).then_some(names)
-}
-
-/// Says so if no span has the attribute, and replaces it by the one that was meant.
-pub(super) async fn correct_name(
-    lookups: &mut Lookups<'_>,
-    findings: &mut Findings,
-    attribute: &mut Attribute,
-) {
-    let Some(names) = names_without(lookups, attribute).await else { return };
-    let Unknown { reason, meant } = unknown(names, attribute).await;
-    if let Some(meant) = meant {
-        *attribute = meant;
-        findings.changed(reason);
-    } else {
-        findings.say(reason);
-    }
 }
 
 /// What is wrong with a condition whose attribute no span has.

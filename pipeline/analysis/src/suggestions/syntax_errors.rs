@@ -30,19 +30,8 @@ const USUAL_EXAMPLE: &str = r#"{ resource.service.name = "checkout" && duration 
 /// The query that was probably meant.
 pub(super) struct Guess {
     pub(super) query: String,
-    /// Whether an order or a limit was dropped.
-    has_left_out: bool,
-}
-
-impl Guess {
     /// What was dropped, as a sentence and a blank; empty if nothing was.
-    pub(super) const fn note(&self) -> &'static str {
-        if self.has_left_out {
-            "Order and limit are options of a search, not parts of its query. "
-        } else {
-            ""
-        }
-    }
+    pub(super) note: &'static str,
 }
 
 /// Repairs the syntax, then names and values.
@@ -69,7 +58,9 @@ pub(super) async fn guess(lookups: &mut Lookups<'_>, text: String) -> Option<Gue
         }
     }
     misspellings::correct_names(lookups, &mut findings).await;
-    computed(move || Some(Guess { query: printed(&findings.meant)?, has_left_out })).await
+    let note =
+        if has_left_out { "Order and limit are options of a search, not parts of its query. " } else { "" };
+    computed(move || Some(Guess { query: printed(&findings.meant)?, note })).await
 }
 
 /// The parser's message. Of an unknown name, the parser sees the part before the first dot, and can only guess at its
@@ -89,7 +80,7 @@ pub(super) fn advice(text: &str, guess: Option<Guess>) -> String {
     let fitting = EXAMPLES.iter().find(|(words, _)| words.iter().any(|word| start.contains(word)));
     let example =
         || format!("A query looks like `{}`.", fitting.map_or(USUAL_EXAMPLE, |(_, example)| example));
-    guess.map_or_else(example, |it| it.note().to_owned() + &did_you_mean(&it.query)) + super::SEE_DOCS
+    guess.map_or_else(example, |it| it.note.to_owned() + &did_you_mean(&it.query)) + super::SEE_DOCS
 }
 
 #[cfg(test)]

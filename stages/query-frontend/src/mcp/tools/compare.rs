@@ -75,6 +75,9 @@ async fn compare(call: Call) -> Result<Answer, QueryError> {
     });
     let lines = differences.iter().take(call.arguments.number(LIMIT)).map(|it| line(it, all));
     answer.list(lines, differences.len(), "attributes that differ; raise limit");
+    if found.warnings.truncated.is_some() || differences.iter().any(|it| it.alike.len() > ALIKE_MAX) {
+        answer.leave_out("attributes beyond the limit of a query or of a line; narrow query");
+    }
     let suspect = if all == Sides::default() { spans } else { Pipeline::filter([selection]) };
     answer.suggestions(&call.suggestions(&suspect.to_string(), Outcome::Count(all.selected as usize)).await?);
     Ok(answer)
