@@ -31,10 +31,10 @@ pub(crate) struct BlockJob {
     pub(crate) message: SearchJob,
     /// Offset of its intervals against those of the query.
     shift: u32,
-    key: Vec<u8>,
+    key: CacheKey,
 }
 
-/// The key of a result that covers more than one block. In the key of a block, the search has the tenant and the mask.
+/// The key of a result. In the key of a block, the search has the tenant and the mask.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CacheKey(Vec<u8>);
 
@@ -68,7 +68,7 @@ impl ResultCache {
             key.extend_from_slice(block.path().as_ref().as_bytes());
             let message =
                 SearchJob { search: Some(search), blocks: vec![requested.clone()], ..SearchJob::default() };
-            Some(BlockJob { message, shift, key })
+            Some(BlockJob { message, shift, key: CacheKey(key) })
         });
         Some(parts.collect())
     }
@@ -79,7 +79,7 @@ impl ResultCache {
         self.answers
             .as_ref()
             .zip(parts)
-            .is_some_and(|(answers, parts)| parts.iter().all(|part| answers.contains(&part.key)))
+            .is_some_and(|(answers, parts)| parts.iter().all(|part| answers.contains(&part.key.0)))
     }
 
     /// A hit reserves as much memory as the answer of a querier.
@@ -88,17 +88,15 @@ impl ResultCache {
         job: &BlockJob,
         budget: &MemoryBudget,
     ) -> Result<Option<SearchJobAnswer>, QueryError> {
-        let Some(bytes) = self.get_bytes(&job.key).await else { return Ok(None) };
+        let Some(bytes) = self.get_encoded(&job.key).await else { return Ok(None) };
         let answer = SearchJobAnswer::reserved(budget, bytes.len())?;
         Ok(decoded(bytes).map(|found| SearchJobAnswer { found, ..answer }))
     }
 
     pub(crate) async fn insert(&self, job: &BlockJob, answer: &SearchJobAnswer) {
-        let Some(answers) = &self.answers else { return };
         // An older querier does not extrapolate. Its answer must not outlast the update.
-        if job.message.search.as_ref().is_some_and(Search::extrapolates)
-            && answer.found.iter().any(is_unweighted)
-        {
+        let extrapolates = job.message.search.as_ref().is_some_and(Search::extrapolates);
+        if extrapolates && answer.found.iter().any(is_unweighted) {
             return;
         }
         let mut bytes = Vec::new();
@@ -106,23 +104,18 @@ impl ResultCache {
             let part = SearchJobPart { found: Some(found.clone()), ..SearchJobPart::default() };
             bytes.extend(part.encode_length_delimited_to_vec());
         }
-        answers.insert(job.key.clone(), bytes.into()).await;
-        self.metrics.cache_bytes.set(i64::try_from(answers.bytes()).unwrap_or(i64::MAX));
+        self.insert_encoded(&job.key, bytes.into()).await;
     }
 
-    /// A result that covers more than one block.
-    pub(crate) async fn get_other(&self, key: &CacheKey) -> Option<Bytes> {
-        self.get_bytes(&key.0).await
-    }
-
-    async fn get_bytes(&self, key: &Vec<u8>) -> Option<Bytes> {
-        let known = self.answers.as_ref()?.get(key).await;
+    /// An encoded result.
+    pub(crate) async fn get_encoded(&self, key: &CacheKey) -> Option<Bytes> {
+        let known = self.answers.as_ref()?.get(&key.0).await;
         let counter = if known.is_some() { &self.metrics.cache_hits } else { &self.metrics.cache_misses };
         counter.inc();
         known
     }
 
-    pub(crate) async fn insert_other(&self, key: &CacheKey, result: Bytes) {
+    pub(crate) async fn insert_encoded(&self, key: &CacheKey, result: Bytes) {
         let Some(answers) = &self.answers else { return };
         answers.insert(key.0.clone(), result).await;
         self.metrics.cache_bytes.set(i64::try_from(answers.bytes()).unwrap_or(i64::MAX));

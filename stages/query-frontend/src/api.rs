@@ -1,5 +1,6 @@
 //! What the handlers of all APIs share: the engine, and who the sender of a request is to it.
 
+use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -64,5 +65,11 @@ impl Api {
         range: Option<Range<UnixNanos>>,
     ) -> SentQuery<'a> {
         SentQuery { engine: &self.engine, caller, text, range }
+    }
+}
+
+impl fmt::Debug for Api {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.engine.fmt(f)
     }
 }

@@ -27,7 +27,7 @@ pub struct Dependencies {
 }
 
 /// Answers queries. Cheap to clone; all clones are one query-frontend.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct QueryFrontend(Arc<Api>);
 
 impl QueryFrontend {
@@ -55,7 +55,7 @@ impl QueryFrontend {
     /// Jaeger's query API as a gRPC service.
     #[must_use]
     pub fn jaeger_server(&self) -> JaegerApi {
-        JaegerApi::new(&self.0)
+        JaegerApi(Arc::clone(&self.0))
     }
 
     /// The engine that answers its queries.
@@ -65,7 +65,7 @@ impl QueryFrontend {
 
     #[cfg(test)]
     pub(crate) fn streaming_api(&self) -> StreamingApi {
-        StreamingApi::new(Arc::clone(&self.0))
+        StreamingApi(Arc::clone(&self.0))
     }
 }
 
@@ -77,12 +77,6 @@ pub fn web_pages(config: &Config) -> Option<WebPages> {
         format!("{}{start}", config.http_api_prefix)
     });
     WebPages::new(&config.cors_origins, paths)
-}
-
-impl fmt::Debug for QueryFrontend {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("QueryFrontend").field("engine", &self.0.engine).finish_non_exhaustive()
-    }
 }
 
 impl fmt::Debug for Dependencies {

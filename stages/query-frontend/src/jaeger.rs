@@ -45,6 +45,10 @@ pub(crate) fn routes(api: &Arc<Api>) -> Routes {
     let table = http::table().into_iter().chain(ui::table(&api.config)).collect();
     let version_2 = || async { Status::unimplemented(VERSION_2).into_http::<Body>() };
     serve(api, std::slice::from_ref(&api.config.http_api_prefix), table)
-        .route(&format!("/{}/{{*call}}", JaegerApi::NAME), Need::READ, any_service(JaegerApi::new(api)))
+        .route(
+            &format!("/{}/{{*call}}", JaegerApi::NAME),
+            Need::READ,
+            any_service(JaegerApi(Arc::clone(api))),
+        )
         .route("/jaeger.api_v2.QueryService/{*call}", Need::READ, any(version_2))
 }

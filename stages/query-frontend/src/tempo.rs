@@ -30,5 +30,5 @@ pub(crate) fn routes(api: &Arc<Api>) -> Routes {
 
 /// The streams of the API as a gRPC service.
 pub(crate) fn streaming_server(api: &Arc<Api>) -> StreamingQuerierServer<StreamingApi> {
-    StreamingQuerierServer::new(StreamingApi::new(Arc::clone(api)))
+    StreamingQuerierServer::new(StreamingApi(Arc::clone(api)))
 }

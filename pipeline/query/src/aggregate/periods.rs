@@ -69,7 +69,8 @@ impl Engine {
             let (keys, mut missing) = (answer.absorb(keys), Vec::new());
             let mut sum = Groups::new(&aggregate, &self.memory);
             for period in start / PERIOD..end.div_ceil(PERIOD) {
-                match if let Some(key) = keys.get(&period) { self.cache.get_other(key).await } else { None } {
+                match if let Some(key) = keys.get(&period) { self.cache.get_encoded(key).await } else { None }
+                {
                     Some(cached) => sum = compute(move || add(sum, cached)).await?,
                     None => missing.push(period),
                 }
@@ -85,7 +86,7 @@ impl Engine {
                     compute(move || Ok((encoded(&groups, grid), groups.into_memory()))).await?;
                 for (period, result) in periods.iter().zip(results) {
                     if let Some(key) = keys.get(period).filter(|_| is_complete) {
-                        self.cache.insert_other(key, result.clone()).await;
+                        self.cache.insert_encoded(key, result.clone()).await;
                     }
                     sum = compute(move || add(sum, result)).await?;
                 }

@@ -356,7 +356,11 @@ impl<'a> JobRunner<'a> {
                 let SearchJobAnswer { found, permit, .. } = answer;
                 Ok(Some(RunnerEvent::JobDone { shard, purpose: job.purpose, found, permit }))
             }
-            Err(JobFailure::Query(error)) => Err(client_error(error)),
+            // Queriers reject invalid queries; that is an error of the client, not of the querier.
+            Err(JobFailure::Query(QueryError::Job(status))) if status.code() == Code::InvalidArgument => {
+                Err(QueryError::Invalid(status.message().to_owned()))
+            }
+            Err(JobFailure::Query(error)) => Err(error),
             Err(JobFailure::Stale(message)) => Ok(Some(self.replan(shard, ReplanReason::View(message)))),
             Err(JobFailure::Block(block)) if block.missing => {
                 Ok(Some(self.replan(shard, ReplanReason::Block(block))))
@@ -420,15 +424,5 @@ impl Totals {
         self.spans_inspected += metrics.spans_inspected;
         self.traces_inspected += metrics.traces_inspected;
         JobCosts::add(&mut self.costs, metrics.costs);
-    }
-}
-
-/// Queriers reject invalid queries; that is an error of the client, not of the querier.
-fn client_error(error: QueryError) -> QueryError {
-    match error {
-        QueryError::Job(status) if status.code() == Code::InvalidArgument => {
-            QueryError::Invalid(status.message().to_owned())
-        }
-        other => other,
     }
 }

@@ -115,15 +115,12 @@ impl Dispatcher {
                 bytes = job.bytes_estimated() as i64,
             );
             let attempt = job.attempt(&member.service, &self.budget).instrument(span.clone());
-            let failure = match attempt.await {
+            let status = match attempt.await {
                 Ok(answer) => return Ok(answer),
-                Err(failure) => failure,
+                Err(AttemptError::Refused(error)) => return Err(JobFailure::Query(error)),
+                Err(AttemptError::Failed(status)) => status,
             };
             drop(load);
-            let status = match failure {
-                AttemptError::Refused(error) => return Err(JobFailure::Query(error)),
-                AttemptError::Failed(status) => status,
-            };
             span.record("otel.status_description", status.message());
             if let Some(block) = UnreadableBlock::of(&status) {
                 return Err(JobFailure::Block(block));
@@ -132,7 +129,7 @@ impl Dispatcher {
             if is_disconnected {
                 self.queriers.lost(&member);
             }
-            match status.code() {
+            let is_final = match status.code() {
                 Code::FailedPrecondition => return Err(JobFailure::Stale(status.message().to_owned())),
                 // The job exceeds a limit of queriers, so it would fail everywhere.
                 Code::OutOfRange => {
@@ -141,16 +138,14 @@ impl Dispatcher {
                     return Err(JobFailure::Query(error(status.message().to_owned())));
                 }
                 // These errors are the same everywhere.
-                Code::InvalidArgument | Code::DataLoss => {
-                    return Err(JobFailure::Query(QueryError::Job(status)));
-                }
+                Code::InvalidArgument | Code::DataLoss => true,
                 // It panicked, most likely on data that makes others panic, too.
-                Code::Internal if !is_disconnected && !tried.is_empty() => {
-                    return Err(JobFailure::Query(QueryError::Job(status)));
-                }
+                Code::Internal if !is_disconnected && !tried.is_empty() => true,
                 // Also if the querier is too old for the job or a block (`Unimplemented`): another one may be newer.
-                _ if tried.len() == RETRIES_MAX => return Err(JobFailure::Query(QueryError::Job(status))),
-                _ => {}
+                _ => tried.len() == RETRIES_MAX,
+            };
+            if is_final {
+                return Err(JobFailure::Query(QueryError::Job(status)));
             }
             debug!(querier = member.address, code = ?status.code(), message = status.message(), "job failed; trying again");
             self.metrics.retries.inc();

@@ -24,10 +24,7 @@ pub(crate) fn ledger_problem(error: &LedgerError) -> String {
     let problem = error.explain();
     match error {
         LedgerError::TooNew { .. } => format!("queries fail that need the partition: {problem}"),
-        LedgerError::Unavailable { .. }
-        | LedgerError::Conflict { .. }
-        | LedgerError::Corrupt { .. }
-        | LedgerError::Invalid { .. } => problem,
+        _ => problem,
     }
 }
 

@@ -6,7 +6,6 @@ mod encoded_codec;
 mod reply;
 
 use std::convert::Infallible;
-use std::fmt;
 use std::sync::Arc;
 use std::task::{self, Poll};
 use std::time::Duration;
@@ -58,26 +57,14 @@ pub(crate) enum Method {
 }
 
 /// Jaeger's query API as a gRPC service.
-#[derive(Clone)]
-pub struct JaegerApi(Arc<Api>);
+#[derive(Clone, Debug)]
+pub struct JaegerApi(pub(crate) Arc<Api>);
 
 /// One call. On the wire, an answer of one message is a stream like the others.
 struct Call {
     api: Arc<Api>,
     route: &'static str,
     method: Method,
-}
-
-impl JaegerApi {
-    pub(crate) fn new(api: &Arc<Api>) -> Self {
-        Self(Arc::clone(api))
-    }
-}
-
-impl fmt::Debug for JaegerApi {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("JaegerApi").finish_non_exhaustive()
-    }
 }
 
 impl NamedService for JaegerApi {

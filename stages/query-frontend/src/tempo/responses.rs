@@ -77,8 +77,8 @@ fn text(value: label_value::Value) -> String {
             let sign = if value < 0 { "-" } else { "" };
             format!("{sign}{}", go_duration(Duration::from_nanos(value.unsigned_abs())))
         }
-        label_value::Value::Status(number) => Status::from_number(wire(number)).name().to_owned(),
-        label_value::Value::Kind(number) => Kind::from_number(wire(number)).name().to_owned(),
+        label_value::Value::Status(number) => Status::from_number(number.cast_signed()).name().to_owned(),
+        label_value::Value::Kind(number) => Kind::from_number(number.cast_signed()).name().to_owned(),
     }
 }
 
@@ -92,10 +92,6 @@ const fn type_name(value: &label_value::Value) -> &'static str {
         label_value::Value::Duration(_) => "duration",
         label_value::Value::Status(_) | label_value::Value::Kind(_) => "keyword",
     }
-}
-
-fn wire(number: u32) -> i32 {
-    i32::try_from(number).unwrap_or(0)
 }
 
 /// The type and text of all values that are set.

@@ -44,7 +44,10 @@ impl TagLookup {
                 return Ok(Answer::new(FoundTags { values, ..FoundTags::default() }));
             }
             Subject::Tag(tag) => {
-                Tags::Values(Attribute::parse(&tag).map_err(|error| QueryError::Invalid(error.to_string()))?)
+                let parsed =
+                    Attribute::parse(&tag).map_err(|error| QueryError::Invalid(error.to_string()))?;
+                // Queriers and the remote source get the tag as the client has spelled it.
+                Tags::Values(Attribute { written: tag.into(), ..parsed })
             }
         };
         let filter = engine.parse_filter(caller, &self.filter).await?;

@@ -258,5 +258,7 @@ async fn what_needs_no_history_sends_no_request() {
     }
     let alone = new.get(&path("/api/search?limit=500", "{ }", 0..6000), &[("x-vivace-history", "off")]).await;
     assert_eq!(alone.json()["traces"].as_array().unwrap().len(), 75);
+    let headers = [("x-vivace-history", "off"), ("accept", "application/x-ndjson")];
+    assert_eq!(new.get(&path("/api/search?limit=500", "{ }", 0..6000), &headers).await.status, 200);
     assert_eq!(server.requests.lock().len(), 0);
 }

@@ -1,8 +1,7 @@
 //! `/api/traces/{id}` and `/api/v2/traces/{id}`.
 
-use axum::body::Body;
 use axum::extract::Path;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse, Response};
 use prost::Message;
 use vivace_proto::tempopb::{PartialStatus, Trace, TraceByIdMetrics, TraceByIdResponse};
@@ -27,7 +26,7 @@ pub(super) async fn v1(Path(id): Path<String>, request: ApiRequest) -> Result<Re
         found.warnings.require_complete()?;
     }
     let description = describe_trace(&api.engine, &found);
-    let mut response = if found.value.spans == 0 {
+    let response = if found.value.spans == 0 {
         crate::error::not_found(TRACE_NOT_FOUND)
     } else {
         let (format, spans, permit) = (Format::of(&headers), found.value.spans, found.memory);
@@ -37,8 +36,7 @@ pub(super) async fn v1(Path(id): Path<String>, request: ApiRequest) -> Result<Re
             Format::Json => written(spans, permit, move |out| json::trace_v1(out, &trace.resource_spans))?,
         }
     };
-    response.headers_mut().extend(description);
-    Ok(response)
+    Ok((description, response).into_response())
 }
 
 /// The trace with metrics and status: empty if there is no such trace, truncated if it is too large, with a filter only
@@ -63,28 +61,22 @@ pub(super) async fn v2_response(
     headers: &HeaderMap,
 ) -> Result<Response, QueryError> {
     let description = describe_trace(&api.engine, &found);
-    let message = found.warnings.message();
+    let (message, spans, memory) = (found.warnings.message(), found.value.spans, found.memory);
     let status = if message.is_none() { PartialStatus::Complete } else { PartialStatus::Partial };
     let answer = TraceByIdResponse {
         trace: Some(Trace { resource_spans: found.value.data.resource_spans }),
         metrics: Some(TraceByIdMetrics { inspected_bytes: found.totals.bytes_inspected }),
         status: status.into(),
-        message: message
-            .unwrap_or_else(|| if found.value.spans == 0 { TRACE_NOT_FOUND } else { "" }.to_owned()),
+        message: message.unwrap_or_else(|| if spans == 0 { TRACE_NOT_FOUND } else { "" }.to_owned()),
     };
-    let mut response = match Format::of(headers) {
-        Format::Protobuf => protobuf(answer, found.value.spans, found.memory).await?,
+    let response = match Format::of(headers) {
+        Format::Protobuf => protobuf(answer, spans, memory).await?,
         Format::Json if accepts_simplified(headers) => {
-            as_simplified(written(found.value.spans, found.memory, move |out| {
-                simplified::trace(out, &answer)
-            })?)
+            as_simplified(written(spans, memory, move |out| simplified::trace(out, &answer))?)
         }
-        Format::Json => {
-            written(found.value.spans, found.memory, move |out| json::trace_by_id_response(out, &answer))?
-        }
+        Format::Json => written(spans, memory, move |out| json::trace_by_id_response(out, &answer))?,
     };
-    response.headers_mut().extend(description);
-    Ok(response)
+    Ok((description, response).into_response())
 }
 
 /// The generations of ancestors and descendants that are returned with the spans that match `q`.
@@ -99,10 +91,6 @@ fn hierarchy(params: &Params) -> Result<Hierarchy, QueryError> {
     Ok(Hierarchy { ancestors, descendants: generations("match_depth", 0)? })
 }
 
-fn response(format: Format, body: Body) -> Response {
-    (StatusCode::OK, [(header::CONTENT_TYPE, format.content_type())], body).into_response()
-}
-
 /// `permit` is released when the answer has been encoded: from then on hyper owns the bytes.
 async fn protobuf(
     message: impl Message + 'static,
@@ -114,5 +102,5 @@ async fn protobuf(
         Ok(message.encode_to_vec())
     };
     let bytes = if spans <= SPANS_INLINE_MAX { encode()? } else { compute(encode).await? };
-    Ok(response(Format::Protobuf, bytes.into()))
+    Ok(([(header::CONTENT_TYPE, Format::Protobuf.content_type())], bytes).into_response())
 }
