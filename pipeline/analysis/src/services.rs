@@ -62,7 +62,7 @@ pub async fn operations(scope: Scope, spans: Pipeline) -> Result<Vec<(Operation,
     let read = move |groups: &Groups| {
         let mut rows: Vec<_> =
             groups.of(all).map(|group| (operation(group), Latency::of(&group.total()))).collect();
-        rows.sort_by_key(|(_, latency)| Reverse(latency.requests));
+        rows.sort_by_cached_key(|((name, kind), it)| (Reverse(it.requests), name.clone(), kind.name()));
         rows
     };
     scope.read(aggregate, read).await

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use indexmap::IndexMap;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::TraceId;
 use vivace_traceql::ast::{Attribute, Intrinsic, Literal, MetricsFunction, Status, Target};
@@ -14,8 +15,9 @@ use super::request::{Aggregate, GroupingId};
 use super::stats::{Bucket, Stats, merge_equal};
 use crate::QueryError;
 
-/// Bytes of a group in its tree, whose nodes are at least half full.
-const GROUP_BYTES: usize = 4 * size_of::<Vec<u8>>();
+/// Bytes of a group in its hash table, which is at least half full.
+const GROUP_BYTES: usize = 5 * size_of::<Vec<u8>>();
+const RESERVED_AT_ONCE: usize = 4 << 10;
 
 /// The groups of each grouping.
 #[derive(Debug)]
@@ -24,6 +26,7 @@ pub struct Groups {
     pub(super) sampling: Sampling,
     /// The memory that merging the series took.
     pub(super) series_bytes: usize,
+    bytes: usize,
     memory: Permit,
 }
 
@@ -31,7 +34,7 @@ pub struct Groups {
 #[derive(Debug)]
 pub(super) struct Table {
     by: Vec<Attribute>,
-    pub(super) rows: BTreeMap<Vec<LabelKey>, Vec<(u32, Stats)>>,
+    pub(super) rows: IndexMap<Vec<LabelKey>, Vec<(u32, Stats)>, ahash::RandomState>,
 }
 
 /// The spans that have the same values in the attributes of their grouping.
@@ -45,12 +48,13 @@ pub struct Group<'a> {
 
 impl Groups {
     pub(super) fn new(aggregate: &Aggregate, memory: &Arc<Governor>) -> Self {
-        let tables = aggregate.groupings.iter().map(|it| Table { by: it.by.clone(), rows: BTreeMap::new() });
+        let tables =
+            aggregate.groupings.iter().map(|it| Table { by: it.by.clone(), rows: IndexMap::default() });
         let memory = memory.empty(Part::Groups);
-        Self { tables: tables.collect(), sampling: Sampling::default(), series_bytes: 0, memory }
+        Self { tables: tables.collect(), sampling: Sampling::default(), series_bytes: 0, bytes: 0, memory }
     }
 
-    /// The groups of a grouping, ordered by their labels.
+    /// The groups of a grouping. Their order depends on that of the jobs.
     pub fn of(&self, grouping: GroupingId) -> impl Iterator<Item = Group<'_>> {
         let Table { by, rows } = &self.tables[grouping.0];
         rows.iter().map(move |(labels, intervals)| Group { by, labels, intervals })
@@ -113,17 +117,27 @@ impl Groups {
         intervals: impl Iterator<Item = (u32, Stats)>,
     ) -> Result<(), QueryError> {
         let bytes_of = |row: &[(u32, Stats)]| row.iter().map(|(_, stats)| stats.bytes()).sum::<usize>();
-        let mut bytes = self.memory.bytes();
         let row = self.tables[grouping].rows.entry(labels).or_insert_with_key(|labels| {
-            bytes +=
+            self.bytes +=
                 GROUP_BYTES + size_of_val(&labels[..]) + labels.iter().map(LabelKey::bytes).sum::<usize>();
             Vec::with_capacity(1)
         });
-        bytes -= bytes_of(row);
-        row.extend(intervals);
-        merge_equal(row, |it| it.0, |kept, equal| kept.1.add(&equal.1));
-        row.shrink_to_fit();
-        Ok(self.memory.resize(bytes + bytes_of(row))?)
+        self.bytes -= bytes_of(row);
+        for (interval, stats) in intervals {
+            match row.last_mut() {
+                Some((last, sum)) if *last == interval => sum.add(&stats),
+                _ => row.push((interval, stats)),
+            }
+        }
+        if row.len() > 1 {
+            merge_equal(row, |it| it.0, |kept, equal| kept.1.add(&equal.1));
+            row.shrink_to_fit();
+        }
+        self.bytes += bytes_of(row);
+        if self.bytes > self.memory.bytes() {
+            self.memory.resize(self.bytes.next_multiple_of(RESERVED_AT_ONCE))?;
+        }
+        Ok(())
     }
 }
 
@@ -160,7 +174,8 @@ impl<'a> Group<'a> {
     /// The trace of its spans, if they were grouped by `trace:id`.
     pub fn trace_id(&self) -> Option<TraceId> {
         let attribute = self.by.iter().find(|by| by.target == Target::Intrinsic(Intrinsic::TraceId))?;
-        self.value(attribute).plain().parse().ok()
+        let LabelKey::Text(hex) = self.label(attribute) else { return None };
+        Some(TraceId::from_bytes(u128::from_str_radix(hex, 16).ok()?.to_be_bytes()))
     }
 
     /// All its spans.

@@ -50,8 +50,10 @@ impl Stats {
         self.sum += other.sum;
         self.min = self.min.into_iter().chain(other.min).reduce(f64::min);
         self.max = self.max.into_iter().chain(other.max).reduce(f64::max);
-        self.sketch.extend(&other.sketch);
-        merge_equal(&mut self.sketch, |it| it.duration, |kept, equal| kept.count += equal.count);
+        if !other.sketch.is_empty() {
+            self.sketch.extend(&other.sketch);
+            merge_equal(&mut self.sketch, |it| it.duration, |kept, equal| kept.count += equal.count);
+        }
         if other.exemplar.as_ref().map(|it| it.time) > self.exemplar.as_ref().map(|it| it.time) {
             self.exemplar.clone_from(&other.exemplar);
         }
