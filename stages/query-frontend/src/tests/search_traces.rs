@@ -289,8 +289,8 @@ async fn tags_and_unknown_parameters_are_a_query() {
         ),
         ("service.name=shop&limit=7", r#"{ .service.name =~ "(?i).*shop.*" }"#),
         ("minDuration=100ms", "{ traceDuration >= 100ms }"),
-        ("service.name=shop&start=1&end=2", "{  }"),
-        ("", "{  }"),
+        ("service.name=shop&start=1&end=2", "{ true }"),
+        ("", "{ true }"),
     ] {
         querier.jobs.lock().clear();
         let answer = fixture.get(&format!("/api/search?{query}"), &[]).await;
