@@ -8,7 +8,7 @@ use axum::routing::get;
 use serde::Serialize;
 use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
 use vivace_analysis::suggestions::Outcome;
-use vivace_analysis::{Scope, differences, facets, peers, service_map, services};
+use vivace_analysis::{Scope, differences, errors, facets, peers, service_map, services};
 use vivace_query::QueryError;
 use vivace_traceql::ast::{Attribute, Body, Kind, Pipeline};
 
@@ -24,6 +24,7 @@ const VALUES_DEFAULT: u32 = 8;
 const VALUES_MAX: u32 = 1000;
 const POINTS_DEFAULT: u32 = 30;
 const POINTS_MAX: u32 = 500;
+const ERRORS_MAX: u32 = 500;
 const ROWS_DEFAULT: u32 = 50;
 const ROWS_MAX: u32 = 10_000;
 
@@ -35,6 +36,7 @@ pub(crate) fn routes() -> Vec<Route> {
         ("/api/metrics/peers", get(peers)),
         ("/api/metrics/services", get(services)),
         ("/api/metrics/service-map", get(service_map)),
+        ("/api/metrics/errors", get(errors)),
         ("/api/llm/sessions", get(llm_sessions)),
         ("/api/llm/usage", get(llm_usage)),
     ]
@@ -107,6 +109,11 @@ async fn services(request: ApiRequest) -> Result<Response, ApiError> {
 async fn service_map(request: ApiRequest) -> Result<Response, ApiError> {
     let extrapolate = request.params.flag("extrapolate")?;
     respond(&request, "service map", |scope| service_map::service_map(scope.extrapolating(extrapolate))).await
+}
+
+async fn errors(request: ApiRequest) -> Result<Response, ApiError> {
+    let limit = request.params.count("limit", ROWS_DEFAULT, ERRORS_MAX)? as usize;
+    respond(&request, "errors", |scope| errors::errors(scope, limit)).await
 }
 
 async fn llm_sessions(request: ApiRequest) -> Result<Response, ApiError> {

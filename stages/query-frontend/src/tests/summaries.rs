@@ -1,5 +1,6 @@
 //! Tests of facets, peers, services and their map: each number is compared with what the query of its answer counts.
 
+mod errors;
 mod facets;
 mod llm;
 mod sampled;
@@ -47,6 +48,7 @@ pub(super) fn examples(path: &str) -> Option<(bool, Vec<String>)> {
         "/api/metrics/differences" => (false, &["q=%7B%7D%7Ccompare(%7Bfalse%7D)"]),
         "/api/metrics/peers" => (false, &["service=shop&name=&duration=1s", "service=&name=&duration=1s"]),
         "/api/metrics/services" | "/api/metrics/service-map" => (false, &[""]),
+        "/api/metrics/errors" => (true, &[""]),
         "/api/llm/sessions" => (true, &["", "text=llm", "q=%7B%7D"]),
         "/api/llm/usage" => (true, &["", "by=user", "by=session&q=%7B%7D"]),
         _ => return None,
@@ -203,6 +205,7 @@ async fn wrong_requests_are_told_why() {
         ("/api/metrics/peers?service=a&name=a", "duration is missing"),
         ("/api/metrics/peers?service=a&name=a&duration=-1", "duration must be"),
         ("/api/metrics/peers?service=a&name=a&duration=1&kind=x", "kind must be one of"),
+        ("/api/metrics/errors?limit=501", "limit must be from 1 to 500"),
         ("/api/metrics/services?points=501", "points must be from 1 to 500"),
     ] {
         let (status, answer) = caller.send(path).await;

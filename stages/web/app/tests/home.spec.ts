@@ -1,8 +1,8 @@
 // The start, with and without spans.
 
 import { execFileSync } from "node:child_process";
-import type { Services } from "../src/api/summaries";
-import { duration, percent, rate } from "../src/format";
+import type { Errors, Services } from "../src/api/summaries";
+import { count, duration, percent, rate, shortName } from "../src/format";
 import { answerOnce, expect, expectAccessible, test } from "./fixtures";
 
 test("without spans it tells how to send one, and comes alive when that is done", async ({ page, start }) => {
@@ -44,6 +44,20 @@ test("its numbers are those of the API, and two clicks lead to why a service is 
     .click();
   await page.locator(".results [data-row]").first().click();
   await expect(page.getByRole("complementary").locator("p.soft").first()).toContainText("payment");
+});
+
+test("errors are listed by origin, and lead to their spans and to an example", async ({ page, demo }) => {
+  await page.goto(`${demo.server.url}/?${demo.times}`);
+  const { groups } = await demo.server.api<Errors>("metrics/errors", { ...demo.range, limit: "10" });
+  const rows = page.getByRole("table", { name: "Errors by origin" }).locator("tbody tr");
+  await expect(rows).toContainText(
+    groups.flatMap((group) => [`${shortName(group.operation)}${count(group.count)}`, group.message]),
+  );
+  await rows.first().getByRole("link", { name: "Trace", exact: true }).click();
+  await expect(page.getByRole("complementary")).toContainText(String(groups[0]?.service));
+  await page.goBack();
+  await rows.first().locator("[data-row]").click();
+  await expect(page.locator(".results [data-row]").first()).toBeVisible();
 });
 
 test("a partial answer and a server that is gone are told", async ({ page, start }) => {

@@ -58,7 +58,7 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
             let path = |trace: u128| route.replace("{id}", &format!("{trace:032x}"));
             traces.map(|trace| Request { path: path(trace), ..Request::default() }).collect()
         }
-        "/api/search" => searches(filters).map(with).collect(),
+        "/api/search" | "/api/search/check" => searches(filters).map(with).collect(),
         "/api/search/tags" | "/api/v2/search/tags" => {
             let filtered = filters.into_iter().map(|filter| with(vec![("q", filter)]));
             filtered.chain([with(vec![])]).collect()
@@ -76,14 +76,12 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
             let queries = own.into_iter().chain(more.map(str::to_owned));
             queries.map(|query| with([&range[..], &[("q", query)]].concat())).collect()
         }
-        "/api/search/facets" | "/api/metrics/services" | "/api/metrics/service-map" => {
-            vec![with(range.to_vec())]
-        }
+        "/api/search/facets" | "/api/metrics/errors" => vec![with(range.to_vec())],
+        "/api/metrics/services" | "/api/metrics/service-map" => vec![with(range.to_vec())],
         "/api/llm/sessions" | "/api/llm/usage" => {
             let more = filters.map(|filter| ("q", filter)).into_iter().chain([("by", "service".into())]);
             more.map(|more| with([&range[..], &[more]].concat())).collect()
         }
-        "/api/search/check" => searches(filters).map(with).collect(),
         "/api/metrics/differences" => {
             let queries = filters.map(|filter| ("q", format!("{{ }} | compare({filter})")));
             queries.map(|query| with([&range[..], &[query]].concat())).into()

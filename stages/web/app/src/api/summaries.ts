@@ -43,6 +43,22 @@ export interface ServiceMap extends Answer {
   edges: (Requests & { from: string; to: string; queued?: boolean })[];
 }
 
+export interface Errors extends Answer {
+  total: number;
+  more: boolean;
+  groups: {
+    service: string;
+    operation: string;
+    message: string;
+    count: number;
+    first: string;
+    last: string;
+    traceID: string | null;
+    spanID: string | null;
+    query: string;
+  }[];
+}
+
 export interface Peers extends Answer {
   peers: number;
   faster: number;
@@ -92,6 +108,7 @@ export const facets = ask<Facets>("search/facets");
 export const services = ask<Services>("metrics/services", { extrapolate: "true" });
 export const serviceMap = ask<ServiceMap>("metrics/service-map", { extrapolate: "true" });
 export const differences = ask<Comparison>("metrics/differences");
+export const errors = ask<Errors>("metrics/errors");
 export const peers = ask<Peers>("metrics/peers");
 export const overTime = ask<OverTime>("metrics/query_range");
 export const instant = ask<Instant>("metrics/query");

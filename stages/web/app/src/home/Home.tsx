@@ -1,10 +1,10 @@
-// What is going on: the services, and the slowest and the failed requests.
+// What is going on: the services, their errors, and the slowest and the failed requests.
 
-import { Index, type JSX, Show } from "solid-js";
-import { href, last, range, refresh } from "../address";
+import { createMemo, createSignal, Index, type JSX, Show } from "solid-js";
+import { href, last, MINUTE, range, refresh } from "../address";
 import { durationOf, type Search, search, startOf } from "../api/search";
-import { type Services, services } from "../api/summaries";
-import { duration, ESTIMATED, percent, rate } from "../format";
+import { type Errors, errors, type Services, services } from "../api/summaries";
+import { count, duration, ESTIMATED, percent, rate, shortName } from "../format";
 import { createLoad, poll } from "../load";
 import { quote, withCondition } from "../query/conditions";
 import { slowerThan } from "../query/slow";
@@ -17,6 +17,9 @@ import { Welcome } from "./Welcome";
 import "./home.css";
 
 const ROWS = 10;
+const ERROR_ROWS_MAX = 500;
+/** Errors need full traces, so a refresh waits this many times as long as their last answer took. */
+const ERRORS_PAUSE = 50;
 const FAILED = "{ nestedSetParent < 0 && status = error }";
 /** Errors that the request survived, and those whose root span is missing. */
 const OTHER_ERRORS = `${FAILED} !>> { nestedSetParent >= 0 && status = error }`;
@@ -107,6 +110,89 @@ function ServiceTable(props: { answer: Services }): JSX.Element {
   );
 }
 
+function ErrorRow(props: { group: Errors["groups"][number] }): JSX.Element {
+  return (
+    <>
+      <tr>
+        <td class="cut">
+          <a data-row href={href("search", { q: props.group.query })}>
+            <Service name={props.group.service} /> · <bdi>{shortName(props.group.operation)}</bdi>
+          </a>
+        </td>
+        <td class="number">{count(props.group.count)}</td>
+        <td class="number soft wide">
+          <Time millis={Date.parse(props.group.first)} />
+        </td>
+        <td class="number soft wide">
+          <Time millis={Date.parse(props.group.last)} />
+        </td>
+        <td class="number">
+          <Show when={props.group.traceID}>
+            <a class="link" href={href(`trace/${props.group.traceID}`, { match: props.group.spanID ?? undefined })}>
+              Trace
+            </a>
+          </Show>
+        </td>
+      </tr>
+      <tr>
+        <td class="cut soft" colSpan={5} title={props.group.message}>
+          <i class="dot" />
+          <bdi>{props.group.message || "no message"}</bdi>
+        </td>
+      </tr>
+    </>
+  );
+}
+
+function ErrorGroups(): JSX.Element {
+  const [limit, setLimit] = createSignal(ROWS);
+  let due = 0;
+  const question = createMemo(() => ({ range: range(), last: last(), limit: limit() }), undefined, {
+    equals: (a, b) => a.last !== undefined && a.last === b.last && a.limit === b.limit && Date.now() < due,
+  });
+  const found = createLoad(question, ({ range, limit }, signal) => {
+    const began = Date.now();
+    return errors(range, { limit }, signal).finally(() => {
+      due = Date.now() + Math.min(ERRORS_PAUSE * (Date.now() - began), 5 * MINUTE);
+    });
+  });
+  return (
+    <section>
+      <div class="heading">
+        <h2>Errors, by where they began</h2>
+        <Show when={found.value()?.more && limit() === ROWS}>
+          <button type="button" class="link" aria-label="More errors" onClick={() => setLimit(ERROR_ROWS_MAX)}>
+            More
+          </button>
+        </Show>
+      </div>
+      <Loaded load={found} doing="Grouping errors">
+        {(found) => (
+          <>
+            <Partial message={found().message} />
+            <Show when={found().total} fallback={<p class="soft">None in this time.</p>}>
+              <table aria-label="Errors by origin">
+                <thead>
+                  <tr>
+                    <th class="name">Origin and message</th>
+                    <th class="number">Stored spans</th>
+                    <th class="number wide">First</th>
+                    <th class="number wide">Last</th>
+                    <th class="number">Example</th>
+                  </tr>
+                </thead>
+                <tbody>
+                  <Index each={found().groups}>{(group) => <ErrorRow group={group()} />}</Index>
+                </tbody>
+              </table>
+            </Show>
+          </>
+        )}
+      </Loaded>
+    </section>
+  );
+}
+
 function Requests(props: { title: string; q: string; order: Search["order"]; none: string }): JSX.Element {
   const found = createLoad(
     () => ({ q: props.q, order: props.order, range: range(), limit: ROWS }),
@@ -191,15 +277,18 @@ export default function Home(): JSX.Element {
             <Extrapolated when={answer().extrapolated} />
             <Show when={!isEmpty()} fallback={nothing()}>
               <div class="home">
-                <section>
-                  <div class="heading">
-                    <h2>Services</h2>
-                    <a class="link" href={href("services")}>
-                      Map
-                    </a>
-                  </div>
-                  <ServiceTable answer={answer()} />
-                </section>
+                <div>
+                  <section>
+                    <div class="heading">
+                      <h2>Services</h2>
+                      <a class="link" href={href("services")}>
+                        Map
+                      </a>
+                    </div>
+                    <ServiceTable answer={answer()} />
+                  </section>
+                  <ErrorGroups />
+                </div>
                 <div>
                   <Requests title="Slowest traces" q="{ }" order="slowest" none="None in this time." />
                   <Requests title="Failed requests" q={FAILED} order="newest" none="No request failed in this time." />

@@ -1,0 +1,270 @@
+//! Errors, grouped by origin and message.
+//! Owns: which errors are the same. An origin is a failed span without a failed span below it, so callers that pass an
+//! error on do not count. Messages are the same if they differ only in words that contain a digit.
+
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::LazyLock;
+
+use regex::Regex;
+use serde::Serialize;
+use vivace_memory::{Part, Permit};
+use vivace_model::UnixNanos;
+use vivace_model::conventions::{Description, SpanFields};
+use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
+use vivace_traceql::LabelKey;
+use vivace_traceql::ast::{
+    Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Pipeline, Relation, Status, Target,
+};
+
+use crate::Scope;
+use crate::name::Name;
+use crate::services::service_of;
+
+/// Further groups count only in the total.
+const GROUPS_MAX: usize = 5000;
+/// Messages are compared up to this many bytes of their first line, ids and numbers aside.
+const MESSAGE_BYTES_MAX: usize = 200;
+/// Matches an id or a number.
+const VARIABLE: &str = r"[\w-]*\d(?:[\w-]|\.\d)*";
+static VARIABLES: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(&format!("(?-u){VARIABLE}")).expect("tests use the pattern"));
+
+/// The attributes that say why a span failed. The first [`MESSAGES`] are free text, the others types and codes.
+static REASONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
+    let event = |key: &str| Attribute::new(Target::Event(key.into()));
+    let mut all = vec![Intrinsic::StatusMessage.into(), event("exception.message"), event("error.object")];
+    all.extend(["error.message", "error", "error.type"].map(Attribute::span));
+    all.extend(["exception.type", "error.kind"].map(event));
+    all.extend(["http.response.status_code", "http.status_code"].map(Attribute::span));
+    all.extend(["rpc.response.status_code", "rpc.grpc.status_code"].map(Attribute::span));
+    all
+});
+const MESSAGES: usize = 5;
+
+/// The errors of a time range.
+#[derive(Debug, Serialize)]
+pub struct Errors {
+    /// The origins in all groups, listed or not.
+    total: u64,
+    groups: Vec<ErrorGroup>,
+    more: bool,
+}
+
+#[derive(Debug, Serialize)]
+struct ErrorGroup {
+    service: String,
+    operation: String,
+    message: String,
+    count: u64,
+    first: String,
+    last: String,
+    #[serde(rename = "traceID")]
+    trace_id: Option<String>,
+    #[serde(rename = "spanID")]
+    span_id: Option<String>,
+    query: String,
+}
+
+/// The groups so far, each with the variables of its templates.
+struct Collected {
+    groups: BTreeMap<Key, (Stats, Vec<Variables>)>,
+    total: u64,
+    is_full: bool,
+    memory: Permit,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    service: Name,
+    operation: Name,
+    /// One for each of [`REASONS`].
+    templates: Vec<Template>,
+}
+
+/// What the values of an attribute have in common within a group.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Template {
+    Exact(LabelKey),
+    /// The strings around the variables of a message.
+    Message {
+        fixed: Vec<String>,
+        is_cut: bool,
+    },
+}
+
+/// The ids and numbers of a template; none where the messages of a group differ.
+type Variables = Vec<Option<String>>;
+
+/// The `limit` most frequent errors.
+pub async fn errors(scope: Scope, limit: usize) -> Result<Errors, QueryError> {
+    let (Scope { engine, caller, .. }, mut aggregate) = (&scope, scope.aggregate());
+    let by = [&[Attribute::service(), Intrinsic::Name.into()], &REASONS[..]].concat();
+    let all = aggregate.group(origins(Vec::new()), &by, Measures { exemplar: true, ..Measures::times() });
+    let memory = engine.memory().empty(Part::Groups);
+    let empty = Collected { groups: BTreeMap::new(), total: 0, is_full: false, memory };
+    let fold = move |found: &mut Collected, groups: &Groups| groups.of(all).try_for_each(|it| found.add(it));
+    // Jobs group by the exact message, so each failed span may be a group.
+    let found =
+        scope.note(engine.aggregate_in_parts(caller, aggregate, failed(Vec::new()), empty, fold).await?);
+    if found.is_full {
+        scope.note_truncated();
+    }
+    compute(move || Ok(found.finish(limit))).await
+}
+
+fn failed(conditions: Vec<FieldExpr>) -> Pipeline {
+    Pipeline::filter([Intrinsic::Status.equals(Status::Error)].into_iter().chain(conditions))
+}
+
+fn origins(conditions: Vec<FieldExpr>) -> Pipeline {
+    failed(conditions).that_are_not(Relation::Ancestor, &failed(Vec::new()))
+}
+
+impl Collected {
+    fn add(&mut self, group: Group<'_>) -> Result<(), QueryError> {
+        let values = REASONS.iter().enumerate().map(|(at, it)| Template::of(group.label(it), at < MESSAGES));
+        let (templates, variables): (_, Vec<_>) = values.unzip();
+        let operation = Name::of(group.label(&Intrinsic::Name.into()));
+        let (stats, has_room) = (group.total(), self.groups.len() < GROUPS_MAX);
+        self.total += stats.count;
+        match self.groups.entry(Key { service: service_of(group), operation, templates }) {
+            Entry::Occupied(entry) => {
+                let (sum, known) = entry.into_mut();
+                sum.add(&stats);
+                let pairs = known.iter_mut().flatten().zip(variables.iter().flatten());
+                pairs.filter(|(known, new)| known != new).for_each(|(known, _)| *known = None);
+            }
+            Entry::Vacant(entry) if has_room => {
+                let Key { service, operation, .. } = entry.key();
+                let strings = REASONS.len() + variables.iter().map(Vec::len).sum::<usize>();
+                let texts: usize = REASONS.iter().map(|it| group.label(it).bytes()).sum();
+                let names = service.text.len() + operation.text.len();
+                self.memory.grow(4 * size_of::<String>() * strings + texts + 2 * names)?;
+                entry.insert((stats, variables));
+            }
+            Entry::Vacant(_) => self.is_full = true,
+        }
+        Ok(())
+    }
+
+    fn finish(self, limit: usize) -> Errors {
+        let mut ranked: Vec<_> = self.groups.iter().collect();
+        ranked.sort_by_key(|(_, (stats, _))| Reverse(stats.count));
+        let groups = ranked.iter().take(limit).map(|(key, (stats, variables))| {
+            let texts = key.templates.iter().zip(variables).map(|(it, variables)| it.text(variables));
+            let (trace_id, span_id) =
+                stats.exemplar().map(|(trace, span)| (trace.to_string(), span.to_string())).unzip();
+            ErrorGroup {
+                service: key.service.text.clone(),
+                operation: key.operation.text.clone(),
+                message: Description::of("", 0, true, &ReasonTexts(texts.collect())).reason,
+                count: stats.count,
+                first: rfc_3339(stats.first()),
+                last: rfc_3339(stats.last()),
+                trace_id,
+                span_id,
+                query: self.spans_of(key, variables).to_string(),
+            }
+        });
+        Errors { total: self.total, groups: groups.collect(), more: ranked.len() > limit }
+    }
+
+    /// Selects a group by its first reason, and by the others as far as they rule out other errors of the operation.
+    fn spans_of(&self, key: &Key, variables: &[Variables]) -> Pipeline {
+        let Key { service, operation, templates } = key;
+        let mut conditions =
+            vec![service.is_in(&Attribute::service()), operation.is_in(&Intrinsic::Name.into())];
+        let mut alike: Vec<_> =
+            self.groups.keys().filter(|it| it.service == *service && it.operation == *operation).collect();
+        let first =
+            templates.iter().zip(variables).position(|(it, variables)| !it.text(variables).is_empty());
+        for (at, template) in templates.iter().enumerate() {
+            if alike.extract_if(.., |other| other.templates[at] != *template).count() > 0 || first == Some(at)
+            {
+                conditions.push(template.condition(&REASONS[at], &variables[at]));
+            }
+        }
+        origins(conditions)
+    }
+}
+
+impl Template {
+    fn of(value: &LabelKey, is_message: bool) -> (Self, Variables) {
+        let text = match value {
+            // A bare number below 1000 is a status code.
+            LabelKey::Text(text) if is_message && !matches!(text.parse(), Ok(0..1000_u16)) => &**text,
+            _ => return (Self::Exact(value.clone()), Vec::new()),
+        };
+        let mut rest = text.split_inclusive('\n').next().unwrap_or_default();
+        let has_more_lines = rest.len() < text.len();
+        let (mut fixed, mut variables, mut room) = (Vec::new(), Vec::new(), MESSAGE_BYTES_MAX);
+        while let Some(found) = VARIABLES.find(rest).filter(|found| found.start() < room) {
+            fixed.push(rest[..found.start()].to_owned());
+            variables.push((found.len() <= MESSAGE_BYTES_MAX).then(|| found.as_str().to_owned()));
+            (rest, room) = (&rest[found.end()..], room - found.start());
+        }
+        fixed.push(rest[..rest.floor_char_boundary(room)].to_owned());
+        (Self::Message { fixed, is_cut: has_more_lines || rest.len() > room }, variables)
+    }
+
+    /// The value, with `*` where the messages differ.
+    fn text(&self, variables: &Variables) -> String {
+        self.written(variables, str::to_owned, "*", "…")
+    }
+
+    fn condition(&self, attribute: &Attribute, variables: &Variables) -> FieldExpr {
+        match self {
+            Self::Exact(value) => attribute.equals(value.literal()),
+            Self::Message { is_cut: false, .. } if !variables.contains(&None) => {
+                attribute.equals(&*self.text(variables))
+            }
+            Self::Message { .. } => {
+                attribute.op(BinaryOp::Matches, &*self.written(variables, regex::escape, VARIABLE, ".+"))
+            }
+        }
+    }
+
+    fn written(&self, variables: &Variables, escape: fn(&str) -> String, varying: &str, cut: &str) -> String {
+        match self {
+            Self::Exact(LabelKey::Nil) => String::new(),
+            Self::Exact(value) => escape(&value.literal().plain()),
+            Self::Message { fixed, is_cut } => {
+                let variables =
+                    variables.iter().map(|it| it.as_deref().map_or_else(|| varying.into(), escape));
+                let following = variables.chain([if *is_cut { cut.into() } else { String::new() }]);
+                fixed.iter().zip(following).map(|(fixed, next)| escape(fixed) + &next).collect()
+            }
+        }
+    }
+}
+
+/// The values of [`REASONS`] as a span, so that a group gets the same message as its spans have in their traces.
+struct ReasonTexts(Vec<String>);
+
+impl ReasonTexts {
+    fn get(&self, target: &Target) -> Option<&str> {
+        let (_, text) = REASONS.iter().zip(&self.0).find(|(it, _)| it.target == *target)?;
+        (!text.is_empty()).then_some(text)
+    }
+}
+
+impl SpanFields for ReasonTexts {
+    fn attribute(&self, key: &str) -> Option<Cow<'_, str>> {
+        self.get(&Attribute::span(key).target).map(Cow::from)
+    }
+
+    fn event_attribute(&self, key: &str) -> Option<Cow<'_, str>> {
+        self.get(&Target::Event(key.into())).map(Cow::from)
+    }
+
+    fn status_message(&self) -> &str {
+        self.get(&Target::Intrinsic(Intrinsic::StatusMessage)).unwrap_or_default()
+    }
+}
+
+fn rfc_3339(at: UnixNanos) -> String {
+    format!("{:.6}", jiff::Timestamp::from_nanosecond(at.0.into()).expect("64 bits end in the year 2554"))
+}

@@ -1,0 +1,106 @@
+//! Errors by origin and message.
+
+use serde_json::{Value as Json, json};
+use vivace_proto::otlp::trace::span::Event;
+use vivace_proto::otlp::trace::{Span, Status, TracesData};
+
+use super::{BEGIN, Caller, Config, S, Value, attribute, list, of_service, span, text, texts};
+
+/// It starts as many seconds after the beginning as its id says, and takes one.
+fn failed(id: u64, parent: u64, message: &str) -> Span {
+    Span {
+        status: Some(Status { code: 2, message: message.into() }),
+        start_time_unix_nano: BEGIN + id * S,
+        end_time_unix_nano: BEGIN + (id + 1) * S,
+        ..span(id, parent, 2, vec![])
+    }
+}
+
+/// The service, message and count of each group, after checking its query and its example.
+async fn checked(caller: &Caller) -> Json {
+    let answer = caller.get("/api/metrics/errors?").await;
+    let groups = list(&answer, "groups");
+    for (group, query) in groups.iter().zip(texts(groups, "query")) {
+        assert_eq!(group["count"], caller.count(query).await, "{group}");
+        let example =
+            format!("{query} | {{ trace:id = {} && span:id = {} }}", group["traceID"], group["spanID"]);
+        assert_eq!(caller.count(&example).await, 1, "{group}");
+    }
+    assert_eq!(answer["total"], groups.iter().map(|it| it["count"].as_u64().unwrap()).sum::<u64>());
+    assert_eq!(answer.get("message"), None);
+    groups.iter().map(|it| json!([it["service"], it["message"], it["count"]])).collect()
+}
+
+#[tokio::test]
+async fn an_error_counts_where_it_began_among_the_visible_spans() {
+    let part = |name, spans| TracesData { resource_spans: vec![of_service(name, spans)] };
+    let shop = part("shop", vec![failed(1, 0, "no payment"), span(2, 1, 1, vec![])]);
+    let [early, late] = [3, 9].map(|id| part("pay", vec![failed(id, 2, "declined")]));
+    let mut caller = Caller::new(Config::default(), &[shop, early], late).await;
+    assert_eq!(checked(&caller).await, json!([["pay", "declined", 2]]));
+    let group = &caller.get("/api/metrics/errors?").await["groups"][0];
+    assert_eq!(
+        [&group["first"], &group["last"]],
+        ["2026-05-28T20:16:43.000000Z", "2026-05-28T20:16:50.000000Z"]
+    );
+    caller.mask = Some(r#"{ resource.service.name = "shop" }"#);
+    assert_eq!(checked(&caller).await, json!([["shop", "no payment", 1]]));
+}
+
+#[tokio::test]
+async fn messages_that_differ_in_ids_and_numbers_are_one_group() {
+    let long = |end| format!("{} {end}", "é".repeat(150));
+    let messages = [
+        "s3: order 9f1c2d3e-abcd-4b5a (\"a\\b\") took 1.5s.",
+        "s3: order 77 (\"a\\b\") took 30ms.",
+        "s3: order none (\"a\\b\") took 30ms.",
+        "panic\nat a",
+        "panic\nat b",
+        &long("a"),
+        &long("b"),
+        "",
+    ];
+    let mut spans: Vec<_> = (1..).zip(messages).map(|(id, message)| failed(id, 0, message)).collect();
+    for (id, code) in [(10, 404), (11, 503)] {
+        let attributes = vec![attribute("http.status_code", Value::IntValue(code))];
+        spans.push(Span { attributes, ..failed(id, 0, "") });
+        let attributes =
+            vec![text("exception.type", "KeyError"), text("exception.message", &format!("user_{id}"))];
+        let events = vec![Event::default(), Event { attributes, ..Event::default() }];
+        spans.push(Span { events, ..failed(id + 10, 0, "") });
+    }
+    let expected = json!([
+        ["a", "KeyError: *", 2],
+        ["a", "panic", 2],
+        ["a", "s3: order * (\"a\\b\") took *.", 2],
+        ["a", format!("{}…", "é".repeat(100)), 2],
+        ["a", "", 1],
+        ["a", "HTTP 404", 1],
+        ["a", "HTTP 503", 1],
+        ["a", messages[2], 1],
+    ]);
+    let mut found = checked(&Caller::of_block(vec![of_service("a", spans)]).await).await;
+    let order = |it: &Json| (-it[2].as_i64().unwrap(), it[1].to_string());
+    found.as_array_mut().unwrap().sort_by_key(order);
+    assert_eq!(found, expected);
+}
+
+#[tokio::test]
+async fn more_messages_than_a_job_returns_hide_no_rare_error() {
+    let flood = (1..200).map(|id| failed(id, 0, &format!("order {id} is lost")));
+    let resource_spans = vec![of_service("a", flood.chain([failed(200, 0, "disk full")]).collect())];
+    let config = Config { series_max: 5, ..Config::default() };
+    let caller = Caller::new(config, &[TracesData { resource_spans }], TracesData::default()).await;
+    assert_eq!(checked(&caller).await, json!([["a", "order * is lost", 199], ["a", "disk full", 1]]));
+    let first = caller.get("/api/metrics/errors?limit=1").await;
+    assert_eq!(json!([list(&first, "groups").len(), first["more"], first["total"]]), json!([1, true, 200]));
+}
+
+#[tokio::test]
+async fn groups_beyond_the_limit_count_only_in_the_total() {
+    let status = failed(1, 0, "").status;
+    let named = |id: u64| Span { name: id.to_string(), status: status.clone(), ..span(id, 0, 2, vec![]) };
+    let caller = Caller::of_block(vec![of_service("a", (1..=5001).map(named).collect())]).await;
+    let answer = caller.get("/api/metrics/errors?").await;
+    assert_eq!(json!([answer["total"], answer["message"]]), json!([5001, vivace_query::TOO_MANY_GROUPS]));
+}
