@@ -7,36 +7,23 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, HeaderValue};
 use prometheus_client::encoding::EncodeLabelValue;
 use serde::{Deserialize, Serialize};
-use vivace_model::TenantId;
+use vivace_model::{TenantId, named_enum};
 use vivace_traceql::VisibleSpans;
 
 /// In place of a list of tenants: every tenant. In a list it is the name of one.
 pub(crate) const ALL: &str = "all";
 
-/// What a caller does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Verb {
-    /// Sends spans.
-    Write,
-    /// Queries spans.
-    Read,
-    /// Changes limits of tenants. For all tenants also: looks at metrics, settings and other pages of the process.
-    Admin,
-}
-
-impl Verb {
-    /// All verbs.
-    pub const ALL: [Self; 3] = [Self::Write, Self::Read, Self::Admin];
-
-    /// As in the credentials file.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Write => "write",
-            Self::Read => "read",
-            Self::Admin => "admin",
-        }
+named_enum! {
+    /// What a caller does.
+    #[derive(PartialOrd, Ord, Serialize, Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    pub enum Verb {
+        /// Sends spans.
+        Write = "write",
+        /// Queries spans.
+        Read = "read",
+        /// Changes limits of tenants. For all tenants also: looks at metrics, settings and other pages of the process.
+        Admin = "admin",
     }
 }
 

@@ -5,6 +5,7 @@
 
 use axum::http::Method;
 use axum::http::request::Parts;
+use vivace_model::named_enum;
 use vivace_runtime::is_health_probe;
 
 use crate::permissions::Verb;
@@ -16,29 +17,17 @@ const QUERIES: [&str; 2] = ["/tempopb.StreamingQuerier/", "/jaeger.api_v3.QueryS
 /// Checks of health over gRPC.
 const HEALTH: &str = "/grpc.health.v1.Health/";
 
-/// A port of a process, by what it is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Port {
-    /// OTLP, over gRPC or HTTP.
-    Otlp,
-    /// The query API.
-    Http,
-    /// Streams of the query API, and calls between stages.
-    Grpc,
-    /// Metrics, settings and other pages for operators.
-    Admin,
-}
-
-impl Port {
-    /// The label in metrics.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Otlp => "otlp",
-            Self::Http => "http",
-            Self::Grpc => "grpc",
-            Self::Admin => "admin",
-        }
+named_enum! {
+    /// A port of a process, by what it is for.
+    pub enum Port {
+        /// OTLP, over gRPC or HTTP.
+        Otlp = "otlp",
+        /// The query API.
+        Http = "http",
+        /// Streams of the query API, and calls between stages.
+        Grpc = "grpc",
+        /// Metrics, settings and other pages for operators.
+        Admin = "admin",
     }
 }
 

@@ -25,7 +25,6 @@ mod metrics;
 mod range_reader;
 mod recent;
 mod rejected;
-mod retry;
 mod seal;
 mod segment;
 mod start;
@@ -43,7 +42,6 @@ pub use recent::{
     BufferMemory, Follower, RecentBuffer, RecentBuffers, RecentCounters, RecentData, RecentStore, Serving,
 };
 pub use rejected::{REJECTED_PARTITION, shorten};
-pub use retry::Backoff;
 pub use segment::{Content, Segment};
 pub use start::find_start;
 pub use upload::StoredSet;

@@ -7,13 +7,12 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use vivace_ledger::{Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, retry_after};
 use vivace_log::Notification;
-use vivace_model::{Offset, OffsetRange, Partition};
+use vivace_model::{Backoff, Offset, OffsetRange, Partition};
 
 use crate::builder::BlockBuilder;
 use crate::error::BuildError;
 use crate::fail_points;
 use crate::metrics::observe;
-use crate::retry::Backoff;
 use crate::segment::Segment;
 use crate::upload::StoredSet;
 
@@ -81,10 +80,10 @@ pub(crate) async fn append(
     body: impl Fn(&PartitionState) -> EntryBody,
 ) -> Result<PartitionState, BuildError> {
     let fits = |state: &PartitionState| state.end() == start && state.incarnation() == known.incarnation();
-    let mut backoff = Backoff::new();
+    let mut backoff = Backoff::until_success();
     let retry = |error: &LedgerError| {
         builder.record_retry(chain.partition(), "cannot append to the ledger", error);
-        retry_after(Some(backoff.next(builder.random())))
+        retry_after(Some(backoff.next_with_jitter(builder.random())))
     };
     let body = |state: &PartitionState| fits(state).then(|| body(state));
     match chain.append_to_newest(known, builder.random(), body, retry).await? {

@@ -2,39 +2,23 @@
 
 use std::time::Duration;
 
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
-use vivace_model::{histogram, metrics};
+use vivace_model::{ReasonLabel, histogram, metrics, named_enum};
 
-/// Why records or spans are rejected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum RejectReason {
-    /// The record has an invalid tenant.
-    Tenant,
-    /// The record is not OTLP.
-    Record,
-    /// The record has invalid spans.
-    Spans,
-    /// Work on the record failed repeatedly.
-    Quarantined,
-}
-
-impl RejectReason {
-    const fn as_str(self) -> &'static str {
-        match self {
-            Self::Tenant => "tenant",
-            Self::Record => "record",
-            Self::Spans => "spans",
-            Self::Quarantined => "quarantined",
-        }
+named_enum! {
+    /// Why records or spans are rejected.
+    pub enum RejectReason {
+        /// The record has an invalid tenant.
+        Tenant = "tenant",
+        /// The record is not OTLP.
+        Record = "record",
+        /// The record has invalid spans.
+        Spans = "spans",
+        /// Work on the record failed repeatedly.
+        Quarantined = "quarantined",
     }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ReasonLabel {
-    reason: &'static str,
 }
 
 metrics! {
@@ -70,7 +54,7 @@ impl Metrics {
     /// The counter of records that were rejected for this reason, completely or partly.
     #[must_use]
     pub fn rejected(&self, reason: RejectReason) -> Counter {
-        self.rejected.get_or_create(&ReasonLabel { reason: reason.as_str() }).clone()
+        self.rejected.get_or_create(&ReasonLabel { reason: reason.name() }).clone()
     }
 }
 

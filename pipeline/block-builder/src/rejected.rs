@@ -4,13 +4,13 @@
 //! they are there twice.
 
 use bytes::Bytes;
+use tokio::time::sleep;
 use vivace_ledger::Rejected;
 use vivace_log::{LogError, NewRecord};
-use vivace_model::{Offset, Partition, TenantId};
+use vivace_model::{Backoff, Offset, Partition, TenantId};
 
 use crate::builder::BlockBuilder;
 use crate::metrics::RejectReason;
-use crate::retry::Backoff;
 
 /// Most rejections in a ledger entry; the last one then stands for all further ones.
 const NAMED_MAX: usize = 100;
@@ -105,7 +105,7 @@ pub(crate) async fn publish(builder: &BlockBuilder, partition: Partition, reject
     }
     let topics = &builder.topics;
     for batch in rejected.chunks(BATCH_MAX) {
-        let mut backoff = Backoff::new();
+        let mut backoff = Backoff::until_success();
         let mut records: Vec<_> =
             batch.iter().map(|record| record.to_record(&topics.spans, partition)).collect();
         while let Err(error) = builder.log().append(&topics.rejected, records.clone()).await {
@@ -118,7 +118,7 @@ pub(crate) async fn publish(builder: &BlockBuilder, partition: Partition, reject
                 }
                 _ => {
                     builder.record_retry(partition, "cannot append to the topic of rejected records", &error);
-                    backoff.wait(builder.random()).await;
+                    sleep(backoff.next_with_jitter(builder.random())).await;
                 }
             }
         }

@@ -10,17 +10,16 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesOrdered;
 use object_store::{ObjectStoreExt, PutPayload};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use vivace_block::write_block;
 use vivace_ledger::{BlockMeta, PartitionState, Rejected};
 use vivace_model::block::Description;
-use vivace_model::{BlockId, OffsetRange, Partition, Sharding, TenantId};
+use vivace_model::{Backoff, BlockId, OffsetRange, Partition, Sharding, TenantId};
 use vivace_spans::SealedBlock;
 
 use crate::builder::BlockBuilder;
 use crate::error::BuildError;
 use crate::metrics::observe;
-use crate::retry::Backoff;
 use crate::seal::SealedSet;
 use crate::segment::Segment;
 use crate::{fail_points, rejected};
@@ -120,7 +119,7 @@ async fn encode(
 /// Uploads a block under its unique name. Retries without limit: uploading it twice is harmless.
 async fn upload(builder: &BlockBuilder, meta: BlockMeta, file: Bytes) -> BlockMeta {
     let path = meta.path();
-    let mut backoff = Backoff::new();
+    let mut backoff = Backoff::until_success();
     loop {
         let put = builder.dependencies.store.put(&path, PutPayload::from_bytes(file.clone()));
         let what = "cannot upload a block";
@@ -129,6 +128,6 @@ async fn upload(builder: &BlockBuilder, meta: BlockMeta, file: Bytes) -> BlockMe
             Ok(Err(error)) => builder.record_retry(meta.partition, what, &error),
             Err(error) => builder.record_retry(meta.partition, what, &error),
         }
-        backoff.wait(builder.random()).await;
+        sleep(backoff.next_with_jitter(builder.random())).await;
     }
 }

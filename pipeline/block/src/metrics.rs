@@ -4,19 +4,13 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use vivace_model::metrics;
+use vivace_model::{ReasonLabel, metrics};
 use vivace_parquet::{Column, DecodedColumn, Unsupported};
 
 /// Which cache of the reader: `filters`, `indexes`, `runs`, `facts` or `small_files`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct CacheLabel {
     pub(crate) cache: &'static str,
-}
-
-/// Why the Parquet library decoded a column: its `structure`, `type` or `encoding`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct ReasonLabel {
-    reason: &'static str,
 }
 
 metrics! {

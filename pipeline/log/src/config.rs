@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use vivace_model::{ByteSize, Secret, has_credentials, settings};
+use vivace_model::{ByteSize, Secret, has_credentials, named_enum, settings};
 
 use crate::record_limit::RECORD_OVERHEAD;
 use crate::security::{SaslMechanism, SecurityProtocol};
@@ -63,31 +63,20 @@ impl LocalConfig {
     }
 }
 
-/// How records are compressed on their way to Kafka and in it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Compression {
-    /// No compression.
-    None,
-    /// Little CPU time.
-    #[default]
-    Lz4,
-    /// Smaller, but more CPU time.
-    Zstd,
-    /// Most CPU time; for services that take nothing else.
-    Gzip,
-}
-
-impl Compression {
-    /// The name in librdkafka's settings.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::None => "none",
-            Self::Lz4 => "lz4",
-            Self::Zstd => "zstd",
-            Self::Gzip => "gzip",
-        }
+named_enum! {
+    /// How records are compressed on their way to Kafka and in it.
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    pub enum Compression {
+        /// No compression.
+        None = "none",
+        /// Little CPU time.
+        #[default]
+        Lz4 = "lz4",
+        /// Smaller, but more CPU time.
+        Zstd = "zstd",
+        /// Most CPU time; for services that take nothing else.
+        Gzip = "gzip",
     }
 }
 

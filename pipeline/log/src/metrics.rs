@@ -1,16 +1,9 @@
 //! Metrics that only a log itself can count.
 //! Does not own: those of appends and reads, which its user sees, too.
 
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
-use vivace_model::metrics;
-
-/// Topics are few and named by settings.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct TopicLabel {
-    topic: String,
-}
+use vivace_model::{TopicLabel, metrics};
 
 metrics! {
     /// Metrics of the log.

@@ -1,34 +1,26 @@
 //! How connections to Kafka are encrypted and authenticated.
 
 use serde::{Deserialize, Serialize};
+use vivace_model::named_enum;
 
-/// Protocol for connections to the brokers.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum SecurityProtocol {
-    /// Neither encrypted nor authenticated.
-    #[default]
-    Plaintext,
-    /// TLS, with a client certificate if one is set.
-    Ssl,
-    /// SASL over an open connection.
-    SaslPlaintext,
-    /// SASL over TLS.
-    SaslSsl,
+named_enum! {
+    /// Protocol for connections to the brokers.
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(rename_all = "snake_case")]
+    pub enum SecurityProtocol {
+        /// Neither encrypted nor authenticated.
+        #[default]
+        Plaintext = "plaintext",
+        /// TLS, with a client certificate if one is set.
+        Ssl = "ssl",
+        /// SASL over an open connection.
+        SaslPlaintext = "sasl_plaintext",
+        /// SASL over TLS.
+        SaslSsl = "sasl_ssl",
+    }
 }
 
 impl SecurityProtocol {
-    /// The name in librdkafka's settings.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Plaintext => "plaintext",
-            Self::Ssl => "ssl",
-            Self::SaslPlaintext => "sasl_plaintext",
-            Self::SaslSsl => "sasl_ssl",
-        }
-    }
-
     pub(crate) const fn is_sasl(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
     }

@@ -1,46 +1,27 @@
 //! Finds the memory limit of the process: a setting, else the container's limit, else the machine's memory.
 //! Owns: this order. Does not own: reading cgroup files (`cgroup`).
 
-use std::fmt;
 use std::fs;
 use std::path::Path;
 
-use vivace_model::ByteSize;
+use vivace_model::{ByteSize, named_enum};
 
 use crate::cgroup;
 
 /// Used if the machine's memory is unknown.
 const UNKNOWN: ByteSize = ByteSize::gib(2);
 
-/// Origin of the limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LimitSource {
-    /// `VIVACE_MEMORY_LIMIT`.
-    Setting,
-    /// A control group: what a container runtime or systemd sets.
-    Cgroup,
-    /// The memory of the machine.
-    Machine,
-    /// A default, because the machine's memory is unknown.
-    Assumed,
-}
-
-impl LimitSource {
-    /// The name in log lines.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Setting => "setting",
-            Self::Cgroup => "cgroup",
-            Self::Machine => "machine",
-            Self::Assumed => "assumed",
-        }
-    }
-}
-
-impl fmt::Display for LimitSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
+named_enum! {
+    /// Origin of the limit.
+    pub enum LimitSource {
+        /// `VIVACE_MEMORY_LIMIT`.
+        Setting = "setting",
+        /// A control group: what a container runtime or systemd sets.
+        Cgroup = "cgroup",
+        /// The memory of the machine.
+        Machine = "machine",
+        /// A default, because the machine's memory is unknown.
+        Assumed = "assumed",
     }
 }
 

@@ -64,7 +64,7 @@ impl Collector for MemoryCollector {
         let mut by_part = |name: &str, help: &str, value: &dyn Fn(Part) -> usize| {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             Part::ALL.into_iter().try_for_each(|part| {
-                let label = PartLabel { part: part.as_str() };
+                let label = PartLabel { part: part.name() };
                 ConstGauge::new(value(part) as f64).encode(family.encode_family(&label)?)
             })
         };
@@ -80,7 +80,7 @@ impl Collector for MemoryCollector {
         let (name, help) = ("vivace_memory_refused", "Reservations that were refused");
         let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
         for part in Part::ALL {
-            let label = PartLabel { part: part.as_str() };
+            let label = PartLabel { part: part.name() };
             ConstCounter::new(governor.refused(part)).encode(family.encode_family(&label)?)?;
         }
         Ok(())

@@ -2,6 +2,8 @@
 
 use std::error::Error;
 
+use crate::named_enum;
+
 /// What the caller should do about an error. Every error enum of the workspace maps to one through `kind()`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ErrorKind {
@@ -54,46 +56,28 @@ impl TooNew {
     }
 }
 
-/// What clients tell errors of the API apart by. Messages may change between releases; codes do not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "docs/api.md describes them")]
-pub enum ErrorCode {
-    InvalidRequest,
-    InvalidQuery,
-    RangeTooLong,
-    TenantMissing,
-    Unauthenticated,
-    Forbidden,
-    NotFound,
-    TooLarge,
-    Busy,
-    Timeout,
-    Unavailable,
-    Internal,
+named_enum! {
+    /// What clients tell errors of the API apart by. Messages may change between releases; codes do not.
+    #[allow(missing_docs, reason = "docs/api.md describes them")]
+    pub enum ErrorCode {
+        InvalidRequest = "invalid_request",
+        InvalidQuery = "invalid_query",
+        RangeTooLong = "range_too_long",
+        TenantMissing = "tenant_missing",
+        Unauthenticated = "unauthenticated",
+        Forbidden = "forbidden",
+        NotFound = "not_found",
+        TooLarge = "too_large",
+        Busy = "busy",
+        Timeout = "timeout",
+        Unavailable = "unavailable",
+        Internal = "internal",
+    }
 }
 
 impl ErrorCode {
     /// The HTTP header, and the key in the metadata of gRPC.
     pub const HEADER: &str = "x-vivace-error-code";
-
-    /// The code on the wire.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::InvalidRequest => "invalid_request",
-            Self::InvalidQuery => "invalid_query",
-            Self::RangeTooLong => "range_too_long",
-            Self::TenantMissing => "tenant_missing",
-            Self::Unauthenticated => "unauthenticated",
-            Self::Forbidden => "forbidden",
-            Self::NotFound => "not_found",
-            Self::TooLarge => "too_large",
-            Self::Busy => "busy",
-            Self::Timeout => "timeout",
-            Self::Unavailable => "unavailable",
-            Self::Internal => "internal",
-        }
-    }
 
     /// The name and the value of the header.
     #[must_use]

@@ -11,7 +11,9 @@ mod error;
 mod generator_settings;
 mod ids;
 pub mod indexed_keys;
+mod labels;
 mod metrics;
+mod named_enum;
 mod offset;
 mod overridable;
 mod overrides;
@@ -40,6 +42,7 @@ pub use generator_settings::{
     SpanNameSanitization,
 };
 pub use ids::{IdError, SpanId, TraceId};
+pub use labels::{PartitionLabel, ReasonLabel, TenantLabel, TopicLabel};
 pub use metrics::{NamedTenants, histogram, register_metric};
 pub use offset::{Offset, OffsetRange, Partition};
 pub use overridable::Key;
@@ -59,6 +62,9 @@ pub use weight::Weight;
 /// Used by the expansion of [`settings!`] in other crates.
 #[doc(hidden)]
 pub use humantime_serde;
+/// Used by the expansion of [`named_enum!`] in other crates.
+#[doc(hidden)]
+pub use prometheus_client::encoding;
 
 /// [`settings!`] refers to this crate by name, also in its own tests.
 #[cfg(test)]

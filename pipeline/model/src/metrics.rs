@@ -1,6 +1,6 @@
 //! The macro that declares a crate's metrics once: field, type, name and meaning.
 //! Owns: the shape of every `Metrics` struct, and how many tenants labels name.
-//! Does not own: labels and counting, which are each crate's; serving the registry (vivace-runtime).
+//! Does not own: labels (`labels`, or each crate's), counting; serving the registry (vivace-runtime).
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use vivace_model::{IdError, TraceId};
+use vivace_model::{IdError, TraceId, named_enum};
 
 use crate::usage::Usage;
 use crate::wire::WireError;
@@ -81,35 +81,22 @@ impl fmt::Display for RejectedSpan {
     }
 }
 
-/// Why spans were rejected, as metrics name it. The names are Tempo's where it has one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum RejectReason {
-    /// The trace id is invalid.
-    InvalidTraceId,
-    /// The id of the span or its parent is invalid.
-    InvalidSpanId,
-    /// The span, its resource or its scope is not valid OTLP.
-    Malformed,
-    /// An attribute is too long.
-    AttributeTooLong,
-    /// The span is larger than allowed, or does not fit into a record with its resource and scope.
-    SpanTooLarge,
-    /// The trace is too large.
-    TraceTooLarge,
-}
-
-impl RejectReason {
-    /// The name in metrics.
-    #[must_use]
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::InvalidTraceId => "invalid_trace_id",
-            Self::InvalidSpanId => "invalid_span_id",
-            Self::Malformed => "malformed",
-            Self::AttributeTooLong => "attribute_too_long",
-            Self::SpanTooLarge => "span_too_large",
-            Self::TraceTooLarge => "trace_too_large",
-        }
+named_enum! {
+    /// Why spans were rejected, as metrics name it. The names are Tempo's where it has one.
+    #[derive(PartialOrd, Ord)]
+    pub enum RejectReason {
+        /// The trace id is invalid.
+        InvalidTraceId = "invalid_trace_id",
+        /// The id of the span or its parent is invalid.
+        InvalidSpanId = "invalid_span_id",
+        /// The span, its resource or its scope is not valid OTLP.
+        Malformed = "malformed",
+        /// An attribute is too long.
+        AttributeTooLong = "attribute_too_long",
+        /// The span is larger than allowed, or does not fit into a record with its resource and scope.
+        SpanTooLarge = "span_too_large",
+        /// The trace is too large.
+        TraceTooLarge = "trace_too_large",
     }
 }
 

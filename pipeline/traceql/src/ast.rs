@@ -8,6 +8,7 @@ mod intrinsic;
 
 use std::sync::Arc;
 
+use vivace_model::named_enum;
 use vivace_model::schema::AttributeScope;
 
 pub use self::build::Field;
@@ -203,27 +204,31 @@ pub enum Literal {
     Kind(Kind),
 }
 
-/// Status of a span, by OTLP's number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "their names say it")]
-#[repr(u8)]
-pub enum Status {
-    Unset = 0,
-    Ok = 1,
-    Error = 2,
+named_enum! {
+    /// Status of a span, in the order of OTLP's numbers.
+    #[derive(PartialOrd, Ord)]
+    #[allow(missing_docs, reason = "their names say it")]
+    #[repr(u8)]
+    pub enum Status {
+        Unset = "unset",
+        Ok = "ok",
+        Error = "error",
+    }
 }
 
-/// Kind of a span, by OTLP's number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-#[allow(missing_docs, reason = "their names say it")]
-#[repr(u8)]
-pub enum Kind {
-    Unspecified = 0,
-    Internal = 1,
-    Server = 2,
-    Client = 3,
-    Producer = 4,
-    Consumer = 5,
+named_enum! {
+    /// Kind of a span, in the order of OTLP's numbers.
+    #[derive(PartialOrd, Ord)]
+    #[allow(missing_docs, reason = "their names say it")]
+    #[repr(u8)]
+    pub enum Kind {
+        Unspecified = "unspecified",
+        Internal = "internal",
+        Server = "server",
+        Client = "client",
+        Producer = "producer",
+        Consumer = "consumer",
+    }
 }
 
 /// A property of a span, as it was written.
@@ -290,15 +295,16 @@ pub enum ScalarExpr {
     Pipeline(Box<Pipeline>, Box<Self>),
 }
 
-/// Aggregates of a spanset. All but `Count` have a field.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[allow(missing_docs, reason = "their names say it")]
-pub enum Aggregate {
-    Count,
-    Sum,
-    Min,
-    Max,
-    Avg,
+named_enum! {
+    /// Aggregates of a spanset. All but `Count` have a field.
+    #[allow(missing_docs, reason = "their names say it")]
+    pub enum Aggregate {
+        Count = "count",
+        Sum = "sum",
+        Min = "min",
+        Max = "max",
+        Avg = "avg",
+    }
 }
 
 /// Series.

@@ -9,7 +9,7 @@ mod text;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::ast::{Attribute, Relation};
+use crate::ast::{Attribute, BinaryOp, Relation};
 
 pub(crate) use attribute::{is_key_char, split_scope};
 
@@ -53,22 +53,7 @@ pub(crate) enum Symbol {
     Comma,
     Pipe,
     Not,
-    And,
-    Or,
-    Equal,
-    NotEqual,
-    Less,
-    LessOrEqual,
-    Greater,
-    GreaterOrEqual,
-    Matches,
-    NotMatches,
-    Add,
-    Subtract,
-    Multiply,
-    Divide,
-    Modulo,
-    Power,
+    Binary(BinaryOp),
     /// Structural operators, except for `>`, `<` and `!~`, which also compare values.
     Structural {
         relation: Relation,
@@ -83,24 +68,24 @@ const SYMBOLS: [(&str, Symbol); 35] = [
     ("&<<", union(Relation::Ancestor)),
     ("!>>", negated(Relation::Descendant)),
     ("!<<", negated(Relation::Ancestor)),
-    ("&&", Symbol::And),
-    ("||", Symbol::Or),
+    ("&&", Symbol::Binary(BinaryOp::And)),
+    ("||", Symbol::Binary(BinaryOp::Or)),
     ("&>", union(Relation::Child)),
     ("&<", union(Relation::Parent)),
     ("&~", union(Relation::Sibling)),
     ("!>", negated(Relation::Child)),
     ("!<", negated(Relation::Parent)),
-    ("!=", Symbol::NotEqual),
-    ("!~", Symbol::NotMatches),
-    ("=~", Symbol::Matches),
-    (">=", Symbol::GreaterOrEqual),
-    ("<=", Symbol::LessOrEqual),
+    ("!=", Symbol::Binary(BinaryOp::NotEqual)),
+    ("!~", Symbol::Binary(BinaryOp::NotMatches)),
+    ("=~", Symbol::Binary(BinaryOp::Matches)),
+    (">=", Symbol::Binary(BinaryOp::GreaterOrEqual)),
+    ("<=", Symbol::Binary(BinaryOp::LessOrEqual)),
     (">>", plain(Relation::Descendant)),
     ("<<", plain(Relation::Ancestor)),
-    (">", Symbol::Greater),
-    ("<", Symbol::Less),
+    (">", Symbol::Binary(BinaryOp::Greater)),
+    ("<", Symbol::Binary(BinaryOp::Less)),
     ("~", plain(Relation::Sibling)),
-    ("=", Symbol::Equal),
+    ("=", Symbol::Binary(BinaryOp::Equal)),
     ("!", Symbol::Not),
     ("|", Symbol::Pipe),
     ("{", Symbol::BraceOpen),
@@ -108,12 +93,12 @@ const SYMBOLS: [(&str, Symbol); 35] = [
     ("(", Symbol::ParenOpen),
     (")", Symbol::ParenClose),
     (",", Symbol::Comma),
-    ("+", Symbol::Add),
-    ("-", Symbol::Subtract),
-    ("*", Symbol::Multiply),
-    ("/", Symbol::Divide),
-    ("%", Symbol::Modulo),
-    ("^", Symbol::Power),
+    ("+", Symbol::Binary(BinaryOp::Add)),
+    ("-", Symbol::Binary(BinaryOp::Subtract)),
+    ("*", Symbol::Binary(BinaryOp::Multiply)),
+    ("/", Symbol::Binary(BinaryOp::Divide)),
+    ("%", Symbol::Binary(BinaryOp::Modulo)),
+    ("^", Symbol::Binary(BinaryOp::Power)),
 ];
 
 impl fmt::Display for Symbol {

@@ -1,6 +1,6 @@
 //! Names in queries, URLs and results.
-//! Owns: names of statuses and kinds in both directions, and parsing attributes from tag names.
-//! Does not own: names of intrinsics (`ast`).
+//! Owns: statuses and kinds by number, and parsing attributes from tag names.
+//! Does not own: names of intrinsics, statuses and kinds (`ast`).
 
 use std::sync::Arc;
 
@@ -9,25 +9,6 @@ use crate::lex;
 use crate::parse_error::ParseError;
 
 impl Status {
-    /// By number.
-    pub const ALL: [Self; 3] = [Self::Unset, Self::Ok, Self::Error];
-
-    /// As in queries and answers.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Unset => "unset",
-            Self::Ok => "ok",
-            Self::Error => "error",
-        }
-    }
-
-    /// By [`Self::name`].
-    #[must_use]
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|status| status.name() == name)
-    }
-
     /// All names, for errors.
     pub(crate) fn names() -> String {
         Self::ALL.map(Self::name).join(", ")
@@ -45,29 +26,6 @@ impl Status {
 }
 
 impl Kind {
-    /// By number.
-    pub const ALL: [Self; 6] =
-        [Self::Unspecified, Self::Internal, Self::Server, Self::Client, Self::Producer, Self::Consumer];
-
-    /// As in queries and answers.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Unspecified => "unspecified",
-            Self::Internal => "internal",
-            Self::Server => "server",
-            Self::Client => "client",
-            Self::Producer => "producer",
-            Self::Consumer => "consumer",
-        }
-    }
-
-    /// By [`Self::name`].
-    #[must_use]
-    pub fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.name() == name)
-    }
-
     /// All names, for errors.
     pub(crate) fn names() -> String {
         Self::ALL.map(Self::name).join(", ")

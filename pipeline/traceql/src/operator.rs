@@ -2,40 +2,24 @@
 
 use std::fmt;
 
-use crate::ast::{Aggregate, BinaryOp, Literal, Relation, SpansetOp};
+use crate::ast::{BinaryOp, Literal, Relation, SpansetOp};
 use crate::lex::Symbol;
 
-const BINARY: [(BinaryOp, Symbol); 16] = [
-    (BinaryOp::And, Symbol::And),
-    (BinaryOp::Or, Symbol::Or),
-    (BinaryOp::Equal, Symbol::Equal),
-    (BinaryOp::NotEqual, Symbol::NotEqual),
-    (BinaryOp::Less, Symbol::Less),
-    (BinaryOp::LessOrEqual, Symbol::LessOrEqual),
-    (BinaryOp::Greater, Symbol::Greater),
-    (BinaryOp::GreaterOrEqual, Symbol::GreaterOrEqual),
-    (BinaryOp::Matches, Symbol::Matches),
-    (BinaryOp::NotMatches, Symbol::NotMatches),
-    (BinaryOp::Add, Symbol::Add),
-    (BinaryOp::Subtract, Symbol::Subtract),
-    (BinaryOp::Multiply, Symbol::Multiply),
-    (BinaryOp::Divide, Symbol::Divide),
-    (BinaryOp::Modulo, Symbol::Modulo),
-    (BinaryOp::Power, Symbol::Power),
-];
-
 /// Structural operators with the symbols of comparisons.
-const SHARED: [(SpansetOp, Symbol); 5] = [
-    (SpansetOp::And, Symbol::And),
-    (SpansetOp::Or, Symbol::Or),
-    (SpansetOp::Structural { relation: Relation::Child, negated: false, union: false }, Symbol::Greater),
-    (SpansetOp::Structural { relation: Relation::Parent, negated: false, union: false }, Symbol::Less),
-    (SpansetOp::Structural { relation: Relation::Sibling, negated: true, union: false }, Symbol::NotMatches),
+const SHARED: [(SpansetOp, BinaryOp); 5] = [
+    (SpansetOp::And, BinaryOp::And),
+    (SpansetOp::Or, BinaryOp::Or),
+    (SpansetOp::Structural { relation: Relation::Child, negated: false, union: false }, BinaryOp::Greater),
+    (SpansetOp::Structural { relation: Relation::Parent, negated: false, union: false }, BinaryOp::Less),
+    (
+        SpansetOp::Structural { relation: Relation::Sibling, negated: true, union: false },
+        BinaryOp::NotMatches,
+    ),
 ];
 
 /// The operator between values with this symbol.
-pub(crate) fn binary_op(symbol: Symbol) -> Option<BinaryOp> {
-    BINARY.iter().find(|(_, other)| *other == symbol).map(|(op, _)| *op)
+pub(crate) const fn binary_op(symbol: Symbol) -> Option<BinaryOp> {
+    if let Symbol::Binary(op) = symbol { Some(op) } else { None }
 }
 
 /// The operator between spansets with this symbol.
@@ -44,7 +28,7 @@ pub(crate) fn spanset_op(symbol: Symbol) -> Option<SpansetOp> {
         Symbol::Structural { relation, negated, union } => {
             Some(SpansetOp::Structural { relation, negated, union })
         }
-        _ => SHARED.iter().find(|(_, other)| *other == symbol).map(|(op, _)| *op),
+        _ => SHARED.iter().find(|(_, other)| Symbol::Binary(*other) == symbol).map(|(op, _)| *op),
     }
 }
 
@@ -63,28 +47,11 @@ pub(crate) enum Level {
 
 impl Level {
     pub(crate) const fn of(symbol: Symbol) -> Option<Self> {
-        Some(match symbol {
-            Symbol::And | Symbol::Or => Self::Logic,
-            Symbol::Equal
-            | Symbol::NotEqual
-            | Symbol::Less
-            | Symbol::LessOrEqual
-            | Symbol::Greater
-            | Symbol::GreaterOrEqual
-            | Symbol::Matches
-            | Symbol::NotMatches
-            | Symbol::Structural { .. } => Self::Comparison,
-            Symbol::Add | Symbol::Subtract => Self::Sum,
-            Symbol::Multiply | Symbol::Divide | Symbol::Modulo => Self::Product,
-            Symbol::Power => Self::Power,
-            Symbol::BraceOpen
-            | Symbol::BraceClose
-            | Symbol::ParenOpen
-            | Symbol::ParenClose
-            | Symbol::Comma
-            | Symbol::Pipe
-            | Symbol::Not => return None,
-        })
+        match symbol {
+            Symbol::Binary(op) => Some(op.level()),
+            Symbol::Structural { .. } => Some(Self::Comparison),
+            _ => None,
+        }
     }
 
     pub(crate) const fn tighter(self) -> Self {
@@ -130,18 +97,21 @@ impl BinaryOp {
         matches!(self, Self::Less | Self::LessOrEqual | Self::Greater | Self::GreaterOrEqual)
     }
 
-    pub(crate) fn level(self) -> Level {
-        self.symbol().and_then(Level::of).unwrap_or(Level::Operand)
-    }
-
-    fn symbol(self) -> Option<Symbol> {
-        BINARY.iter().find(|(op, _)| *op == self).map(|(_, symbol)| *symbol)
+    pub(crate) const fn level(self) -> Level {
+        match self {
+            Self::And | Self::Or => Level::Logic,
+            Self::Equal | Self::NotEqual | Self::Matches | Self::NotMatches => Level::Comparison,
+            Self::Less | Self::LessOrEqual | Self::Greater | Self::GreaterOrEqual => Level::Comparison,
+            Self::Add | Self::Subtract => Level::Sum,
+            Self::Multiply | Self::Divide | Self::Modulo => Level::Product,
+            Self::Power => Level::Power,
+        }
     }
 }
 
 impl fmt::Display for BinaryOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.symbol().map_or(Ok(()), |symbol| symbol.fmt(f))
+        Symbol::Binary(*self).fmt(f)
     }
 }
 
@@ -157,25 +127,11 @@ impl SpansetOp {
 impl fmt::Display for SpansetOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (SHARED.iter().find(|(op, _)| op == self), *self) {
-            (Some((_, symbol)), _) => symbol.fmt(f),
+            (Some((_, shared)), _) => shared.fmt(f),
             (None, Self::Structural { relation, negated, union }) => {
                 Symbol::Structural { relation, negated, union }.fmt(f)
             }
             (None, Self::And | Self::Or) => Ok(()),
-        }
-    }
-}
-
-impl Aggregate {
-    /// As in queries.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Count => "count",
-            Self::Sum => "sum",
-            Self::Min => "min",
-            Self::Max => "max",
-            Self::Avg => "avg",
         }
     }
 }

@@ -15,7 +15,7 @@ mod print_tests;
 
 use std::sync::Arc;
 
-use crate::ast::{Literal, Query};
+use crate::ast::{BinaryOp, Literal, Query};
 use crate::lex::{Lexed, Symbol, Token, lex};
 use crate::parse_error::{ParseError, clip};
 use crate::validate;
@@ -96,7 +96,7 @@ impl<'a> Parser<'a> {
                 return Err(self.unexpected("the name of a hint"));
             };
             self.advance();
-            self.expect(Symbol::Equal, "\"=\"")?;
+            self.expect(Symbol::Binary(BinaryOp::Equal), "\"=\"")?;
             hints.push((key.to_owned(), self.literal()?));
         }
         Ok(hints)
@@ -111,7 +111,7 @@ impl<'a> Parser<'a> {
 
     /// A constant, with its sign if it has one.
     fn maybe_literal(&mut self) -> Result<Option<Literal>> {
-        if self.peek() == &Token::Symbol(Symbol::Subtract) {
+        if self.peek() == &Token::Symbol(Symbol::Binary(BinaryOp::Subtract)) {
             let number = match self.tokens.get(self.at + 1).map(|lexed| &lexed.token) {
                 Some(Token::Int(value)) => Literal::Int(0i64.wrapping_sub_unsigned(*value)),
                 Some(Token::Float(value)) => Literal::Float(-value),

@@ -7,40 +7,25 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
-use vivace_model::{Partition, histogram, metrics};
+use vivace_model::{Partition, PartitionLabel, histogram, metrics, named_enum};
 
-/// How a job ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Outcome {
-    /// The job's result was listed in the ledger.
-    Done,
-    /// Another compactor was faster; the output was dropped.
-    Lost,
-    /// The job failed and is retried.
-    Failed,
-    /// The job was cancelled because the compactor stops or lost the partition.
-    Stopped,
-}
-
-impl Outcome {
-    const fn as_str(self) -> &'static str {
-        match self {
-            Self::Done => "done",
-            Self::Lost => "lost",
-            Self::Failed => "failed",
-            Self::Stopped => "stopped",
-        }
+named_enum! {
+    /// How a job ended.
+    pub(crate) enum Outcome {
+        /// The job's result was listed in the ledger.
+        Done = "done",
+        /// Another compactor was faster; the output was dropped.
+        Lost = "lost",
+        /// The job failed and is retried.
+        Failed = "failed",
+        /// The job was cancelled because the compactor stops or lost the partition.
+        Stopped = "stopped",
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct OutcomeLabel {
     outcome: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct PartitionLabel {
-    partition: u32,
 }
 
 metrics! {
@@ -99,13 +84,13 @@ metrics! {
 
 impl Metrics {
     pub(crate) fn ended(&self, outcome: Outcome) {
-        self.jobs.get_or_create(&OutcomeLabel { outcome: outcome.as_str() }).inc();
+        self.jobs.get_or_create(&OutcomeLabel { outcome: outcome.name() }).inc();
     }
 
     /// Counts a job by its outcome.
     #[cfg(test)]
     pub(crate) fn count(&self, outcome: Outcome) -> u64 {
-        self.jobs.get_or_create(&OutcomeLabel { outcome: outcome.as_str() }).get()
+        self.jobs.get_or_create(&OutcomeLabel { outcome: outcome.name() }).get()
     }
 
     pub(crate) fn set_backlog(&self, partition: Partition, blocks: usize, age: Duration) {

@@ -120,28 +120,11 @@ impl From<LogError> for RequestError {
 impl RequestError {
     /// What the sender should do.
     pub(crate) const fn kind(&self) -> ErrorKind {
-        match self {
-            Self::Tenant(_)
-            | Self::TooLarge { .. }
-            | Self::TooLargePlain { .. }
-            | Self::TooMuchMemory { .. }
-            | Self::Encoding(_)
-            | Self::Frame(_)
-            | Self::Decompress(_)
-            | Self::Malformed(_)
-            | Self::Split(_)
-            | Self::Rejected(_)
-            | Self::OverBurst { .. }
-            | Self::Misdirected(_) => ErrorKind::Invalid,
-            Self::RateLimited { .. }
-            | Self::Disconnected(_)
-            | Self::Slow(_)
-            | Self::Busy(_)
-            | Self::LogFull
-            | Self::LogDiskFull(_)
-            | Self::Log(_)
-            | Self::LogSlow(_) => ErrorKind::Unavailable,
-            Self::LogRefused(_) | Self::Task(_) | Self::Panicked(_) => ErrorKind::Corrupt,
+        match self.outcome() {
+            Outcome::Tenant | Outcome::TooLarge | Outcome::Invalid => ErrorKind::Invalid,
+            Outcome::RateLimited if matches!(self, Self::OverBurst { .. }) => ErrorKind::Invalid,
+            Outcome::Internal => ErrorKind::Corrupt,
+            _ => ErrorKind::Unavailable,
         }
     }
 
@@ -184,16 +167,11 @@ impl RequestError {
     pub(crate) const fn status(&self) -> StatusCode {
         match self {
             Self::Tenant(TenantError::Missing) => StatusCode::UNAUTHORIZED,
-            Self::TooLarge { .. }
-            | Self::TooLargePlain { .. }
-            | Self::TooMuchMemory { .. }
-            | Self::Split(SplitError::OutputTooLarge { .. } | SplitError::TooLarge { .. }) => {
-                StatusCode::PAYLOAD_TOO_LARGE
-            }
             Self::Encoding(_) => StatusCode::UNSUPPORTED_MEDIA_TYPE,
             Self::Misdirected(_) => StatusCode::NOT_FOUND,
             Self::Disconnected(_) => StatusCode::BAD_REQUEST,
             Self::RateLimited { .. } | Self::Busy(_) | Self::LogFull => StatusCode::TOO_MANY_REQUESTS,
+            _ if matches!(self.outcome(), Outcome::TooLarge) => StatusCode::PAYLOAD_TOO_LARGE,
             _ => match self.kind() {
                 ErrorKind::Invalid => StatusCode::BAD_REQUEST,
                 ErrorKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,

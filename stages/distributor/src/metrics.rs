@@ -1,17 +1,15 @@
 //! Metrics of the distributor.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use prometheus_client::encoding::{
-    EncodeLabelSet, EncodeLabelValue, EncodeMetric, LabelValueEncoder, MetricEncoder,
-};
+use prometheus_client::encoding::{EncodeLabelSet, EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
-use vivace_model::{NamedTenants, Partition, TenantId, histogram, metrics};
+use vivace_model::{NamedTenants, Partition, TenantId, TenantLabel, histogram, metrics, named_enum};
 use vivace_otlp::{RejectReason, Rejected, Usage};
 
 use crate::rpc::ExportTraceServiceResponse;
@@ -40,15 +38,15 @@ metrics! {
         /// Readers of partitions of external topics that panicked and were started again.
         pub(crate) topic_panics: Counter,
         /// Spans that are durable in the log and were acknowledged, by tenant.
-        acknowledged_spans: Family<TenantLabels, Counter>,
+        acknowledged_spans: Family<TenantLabel, Counter>,
         /// Bytes of acknowledged requests as protobuf, without discarded spans, by tenant.
-        acknowledged_bytes: Family<TenantLabels, Counter>,
+        acknowledged_bytes: Family<TenantLabel, Counter>,
         /// Spans that were refused, by tenant and reason; those of requests that were refused unread are unknown.
         discarded_spans: Family<DiscardedLabels, Counter>,
         /// Bytes that were refused, by tenant and reason.
         discarded_bytes: Family<DiscardedLabels, Counter>,
         /// Spans that were accepted although they are older than the retention, by tenant.
-        expired_spans: Family<TenantLabels, Counter>,
+        expired_spans: Family<TenantLabel, Counter>,
         /// Spans that were too large; vivace_distributor_discarded_spans_total has all reasons.
         spans_rejected: Family<[(&'static str, &'static str); 1], Counter>,
         /// Open connections of senders.
@@ -83,7 +81,7 @@ impl Metrics {
         if usage.spans == 0 {
             return;
         }
-        let labels = TenantLabels { tenant: self.label_of(tenant) };
+        let labels = TenantLabel { tenant: self.label_of(tenant) };
         self.acknowledged_spans.get_or_create(&labels).inc_by(usage.spans);
         self.acknowledged_bytes.get_or_create(&labels).inc_by(usage.bytes);
     }
@@ -91,7 +89,7 @@ impl Metrics {
     /// Counts spans that are left out although their request may be accepted.
     pub(crate) fn rejected(&self, tenant: &TenantId, rejected: &Rejected) {
         for (reason, usage) in &rejected.counts {
-            self.discarded(tenant, reason.as_str(), *usage);
+            self.discarded(tenant, reason.name(), *usage);
             if *reason == RejectReason::SpanTooLarge {
                 self.spans_rejected.get_or_create(&[("reason", "too_large")]).inc_by(usage.spans);
             }
@@ -99,7 +97,7 @@ impl Metrics {
     }
 
     pub(crate) fn expired(&self, tenant: &TenantId, spans: u64) {
-        self.expired_spans.get_or_create(&TenantLabels { tenant: self.label_of(tenant) }).inc_by(spans);
+        self.expired_spans.get_or_create(&TenantLabel { tenant: self.label_of(tenant) }).inc_by(spans);
     }
 
     /// Counts what was refused because of a rate.
@@ -205,11 +203,6 @@ struct TopicPartitionLabels {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct TenantLabels {
-    tenant: String,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct DiscardedLabels {
     tenant: String,
     reason: &'static str,
@@ -226,54 +219,38 @@ pub(crate) struct MisdirectedLabels {
     pub(crate) what: Misdirected,
 }
 
-/// A closed set of values of a label.
-macro_rules! label {
-    ($name:ident { $($variant:ident = $text:literal,)+ }) => {
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        pub(crate) enum $name { $($variant,)+ }
-
-        impl $name {
-            pub(crate) const fn as_str(self) -> &'static str {
-                match self { $(Self::$variant => $text,)+ }
-            }
-        }
-
-        impl EncodeLabelValue for $name {
-            fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
-                encoder.write_str(self.as_str())
-            }
-        }
-    };
+named_enum! {
+    pub(crate) enum Protocol {
+        Grpc = "grpc",
+        HttpProtobuf = "http_protobuf",
+        HttpJson = "http_json",
+        ZipkinJson = "zipkin_json",
+        ZipkinProtobuf = "zipkin_protobuf",
+        ZipkinV1Json = "zipkin_v1_json",
+        ZipkinV1Thrift = "zipkin_v1_thrift",
+        JaegerGrpc = "jaeger_grpc",
+        JaegerHttp = "jaeger_http",
+        JaegerCompact = "jaeger_compact",
+        JaegerBinary = "jaeger_binary",
+    }
 }
 
-label!(Protocol {
-    Grpc = "grpc",
-    HttpProtobuf = "http_protobuf",
-    HttpJson = "http_json",
-    ZipkinJson = "zipkin_json",
-    ZipkinProtobuf = "zipkin_protobuf",
-    ZipkinV1Json = "zipkin_v1_json",
-    ZipkinV1Thrift = "zipkin_v1_thrift",
-    JaegerGrpc = "jaeger_grpc",
-    JaegerHttp = "jaeger_http",
-    JaegerCompact = "jaeger_compact",
-    JaegerBinary = "jaeger_binary",
-});
-
-label!(Outcome {
-    Accepted = "accepted",
-    Partial = "partial",
-    Invalid = "invalid",
-    TooLarge = "too_large",
-    Tenant = "tenant",
-    RateLimited = "rate_limited",
-    Slow = "slow",
-    Busy = "busy",
-    LogFull = "log_full",
-    LogUnavailable = "log_unavailable",
-    Internal = "internal",
-    Cancelled = "cancelled",
-});
+named_enum! {
+    pub(crate) enum Outcome {
+        Accepted = "accepted",
+        Partial = "partial",
+        Invalid = "invalid",
+        TooLarge = "too_large",
+        Tenant = "tenant",
+        RateLimited = "rate_limited",
+        Slow = "slow",
+        Busy = "busy",
+        LogFull = "log_full",
+        LogUnavailable = "log_unavailable",
+        Internal = "internal",
+        Cancelled = "cancelled",
+    }
+}
 
 impl Outcome {
     /// The outcome of a request that was stored.
@@ -282,20 +259,24 @@ impl Outcome {
     }
 }
 
-label!(RepairKind {
-    InvalidUtf8 = "invalid_utf8",
-    HalfCharacter = "half_character",
-    NullElement = "null_element",
-    LongAttribute = "long_attribute",
-});
+named_enum! {
+    pub(crate) enum RepairKind {
+        InvalidUtf8 = "invalid_utf8",
+        HalfCharacter = "half_character",
+        NullElement = "null_element",
+        LongAttribute = "long_attribute",
+    }
+}
 
-label!(Misdirected {
-    Metrics = "metrics",
-    Logs = "logs",
-    Profiles = "profiles",
-    Zipkin = "zipkin",
-    Jaeger = "jaeger",
-    Http = "http",
-    Grpc = "grpc",
-    Other = "other",
-});
+named_enum! {
+    pub(crate) enum Misdirected {
+        Metrics = "metrics",
+        Logs = "logs",
+        Profiles = "profiles",
+        Zipkin = "zipkin",
+        Jaeger = "jaeger",
+        Http = "http",
+        Grpc = "grpc",
+        Other = "other",
+    }
+}

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use vivace_model::{IngestionLimits, RateStrategy, TenantId};
+use vivace_model::{IngestionLimits, RateStrategy, TenantId, named_enum};
 
 use crate::bucket::{Bucket, Rate};
 use crate::error::RequestError;
@@ -24,21 +24,15 @@ const BYTES_BURST_MIN: u64 = 64 << 20;
 /// The same in spans, of about 270 bytes each.
 const SPANS_BURST_MIN: u64 = 250_000;
 
-/// What a limit counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RateUnit {
-    Bytes,
-    Spans,
+named_enum! {
+    /// What a limit counts.
+    pub(crate) enum RateUnit {
+        Bytes = "bytes",
+        Spans = "spans",
+    }
 }
 
 impl RateUnit {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Bytes => "bytes",
-            Self::Spans => "spans",
-        }
-    }
-
     /// The rate and burst of a tenant; none if it has no limit.
     fn limit(self, limits: &IngestionLimits) -> Option<(u64, u64)> {
         let (rate, burst, burst_min) = match self {
@@ -104,7 +98,7 @@ impl Rates {
         take: bool,
     ) -> Result<(), RequestError> {
         let Some((rate, burst)) = counted.limit(limits) else { return Ok(()) };
-        let what = counted.as_str();
+        let what = counted.name();
         if amount > burst {
             return Err(RequestError::OverBurst { amount, burst, what });
         }

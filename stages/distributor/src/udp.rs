@@ -147,7 +147,7 @@ impl UdpPort {
 
     fn refused(&self, error: &RequestError, packets: u64) {
         self.count(error.outcome(), packets);
-        self.dropped(error.outcome().as_str(), packets, error);
+        self.dropped(error.outcome().name(), packets, error);
     }
 
     fn dropped(&self, reason: &'static str, packets: u64, cause: &dyn Display) {
@@ -158,7 +158,7 @@ impl UdpPort {
         self.intake.metrics.dropped(protocol, reason, packets);
         if self.intake.warnings.is_due(reason) {
             warn!(
-                protocol = protocol.as_str(),
+                protocol = protocol.name(),
                 reason,
                 error = cause.to_string(),
                 "UDP packets are dropped, and their senders do not learn of it. The metric \

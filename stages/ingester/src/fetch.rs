@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 use vivace_block_builder::{
-    Backoff, BufferMemory, BuildError, Content, FrozenSet, Poison, RecentBuffer, Segment, decode, try_decode,
+    BufferMemory, BuildError, Content, FrozenSet, Poison, RecentBuffer, Segment, decode, try_decode,
 };
 use vivace_log::{LogError, Reader, Record};
-use vivace_model::{ErrorKind, Partition};
+use vivace_model::{Backoff, ErrorKind, Partition};
 use vivace_spans::DuplicateFilter;
 
 use crate::fail_points;
@@ -98,7 +98,7 @@ impl Fetcher {
             ahead: Vec::new(),
             memory: shared.budget.add_partition(),
             slots: Arc::new(Semaphore::new(sealing_max)),
-            backoff: Backoff::new(),
+            backoff: Backoff::until_success(),
             retry_at: None,
             shared,
             partition,
@@ -132,7 +132,8 @@ impl Fetcher {
                 }
                 Step::Ingest(Err(error)) if error.kind() == ErrorKind::Unavailable => {
                     self.shared.record_retry(self.partition, "cannot read the topic", &error);
-                    self.retry_at = Some(Instant::now() + self.backoff.next(self.shared.random()));
+                    self.retry_at =
+                        Some(Instant::now() + self.backoff.next_with_jitter(self.shared.random()));
                 }
                 Step::Ingest(Err(source)) => {
                     return Err(BuildError::Log { action: "read the topic", source });
@@ -219,7 +220,7 @@ impl Fetcher {
 
     async fn ingest(&mut self, mut records: Vec<Record>) -> Result<(), BuildError> {
         fail_points::FETCHED.pass().await?;
-        self.backoff = Backoff::new();
+        self.backoff = Backoff::until_success();
         if self.retry_at.take().is_some() {
             self.shared.status.serving(self.partition);
         }

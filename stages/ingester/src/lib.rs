@@ -33,7 +33,6 @@ use tokio_util::sync::CancellationToken;
 pub use vivace_block_builder::RecentData;
 use vivace_block_builder::{BlockBuilder, RecentBuffers, RecentCounters, RecentStore};
 use vivace_log::{Commits, TopicsConfig};
-use vivace_model::Partition;
 pub use vivace_model::Random;
 use vivace_runtime::ReadinessCheck;
 use vivace_spans::BlockConfig;
@@ -113,18 +112,6 @@ impl Ingester {
             panics: metrics.panics.clone(),
         };
         Arc::new(RecentData::new(store, counters))
-    }
-
-    /// The name under which this ingester announces what it owns.
-    #[must_use]
-    pub fn instance(&self) -> &str {
-        &self.shared.instance
-    }
-
-    /// The partitions of this ingester, each with a line about its condition, for a status page.
-    #[must_use]
-    pub fn partitions(&self) -> Vec<(Partition, String)> {
-        self.shared.status.partitions()
     }
 
     /// Takes part in the consumer group until `shutdown`; then stores and lists the open segments and leaves.

@@ -4,25 +4,26 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
-use vivace_model::{NamedTenants, Partition, TenantId, metrics};
+use vivace_model::{NamedTenants, Partition, PartitionLabel, TenantId, TenantLabel, metrics, named_enum};
 
-/// Why a set of blocks was sealed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum SealCause {
-    /// The segment has enough spans.
-    Rows,
-    /// The segment uses enough memory.
-    Memory,
-    /// The segment is old enough.
-    Age,
-    /// The segment has as many tenants as one ledger entry should name.
-    Tenants,
-    /// The segment has as many records as allowed during a search for a poison record.
-    Search,
-    /// The next records were deleted from the topic: earlier ones are stored before that is noted.
-    Gap,
-    /// The ingester shuts down.
-    Shutdown,
+named_enum! {
+    /// Why a set of blocks was sealed.
+    pub(crate) enum SealCause {
+        /// The segment has enough spans.
+        Rows = "rows",
+        /// The segment uses enough memory.
+        Memory = "memory",
+        /// The segment is old enough.
+        Age = "age",
+        /// The segment has as many tenants as one ledger entry should name.
+        Tenants = "tenants",
+        /// The segment has as many records as allowed during a search for a poison record.
+        Search = "search",
+        /// The next records were deleted from the topic: earlier ones are stored before that is noted.
+        Gap = "gap",
+        /// The ingester shuts down.
+        Shutdown = "shutdown",
+    }
 }
 
 impl SealCause {
@@ -40,33 +41,9 @@ impl SealCause {
     }
 }
 
-impl SealCause {
-    const fn as_str(self) -> &'static str {
-        match self {
-            Self::Rows => "rows",
-            Self::Memory => "memory",
-            Self::Age => "age",
-            Self::Tenants => "tenants",
-            Self::Search => "search",
-            Self::Gap => "gap",
-            Self::Shutdown => "shutdown",
-        }
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct CauseLabel {
     cause: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct PartitionLabel {
-    partition: u32,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct TenantLabel {
-    tenant: String,
 }
 
 metrics! {
@@ -121,7 +98,7 @@ impl Metrics {
     }
 
     pub(crate) fn sealed(&self, cause: SealCause) {
-        self.sealed.get_or_create(&CauseLabel { cause: cause.as_str() }).inc();
+        self.sealed.get_or_create(&CauseLabel { cause: cause.name() }).inc();
     }
 
     pub(crate) fn set_lag(&self, partition: Partition, records: u64) {

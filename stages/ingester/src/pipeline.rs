@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, warn};
-use vivace_block_builder::{Backoff, BuildError, RecentBuffer, SetError, find_start};
+use vivace_block_builder::{BuildError, RecentBuffer, SetError, find_start};
 use vivace_log::StopSignal;
-use vivace_model::{ErrorKind, Offset, Partition, causes};
+use vivace_model::{Backoff, ErrorKind, Offset, Partition, causes};
 use vivace_runtime::caught;
 
 use crate::fetch::{FetchEnd, Fetcher};
@@ -25,8 +25,7 @@ const FENCED_PAUSE: Duration = Duration::from_secs(1);
 /// Delay before a failed set is built again, possibly smaller.
 const SUSPECT_PAUSE: Duration = Duration::from_millis(50);
 /// Pauses between checks whether a refused partition was repaired.
-const REFUSED_PAUSES: vivace_model::Backoff =
-    vivace_model::Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
+const REFUSED_PAUSES: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
 /// Work that lasted this long did not fail in a row with the work before it.
 const STEADY: Duration = Duration::from_secs(60);
 
@@ -34,7 +33,7 @@ const STEADY: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 struct Restarts {
     pauses: Backoff,
-    refused_pauses: vivace_model::Backoff,
+    refused_pauses: Backoff,
     /// The last reason that is in the log.
     logged: Option<String>,
     after_gap: bool,
@@ -42,7 +41,12 @@ struct Restarts {
 
 impl Restarts {
     const fn new() -> Self {
-        Self { pauses: Backoff::new(), refused_pauses: REFUSED_PAUSES, logged: None, after_gap: false }
+        Self {
+            pauses: Backoff::until_success(),
+            refused_pauses: REFUSED_PAUSES,
+            logged: None,
+            after_gap: false,
+        }
     }
 
     /// Whether the reason has yet to be logged.
@@ -104,12 +108,12 @@ impl Pipeline {
             return self.start_over("the next records are missing from the topic".into());
         }
         warn!(partition = %self.partition, "the next records are missing from the topic, restarting the partition");
-        self.restarts.pauses.next(self.shared.random())
+        self.restarts.pauses.next_with_jitter(self.shared.random())
     }
 
     /// Records a failure that no retry policy covers. Returns the delay before the restart.
     fn start_over(&mut self, error: String) -> Duration {
-        let pause = self.restarts.pauses.next(self.shared.random());
+        let pause = self.restarts.pauses.next_with_jitter(self.shared.random());
         if self.restarts.is_news(&error) {
             error!(partition = %self.partition, error, ?pause, "partition failed, restarting it");
         }
@@ -143,7 +147,7 @@ impl Pipeline {
         match error.kind() {
             ErrorKind::Unavailable => {
                 self.shared.record_retry(partition, "cannot work on the partition", error);
-                self.restarts.pauses.next(self.shared.random())
+                self.restarts.pauses.next_with_jitter(self.shared.random())
             }
             ErrorKind::Fenced => {
                 self.shared.metrics().conflicts.inc();

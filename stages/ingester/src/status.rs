@@ -121,6 +121,7 @@ impl Status {
     }
 
     /// The partitions of this ingester, each with a line about its condition.
+    #[cfg(test)]
     pub(crate) fn partitions(&self) -> Vec<(Partition, String)> {
         self.0.lock().partitions.iter().map(|(partition, status)| (*partition, status.to_string())).collect()
     }

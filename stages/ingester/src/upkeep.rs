@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
-use vivace_block_builder::{Backoff, RecentBuffer};
+use vivace_block_builder::RecentBuffer;
 use vivace_log::NewRecord;
-use vivace_model::{Offset, Partition, UnixNanos, causes};
+use vivace_model::{Backoff, Offset, Partition, UnixNanos, causes};
 use vivace_proto::owners::Owner;
 
 use crate::shared::Shared;
@@ -67,13 +67,13 @@ impl Upkeep {
             start: start.0,
         };
         let record = owner_record(shared, self.partition, owner.to_value().into());
-        let mut backoff = Backoff::new();
+        let mut backoff = Backoff::until_success();
         let mut logged = false;
         while let Err(error) = shared.log().append(&shared.topics.owners, vec![record.clone()]).await {
             if !std::mem::replace(&mut logged, true) {
                 warn!(partition = %self.partition, error = causes(&error), "failed to announce ownership, retrying");
             }
-            backoff.wait(shared.random()).await;
+            sleep(backoff.next_with_jitter(shared.random())).await;
         }
     }
 

@@ -306,7 +306,7 @@ impl Plan {
     fn add_labels(&self, edge: &Edge<'_>, labels: &mut Labels) {
         labels.add("client", edge.client.name);
         labels.add("server", edge.server.name);
-        labels.add("connection_type", edge.connection.label());
+        labels.add("connection_type", edge.connection.name());
         if self.has_virtual_node && edge.connection == Connection::VirtualNode {
             labels.add("virtual_node", if edge.client.has_span { "server" } else { "client" });
         }

@@ -10,7 +10,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use vivace_api::generator::{LabelStatus, TenantStatus};
 use vivace_model::{GeneratorSettings, SpanNameSanitization, UnixNanos};
 
@@ -34,8 +34,8 @@ const SERIES_BYTES: usize = 24;
 const STATUS_LABELS: usize = 10;
 
 /// The metrics of a tenant. For each tick: `fold` each span, `advance`, `write` until all is written, `written`.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(from = "Stored")]
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(remote = "Self", deny_unknown_fields)]
 pub(crate) struct TenantMetrics {
     settings: Arc<GeneratorSettings>,
     /// The newest tick whose samples are due.
@@ -49,6 +49,7 @@ pub(crate) struct TenantMetrics {
     service_graph: ServiceGraph,
     target_info: TargetInfo,
     host_info: HostInfo,
+    #[serde(default)]
     recording_rules: RecordingRules,
     #[serde(skip)]
     graph_spans: GraphSpans,
@@ -57,23 +58,6 @@ pub(crate) struct TenantMetrics {
     /// See [`TenantStatus`].
     #[serde(skip)]
     outside_slack: u64,
-}
-
-/// The stored form of a tenant's metrics.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Stored {
-    settings: Arc<GeneratorSettings>,
-    due: UnixNanos,
-    is_due: bool,
-    touched: UnixNanos,
-    span_names: SpanNames,
-    span_metrics: SpanMetrics,
-    service_graph: ServiceGraph,
-    target_info: TargetInfo,
-    host_info: HostInfo,
-    #[serde(default)]
-    recording_rules: RecordingRules,
 }
 
 /// Which spans the service graph counts, and how often.
@@ -92,18 +76,9 @@ pub(crate) struct Cursor {
 
 impl TenantMetrics {
     pub(crate) fn new(settings: Arc<GeneratorSettings>) -> Self {
-        Self::from(Stored {
-            settings,
-            due: UnixNanos::default(),
-            is_due: false,
-            touched: UnixNanos::default(),
-            span_names: SpanNames::default(),
-            span_metrics: SpanMetrics::default(),
-            service_graph: ServiceGraph::default(),
-            target_info: TargetInfo::default(),
-            host_info: HostInfo::default(),
-            recording_rules: RecordingRules::default(),
-        })
+        let mut metrics = Self::default();
+        metrics.apply(settings);
+        metrics
     }
 
     /// Changes the settings. Series that they do not affect continue.
@@ -272,37 +247,18 @@ impl TenantMetrics {
     }
 }
 
-impl From<Stored> for TenantMetrics {
-    fn from(stored: Stored) -> Self {
-        let Stored {
-            settings,
-            due,
-            is_due,
-            touched,
-            span_names,
-            span_metrics,
-            service_graph,
-            target_info,
-            host_info,
-            recording_rules,
-        } = stored;
-        let mut metrics = Self {
-            settings,
-            due,
-            is_due,
-            touched,
-            span_names,
-            span_metrics,
-            service_graph,
-            target_info,
-            host_info,
-            recording_rules,
-            graph_spans: GraphSpans::default(),
-            limiter: Limiter::default(),
-            outside_slack: 0,
-        };
+// `remote = "Self"` makes the derived code inherent functions, so that loading can rebuild the skipped fields.
+impl<'de> Deserialize<'de> for TenantMetrics {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let mut metrics = Self::deserialize(deserializer)?;
         metrics.prepare();
-        metrics
+        Ok(metrics)
+    }
+}
+
+impl Serialize for TenantMetrics {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        Self::serialize(self, serializer)
     }
 }
 

@@ -34,7 +34,7 @@ pub(crate) fn announce(memory: &Governor) {
     let (shares, limit) = (memory.shares(), memory.shares().limit());
     info!(
         limit_mib = limit.bytes.0 >> 20,
-        source = limit.source.as_str(),
+        source = limit.source.name(),
         budget_mib = shares.budget() >> 20,
         shares = shares.describe(),
         scaled = shares.is_scaled(),

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
@@ -16,7 +15,7 @@ use tokio::time::Instant;
 use vivace_log::{
     Log, LogError, Membership, NewRecord, Reader, Record, SharedLog, TopicSpec, TopicStatus, Weakness,
 };
-use vivace_model::{Offset, OffsetRange, Partition, histogram, metrics};
+use vivace_model::{Offset, OffsetRange, Partition, TopicLabel, histogram, metrics};
 use vivace_runtime::Dependency;
 
 /// An append has failed if its caller gives up after this time.
@@ -53,12 +52,6 @@ metrics! {
         /// Reads that failed.
         read_errors: Family<TopicLabel, Counter>,
     }
-}
-
-/// Topics are few and named by settings.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct TopicLabel {
-    topic: String,
 }
 
 impl MonitoredLog {

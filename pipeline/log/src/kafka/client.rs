@@ -29,7 +29,7 @@ fn common(config: &KafkaConfig) -> ClientConfig {
     client
         .set("bootstrap.servers", config.brokers.trim())
         .set("client.id", &config.client_id)
-        .set("security.protocol", config.security_protocol.as_str())
+        .set("security.protocol", config.security_protocol.name())
         .set("socket.keepalive.enable", "true")
         // Brokers would replace a deleted topic by one with their defaults: one partition, one replica.
         .set("allow.auto.create.topics", "false")
@@ -85,7 +85,7 @@ pub(super) fn producer(config: &KafkaConfig, writes: bool) -> ClientConfig {
         // An idempotent client asks for an id at once, and breaks if it has no right to write.
         .set("enable.idempotence", writes.to_string())
         .set("acks", "all")
-        .set("compression.type", config.compression.as_str())
+        .set("compression.type", config.compression.name())
         .set("linger.ms", config.linger.as_millis().to_string())
         .set("message.max.bytes", config.largest_record().as_u64().to_string())
         // A larger record is a batch of its own, so small ones are never refused because of it.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::climb::{Node, Operands, Operator, climb};
 use super::{Parser, Result};
-use crate::ast::{Attribute, FieldExpr, Intrinsic, Kind, Literal, Status, Target};
+use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Kind, Literal, Status, Target};
 use crate::lex::{Symbol, Token};
 use crate::operator::{Level, binary_op};
 use crate::parse_error::ParseError;
@@ -28,7 +28,7 @@ impl Operands for FieldExpr {
                 let operand = climb::<Self>(parser, Level::Product)?;
                 operand.above(parser, |operand| Self::Not(Box::new(operand)))
             }),
-            Some(Symbol::Subtract) => parser.nested(|parser| {
+            Some(Symbol::Binary(BinaryOp::Subtract)) => parser.nested(|parser| {
                 parser.advance();
                 let operand = Self::operand(parser)?;
                 negate(parser, operand)
@@ -125,7 +125,7 @@ impl Parser<'_> {
     /// The intrinsic that the next token is compared with, if it is right before the operator.
     fn compared(&self) -> Option<Intrinsic> {
         let [.., left, operator] = self.tokens.get(..self.at)? else { return None };
-        if !matches!(operator.token, Token::Symbol(Symbol::Equal | Symbol::NotEqual)) {
+        if !matches!(operator.token, Token::Symbol(Symbol::Binary(BinaryOp::Equal | BinaryOp::NotEqual))) {
             return None;
         }
         match &left.token {

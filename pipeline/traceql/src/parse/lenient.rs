@@ -71,8 +71,7 @@ fn parts(text: &str) -> Option<FieldExpr> {
     let mut kept = part(&mut parser, &mut filters);
     for count in 1.. {
         let op = match parser.symbol() {
-            Some(Symbol::And) => BinaryOp::And,
-            Some(Symbol::Or) => BinaryOp::Or,
+            Some(Symbol::Binary(op @ (BinaryOp::And | BinaryOp::Or))) => op,
             Some(Symbol::BraceClose) => break,
             _ => return kept,
         };
@@ -108,7 +107,7 @@ fn end_of_part(parser: &Parser<'_>) -> usize {
         match &lexed.token {
             Token::Symbol(Symbol::ParenOpen) => brackets += 1,
             Token::Symbol(Symbol::ParenClose) => brackets = brackets.saturating_sub(1),
-            Token::Symbol(Symbol::And | Symbol::Or) if brackets == 0 => return at,
+            Token::Symbol(Symbol::Binary(BinaryOp::And | BinaryOp::Or)) if brackets == 0 => return at,
             Token::Symbol(Symbol::BraceClose) | Token::End | Token::Bad(_) => return at,
             _ => {}
         }

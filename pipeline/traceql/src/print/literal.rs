@@ -65,18 +65,6 @@ fn duration(f: &mut Formatter<'_>, nanoseconds: i64) -> fmt::Result {
     Ok(())
 }
 
-impl Display for Status {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
-impl Display for Kind {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
-
 impl Literal {
     /// Parses a word as a constant.
     #[must_use]

@@ -15,37 +15,14 @@ pub(super) struct Tree<'a> {
     parent: &'a [i32],
 }
 
-/// The relative that a span must have.
-#[derive(Clone, Copy, Debug)]
-enum Relative {
-    Parent,
-    Child,
-    Ancestor,
-    Descendant,
-    Sibling,
-}
-
-impl Relative {
-    /// The relative that a span of the right side needs on the left side.
-    const fn of_right(relation: Relation) -> Self {
-        match relation {
-            Relation::Child => Self::Parent,
-            Relation::Parent => Self::Child,
-            Relation::Descendant => Self::Ancestor,
-            Relation::Ancestor => Self::Descendant,
-            Relation::Sibling => Self::Sibling,
-        }
-    }
-
-    /// The relative that a span of the left side needs on the right side.
-    const fn of_left(relation: Relation) -> Self {
-        match relation {
-            Relation::Child => Self::Child,
-            Relation::Parent => Self::Parent,
-            Relation::Descendant => Self::Descendant,
-            Relation::Ancestor => Self::Ancestor,
-            Relation::Sibling => Self::Sibling,
-        }
+/// What the left span is to the right one, if the right one has this relation to it.
+const fn inverse(relation: Relation) -> Relation {
+    match relation {
+        Relation::Child => Relation::Parent,
+        Relation::Parent => Relation::Child,
+        Relation::Descendant => Relation::Ancestor,
+        Relation::Ancestor => Relation::Descendant,
+        Relation::Sibling => Relation::Sibling,
     }
 }
 
@@ -102,13 +79,13 @@ impl<'a> Tree<'a> {
             if lefts.is_empty() && !negated {
                 continue;
             }
-            self.find(Relative::of_right(relation), &rights, &lefts, &mut relatives, |row, found| {
+            self.find(inverse(relation), &rights, &lefts, &mut relatives, |row, found| {
                 if found != negated {
                     result.set(row as usize);
                 }
             });
             if union {
-                self.find(Relative::of_left(relation), &lefts, &rights, &mut relatives, |row, found| {
+                self.find(relation, &lefts, &rights, &mut relatives, |row, found| {
                     if found {
                         result.set(row as usize);
                     }
@@ -121,7 +98,7 @@ impl<'a> Tree<'a> {
     /// Reports for each row whether the others include its relative.
     fn find(
         &self,
-        relative: Relative,
+        relative: Relation,
         rows: &[u32],
         others: &[u32],
         relatives: &mut RelativesIndex,
@@ -133,16 +110,16 @@ impl<'a> Tree<'a> {
             let at = *row as usize;
             let (left, right, parent) = (self.left[at], self.right[at], self.parent[at]);
             let found = match relative {
-                Relative::Parent => parent > 0 && relatives.keys.binary_search(&parent).is_ok(),
-                Relative::Child => relatives.keys.binary_search(&left).is_ok(),
+                Relation::Parent => parent > 0 && relatives.keys.binary_search(&parent).is_ok(),
+                Relation::Child => relatives.keys.binary_search(&left).is_ok(),
                 // Nested sets never overlap partly: one that starts before this one and ends after its start contains
                 // it.
-                Relative::Ancestor => match below(left) {
+                Relation::Ancestor => match below(left) {
                     0 => false,
                     count => relatives.reach[count - 1] > left,
                 },
-                Relative::Descendant => below(left + 1) < below(right),
-                Relative::Sibling => {
+                Relation::Descendant => below(left + 1) < below(right),
+                Relation::Sibling => {
                     let own = usize::from(others.binary_search(row).is_ok());
                     parent > 0 && below(parent + 1) - below(parent) > own
                 }
@@ -151,18 +128,18 @@ impl<'a> Tree<'a> {
         }
     }
 
-    fn index(&self, relative: Relative, others: &[u32], relatives: &mut RelativesIndex) {
+    fn index(&self, relative: Relation, others: &[u32], relatives: &mut RelativesIndex) {
         relatives.keys.clear();
         relatives.reach.clear();
         let others = others.iter().map(|row| *row as usize);
         match relative {
-            Relative::Parent | Relative::Descendant => {
+            Relation::Parent | Relation::Descendant => {
                 relatives.keys.extend(others.map(|row| self.left[row]))
             }
-            Relative::Child | Relative::Sibling => {
+            Relation::Child | Relation::Sibling => {
                 relatives.keys.extend(others.map(|row| self.parent[row]).filter(|parent| *parent > 0));
             }
-            Relative::Ancestor => {
+            Relation::Ancestor => {
                 let mut pairs: Vec<(i32, i32)> =
                     others.map(|row| (self.left[row], self.right[row])).collect();
                 pairs.sort_unstable();

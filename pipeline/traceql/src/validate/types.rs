@@ -1,25 +1,26 @@
 //! Types of expressions over one span.
 
-use std::fmt;
+use vivace_model::named_enum;
 
 use super::{Result, supported};
 use crate::ast::{Attribute, BinaryOp, FieldExpr, IntrinsicType, Kind, Literal, Status, Target};
 use crate::parse_error::{ParseError, clip};
 use crate::pattern::{PatternBudget, PatternError};
 
-/// The type of a value, as far as it is known without data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Type {
-    /// Any type: an attribute.
-    Any,
-    Nil,
-    Bool,
-    Int,
-    Float,
-    Duration,
-    Text,
-    Status,
-    Kind,
+named_enum! {
+    /// The type of a value, as far as it is known without data.
+    pub(super) enum Type {
+        /// Any type: an attribute.
+        Any = "of any type",
+        Nil = "nil",
+        Bool = "true or false",
+        Int = "an integer",
+        Float = "a float",
+        Duration = "a duration",
+        Text = "a string",
+        Status = "a status",
+        Kind = "a kind",
+    }
 }
 
 impl Type {
@@ -68,22 +69,6 @@ impl Type {
             (Self::Text, _) => other == Self::Text,
             (Self::Int | Self::Float | Self::Duration, _) => other.is_number(),
         }
-    }
-}
-
-impl fmt::Display for Type {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Any => "of any type",
-            Self::Nil => "nil",
-            Self::Bool => "true or false",
-            Self::Int => "an integer",
-            Self::Float => "a float",
-            Self::Duration => "a duration",
-            Self::Text => "a string",
-            Self::Status => "a status",
-            Self::Kind => "a kind",
-        })
     }
 }
 

@@ -203,7 +203,7 @@ impl<'a> PartitionReader<'a> {
                 Ok(()) => {
                     for record in checked.drain(..together) {
                         let outcome = Outcome::of(&intake.acknowledge(record));
-                        intake.metrics.topic_records_ended(&topic.name, outcome.as_str(), 1);
+                        intake.metrics.topic_records_ended(&topic.name, outcome.name(), 1);
                     }
                 }
                 // This lasts until an operator acts. Each try would append the other records again.
@@ -223,7 +223,7 @@ impl<'a> PartitionReader<'a> {
 
     fn skip(&self, record: &Record, error: &RequestError) {
         let TopicConsumer { intake, topic, .. } = self.consumer;
-        intake.metrics.topic_records_ended(&topic.name, error.outcome().as_str(), 1);
+        intake.metrics.topic_records_ended(&topic.name, error.outcome().name(), 1);
         let advice = match error.outcome() {
             Outcome::Tenant => {
                 "give it a valid header X-Scope-OrgID, or none and set VIVACE_DISTRIBUTOR_TOPICS_TENANT"

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 use serde::{Deserialize, Serialize};
-use vivace_model::UnixNanos;
+use vivace_model::{UnixNanos, named_enum};
 
 use super::sides::Side;
 
@@ -34,28 +34,17 @@ pub(super) struct Node<'a> {
     pub(super) has_span: bool,
 }
 
-/// How two services are connected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Connection {
-    /// One calls the other.
-    Direct,
-    /// One sends messages to the other.
-    Messaging,
-    /// The server is a database.
-    Database,
-    /// One of them sends no spans.
-    VirtualNode,
-}
-
-impl Connection {
-    /// The value of the label `connection_type`.
-    pub(super) const fn label(self) -> &'static str {
-        match self {
-            Self::Direct => "",
-            Self::Messaging => "messaging_system",
-            Self::Database => "database",
-            Self::VirtualNode => "virtual_node",
-        }
+named_enum! {
+    /// How two services are connected.
+    pub(super) enum Connection {
+        /// One calls the other.
+        Direct = "",
+        /// One sends messages to the other.
+        Messaging = "messaging_system",
+        /// The server is a database.
+        Database = "database",
+        /// One of them sends no spans.
+        VirtualNode = "virtual_node",
     }
 }
 

@@ -32,7 +32,7 @@ fn check(format: Foreign, body: &[u8]) -> usize {
         TracesData::decode(&record.value[..]).unwrap();
     }
     // Nothing is malformed but what was noted as unreadable.
-    let malformed = split.rejected.named.iter().filter(|span| span.error.reason().as_str() == "malformed");
+    let malformed = split.rejected.named.iter().filter(|span| span.error.reason().name() == "malformed");
     assert!(malformed.count() == 0 || !converted.unreadable.is_empty(), "{split:?}");
     for unreadable in &converted.unreadable {
         let index = unreadable.spans.clone().unwrap().start;

@@ -169,7 +169,7 @@ fn reasons_follow_their_spans_into_groups() {
     let places: Vec<_> = converted.unreadable.iter().map(|unreadable| unreadable.spans.clone()).collect();
     assert_eq!(places, [Some(6..7), Some(2..3), Some(3..4)]);
     let rejected = split_up(&converted).rejected.named;
-    let rejected: Vec<_> = rejected.iter().map(|span| (span.index, span.error.reason().as_str())).collect();
+    let rejected: Vec<_> = rejected.iter().map(|span| (span.index, span.error.reason().name())).collect();
     assert_eq!(rejected[..4], [2, 3, 4, 6].map(|index| (index, "malformed")));
     assert_eq!(rejected[4..], [(7, "invalid_trace_id")]);
 }
