@@ -4,7 +4,7 @@
 //! spans or columns ─ builder ─► copies ─► tree ─► clocks ─► queues ─► critical path, failures ─► sentences
 //! ```
 //!
-//! Owns: the order of these steps. Does not own: the tree and the names of rows (vivace-model), stored spans.
+//! Owns: the order of these steps. Does not own: the names of rows (vivace-model), stored spans.
 //! Guarantee: an outline does not depend on the order of its fragments, nor on what hidden spans say.
 
 mod builder;
@@ -50,7 +50,7 @@ pub struct Outline {
     /// Sorted pairs of the source of a row and that of a copy.
     copies: Vec<(u32, u32)>,
     adjustments: Adjustments,
-    longest_wait: Option<Wait>,
+    longest_waits: Vec<Wait>,
 }
 
 impl Outline {
@@ -62,7 +62,7 @@ impl Outline {
         let truncated = spans.len() > spans_max;
         spans.truncate(spans_max);
         let (tree, adjustments) = clocks::adjust(SpanTree::new(spans));
-        let (tree, longest_wait) = queues::add_waits(tree, &mut texts, wait_rows);
+        let (tree, longest_waits) = queues::add_waits(tree, &mut texts, wait_rows);
         let (time, critical_path, attempts) =
             (tree.time_range(), tree.critical_path(), failures::attempts(&tree));
         Self {
@@ -76,7 +76,7 @@ impl Outline {
             truncated,
             copies,
             adjustments,
-            longest_wait,
+            longest_waits,
         }
     }
 

@@ -1,11 +1,11 @@
-//! Moves spans whose times cannot be right: servers outside their clients, and spans without a plausible date.
-//! Times that can be right stay as they were sent.
+//! Moves spans whose times cannot be right: servers outside their clients, spans before their cause, and spans without
+//! a plausible date. Times that can be right stay as they were sent.
 
 use vivace_model::span_time::is_timed;
 
 use super::rows::{Labels, Row};
 use crate::OutlineFlags;
-use crate::span_tree::{CLIENT, CLOCK_RESOLUTION, SERVER, SpanTree};
+use crate::span_tree::{CLIENT, CLOCK_RESOLUTION, CONSUMER, SERVER, SpanTree};
 
 /// No span takes longer, or starts further from the others.
 const YEAR: u64 = 365 * 24 * 3600 * 1_000_000_000;
@@ -56,7 +56,11 @@ pub(super) fn adjust(tree: SpanTree<Labels>) -> (SpanTree<Labels>, Adjustments) 
             adjustments.skewed += 1;
             adjustments.largest = adjustments.largest.max((start.abs_diff(span.start), span.data.service));
         }
-        times.push((start, start.saturating_add(duration)));
+        let lacks_only_start = !is_dated(span) && is_near(span.end) && duration != span.duration();
+        times.push((
+            start,
+            if lacks_only_start { span.end.max(start) } else { start.saturating_add(duration) },
+        ));
     }
     if adjustments.undated + adjustments.skewed == 0 {
         return (tree, adjustments);
@@ -87,7 +91,11 @@ fn start_below(parent: &Row, span: &Row, inherited: u64) -> u64 {
     let is_early = |start: u64| parent.start.saturating_sub(start) > EARLY_MIN;
     let start =
         if parent.data.service == span.data.service || is_early(span.start) { inherited } else { span.start };
-    if (parent.kind, span.kind) != (CLIENT, SERVER) {
+    // A consumer may poll before the message is sent, but it cannot be done by then.
+    if span.kind == CONSUMER && is_early(start.saturating_add(span.duration())) {
+        return parent.end;
+    }
+    if span.kind != SERVER || (parent.kind != CLIENT && !is_early(start)) {
         return start;
     }
     let room = parent.duration().checked_sub(span.duration());

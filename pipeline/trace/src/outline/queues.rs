@@ -1,6 +1,7 @@
 //! Finds the time that messages waited: from the end of the span that sent one to the start of its consumer.
 
-use std::collections::HashMap;
+use std::cmp::Reverse;
+use std::collections::{HashMap, HashSet};
 
 use super::rows::{Labels, Row};
 use crate::OutlineFlags;
@@ -8,6 +9,8 @@ use crate::span_tree::{CLOCK_RESOLUTION, CONSUMER, SpanTree};
 
 /// A wait is shown if it takes more than one N-th of the trace.
 const WAIT_ONE_IN: u64 = 20;
+/// Most queues that the sentence about a trace names.
+const QUEUES_MAX: usize = 3;
 
 /// Whether waits are rows of the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,17 +24,30 @@ pub enum WaitRows {
 /// Nanoseconds, and the position of the queue among the texts.
 pub(super) type Wait = (u64, u32);
 
-/// Also returns the longest wait.
+/// Also returns the longest wait of the slowest queues, in time order.
 pub(super) fn add_waits(
     tree: SpanTree<Labels>,
     texts: &mut Vec<String>,
     rows: WaitRows,
-) -> (SpanTree<Labels>, Option<Wait>) {
+) -> (SpanTree<Labels>, Vec<Wait>) {
     let time = tree.time_range();
     let least = CLOCK_RESOLUTION.max((time.end - time.start) / WAIT_ONE_IN);
-    let waits = (0..tree.spans().len()).filter_map(|row| wait_before(&tree, row));
+    // A message that is delivered again has waited only since its last attempt failed.
+    let mut failed_at = HashMap::new();
+    let waits = (0..tree.spans().len()).filter_map(|row| {
+        let (wait, consumer) = (wait_before(&tree, row)?, &tree.spans()[row]);
+        let delivery = (consumer.parent_id, consumer.data.service, consumer.data.name);
+        let previous = failed_at.insert(delivery, if consumer.data.failed() { consumer.end } else { 0 });
+        let previous = previous.filter(|end| *end <= consumer.start.saturating_add(CLOCK_RESOLUTION));
+        Some(Row { start: wait.start.max(previous.unwrap_or(0)), ..wait })
+    });
     let mut waits: Vec<Row> = waits.filter(|wait| wait.duration() > least).collect();
-    let longest = waits.iter().map(|wait| (wait.duration(), wait.data.queue)).max();
+    waits.sort_by_key(|wait| Reverse(wait.duration()));
+    let mut queues = HashSet::new();
+    let mut longest: Vec<_> =
+        waits.iter().filter(|wait| queues.insert(wait.data.queue)).take(QUEUES_MAX).collect();
+    longest.sort_by_key(|wait| wait.start);
+    let longest = longest.iter().map(|wait| (wait.duration(), wait.data.queue)).collect();
     if waits.is_empty() || rows == WaitRows::Omitted {
         return (tree, longest);
     }

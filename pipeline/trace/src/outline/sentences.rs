@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Outline;
 use crate::OutlineFlags;
-use crate::span_tree::{CLOCK_RESOLUTION, SERVER};
+use crate::span_tree::{CLOCK_RESOLUTION, CONSUMER, SERVER};
 
 /// Writes a text that comes from spans. Answers for agents mark it as data.
 type Quote = fn(&str) -> String;
@@ -21,15 +21,17 @@ impl Outline {
     pub fn answered_in(&self) -> Option<u64> {
         let root = self.tree.roots().find(|row| !self.tree.is_orphan(*row))?;
         let duration = self.tree.spans()[root].duration();
-        (self.kind(root) == SERVER && outlasts_root(self.time.end - self.time.start, duration))
-            .then_some(duration)
+        (self.kind(root) == SERVER
+            && duration > 0
+            && outlasts_root(self.time.end - self.time.start, duration))
+        .then_some(duration)
     }
 
     /// `answered in 101 ms; 19.4 s in the queue receipts`, as far as it applies.
     #[must_use]
     pub fn timing(&self, quote: Quote) -> Option<String> {
         let answered = self.answered_in().map(|nanos| format!("answered in {}", duration(nanos)));
-        let waited = self.longest_wait.map(|(nanos, queue)| match queue {
+        let waited = self.longest_waits.iter().map(|&(nanos, queue)| match queue {
             0 => format!("{} in a queue", duration(nanos)),
             _ => format!("{} in the queue {}", duration(nanos), quote(&self.texts[queue as usize])),
         });
@@ -74,8 +76,10 @@ impl Outline {
         let spans =
             |count: usize| (count > 0).then(|| format!("{count} span{}", if count == 1 { "" } else { "s" }));
         let (nanos, service) = self.adjustments.largest;
-        let is_adopted =
-            |row: &usize| self.tree.awaited_by(*row).is_some_and(|it| Some(it) != self.tree.parent(*row));
+        let is_adopted = |row: &usize| {
+            self.kind(*row) != CONSUMER
+                && self.tree.awaited_by(*row).is_some_and(|it| Some(it) != self.tree.parent(*row))
+        };
         let notes = [
             spans(self.adjustments.skewed).map(|spans| {
                 let (service, by) = (quote(&self.services[service as usize]), duration(nanos));

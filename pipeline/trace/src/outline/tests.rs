@@ -114,6 +114,44 @@ fn the_wait_in_a_queue_is_a_row_but_no_span() {
 }
 
 #[test]
+fn a_failed_delivery_is_no_wait_and_each_slow_queue_is_named() {
+    let first = failed(span("mail", CONSUMER, (3, 2), (100, 10_000)), "timeout");
+    let mut other = span("sms", CONSUMER, (5, 2), (5100, 10));
+    other.descriptions[0].queue = 1;
+    let again = span("mail", CONSUMER, (4, 2), (12_100, 10));
+    let outline = request(&[span("web", PRODUCER, (2, 1), (99, 1)), first, again, other]);
+    let expected = "answered in 220 ms; 5.00 s in the queue sms; 2.00 s in a queue";
+    assert_eq!(outline.timing(str::to_owned).unwrap(), expected);
+}
+
+#[test]
+fn a_request_waits_for_a_consumer_only_if_it_ends_with_it() {
+    for (start, self_time) in [(165, 10), (100, 215), (200, 215)] {
+        let consumer = span("worker", CONSUMER, (3, 2), (start, 50));
+        let outline = request(&[span("web", PRODUCER, (2, 1), (5, 5)), consumer]);
+        assert_eq!((outline.tree.self_time(0) / MS, outline.notes(str::to_owned)), (self_time, vec![]));
+    }
+}
+
+#[test]
+fn no_server_or_consumer_runs_before_its_cause() {
+    assert_eq!(starts(&request(&[span("api", SERVER, (2, 1), (-300, 200))])), [0, 10]);
+    let after =
+        |time| starts(&request(&[span("web", PRODUCER, (2, 1), (50, 5)), span("a", CONSUMER, (3, 2), time)]));
+    assert_eq!(after((-5000, 20)), [0, 50, 55]);
+    assert_eq!(after((10, 60)), [0, 50, 10], "it was polling");
+}
+
+#[test]
+fn a_root_without_a_start_keeps_its_end() {
+    let root = span("web", SERVER, (1, 0), (0, 0));
+    let root = OutlineColumns { starts: vec![0], durations: vec![NOW + 100 * MS], ..root };
+    let outline = limited(&[root, span("web", 1, (2, 1), (5, 90))], 2);
+    assert_eq!((outline.tree.spans()[0].duration(), outline.answered_in()), (95 * MS, None));
+    assert_eq!(outline.critical_path.len(), 2);
+}
+
+#[test]
 fn only_the_same_call_after_a_failure_is_an_attempt() {
     let call = |id, start| span("web", CLIENT, (id, 1), (start, 10));
     let retried = request(&[failed(call(2, 0), "HTTP 503"), failed(call(3, 10), "HTTP 503"), call(4, 30)]);

@@ -1,12 +1,14 @@
 //! Which span waited for which. Self time and the critical path both follow from it, so they agree.
 
-use super::{CLIENT, CLOCK_RESOLUTION, CONSUMER, SERVER, SpanTree, TreeSpan};
+use super::{CLIENT, CLOCK_RESOLUTION, CONSUMER, PRODUCER, SERVER, SpanTree, TreeSpan};
 
 /// A child that ends after its parent was waited for all the same, if at most one N-th of it lies beyond: clocks
 /// differ, and a cancelled call ends a moment after its caller.
 const BEYOND_ONE_IN: u64 = 10;
 /// Ancestors that are asked whether they waited for a span. The limit keeps deep traces linear.
 const ANCESTORS_MAX: usize = 32;
+/// Consumers of one message that a requester may wait for. The limit keeps wide traces linear.
+const CONSUMERS_MAX: usize = 8;
 
 impl<T> SpanTree<T> {
     /// The row that waited for this one. That is its parent, unless it outlives the parent. An internal span, such as
@@ -18,7 +20,20 @@ impl<T> SpanTree<T> {
             self.parent(*above).filter(|_| self.spans[*above].kind < SERVER && span.kind != CONSUMER)
         };
         let mut ancestors = std::iter::successors(self.parent(row), next).take(ANCESTORS_MAX);
-        ancestors.find(|above| waits_for(&self.spans[*above], span))
+        ancestors.find(|above| waits_for(&self.spans[*above], span)).or_else(|| self.requester_of(row))
+    }
+
+    /// Request and reply over a queue: the span that sent the consumer's message as its last step, idled for most of
+    /// its time, and ended right after the consumer.
+    fn requester_of(&self, row: usize) -> Option<usize> {
+        let is_message =
+            |above: &usize| (self.spans[*above].kind, self.spans[row].kind) == (PRODUCER, CONSUMER);
+        let producer = self.parent(row).filter(is_message)?;
+        let above = self.parent(producer).filter(|above| self.ends[*above] == self.ends[producer])?;
+        let done = self.children(producer).take(CONSUMERS_MAX).map(|it| self.spans[it].end).max()?;
+        let (requester, idle) = (&self.spans[above], done.saturating_sub(self.spans[producer].end));
+        let ends_with_it = requester.end.checked_sub(done)? <= idle / BEYOND_ONE_IN;
+        (ends_with_it && idle > requester.duration() / 2 && self.spans[row].end <= done).then_some(above)
     }
 
     /// Nanoseconds of a span during which it waited for no other. Goes through the children.
