@@ -1,6 +1,7 @@
 //! Collects trace summaries: start, end, root and services.
 
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -75,7 +76,7 @@ impl<'a> SummaryColumns<'a> {
         let names: Vec<_> = rows.clone().map(|at| self.services.first(at).map(text)).collect();
         let mut services: HashMap<&str, (u32, u32), ahash::RandomState> = HashMap::default();
         let mut summary = TraceSummary { start: u64::MAX, ..TraceSummary::default() };
-        let mut root: Option<(u64, &[u8], usize)> = None;
+        let mut root = None;
         for (at, service) in rows.clone().zip(&names) {
             let start = self.start(at);
             summary.start = summary.start.min(start);
@@ -84,18 +85,21 @@ impl<'a> SummaryColumns<'a> {
             *spans += 1;
             *errors += u32::from(self.statuses[at] == Status::Error as i32);
             if self.is_root(at) {
-                let candidate = (start, self.span_id(at), at);
-                root = Some(root.map_or(candidate, |root| root.min(candidate)));
+                let is_ok = self.statuses[at] != Status::Error as i32;
+                let duration = Some(self.duration(at)).filter(|duration| is_timed(start, *duration));
+                // The order of `merge_summary`.
+                let candidate = (start, self.span_id(at), is_ok, Reverse(duration), at);
+                root = Some(root.map_or(candidate, |root| candidate.min(root)));
             }
         }
         summary.set_timed_range(timed_range(rows.clone().map(|at| (self.start(at), self.duration(at)))));
-        summary.root = root.map(|(start, span_id, at)| FoundRoot {
+        summary.root = root.map(|(start, span_id, is_ok, Reverse(duration), at)| FoundRoot {
             service: names[at - rows.start].as_deref().unwrap_or_default().to_owned(),
             name: self.name(at).to_owned(),
             start,
             span_id: span_id.to_vec(),
-            duration: Some(self.duration(at)).filter(|duration| is_timed(start, *duration)),
-            failed: Some(self.statuses[at] == Status::Error as i32),
+            duration,
+            failed: Some(!is_ok),
         });
         let services = services.into_iter().map(|(service, (spans, errors))| ServiceStats {
             service: service.to_owned(),

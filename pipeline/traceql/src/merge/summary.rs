@@ -1,5 +1,7 @@
 //! Merges summaries of the fragments of a trace.
 
+use std::cmp::Reverse;
+
 use vivace_proto::internal::{FoundRoot, ServiceStats, TraceSummary};
 
 /// Adds the summary of another fragment. Services stay ordered by name.
@@ -22,9 +24,18 @@ pub fn merge_summary(known: &mut TraceSummary, more: TraceSummary) {
     known.services = merge_services(std::mem::take(&mut known.services), more.services);
 }
 
-/// Whether this root wins: the earliest one does, then the one with the least span id.
+/// Whether this root wins: the earliest one does, then the one with the least span id. Of the copies of a span
+/// that was sent again, the failed one wins, then the longest.
 fn precedes(this: &FoundRoot, other: &FoundRoot) -> bool {
-    let key = |root: &FoundRoot| (root.start, root.span_id.clone(), root.name.clone(), root.service.clone());
+    let key = |root: &FoundRoot| {
+        (
+            root.start,
+            root.span_id.clone(),
+            Reverse((root.failed, root.duration)),
+            root.name.clone(),
+            root.service.clone(),
+        )
+    };
     key(this) < key(other)
 }
 

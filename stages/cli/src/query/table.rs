@@ -79,7 +79,10 @@ impl Table {
         let spans = &spanset.spans[..spanset.spans.len().min(self.spans)];
         let hidden = u64::from(spanset.matched).saturating_sub(spans.len() as u64);
         for (position, span) in spans.iter().enumerate() {
-            let took = rounded_duration(span.duration_nanos.0);
+            let took = match span.start_time_unix_nano.0 {
+                0 => "no start".to_owned(),
+                _ => rounded_duration(span.duration_nanos.0),
+            };
             let mut notes = vec![if self.attributes { attributes(&span.attributes) } else { String::new() }];
             let is_last = position + 1 == spans.len();
             notes.extend((is_last && hidden > 0).then(|| format!("(+{hidden} more)")));
@@ -170,6 +173,7 @@ mod tests {
             "startTimeUnixNano": "1700000000000000000", "serviceStats": {"shop": {"spanCount": 7, "errorCount": 1}},
             "spanSets": [{"matched": 5, "spans": [{
                 "spanID": "0102030405060708", "name": "query", "durationNanos": "1500000",
+                "startTimeUnixNano": "1700000000000000000",
                 "attributes": [{"key": "db.system", "value": {"stringValue": "my\x1b[31msql"}}],
             }]}],
         });

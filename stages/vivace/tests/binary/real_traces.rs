@@ -174,3 +174,30 @@ async fn spans_without_a_time_make_no_trace_slow_and_late_tags_are_found() {
     };
     timeout(LIMIT, check).await.unwrap();
 }
+
+#[tokio::test]
+async fn lists_show_a_root_that_was_sent_again_as_failed_and_no_duration_since_1970() {
+    let check = async {
+        let (data, start) = (tempfile::tempdir().unwrap(), SystemClock.now().0 - 60_000_000_000);
+        let root = |trace: u8, from: u64, code: u8| {
+            let span = json!({
+                "traceId": format!("{trace:032}"), "spanId": format!("{:016}", 1), "status": {"code": code},
+                "startTimeUnixNano": from, "endTimeUnixNano": start + 5,
+            });
+            json!({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]}).to_string()
+        };
+        let mut server = Server::start(data.path()).await;
+        server
+            .post(OTLP, [root(1, start, 0), root(1, start, 2), root(2, start, 0), root(3, start, 2)].concat())
+            .await;
+        server.process.stop().await;
+        let server = Server::start(data.path()).await;
+        server.post(OTLP, root(2, start, 2) + &root(3, start, 0)).await;
+        let listed = server.terminal(&["query", "{ }"]);
+        assert!(listed.matches('✗').count() == 3 && !listed.contains("succeeded"), "{listed}");
+        server.post(OTLP, root(4, 0, 1)).await;
+        let listed = server.terminal(&["query", "{ status = ok }"]);
+        assert!(listed.contains("no start"), "{listed}");
+    };
+    timeout(LIMIT, check).await.unwrap();
+}

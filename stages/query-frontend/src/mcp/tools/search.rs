@@ -115,7 +115,11 @@ fn spanset_lines(spanset: &FoundSpanset, trace_start: u64) -> impl Iterator<Item
     let line = move |span: &FoundSpan| {
         let (id, after) = (hex::encode(&span.span_id), duration(span.start.saturating_sub(trace_start)));
         let name = if span.name.is_empty() { String::new() } else { format!(" {}", data(&span.name)) };
-        format!("span {id} +{after} took {}{name}{}", duration(span.duration), attributes(&span.attributes))
+        let time = match span.start {
+            0 => "has no start".to_owned(),
+            _ => format!("+{after} took {}", duration(span.duration)),
+        };
+        format!("span {id} {time}{name}{}", attributes(&span.attributes))
     };
     group.into_iter().chain(spanset.spans.iter().map(line))
 }

@@ -8,6 +8,7 @@ import type { KeyValue } from "./values";
 export interface FoundSpan {
   spanID: string;
   name?: string;
+  startTimeUnixNano?: string;
   durationNanos?: string;
   attributes?: KeyValue[];
 }

@@ -59,7 +59,11 @@ export function Results(props: { traces: FoundTrace[]; query: string; isSlowest:
                   <td class="cut wide">
                     {shortName(matchOf(trace())?.name ?? "")} <span class="soft">{selected(matchOf(trace()))}</span>
                   </td>
-                  <td class="number">{duration(Number(matchOf(trace())?.durationNanos ?? 0))}</td>
+                  <td class="number">
+                    {Number(matchOf(trace())?.startTimeUnixNano)
+                      ? duration(Number(matchOf(trace())?.durationNanos ?? 0))
+                      : "no start"}
+                  </td>
                 </Show>
                 <td class="wide number soft">{count(countOf(trace(), "spanCount"))}</td>
                 <td class="number soft" classList={{ wide: hasMatches() }}>
