@@ -45,7 +45,7 @@ settings! {
         answer_without_log: bool = false,
         /// How long to wait for a new owner of a partition without one, before reading the log.
         owner_wait: Duration = Duration::from_secs(2),
-        /// An owner that does not accept a request within this time counts as gone.
+        /// Timeout until a partition's owner accepts a request; then the owner counts as gone.
         owner_timeout: Duration = Duration::from_secs(5),
         /// How long an owner that is behind the log is asked again, before the missing records are read from the log.
         catch_up_wait: Duration = Duration::from_millis(250),

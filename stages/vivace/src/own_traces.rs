@@ -21,12 +21,12 @@ settings! {
     /// Settings of self-tracing.
     pub struct OwnTracesConfig: "VIVACE_TRACING_" {
         /// Where this process sends traces of itself, by OTLP over gRPC: `http://collector:4317`, or `https://…`. That
-        /// may be Vivace. Empty: there are none.
+        /// may be Vivace. Empty: self-tracing is off.
         endpoint: String = String::new(),
-        /// Headers of the requests that send them, as `NAME=VALUE`, with commas between several:
+        /// Headers of self-tracing requests, as `NAME=VALUE`, with commas between several:
         /// `X-Scope-OrgID=operators`.
         headers: Vec<Secret> = Vec::new(),
-        /// Part of the requests to trace, from 0 to 1, if the caller does not decide by the header `traceparent`.
+        /// Sampling ratio of self-tracing, from 0 to 1, if the caller does not decide by the header `traceparent`.
         ratio: f64 = 1.0,
     }
 }

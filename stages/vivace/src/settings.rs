@@ -56,7 +56,7 @@ settings! {
         /// idle for longest is closed for a new one. Health, readiness and metrics have reserved connections.
         #[unit = "connections"]
         connections_max: usize = ServerOptions::CONNECTIONS_MAX,
-        /// Connections of one address to each of these ports.
+        /// Connections of one address to each of the HTTP, gRPC and admin ports.
         #[unit = "connections"]
         connections_per_address_max: usize = ServerOptions::CONNECTIONS_PER_ADDRESS_MAX,
         /// Address, as `host:port`, by which other stages reach this process. Empty: the host name and the port of
@@ -68,9 +68,9 @@ settings! {
         allowed_hosts: Vec<String> = Vec::new(),
         /// Require each request to name its tenant in `X-Scope-OrgID`. Otherwise there is one tenant.
         multitenancy_enabled: bool = false,
-        /// YAML file with overrides for single tenants. Empty: no overrides.
+        /// YAML file with per-tenant overrides of limits. Empty: no overrides.
         overrides_file: PathBuf = PathBuf::new(),
-        /// Interval of checks whether that file has changed.
+        /// Interval of checks whether the overrides file has changed.
         overrides_reload: Duration = Duration::from_secs(10),
         /// How long all stages together may take to finish after SIGTERM.
         shutdown_grace: Duration = Duration::from_secs(45),
@@ -107,9 +107,9 @@ all_settings! {
     process: ProcessConfig = "Process",
     tls: TlsConfig = "TLS",
     access: vivace_access::Config = "Access",
-    limits: LimitsConfig = "Limits of tenants",
+    limits: LimitsConfig = "Tenant limits",
     memory: MemoryConfig = "Memory",
-    telemetry: TelemetryConfig = "Log lines",
+    telemetry: TelemetryConfig = "Logging",
     own_traces: OwnTracesConfig = "Self-tracing",
     local: LocalConfig = "Embedded log",
     kafka: KafkaConfig = "Kafka",

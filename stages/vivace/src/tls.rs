@@ -14,11 +14,11 @@ settings! {
         /// ports speak TLS only, and stages call each other by TLS. A file that changes is used within seconds, for new
         /// connections. Empty: no TLS.
         certificate_file: Option<PathBuf> = None,
-        /// PEM file with the key of the certificate.
+        /// PEM file with the private key of this process.
         key_file: Option<PathBuf> = None,
         /// PEM file with the CAs that sign the certificates of clients and of other stages.
         ca_file: Option<PathBuf> = None,
-        /// Whether clients show a certificate: `none`, `optional` or `required`. Where it is required, a client without
+        /// Client certificates (mutual TLS): `none`, `optional` or `required`. Where it is required, a client without
         /// one only gets `/live` and `/ready`.
         client_certificate: ClientCertificates = ClientCertificates::None,
         /// DNS name that the certificate of every stage has, besides names for clients: when stages call each other,

@@ -1,5 +1,5 @@
 //! Asks Tempo and Vivace one question each, and finds the differences.
-//! Owns: what does not count as a difference: the order of results, limits, traces at the edges of the time, spellings of labels.
+//! Owns: what is ignored: the order of results, limits, traces at the edges of the time, spellings of labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -220,7 +220,7 @@ fn label(label: &KeyValue) -> String {
     }
 }
 
-/// The series of an instant query, by their labels. Tempo may leave out a label without a value, or write it as a string.
+/// The series of an instant query, by their labels. Tempo may omit a label without a value, or write it as a string.
 fn values(answer: MetricsResponse) -> Result<BTreeMap<String, f64>> {
     if answer.is_partial() {
         return Err(anyhow!("the answer is partial: {}", answer.message));
