@@ -41,7 +41,7 @@ pub struct AdminState {
 pub fn new_registry(build: &BuildInfo) -> SharedRegistry {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(ProcessCollector));
-    registry.register("vivace_block_builder", "Which build this is", Info::new(build.labels().to_vec()));
+    registry.register("vivace_build", "Which build this is", Info::new(build.labels().to_vec()));
     Arc::new(Mutex::new(registry))
 }
 
