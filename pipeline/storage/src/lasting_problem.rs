@@ -240,7 +240,7 @@ mod tests {
             ("403 Forbidden", "InvalidAccessKeyId", "AWS_SECRET_ACCESS_KEY"),
             ("403 Forbidden", "SignatureDoesNotMatch", "AWS_SECRET_ACCESS_KEY"),
             ("400 Bad Request", "InvalidToken", "AWS_SESSION_TOKEN"),
-            ("403 Forbidden", "AccessDenied", "rights"),
+            ("403 Forbidden", "AccessDenied", "permissions"),
             ("403 Forbidden", "AccountProblem", "account"),
             ("400 Bad Request", "AuthorizationHeaderMalformed", "AWS_REGION"),
         ] {

@@ -101,6 +101,9 @@ impl Cloud {
                     ));
                 }
                 Ok("http" | "https") if value.contains("://") && !value.contains(":///") => {}
+                Err(error) if value.contains("://") => {
+                    return Err(format!("{name} {value:?} is not a URL: {error}"));
+                }
                 _ => return Err(format!("{name} {value:?} must begin with https:// or http://")),
             }
         }
@@ -154,6 +157,7 @@ mod tests {
         for wrong in ["https://localhost/a b", "https://${HOST}", "https:/localhost", "https:///localhost"] {
             assert!(select("GOOGLE_BASE_URL", wrong).unwrap_err().starts_with("GOOGLE_BASE_URL"), "{wrong}");
         }
+        assert!(select("GOOGLE_BASE_URL", "https://localhost:1x").unwrap_err().contains("port"));
         let key = select("GOOGLE_SERVICE_ACCOUNT_KEY", r#"{"gcs_base_url":"localhost:1"}"#);
         assert!(key.unwrap_err().contains(r#"gcs_base_url "localhost:1" must begin"#));
     }
