@@ -191,6 +191,14 @@ impl Collected {
     }
 }
 
+/// The first id or number that is no status code: `HTTP 404` and `HTTP 503` are different errors.
+fn next_variable(text: &str) -> Option<regex::Match<'_>> {
+    VARIABLES.find_iter(text).find(|found| {
+        let before = text[..found.start()].trim_end_matches([' ', ':', '=']);
+        found.len() > 3 || !["HTTP", "status", "Status", "code", "Code"].iter().any(|it| before.ends_with(it))
+    })
+}
+
 impl Template {
     fn of(value: &LabelKey, is_message: bool) -> (Self, Variables) {
         let text = match value {
@@ -198,10 +206,11 @@ impl Template {
             LabelKey::Text(text) if is_message && !matches!(text.parse(), Ok(0..1000_u16)) => &**text,
             _ => return (Self::Exact(value.clone()), Vec::new()),
         };
-        let mut rest = text.split_inclusive('\n').next().unwrap_or_default();
+        let later_lines = text.trim_start().split_once('\n').map_or("", |(_, later)| later);
+        let mut rest = &text[..text.len() - later_lines.len()];
         let has_more_lines = rest.len() < text.len();
         let (mut fixed, mut variables, mut room) = (Vec::new(), Vec::new(), MESSAGE_BYTES_MAX);
-        while let Some(found) = VARIABLES.find(rest).filter(|found| found.start() < room) {
+        while let Some(found) = next_variable(rest).filter(|found| found.start() < room) {
             fixed.push(rest[..found.start()].to_owned());
             variables.push((found.len() <= MESSAGE_BYTES_MAX).then(|| found.as_str().to_owned()));
             (rest, room) = (&rest[found.end()..], room - found.start());

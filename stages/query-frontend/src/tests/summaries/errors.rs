@@ -86,6 +86,16 @@ async fn messages_that_differ_in_ids_and_numbers_are_one_group() {
 }
 
 #[tokio::test]
+async fn status_codes_and_lines_after_an_empty_one_tell_messages_apart() {
+    let messages = ["\nTraceback", "\nOther", "got HTTP 404", "got HTTP 503"];
+    let spans = (1..).zip(messages).map(|(id, message)| failed(id, 0, message)).collect();
+    let found = checked(&Caller::of_block(vec![of_service("a", spans)]).await).await;
+    for message in messages {
+        assert!(found.as_array().unwrap().contains(&json!(["a", message.trim(), 1])), "{found}");
+    }
+}
+
+#[tokio::test]
 async fn more_messages_than_a_job_returns_hide_no_rare_error() {
     let flood = (1..200).map(|id| failed(id, 0, &format!("order {id} is lost")));
     let resource_spans = vec![of_service("a", flood.chain([failed(200, 0, "disk full")]).collect())];
