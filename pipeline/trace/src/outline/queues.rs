@@ -43,9 +43,11 @@ pub(super) fn add_waits(
     });
     let mut waits: Vec<Row> = waits.filter(|wait| wait.duration() > least).collect();
     waits.sort_by_key(|wait| Reverse(wait.duration()));
+    // Queues without a name differ by the service that reads them.
+    let key = |it: &Labels| (it.queue, (it.queue == 0).then_some(it.service));
     let mut queues = HashSet::new();
     let mut longest: Vec<_> =
-        waits.iter().filter(|wait| queues.insert(wait.data.queue)).take(QUEUES_MAX).collect();
+        waits.iter().filter(|wait| queues.insert(key(&wait.data))).take(QUEUES_MAX).collect();
     longest.sort_by_key(|wait| wait.start);
     let longest = longest.iter().map(|wait| (wait.duration(), wait.data.queue)).collect();
     if waits.is_empty() || rows == WaitRows::Omitted {

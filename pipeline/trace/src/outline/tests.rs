@@ -134,6 +134,18 @@ fn a_request_waits_for_a_consumer_only_if_it_ends_with_it() {
 }
 
 #[test]
+fn a_request_waits_for_a_reply_through_a_second_queue() {
+    let outline = request(&[
+        span("web", PRODUCER, (2, 1), (5, 5)),
+        span("worker", CONSUMER, (3, 2), (100, 20)),
+        span("worker", PRODUCER, (4, 3), (115, 5)),
+        span("web", CONSUMER, (5, 4), (200, 15)),
+    ]);
+    assert_eq!(outline.tree.self_time(0), 10 * MS);
+    assert_eq!(outline.timing(str::to_owned).unwrap(), "90.0 ms in a queue; 80.0 ms in a queue");
+}
+
+#[test]
 fn no_server_or_consumer_runs_before_its_cause() {
     assert_eq!(starts(&request(&[span("api", SERVER, (2, 1), (-300, 200))])), [0, 10]);
     let after =

@@ -7,8 +7,8 @@ use super::{CLIENT, CLOCK_RESOLUTION, CONSUMER, PRODUCER, SERVER, SpanTree, Tree
 const BEYOND_ONE_IN: u64 = 10;
 /// Ancestors that are asked whether they waited for a span. The limit keeps deep traces linear.
 const ANCESTORS_MAX: usize = 32;
-/// Consumers of one message that a requester may wait for. The limit keeps wide traces linear.
-const CONSUMERS_MAX: usize = 8;
+/// The first and last rows below a producer that tell when its work ended. The limit keeps wide traces linear.
+const EDGE_ROWS: usize = 8;
 
 impl<T> SpanTree<T> {
     /// The row that waited for this one. That is its parent, unless it outlives the parent. An internal span, such as
@@ -23,17 +23,20 @@ impl<T> SpanTree<T> {
         ancestors.find(|above| waits_for(&self.spans[*above], span)).or_else(|| self.requester_of(row))
     }
 
-    /// Request and reply over a queue: the span that sent the consumer's message as its last step, idled for most of
-    /// its time, and ended right after the consumer.
+    /// Request and reply over queues: the span above a consumer that sent a message as its last step, idled for most
+    /// of its time, and ended right after the work that the message caused.
     fn requester_of(&self, row: usize) -> Option<usize> {
-        let is_message =
-            |above: &usize| (self.spans[*above].kind, self.spans[row].kind) == (PRODUCER, CONSUMER);
-        let producer = self.parent(row).filter(is_message)?;
-        let above = self.parent(producer).filter(|above| self.ends[*above] == self.ends[producer])?;
-        let done = self.children(producer).take(CONSUMERS_MAX).map(|it| self.spans[it].end).max()?;
-        let (requester, idle) = (&self.spans[above], done.saturating_sub(self.spans[producer].end));
-        let ends_with_it = requester.end.checked_sub(done)? <= idle / BEYOND_ONE_IN;
-        (ends_with_it && idle > requester.duration() / 2 && self.spans[row].end <= done).then_some(above)
+        let sender = self.parent(row).filter(|_| self.spans[row].kind == CONSUMER);
+        let ancestors = std::iter::successors(sender, |above| self.parent(*above)).take(ANCESTORS_MAX);
+        ancestors.filter(|above| self.spans[*above].kind == PRODUCER).find_map(|producer| {
+            let above = self.parent(producer).filter(|above| self.ends[*above] == self.ends[producer])?;
+            let work = &self.spans[self.subtree(producer)];
+            let edges = work.iter().take(EDGE_ROWS).chain(work.iter().rev().take(EDGE_ROWS));
+            let done = edges.map(|span| span.end).max()?;
+            let (requester, idle) = (&self.spans[above], done - self.spans[producer].end);
+            let ends_with_it = requester.end.checked_sub(done)? <= idle / BEYOND_ONE_IN;
+            (ends_with_it && idle > requester.duration() / 2 && self.spans[row].end <= done).then_some(above)
+        })
     }
 
     /// Nanoseconds of a span during which it waited for no other. Goes through the children.
