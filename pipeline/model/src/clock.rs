@@ -39,13 +39,13 @@ impl UnixNanos {
     /// The time `by` earlier, saturating.
     #[must_use]
     pub fn before(self, by: Duration) -> Self {
-        Self(self.0.saturating_sub(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)))
+        Self(self.0.saturating_sub(nanos(by)))
     }
 
     /// The time `by` later, saturating.
     #[must_use]
     pub fn after(self, by: Duration) -> Self {
-        Self(self.0.saturating_add(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX)))
+        Self(self.0.saturating_add(nanos(by)))
     }
 
     /// The UTC day as `yyyy-mm-dd`, as block paths name it.
@@ -71,7 +71,7 @@ impl Clock for SystemClock {
     #[allow(clippy::disallowed_methods, reason = "the only place that reads the system clock")]
     fn now(&self) -> UnixNanos {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        UnixNanos(u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
+        UnixNanos(nanos(since))
     }
 }
 
@@ -88,7 +88,7 @@ impl ManualClock {
 
     /// Moves the clock on.
     pub fn advance(&self, by: Duration) {
-        self.0.fetch_add(u64::try_from(by.as_nanos()).unwrap_or(u64::MAX), Ordering::SeqCst);
+        self.0.fetch_add(nanos(by), Ordering::SeqCst);
     }
 }
 
@@ -96,6 +96,12 @@ impl Clock for ManualClock {
     fn now(&self) -> UnixNanos {
         UnixNanos(self.0.load(Ordering::SeqCst))
     }
+}
+
+/// The nanoseconds of a duration, saturating.
+#[must_use]
+pub const fn nanos(duration: Duration) -> u64 {
+    duration.as_secs().saturating_mul(1_000_000_000).saturating_add(duration.subsec_nanos() as u64)
 }
 
 #[cfg(test)]

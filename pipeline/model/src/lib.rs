@@ -27,12 +27,13 @@ mod sharding;
 pub mod span_time;
 mod tenant;
 mod tenant_limits;
+mod text;
 mod weight;
 
 pub use backoff::Backoff;
 pub use block::BlockId;
 pub use byte_size::{ByteSize, ByteSizeError};
-pub use clock::{Clock, ManualClock, SystemClock, UnixNanos};
+pub use clock::{Clock, ManualClock, SystemClock, UnixNanos, nanos};
 pub use error::{ErrorCode, ErrorKind, TooNew, causes};
 pub use generator_settings::{
     DimensionMapping, FilterPolicy, GeneratorOverrides, GeneratorSettings, HistogramKind, HostInfoOverrides,
@@ -56,6 +57,7 @@ pub use tenant_limits::{
     MatchingTraces, QueryLimits, QueryOverrides, RateStrategy, RetentionLimits, RetentionOverrides,
     SlowTraces, TenantLimits,
 };
+pub use text::{counted, decimal, go_duration};
 pub use vivace_compute::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
 pub use weight::Weight;
 

@@ -6,14 +6,14 @@ pub(crate) mod tags;
 use std::ops::Range;
 use std::time::Duration;
 
-use vivace_model::UnixNanos;
+use vivace_model::{UnixNanos, go_duration};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Extrapolation, SeriesKind, TracesKind};
 use vivace_traceql::ast::{Body, Literal, Query};
 use vivace_traceql::{Grid, TraceOrder, check_points, default_step};
 
 use crate::jobs::planner::SearchQuery;
-use crate::{Caller, Config, ParsedQuery, QueryError, go_duration};
+use crate::{Caller, Config, ParsedQuery, QueryError};
 
 const LIMIT_MAX: u32 = 262_144;
 /// Default number of spans in each spanset.

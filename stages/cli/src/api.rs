@@ -51,6 +51,11 @@ pub(super) struct Api {
     pub(super) json: bool,
 }
 
+/// The error of a request that got a 404.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct UnknownRoute(String);
+
 /// Query parameters.
 pub(super) type Parameters = Vec<(&'static str, String)>;
 
@@ -109,6 +114,10 @@ impl Api {
     pub(super) fn explain(&self, error: ApiError) -> anyhow::Error {
         match error {
             ApiError::Transport { source, .. } => self.unreached(&source),
+            ApiError::Refused { status: StatusCode::NOT_FOUND, .. } => anyhow!(UnknownRoute(format!(
+                "{} does not know this request. Is it {}? Set {}.",
+                self.name, self.endpoint.name, self.endpoint.option
+            ))),
             ApiError::Refused { status, code, text, .. } => {
                 anyhow!(self.refused(status, code.as_deref(), &text))
             }
@@ -155,10 +164,6 @@ impl Api {
                 format!("{endpoint} refuses: {text}. Set {TOKEN_VARIABLE} or --tenant.")
             }
             StatusCode::UNAUTHORIZED => format!("{endpoint} refuses: {text}. Set {TOKEN_VARIABLE}."),
-            StatusCode::NOT_FOUND => {
-                let Endpoint { name, option, .. } = self.endpoint;
-                format!("{endpoint} does not know this request. Is it {name}? Set {option}.")
-            }
             _ if text.is_empty() => format!("{endpoint} answered {status}"),
             _ => format!("{endpoint} answered {status}: {text}"),
         }

@@ -1,5 +1,6 @@
 //! Durations, counts and values of series as people read them.
 
+use vivace_model::{counted, decimal};
 use vivace_traceql::ast::{BinaryOp, Body, MetricsExpr, MetricsFunction, Query};
 
 const SECOND: u64 = 1_000_000_000;
@@ -32,22 +33,6 @@ pub(super) fn rounded_duration(nanos: u64) -> String {
         _ => MINUTE,
     };
     duration(nanos.saturating_add(step / 2) / step * step)
-}
-
-/// `1 span`, `2 spans`.
-pub(super) fn counted(count: usize, thing: &str) -> String {
-    format!("{count} {thing}{}", if count == 1 { "" } else { "s" })
-}
-
-/// A number of a unit that is a power of ten, exactly.
-fn decimal(nanos: u64, unit: u64) -> String {
-    let (whole, rest) = (nanos / unit, nanos % unit);
-    let digits = unit.ilog10() as usize;
-    let fraction = format!("{rest:0digits$}");
-    match fraction.trim_end_matches('0') {
-        "" => whole.to_string(),
-        fraction => format!("{whole}.{fraction}"),
-    }
 }
 
 /// The unit of the values of a metrics query.

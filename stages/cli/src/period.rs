@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::Args;
-use vivace_model::UnixNanos;
+use vivace_model::{UnixNanos, nanos};
 
 use super::api::Parameters;
 use crate::times::{self, shown};
@@ -72,10 +72,6 @@ pub(super) fn parameters(range: Option<&Range<UnixNanos>>) -> Parameters {
         _ => time.0.to_string(),
     };
     range.map_or_else(Vec::new, |range| vec![("start", text(range.start)), ("end", text(range.end))])
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

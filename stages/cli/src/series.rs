@@ -11,7 +11,7 @@ use vivace_model::UnixNanos;
 use vivace_traceql::ast::{Body, MetricsExpr, MetricsFunction, Query};
 use vivace_traceql::{Grid, default_step};
 
-use super::api::Api;
+use super::api::{Api, UnknownRoute};
 use super::chart::{self, Series};
 use super::measure::Unit;
 use super::period::parameters;
@@ -66,10 +66,18 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
             query.body
     {
         // A chart for each value of each attribute would take thousands of lines.
-        let found: Comparison = api.json(&["api", "metrics", "differences"], &parameters).await?;
-        let message = found.message.as_deref().unwrap_or_default();
-        let notes = notes(found.spans == Sides::default(), message, &found.suggestions);
-        return Ok(compare::table(&found, *limit, terminal) + &notes);
+        match api.json::<Comparison>(&["api", "metrics", "differences"], &parameters).await {
+            Ok(found) => {
+                let message = found.message.as_deref().unwrap_or_default();
+                let notes = notes(found.spans == Sides::default(), message, &found.suggestions);
+                return Ok(compare::table(&found, *limit, terminal) + &notes);
+            }
+            // Tempo, or an earlier release.
+            Err(error) if error.is::<UnknownRoute>() => {
+                crate::print_error("vivace: this server does not rank differences, so these are its series");
+            }
+            Err(error) => return Err(error),
+        }
     }
     let step = asked.step.and_then(|step| u64::try_from(step.as_nanos()).ok());
     let step = step.unwrap_or_else(|| default_step(range.end.0 - range.start.0));
@@ -212,6 +220,24 @@ mod tests {
 
     fn shown(series: &[Value], view: View) -> String {
         charts(&message(json!({"series": series})), view, Terminal::default())
+    }
+
+    #[tokio::test]
+    async fn a_server_without_the_ranking_still_answers_a_comparison() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = Some(listener.local_addr().unwrap().to_string());
+        let api =
+            Api::new(crate::api::QUERY_API, &crate::Options { endpoint, ..Default::default() }).unwrap();
+        let answer = axum::routing::get(async || r#"{"message":"from the old server"}"#);
+        let server = axum::serve(listener, axum::Router::new().route("/api/metrics/query_range", answer));
+        let (text, now) = ("{ } | compare({ status = error })", UnixNanos::from_secs(100));
+        let query = vivace_traceql::parse(text).unwrap();
+        let asked = MetricsQuery { text, query, range: UnixNanos(0)..now, step: None, now, limit: 20 };
+        let shown = tokio::select! {
+            shown = run(&api, &asked, Terminal::default()) => shown.unwrap(),
+            ended = server => panic!("{ended:?}"),
+        };
+        assert!(shown.contains("from the old server"), "{shown}");
     }
 
     #[test]

@@ -23,7 +23,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The rows of a trace in one row group.
 #[derive(Debug)]
-struct Fragment {
+struct FragmentRows {
     trace: [u8; 16],
     /// An index into `SplitTraces::groups`.
     group: u32,
@@ -37,7 +37,7 @@ pub(crate) struct SplitTraces<'a> {
     filter: &'a RetentionFilter,
     /// The row groups that have fragments.
     groups: Vec<(BlockScan, usize)>,
-    fragments: Vec<Fragment>,
+    fragments: Vec<FragmentRows>,
     /// The time of all fragments, with a pause before and after it.
     window: Option<TimeRange>,
 }
@@ -127,7 +127,7 @@ impl<'a> SplitTraces<'a> {
             for trace in traces {
                 let Range { start, end } = runs.rows_of(trace);
                 let (group, rows) = (self.groups.len() as u32, start as u32..end as u32);
-                self.fragments.push(Fragment { trace: runs.ids()[trace], group, rows });
+                self.fragments.push(FragmentRows { trace: runs.ids()[trace], group, rows });
                 self.widen(extents[trace], block_end);
             }
             self.groups.push((scan.clone(), group));
@@ -175,9 +175,9 @@ impl<'a> SplitTraces<'a> {
     }
 
     /// Reads fragments that are sorted by trace, and joins them.
-    async fn times_of(&self, fragments: &[&Fragment]) -> Result<Vec<([u8; 16], Duration)>, BlockError> {
+    async fn times_of(&self, fragments: &[&FragmentRows]) -> Result<Vec<([u8; 16], Duration)>, BlockError> {
         let mut reads: BTreeMap<u32, Vec<Range<usize>>> = BTreeMap::new();
-        for Fragment { group, rows, .. } in fragments {
+        for FragmentRows { group, rows, .. } in fragments {
             reads.entry(*group).or_default().push(rows.start as usize..rows.end as usize);
         }
         let retention = self.filter.retention.clone();
@@ -200,7 +200,7 @@ impl<'a> SplitTraces<'a> {
     }
 }
 
-fn same_trace(a: &Fragment, b: &Fragment) -> bool {
+fn same_trace(a: &FragmentRows, b: &FragmentRows) -> bool {
     a.trace == b.trace
 }
 

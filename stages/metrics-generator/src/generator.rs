@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 use vivace_log::{Commits, GroupOptions, GroupWork, GroupWorkers, StopSignal};
-use vivace_model::{ErrorKind, Offset, Partition, UnixNanos, causes};
+use vivace_model::{ErrorKind, Offset, Partition, UnixNanos, causes, nanos};
 use vivace_runtime::caught;
 
 use crate::error::{GeneratorError, SlotError};
@@ -172,7 +172,7 @@ impl Shared {
     /// nothing if that is not known yet.
     async fn restart_offset(&self, partition: Partition) -> Option<Offset> {
         let now = self.dependencies.clock.now();
-        let retention = u64::try_from(self.topics.retention.as_nanos()).unwrap_or(u64::MAX);
+        let retention = nanos(self.topics.retention);
         let mut first = None;
         for receiver in &self.receivers {
             let checkpoints = self.checkpoints(receiver, partition.0 % self.config.slots);

@@ -12,7 +12,7 @@ use vivace_log::{LogError, Reader, Record, SharedLog};
 use vivace_model::{Offset, OffsetRange, Partition, UnixNanos};
 
 use crate::record_mark::RecordMark;
-use crate::seek::{Counted, SILENCE_MAX, first_uncounted, watermarks};
+use crate::seek::{CountedUntil, SILENCE_MAX, first_uncounted, watermarks};
 use crate::ticks::before;
 
 /// Bytes of records that are fetched and counted at a time.
@@ -71,7 +71,7 @@ impl PartitionRecords {
             Cut::At { tick, last, .. }
                 if self.reader.is_none() && (from != there.end || self.end != there.end || ends_restart) =>
             {
-                let counted = Counted { next: from, last, at: before(tick) };
+                let counted = CountedUntil { next: from, last, at: before(tick) };
                 (first_uncounted(self.log.as_ref(), &topic, partition, counted).await?, there.end)
             }
             Cut::At { .. } => (from, there.end),

@@ -15,7 +15,7 @@ pub(crate) const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 /// How far a partition is counted.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Counted {
+pub(crate) struct CountedUntil {
     pub(crate) next: Offset,
     /// The last record that was counted, if it is known.
     pub(crate) last: Option<RecordMark>,
@@ -48,9 +48,9 @@ pub(crate) async fn first_uncounted(
     log: &dyn Log,
     topic: &str,
     partition: Partition,
-    counted: Counted,
+    counted: CountedUntil,
 ) -> Result<Offset, LogError> {
-    let Counted { next, last, at } = counted;
+    let CountedUntil { next, last, at } = counted;
     let there = watermarks(log, topic, partition, next).await?;
     let is_same_log = match last {
         _ if next > there.end => false,

@@ -27,7 +27,7 @@ use crate::fail_points;
 use crate::metrics::SlotMetrics;
 use crate::records::{Cut, PartitionRecords};
 use crate::retries::RetryContext;
-use crate::seek::{Counted, first_from, first_uncounted};
+use crate::seek::{CountedUntil, first_from, first_uncounted};
 use crate::shared::{NamedReceiver, Shared};
 use crate::state::SlotState;
 use crate::ticks::{INTERVAL, OpenTick, TickRecord, tick_before};
@@ -165,7 +165,7 @@ impl Slot {
 
     async fn first_uncounted(&self, state: &SlotState, partition: Partition) -> Result<Offset, SlotError> {
         let next = state.offsets.get(&partition).copied().unwrap_or(Offset::ZERO);
-        let counted = Counted { next, last: state.last.get(&partition).copied(), at: state.at };
+        let counted = CountedUntil { next, last: state.last.get(&partition).copied(), at: state.at };
         let (log, topic) = self.spans();
         Ok(self
             .retries

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use vivace_model::UnixNanos;
+use vivace_model::{UnixNanos, nanos};
 
 /// A tick: samples of this time count what was appended to the log before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ impl Birth {
     pub(crate) fn advance(&mut self, tick: Tick) {
         if self.started == UnixNanos::default() {
             // A millisecond after the tick before, which may have the last sample of a series with the same labels.
-            let interval = u64::try_from(tick.interval.as_nanos()).unwrap_or(u64::MAX);
+            let interval = nanos(tick.interval);
             self.started = UnixNanos(tick.at.0.saturating_sub(interval).saturating_add(1_000_000));
             self.is_new = true;
         }

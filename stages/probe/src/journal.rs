@@ -37,7 +37,7 @@ struct Round {
 
 /// The expectation for a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Counted {
+pub(crate) struct ExpectedCount {
     /// The first round.
     pub(crate) since: u64,
     /// When it began.
@@ -83,12 +83,12 @@ impl Journal {
     }
 
     /// The rounds that can be counted: all but the one that will be dropped next.
-    pub(crate) fn countable(&self) -> Option<Counted> {
+    pub(crate) fn countable(&self) -> Option<ExpectedCount> {
         let inner = self.inner.lock();
         let skipped = usize::from(inner.rounds.len() == self.rounds_max && self.rounds_max > 1);
         let first = inner.rounds.get(skipped)?;
         let acknowledged = inner.rounds.iter().skip(skipped).map(|round| round.acknowledged).sum();
-        Some(Counted { since: first.number, started: first.started, acknowledged })
+        Some(ExpectedCount { since: first.number, started: first.started, acknowledged })
     }
 
     /// Spans sent in that round and all later ones; `None` if it was dropped.
@@ -145,7 +145,7 @@ mod tests {
             journal.sending(&sent(round));
             journal.acknowledged(&sent(round));
         }
-        let all = Counted { since: 0, started: UnixNanos(0), acknowledged: 20 };
+        let all = ExpectedCount { since: 0, started: UnixNanos(0), acknowledged: 20 };
         assert_eq!((journal.countable(), journal.attempted(0)), (Some(all), Some(40)));
         journal.sending(&sent(2));
         assert_eq!(journal.countable().unwrap().since, 1, "the first is forgotten next");

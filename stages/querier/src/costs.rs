@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use vivace_block::ReadStats;
 use vivace_compute::ReadCosts;
+use vivace_model::nanos;
 use vivace_proto::internal::JobCosts;
 
 /// The costs of reading a block, and of decoding it.
@@ -15,8 +16,4 @@ pub(crate) fn of_block(ReadStats { costs, cpu, .. }: ReadStats) -> Option<JobCos
 /// Processor time for everything else.
 pub(crate) fn of_work(cpu: Duration) -> Option<JobCosts> {
     Some(JobCosts { cpu: nanos(cpu), ..JobCosts::default() })
-}
-
-fn nanos(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }

@@ -54,13 +54,13 @@ pub(crate) struct RouteCounter {
 }
 
 /// A request that has not been counted yet.
-pub(crate) struct Counted {
+pub(crate) struct RequestGuard {
     counter: RouteCounter,
     started: Instant,
     status_code: u16,
 }
 
-impl Counted {
+impl RequestGuard {
     pub(crate) fn new(counter: RouteCounter) -> Self {
         Self { counter, started: Instant::now(), status_code: CLIENT_GONE }
     }
@@ -75,7 +75,7 @@ impl Counted {
     }
 }
 
-impl Drop for Counted {
+impl Drop for RequestGuard {
     fn drop(&mut self) {
         let RouteCounter { metrics, route } = &self.counter;
         metrics.requests.get_or_create(&RequestLabels { route, status_code: self.status_code }).inc();
@@ -86,7 +86,7 @@ impl Drop for Counted {
 
 /// A request that is counted when its response begins, unless its handler takes it to count it at the end.
 #[derive(Clone)]
-pub(crate) struct Uncounted(Arc<Mutex<Option<Counted>>>);
+pub(crate) struct Uncounted(Arc<Mutex<Option<RequestGuard>>>);
 
 impl Uncounted {
     /// What counts the request with a status, if nothing else has taken that over.
@@ -97,7 +97,7 @@ impl Uncounted {
 }
 
 async fn count(State(counter): State<RouteCounter>, mut request: Request, next: Next) -> Response {
-    let uncounted = Uncounted(Arc::new(Mutex::new(Some(Counted::new(counter)))));
+    let uncounted = Uncounted(Arc::new(Mutex::new(Some(RequestGuard::new(counter)))));
     request.extensions_mut().insert(uncounted.clone());
     let response = next.run(request).await;
     uncounted.take()(response.status());

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Endpoint;
 use tracing::warn;
 use vivace_cli::ENDPOINT_DEFAULT;
-use vivace_model::{Clock, TraceId, UnixNanos};
+use vivace_model::{Clock, TraceId, UnixNanos, nanos};
 use vivace_proto::otlp::collector::trace::ExportTraceServiceRequest;
 use vivace_proto::otlp::collector::trace::trace_service_client::TraceServiceClient;
 use vivace_proto::otlp::trace::TracesData;
@@ -97,10 +97,6 @@ impl Traffic {
         }
         (!traces.is_empty()).then_some(traces)
     }
-}
-
-const fn nanos(duration: Duration) -> u64 {
-    duration.as_nanos() as u64
 }
 
 /// The id of the trace if its root span has an error.

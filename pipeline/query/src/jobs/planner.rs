@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::reach::{Extent, Reach, ReachRule};
-use vivace_model::{TenantId, UnixNanos};
+use vivace_model::{TenantId, UnixNanos, nanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
     JointSearch, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJob, SummariesKind, TracesKind,
@@ -281,7 +281,6 @@ fn blocks_of(
 }
 
 fn out_of_range_blocks(blocks: &[Arc<BlockMeta>], rule: &ReachRule) -> OutOfRangeBlocks {
-    let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     let out_of_range = |block: &Arc<BlockMeta>| OutOfRangeBlock {
         block: Some(block_ref(block)),
         start_min: block.start_min.0,

@@ -143,7 +143,8 @@ impl Call {
         if !self.tenants.is_empty() {
             request = request.header(TenantId::HEADER, &self.tenants);
         }
-        let mut counted = Counted { metrics: &self.metrics, kind, began: Instant::now(), status_code: 0 };
+        let mut counted =
+            RequestGuard { metrics: &self.metrics, kind, began: Instant::now(), status_code: 0 };
         let mut response = request.send().await.map_err(unreached)?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(unreached)? {
@@ -210,14 +211,14 @@ fn unreached(error: reqwest::Error) -> RemoteError {
 }
 
 /// Counts a request when it ends, also if it is given up.
-struct Counted<'a> {
+struct RequestGuard<'a> {
     metrics: &'a Metrics,
     kind: &'static str,
     began: Instant,
     status_code: u16,
 }
 
-impl Drop for Counted<'_> {
+impl Drop for RequestGuard<'_> {
     fn drop(&mut self) {
         let Self { metrics, kind, began, status_code } = *self;
         metrics.history_requests.get_or_create(&RemoteLabels { kind, status_code }).inc();

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use vivace_model::UnixNanos;
+use vivace_model::{UnixNanos, nanos};
 use vivace_traceql::Grid;
 
 use super::call::{PARTS_MAX, Version};
@@ -88,10 +88,6 @@ fn too_long(what: &str) -> RemoteError {
         Cause::Unsupported,
         format!("its {what} would take more than {PARTS_MAX} requests to Tempo"),
     )
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 const fn gcd(a: u64, b: u64) -> u64 {

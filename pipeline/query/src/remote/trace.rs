@@ -24,7 +24,7 @@ const SPAN_BYTES: usize = 128;
 
 /// A fragment of a querier, as far as it tells which spans it has: `TracesData`, or `OutlineFragment`.
 #[derive(Message)]
-struct Fragment {
+struct FragmentIds {
     #[prost(message, repeated, tag = "1")]
     resources: Vec<ResourceIds>,
     #[prost(message, optional, tag = "1000")]
@@ -77,7 +77,7 @@ impl RemoteSource {
         let read = move || {
             let mut own = OwnSpans::default();
             for fragment in fragments {
-                own.add(Fragment::decode(fragment).map_err(RemoteError::unreadable)?);
+                own.add(FragmentIds::decode(fragment).map_err(RemoteError::unreadable)?);
                 memory.resize(own.spans.starts.len() * SPAN_BYTES).map_err(RemoteError::unreadable)?;
             }
             Ok((own, memory))
@@ -126,7 +126,7 @@ fn spans(call: &Call, body: &[u8]) -> Result<TracesData, RemoteError> {
 }
 
 impl OwnSpans {
-    fn add(&mut self, Fragment { resources, outline }: Fragment) {
+    fn add(&mut self, FragmentIds { resources, outline }: FragmentIds) {
         let spans = resources.into_iter().flat_map(|it| it.scopes).flat_map(|it| it.spans);
         let spans =
             spans.map(|span| (id_number(&span.id), id_number(&span.parent_id), span.kind, span.start));

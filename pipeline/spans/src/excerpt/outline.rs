@@ -53,7 +53,7 @@ pub(super) fn encode(batch: &RecordBatch, bytes_max: usize) -> Result<Vec<Bytes>
     let names = text(batch, schema::NAME)?;
     let (services, described) = (Services::of(batch)?, DescribedRows::of(batch)?);
     let (events, links) = (batch.column_by_name(schema::EVENTS), batch.column_by_name(schema::LINKS));
-    let (mut parts, mut fragment) = (Vec::new(), Fragment::default());
+    let (mut parts, mut fragment) = (Vec::new(), FragmentBuilder::default());
     for row in 0..batch.num_rows() {
         let name = names.and_then(|names| names.text(row)).unwrap_or_default();
         let kind = kinds.and_then(|kinds| u8::try_from(kinds.value(row)).ok()).unwrap_or(0);
@@ -90,13 +90,13 @@ fn id(ids: &FixedSizeBinaryArray, row: usize) -> u64 {
 
 /// A fragment that is being filled.
 #[derive(Default)]
-struct Fragment {
+struct FragmentBuilder {
     columns: OutlineColumns,
     numbers: AHashMap<String, u32>,
     bytes: usize,
 }
 
-impl Fragment {
+impl FragmentBuilder {
     fn number(&mut self, text: &str) -> u32 {
         self.numbers.get(text).copied().unwrap_or_else(|| {
             let number = self.columns.texts.len() as u32;

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use vivace_model::counted;
+
 use super::Outline;
 use crate::OutlineFlags;
 use crate::span_tree::{CLOCK_RESOLUTION, CONSUMER, SERVER};
@@ -73,8 +75,7 @@ impl Outline {
     /// How the outline differs from the spans that were sent.
     #[must_use]
     pub fn notes(&self, quote: Quote) -> Vec<String> {
-        let spans =
-            |count: usize| (count > 0).then(|| format!("{count} span{}", if count == 1 { "" } else { "s" }));
+        let spans = |count: usize| (count > 0).then(|| counted(count, "span"));
         let (nanos, service) = self.adjustments.largest;
         let is_adopted = |row: &usize| {
             self.kind(*row) != CONSUMER

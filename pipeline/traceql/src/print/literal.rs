@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 use std::fmt::{self, Display, Formatter, Write as _};
+use std::time::Duration;
+
+use vivace_model::go_duration;
 
 use crate::ast::{Kind, Literal, Status};
 
@@ -89,36 +92,13 @@ impl Literal {
     pub fn plain(&self) -> Cow<'_, str> {
         match self {
             Self::Text(text) => Cow::Borrowed(text),
-            Self::Duration(nanoseconds) => Cow::Owned(go_duration(*nanoseconds)),
+            Self::Duration(nanoseconds) => {
+                let text = go_duration(Duration::from_nanos(nanoseconds.unsigned_abs()));
+                Cow::Owned(if *nanoseconds < 0 { format!("-{text}") } else { text })
+            }
             Self::Int(value) => Cow::Owned(value.to_string()),
             other => Cow::Owned(other.to_string()),
         }
-    }
-}
-
-/// As Go prints durations.
-fn go_duration(nanoseconds: i64) -> String {
-    let total = nanoseconds.unsigned_abs();
-    let sign = if nanoseconds < 0 { "-" } else { "" };
-    let (unit, size) = match total {
-        0 => return "0s".to_owned(),
-        1..1_000 => ("ns", 1),
-        1_000..1_000_000 => ("µs", 1_000),
-        1_000_000..1_000_000_000 => ("ms", 1_000_000),
-        _ => ("s", 1_000_000_000),
-    };
-    let seconds = total / size;
-    let fraction = format!("{:0width$}", total % size, width = size.ilog10() as usize);
-    let fraction = match fraction.trim_end_matches('0') {
-        "" => String::new(),
-        digits => format!(".{digits}"),
-    };
-    match (unit, seconds) {
-        ("s", 3_600..) => {
-            format!("{sign}{}h{}m{}{fraction}s", seconds / 3_600, seconds / 60 % 60, seconds % 60)
-        }
-        ("s", 60..) => format!("{sign}{}m{}{fraction}s", seconds / 60, seconds % 60),
-        _ => format!("{sign}{seconds}{fraction}{unit}"),
     }
 }
 

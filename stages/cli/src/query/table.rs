@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 
 use vivace_api::messages::{NO_ROOT, Spanset, Trace};
-use vivace_model::UnixNanos;
+use vivace_model::{UnixNanos, counted};
 use vivace_trace::outline::outlasts_root;
 
-use super::super::measure::{counted, rounded_duration};
+use super::super::measure::rounded_duration;
 use super::super::response::attributes;
 use super::super::terminal::{Line, Style, Terminal, shortened};
 use crate::times::{local, shown};

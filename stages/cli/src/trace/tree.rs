@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use anyhow::{Context, Result};
 use prost::Message;
-use vivace_model::{SpanId, TraceId, UnixNanos};
+use vivace_model::{SpanId, TraceId, UnixNanos, counted};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::ResourceSpans;
 use vivace_trace::OutlineFlags;
@@ -18,7 +18,7 @@ use vivace_trace::folding::{self, Fold, Folding, Sums, shares};
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
 use vivace_trace::span_tree::TreeSpan;
 
-use super::super::measure::{counted, rounded_duration};
+use super::super::measure::rounded_duration;
 use super::super::terminal::{Line, Style, Terminal, shortened, without_package};
 use super::bar::{Axis, CRITICAL};
 use super::details;

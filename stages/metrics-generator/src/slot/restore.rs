@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tracing::{info, warn};
-use vivace_model::{Offset, UnixNanos};
+use vivace_model::{Offset, UnixNanos, nanos};
 
 use super::{CLOCK_ERROR_MAX, SNAPSHOT_EVERY, Slot};
 use crate::error::SlotError;
@@ -93,7 +93,7 @@ impl Slot {
 
     /// The tick before the first one of a slot that never ran.
     fn first_tick(&self) -> UnixNanos {
-        let age = u64::try_from(self.shared.config.start_age.as_nanos()).unwrap_or(u64::MAX);
+        let age = nanos(self.shared.config.start_age);
         tick_before(UnixNanos(self.shared.dependencies.clock.now().0.saturating_sub(age)))
     }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use axum::http::{Extensions, HeaderMap};
 use parking_lot::Mutex;
 use vivace_analysis::Scope;
-use vivace_model::UnixNanos;
-use vivace_query::{Answer, Caller, QueryError, go_duration};
+use vivace_model::{UnixNanos, go_duration};
+use vivace_query::{Answer, Caller, QueryError};
 
 use crate::api::Api;
 use crate::response::headers::{WARNING, printable};

@@ -4,8 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use vivace_model::UnixNanos;
-use vivace_query::go_duration;
+use vivace_model::{UnixNanos, go_duration};
 
 const DIGITS: u32 = 4;
 
@@ -41,12 +40,6 @@ pub(super) fn number(value: f64) -> String {
 
 pub(super) fn percent(part: u64, all: u64) -> String {
     format!("{:.1}%", part as f64 * 100.0 / all.max(1) as f64)
-}
-
-/// `1 span`, `2 spans`.
-pub(super) fn counted(count: impl TryInto<u64>, noun: &str) -> String {
-    let count = count.try_into().unwrap_or(u64::MAX);
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 #[cfg(test)]

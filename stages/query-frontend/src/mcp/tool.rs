@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use serde_json::{Map, Value, json};
 use vivace_query::QueryError;
 
-use super::answer::Answer;
+use super::answer::ToolOutput;
 use super::arguments::{Arguments, Parameter};
 use super::call::Call;
 use crate::api::Api;
@@ -18,7 +18,7 @@ pub(super) struct Tool {
     /// Models choose tools by it, and read it in every conversation: keep it short.
     pub(super) description: &'static str,
     pub(super) parameters: &'static [Parameter],
-    pub(super) run: fn(Call) -> BoxFuture<'static, Result<Answer, QueryError>>,
+    pub(super) run: fn(Call) -> BoxFuture<'static, Result<ToolOutput, QueryError>>,
 }
 
 impl Tool {

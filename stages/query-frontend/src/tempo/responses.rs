@@ -1,14 +1,12 @@
 //! Converts results to the messages of Tempo's API, for HTTP and gRPC alike.
 //! Owns: the format of values, ids and times. Does not own: JSON (`json`).
 
-use std::time::Duration;
-
 use vivace_proto::internal::{Label, LabelValue, label_value};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::tempopb::{MetadataMetrics, SearchMetrics};
-use vivace_query::{Totals, go_duration};
-use vivace_traceql::ast::{Kind, Status};
+use vivace_query::Totals;
+use vivace_traceql::ast::{Kind, Literal, Status};
 
 mod search_responses;
 mod series_responses;
@@ -73,10 +71,7 @@ fn text(value: label_value::Value) -> String {
         label_value::Value::Bool(value) => value.to_string(),
         label_value::Value::Int(value) => value.to_string(),
         label_value::Value::Float(value) => value.to_string(),
-        label_value::Value::Duration(value) => {
-            let sign = if value < 0 { "-" } else { "" };
-            format!("{sign}{}", go_duration(Duration::from_nanos(value.unsigned_abs())))
-        }
+        label_value::Value::Duration(value) => Literal::Duration(value).plain().into_owned(),
         label_value::Value::Status(number) => Status::from_number(number.cast_signed()).name().to_owned(),
         label_value::Value::Kind(number) => Kind::from_number(number.cast_signed()).name().to_owned(),
     }

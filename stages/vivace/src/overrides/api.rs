@@ -34,7 +34,7 @@ struct Api {
 #[derive(Debug)]
 struct Refusal(StatusCode, String);
 
-type Answer = Result<Response, Refusal>;
+type HandlerResult = Result<Response, Refusal>;
 
 /// The route, below the prefix of the query API.
 pub(crate) fn routes(settings: &Settings, sources: Arc<LimitSources>) -> Routes {
@@ -46,7 +46,7 @@ pub(crate) fn routes(settings: &Settings, sources: Arc<LimitSources>) -> Routes 
 }
 
 /// With `scope=merged`, what is in force, whoever has set it.
-async fn show(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Answer {
+async fn show(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> HandlerResult {
     let tenant = api.tenant(&headers)?;
     api.sources.look().await;
     if uri.query().unwrap_or_default().split('&').any(|parameter| parameter == "scope=merged") {
@@ -64,12 +64,12 @@ async fn show(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Answer {
     }
 }
 
-async fn replace(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> Answer {
+async fn replace(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> HandlerResult {
     let new = UserOverrides::new(parse(&body)?).map_err(invalid)?;
     api.change(&headers, true, |_| Ok(Some(new.clone()))).await
 }
 
-async fn merge(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> Answer {
+async fn merge(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> HandlerResult {
     let patch = parse(&body)?;
     let patched = |own: Option<&OfTenant>| {
         UserOverrides::patched(own.map(|own| &own.overrides), patch.clone()).map(Some).map_err(invalid)
@@ -77,7 +77,7 @@ async fn merge(State(api): State<Api>, headers: HeaderMap, body: Bytes) -> Answe
     api.change(&headers, false, patched).await
 }
 
-async fn remove(State(api): State<Api>, headers: HeaderMap) -> Answer {
+async fn remove(State(api): State<Api>, headers: HeaderMap) -> HandlerResult {
     api.change(&headers, true, |own| if own.is_some() { Ok(None) } else { Err(none_yet()) }).await
 }
 
@@ -99,7 +99,7 @@ impl Api {
         headers: &HeaderMap,
         must_match: bool,
         change: impl Fn(Option<&OfTenant>) -> Result<Option<UserOverrides>, Refusal>,
-    ) -> Answer {
+    ) -> HandlerResult {
         let tenant = self.tenant(headers)?;
         let expected = match headers.get(header::IF_MATCH) {
             Some(tag) => Some(String::from_utf8_lossy(tag.as_bytes()).trim_matches('"').to_owned()),

@@ -12,7 +12,7 @@ use vivace_analysis::monitor::{Measure, Monitor, STEP_MIN};
 use vivace_query::QueryError;
 use vivace_traceql::ast::{Kind, Pipeline};
 
-use super::request::{Answer, Request};
+use super::request::{HandlerResult, Request};
 use crate::jaeger::context::Context;
 use crate::jaeger::failure::{TRACE_NOT_FOUND, invalid};
 use crate::jaeger::filter::{self, Filter};
@@ -49,12 +49,12 @@ struct Link {
     call_count: u64,
 }
 
-pub(super) async fn services(Request { context, .. }: Request) -> Answer {
+pub(super) async fn services(Request { context, .. }: Request) -> HandlerResult {
     let services = services::services(&context).await?;
     enveloped(&context, services.len(), services).await
 }
 
-pub(super) async fn operation_names(Request { context, in_path, .. }: Request) -> Answer {
+pub(super) async fn operation_names(Request { context, in_path, .. }: Request) -> HandlerResult {
     let mut operations = services::operations(&context, &in_path, "").await?;
     if operations.is_empty() && in_path.contains('+') {
         // Clients in Go may encode the name as for a query, in which a plus is a blank.
@@ -65,13 +65,13 @@ pub(super) async fn operation_names(Request { context, in_path, .. }: Request) -
     enveloped(&context, names.len(), names).await
 }
 
-pub(super) async fn operations(request: Request) -> Answer {
+pub(super) async fn operations(request: Request) -> HandlerResult {
     let context = &request.context;
     let operations = services::operations(context, request.text("service"), request.text("spanKind")).await?;
     enveloped(context, operations.len(), operations).await
 }
 
-pub(super) async fn search(request: Request) -> Answer {
+pub(super) async fn search(request: Request) -> HandlerResult {
     let ids = request.params.all("traceID").filter(|id| !id.is_empty()).map(inputs::trace_id);
     let (context, ids) = (&request.context, ids.collect::<Result<Vec<_>, _>>()?);
     if !ids.is_empty() {
@@ -104,11 +104,11 @@ fn tags(request: &Request) -> Result<BTreeMap<String, String>, QueryError> {
 }
 
 /// `start` and `end` are ignored: no lookup needs them, and Grafana sends them in the wrong unit.
-pub(super) async fn trace(Request { context, in_path, .. }: Request) -> Answer {
+pub(super) async fn trace(Request { context, in_path, .. }: Request) -> HandlerResult {
     traces(&context, by_id(&context, inputs::trace_id(&in_path)?).await?)
 }
 
-fn traces(context: &Context, Traces { found, missing, spans, permit, .. }: Traces) -> Answer {
+fn traces(context: &Context, Traces { found, missing, spans, permit, .. }: Traces) -> HandlerResult {
     let errors = missing
         .iter()
         .map(|id| json!({"msg": TRACE_NOT_FOUND, "traceID": trace_json::trace_id(id.as_bytes())}));
@@ -125,7 +125,7 @@ fn traces(context: &Context, Traces { found, missing, spans, permit, .. }: Trace
     })?)
 }
 
-pub(super) async fn dependencies(request: Request) -> Answer {
+pub(super) async fn dependencies(request: Request) -> HandlerResult {
     let (context, service) = (&request.context, request.text("service"));
     let all = services::dependencies(context, request.end("endTs")?, request.millis("lookback")?).await?;
     let links =
@@ -135,22 +135,22 @@ pub(super) async fn dependencies(request: Request) -> Answer {
     enveloped(context, links.len(), links).await
 }
 
-pub(super) async fn calls(request: Request) -> Answer {
+pub(super) async fn calls(request: Request) -> HandlerResult {
     series(&request, Measure::Calls).await
 }
 
-pub(super) async fn errors(request: Request) -> Answer {
+pub(super) async fn errors(request: Request) -> HandlerResult {
     series(&request, Measure::Errors).await
 }
 
-pub(super) async fn latencies(request: Request) -> Answer {
+pub(super) async fn latencies(request: Request) -> HandlerResult {
     let parse = |text: &str| text.parse::<f64>().ok().filter(|quantile| (0.0..=1.0).contains(quantile));
     let quantile =
         request.parsed("quantile", "from 0 to 1", parse)?.ok_or_else(|| invalid("quantile is missing"))?;
     series(&request, Measure::Latency(quantile)).await
 }
 
-async fn series(request: &Request, measure: Measure) -> Answer {
+async fn series(request: &Request, measure: Measure) -> HandlerResult {
     let all =
         |name: &'static str| request.params.all(name).filter(|text| !text.is_empty()).collect::<Vec<_>>();
     let services: Vec<_> = all("service").into_iter().map(str::to_owned).collect();
@@ -172,11 +172,11 @@ async fn series(request: &Request, measure: Measure) -> Answer {
     Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 
-pub(super) async fn step_min(Request { context, .. }: Request) -> Answer {
+pub(super) async fn step_min(Request { context, .. }: Request) -> HandlerResult {
     enveloped(&context, 0, STEP_MIN.as_millis()).await
 }
 
-async fn enveloped(context: &Context, total: usize, data: impl Serialize + Send + 'static) -> Answer {
+async fn enveloped(context: &Context, total: usize, data: impl Serialize + Send + 'static) -> HandlerResult {
     let envelope = Envelope { data, total, limit: 0, offset: 0, errors: (), warnings: context.warnings() };
     Ok(encode_json(envelope, &context.api).await?)
 }

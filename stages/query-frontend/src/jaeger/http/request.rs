@@ -17,7 +17,7 @@ use crate::jaeger::failure::{ErrorBody, Failure, invalid};
 use crate::jaeger::inputs;
 use crate::request::params::Params;
 
-pub(super) type Answer = Result<Response, Failure>;
+pub(super) type HandlerResult = Result<Response, Failure>;
 
 /// A request. Its parameters are named in camel case, and found in snake case, too.
 pub(super) struct Request {
@@ -30,7 +30,7 @@ pub(super) struct Request {
 /// A route that accepts GET.
 pub(super) fn route<F>(handler: fn(Request) -> F, error_body: ErrorBody) -> MethodRouter<Arc<Api>>
 where
-    F: Future<Output = Answer> + Send + 'static,
+    F: Future<Output = HandlerResult> + Send + 'static,
 {
     get(move |State(api): State<Arc<Api>>, in_path: Option<Path<String>>, head: Parts| async move {
         let answer = async move {
@@ -39,7 +39,7 @@ where
             let mut response =
                 Box::pin(handler(Request { context: Arc::clone(&context), params, in_path })).await?;
             response.headers_mut().extend(context.headers());
-            Answer::Ok(response)
+            HandlerResult::Ok(response)
         };
         answer.await.unwrap_or_else(|failure| failure.http(error_body))
     })

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use vivace_query::QueryError;
 
-use super::request::{Answer, Request};
+use super::request::{HandlerResult, Request};
 use crate::jaeger::failure::Failure;
 use crate::jaeger::filter::Filter;
 use crate::jaeger::messages::{
@@ -17,30 +17,30 @@ use crate::response::json::Object;
 use crate::response::otlp_json::{Dialect, resource_spans};
 use crate::response::streamed_body::written;
 
-pub(super) async fn services(Request { context, .. }: Request) -> Answer {
+pub(super) async fn services(Request { context, .. }: Request) -> HandlerResult {
     let services = services::services(&context).await?;
     Ok(encode_json(GetServicesResponse { services }, &context.api).await?)
 }
 
-pub(super) async fn operations(request: Request) -> Answer {
+pub(super) async fn operations(request: Request) -> HandlerResult {
     let context = &request.context;
     let operations = services::operations(context, request.text("service"), request.text("spanKind")).await?;
     Ok(encode_json(GetOperationsResponse { operations }, &context.api).await?)
 }
 
-pub(super) async fn dependencies(request: Request) -> Answer {
+pub(super) async fn dependencies(request: Request) -> HandlerResult {
     let end = request.end("endTime")?;
     let lookback = request.time("startTime")?.map(|start| end.since(start));
     let dependencies = services::dependencies(&request.context, end, lookback).await?;
     Ok(encode_json(DependenciesResponse { dependencies }, &request.context.api).await?)
 }
 
-pub(super) async fn summaries(request: Request) -> Answer {
+pub(super) async fn summaries(request: Request) -> HandlerResult {
     let summaries = search_of(&request)?.summaries(&request.context).await?;
     Ok(encode_json(FindTraceSummariesResponse { summaries }, &request.context.api).await?)
 }
 
-pub(super) async fn search(request: Request) -> Answer {
+pub(super) async fn search(request: Request) -> HandlerResult {
     let found = search_of(&request)?.traces(&request.context).await?;
     if found.found.is_empty() {
         return Err(Failure::NotFound("No traces found"));
@@ -48,7 +48,7 @@ pub(super) async fn search(request: Request) -> Answer {
     traces(found)
 }
 
-pub(super) async fn trace(Request { context, in_path, .. }: Request) -> Answer {
+pub(super) async fn trace(Request { context, in_path, .. }: Request) -> HandlerResult {
     traces(by_id(&context, inputs::trace_id(&in_path)?).await?)
 }
 
@@ -84,7 +84,7 @@ fn search_of(request: &Request) -> Result<Search, QueryError> {
 }
 
 /// The spans of all traces in one list.
-fn traces(Traces { found, spans, permit, .. }: Traces) -> Answer {
+fn traces(Traces { found, spans, permit, .. }: Traces) -> HandlerResult {
     Ok(written(spans, permit, move |out| {
         let groups: Vec<_> = found.iter().flat_map(|(_, trace)| &trace.resource_spans).collect();
         Object::write(out, |object| {

@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use vivace_analysis::facets::{Facet, FacetValue, Facets, facets};
 use vivace_analysis::suggestions::Outcome;
+use vivace_model::counted;
 use vivace_query::{QueryError, Reports, Tags, TagsRequest, compute};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, START};
 use crate::mcp::data::data;
-use crate::mcp::measure::{counted, during};
+use crate::mcp::measure::during;
 use crate::mcp::tool::Tool;
 
 const FILTER: Parameter = Parameter::text("query", "Only of spans that match this TraceQL filter");
@@ -41,7 +42,7 @@ pub(super) const VALUES: Tool = Tool {
     run: |call| Box::pin(values(call)),
 };
 
-async fn names(call: Call) -> Result<Answer, QueryError> {
+async fn names(call: Call) -> Result<ToolOutput, QueryError> {
     let range = call.range()?;
     let tags = Tags::Names(SCOPES.into_iter().find(|scope| call.arguments.text(SCOPE) == Some(scope)));
     let request =
@@ -54,7 +55,7 @@ async fn names(call: Call) -> Result<Answer, QueryError> {
             all.map(|(scope, key)| written(scope, key)).filter(|name| name.to_lowercase().contains(&part));
         let count = names.clone().count();
         let title = format!("{} {}.", counted(count, "attribute"), during(&range));
-        let mut answer = Answer::new(&title, found.warnings.message());
+        let mut answer = ToolOutput::new(&title, found.warnings.message());
         answer.add("All spans also have name, kind, status, statusMessage and duration.");
         answer.list(names.map(|name| data(&name)), count, "names; choose some with contains or scope");
         if found.value.truncated {
@@ -72,7 +73,7 @@ pub(super) fn written(scope: &str, key: &str) -> Arc<str> {
         .map_or_else(|_| quoted.into(), |attribute| Attribute::new(attribute.target).written)
 }
 
-async fn values(call: Call) -> Result<Answer, QueryError> {
+async fn values(call: Call) -> Result<ToolOutput, QueryError> {
     let selection = call.spans(QUERY).await?.unwrap_or_else(|| Pipeline::filter([]));
     // A name without a scope is looked for in all.
     let attribute = |name| Attribute::parse(name).or_else(|_| Attribute::parse(&format!(".{name}")));
@@ -83,7 +84,7 @@ async fn values(call: Call) -> Result<Answer, QueryError> {
     let found = call.scope()?.run(&query, count).await?;
     let Facets { spans, facets } = &found.value;
     let title = format!("{} {}.", counted(*spans, "span"), during(&call.range()?));
-    let mut answer = Answer::new(&title, found.warnings.message());
+    let mut answer = ToolOutput::new(&title, found.warnings.message());
     answer.suggestions(&match &facets[..] {
         [Facet { spans: 0, .. }] if *spans > 0 => {
             call.suggestions(

@@ -4,14 +4,15 @@
 use vivace_analysis::differences::differences;
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
+use vivace_model::counted;
 use vivace_query::QueryError;
 use vivace_traceql::ast::{Body, MetricsExpr, MetricsFunction, Pipeline, Query};
 
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, START};
 use crate::mcp::data::data;
-use crate::mcp::measure::{counted, during, percent};
+use crate::mcp::measure::{during, percent};
 use crate::mcp::tool::Tool;
 
 const QUERY: Parameter =
@@ -36,7 +37,7 @@ pub(super) const COMPARE: Tool = Tool {
     run: |call| Box::pin(compare(call)),
 };
 
-async fn compare(call: Call) -> Result<Answer, QueryError> {
+async fn compare(call: Call) -> Result<ToolOutput, QueryError> {
     let range = call.range()?;
     let window = match (call.time(SELECTION_START)?, call.time(SELECTION_END)?) {
         (None, None) if call.arguments.text(SELECTION).is_none() => {
@@ -65,7 +66,7 @@ async fn compare(call: Call) -> Result<Answer, QueryError> {
     let Comparison { spans: all, differences, message, .. } = found.value;
     let title =
         format!("{} selected, {} others, {}.", counted(all.selected, "span"), all.others, during(&range));
-    let mut answer = Answer::new(&title, message);
+    let mut answer = ToolOutput::new(&title, message);
     answer.add(match differences.len() {
         _ if all.selected == 0 || all.others == 0 => {
             "Both sides need spans: change selection, query or the range."

@@ -7,7 +7,7 @@ use vivace_trace::folding::{Share, shares};
 use vivace_trace::outline::Outline;
 
 use super::outline::{id_of, operation, remarks, title};
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, TRACE_ID};
 use crate::mcp::data::data;
@@ -29,7 +29,7 @@ pub(super) const CRITICAL_PATH: Tool = Tool {
     run: |call| Box::pin(critical_path(call)),
 };
 
-async fn critical_path(call: Call) -> Result<Answer, QueryError> {
+async fn critical_path(call: Call) -> Result<ToolOutput, QueryError> {
     let (lookup, limit) = (call.lookup().await?, call.arguments.number(LIMIT));
     let found = call.outline(&lookup, ROW_BYTES).await?;
     compute(move || {
@@ -38,7 +38,7 @@ async fn critical_path(call: Call) -> Result<Answer, QueryError> {
         let spans = outline.tree.spans();
         let path = &outline.critical_path;
         let all: u64 = path.iter().map(|section| section.end - section.start).sum();
-        let mut answer = Answer::new(&title(lookup.trace_id, outline), found.warnings.message());
+        let mut answer = ToolOutput::new(&title(lookup.trace_id, outline), found.warnings.message());
         remarks(&mut answer, outline);
         let services = shares(path, |row| spans[row].data.service);
         let named = services.iter().take(SERVICES_MAX).map(|share| {

@@ -4,13 +4,14 @@
 use std::sync::Arc;
 
 use vivace_analysis::llm::{Session, SessionsRequest, Totals, UsageRequest, sessions, usage};
+use vivace_model::counted;
 use vivace_query::QueryError;
 
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, START};
 use crate::mcp::data::{data, piece};
-use crate::mcp::measure::{counted, during, number};
+use crate::mcp::measure::{during, number};
 use crate::mcp::tool::Tool;
 
 const WITH_TRACE: Parameter =
@@ -40,14 +41,14 @@ pub(super) const USAGE: Tool = Tool {
     run: |call| Box::pin(list_usage(call)),
 };
 
-async fn list_sessions(call: Call) -> Result<Answer, QueryError> {
+async fn list_sessions(call: Call) -> Result<ToolOutput, QueryError> {
     let (mapping, query) = (Arc::clone(&call.api.llm_mapping), call.spans(WITH_TRACE).await?);
     let (text, limit) = (call.arguments.text(TEXT), call.arguments.number(LIMIT));
     let request = SessionsRequest { query, text, limit };
     let found = call.scope()?.run("llm sessions", |scope| sessions(scope, mapping, request)).await?;
     let rows = &found.value.sessions;
     let title = format!("{} {}, the latest first.", counted(rows.len(), "session"), during(&call.range()?));
-    let mut answer = Answer::new(&title, found.warnings.message());
+    let mut answer = ToolOutput::new(&title, found.warnings.message());
     let line = |Session { id, first, last, traces, totals, query }: &Session| {
         let (id, traces, totals) = (data(id), counted(*traces, "trace"), numbers(totals));
         format!("{id} from {first} to {last}: {traces}, {totals}; its spans: {}", offered(query))
@@ -59,13 +60,13 @@ async fn list_sessions(call: Call) -> Result<Answer, QueryError> {
     Ok(answer)
 }
 
-async fn list_usage(call: Call) -> Result<Answer, QueryError> {
+async fn list_usage(call: Call) -> Result<ToolOutput, QueryError> {
     let (mapping, query) = (Arc::clone(&call.api.llm_mapping), call.spans(WITHIN).await?);
     let by = call.arguments.text(BY).unwrap_or("model");
     let request = UsageRequest { by: by.parse()?, query, limit: call.arguments.number(LIMIT) };
     let found = call.scope()?.run("llm usage", |scope| usage(scope, mapping, request)).await?;
     let title = format!("{} {}. By {by}:", numbers(&found.value.total), during(&call.range()?));
-    let mut answer = Answer::new(&title, found.warnings.message());
+    let mut answer = ToolOutput::new(&title, found.warnings.message());
     let rows = &found.value.groups;
     let lines = rows.iter().map(|row| {
         format!("{}: {}", row.name.as_deref().map_or_else(|| format!("no {by}"), data), numbers(&row.totals))

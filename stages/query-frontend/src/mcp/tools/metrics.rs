@@ -4,12 +4,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use vivace_analysis::suggestions::Outcome;
-use vivace_model::UnixNanos;
-use vivace_query::{ESTIMATED, QueryError, Reports, SeriesRequest, compute, go_duration};
+use vivace_model::{UnixNanos, go_duration};
+use vivace_query::{ESTIMATED, QueryError, Reports, SeriesRequest, compute};
 use vivace_traceql::Series;
 use vivace_traceql::ast::Body;
 
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, START};
 use crate::mcp::data::{data, value};
@@ -34,7 +34,7 @@ pub(super) const METRICS: Tool = Tool {
     run: |call| Box::pin(metrics(call)),
 };
 
-async fn metrics(call: Call) -> Result<Answer, QueryError> {
+async fn metrics(call: Call) -> Result<ToolOutput, QueryError> {
     let (query, range) = (call.query(QUERY).await?, call.range()?);
     if !matches!(query.body, Body::Metrics(_)) {
         let advice =
@@ -58,7 +58,7 @@ async fn metrics(call: Call) -> Result<Answer, QueryError> {
         let (all, grid) = (&found.value.finished.series, found.value.grid);
         let title =
             format!("{} series {}. Rates are per second, durations in seconds.", all.len(), during(&range));
-        let mut answer = Answer::new(&title, found.warnings.message());
+        let mut answer = ToolOutput::new(&title, found.warnings.message());
         answer.suggestions(&suggestions);
         if found.value.finished.sampling.sampled {
             answer.add(ESTIMATED);

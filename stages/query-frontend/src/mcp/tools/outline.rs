@@ -5,18 +5,18 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
-use vivace_model::{SpanId, TraceId, UnixNanos};
+use vivace_model::{SpanId, TraceId, UnixNanos, counted};
 use vivace_query::{QueryError, compute_over};
 use vivace_trace::OutlineFlags;
 use vivace_trace::folding::{Folding, Line};
 use vivace_trace::outline::Outline;
 use vivace_traceql::ast::Kind;
 
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, TRACE_ID, absent};
 use crate::mcp::data::data;
-use crate::mcp::measure::{counted, duration, time};
+use crate::mcp::measure::{duration, time};
 use crate::mcp::tool::Tool;
 
 const SPAN_ID: Parameter = Parameter::text("span_id", "Only this span and those below it");
@@ -40,7 +40,7 @@ pub(super) const OUTLINE: Tool = Tool {
     run: |call| Box::pin(outline(call)),
 };
 
-async fn outline(call: Call) -> Result<Answer, QueryError> {
+async fn outline(call: Call) -> Result<ToolOutput, QueryError> {
     let lookup = call.lookup().await?;
     let span_id = call.arguments.text(SPAN_ID).map(|_| call.span_id(SPAN_ID)).transpose()?;
     let found = call.outline(&lookup, ROW_BYTES).await?;
@@ -52,7 +52,7 @@ async fn outline(call: Call) -> Result<Answer, QueryError> {
             row.ok_or_else(|| absent(found, format!("there is no span {id} in trace {}", lookup.trace_id)))
         };
         let folding = Folding::new(outline, span_id.map(row_of).transpose()?);
-        let mut answer = Answer::new(&title(lookup.trace_id, outline), found.warnings.message());
+        let mut answer = ToolOutput::new(&title(lookup.trace_id, outline), found.warnings.message());
         let limit = call.arguments.number(LIMIT);
         let offset = call.arguments.number(OFFSET);
         // Proxies fill in offset=0, which asks for a list only where the tree cannot show all.
@@ -82,7 +82,7 @@ pub(super) fn title(id: TraceId, outline: &Outline) -> String {
 }
 
 /// Adds what happened after the response, and what was adjusted.
-pub(super) fn remarks(answer: &mut Answer, outline: &Outline) {
+pub(super) fn remarks(answer: &mut ToolOutput, outline: &Outline) {
     let timing = outline.timing(data).map(|timing| format!("Timing: {timing}."));
     answer.add_all(timing.into_iter().chain(outline.notes(data)));
 }
@@ -108,7 +108,7 @@ fn name(outline: &Outline, row: usize) -> String {
 }
 
 /// Adds the operations whose spans failed by themselves. Those whose error reached most callers come first.
-fn origins(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>) {
+fn origins(answer: &mut ToolOutput, outline: &Outline, folding: &Folding<'_>) {
     let mut operations: BTreeMap<_, (Reverse<u32>, usize, usize)> = BTreeMap::new();
     for (row, callers) in folding.origins() {
         let (most, example, spans) =
@@ -134,7 +134,7 @@ fn origins(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>) {
 }
 
 /// Adds as many of the spans that matter as there is room for.
-fn tree(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>, limit: usize) {
+fn tree(answer: &mut ToolOutput, outline: &Outline, folding: &Folding<'_>, limit: usize) {
     answer.add(LEGEND);
     let mut chosen = folding.choose(limit);
     loop {
@@ -158,7 +158,7 @@ fn tree(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>, limit: us
 }
 
 /// Adds children by their start, whether they matter or not.
-fn children(answer: &mut Answer, outline: &Outline, folding: &Folding<'_>, offset: usize, limit: usize) {
+fn children(answer: &mut ToolOutput, outline: &Outline, folding: &Folding<'_>, offset: usize, limit: usize) {
     let rows = folding.children(folding.top);
     let whose =
         folding.top.map_or("Roots".to_owned(), |row| format!("Children of {}", operation(outline, row)));

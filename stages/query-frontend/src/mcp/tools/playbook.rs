@@ -2,7 +2,7 @@
 
 use std::future::ready;
 
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::playbooks::{PLAYBOOKS, Playbook};
 use crate::mcp::tool::Tool;
@@ -17,6 +17,6 @@ pub(super) const PLAYBOOK: Tool = Tool {
     parameters: &[NAME],
     run: |call| {
         let playbook = call.arguments.text(NAME).and_then(Playbook::named).expect("arguments are checked");
-        Box::pin(ready(Ok(Answer::fixed(playbook.text))))
+        Box::pin(ready(Ok(ToolOutput::fixed(playbook.text))))
     },
 };

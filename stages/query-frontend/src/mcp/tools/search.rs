@@ -1,7 +1,7 @@
 //! The tool `search`.
 
 use vivace_analysis::suggestions::Outcome;
-use vivace_model::{TraceId, UnixNanos};
+use vivace_model::{TraceId, UnixNanos, counted};
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, Label, TraceSummary};
 use vivace_query::{QueryError, Reports, SearchRequest, TraceRequest};
@@ -9,11 +9,11 @@ use vivace_trace::outline::outlasts_root;
 use vivace_traceql::ast::{Kind, Literal, Status};
 
 use crate::error::ErrorStatus;
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, START};
 use crate::mcp::data::{data, value};
-use crate::mcp::measure::{counted, duration, during, time};
+use crate::mcp::measure::{duration, during, time};
 use crate::mcp::tool::Tool;
 use crate::request::params::trace_order;
 
@@ -40,7 +40,7 @@ pub(super) const SEARCH: Tool = Tool {
     run: |call| Box::pin(search(call)),
 };
 
-async fn search(call: Call) -> Result<Answer, QueryError> {
+async fn search(call: Call) -> Result<ToolOutput, QueryError> {
     let (range, limit) = (call.range()?, call.arguments.number(LIMIT));
     let order = call.arguments.text(ORDER).unwrap_or("newest");
     let request = SearchRequest {
@@ -54,7 +54,7 @@ async fn search(call: Call) -> Result<Answer, QueryError> {
     let found = call.api.engine.search(&call.caller, request.clone(), Reports::none()).await?;
     let traces = &found.value[..found.value.len().min(limit)];
     let title = format!("{} {}, the {order} first.", counted(traces.len(), "trace"), during(&range));
-    let mut answer = Answer::new(&title, found.warnings.message());
+    let mut answer = ToolOutput::new(&title, found.warnings.message());
     answer.suggestions(&call.suggestions(request.query.text(), Outcome::Count(traces.len())).await?);
     let mut listed: Vec<String> = traces.iter().map(lines).collect();
     for (trace, lines) in traces.iter().zip(&mut listed).take(LOOKUPS_MAX) {

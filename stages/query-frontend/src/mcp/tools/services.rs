@@ -3,14 +3,15 @@
 use vivace_analysis::service_map::{self, Edge, ServiceMap};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{Latency, Scope, services};
+use vivace_model::counted;
 use vivace_query::{ESTIMATED, QueryError, Warnings};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, START};
 use crate::mcp::data::data;
-use crate::mcp::measure::{counted, duration, during, percent};
+use crate::mcp::measure::{duration, during, percent};
 use crate::mcp::tool::Tool;
 
 const SERVICE: Parameter = Parameter::text("service", "List the operations of this service");
@@ -35,7 +36,7 @@ pub(super) const SERVICE_MAP: Tool = Tool {
     run: |call| Box::pin(service_map(call)),
 };
 
-async fn all_services(call: Call) -> Result<Answer, QueryError> {
+async fn all_services(call: Call) -> Result<ToolOutput, QueryError> {
     let scope = call.scope()?.extrapolating(true);
     let found = scope.run("services", |scope| services::services(scope, 1)).await?;
     let services = &found.value.services;
@@ -46,7 +47,7 @@ async fn all_services(call: Call) -> Result<Answer, QueryError> {
     Ok(page(&call, answer, services, line))
 }
 
-async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
+async fn operations(call: Call, service: String) -> Result<ToolOutput, QueryError> {
     let scope = call.scope()?.extrapolating(true);
     let spans = Pipeline::filter([Attribute::service().equals(service.as_str())]);
     let query = spans.to_string();
@@ -60,7 +61,7 @@ async fn operations(call: Call, service: String) -> Result<Answer, QueryError> {
     }))
 }
 
-async fn service_map(call: Call) -> Result<Answer, QueryError> {
+async fn service_map(call: Call) -> Result<ToolOutput, QueryError> {
     let scope = call.scope()?.extrapolating(true);
     let found = scope.run("service map", service_map::service_map).await?;
     let ServiceMap { nodes, edges, .. } = &found.value;
@@ -82,8 +83,8 @@ async fn service_map(call: Call) -> Result<Answer, QueryError> {
 }
 
 /// An answer that says whether the summary is partial or extrapolated.
-fn begin(title: &str, scope: &Scope, warnings: &Warnings) -> Answer {
-    let mut answer = Answer::new(title, warnings.message());
+fn begin(title: &str, scope: &Scope, warnings: &Warnings) -> ToolOutput {
+    let mut answer = ToolOutput::new(title, warnings.message());
     if scope.is_extrapolated() {
         answer.add(&format!(
             "{ESTIMATED} The tool metrics does the same if its query ends in with(extrapolate=true)."
@@ -93,7 +94,7 @@ fn begin(title: &str, scope: &Scope, warnings: &Warnings) -> Answer {
 }
 
 /// Adds the rows from [`OFFSET`] on.
-fn page<T>(call: &Call, mut answer: Answer, rows: &[T], line: impl Fn(&T) -> String) -> Answer {
+fn page<T>(call: &Call, mut answer: ToolOutput, rows: &[T], line: impl Fn(&T) -> String) -> ToolOutput {
     let offset = call.arguments.number(OFFSET);
     let next = offset + answer.add_all(rows.iter().skip(offset).map(line));
     if next < rows.len() {

@@ -13,7 +13,7 @@ use vivace_query::{QueryError, compute_over};
 use vivace_traceql::ast::{Kind, Status};
 
 use super::attributes::written;
-use crate::mcp::answer::Answer;
+use crate::mcp::answer::ToolOutput;
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, TRACE_ID, absent};
 use crate::mcp::data::{data, piece};
@@ -50,7 +50,7 @@ enum Entry<'a> {
     Attribute(&'static str, &'a KeyValue),
 }
 
-async fn span_details(call: Call) -> Result<Answer, QueryError> {
+async fn span_details(call: Call) -> Result<ToolOutput, QueryError> {
     let (lookup, id) = (call.lookup().await?, call.span_id(SPAN_ID)?);
     let found = call.api.engine.span(&call.caller, &lookup, id).await?;
     if found.value.spans == 0 {
@@ -65,7 +65,7 @@ async fn span_details(call: Call) -> Result<Answer, QueryError> {
         let (found, _memory) = (found, memory);
         let (entries, offset) = (entries(&found.value.data), call.arguments.number(OFFSET));
         let answer =
-            Answer::new(&format!("span {id} of trace {}", lookup.trace_id), found.warnings.message());
+            ToolOutput::new(&format!("span {id} of trace {}", lookup.trace_id), found.warnings.message());
         match call.arguments.text(ATTRIBUTE) {
             Some(name) => one_value(answer, &entries, name, offset),
             None => Ok(all_entries(&answer, &entries, offset)),
@@ -74,7 +74,7 @@ async fn span_details(call: Call) -> Result<Answer, QueryError> {
     .await
 }
 
-fn all_entries(empty: &Answer, entries: &[Entry<'_>], offset: usize) -> Answer {
+fn all_entries(empty: &ToolOutput, entries: &[Entry<'_>], offset: usize) -> ToolOutput {
     let (mut answer, mut next, mut cut) = (empty.clone(), offset, false);
     for bytes_max in VALUE_BYTES {
         (answer, cut) = (empty.clone(), false);
@@ -105,11 +105,11 @@ fn all_entries(empty: &Answer, entries: &[Entry<'_>], offset: usize) -> Answer {
 }
 
 fn one_value(
-    mut answer: Answer,
+    mut answer: ToolOutput,
     entries: &[Entry<'_>],
     name: &str,
     offset: usize,
-) -> Result<Answer, QueryError> {
+) -> Result<ToolOutput, QueryError> {
     let entry = match name.strip_prefix('#').and_then(|number| number.parse::<usize>().ok()) {
         Some(number) => entries.get(number).filter(|entry| !matches!(entry, Entry::Heading(_))),
         None => entries.iter().find(|entry| entry.is_named(name)),

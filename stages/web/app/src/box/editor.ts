@@ -67,7 +67,7 @@ function languageOf(text: string): Extension {
 
 function marked(mark: Mark | undefined): Extension {
   if (!mark || mark.from >= mark.to) return [];
-  const decoration = Decoration.mark({ class: mark.refused ? "wrong" : "doubted" });
+  const decoration = Decoration.mark({ class: mark.refused ? "wrong" : "suspect" });
   return [
     EditorView.outerDecorations.of(Decoration.set(decoration.range(mark.from, mark.to))),
     EditorView.contentAttributes.of({ "aria-invalid": String(mark.refused) }),

@@ -22,7 +22,7 @@ export const theme = EditorView.theme({
   ".traceql": { color: "var(--soft)" },
   ".wrong": { borderBottom: "2px solid var(--error)", background: "var(--error-paper)" },
   ".wrong, .wrong *": { color: "var(--error)" },
-  ".doubted": { borderBottom: "2px dotted var(--soft)" },
+  ".suspect": { borderBottom: "2px dotted var(--soft)" },
   ".cm-tooltip.cm-tooltip-autocomplete": {
     marginTop: "10px",
     border: "1px solid var(--bar)",

@@ -160,8 +160,8 @@ export function Waterfall(props: { view: TraceView; label: string; onOpen?: () =
       const [above, below] = [row * ROW - top(), (row + 1) * ROW - top() - room];
       if (!room || (above >= 0 && below <= 0)) return;
       const isNear = above >= -2 * ROW && below <= 2 * ROW;
-      const wanted = isNear ? top() + (above < 0 ? above : below) : row * ROW - room / 2;
-      scroller.scrollTop = (above < 0 ? Math.floor : Math.ceil)(wanted / stretch());
+      const requested = isNear ? top() + (above < 0 ? above : below) : row * ROW - room / 2;
+      scroller.scrollTop = (above < 0 ? Math.floor : Math.ceil)(requested / stretch());
       setScrolled(scroller.scrollTop);
     }),
   );

@@ -45,9 +45,9 @@ function toggled(set: ReadonlySet<number>, item: number): Set<number> {
 function createZoom(whole: number, focus: () => number): Pick<TraceView, "zoom" | "isZoomed" | "setZoom" | "zoomBy"> {
   const [part, setPart] = createSignal<Zoom>();
   const zoom = (): Zoom => part() ?? { from: 0, to: whole };
-  const setZoom = (wanted?: Zoom): void => {
-    const length = Math.max(wanted ? wanted.to - wanted.from : whole, 4);
-    const from = Math.max(Math.min(wanted?.from ?? 0, whole - length), 0);
+  const setZoom = (requested?: Zoom): void => {
+    const length = Math.max(requested ? requested.to - requested.from : whole, 4);
+    const from = Math.max(Math.min(requested?.from ?? 0, whole - length), 0);
     setPart(length < whole ? { from, to: from + length } : undefined);
   };
   const zoomBy = (factor: number): void => {
@@ -61,13 +61,13 @@ function createZoom(whole: number, focus: () => number): Pick<TraceView, "zoom" 
 export function createView(trace: Trace, first: number, whole = trace.durationNanos): TraceView {
   const nothing: Folding = { folded: new Set(), opened: new Set(), services: new Set(), onlyCritical: false };
   const [folding, setFolding] = createSignal(revealing(trace, nothing, first));
-  const [wanted, setWanted] = createSignal(first);
+  const [requested, setRequested] = createSignal(first);
   const rows = createMemo(() => rowsOf(trace, folding()));
-  const selected = createMemo(() => rows().spans[rowOf(rows(), wanted())] ?? first);
+  const selected = createMemo(() => rows().spans[rowOf(rows(), requested())] ?? first);
   const change = (span: number, changes: Partial<Folding>): void =>
     batch(() => {
       setFolding({ ...folding(), ...changes });
-      setWanted(span);
+      setRequested(span);
     });
   const isOpen = (span: number): boolean | undefined => {
     if (isClosedGroup(trace, folding(), span)) return false;
@@ -84,11 +84,13 @@ export function createView(trace: Trace, first: number, whole = trace.durationNa
     closeGroup,
     ...createZoom(Math.max(whole, 1), () => trace.start[selected()]! + trace.duration[selected()]! / 2),
     select(span) {
-      if (rows().spans[rowOf(rows(), span)] === span) setWanted(span);
+      if (rows().spans[rowOf(rows(), span)] === span) setRequested(span);
       else change(span, revealing(trace, folding(), span));
     },
     move(by) {
-      setWanted(rows().spans[Math.max(Math.min(rowOf(rows(), selected()) + by, rows().spans.length - 1), 0)] ?? first);
+      setRequested(
+        rows().spans[Math.max(Math.min(rowOf(rows(), selected()) + by, rows().spans.length - 1), 0)] ?? first,
+      );
     },
     unfold(span) {
       if (isClosedGroup(trace, folding(), span))
@@ -98,12 +100,12 @@ export function createView(trace: Trace, first: number, whole = trace.durationNa
     fold(span) {
       if (isOpen(span)) change(span, { folded: toggled(folding().folded, span) });
       else if (folding().opened.has(trace.group[span]!)) closeGroup(span);
-      else if (trace.parent[span]! >= 0) setWanted(trace.parent[span]!);
+      else if (trace.parent[span]! >= 0) setRequested(trace.parent[span]!);
     },
-    toggleService: (service) => change(wanted(), { services: toggled(folding().services, service) }),
+    toggleService: (service) => change(requested(), { services: toggled(folding().services, service) }),
     setOnlyCritical(onlyCritical) {
       // A trace that took no time has no critical path.
-      if (onlyCritical !== folding().onlyCritical && trace.criticalSpan.length) change(wanted(), { onlyCritical });
+      if (onlyCritical !== folding().onlyCritical && trace.criticalSpan.length) change(requested(), { onlyCritical });
     },
   };
 }

@@ -9,7 +9,7 @@ use hashbrown::HashTable;
 use vivace_proto::internal::{Label, LabelValue, PartialSeries, label_value};
 
 use super::groups::Cell;
-use super::new_values::{Counted, Key, NewValues, Place};
+use super::new_values::{CountedValue, Key, NewValues, Place};
 use super::{META_ERROR, META_TYPE, TOO_MANY_VALUES, TOTAL_TYPES, TYPES};
 use crate::Value;
 use crate::collect::labels::LabelKey;
@@ -33,7 +33,7 @@ const PARTS: u32 = 2;
 pub(super) struct AttributeCounts {
     name: Arc<str>,
     /// The values by code; `None` for a free code.
-    values: Vec<Option<Counted<'static>>>,
+    values: Vec<Option<CountedValue<'static>>>,
     /// The codes, by the hashes of their values.
     codes: HashTable<u32>,
     free_codes: Vec<u32>,
@@ -144,7 +144,7 @@ impl AttributeCounts {
     }
 
     /// Drops rare values: old ones at once, new ones by `is_kept`.
-    fn prune(&mut self, new: &[Counted<'_>], is_kept: &mut [bool]) {
+    fn prune(&mut self, new: &[CountedValue<'_>], is_kept: &mut [bool]) {
         let old =
             (0..).zip(&self.values).filter_map(|(code, kept)| Some((kept.as_ref()?, Place::Kept(code))));
         let all = old.chain((0..).zip(new).map(|(index, value)| (value, Place::New(index))));
@@ -164,16 +164,16 @@ impl AttributeCounts {
     }
 
     /// Gives a new value its code.
-    fn keep(&mut self, value: Counted<'_>) -> u32 {
+    fn keep(&mut self, value: CountedValue<'_>) -> u32 {
         let code = self.free_codes.pop().unwrap_or_else(|| {
             self.values.push(None);
             self.values.len() as u32 - 1
         });
-        let Counted { key, hash, .. } = value;
+        let CountedValue { key, hash, .. } = value;
         let hash_of = |code: &u32| self.values[*code as usize].as_ref().map_or(0, |kept| kept.hash);
         self.codes.insert_unique(hash, code, hash_of);
         self.text_bytes += key.text_bytes();
-        self.values[code as usize] = Some(Counted { key: key.into_owned(), hash, spans: 0 });
+        self.values[code as usize] = Some(CountedValue { key: key.into_owned(), hash, spans: 0 });
         code
     }
 
@@ -200,7 +200,7 @@ impl AttributeCounts {
 
     /// Estimated bytes of memory.
     pub(super) fn bytes(&self) -> usize {
-        let values = self.values.capacity() * size_of::<Option<Counted<'_>>>() + self.text_bytes;
+        let values = self.values.capacity() * size_of::<Option<CountedValue<'_>>>() + self.text_bytes;
         let codes = self.codes.allocation_size() + self.free_codes.capacity() * size_of::<u32>();
         values + codes + self.cells.allocated_bytes() + self.others.allocated_bytes()
     }

@@ -15,7 +15,7 @@ use crate::collect::labels::LabelKey;
 /// The new values of one attribute.
 #[derive(Debug, Default)]
 pub(super) struct NewValues<'a> {
-    pub(super) values: Vec<Counted<'a>>,
+    pub(super) values: Vec<CountedValue<'a>>,
     /// Index of a value, a cell, and spans.
     pub(super) counts: Vec<(u32, Cell, u64)>,
     /// Bytes of their text.
@@ -38,7 +38,7 @@ pub(super) enum Place {
 
 /// A value and the number of its spans.
 #[derive(Debug)]
-pub(super) struct Counted<'a> {
+pub(super) struct CountedValue<'a> {
     pub(super) key: Key<'a>,
     pub(super) hash: u64,
     pub(super) spans: u64,
@@ -71,7 +71,7 @@ impl<'a> NewValues<'a> {
         let index = self.values.len() as u32;
         self.indexes.insert_unique(hash, index, |other| self.values[*other as usize].hash);
         self.text_bytes += key.text_bytes();
-        self.values.push(Counted { key, hash, spans: 0 });
+        self.values.push(CountedValue { key, hash, spans: 0 });
         index
     }
 
