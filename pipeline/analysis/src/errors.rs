@@ -11,7 +11,6 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde::Serialize;
 use vivace_memory::{Part, Permit};
-use vivace_model::UnixNanos;
 use vivace_model::conventions::{Description, SpanFields};
 use vivace_query::{Group, Groups, Measures, QueryError, Stats, compute};
 use vivace_traceql::LabelKey;
@@ -21,6 +20,7 @@ use vivace_traceql::ast::{
 
 use crate::Scope;
 use crate::name::Name;
+use crate::plain::rfc_3339;
 use crate::services::service_of;
 
 /// Further groups count only in the total.
@@ -272,8 +272,4 @@ impl SpanFields for ReasonTexts {
     fn status_message(&self) -> &str {
         self.get(&Target::Intrinsic(Intrinsic::StatusMessage)).unwrap_or_default()
     }
-}
-
-fn rfc_3339(at: UnixNanos) -> String {
-    format!("{:.6}", jiff::Timestamp::from_nanosecond(at.0.into()).expect("64 bits end in the year 2554"))
 }

@@ -1,8 +1,9 @@
-//! The parts of OTLP spans without their wrappers, as diffs and simplified JSON show them.
+//! The parts of OTLP spans without their wrappers, as analyses and simplified JSON show them.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde::{Serialize, Serializer};
+use vivace_model::UnixNanos;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::{ResourceSpans, Span};
@@ -51,4 +52,9 @@ pub fn attributes_of(resource: &ResourceSpans) -> &[KeyValue] {
 /// The status of a span, and its message.
 pub fn status_of(span: &Span) -> (Status, &str) {
     span.status.as_ref().map_or((Status::Unset, ""), |it| (Status::from_number(it.code), &it.message))
+}
+
+/// A time in UTC, to the microsecond.
+pub(crate) fn rfc_3339(at: UnixNanos) -> String {
+    format!("{:.6}", jiff::Timestamp::from_nanosecond(at.0.into()).expect("64 bits end in the year 2554"))
 }

@@ -15,15 +15,15 @@ mod stats;
 
 use std::ops::Range;
 
-use futures::future::BoxFuture;
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::Pipeline;
 use vivace_traceql::{SeriesMerger, ValueCounts};
 
 pub use self::groups::{Group, Groups};
 use self::passes::{Pass, Planner};
-pub use self::request::{Aggregate, Grouping, GroupingId, Measures};
+pub use self::request::{Aggregate, GroupingId, Measures};
 pub use self::stats::Stats;
+use crate::answer::Reply;
 use crate::request::check_metrics_range;
 use crate::{Answer, Caller, Engine, QueryError, Reports, compute};
 
@@ -38,12 +38,8 @@ impl Engine {
         aggregate: Aggregate,
     ) -> Result<Answer<Groups>, QueryError> {
         check_metrics_range(&aggregate.range, &self.settings_for(caller))?;
-        self.as_one_query(
-            caller,
-            "aggregate",
-            |caller| async move { self.groups_of(&caller, aggregate).await },
-        )
-        .await
+        let run = |caller| async move { self.groups_of(&caller, aggregate).await };
+        self.as_one_query(caller, "aggregate", run).await
     }
 
     /// Counts the spans by each value of each of their own attributes.
@@ -66,11 +62,7 @@ impl Engine {
     }
 
     /// Runs an aggregate whose time range is checked, within the caller's turn.
-    fn groups_of<'a>(
-        &'a self,
-        caller: &'a Caller,
-        aggregate: Aggregate,
-    ) -> BoxFuture<'a, Result<Answer<Groups>, QueryError>> {
+    fn groups_of<'a>(&'a self, caller: &'a Caller, aggregate: Aggregate) -> Reply<'a, Groups> {
         Box::pin(async move {
             let (mut groups, mut answer) = (Groups::new(&aggregate, &self.memory), Answer::new(()));
             let planner = self.planner(caller, aggregate);

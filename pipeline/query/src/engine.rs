@@ -151,13 +151,7 @@ impl Engine {
             tokio::join!(
                 views.follow(&self.log, &self.ledger_topic, self.config.view_refresh, &ready, &shutdown),
                 queriers.follow(&shutdown),
-                async {
-                    tokio::select! {
-                        biased;
-                        () = shutdown.cancelled() => {}
-                        () = self.announce(&ready) => {}
-                    }
-                },
+                shutdown.run_until_cancelled(self.announce(&ready)),
             );
             Ok(())
         })

@@ -40,7 +40,7 @@ mod search;
 mod trace;
 mod view;
 
-pub use aggregate::{Aggregate, Group, Grouping, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
+pub use aggregate::{Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
 pub use answer::{Answer, DamagedFile, ESTIMATED, FAR_TRACES, Totals, Warnings};
 pub use caller::Caller;
 pub use compute::{compute, compute_over};

@@ -13,13 +13,10 @@ impl Engine {
     /// The settings by which a request of this caller is checked.
     pub fn settings_for(&self, caller: &Caller) -> Config {
         let config = &self.config;
+        let strictest = |limit| self.strictest(caller.tenants(), limit);
         Config {
-            search_range_max: self
-                .strictest(caller.tenants(), |own| own.search_range_max)
-                .unwrap_or(config.search_range_max),
-            metrics_range_max: self
-                .strictest(caller.tenants(), |own| own.metrics_range_max)
-                .unwrap_or(config.metrics_range_max),
+            search_range_max: strictest(|own| own.search_range_max).unwrap_or(config.search_range_max),
+            metrics_range_max: strictest(|own| own.metrics_range_max).unwrap_or(config.metrics_range_max),
             ..config.clone()
         }
     }

@@ -58,7 +58,7 @@ pub(super) fn draw(series: &[Series], unit: Unit, grid: Grid, terminal: Terminal
                 _ => ("", '│'),
             };
             let margin = format!("{label:>margin$} {mark}");
-            Line::default().add(Style::Dim, &margin).add(Style::Plain, bars).end(terminal, out);
+            Line::styled(Style::Dim, &margin).add(Style::Plain, bars).end(terminal, out);
         }
     }
     if !series.is_empty() {
@@ -101,7 +101,7 @@ impl Axis {
             format!("{:margin$}  {start}{end:>between$}", ""),
             format!("{:margin$}  a column is {}", "", duration(of_column)),
         ] {
-            Line::default().add(Style::Dim, &line).end(terminal, out);
+            Line::styled(Style::Dim, &line).end(terminal, out);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
 
-use super::terminal::{Line, Style, Terminal};
+use super::terminal::{Line, Terminal};
 
 /// Lists at most `limit` values, with the share of the selection and of the baseline that has each.
 pub(super) fn table(comparison: &Comparison, limit: usize, terminal: Terminal) -> String {
@@ -13,10 +13,8 @@ pub(super) fn table(comparison: &Comparison, limit: usize, terminal: Terminal) -
     if selected == 0 || others == 0 {
         return format!("nothing to compare: {selected} spans are selected, {others} are not\n");
     }
-    let mut out = String::new();
-    let note = |text: &str, out: &mut String| Line::styled(Style::Dim, text).end(terminal, out);
-    note("selection  baseline", &mut out);
-    note(&format!("{selected:>9}  {others:>8}  spans"), &mut out);
+    let mut out = terminal.note("selection  baseline");
+    out += &terminal.note(&format!("{selected:>9}  {others:>8}  spans"));
     let rows =
         comparison.differences.iter().flat_map(|it| it.values.iter().enumerate().map(move |row| (it, row)));
     for (difference, (at, value)) in rows.clone().take(limit) {
@@ -28,17 +26,17 @@ pub(super) fn table(comparison: &Comparison, limit: usize, terminal: Terminal) -
         if at == 0 && !difference.alike.is_empty() {
             let alike: Vec<_> =
                 difference.alike.iter().filter_map(|it| Some(named(it, it.values.first()?))).collect();
-            note(&format!("{:23}same counts: {}", "", alike.join(", ")), &mut out);
+            out += &terminal.note(&format!("{:23}same counts: {}", "", alike.join(", ")));
         }
     }
     match rows.count() {
-        0 => note("no value differs more than by chance", &mut out),
+        0 => out + &terminal.note("no value differs more than by chance"),
         all if all > limit => {
-            note(&format!("… and {} values that differ less: --limit {all} lists all", all - limit), &mut out)
+            let more = all - limit;
+            out + &terminal.note(&format!("… and {more} values that differ less: --limit {all} lists all"))
         }
-        _ => {}
+        _ => out,
     }
-    out
 }
 
 fn named(Difference { attribute, .. }: &Difference, value: &ValueCount) -> String {

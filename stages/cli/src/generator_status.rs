@@ -56,7 +56,7 @@ fn show_tenants(slot: &SlotStatus, terminal: Terminal, out: &mut String) {
     tenants.sort_by_key(|(_, tenant)| std::cmp::Reverse(tenant.series));
     let width = tenants.iter().map(|(name, _)| name.len()).max().unwrap_or_default().max(6);
     let head = format!("  {:width$}{:>NUMBER$}{:>NUMBER$}  largest labels", "tenant", "series", "overflow");
-    Line::default().add(Style::Dim, &head).end(terminal, out);
+    Line::styled(Style::Dim, &head).end(terminal, out);
     for (name, tenant) in tenants {
         let labels = tenant.labels.iter().take(LABELS);
         let labels: Vec<_> = labels.map(|label| format!("{} {}", label.name, label.values)).collect();

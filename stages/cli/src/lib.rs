@@ -28,7 +28,7 @@ use self::api::{ADMIN_PORT, Api};
 pub use self::api::{QUERY_API, parse_address};
 pub use self::certificates::{Certificates, TOKEN_VARIABLE};
 use self::period::Period;
-use self::terminal::{Line, Style, Terminal};
+use self::terminal::Terminal;
 
 /// Environment variable with the address of the query API, for all commands that ask it and no others.
 pub const ENDPOINT_VARIABLE: &str = "VIVACE_ENDPOINT";
@@ -118,9 +118,7 @@ pub async fn run(command: ClientCommand) -> Result<()> {
     print(&shown)?;
     // This goes to stderr, because scripts read stdout.
     if let Some(page) = page {
-        let mut note = String::new();
-        Line::styled(Style::Dim, page.as_str()).end(Terminal::of_stderr(), &mut note);
-        print_error(note.trim_end());
+        print_error(Terminal::of_stderr().note(page.as_str()).trim_end());
     }
     Ok(())
 }

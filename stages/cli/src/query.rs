@@ -19,7 +19,7 @@ use super::api::{Api, Parameters};
 use super::period::{Period, parameters};
 use super::series::{self, MetricsQuery};
 use super::suggestions;
-use super::terminal::{Line, Style, Terminal, printable};
+use super::terminal::{Terminal, printable};
 use crate::times;
 
 /// Spans of each trace that a query in TraceQL shows.
@@ -135,8 +135,7 @@ fn traces(answer: &SearchResponse, options: &QueryOptions, searched: &str, table
         out = format!("no traces found\n{searched}");
     } else if traces.len() >= options.limit as usize {
         let order = if options.slowest { "slowest" } else { "newest" };
-        let line = format!("these are the {order} {}: --limit lists more", options.limit);
-        Line::styled(Style::Dim, &line).end(table.terminal, &mut out);
+        out += &table.terminal.note(&format!("these are the {order} {}: --limit lists more", options.limit));
     }
     out + &series::partial(&answer.message, table.terminal)
         + &suggestions::of(&answer.suggestions, table.terminal)

@@ -100,7 +100,7 @@ fn exactness(query: &Query, response: &MetricsResponse, terminal: Terminal) -> S
     let is_drawn = !response.series.is_empty() && response.message.is_empty();
     if is_drawn && matches!(&query.body, Body::Metrics(series) if has_quantiles(series)) {
         let exact = if query.wants_tempo_quantiles() { "as rough as Tempo's" } else { "within 2 %" };
-        Line::default().add(Style::Dim, &format!("quantiles are {exact}")).end(terminal, &mut out);
+        out = terminal.note(&format!("quantiles are {exact}"));
     }
     out
 }
@@ -140,13 +140,12 @@ fn charts(response: &MetricsResponse, view: View, terminal: Terminal) -> String 
     let count = series.len();
     let mut out = String::new();
     chart::draw(&highest(series, limit), unit, grid, terminal, &mut out);
-    let mut note = |line: &str| Line::default().add(Style::Dim, line).end(terminal, &mut out);
     if grid != all {
-        note("later spans are left out: more of them may still arrive");
+        out += &terminal.note("later spans are left out: more of them may still arrive");
     }
     if count > limit {
         let more = count - limit;
-        note(&format!("… and {more} series with lower means: --limit {count} draws all"));
+        out += &terminal.note(&format!("… and {more} series with lower means: --limit {count} draws all"));
     }
     out
 }

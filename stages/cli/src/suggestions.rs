@@ -39,14 +39,8 @@ pub(super) fn searched(
 ) -> String {
     let during = range.map(|range| format!("from {} to {}", shown(range.start), shown(range.end)));
     let tenant = api.client.tenant.as_ref().map(|tenant| format!(" in the tenant {tenant}"));
-    let line = format!(
-        "searched {query} {}{}",
-        during.as_deref().unwrap_or("at any time"),
-        tenant.unwrap_or_default()
-    );
-    let mut out = String::new();
-    Line::styled(Style::Dim, &line).end(terminal.uncut(), &mut out);
-    out
+    let during = during.as_deref().unwrap_or("at any time");
+    terminal.uncut().note(&format!("searched {query} {during}{}", tenant.unwrap_or_default()))
 }
 
 /// The attribute that was meant by a name without values, if the server knows one.

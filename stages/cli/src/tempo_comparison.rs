@@ -109,11 +109,8 @@ fn conclusion(rows: &[Row]) -> (String, u8) {
 }
 
 fn table(title: &str, rows: &[Row], terminal: Terminal) -> String {
-    let mut out = String::new();
     let numbers = |tempo: &str, vivace: &str| format!("{tempo:>10}  {vivace:>10}  ");
-    Line::default()
-        .add(Style::Dim, &format!("{:8}{}{title}", "", numbers("Tempo", "Vivace")))
-        .end(terminal, &mut out);
+    let mut out = terminal.note(&format!("{:8}{}{title}", "", numbers("Tempo", "Vivace")));
     for Row { verdict, question, tempo, vivace, differences, problem } in rows {
         let (style, word) = match verdict {
             Verdict::Same => (Style::Plain, "same"),
@@ -121,22 +118,17 @@ fn table(title: &str, rows: &[Row], terminal: Terminal) -> String {
             Verdict::Differs => (Style::Red, "differs"),
             Verdict::Unknown => (Style::Red, "unknown"),
         };
-        let line = Line::default().add(style, &format!("{word:8}"));
+        let line = Line::styled(style, &format!("{word:8}"));
         line.add(Style::Plain, &format!("{}{question}", numbers(tempo, vivace))).end(terminal, &mut out);
-        let mut detail = |tempo: &str, vivace: &str, text: &str, terminal| {
-            let text = format!("{:8}{}  {text}", "", numbers(tempo, vivace));
-            Line::default().add(Style::Dim, &text).end(terminal, &mut out);
+        let mut detail = |tempo: &str, vivace: &str, text: &str, terminal: Terminal| {
+            out += &terminal.note(&format!("{:8}{}  {text}", "", numbers(tempo, vivace)));
         };
         for difference in differences.iter().take(LISTED_MAX) {
             detail(&difference.tempo, &difference.vivace, &difference.of, terminal);
         }
         if differences.len() > LISTED_MAX {
-            detail(
-                "",
-                "",
-                &format!("… and {} more: --json lists all", differences.len() - LISTED_MAX),
-                terminal,
-            );
+            let more = differences.len() - LISTED_MAX;
+            detail("", "", &format!("… and {more} more: --json lists all"), terminal);
         }
         // The error is not truncated, because its end says what to do.
         problem.iter().for_each(|problem| detail("", "", problem, terminal.uncut()));

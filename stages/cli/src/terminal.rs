@@ -37,7 +37,14 @@ impl Terminal {
         Self { colors: has_colors(&io::stderr()), columns: None }
     }
 
-    /// The same, for lines that must be whole: the terminal wraps them.
+    /// A dim line.
+    pub(super) fn note(self, text: &str) -> String {
+        let mut out = String::new();
+        Line::styled(Style::Dim, text).end(self, &mut out);
+        out
+    }
+
+    /// The same terminal, for lines that must be whole: it wraps them.
     pub(super) const fn uncut(self) -> Self {
         Self { columns: None, ..self }
     }

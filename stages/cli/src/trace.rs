@@ -21,7 +21,8 @@ use self::tree::{Tree, View};
 use super::Options;
 use super::api::{Api, QUERY_API};
 use super::period::{Period, parameters};
-use super::terminal::{Line, Style, Terminal, printable};
+use super::series::partial;
+use super::terminal::{Terminal, printable};
 
 /// Arguments of `vivace trace`.
 #[derive(Args, Clone, Debug)]
@@ -62,10 +63,7 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(Stri
     }
     let resources: Vec<ResourceSpans> = answer.trace.map(|trace| trace.resource_spans).unwrap_or_default();
     let view = View { terminal, attributes, all: all || attributes || terminal.columns.is_none(), span };
-    let mut shown = Tree::new(&resources).draw(id, view)?;
-    if !answer.message.is_empty() {
-        Line::new("partial: ").add(Style::Plain, &answer.message).end(terminal.uncut(), &mut shown);
-    }
+    let shown = Tree::new(&resources).draw(id, view)? + &partial(&answer.message, terminal.uncut());
     Ok((shown, api.page(&["trace", &id.to_string()], &Vec::new())))
 }
 

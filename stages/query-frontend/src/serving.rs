@@ -32,9 +32,8 @@ pub(crate) type Route = (&'static str, MethodRouter<Arc<Api>>);
 pub(crate) fn serve(api: &Arc<Api>, prefixes: &[String], table: Vec<Route>) -> Routes {
     let mut routes = Routes::default();
     for (route, handler) in table {
-        let counter = RouteCounter { metrics: api.metrics.clone(), route };
-        let handler =
-            handler.layer(middleware::from_fn_with_state(counter, count)).with_state(Arc::clone(api));
+        let counted = middleware::from_fn_with_state((api.metrics.clone(), route), count);
+        let handler = handler.layer(counted).with_state(Arc::clone(api));
         for prefix in prefixes {
             routes = routes.route(&format!("{prefix}{route}"), Need::READ, handler.clone());
         }
@@ -46,27 +45,17 @@ pub(crate) fn serve(api: &Arc<Api>, prefixes: &[String], table: Vec<Route>) -> R
     routes.layered(|router| router.layer(in_tenant_context).layer(compression.compress_when(worth_it)))
 }
 
-/// Counts the requests of a route.
-#[derive(Clone)]
-pub(crate) struct RouteCounter {
-    pub(crate) metrics: Metrics,
-    pub(crate) route: &'static str,
-}
-
 /// A request that has not been counted yet.
 pub(crate) struct RequestGuard {
-    counter: RouteCounter,
+    metrics: Metrics,
+    route: &'static str,
     started: Instant,
     status_code: u16,
 }
 
 impl RequestGuard {
-    pub(crate) fn new(counter: RouteCounter) -> Self {
-        Self { counter, started: Instant::now(), status_code: CLIENT_GONE }
-    }
-
-    pub(crate) const fn route(&self) -> &'static str {
-        self.counter.route
+    pub(crate) fn new(metrics: Metrics, route: &'static str) -> Self {
+        Self { metrics, route, started: Instant::now(), status_code: CLIENT_GONE }
     }
 
     /// Counts the request with this status.
@@ -77,7 +66,7 @@ impl RequestGuard {
 
 impl Drop for RequestGuard {
     fn drop(&mut self) {
-        let RouteCounter { metrics, route } = &self.counter;
+        let (metrics, route) = (&self.metrics, self.route);
         metrics.requests.get_or_create(&RequestLabels { route, status_code: self.status_code }).inc();
         let seconds = self.started.elapsed().as_secs_f64();
         metrics.seconds.get_or_create(&RouteLabels { route }).observe(seconds);
@@ -96,8 +85,12 @@ impl Uncounted {
     }
 }
 
-async fn count(State(counter): State<RouteCounter>, mut request: Request, next: Next) -> Response {
-    let uncounted = Uncounted(Arc::new(Mutex::new(Some(RequestGuard::new(counter)))));
+async fn count(
+    State((metrics, route)): State<(Metrics, &'static str)>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let uncounted = Uncounted(Arc::new(Mutex::new(Some(RequestGuard::new(metrics, route)))));
     request.extensions_mut().insert(uncounted.clone());
     let response = next.run(request).await;
     uncounted.take()(response.status());

@@ -4,7 +4,6 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use serde::Serialize;
-use vivace_model::UnixNanos;
 use vivace_query::QueryError;
 use vivace_traceql::ast::{FieldExpr, Pipeline};
 
@@ -16,6 +15,7 @@ use super::text;
 use super::totals::Totals;
 use crate::Scope;
 use crate::name::Name;
+use crate::plain::rfc_3339;
 
 /// Which sessions are listed.
 #[derive(Debug)]
@@ -85,16 +85,11 @@ impl Session {
         let conditions = dialect.attributes(Meaning::Session).iter().map(|attribute| name.is_in(attribute));
         Self {
             id: name.text.clone(),
-            first: time(group.first.min(group.last)),
-            last: time(group.last),
+            first: rfc_3339(group.first.min(group.last)),
+            last: rfc_3339(group.last),
             traces: group.traces,
             totals: group.totals,
             query: Pipeline::filter([FieldExpr::any(conditions)]).to_string(),
         }
     }
-}
-
-fn time(at: UnixNanos) -> String {
-    let time = jiff::Timestamp::from_nanosecond(at.0.into()).expect("64 bits end in the year 2554");
-    format!("{time:.6}")
 }

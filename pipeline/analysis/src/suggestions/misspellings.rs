@@ -100,10 +100,8 @@ pub(super) async fn of_value(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Opt
     let (values, reason) = (lookups.values(&condition.attribute).await?, unmatched(expr));
     computed(move || {
         values.check(&condition).or_else(|| {
-            Some(Finding {
-                reason: format!("{reason} {}", values.examples(&condition.attribute)?),
-                better: None,
-            })
+            let examples = values.examples(&condition.attribute)?;
+            Some(Finding { reason: format!("{reason} {examples}"), better: None })
         })
     })
     .await

@@ -93,8 +93,7 @@ impl Values {
             }
             (None, []) => is(texts.iter().filter(|own| own.len() >= PART_BYTES_MIN).find(is_word_of_it)?),
         };
-        let missing = attribute.equals(text);
-        Some(Finding { reason: unmatched(&missing), better: Some(better) })
+        Some(Finding { reason: unmatched(&is(text)), better: Some(better) })
     }
 
     /// A sentence that shows some of them.

@@ -99,10 +99,8 @@ impl Groups {
                 let failed = labels.get(width) == Some(&LabelKey::Status(Status::Error));
                 labels.resize(width, LabelKey::Nil);
                 let intervals = steps.chunk_by(|a, b| a.0 == b.0).map(|cells| {
-                    (
-                        cells[0].0,
-                        Stats { exemplar: exemplar.take().map(Box::new), ..stats_of(column, failed, cells) },
-                    )
+                    let exemplar = exemplar.take().map(Box::new);
+                    (cells[0].0, Stats { exemplar, ..stats_of(column, failed, cells) })
                 });
                 self.add(column.grouping, labels, intervals)?;
             }

@@ -120,11 +120,8 @@ impl Engine {
             let request: Vec<_> = name.bytes().chain(numbers).collect();
             (period, self.cache_key(caller, UnixNanos(period * PERIOD), &request))
         };
-        Some(
-            spans.map(|spans| {
-                (first..end).zip(spans.windows((BEFORE + 1 + AFTER) as usize)).map(key).collect()
-            }),
-        )
+        let window = (BEFORE + 1 + AFTER) as usize;
+        Some(spans.map(|spans| (first..end).zip(spans.windows(window)).map(key).collect()))
     }
 
     /// The number of spans, hidden ones too, that started in each period; none if they cannot all be counted.

@@ -25,13 +25,13 @@ pub struct Aggregate {
 
 /// Which spans are grouped by what, and what is measured of each group.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Grouping {
+pub(super) struct Grouping {
     /// The engine adds the caller's mask.
-    pub spans: Pipeline,
+    pub(super) spans: Pipeline,
     /// Empty: one group. Under a mask, [`Attribute::parent_service`] leaves out the spans without a visible parent.
-    pub by: Vec<Attribute>,
+    pub(super) by: Vec<Attribute>,
     /// What is measured.
-    pub measures: Measures,
+    pub(super) measures: Measures,
 }
 
 /// The measures of a group besides its count. The spans should have a number in each attribute that is measured; the

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use reqwest::{Client, StatusCode, Url, header};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
-use vivace_api::REMOTE_HEADER;
+use vivace_api::{PROTOBUF, REMOTE_HEADER};
 use vivace_input::read_duration;
 use vivace_memory::Permit;
 use vivace_model::{ByteSize, TenantId, causes};
@@ -137,7 +137,7 @@ impl Call {
         if !parameters.is_empty() {
             url.query_pairs_mut().extend_pairs(parameters);
         }
-        let accept = if kind == "trace" { "application/protobuf" } else { "application/json" };
+        let accept = if kind == "trace" { PROTOBUF } else { "application/json" };
         // If the address leads back to Vivace, the request ends there.
         let mut request = self.client.get(url).header(header::ACCEPT, accept).header(REMOTE_HEADER, "off");
         if !self.tenants.is_empty() {

@@ -3,8 +3,8 @@
 //! Guarantee: a rewritten comparison holds for the same numbers.
 
 use vivace_traceql::ast::{
-    Attribute, BinaryOp, FieldExpr, IntrinsicType, Literal, Pipeline, Relation, SpansetExpr, SpansetOp,
-    Stage, Target,
+    Attribute, BinaryOp, Field, FieldExpr, IntrinsicType, Literal, Pipeline, Relation, SpansetExpr,
+    SpansetOp, Stage, Target,
 };
 
 use super::call::Call;
@@ -93,19 +93,11 @@ impl Dialect {
             }
             _ => {}
         }
-        let compare = |(op, value)| FieldExpr::Binary {
-            op,
-            left: FieldExpr::Attribute(of.clone()).into(),
-            right: FieldExpr::Literal(value).into(),
-        };
         let others =
             if matches!(of.target, Target::Intrinsic(_)) { Vec::new() } else { in_other_type(op, value) };
-        let or = |left: FieldExpr, right: FieldExpr| FieldExpr::Binary {
-            op: BinaryOp::Or,
-            left: left.into(),
-            right: right.into(),
-        };
-        others.into_iter().map(compare).fold(compare((op, value.clone())), or)
+        others
+            .into_iter()
+            .fold(of.op(op, value.clone()), |any, (op, value)| any.op(BinaryOp::Or, of.op(op, value)))
     }
 
     fn note(&mut self, is_used: bool, construct: &'static str) {

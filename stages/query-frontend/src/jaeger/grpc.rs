@@ -34,7 +34,7 @@ use super::messages::{
 use super::traces::{Search, by_id};
 use super::{inputs, services};
 use crate::api::Api;
-use crate::serving::{RequestGuard, RouteCounter};
+use crate::serving::RequestGuard;
 
 /// The calls by their paths.
 pub(crate) const CALLS: [(&str, Method); 6] = [
@@ -102,8 +102,7 @@ impl ServerStreamingService<Bytes> for Call {
     type Future = BoxFuture<'static, Result<Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
-        let counted =
-            RequestGuard::new(RouteCounter { metrics: self.api.metrics.clone(), route: self.route });
+        let counted = RequestGuard::new(self.api.metrics.clone(), self.route);
         let (metadata, extensions, message) = request.into_parts();
         let (context, method) =
             (Context::new(Arc::clone(&self.api), &metadata.into_headers(), &extensions), self.method);

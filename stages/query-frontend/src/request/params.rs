@@ -65,11 +65,8 @@ impl Params {
         if self.get("end").is_none() && self.get("start").is_some_and(|start| start.parse::<f64>().is_err()) {
             return self.range_or_last_hour(now).map(Some);
         }
-        match (self.range(now)?, self.since()?) {
-            (Some(range), _) => Ok(Some(range)),
-            (None, Some(since)) => Ok(Some(now.before(since)..now)),
-            (None, None) => Ok(None),
-        }
+        let (range, since) = (self.range(now)?, self.since()?);
+        Ok(range.or(since.map(|since| now.before(since)..now)))
     }
 
     /// `start` and `end`. Defaults: `end` is now, `start` is `since` before `end`, `since` is an hour.

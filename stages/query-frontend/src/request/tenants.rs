@@ -42,9 +42,6 @@ impl Tenancy {
         if !self.several && text.contains('|') {
             return Err(QueryError::Invalid(SEVERAL.into()));
         }
-        if !self.several {
-            return Ok(vec![parse(text)?]);
-        }
         let mut tenants = text.split('|').map(parse).collect::<Result<Vec<_>, _>>()?;
         tenants.sort();
         tenants.dedup();

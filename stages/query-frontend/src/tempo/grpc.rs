@@ -30,8 +30,8 @@ use crate::api::Api;
 use crate::error::ErrorStatus;
 use crate::request::params::{DEFAULT_LOOKBACK, LIMIT_DEFAULT, trace_order};
 use crate::response::encoded_body::check_size;
+use crate::serving::RequestGuard;
 use crate::serving::apart::run_apart;
-use crate::serving::{RequestGuard, RouteCounter};
 use crate::tempo::responses::{
     instant_response, names_v1, names_v2, range_response, search_response, split_instant, split_names_v1,
     split_names_v2, split_range, split_traces, split_values_v1, split_values_v2, values_v1, values_v2,
@@ -136,8 +136,8 @@ impl StreamingApi {
         };
         let cut_answer = cut.clone();
         let answer = tenant.run(async move { cut_answer(work.await?).await });
-        let counted = RequestGuard::new(RouteCounter { metrics: self.0.metrics.clone(), route });
-        let answer = stream::once(run_apart(counted.route(), answer, |status| counted.end(status)));
+        let counted = RequestGuard::new(self.0.metrics.clone(), route);
+        let answer = stream::once(run_apart(route, answer, |status| counted.end(status)));
         // The reports end with the query.
         let stream = ReceiverStream::new(reports).then(cut).chain(answer).flat_map(|cut| match cut {
             Ok((messages, memory)) => {

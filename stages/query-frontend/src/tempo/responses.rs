@@ -1,7 +1,7 @@
 //! Converts results to the messages of Tempo's API, for HTTP and gRPC alike.
 //! Owns: the format of values, ids and times. Does not own: JSON (`json`).
 
-use vivace_proto::internal::{Label, LabelValue, label_value};
+use vivace_proto::internal::{Label, label_value};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::tempopb::{MetadataMetrics, SearchMetrics};
@@ -51,8 +51,11 @@ fn narrow(number: u64) -> u32 {
 }
 
 fn key_value(label: Label) -> KeyValue {
-    let value = label.value.and_then(|value| value.value).map(any_value);
-    KeyValue { key: label.name, value: Some(AnyValue { value }), ..KeyValue::default() }
+    attribute(label.name, label.value.and_then(|value| value.value).map(any_value))
+}
+
+fn attribute(key: String, value: Option<Value>) -> KeyValue {
+    KeyValue { key, value: Some(AnyValue { value }), ..KeyValue::default() }
 }
 
 fn any_value(value: label_value::Value) -> Value {
@@ -87,9 +90,4 @@ const fn type_name(value: &label_value::Value) -> &'static str {
         label_value::Value::Duration(_) => "duration",
         label_value::Value::Status(_) | label_value::Value::Kind(_) => "keyword",
     }
-}
-
-/// The type and text of all values that are set.
-fn typed(values: Vec<LabelValue>) -> impl Iterator<Item = (&'static str, String)> {
-    values.into_iter().filter_map(|value| value.value).map(|value| (type_name(&value), text(value)))
 }

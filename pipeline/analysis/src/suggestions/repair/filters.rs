@@ -168,18 +168,16 @@ impl Known {
     }
 
     fn word(&self, word: &str) -> Option<FieldExpr> {
-        let is = |attribute: &Attribute, text: &str| attribute.equals(text);
-        let slower = |than| Some(Intrinsic::Duration.op(Greater, than));
         let (name, lower) = (Attribute::from(Intrinsic::Name), word.to_lowercase());
         let operations = self.operations.texts();
         if word.len() == 32 && word.chars().all(|char| char.is_ascii_hexdigit()) {
-            return Some(is(&Attribute::from(Intrinsic::TraceId), &lower));
+            return Some(Intrinsic::TraceId.equals(&*lower));
         }
         match lower.as_str() {
             "error" | "errors" | "failed" | "failing" | "failures" => {
                 return Some(Intrinsic::Status.equals(Status::Error));
             }
-            "slow" => return slower(duration("1s")?),
+            "slow" => return Some(Intrinsic::Duration.op(Greater, duration("1s")?)),
             _ if matches!(word.parse(), Ok(100..600)) || lower.ends_with("xx") => {
                 let code = Written { text: lower, quoted: false };
                 return code.compared(&Attribute::from(Intrinsic::Status), Equal, &self.names);
@@ -187,13 +185,12 @@ impl Known {
             _ => {}
         }
         let in_names = || {
-            let pattern = Literal::Text(containing(word).into());
             let is_part =
                 word.len() > 2 && operations.iter().any(|name| name.to_lowercase().contains(&lower));
-            is_part.then(|| name.op(Matches, pattern))
+            is_part.then(|| name.op(Matches, &*containing(word)))
         };
-        (similar(word, &self.services.texts()).map(|own| is(&Attribute::service(), own)))
-            .or_else(|| similar(word, &operations).map(|own| is(&name, own)))
+        (similar(word, &self.services.texts()).map(|own| Attribute::service().equals(own)))
+            .or_else(|| similar(word, &operations).map(|own| name.equals(own)))
             .or_else(in_names)
             .or_else(|| Some(self.names.with_key(word)?.is_present()))
     }

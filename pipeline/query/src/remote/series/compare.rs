@@ -74,12 +74,8 @@ fn name_of(line: &Line) -> &str {
 }
 
 fn type_of(line: &Line) -> &str {
-    match line
-        .labels
-        .first()
-        .filter(|it| it.name == META_TYPE)
-        .and_then(|it| it.value.as_ref()?.value.as_ref())
-    {
+    let label = line.labels.first().filter(|it| it.name == META_TYPE);
+    match label.and_then(|it| it.value.as_ref()?.value.as_ref()) {
         Some(Value::Text(text)) => text,
         _ => "",
     }

@@ -153,13 +153,13 @@ pub(super) async fn latencies(request: Request) -> HandlerResult {
 async fn series(request: &Request, measure: Measure) -> HandlerResult {
     let all =
         |name: &'static str| request.params.all(name).filter(|text| !text.is_empty()).collect::<Vec<_>>();
-    let services: Vec<_> = all("service").into_iter().map(str::to_owned).collect();
+    let services = all("service");
     if services.is_empty() {
         return Err(invalid("service is missing").into());
     }
     let kinds = all("spanKind").into_iter().map(filter::kind).collect::<Result<Vec<_>, _>>()?;
     let kinds = filter::of_kinds(if kinds.is_empty() { &[Kind::Server] } else { &kinds });
-    let spans = Pipeline::filter([filter::of_services(services.iter().map(String::as_str)), kinds]);
+    let spans = Pipeline::filter([filter::of_services(services), kinds]);
     let lookback = request.millis("lookback")?.unwrap_or(LOOKBACK);
     let scope = request.context.scope(request.context.metrics_range(request.end("endTs")?, lookback)?);
     let monitor = Monitor {

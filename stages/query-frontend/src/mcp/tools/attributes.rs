@@ -87,11 +87,8 @@ async fn values(call: Call) -> Result<ToolOutput, QueryError> {
     let mut answer = ToolOutput::new(&title, found.warnings.message());
     answer.suggestions(&match &facets[..] {
         [Facet { spans: 0, .. }] if *spans > 0 => {
-            call.suggestions(
-                &Pipeline::filter(attribute.map(|it| it.is_present())).to_string(),
-                Outcome::Count(0),
-            )
-            .await?
+            let having = Pipeline::filter(attribute.map(|it| it.is_present()));
+            call.suggestions(&having.to_string(), Outcome::Count(0)).await?
         }
         _ => call.suggestions(&query, Outcome::Count(*spans as usize)).await?,
     });

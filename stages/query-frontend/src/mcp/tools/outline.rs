@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
 use vivace_model::{SpanId, TraceId, UnixNanos, counted};
-use vivace_query::{QueryError, compute_over};
+use vivace_query::{QueryError, compute};
 use vivace_trace::OutlineFlags;
 use vivace_trace::folding::{Folding, Line};
 use vivace_trace::outline::Outline;
@@ -66,7 +66,7 @@ async fn outline(call: Call) -> Result<ToolOutput, QueryError> {
         }
         Ok(answer)
     };
-    compute_over(vivace_compute::ANY_SIZE, write).await
+    compute(write).await
 }
 
 /// The first line of an answer about a trace.

@@ -4,13 +4,14 @@
 use std::borrow::Cow;
 
 use prost::Message;
+use vivace_analysis::plain::{attributes_of, status_of};
 use vivace_memory::Part;
 use vivace_model::UnixNanos;
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
 use vivace_query::{QueryError, compute_over};
-use vivace_traceql::ast::{Kind, Status};
+use vivace_traceql::ast::Kind;
 
 use super::attributes::written;
 use crate::mcp::answer::ToolOutput;
@@ -160,19 +161,18 @@ fn add_span<'a>(
     let all =
         |scope, attributes: &'a [KeyValue]| attributes.iter().map(move |it| Entry::Attribute(scope, it));
     let start = span.start_time_unix_nano;
-    let (code, message) = span.status.as_ref().map_or((0, ""), |status| (status.code, &status.message));
+    let (status, message) = status_of(span);
     entries.push(Entry::Heading(format!(
-        "at {} took {}, kind {}, status {}, parent {}",
+        "at {} took {}, kind {}, status {status}, parent {}",
         time(UnixNanos(start)),
         duration(span.end_time_unix_nano.saturating_sub(start)),
         Kind::from_number(span.kind),
-        Status::from_number(code),
         if span.parent_span_id.is_empty() { "none".to_owned() } else { hex::encode(&span.parent_span_id) },
     )));
     let fields = [("name", &*span.name), ("statusMessage", message), ("traceState", &span.trace_state)];
     entries.extend(fields.map(|(name, text)| Entry::Field(name, text)));
     entries.extend(all("span", &span.attributes));
-    entries.extend(resource.resource.iter().flat_map(|resource| all("resource", &resource.attributes)));
+    entries.extend(all("resource", attributes_of(resource)));
     if let Some(scope) = &scope.scope {
         entries.push(Entry::Field("instrumentation:name", &scope.name));
         entries.push(Entry::Field("instrumentation:version", &scope.version));

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderMap, HeaderValue, header};
 use axum::response::Response;
+use vivace_api::PROTOBUF;
 
 use super::joined;
 
@@ -38,17 +39,13 @@ pub(super) enum Format {
 impl Format {
     /// Matches `Accept` like Tempo: protobuf if it is contained anywhere, otherwise JSON.
     pub(super) fn of(headers: &HeaderMap) -> Self {
-        if joined(headers, &header::ACCEPT).contains("application/protobuf") {
-            Self::Protobuf
-        } else {
-            Self::Json
-        }
+        if joined(headers, &header::ACCEPT).contains(PROTOBUF) { Self::Protobuf } else { Self::Json }
     }
 
     pub(super) const fn content_type(self) -> &'static str {
         match self {
             Self::Json => "application/json",
-            Self::Protobuf => "application/protobuf",
+            Self::Protobuf => PROTOBUF,
         }
     }
 }

@@ -95,13 +95,8 @@ pub(super) async fn traces(
         return Ok(search_lines::respond(api, search, uncounted.take()).await?);
     }
     let (found, suggestions) = search(Arc::clone(&api), Reports::none()).await?;
-    Ok(encode_answer(
-        Format::of(&headers),
-        found,
-        |found| WithSuggestions(search_response(found), suggestions),
-        &api,
-    )
-    .await?)
+    let convert = |found| WithSuggestions(search_response(found), suggestions);
+    Ok(encode_answer(Format::of(&headers), found, convert, &api).await?)
 }
 
 /// Where other parameters are attributes to search for, so were `service`, `operation` and `errors` in earlier
@@ -145,25 +140,15 @@ fn others_are_tags(params: &Params) -> bool {
 /// `/api/metrics/query_range`.
 pub(super) async fn range(request: ApiRequest) -> Result<Response, ApiError> {
     let ((found, suggestions), format) = (series(&request, false).await?, Format::of(&request.headers));
-    Ok(encode_answer(
-        format,
-        found,
-        |found| WithSuggestions(range_response(found), suggestions),
-        &request.api,
-    )
-    .await?)
+    let convert = |found| WithSuggestions(range_response(found), suggestions);
+    Ok(encode_answer(format, found, convert, &request.api).await?)
 }
 
 /// `/api/metrics/query`.
 pub(super) async fn instant(request: ApiRequest) -> Result<Response, ApiError> {
     let (found, suggestions) = series(&request, true).await?;
-    Ok(encode_answer(
-        Format::Json,
-        found,
-        |found| WithSuggestions(instant_response(found), suggestions),
-        &request.api,
-    )
-    .await?)
+    let convert = |found| WithSuggestions(instant_response(found), suggestions);
+    Ok(encode_answer(Format::Json, found, convert, &request.api).await?)
 }
 
 /// The series of a metrics query, and suggestions for it.

@@ -1,14 +1,12 @@
 //! Converts found traces to the messages of Tempo's API.
 
 use prost::Message;
+use vivace_api::messages::NO_ROOT;
 use vivace_proto::internal::{FoundSpan, FoundSpanset, FoundTrace, TraceSummary};
 use vivace_proto::tempopb::{SearchResponse, ServiceStats, Span, SpanSet, TraceSearchMetadata};
 use vivace_query::Answer;
 
 use super::{key_value, search_metrics};
-
-/// Root service name of a trace whose root span was not found.
-const NO_ROOT: &str = "<root span not yet received>";
 
 /// The answer of a search.
 pub(crate) fn search_response(found: Answer<Vec<FoundTrace>>) -> SearchResponse {

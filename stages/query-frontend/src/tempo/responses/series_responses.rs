@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use vivace_proto::internal;
-use vivace_proto::internal::label_value;
+use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::tempopb::{
     Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse, Sample, TimeSeries,
 };
@@ -13,25 +12,16 @@ use vivace_query::{Answer, Warnings};
 use vivace_traceql::ast::Literal;
 use vivace_traceql::{Grid, Series};
 
-use super::{any_value, search_metrics, text};
+use super::{attribute, search_metrics};
 
 const NANOS_PER_MILLI: u64 = 1_000_000;
 
 /// Series over time.
 pub(crate) fn range_response(found: Answer<vivace_query::TimeSeries>) -> QueryRangeResponse {
     let (status, message) = status(&found.warnings);
-    QueryRangeResponse {
-        series: found
-            .value
-            .finished
-            .series
-            .into_iter()
-            .map(|series| time_series(&found.value.grid, series))
-            .collect(),
-        metrics: Some(search_metrics(&found.totals)),
-        status,
-        message,
-    }
+    let vivace_query::TimeSeries { finished, grid, .. } = found.value;
+    let series = finished.series.into_iter().map(|series| time_series(&grid, series)).collect();
+    QueryRangeResponse { series, metrics: Some(search_metrics(&found.totals)), status, message }
 }
 
 /// One value of each series.
@@ -66,11 +56,8 @@ fn time_series(grid: &Grid, series: Series) -> TimeSeries {
 }
 
 fn exemplar(exemplar: internal::Exemplar) -> Exemplar {
-    let id = |key: &str, bytes: &[u8]| KeyValue {
-        key: key.to_owned(),
-        value: Some(AnyValue { value: Some(Value::StringValue(hex::encode(bytes))) }),
-        ..KeyValue::default()
-    };
+    let id =
+        |key: &str, bytes: &[u8]| attribute(key.to_owned(), Some(Value::StringValue(hex::encode(bytes))));
     let mut labels = vec![id("trace:id", &exemplar.trace_id)];
     if !exemplar.span_id.is_empty() {
         labels.push(id("span:id", &exemplar.span_id));
@@ -79,12 +66,7 @@ fn exemplar(exemplar: internal::Exemplar) -> Exemplar {
 }
 
 fn labels(labels: Vec<(Arc<str>, Literal)>) -> Vec<KeyValue> {
-    let label = |(key, value): (Arc<str>, Literal)| KeyValue {
-        key: key.to_string(),
-        value: Some(AnyValue { value: literal(value) }),
-        ..KeyValue::default()
-    };
-    labels.into_iter().map(label).collect()
+    labels.into_iter().map(|(key, value)| attribute(key.to_string(), literal(value))).collect()
 }
 
 /// A label without a value keeps its name.
@@ -94,10 +76,7 @@ fn literal(literal: Literal) -> Option<Value> {
         Literal::Bool(value) => Some(Value::BoolValue(value)),
         Literal::Int(value) => Some(Value::IntValue(value)),
         Literal::Float(value) => Some(Value::DoubleValue(value)),
-        Literal::Text(value) => Some(Value::StringValue(value.to_string())),
-        Literal::Duration(value) => Some(Value::StringValue(text(label_value::Value::Duration(value)))),
-        Literal::Status(value) => Some(any_value(label_value::Value::Status(value as u32))),
-        Literal::Kind(value) => Some(any_value(label_value::Value::Kind(value as u32))),
+        other => Some(Value::StringValue(other.plain().into_owned())),
     }
 }
 

@@ -58,8 +58,7 @@ fn cut(text: &mut String, bytes_max: usize) {
     if bytes <= bytes_max {
         return;
     }
-    let end = (0..=bytes_max - NOTE_BYTES).rev().find(|end| text.is_char_boundary(*end));
-    text.truncate(end.unwrap_or(0));
+    text.truncate(text.floor_char_boundary(bytes_max - NOTE_BYTES));
     text.push_str(&format!("… (cut, {bytes} bytes)"));
 }
 

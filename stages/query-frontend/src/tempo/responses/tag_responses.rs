@@ -10,7 +10,7 @@ use vivace_proto::tempopb::{
 use vivace_query::Answer;
 use vivace_traceql::ast::Intrinsic;
 
-use super::{metadata_metrics, typed};
+use super::{metadata_metrics, text, type_name};
 use crate::tempo::tags::{ALL_SCOPES, INTRINSIC_SCOPE};
 
 /// Names without their scopes and without duplicates.
@@ -56,5 +56,6 @@ pub(crate) fn values_v2(found: Answer<FoundTags>) -> SearchTagValuesV2Response {
 }
 
 fn non_empty(values: Vec<LabelValue>) -> impl Iterator<Item = (&'static str, String)> {
-    typed(values).filter(|(_, value)| !value.is_empty())
+    let typed = values.into_iter().filter_map(|it| it.value).map(|value| (type_name(&value), text(value)));
+    typed.filter(|(_, value)| !value.is_empty())
 }
