@@ -49,8 +49,10 @@ impl Engine {
         reports: Reports<TimeSeries>,
     ) -> Reply<'a, TimeSeries> {
         self.as_one_query(caller, &request.query.text.clone(), move |caller| async move {
-            let query = self.plan_series(&caller, request).await?;
-            let (masked, has_hint) = (caller.is_masked(), query.query.extrapolates().is_some());
+            let (config, extrapolation) = (self.settings_for(&caller), self.extrapolation(&caller));
+            let (bytes, masked) = (caller.compile_bytes(request.query.text()), caller.is_masked());
+            let query = compute_over(bytes, move || request.plan(&caller, &config, extrapolation)).await?;
+            let has_hint = query.query.extrapolates().is_some();
             let finish = move |merger: &SeriesMerger| {
                 let mut finished = merger.finish().map_err(QueryError::of_evaluation)?;
                 // The page and the terminal always ask for extrapolation, also where nobody samples.
@@ -68,17 +70,6 @@ impl Engine {
             answer.warnings.unweighted = answer.value.sampling.unweighted;
             Ok(answer.map(|finished| TimeSeries { grid: query.grid, finished }))
         })
-    }
-
-    /// Checks and compiles a request, off the async threads.
-    pub(crate) async fn plan_series(
-        &self,
-        caller: &Caller,
-        request: SeriesRequest,
-    ) -> Result<SeriesQuery, QueryError> {
-        let (config, extrapolation) = (self.settings_for(caller), self.extrapolation(caller));
-        let (bytes, caller) = (caller.compile_bytes(request.query.text()), caller.clone());
-        compute_over(bytes, move || request.plan(&caller, &config, extrapolation)).await
     }
 
     /// Runs the jobs of a metrics query. `finish` makes the result of their merged counts, off the async threads.

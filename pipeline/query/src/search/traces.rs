@@ -56,7 +56,7 @@ impl Engine {
             let (config, bytes) = (self.settings_for(&caller), caller.compile_bytes(request.query.text()));
             let query = compute_over(bytes, move || request.plan(&caller, &config)).await?;
             let (tenants, limit) = (query.search.caller.tenants(), query.limit);
-let view = self.views.current()?;
+            let view = self.views.current()?;
             // For the newest block of each partition.
             let slots = tenants.len() * view.partitions().len();
             let mut run = JobRunner::new(self, &query.search, limit, slots)?;
@@ -110,8 +110,9 @@ let view = self.views.current()?;
                 }
             }
             let mut answer = run.answer(best.so_far());
-answer.warnings.remote = self.add_remote_traces(&query, &mut answer.value).await?;
-Ok(answer)})
+            answer.warnings.remote = self.add_remote_traces(&query, &mut answer.value).await?;
+            Ok(answer)
+        })
     }
 }
 
@@ -464,9 +465,5 @@ fn order(ranking: TraceOrder, trace: &FoundTrace) -> Order {
 }
 
 fn key(trace: &FoundTrace) -> TraceKey {
-    let mut id = [0; 16];
-    if trace.trace_id.len() == id.len() {
-        id.copy_from_slice(&trace.trace_id);
-    }
-    id
+    trace.trace_id[..].try_into().unwrap_or_default()
 }

@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use prost::Message;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::otlp::trace::span::Event;
-use vivace_spans::EventKey;
-use vivace_spans::Excerpt;
+use vivace_spans::{EventKey, Excerpt};
 
 use super::by_id::DECODED_FACTOR;
 use super::excerpts::{AnswerMemory, Fragment, Fragments};

@@ -151,14 +151,13 @@ impl Family {
     }
 
     fn with_relatives(&self, rows: &BTreeSet<usize>, hierarchy: Hierarchy) -> BTreeSet<usize> {
-        let ancestors = self.reached(rows, hierarchy.ancestors, |row| self.parents[row].as_slice());
-        let descendants = self.reached(rows, hierarchy.descendants, |row| self.children[row].as_slice());
+        let ancestors = Self::reached(rows, hierarchy.ancestors, |row| self.parents[row].as_slice());
+        let descendants = Self::reached(rows, hierarchy.descendants, |row| self.children[row].as_slice());
         ancestors.union(&descendants).copied().collect()
     }
 
     /// All rows within this many steps.
     fn reached<'a>(
-        &'a self,
         rows: &BTreeSet<usize>,
         steps: usize,
         next: impl Fn(usize) -> &'a [usize],

@@ -49,8 +49,7 @@ fn write_family<W: Write>(out: &mut W, monitor: Monitor, series: &[Series]) -> i
         object.string("help", &help)?;
         object.full_list("metrics", series, |out, series| {
             Object::write(out, |object| {
-                let labels: Vec<_> = LABELS.into_iter().zip(&series.labels).collect();
-                object.full_list("labels", &labels, |out, (name, value)| {
+                object.full_list("labels", LABELS.iter().zip(&series.labels), |out, (name, value)| {
                     Object::write(out, |object| {
                         object.string("name", name)?;
                         string(object.field("value")?, value)

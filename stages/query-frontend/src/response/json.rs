@@ -70,12 +70,12 @@ impl<'w, W: Write> Object<'w, W> {
     pub(crate) fn full_list<T>(
         &mut self,
         name: &str,
-        items: &[T],
-        mut item: impl FnMut(&mut W, &T) -> io::Result<()>,
+        items: impl IntoIterator<Item = T>,
+        mut item: impl FnMut(&mut W, T) -> io::Result<()>,
     ) -> io::Result<()> {
         let out = self.field(name)?;
         out.write_all(b"[")?;
-        for (index, value) in items.iter().enumerate() {
+        for (index, value) in items.into_iter().enumerate() {
             if index > 0 {
                 out.write_all(b",")?;
             }

@@ -2,8 +2,6 @@
 
 mod search_json;
 mod trace_json;
-mod with_suggestions;
 
 pub(crate) use search_json::WriteJson;
 pub(crate) use trace_json::{trace_by_id_response, trace_v1};
-pub(crate) use with_suggestions::WithSuggestions;

@@ -53,13 +53,10 @@ impl Subquery {
             if answer.is_partial() {
                 answered.partial(format!("Tempo says: {}", clipped(&answer.message)));
             }
-            let line = |series| subquery.line(series, &subrange);
-            let keyed = |line: Line| {
-                (line.labels.iter().flat_map(Message::encode_length_delimited_to_vec).collect(), line)
-            };
             let mut lines = Lines::new();
-            for line in answer.series.into_iter().map(line) {
-                let (key, line) = keyed(line?);
+            for series in answer.series {
+                let line = subquery.line(series, &subrange)?;
+                let key = line.labels.iter().flat_map(Message::encode_length_delimited_to_vec).collect();
                 if lines.insert(key, line).is_some() {
                     return Err(RemoteError::unreadable("two series have the same labels"));
                 }

@@ -86,12 +86,10 @@ fn search_of(request: &Request) -> Result<Search, QueryError> {
 /// The spans of all traces in one list.
 fn traces(Traces { found, spans, permit, .. }: Traces) -> HandlerResult {
     Ok(written(spans, permit, move |out| {
-        let groups: Vec<_> = found.iter().flat_map(|(_, trace)| &trace.resource_spans).collect();
+        let groups = found.iter().flat_map(|(_, trace)| &trace.resource_spans);
         Object::write(out, |object| {
             Object::write(object.field("result")?, |object| {
-                object.full_list("resourceSpans", &groups, |out, group| {
-                    resource_spans(out, group, Dialect::Otlp)
-                })
+                object.full_list("resourceSpans", groups, |out, it| resource_spans(out, it, Dialect::Otlp))
             })
         })
     })?)

@@ -16,8 +16,7 @@ use crate::mcp::measure::during;
 use crate::mcp::tool::Tool;
 
 const FILTER: Parameter = Parameter::text("query", "Only of spans that match this TraceQL filter");
-const SCOPES: [&str; 5] = ["resource", "span", "event", "link", "instrumentation"];
-const SCOPE: Parameter = Parameter::one_of("scope", &SCOPES, "Default: all");
+const SCOPE: Parameter = Parameter::one_of("scope", &Tags::SCOPES, "Default: all");
 const CONTAINS: Parameter = Parameter::text("contains", "Only names that contain this text");
 const QUERY: Parameter = Parameter::text("query", "Only of the spans that this TraceQL query finds");
 const ATTRIBUTE: Parameter = Parameter::text(
@@ -44,7 +43,7 @@ pub(super) const VALUES: Tool = Tool {
 
 async fn names(call: Call) -> Result<ToolOutput, QueryError> {
     let range = call.range()?;
-    let tags = Tags::Names(SCOPES.into_iter().find(|scope| call.arguments.text(SCOPE) == Some(scope)));
+    let tags = Tags::Names(Tags::SCOPES.into_iter().find(|scope| call.arguments.text(SCOPE) == Some(scope)));
     let request =
         TagsRequest { tags, filter: Some(call.filter(FILTER).await?), range: Some(range.clone()), limit: 0 };
     let found = call.api.engine.tags(&call.caller, request, Reports::none()).await?;

@@ -21,15 +21,14 @@ const MESSAGE_FACTOR: usize = 2;
 const MEMORY_WAIT: Duration = Duration::from_secs(10);
 
 /// Encodes the message that `convert` makes of an answer, unless it is too large. Headers have its costs and warnings.
-pub(super) async fn encode_answer<T: Send + 'static, M>(
+/// Only JSON has the suggestions: Tempo's messages have no field for them.
+pub(super) async fn encode_answer<T: Send + 'static, M: Message + WriteJson + 'static>(
     format: Format,
     answer: Answer<T>,
     convert: impl FnOnce(Answer<T>) -> M + Send + 'static,
+    suggestions: Vec<String>,
     api: &Api,
-) -> Result<Response, QueryError>
-where
-    M: Message + WriteJson + 'static,
-{
+) -> Result<Response, QueryError> {
     let (memory, most) = (Arc::clone(&api.memory), api.config.answer_bytes_max);
     let (headers, of_bytes) = (describe(&answer), answer.memory.bytes());
     let of_source =
@@ -44,7 +43,7 @@ where
         let mut encoded = Encoded::new(&memory, most);
         let written = match format {
             Format::Protobuf => encoded.add(bytes, || message.encode_to_vec()),
-            Format::Json => message.write_json(&mut encoded),
+            Format::Json => message.write_json(&mut encoded, &suggestions),
         };
         written.map_err(|_| encoded.failure()).map(|()| encoded.into_body())
     };

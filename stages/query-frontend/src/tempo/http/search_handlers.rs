@@ -22,7 +22,7 @@ use crate::request::params::{LIMIT_DEFAULT, Params, trace_order};
 use crate::response::encoded_body::encode_json;
 use crate::response::headers::describe;
 use crate::serving::Uncounted;
-use crate::tempo::json::{WithSuggestions, WriteJson};
+use crate::tempo::json::WriteJson;
 use crate::tempo::legacy_search::search_of_tags;
 use crate::tempo::responses::{
     instant_response, names_v1, names_v2, range_response, search_response, values_v1, values_v2,
@@ -95,8 +95,7 @@ pub(super) async fn traces(
         return Ok(search_lines::respond(api, search, uncounted.take()).await?);
     }
     let (found, suggestions) = search(Arc::clone(&api), Reports::none()).await?;
-    let convert = |found| WithSuggestions(search_response(found), suggestions);
-    Ok(encode_answer(Format::of(&headers), found, convert, &api).await?)
+    Ok(encode_answer(Format::of(&headers), found, search_response, suggestions, &api).await?)
 }
 
 /// Where other parameters are attributes to search for, so were `service`, `operation` and `errors` in earlier
@@ -140,15 +139,13 @@ fn others_are_tags(params: &Params) -> bool {
 /// `/api/metrics/query_range`.
 pub(super) async fn range(request: ApiRequest) -> Result<Response, ApiError> {
     let ((found, suggestions), format) = (series(&request, false).await?, Format::of(&request.headers));
-    let convert = |found| WithSuggestions(range_response(found), suggestions);
-    Ok(encode_answer(format, found, convert, &request.api).await?)
+    Ok(encode_answer(format, found, range_response, suggestions, &request.api).await?)
 }
 
 /// `/api/metrics/query`.
 pub(super) async fn instant(request: ApiRequest) -> Result<Response, ApiError> {
     let (found, suggestions) = series(&request, true).await?;
-    let convert = |found| WithSuggestions(instant_response(found), suggestions);
-    Ok(encode_answer(Format::Json, found, convert, &request.api).await?)
+    Ok(encode_answer(Format::Json, found, instant_response, suggestions, &request.api).await?)
 }
 
 /// The series of a metrics query, and suggestions for it.
@@ -223,7 +220,7 @@ async fn tags<M: Message + WriteJson + 'static>(
 ) -> Result<Response, ApiError> {
     let found = find_tags(request, subject).await?;
     let (truncated, format) = (found.value.truncated.then_some(TRUNCATED), Format::of(&request.headers));
-    Ok((truncated, encode_answer(format, found, convert, &request.api).await?).into_response())
+    Ok((truncated, encode_answer(format, found, convert, Vec::new(), &request.api).await?).into_response())
 }
 
 async fn find_tags(request: &ApiRequest, subject: Subject) -> Result<Answer<FoundTags>, QueryError> {

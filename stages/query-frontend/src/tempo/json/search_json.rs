@@ -17,27 +17,31 @@ use crate::response::json::{Object, double, string};
 use crate::response::otlp_json::key_value;
 use crate::tempo::responses::SearchLine;
 
-/// A message with a JSON form.
+/// The answer of a search, a tag lookup or a metrics query: an object that may get more fields.
 pub(crate) trait WriteJson {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()>;
-}
-
-/// The answer of a search or of a metrics query: an object that may get more fields.
-pub(crate) trait WriteFields {
     /// What follows the object.
     const END: &[u8] = b"";
 
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()>;
+
+    /// Writes the answer and its suggestions. Without any, it is what Tempo's clients know.
+    fn write_json<W: Write>(&self, out: &mut W, suggestions: &[String]) -> io::Result<()> {
+        Object::write(out, |object| {
+            self.write_fields(object)?;
+            object.list("hints", suggestions, |out, suggestion| string(out, suggestion))
+        })?;
+        out.write_all(Self::END)
+    }
 }
 
-impl WriteFields for SearchResponse {
+impl WriteJson for SearchResponse {
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
         object.full_list("traces", &self.traces, |out, found| trace(out, found, None))?;
         search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
     }
 }
 
-impl WriteFields for SearchLine {
+impl WriteJson for SearchLine {
     const END: &[u8] = b"\n";
 
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
@@ -52,42 +56,34 @@ impl WriteFields for SearchLine {
 }
 
 impl WriteJson for SearchTagsResponse {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
-        Object::write(out, |object| {
-            object.full_list("tagNames", &self.tag_names, |out, name| string(out, name))?;
-            metadata_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
-        })
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        object.full_list("tagNames", &self.tag_names, |out, name| string(out, name))?;
+        metadata_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
     }
 }
 
 impl WriteJson for SearchTagsV2Response {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
-        Object::write(out, |object| {
-            object.full_list("scopes", &self.scopes, scope)?;
-            metadata_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
-        })
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        object.full_list("scopes", &self.scopes, scope)?;
+        metadata_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
     }
 }
 
 impl WriteJson for SearchTagValuesResponse {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
-        Object::write(out, |object| {
-            object.full_list("tagValues", &self.tag_values, |out, value| string(out, value))?;
-            metadata_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
-        })
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        object.full_list("tagValues", &self.tag_values, |out, value| string(out, value))?;
+        metadata_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
     }
 }
 
 impl WriteJson for SearchTagValuesV2Response {
-    fn write_json<W: Write>(&self, out: &mut W) -> io::Result<()> {
-        Object::write(out, |object| {
-            object.full_list("tagValues", &self.tag_values, tag_value)?;
-            metadata_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
-        })
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        object.full_list("tagValues", &self.tag_values, tag_value)?;
+        metadata_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())
     }
 }
 
-impl WriteFields for QueryRangeResponse {
+impl WriteJson for QueryRangeResponse {
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
         object.full_list("series", &self.series, time_series)?;
         search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())?;
@@ -95,7 +91,7 @@ impl WriteFields for QueryRangeResponse {
     }
 }
 
-impl WriteFields for QueryInstantResponse {
+impl WriteJson for QueryInstantResponse {
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
         object.full_list("series", &self.series, instant_series)?;
         search_metrics(object.field("metrics")?, &self.metrics.unwrap_or_default())?;

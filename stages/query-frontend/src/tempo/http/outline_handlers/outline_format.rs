@@ -133,12 +133,7 @@ impl OutlineAnswer {
                     write!(out, "\"{:016x}\"", span.id)
                 })?;
                 for Column { name, length, value, .. } in self.columns() {
-                    let out = object.field(name)?;
-                    out.write_all(b"[")?;
-                    for row in 0..length {
-                        write!(out, "{}{}", if row == 0 { "" } else { "," }, value(row))?;
-                    }
-                    out.write_all(b"]")?;
+                    object.full_list(name, 0..length, |out, row| write!(out, "{}", value(row)))?;
                 }
                 Ok(())
             })

@@ -19,7 +19,6 @@ use crate::error::ErrorStatus;
 use crate::serving::apart::run_apart;
 use crate::tempo::http::accept::{Format, JSON_LINES};
 use crate::tempo::http::encoded_response::encode_answer;
-use crate::tempo::json::WithSuggestions;
 use crate::tempo::responses::search_line;
 
 /// Reports that wait for a slow client.
@@ -65,11 +64,9 @@ where
 
 /// Each line has the limits of an answer, in size and in memory. The last one has `hints`, also empty ones.
 async fn line(api: Arc<Api>, found: Traces, suggestions: Option<Vec<String>>) -> Result<Body, QueryError> {
-    let line = move |found| {
-        WithSuggestions(search_line(found, suggestions.is_some()), suggestions.unwrap_or_default())
-    };
-    let response = encode_answer(Format::Json, found, line, &api).await?;
-    Ok(response.into_body())
+    let (done, suggestions) = (suggestions.is_some(), suggestions.unwrap_or_default());
+    let line = move |found| search_line(found, done);
+    Ok(encode_answer(Format::Json, found, line, suggestions, &api).await?.into_body())
 }
 
 fn error_line(error: &QueryError) -> Body {
