@@ -24,6 +24,6 @@ test("sampled spans count for what they stand for, and each view says so", async
     await expect(page.getByRole("main")).toContainText(rate(4));
   }
   await page.goto(`${server.url}/search?${times}&q=${encodeURIComponent("{ } | count_over_time()")}`);
-  await expect(page.locator("[data-hint]")).toContainText("These numbers are estimates");
+  await expect(page.locator("[data-suggestion]")).toContainText("These numbers are estimates");
   await expect(page.locator("td.number").last()).toHaveText("400");
 });
