@@ -6,17 +6,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
-
-use crate::Server;
+use vivace_api::Client;
 
 /// Seconds without a merge that is due, after which merges count as ended: compactors hear of new blocks by
 /// notifications.
 const MERGES_IDLE_SECONDS: usize = 5;
 
 /// Sums over all blocks that ingesters have listed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Stored {
     /// Blocks.
     pub blocks: u64,
@@ -37,26 +36,22 @@ pub(crate) struct Live {
 }
 
 /// A block as an entry describes it. The ledger's own types are not used, as the server may be of any version.
-#[derive(Deserialize)]
-struct Block {
-    id: String,
-    rows: u64,
-    bytes: u64,
-    start_min: u64,
-    end_max: u64,
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct Block {
+    pub(crate) id: String,
+    pub(crate) rows: u64,
+    pub(crate) bytes: u64,
+    pub(crate) start_min: u64,
+    pub(crate) end_max: u64,
+    /// All other fields.
+    #[serde(flatten)]
+    pub(crate) rest: Value,
 }
 
 impl Live {
     /// Reads all entries below `data`.
     pub(crate) fn of(data: &Path) -> Result<Self> {
-        let bodies = bodies(data)?;
-        let removed: HashSet<&str> = bodies
-            .iter()
-            .flat_map(|body| items(body, ["inputs", "blocks"]))
-            .filter_map(Value::as_str)
-            .collect();
-        let mut blocks = added(bodies.iter())?;
-        blocks.retain(|block| !removed.contains(block.id.as_str()));
+        let blocks = live_blocks(data)?;
         let start = blocks.iter().map(|block| block.start_min / 1_000_000_000).min();
         let end = blocks.iter().map(|block| block.end_max / 1_000_000_000 + 1).max();
         Ok(Self {
@@ -69,6 +64,16 @@ impl Live {
                 .with_context(|| format!("{} has no blocks", data.display()))?,
         })
     }
+}
+
+/// The blocks that the entries below `data` have added and not removed.
+pub(crate) fn live_blocks(data: &Path) -> Result<Vec<Block>> {
+    let bodies = bodies(data)?;
+    let removed: HashSet<&str> =
+        bodies.iter().flat_map(|body| items(body, ["inputs", "blocks"])).filter_map(Value::as_str).collect();
+    let mut blocks = added(bodies.iter())?;
+    blocks.retain(|block| !removed.contains(block.id.as_str()));
+    Ok(blocks)
 }
 
 /// Reads all `ingested` entries below `data`.
@@ -136,11 +141,11 @@ pub async fn wait_stored(data: &Path, spans: u64) -> Result<Stored> {
 }
 
 /// Waits until the compactor has no merge that is running or due.
-pub(crate) async fn wait_merged(server: &Server) -> Result<()> {
+pub(crate) async fn wait_merged(compactor: &Client) -> Result<()> {
     let mut idle = 0;
     for _ in 0..3600 {
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let text = server.client().get("/metrics").send().await?.text();
+        let text = compactor.get("/metrics").send().await?.text();
         let mut backlogs = text.lines().filter(|line| line.starts_with("vivace_compactor_backlog_blocks"));
         idle = if backlogs.all(|line| line.ends_with(" 0")) { idle + 1 } else { 0 };
         if idle == MERGES_IDLE_SECONDS {

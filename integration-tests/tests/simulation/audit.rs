@@ -202,7 +202,7 @@ impl Audit<'_> {
     async fn check_live(&self) {
         let state = self.world.true_chain(self.partition).load().await.expect("the true chain is whole");
         let mut live = Counts::new();
-        for block in state.live() {
+        for block in &state.live().to_vec() {
             count_block(self.world, block, &mut live).await;
         }
         let (mut least, mut most) = (BTreeSet::new(), Counts::new());

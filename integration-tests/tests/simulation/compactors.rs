@@ -87,6 +87,7 @@ impl Compactors {
             limits: Watched::fixed(Limits::default()),
             metrics: world.compactor_metrics.clone(),
             ledger_metrics: vivace_ledger::Metrics::default(),
+            ledger_memory: vivace_ledger::LedgerMemory::default(),
         };
         // Compactors with a wrong clock delete nothing unless the operator trusts the clock.
         let clock_trusted = world.plan.sabotage == Some(Sabotage::TomorrowIsNow);

@@ -94,6 +94,7 @@ impl Node {
             memory: Governor::unlimited(),
             metrics: world.metrics.clone(),
             ledger_metrics: vivace_ledger::Metrics::default(),
+            ledger_memory: vivace_ledger::LedgerMemory::default(),
         };
         let readiness = Readiness::new(CancellationToken::new());
         let (config, topics) = (world.plan.ingester.clone(), world.topics.clone());

@@ -143,6 +143,7 @@ impl Operator {
             memory: Governor::unlimited(),
             metrics: vivace_block_builder::Metrics::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
+            ledger_memory: vivace_ledger::LedgerMemory::default(),
         };
         let config = &world.plan.ingester;
         let limits = ReplayLimits {

@@ -100,7 +100,7 @@ pub(crate) async fn check(world: &World) -> Result<(), String> {
             spared_until = spared_until.max(first.written);
         }
         let state = world.true_chain(partition).load().await.expect("the true chain is whole");
-        used.extend(state.live().iter().chain(state.superseded()).map(|block| block.path()));
+        used.extend(state.live().iter().chain(state.superseded().iter()).map(|block| block.path()));
         let patience = world.plan.compactor.grace + CLOCKS_DIFFER;
         let fresh = state.retired().iter().filter(|retired| world.clock.now().since(retired.at) < patience);
         retired.extend(fresh.map(|retired| retired.block.path()));

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use object_store::ObjectStore;
+use tokio::sync::Semaphore;
 use vivace_ledger::{Chain, LayoutKeeper};
 use vivace_log::{Log, SharedLog, TopicsConfig};
 use vivace_memory::Governor;
@@ -12,6 +13,9 @@ use vivace_model::{Clock, Partition, Random};
 use vivace_spans::BlockConfig;
 
 use crate::metrics::Metrics;
+
+/// Concurrent uploads of all partitions. Each takes a connection.
+pub(crate) const UPLOADS_MAX: usize = 64;
 
 /// Dependencies of a [`BlockBuilder`]. Tests can replace all of them.
 #[derive(Clone, Debug)]
@@ -32,6 +36,8 @@ pub struct Dependencies {
     pub metrics: Metrics,
     /// Metrics of the ledger.
     pub ledger_metrics: vivace_ledger::Metrics,
+    /// The states of the ledger in this process.
+    pub ledger_memory: vivace_ledger::LedgerMemory,
 }
 
 /// Is notified of each failed attempt. Steps whose dependencies do not answer are retried without limit.
@@ -48,6 +54,7 @@ pub struct BlockBuilder {
     /// Its dependencies.
     pub dependencies: Dependencies,
     pub(crate) block: BlockConfig,
+    pub(crate) uploads: Semaphore,
     retries: Arc<dyn RetryObserver>,
 }
 
@@ -60,7 +67,7 @@ impl BlockBuilder {
         dependencies: Dependencies,
         retries: Arc<dyn RetryObserver>,
     ) -> Self {
-        Self { topics, dependencies, block, retries }
+        Self { topics, dependencies, block, uploads: Semaphore::new(UPLOADS_MAX), retries }
     }
 
     /// The message log.
@@ -78,9 +85,10 @@ impl BlockBuilder {
     /// The chain of a partition.
     #[must_use]
     pub fn chain(&self, partition: Partition) -> Chain {
-        let Dependencies { store, clock, ledger_metrics, .. } = &self.dependencies;
+        let Dependencies { store, clock, ledger_metrics, ledger_memory, .. } = &self.dependencies;
         Chain::new(Arc::clone(store), &self.topics.spans, partition, Arc::clone(clock))
             .with_metrics(ledger_metrics.clone())
+            .with_memory(ledger_memory.clone())
     }
 
     pub(crate) const fn metrics(&self) -> &Metrics {

@@ -21,12 +21,14 @@ use crate::paths::ChainPaths;
 use crate::retry::Pauses;
 use crate::snapshots::Newest;
 use crate::state::rules;
-use crate::{Entry, LedgerError, Metrics, PartitionState, Proposal, Violation, snapshots};
+use crate::{Entry, LedgerError, LedgerMemory, Metrics, PartitionState, Proposal, Violation, snapshots};
 
 /// Largest entry that is written or read: enough for tens of thousands of blocks or rejected records.
 const ENTRY_BYTES_MAX: u64 = 16 << 20;
 /// Most entries that are read concurrently when many are new.
 const FETCH_AHEAD_MAX: u64 = 16;
+/// Fewer are read if they would have more blocks than this, judging by the entries before them.
+const FETCH_AHEAD_BLOCKS: u64 = 1024;
 
 /// The chain of one partition in object storage. It holds no state of its own: any number of chains, in any number of
 /// processes, may work on the same partition.
@@ -71,6 +73,13 @@ impl Chain {
         self
     }
 
+    /// Counts its states in this memory, and shares them with the other chains that use it.
+    #[must_use]
+    pub fn with_memory(mut self, memory: LedgerMemory) -> Self {
+        self.files.memory = memory;
+        self
+    }
+
     /// The partition.
     #[must_use]
     pub const fn partition(&self) -> Partition {
@@ -81,13 +90,21 @@ impl Chain {
     ///
     /// # Errors
     /// [`LedgerError::Unavailable`]; [`LedgerError::Corrupt`] if an entry is damaged, missing or out of place;
-    /// [`LedgerError::TooNew`].
+    /// [`LedgerError::TooNew`]; [`LedgerError::Memory`].
     pub fn load(&self) -> BoxFuture<'_, Result<PartitionState, LedgerError>> {
         Box::pin(async move {
+            let in_use = self.files.memory.states_of(&self.topic, self.partition);
+            let _loading = in_use.loading.lock().await;
+            let known = match in_use.newest() {
+                Some(known) if self.has_head_of(&known).await? => Some(known),
+                Some(_) | None => None,
+            };
             let Newest { mut state, mut seen } =
-                snapshots::newest(&self.files, &self.paths, &self.topic, self.partition).await?;
+                snapshots::newest(&self.files, &self.paths, &self.topic, self.partition, known).await?;
             let from = state.sequence();
-            state.set_head(self.head_at(from).await?);
+            if state.head().is_none() {
+                state.set_head(self.head_at(from).await?);
+            }
             // Without this, a chain whose first entries were deleted would look empty.
             let note = |path: &Path| seen = seen.max(self.paths.entry_sequence(path).unwrap_or(0));
             self.files.list(self.paths.folder(), &self.paths.entry(from), note).await?;
@@ -144,10 +161,25 @@ impl Chain {
 
     fn after(&self, known: &PartitionState, entry: &Entry) -> Result<PartitionState, LedgerError> {
         let mut state = known.clone();
-        let path = self.paths.entry(known.sequence() + 1);
+        self.fold(&mut state, entry)?;
+        Ok(self.files.memory.share(state))
+    }
+
+    /// Folds an entry that was read.
+    fn fold(&self, state: &mut PartitionState, entry: &Entry) -> Result<(), LedgerError> {
+        self.check_room(entry)?;
+        let path = self.paths.entry(state.sequence() + 1);
         state.fold(entry).map_err(|source| LedgerError::of_object(&path, source))?;
         self.files.metrics.read.inc();
-        Ok(state)
+        Ok(())
+    }
+
+    /// Merges and expiry go on when memory is short, because they make room in the end.
+    fn check_room(&self, entry: &Entry) -> Result<(), LedgerError> {
+        if entry.body.added().len() > entry.body.removed().len() {
+            self.files.memory.account.check()?;
+        }
+        Ok(())
     }
 
     /// Whether the entry with the next number is of the chain of `known`.
@@ -240,6 +272,7 @@ impl Chain {
     /// - [`LedgerError::Unavailable`]: the outcome is unknown. Append the same proposal to the same `known`
     ///   again; and until that says more, delete no block that the proposal names.
     /// - [`LedgerError::Invalid`]: it breaks a rule, nothing was written.
+    /// - [`LedgerError::Memory`]: this attempt has not written it.
     /// - [`LedgerError::Corrupt`]: what lies under the number cannot be right.
     /// - [`LedgerError::TooNew`]: a newer version took the number. The proposal will never be in the chain.
     pub fn append<'a>(
@@ -253,6 +286,7 @@ impl Chain {
             let path = self.paths.entry(entry.sequence);
             let content = check_before_writing(known, &entry)
                 .map_err(|source| LedgerError::Invalid { path: path.to_string(), source })?;
+            self.check_room(&entry)?;
             // If the number is taken, the put finds out by whom: it may be an earlier attempt of ours.
             if !self.has_head_of(known).await? && self.entry(entry.sequence).await?.is_none() {
                 let current = self.load_instead_of(known).await?;
@@ -263,6 +297,7 @@ impl Chain {
             let entry = self.put(&path, content, entry, known).await?;
             let mut state = known.clone();
             state.fold(&entry).map_err(|source| LedgerError::of_object(&path, source))?;
+            let state = self.files.memory.share(state);
             self.files.metrics.appended.inc();
             snapshots::write_if_due(&self.files, &self.paths, &state).await;
             Ok(state)
@@ -356,18 +391,19 @@ impl Chain {
             let found = try_join_all((first..first + ahead).map(|sequence| self.entry(sequence))).await?;
             let last_found = (first..).zip(&found).filter(|(_, entry)| entry.is_some()).last();
             seen = seen.max(last_found.map_or(0, |(sequence, _)| sequence));
+            let mut blocks_max = 1;
             for entry in found.into_iter().map_while(|entry| entry) {
-                let path = self.paths.entry(state.sequence() + 1);
-                state.fold(&entry).map_err(|source| LedgerError::of_object(&path, source))?;
-                self.files.metrics.read.inc();
+                self.fold(&mut state, &entry)?;
+                blocks_max = blocks_max.max(entry.body.added().len() as u64);
             }
             let missing = state.sequence() + 1;
             if missing == first + ahead {
                 // Usually one entry is new, so prefetching starts only after a second.
-                ahead = if several { (ahead * 2).min(FETCH_AHEAD_MAX) } else { 1 };
+                let most = (FETCH_AHEAD_BLOCKS / blocks_max).clamp(1, FETCH_AHEAD_MAX);
+                ahead = if several { (ahead * 2).min(most) } else { 1 };
                 several = true;
             } else if seen < missing {
-                return Ok(state);
+                return Ok(self.files.memory.share(state));
             } else if missing > first {
                 // Entries are read concurrently, so a later one may have been written just after an earlier one was not
                 // found.

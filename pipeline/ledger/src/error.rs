@@ -5,7 +5,7 @@ use std::sync::Arc;
 use object_store::path::Path;
 use vivace_model::{ErrorKind, TooNew, causes};
 
-use crate::{PartitionState, Violation};
+use crate::{PartitionState, TooManyBlocks, Violation};
 
 /// Errors of the ledger.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -46,6 +46,9 @@ pub enum LedgerError {
         /// The format.
         source: TooNew,
     },
+    /// The process has no memory for the state. Nothing is damaged, and nothing was written.
+    #[error(transparent)]
+    Memory(#[from] TooManyBlocks),
     /// The request breaks a rule; nothing was written.
     #[error("cannot use {path}")]
     Invalid {
@@ -80,9 +83,11 @@ impl LedgerError {
             Self::Corrupt { .. } => Some(
                 "`vivace audit` names the entry; restore its file from the bucket's versions or from a backup",
             ),
-            Self::Unavailable { .. } | Self::Conflict { .. } | Self::TooNew { .. } | Self::Invalid { .. } => {
-                None
-            }
+            Self::Unavailable { .. }
+            | Self::Memory(_)
+            | Self::Conflict { .. }
+            | Self::TooNew { .. }
+            | Self::Invalid { .. } => None,
         }
     }
 
@@ -100,7 +105,7 @@ impl LedgerError {
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         match self {
-            Self::Unavailable { .. } => ErrorKind::Unavailable,
+            Self::Unavailable { .. } | Self::Memory(_) => ErrorKind::Unavailable,
             Self::Conflict { .. } => ErrorKind::Fenced,
             Self::Corrupt { .. } | Self::TooNew { .. } => ErrorKind::Corrupt,
             Self::Invalid { .. } => ErrorKind::Invalid,

@@ -1,4 +1,4 @@
-//! Access to the objects of the ledger: small, and read completely.
+//! Access to the objects of the ledger.
 //! Owns: timeouts, and what is retried.
 //! Does not own: the content of objects; whether an unanswered put succeeded (the chain finds out).
 
@@ -8,10 +8,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::StreamExt;
 use object_store::path::Path;
-use object_store::{Error, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
+use object_store::{Error, GetResult, ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
 
 use crate::retry::Pauses;
-use crate::{LedgerError, Metrics, Violation};
+use crate::{LedgerError, LedgerMemory, Metrics, Violation};
 
 /// Timeout of one attempt; then it counts as unanswered.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,11 +39,12 @@ pub(crate) enum ReadError {
 pub(crate) struct Files {
     store: Arc<dyn ObjectStore>,
     pub(crate) metrics: Metrics,
+    pub(crate) memory: LedgerMemory,
 }
 
 impl Files {
     pub(crate) fn new(store: Arc<dyn ObjectStore>) -> Self {
-        Self { store, metrics: Metrics::default() }
+        Self { store, metrics: Metrics::default(), memory: LedgerMemory::default() }
     }
 
     /// One attempt to create an object.
@@ -81,11 +82,7 @@ impl Files {
     /// One attempt to read an object; `None` if there is none.
     pub(crate) async fn read_once(&self, path: &Path, bytes_max: u64) -> Result<Option<Bytes>, ReadError> {
         let read = async {
-            let object = match self.store.get(path).await {
-                Ok(object) => object,
-                Err(Error::NotFound { .. }) => return Ok(None),
-                Err(error) => return Err(ReadError::Store(error)),
-            };
+            let Some(object) = self.open_once(path).await.map_err(ReadError::Store)? else { return Ok(None) };
             let bytes = object.meta.size;
             if bytes > bytes_max {
                 return Err(ReadError::Damaged(Violation::TooLarge { bytes, bytes_max }));
@@ -95,6 +92,14 @@ impl Files {
         match tokio::time::timeout(ATTEMPT_TIMEOUT, read).await {
             Ok(result) => result,
             Err(_) => Err(ReadError::Store(unanswered())),
+        }
+    }
+
+    /// One attempt to begin reading an object; `None` if there is none.
+    pub(crate) async fn open_once(&self, path: &Path) -> Result<Option<GetResult>, Error> {
+        match answered(self.store.get(path)).await {
+            Err(Error::NotFound { .. }) => Ok(None),
+            opened => opened.map(Some),
         }
     }
 
@@ -154,7 +159,7 @@ pub(crate) fn unavailable(action: &'static str, path: &Path, error: Error) -> Le
     LedgerError::Unavailable { action, path: path.to_string(), source: Arc::new(error) }
 }
 
-async fn answered<T>(attempt: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+pub(crate) async fn answered<T>(attempt: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
     tokio::time::timeout(ATTEMPT_TIMEOUT, attempt).await.unwrap_or_else(|_| Err(unanswered()))
 }
 

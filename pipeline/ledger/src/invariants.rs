@@ -74,9 +74,9 @@ impl ChainCheck {
             redacted: state.redacted(),
             blocks: live
                 .chain(kept)
-                .map(|(block, fate)| (block.id, (BlockMeta::clone(block), fate)))
+                .map(|(block, fate)| (block.id, (BlockMeta::clone(&block), fate)))
                 .collect(),
-            retired_before: state.retired().to_vec(),
+            retired_before: state.retired().iter().collect(),
             totals: state.totals(),
             ..Self::default()
         }
@@ -231,19 +231,17 @@ impl ChainCheck {
         }
         let superseded =
             self.blocks.iter().filter(|(_, (_, fate))| matches!(fate, Fate::Kept(_))).map(|(id, _)| *id);
-        let stated: HashSet<_> = state.superseded().iter().map(|block| block.id).collect();
+        let stated: HashSet<_> = state.superseded().ids().collect();
         if stated != superseded.collect() || state.superseded().len() != stated.len() {
             return differs("the superseded blocks of earlier generations");
         }
-        let stated: HashMap<_, _> = state.live().iter().map(|block| (block.id, block.as_ref())).collect();
+        let stated = state.live().to_vec();
+        let stated: HashMap<_, _> = stated.iter().map(|block| (block.id, block.as_ref())).collect();
         let live: HashMap<_, _> = self.live().map(|block| (block.id, block)).collect();
         if stated != live || state.live().len() != live.len() {
             return differs("its live blocks");
         }
-        if !state.live().is_sorted_by(|a, b| a.newest_first(b).is_lt()) {
-            return differs("the order of its blocks");
-        }
-        let stated: HashSet<_> = state.retired().iter().map(|retired| retired.block.id).collect();
+        let stated: HashSet<_> = state.retired().ids().collect();
         if stated != self.retired().collect() || state.retired().len() != stated.len() {
             return differs("its retired blocks");
         }

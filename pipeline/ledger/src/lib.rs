@@ -9,9 +9,11 @@
 //! happen and whatever responses are lost. The store must support create-only puts and read-after-write; listings may
 //! be stale.
 
+mod account;
 mod append;
 mod block_files;
 mod block_meta;
+mod blocks;
 mod chain;
 mod entry;
 mod error;
@@ -19,6 +21,7 @@ mod files;
 pub mod invariants;
 mod layout_file;
 mod layout_keeper;
+mod memory;
 mod metrics;
 mod operated;
 mod paths;
@@ -34,19 +37,22 @@ mod view;
 mod view_keeper;
 mod violation;
 
+pub use account::TooManyBlocks;
 pub use append::Appended;
 pub use block_files::delete_files;
 pub use block_meta::{BlockMeta, block_path, blocks_readme};
+pub use blocks::{Blocks, Retired, RetiredBlocks};
 pub use chain::{Chain, Remains};
 pub use entry::{Entry, EntryBody, Fingerprint, Proposal, Rejected, Truncation};
 pub use error::LedgerError;
 pub use layout_file::LayoutFile;
 pub use layout_keeper::LayoutKeeper;
+pub use memory::LedgerMemory;
 pub use metrics::Metrics;
 pub use paths::ledger_folder;
 pub use readme::write_blocks_readme;
 pub use retry::retry_after;
-pub use state::{PartitionState, RETIRED_KEEP, Retired, Totals};
+pub use state::{PartitionState, RETIRED_KEEP, Totals};
 pub use view::View;
 pub use view_keeper::ViewKeeper;
 pub use violation::Violation;

@@ -4,6 +4,7 @@
 //! Guarantee: an offset of a topic is always in the blocks of exactly one generation.
 
 use std::collections::{BTreeMap, HashSet};
+use std::ops::Deref;
 
 use vivace_model::{BlockId, Offset, OffsetRange, Sharding, TenantId};
 
@@ -26,9 +27,9 @@ pub(crate) struct Replay<'a> {
 impl Replay<'_> {
     /// Whether the new blocks cover exactly what the inputs covered: no remaining block has any of these offsets, and
     /// no input has others, unless it is abandoned.
-    pub(crate) fn check<'b>(
+    pub(crate) fn check(
         &self,
-        live: impl IntoIterator<Item = &'b BlockMeta>,
+        live: impl IntoIterator<Item = impl Deref<Target = BlockMeta>>,
         incarnation: u32,
         end: Offset,
     ) -> Result<(), Violation> {
@@ -178,7 +179,7 @@ mod tests {
         assert_eq!((state.generation(), state.incarnation(), state.end()), (1, 0, Offset(20)));
         let mut live = ids(state.live());
         live.sort_unstable();
-        assert_eq!((live, ids(state.superseded()), state.retired()), (vec![1, 3, 4], vec![2], &[][..]));
+        assert_eq!((live, ids(state.superseded()), state.retired().len()), (vec![1, 3, 4], vec![2], 0));
         let state = whole(&[&bodies[..], &[discarded(&[2])]].concat());
         assert!(state.superseded().is_empty());
         // A replay may go on beyond the end, as in an empty chain.

@@ -161,11 +161,12 @@ impl Writer {
     }
 
     fn compact(&mut self, state: &PartitionState) -> Option<EntryBody> {
-        let first = state.live().choose(&mut self.random)?;
+        let live = state.live().to_vec();
+        let first = live.choose(&mut self.random)?;
         if self.random.random_bool(0.2) {
             return Some(EntryBody::Expired { blocks: vec![first.id] });
         }
-        let same_tenant: Vec<_> = state.live().iter().filter(|block| block.tenant == first.tenant).collect();
+        let same_tenant: Vec<_> = live.iter().filter(|block| block.tenant == first.tenant).collect();
         let inputs: Vec<_> = same_tenant.sample(&mut self.random, 3).collect();
         let start = inputs.iter().map(|block| block.offsets.start.0).min()?;
         let end = inputs.iter().map(|block| block.offsets.end.0).max()?;

@@ -2,14 +2,20 @@
 //! Owns: when a snapshot is written, which ones are kept, which one is read.
 //! Does not own: the truth, which is in the entries. Without any usable snapshot reading only takes longer.
 
+mod decoder;
+
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use futures::TryStreamExt;
+use object_store::path::Path;
+use serde::Serialize;
 use tracing::{debug, info, warn};
 use vivace_model::{Partition, causes};
 
-use crate::entry::version_of;
-use crate::files::{Create, Files, unavailable};
+pub(crate) use self::decoder::Decoder;
+use self::decoder::SNAPSHOT_VERSION;
+use crate::files::{Create, Files, answered, unavailable};
 use crate::paths::ChainPaths;
+use crate::retry::Pauses;
 use crate::state::Folded;
 use crate::{LedgerError, PartitionState, Violation};
 
@@ -19,26 +25,21 @@ pub(crate) const SNAPSHOT_EVERY: u64 = 64;
 const SNAPSHOTS_KEPT: u64 = 8;
 /// Snapshots to try before the chain is read from its beginning.
 const SNAPSHOTS_TRIED: usize = 8;
-/// Largest snapshot that is read: ten thousand blocks take about 4 MB.
-const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
+/// Bytes of JSON that are decoded in one step.
+const STEP_BYTES: usize = 256 << 10;
+/// Memory of a step, as a multiple of its JSON: the buffer, the blocks, and their rows.
+const STEP_TIMES: usize = 3;
+/// A state takes at least this fraction of the size of its snapshot.
+const PACKED_ONE_IN: usize = 10;
+/// The usual size of a block in a snapshot, rounded up.
+const BLOCK_JSON_BYTES: usize = 400;
 /// From this size on, encoding and decoding take more than a millisecond and leave the async threads.
 const INLINE_BYTES_MAX: usize = 128 << 10;
-const INLINE_BLOCKS_MAX: usize = 256;
-
-/// Version of the snapshot format. Raise it with every change of the state, also with a field that is only added: older
-/// versions ignore it, and write snapshots without it. Only a field whose absence has a safe meaning needs none.
-const SNAPSHOT_VERSION: u32 = 1;
 
 #[derive(Serialize)]
 struct Written<'a> {
     version: u32,
     state: &'a Folded,
-}
-
-#[derive(Deserialize)]
-struct Read {
-    version: u32,
-    state: Folded,
 }
 
 /// What the snapshots say about a chain.
@@ -50,12 +51,13 @@ pub(crate) struct Newest {
     pub(crate) seen: u64,
 }
 
-/// Finds the newest readable snapshot.
+/// Finds the newest readable snapshot. `in_use` is a state of the chain: it replaces snapshots that are not newer.
 pub(crate) async fn newest(
     files: &Files,
     paths: &ChainPaths,
     topic: &str,
     partition: Partition,
+    mut in_use: Option<PartitionState>,
 ) -> Result<Newest, LedgerError> {
     let mut listed = Vec::with_capacity(SNAPSHOTS_TRIED + 1);
     files
@@ -71,6 +73,9 @@ pub(crate) async fn newest(
         .await?;
     let seen = listed.first().copied().unwrap_or(0);
     for sequence in listed {
+        if let Some(state) = in_use.take_if(|state| state.sequence() >= sequence) {
+            return Ok(Newest { state, seen });
+        }
         match read(files, paths, topic, partition, sequence).await {
             Ok(Some(state)) => return Ok(Newest { state, seen }),
             Ok(None) => debug!(topic, %partition, sequence, "listed snapshot is gone"),
@@ -84,7 +89,7 @@ pub(crate) async fn newest(
             Err(error) => return Err(error),
         }
     }
-    Ok(Newest { state: PartitionState::empty(topic, partition), seen })
+    Ok(Newest { state: PartitionState::counted(topic, partition, &files.memory.account), seen })
 }
 
 pub(crate) async fn read(
@@ -95,28 +100,40 @@ pub(crate) async fn read(
     sequence: u64,
 ) -> Result<Option<PartitionState>, LedgerError> {
     let path = paths.snapshot(sequence);
-    let Some(json) = files.read(&path, SNAPSHOT_BYTES_MAX).await? else {
-        return Ok(None);
-    };
-    let (inline, topic) = (json.len() <= INLINE_BYTES_MAX, topic.to_owned());
-    let state = compute(inline, move || decode(&json, &topic, partition, sequence)).await;
-    state.map(Some).map_err(|source| LedgerError::Corrupt { path: path.to_string(), source })
+    let mut pauses = Pauses::new();
+    loop {
+        match read_once(files, &path, Decoder::new(topic, partition, &files.memory.account), sequence).await {
+            Err(LedgerError::Unavailable { .. }) if pauses.wait().await => files.metrics.retries.inc(),
+            read => return read,
+        };
+    }
 }
 
-fn decode(
-    json: &[u8],
-    topic: &str,
-    partition: Partition,
+async fn read_once(
+    files: &Files,
+    path: &Path,
+    mut decoder: Decoder,
     sequence: u64,
-) -> Result<PartitionState, Violation> {
-    let parsed = serde_json::from_slice::<Read>(json);
-    // Check the version first: another format would only give an obscure parse error.
-    let version = parsed.as_ref().map_or_else(|_| version_of(json), |read| Some(read.version));
-    if let Some(found) = version.filter(|version| *version != SNAPSHOT_VERSION) {
-        return Err(Violation::Version { found });
+) -> Result<Option<PartitionState>, LedgerError> {
+    let failed = |error| unavailable("read", path, error);
+    let damaged = |source| LedgerError::Corrupt { path: path.to_string(), source };
+    let _turn = files.memory.turn_to_read().await;
+    let Some(object) = files.open_once(path).await.map_err(failed)? else { return Ok(None) };
+    let (account, bytes) = (&files.memory.account, usize::try_from(object.meta.size).unwrap_or(usize::MAX));
+    account.check_snapshot(bytes / PACKED_ONE_IN)?;
+    let _step = account.charge(bytes.min(STEP_BYTES) * STEP_TIMES);
+    let mut body = object.into_stream();
+    while let Some(received) = answered(body.try_next()).await.map_err(failed)? {
+        for piece in received.chunks(STEP_BYTES) {
+            decoder.pending.extend_from_slice(piece);
+            if decoder.pending.len() >= STEP_BYTES {
+                let step = move || decoder.decode_pending().map(|()| decoder);
+                decoder = vivace_compute::run(step).await.map_err(damaged)?;
+                account.check_snapshot(0)?;
+            }
+        }
     }
-    let read = parsed.map_err(|error| Violation::Unreadable { reason: error.to_string() })?;
-    PartitionState::restore(read.state, topic, partition, sequence)
+    compute(bytes, move || decoder.finish(sequence)).await.map(Some).map_err(damaged)
 }
 
 /// Writes the snapshot that is due after an append, and deletes the oldest. One attempt each: the next snapshot makes
@@ -145,8 +162,12 @@ pub(crate) async fn write(
     paths: &ChainPaths,
     state: &PartitionState,
 ) -> Result<(), LedgerError> {
-    let (inline, copy) = (state.live().len() + state.retired().len() <= INLINE_BLOCKS_MAX, state.clone());
-    let json = compute(inline, move || encode(&copy)).await;
+    let (bytes, copy) = (encoded_bytes(state), state.clone());
+    let _turn = files.memory.turn_to_write(bytes).await;
+    let _permit = files.memory.account.reserve_encoded(bytes).inspect_err(|_| {
+        files.metrics.snapshots_failed.inc();
+    })?;
+    let json = compute(bytes, move || encode(&copy)).await;
     let path = paths.snapshot(state.sequence());
     match files.create(&path, json).await {
         Create::Done => {
@@ -161,14 +182,21 @@ pub(crate) async fn write(
     Ok(())
 }
 
+/// An estimate.
+fn encoded_bytes(state: &PartitionState) -> usize {
+    (1 + state.live().len() + state.retired().len() + state.superseded().len()) * BLOCK_JSON_BYTES
+}
+
 fn encode(state: &PartitionState) -> Bytes {
     let written = Written { version: SNAPSHOT_VERSION, state: state.folded() };
-    serde_json::to_vec(&written).expect("a state has only string keys and plain values").into()
+    let mut json = Vec::with_capacity(encoded_bytes(state));
+    serde_json::to_writer(&mut json, &written).expect("a state has only string keys and plain values");
+    json.into()
 }
 
 /// Runs short CPU work inline and longer work off the async threads.
-async fn compute<T: Send + 'static>(inline: bool, work: impl FnOnce() -> T + Send + 'static) -> T {
-    if inline { work() } else { vivace_compute::run(work).await }
+async fn compute<T: Send + 'static>(bytes: usize, work: impl FnOnce() -> T + Send + 'static) -> T {
+    if bytes <= INLINE_BYTES_MAX { work() } else { vivace_compute::run(work).await }
 }
 
 #[cfg(test)]
@@ -176,7 +204,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::{TOPIC, block, expired, ingested, state_of};
+    use crate::testing::{block, decode, expired, ingested, state_of};
 
     fn state() -> PartitionState {
         state_of(&[ingested(vec![block(1, 0..10), block(2, 0..10)], 0..10), expired(&[2])])
@@ -185,14 +213,28 @@ mod tests {
     fn damaged(change: impl FnOnce(&mut serde_json::Value)) -> Violation {
         let mut json = serde_json::from_slice(&encode(&state())).unwrap();
         change(&mut json);
-        decode(json.to_string().as_bytes(), TOPIC, Partition(0), 2).unwrap_err()
+        decode(json.to_string().as_bytes(), 100).unwrap_err()
     }
 
     #[test]
-    fn a_snapshot_gives_its_state_back() {
-        let mut decoded = decode(&encode(&state()), TOPIC, Partition(0), 2).unwrap();
-        decoded.set_head(state().head().map(str::to_owned));
-        assert_eq!(decoded, state());
+    fn a_snapshot_gives_its_state_back_however_it_is_cut_and_formatted() {
+        let mut json: serde_json::Value = serde_json::from_slice(&encode(&state())).unwrap();
+        json["later"] = json!({"live": [1], "text": "\\\"}]\\"});
+        json["state"]["later"] = json!([{"live": [2]}]);
+        for json in [encode(&state()), format!("{json:#}").into()] {
+            for bytes in 1..json.len() {
+                let mut decoded = decode(&json, bytes).unwrap();
+                decoded.set_head(state().head().map(str::to_owned));
+                assert_eq!(decoded, state());
+                assert!(matches!(decode(&json[..bytes], 100), Err(Violation::Unreadable { .. })), "{bytes}");
+            }
+        }
+    }
+
+    #[test]
+    fn blocks_of_another_version_are_no_damage() {
+        let json = br#"{"version": 2, "state": {"live": [{"surprise": 1}]}}"#;
+        assert_eq!(decode(json, 100), Err(Violation::Version { found: 2 }));
     }
 
     /// An older version that ignores a new field would write snapshots without it. If this test fails, raise

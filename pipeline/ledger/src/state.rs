@@ -2,19 +2,21 @@
 //! Owns: the effect of each kind of entry. Does not own: whether an entry may follow (`rules`).
 
 mod redacted_tenants;
+mod restore;
 pub(crate) mod rules;
 mod salvage;
 
-use std::collections::HashSet;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use vivace_model::{Offset, OffsetRange, Partition, TenantId, UnixNanos};
+use serde::{Deserialize, Deserializer, Serialize};
+use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 
 use self::redacted_tenants::RedactedTenants;
-use crate::{BlockMeta, Entry, EntryBody, Fingerprint, Violation};
+pub(crate) use self::restore::List;
+use crate::account::Account;
+use crate::{BlockMeta, Blocks, Entry, EntryBody, Fingerprint, Retired, RetiredBlocks, Violation};
 
 /// How long a retired block stays in the state, by the times of entries, so that all readers fold alike. The grace
 /// period of its file must be shorter, or compactors would not know about the file.
@@ -35,10 +37,10 @@ pub(crate) struct Folded {
     head: Option<String>,
     end: Offset,
     totals: Totals,
-    /// Sorted by [`BlockMeta::newest_first`].
-    live: Vec<Arc<BlockMeta>>,
-    /// In the order in which they were retired.
-    retired: Vec<Retired>,
+    #[serde(deserialize_with = "emptied")]
+    live: Blocks,
+    #[serde(deserialize_with = "emptied")]
+    retired: RetiredBlocks,
     #[serde(default)]
     generation: u32,
     #[serde(default)]
@@ -50,18 +52,24 @@ pub(crate) struct Folded {
     redacted: Option<OffsetRange>,
     #[serde(default, skip_serializing_if = "RedactedTenants::is_empty")]
     redacted_tenants: RedactedTenants,
-    /// Superseded blocks of earlier generations, in the order in which they were replaced.
-    #[serde(default, rename = "kept")]
-    superseded: Vec<Arc<BlockMeta>>,
+    /// Superseded blocks of earlier generations.
+    #[serde(default, rename = "kept", deserialize_with = "emptied")]
+    superseded: Blocks,
 }
 
-/// A block that was replaced or expired. Its file is still readable for the grace period.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Retired {
-    /// The block.
-    pub block: Arc<BlockMeta>,
-    /// When the entry that retired it was written.
-    pub at: UnixNanos,
+/// The decoder of snapshots has taken the blocks out of the list.
+fn emptied<'de, D: Deserializer<'de>, T: Default>(list: D) -> Result<T, D::Error> {
+    <[(); 0]>::deserialize(list).map(|[]| T::default())
+}
+
+/// Refers to a state without keeping it in memory.
+#[derive(Debug)]
+pub(crate) struct WeakState(Weak<Folded>);
+
+impl WeakState {
+    pub(crate) fn upgrade(&self) -> Option<PartitionState> {
+        self.0.upgrade().map(PartitionState)
+    }
 }
 
 /// Totals since the beginning of the chain.
@@ -81,6 +89,11 @@ impl PartitionState {
     /// The state of a chain without entries.
     #[must_use]
     pub fn empty(topic: &str, partition: Partition) -> Self {
+        Self::counted(topic, partition, &Account::default())
+    }
+
+    /// The same; the account counts it and all states that follow from it.
+    pub(crate) fn counted(topic: &str, partition: Partition, account: &Account) -> Self {
         Self(Arc::new(Folded {
             topic: topic.to_owned(),
             partition,
@@ -88,14 +101,14 @@ impl PartitionState {
             head: None,
             end: Offset::ZERO,
             totals: Totals::default(),
-            live: Vec::new(),
-            retired: Vec::new(),
+            live: Blocks::new(account),
+            retired: RetiredBlocks(Blocks::new(account)),
             generation: 0,
             incarnation: 0,
             last: None,
             redacted: None,
             redacted_tenants: RedactedTenants::default(),
-            superseded: Vec::new(),
+            superseded: Blocks::new(account),
         }))
     }
 
@@ -140,15 +153,15 @@ impl PartitionState {
         self.0.end
     }
 
-    /// The blocks with all spans below the end, newest first.
+    /// The blocks with all spans below the end.
     #[must_use]
-    pub fn live(&self) -> &[Arc<BlockMeta>] {
+    pub fn live(&self) -> &Blocks {
         &self.0.live
     }
 
-    /// Blocks replaced or expired in the last hour or so, longest retired first.
+    /// Blocks replaced or expired in the last hour or so.
     #[must_use]
-    pub fn retired(&self) -> &[Retired] {
+    pub fn retired(&self) -> &RetiredBlocks {
         &self.0.retired
     }
 
@@ -185,7 +198,7 @@ impl PartitionState {
 
     /// Blocks that a replay replaced. Queries do not use them; their files stay until an operator discards them.
     #[must_use]
-    pub fn superseded(&self) -> &[Arc<BlockMeta>] {
+    pub fn superseded(&self) -> &Blocks {
         &self.0.superseded
     }
 
@@ -197,15 +210,24 @@ impl PartitionState {
 
     /// The live blocks of a tenant that can hold spans of `[range.start, range.end)`, newest first; of any time if no
     /// range is given.
-    pub fn blocks<'a>(
-        &'a self,
-        tenant: &'a TenantId,
+    pub fn blocks(
+        &self,
+        tenant: &TenantId,
         range: Option<Range<UnixNanos>>,
-    ) -> impl Iterator<Item = &'a Arc<BlockMeta>> + 'a {
-        let range = range.unwrap_or(UnixNanos(0)..UnixNanos(u64::MAX));
-        // The list is sorted by `end_max`, so that all blocks after the first too old one are too old.
-        let young = self.live().partition_point(|block| block.end_max >= range.start);
-        self.live()[..young].iter().filter(move |block| block.overlaps(&range) && block.tenant == *tenant)
+    ) -> impl Iterator<Item = Arc<BlockMeta>> + Send + use<'_> {
+        self.live().of(tenant, &range.unwrap_or(UnixNanos(0)..UnixNanos(u64::MAX)))
+    }
+
+    /// The shardings of the live blocks of a tenant.
+    #[must_use]
+    pub fn shardings(&self, tenant: &TenantId) -> Vec<Sharding> {
+        self.live().shardings(tenant)
+    }
+
+    /// Whether a block is live, retired or superseded.
+    #[must_use]
+    pub fn names(&self, id: BlockId) -> bool {
+        self.live().contains(id) || self.retired().contains(id) || self.superseded().contains(id)
     }
 
     /// The state after one more entry.
@@ -218,7 +240,7 @@ impl PartitionState {
         Ok(next)
     }
 
-    /// [`Self::apply`] in place; copies the lists only if someone else holds the same state. Unchanged on error.
+    /// [`Self::apply`] in place. Unchanged on error.
     pub(crate) fn fold(&mut self, entry: &Entry) -> Result<(), Violation> {
         rules::check(self, entry)?;
         Arc::make_mut(&mut self.0).add(entry);
@@ -229,32 +251,8 @@ impl PartitionState {
         &self.0
     }
 
-    /// Restores a state from a snapshot, if it is valid for the chain.
-    pub(crate) fn restore(
-        mut folded: Folded,
-        topic: &str,
-        partition: Partition,
-        sequence: u64,
-    ) -> Result<Self, Violation> {
-        if folded.topic != topic || folded.partition != partition {
-            return Err(Violation::OtherPartition { topic: folded.topic, partition: folded.partition });
-        }
-        if folded.sequence != sequence {
-            return Err(Violation::Snapshot { sequence, what: "its number" });
-        }
-        let mut ids = HashSet::with_capacity(folded.live.len());
-        let retired = folded.retired.iter().map(|retired| &retired.block);
-        for block in folded.live.iter().chain(retired).chain(&folded.superseded) {
-            let offsets = rules::offsets_of(block, folded.incarnation, folded.end);
-            rules::check_block(block, partition, offsets)?;
-            if !ids.insert(block.id) {
-                return Err(Violation::RepeatedBlock { id: block.id });
-            }
-        }
-        // An earlier release has written the snapshot.
-        folded.redacted_tenants.unknown |= folded.redacted.is_some() && folded.redacted_tenants.is_empty();
-        folded.live.sort_unstable_by(|a, b| a.newest_first(b));
-        Ok(Self(Arc::new(folded)))
+    pub(crate) fn downgrade(&self) -> WeakState {
+        WeakState(Arc::downgrade(&self.0))
     }
 }
 
@@ -264,22 +262,15 @@ impl Folded {
         self.head = Some(entry.writer.clone());
         self.note_redacted(&entry.body);
         self.retire(entry);
-        for block in entry.body.added() {
-            self.insert(Arc::new(block.clone()));
-        }
+        self.live.insert(entry.body.added());
         self.advance(&entry.body);
         self.totals.add(&entry.body);
-    }
-
-    fn insert(&mut self, block: Arc<BlockMeta>) {
-        let place = self.live.partition_point(|live| live.newest_first(&block).is_lt());
-        self.live.insert(place, block);
     }
 
     /// Must run before the inputs are removed.
     fn note_redacted(&mut self, body: &EntryBody) {
         let EntryBody::Redacted { inputs, .. } = body else { return };
-        let blocks: Vec<_> = self.live.iter().filter(|block| inputs.contains(&block.id)).collect();
+        let blocks: Vec<_> = inputs.iter().filter_map(|id| self.live.get(*id)).collect();
         self.redacted_tenants.known.extend(blocks.iter().map(|block| block.tenant.clone()));
         // A salvage may lack the entries that listed the inputs.
         self.redacted_tenants.unknown |= blocks.len() < inputs.len();
@@ -291,22 +282,13 @@ impl Folded {
     }
 
     fn retire(&mut self, entry: &Entry) {
-        self.retired.retain(|retired| entry.written.since(retired.at) <= RETIRED_KEEP);
-        let removed: HashSet<_> = entry.body.removed().iter().collect();
-        if removed.is_empty() {
-            return;
+        self.retired.forget(&|at| entry.written.since(at) > RETIRED_KEEP);
+        let removed = self.live.remove(entry.body.removed());
+        if matches!(entry.body, EntryBody::Replayed { .. }) {
+            self.superseded.insert(removed.iter().map(AsRef::as_ref));
+        } else {
+            self.retired.insert(removed.into_iter().map(|block| Retired { block, at: entry.written }));
         }
-        let replayed = matches!(entry.body, EntryBody::Replayed { .. });
-        let (retired, superseded) = (&mut self.retired, &mut self.superseded);
-        self.live.retain(|block| {
-            let stays = !removed.contains(&block.id);
-            match (stays, replayed) {
-                (true, _) => {}
-                (false, true) => superseded.push(Arc::clone(block)),
-                (false, false) => retired.push(Retired { block: Arc::clone(block), at: entry.written }),
-            }
-            stays
-        });
     }
 
     /// Moves the end, with the generation and incarnation.
@@ -334,10 +316,7 @@ impl Folded {
                 self.last = None;
                 self.redacted = None;
             }
-            EntryBody::Discarded { blocks } => {
-                let discarded: HashSet<_> = blocks.iter().collect();
-                self.superseded.retain(|block| !discarded.contains(&block.id));
-            }
+            EntryBody::Discarded { blocks } => drop(self.superseded.remove(blocks)),
             EntryBody::Compacted { .. } | EntryBody::Expired { .. } | EntryBody::Redacted { .. } => {}
         }
     }
@@ -370,7 +349,7 @@ impl Totals {
 mod tests {
     use super::*;
     use crate::Rejected;
-    use crate::testing::{WRITTEN, block, compacted, entry, expired, ids, ingested, lost, state_of};
+    use crate::testing::{WRITTEN, block, compacted, entry, expired, ids, ingested, lost, numbers, state_of};
 
     #[test]
     fn entries_fold_into_the_state() {
@@ -387,8 +366,7 @@ mod tests {
         assert_eq!(state.sequence(), 6);
         assert_eq!(state.end(), Offset(60));
         assert_eq!(ids(state.live()), [4]);
-        let retired: Vec<_> = state.retired().iter().map(|retired| Arc::clone(&retired.block)).collect();
-        assert_eq!(ids(&retired), [2, 1, 3]);
+        assert_eq!(ids(&state.retired().0), [3, 2, 1]);
         let expected = Totals { lost_ranges: 1, lost_offsets: 30, rejected_records: 1, rejected_spans: 3 };
         assert_eq!(state.totals(), expected);
     }
@@ -413,13 +391,6 @@ mod tests {
     }
 
     #[test]
-    fn blocks_are_shared_between_states() {
-        let old = state_of(&[ingested(vec![block(1, 0..10)], 0..10)]);
-        let new = old.apply(&entry(2, lost(10..11))).unwrap();
-        assert!(Arc::ptr_eq(&old.live()[0], &new.live()[0]));
-    }
-
-    #[test]
     fn retired_blocks_leave_by_the_clock_of_the_entries() {
         let state = state_of(&[ingested(vec![block(1, 0..10)], 0..10), expired(&[1])]);
         let at = |sequence, after: Duration| Entry {
@@ -429,7 +400,7 @@ mod tests {
         let kept = state.apply(&at(3, RETIRED_KEEP)).unwrap();
         assert_eq!(kept.retired().len(), 1);
         let dropped = kept.apply(&at(4, RETIRED_KEEP + Duration::from_nanos(1))).unwrap();
-        assert_eq!(dropped.retired(), []);
+        assert!(dropped.retired().is_empty());
         // A clock that lags behind must not drop anything.
         let early = Entry { written: UnixNanos(0), ..entry(3, lost(10..11)) };
         assert_eq!(state.apply(&early).unwrap().retired().len(), 1);
@@ -454,7 +425,7 @@ mod tests {
         let tenant = "a".parse().unwrap();
         let found = |range: Option<Range<u64>>| {
             let range = range.map(|range| UnixNanos(range.start)..UnixNanos(range.end));
-            ids(&state.blocks(&tenant, range).cloned().collect::<Vec<_>>())
+            numbers(state.blocks(&tenant, range))
         };
         assert_eq!(found(None), [4, 2, 3, 1]);
         assert_eq!(found(Some(150..1000)), [4, 2, 3]);

@@ -7,8 +7,10 @@ use vivace_model::{BlockId, ManualClock, Offset, OffsetRange, Partition, Shardin
 
 use object_store::ObjectStore;
 
+use crate::account::Account;
 use crate::entry::ENTRY_VERSION;
-use crate::{BlockMeta, Chain, Entry, EntryBody, PartitionState, Proposal};
+use crate::snapshots::Decoder;
+use crate::{BlockMeta, Blocks, Chain, Entry, EntryBody, PartitionState, Proposal, Violation};
 
 pub(crate) const TOPIC: &str = "vivace.spans";
 /// When all entries are written.
@@ -96,11 +98,24 @@ pub(crate) fn state_of(bodies: &[EntryBody]) -> PartitionState {
     state
 }
 
-/// The numbers that the blocks were made from.
-pub(crate) fn ids(blocks: &[Arc<BlockMeta>]) -> Vec<u64> {
-    let number =
-        |block: &Arc<BlockMeta>| (0..100).find(|&number| block_id(number) == block.id).expect("below 100");
-    blocks.iter().map(number).collect()
+/// The numbers that the blocks were made from, newest first.
+pub(crate) fn ids(blocks: &Blocks) -> Vec<u64> {
+    numbers(blocks.to_vec())
+}
+
+pub(crate) fn numbers(blocks: impl IntoIterator<Item = Arc<BlockMeta>>) -> Vec<u64> {
+    let number = |id| (0..100).find(|&number| block_id(number) == id).expect("below 100");
+    blocks.into_iter().map(|block| number(block.id)).collect()
+}
+
+/// The state in a snapshot after entry 2, which arrives in pieces of this size.
+pub(crate) fn decode(json: &[u8], piece_bytes: usize) -> Result<PartitionState, Violation> {
+    let mut decoder = Decoder::new(TOPIC, Partition(0), &Account::default());
+    for piece in json.chunks(piece_bytes) {
+        decoder.decode_pending()?;
+        decoder.pending.extend(piece);
+    }
+    decoder.finish(2)
 }
 
 /// The chain of partition 0, on a clock that stands.

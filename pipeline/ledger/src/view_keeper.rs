@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, Notify};
 use vivace_model::{Clock, Partition};
 
 use crate::paths::ChainPaths;
-use crate::{Chain, LedgerError, Metrics, PartitionState, View, Violation};
+use crate::{Chain, LedgerError, LedgerMemory, Metrics, PartitionState, View, Violation};
 
 /// Partitions read concurrently.
 const PARTITIONS_AT_ONCE: usize = 16;
@@ -30,6 +30,7 @@ pub struct ViewKeeper {
     store: Arc<dyn ObjectStore>,
     clock: Arc<dyn Clock>,
     metrics: Metrics,
+    memory: LedgerMemory,
     slots: Arc<RwLock<Vec<Arc<Slot>>>>,
 }
 
@@ -70,7 +71,23 @@ impl ViewKeeper {
         clock: Arc<dyn Clock>,
         metrics: Metrics,
     ) -> Self {
-        let keeper = Self { topic: topic.into(), store, clock, metrics, slots: Arc::default() };
+        let keeper = Self {
+            topic: topic.into(),
+            store,
+            clock,
+            metrics,
+            memory: LedgerMemory::default(),
+            slots: Arc::default(),
+        };
+        keeper.grow(partitions);
+        keeper
+    }
+
+    /// A new keeper of the same partitions, whose states are in this memory: see [`Chain::with_memory`].
+    #[must_use]
+    pub fn with_memory(self, memory: LedgerMemory) -> Self {
+        let partitions = self.slots.read().len() as u32;
+        let keeper = Self { memory, slots: Arc::default(), ..self };
         keeper.grow(partitions);
         keeper
     }
@@ -81,8 +98,8 @@ impl ViewKeeper {
         for partition in (0..partitions).skip(slots.len()).map(Partition) {
             let chain = Chain::new(Arc::clone(&self.store), &self.topic, partition, Arc::clone(&self.clock));
             slots.push(Arc::new(Slot {
-                chain: chain.with_metrics(self.metrics.clone()),
-                newest: RwLock::new(PartitionState::empty(&self.topic, partition)),
+                chain: chain.with_metrics(self.metrics.clone()).with_memory(self.memory.clone()),
+                newest: RwLock::new(PartitionState::counted(&self.topic, partition, &self.memory.account)),
                 changes: Notify::new(),
                 begun: 0.into(),
                 last: Mutex::new(LastRead { number: 0, result: Ok(()), loaded: false }),

@@ -104,10 +104,9 @@ impl Governor {
     /// Reserves memory, and waits for it as long as needed. A request above the part's limit gets the whole limit, once
     /// nothing else uses it. A long wait is logged once: `what` is waiting for memory. Cancel-safe.
     pub async fn reserve_patiently(self: &Arc<Self>, part: Part, bytes: usize, what: &str) -> Permit {
-        let bytes = bytes.min(self.most(part));
         let mut logged = false;
         loop {
-            match self.reserve_waiting(part, bytes, LOG_AFTER).await {
+            match self.reserve_waiting(part, bytes.min(self.most(part)), LOG_AFTER).await {
                 Ok(permit) => return permit,
                 Err(short) if !logged => warn!(error = causes(&short), "{what} is waiting for memory"),
                 Err(_) => {}
@@ -167,12 +166,15 @@ impl Governor {
         bytes > self.most(part)
     }
 
-    /// The most that a part can have at once, in bytes: its ceiling, or the budget without the guarantees of others.
+    /// The most that a part can have at once, in bytes: its ceiling, or the budget without the guarantees of others
+    /// and without the ledger, which does not return its memory.
     #[must_use]
     pub fn most(&self, part: Part) -> usize {
         let guaranteed = Part::ALL.into_iter().filter(|other| *other != part);
         let guaranteed: usize = guaranteed.map(|other| self.shares.of(other).guaranteed).sum();
-        self.shares.of(part).ceiling.min(self.shares.budget() - guaranteed)
+        let ledger = if part == Part::Ledger { 0 } else { self.used(Part::Ledger) };
+        let share = self.shares.of(part);
+        share.ceiling.min((self.shares.budget() - guaranteed).saturating_sub(ledger).max(share.guaranteed))
     }
 
     fn refuse(&self, part: Part, bytes: usize, fit: Fit) -> MemoryExhausted {

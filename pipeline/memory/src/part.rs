@@ -22,6 +22,8 @@ named_enum! {
         Answers = "answers",
         /// Series of the metrics-generator, and the spans that it knows.
         Series = "series",
+        /// The lists of blocks in the states of the ledger, such as the View.
+        Ledger = "ledger",
         /// Caches. They shrink before any other part is refused memory.
         Caches = "caches",
     }

@@ -27,6 +27,8 @@ pub enum Claim {
     Guaranteed,
     /// A quarter is always available, the rest if other parts leave it: for queries, merges and caches.
     Elastic,
+    /// Nothing is set aside, and up to half of what is not guaranteed may be used: for what is small in most processes.
+    Spare,
 }
 
 /// What a stage's settings demand for a part.
@@ -132,7 +134,7 @@ impl Shares {
 
     fn hand_out(&mut self, demands: &[Demand]) {
         let mut elastic = [0; Part::COUNT];
-        for demand in demands {
+        for demand in demands.iter().filter(|demand| demand.claim != Claim::Spare) {
             let bytes = self.scaled(ByteSize(demand.bytes), demand.claim).as_usize();
             let share = &mut self.parts[demand.part.index()];
             share.ceiling = share.ceiling.saturating_add(bytes);
@@ -142,6 +144,7 @@ impl Shares {
                     share.guaranteed += bytes / 100 * ELASTIC_GUARANTEED_PERCENT;
                     elastic[demand.part.index()] += bytes;
                 }
+                Claim::Spare => {}
             }
         }
         // If settings were scaled down, an elastic part may use more than its share while others leave it, but never
@@ -154,6 +157,10 @@ impl Shares {
             let settings = settings.map(|demand| demand.bytes).fold(0, u64::saturating_add);
             let (share, own) = (&mut self.parts[part.index()], elastic[part.index()]);
             share.ceiling += ByteSize(settings).as_usize().min(pool).saturating_sub(own);
+        }
+        let spare = (self.budget - self.parts.iter().map(|share| share.guaranteed).sum::<usize>()) / 2;
+        for demand in demands.iter().filter(|demand| demand.claim == Claim::Spare) {
+            self.parts[demand.part.index()].ceiling = ByteSize(demand.bytes).as_usize().min(spare);
         }
     }
 
@@ -173,7 +180,7 @@ impl Shares {
     const fn pool(&self, claim: Claim) -> Pool {
         match claim {
             Claim::Guaranteed => self.guaranteed,
-            Claim::Elastic => self.elastic,
+            Claim::Elastic | Claim::Spare => self.elastic,
         }
     }
 

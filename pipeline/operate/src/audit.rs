@@ -130,8 +130,8 @@ impl Auditor {
         report: &mut PartitionReport,
     ) -> Result<(), OperateError> {
         let at_once = if self.options.deep { BLOCKS_AT_ONCE_DEEP } else { BLOCKS_AT_ONCE };
-        let looks = stream::iter(state.live()).map(|block| async move {
-            let looked = block::look(&self.bucket, &self.reader, block, self.options.deep).await;
+        let looks = stream::iter(state.live().iter()).map(|block| async move {
+            let looked = block::look(&self.bucket, &self.reader, &block, self.options.deep).await;
             (block.id, looked)
         });
         let wrong: Vec<(BlockId, Result<Vec<String>, OperateError>)> = looks
@@ -147,7 +147,7 @@ impl Auditor {
         }
         let now = chain.refresh(state).await?;
         for (id, looked) in wrong {
-            if !now.live().iter().any(|block| block.id == id) {
+            if !now.live().contains(id) {
                 continue;
             }
             match looked {
@@ -172,11 +172,11 @@ impl Auditor {
         let now = self.bucket.clock.now();
         let retired = state.retired().iter().filter(|retired| now.since(retired.at) < self.options.grace);
         let retired = retired.filter(|retired| !report.redacted.contains(&retired.block.id));
-        let retired = retired.map(|retired| (&retired.block, "which was replaced within the grace period,"));
+        let retired = retired.map(|retired| (retired.block, "which was replaced within the grace period,"));
         let superseded =
             state.superseded().iter().map(|block| (block, "which is kept of an earlier generation,"));
         let looks = stream::iter(retired.chain(superseded)).map(|(block, which)| async move {
-            let gone = !self.is_there(block).await?;
+            let gone = !self.is_there(&block).await?;
             Ok::<_, OperateError>(gone.then_some((block.id, which)))
         });
         let gone: Vec<Option<_>> = looks.buffer_unordered(BLOCKS_AT_ONCE).try_collect().await?;
@@ -184,7 +184,7 @@ impl Auditor {
             return Ok(());
         }
         let newest = chain.refresh(state).await?;
-        let keeps = |state: &PartitionState, id| state.superseded().iter().any(|block| block.id == id);
+        let keeps = |state: &PartitionState, id| state.superseded().contains(id);
         for (id, which) in gone.into_iter().flatten() {
             let was_discarded = keeps(state, id) && !keeps(&newest, id);
             if !was_discarded {

@@ -18,10 +18,10 @@ pub struct BlockFilter {
 /// The live blocks, sorted by the end of their latest span, newest first.
 #[must_use]
 pub fn live_blocks(states: &[PartitionState], filter: &BlockFilter) -> Vec<Arc<BlockMeta>> {
-    let all = states.iter().flat_map(PartitionState::live);
+    let all = states.iter().flat_map(|state| state.live().iter());
     let of_tenant = all.filter(|block| filter.tenant.as_ref().is_none_or(|tenant| block.tenant == *tenant));
     let in_time = of_tenant.filter(|block| filter.range.as_ref().is_none_or(|range| block.overlaps(range)));
-    let mut blocks: Vec<_> = in_time.map(Arc::clone).collect();
+    let mut blocks: Vec<_> = in_time.collect();
     blocks.sort_by(|a, b| b.end_max.cmp(&a.end_max).then_with(|| b.id.cmp(&a.id)));
     blocks
 }

@@ -119,9 +119,9 @@ impl Redactor {
     ) -> LocalBoxFuture<'a, Result<Redaction, OperateError>> {
         Box::pin(async move {
             let states = self.bucket.states(None).await?;
-            let of_tenant = |block: &&Arc<BlockMeta>| tenant.is_none_or(|tenant| block.tenant == *tenant);
+            let of_tenant = |block: &Arc<BlockMeta>| tenant.is_none_or(|tenant| block.tenant == *tenant);
             let blocks: Vec<_> =
-                states.iter().flat_map(|state| state.live()).filter(of_tenant).map(Arc::clone).collect();
+                states.iter().flat_map(|state| state.live().to_vec()).filter(of_tenant).collect();
             let ids = match target {
                 Target::Query(query) => self.matching(query, &blocks).await?,
                 Target::Traces(traces) => {
@@ -153,7 +153,7 @@ impl Redactor {
                 if let Some(refusal) = refusal(&states) {
                     return Err(OperateError::Refused(refusal));
                 }
-                let blocks: Vec<_> = states.iter().flat_map(|state| state.live()).map(Arc::clone).collect();
+                let blocks: Vec<_> = states.iter().flat_map(|state| state.live().to_vec()).collect();
                 let affected = self.affected(&done.ids, &blocks).await?;
                 if affected.is_empty() {
                     return Ok(Redaction { entries: newest_entries(&states), ..done });

@@ -139,7 +139,7 @@ impl Rig {
         let store = Arc::clone(&self.bucket.store);
         let reader = BlockReader::new(store, ReaderConfig::default(), Metrics::default());
         let mut spans = 0;
-        for block in self.state().await.live() {
+        for block in &self.state().await.live().to_vec() {
             let id = TraceId::from_bytes(trace_id(number));
             let rows = reader.trace(&block.path(), block.bytes, &id).await.unwrap();
             let found = to_traces_data(&rows.batches).unwrap();

@@ -34,6 +34,8 @@ pub struct Dependencies {
     pub metrics: Metrics,
     /// Metrics of the ledger.
     pub ledger_metrics: vivace_ledger::Metrics,
+    /// The states of the ledger in this process.
+    pub ledger_memory: vivace_ledger::LedgerMemory,
 }
 
 /// The clock behind the store's timestamps.

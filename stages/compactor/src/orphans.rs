@@ -5,7 +5,7 @@
 //! file, and if no chain of any topic in the store named it after it was listed. Anything unknown in these folders
 //! stops the search. Files that a lost ledger may have named stay until an operator deletes them.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::TryStreamExt;
@@ -14,6 +14,7 @@ use object_store::{ObjectMeta, ObjectStore};
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 use vivace_ledger::{Chain, EntryBody, LedgerError, delete_files};
+use vivace_memory::{Part, Permit};
 use vivace_model::{BlockId, Partition, UnixNanos};
 use vivace_runtime::caught;
 
@@ -27,6 +28,15 @@ pub(crate) const ORPHANS_MAX: usize = 100_000;
 #[derive(Debug)]
 pub(crate) struct Orphans {
     shared: Arc<Shared>,
+}
+
+/// All blocks that the chains of the store name.
+struct Named {
+    /// Sorted.
+    ids: Vec<BlockId>,
+    /// Until when a chain may have named others that it forgot.
+    forgotten_until: UnixNanos,
+    _permit: Permit,
 }
 
 impl Orphans {
@@ -75,7 +85,7 @@ impl Orphans {
         let now = self.shared.dependencies.clock.now();
         let age_min = self.shared.config.orphan_age_min;
         // Only files that no chain names count against the limit.
-        let (named, forgotten_until) = self.named().await?;
+        let named = self.named().await?;
         let (mut old, mut newest) = (Vec::new(), UnixNanos(0));
         let mut files = self.shared.dependencies.store.list(Some(&Path::from("blocks")));
         while let Some(file) = files.try_next().await.map_err(list)? {
@@ -85,8 +95,8 @@ impl Orphans {
             let made = made(&file, id);
             newest = newest.max(made);
             if now.since(made) > age_min
-                && made > forgotten_until
-                && !named.contains(&id)
+                && made > named.forgotten_until
+                && named.ids.binary_search(&id).is_err()
                 && old.len() < limit
             {
                 old.push((id, made, file.location));
@@ -99,14 +109,14 @@ impl Orphans {
             return Ok(Vec::new());
         }
         // Read the chains again, so that blocks that were listed meanwhile stay.
-        let (named, forgotten_until) = self.named().await?;
-        old.retain(|(id, made, _)| !named.contains(id) && *made > forgotten_until);
+        let named = self.named().await?;
+        old.retain(|(id, made, _)| named.ids.binary_search(id).is_err() && *made > named.forgotten_until);
         Ok(old.into_iter().map(|(_, _, path)| path).collect())
     }
 
-    /// All blocks that the chains of the store name, and until when a chain may have named others that it forgot.
-    async fn named(&self) -> Result<(HashSet<BlockId>, UnixNanos), CompactorError> {
-        let (mut named, mut forgotten_until) = (HashSet::new(), UnixNanos(0));
+    async fn named(&self) -> Result<Named, CompactorError> {
+        let (mut ids, mut forgotten_until) = (Vec::new(), UnixNanos(0));
+        let mut permit = self.shared.dependencies.memory.empty(Part::Ledger);
         for (topic, partition) in self.chains().await? {
             let dependencies = &self.shared.dependencies;
             let chain = Chain::new(
@@ -114,14 +124,19 @@ impl Orphans {
                 &topic,
                 partition,
                 Arc::clone(&dependencies.clock),
-            );
+            )
+            .with_memory(dependencies.ledger_memory.clone());
             let state = chain.load().await?;
             forgotten_until = forgotten_until.max(forgetful_start(&chain).await?.unwrap_or(UnixNanos(0)));
             // Superseded blocks stay until an operator discards them.
-            named.extend(state.live().iter().chain(state.superseded()).map(|block| block.id));
-            named.extend(state.retired().iter().map(|retired| retired.block.id));
+            ids.extend(state.live().ids().chain(state.superseded().ids()).chain(state.retired().ids()));
+            permit.force_resize(size_of_val(ids.as_slice()));
         }
-        Ok((named, forgotten_until))
+        let sort = move || {
+            ids.sort_unstable();
+            Named { ids, forgotten_until, _permit: permit }
+        };
+        Ok(vivace_compute::run(sort).await)
     }
 
     /// All chains of the store: the listed ones, and our own even if the listing is stale.

@@ -28,7 +28,7 @@ pub(crate) struct Shared {
     pub(crate) dependencies: Dependencies,
     pub(crate) reader: BlockReader,
     pub(crate) clock_guard: ClockGuard,
-    /// Limits concurrent merges.
+    /// Limits concurrent batches of merges.
     pub(crate) merges: Semaphore,
     /// Blocks that are set aside.
     pub(crate) set_aside: SetAsideBlocks,
@@ -88,9 +88,10 @@ impl Shared {
     }
 
     pub(crate) fn chain(&self, partition: Partition) -> Chain {
-        let Dependencies { store, clock, ledger_metrics, .. } = &self.dependencies;
+        let Dependencies { store, clock, ledger_metrics, ledger_memory, .. } = &self.dependencies;
         Chain::new(Arc::clone(store), &self.topics.spans, partition, Arc::clone(clock))
             .with_metrics(ledger_metrics.clone())
+            .with_memory(ledger_memory.clone())
     }
 }
 

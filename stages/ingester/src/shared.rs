@@ -35,6 +35,8 @@ pub struct Dependencies {
     pub metrics: Metrics,
     /// Metrics of the ledger.
     pub ledger_metrics: vivace_ledger::Metrics,
+    /// The states of the ledger in this process.
+    pub ledger_memory: vivace_ledger::LedgerMemory,
 }
 
 impl Dependencies {
@@ -49,6 +51,7 @@ impl Dependencies {
             memory: Arc::clone(&self.memory),
             metrics: self.metrics.build.clone(),
             ledger_metrics: self.ledger_metrics.clone(),
+            ledger_memory: self.ledger_memory.clone(),
         }
     }
 }

@@ -156,7 +156,7 @@ impl Rig {
         let store = Arc::clone(self.store.inner());
         let reader = BlockReader::new(store, ReaderConfig::default(), vivace_block::Metrics::default());
         let mut numbers = Vec::new();
-        for block in self.state().await.live() {
+        for block in &self.state().await.live().to_vec() {
             let id = TraceId::from_bytes(TRACE);
             let rows = reader.trace(&block.path(), block.bytes, &id).await.unwrap();
             let found = to_traces_data(&rows.batches).unwrap();
@@ -322,6 +322,7 @@ impl RigParts<'_> {
             memory: Arc::clone(self.memory),
             metrics: self.metrics.clone(),
             ledger_metrics: vivace_ledger::Metrics::default(),
+            ledger_memory: vivace_ledger::LedgerMemory::default(),
         }
     }
 

@@ -18,10 +18,12 @@ use tokio_util::sync::CancellationToken;
 use tonic::Request;
 use vivace_allocator as _;
 use vivace_ingester::{Config, Dependencies, Ingester, Metrics, Random, RecentData};
+use vivace_ledger::{BlockMeta, Chain, EntryBody, LedgerMemory, Proposal};
 use vivace_log::memory::{MemoryHandle, MemoryLog};
 use vivace_log::{Log, NewRecord, TopicsConfig};
 use vivace_memory::{Governor, Part};
-use vivace_model::{ByteSize, ManualClock, Offset, Partition, UnixNanos};
+use vivace_model::block::{BlockStats, Description};
+use vivace_model::{BlockId, ByteSize, ManualClock, Offset, OffsetRange, Partition, Sharding, UnixNanos};
 use vivace_proto::internal::RecentTraceRequest;
 use vivace_proto::internal::recent_server::Recent;
 use vivace_runtime::Readiness;
@@ -76,6 +78,7 @@ impl Rig {
             memory: Arc::clone(&memory),
             metrics: Metrics::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
+            ledger_memory: LedgerMemory::default(),
         };
         let check = Readiness::new(CancellationToken::new()).check("ingester");
         let block = BlockConfig::default();
@@ -156,4 +159,56 @@ async fn the_accounting_agrees_with_the_allocator_within_a_quarter() {
     assert_eq!(rig.memory.used(Part::Encode), 0, "everything is uploaded");
     assert!(rig.memory.peak(Part::Encode) > 0, "it was reserved for");
     rig.compare("sealed and listed columns").await;
+    drop(rig);
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    compare_ledger().await;
+}
+
+/// Of this thread, which does all the work of a test with a paused clock.
+fn allocated_here() -> u64 {
+    let allocated = tikv_jemalloc_ctl::thread::allocatedp::read().unwrap().get();
+    allocated.wrapping_sub(tikv_jemalloc_ctl::thread::deallocatedp::read().unwrap().get())
+}
+
+/// Loads a snapshot of 500 tenants.
+async fn compare_ledger() {
+    let (memory, random) = (Governor::unlimited(), Random::seeded(1));
+    let chain =
+        Chain::new(Arc::new(InMemory::new()), "spans", PARTITION, Arc::new(ManualClock::new(UnixNanos(0))));
+    let mut state = chain.load().await.unwrap();
+    for entry in 0..64 {
+        let offsets = OffsetRange::new(Offset(entry), Offset(entry + 1));
+        let block = |number: u64| {
+            let (tenant, created) =
+                (format!("t{number}").parse().unwrap(), UnixNanos::from_secs(entry * 500 + number));
+            let description = Description {
+                tenant,
+                partition: PARTITION,
+                sharding: Sharding::all(1),
+                offsets,
+                level: 0,
+                created,
+            };
+            let stats = BlockStats {
+                rows: 1 + number * 99,
+                traces: 1 + number,
+                start_min: created,
+                end_max: created,
+            };
+            BlockMeta::new(BlockId::new(created, random.bytes()), 0, description, stats, number * 4_000)
+        };
+        let body = EntryBody::Ingested {
+            offsets,
+            blocks: (0..500).map(block).collect(),
+            rejected: vec![],
+            last: None,
+        };
+        state = chain.append(&state, &Proposal::new(body, random.bytes())).await.unwrap();
+    }
+    let (chain, before) = (chain.with_memory(LedgerMemory::new(&memory)), allocated_here());
+    let loaded = chain.load().await.unwrap();
+    let (reserved, held) = (memory.total(), usize::try_from(allocated_here().wrapping_sub(before)).unwrap());
+    println!("ledger: {reserved} bytes reserved, {held} held");
+    assert!(held <= 64 * loaded.live().len());
+    assert!(reserved.abs_diff(held) * 100 / held <= OFF_MAX_PERCENT);
 }

@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 use tracing::info;
 use vivace_access::{Access, Need, Port};
 use vivace_distributor::Receiver;
-use vivace_ledger::LayoutKeeper;
+use vivace_ledger::{LayoutKeeper, LedgerMemory};
 use vivace_memory::{Governor, MemoryCollector};
 use vivace_model::SystemClock;
 use vivace_proto::owners::LOCAL_ADDRESS;
@@ -101,6 +101,7 @@ impl Process {
             settings,
             stages,
             supervisor,
+            ledger_memory: LedgerMemory::new(&memory),
             memory,
             log,
             partitions,
@@ -120,8 +121,7 @@ impl Process {
             queries,
             offers: Offers::default(),
         };
-        let demo = demo.then_some(log_writer);
-        let supervisor = start_stages(wiring, http, grpc, demo, &routes).await?;
+        let supervisor = start_stages(wiring, http, grpc, demo.then_some(log_writer), &routes).await?;
         starting.ready();
         supervisor.run_until(signal).await?;
         info!("stopped");

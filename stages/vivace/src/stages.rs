@@ -39,6 +39,8 @@ pub(crate) static STAGES: &[&StageSpec] = &[
 
 /// The setting to raise for memory that no setting of its own says.
 const LIMIT: &str = "VIVACE_MEMORY_LIMIT";
+/// The states of the ledger, for the stages that keep them.
+const LEDGER: Demand = Demand { part: Part::Ledger, bytes: u64::MAX, setting: LIMIT, claim: Claim::Spare };
 /// State of queries, in a querier and in a query-frontend.
 const GROUPS: ByteSize = ByteSize::mib(128);
 

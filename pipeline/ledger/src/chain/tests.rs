@@ -172,7 +172,7 @@ fn a_retried_entry_keeps_its_first_time() {
         clock.advance(Duration::from_secs(1));
         let state = chain.append(&known, &once).await.unwrap();
         assert_eq!(chain.entry(2).await.unwrap().unwrap().written.0, 5);
-        assert_eq!(state.retired()[0].at.0, 5);
+        assert_eq!(state.retired().iter().next().unwrap().at.0, 5);
     });
 }
 

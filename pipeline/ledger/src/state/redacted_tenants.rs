@@ -27,10 +27,9 @@ impl RedactedTenants {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
-    use vivace_model::Partition;
 
-    use crate::testing::{TOPIC, block, ingested, state_of};
-    use crate::{EntryBody, PartitionState};
+    use crate::EntryBody;
+    use crate::testing::{block, decode, ingested, state_of};
 
     #[test]
     fn a_snapshot_without_the_tenants_of_redactions_stands_for_all_tenants() {
@@ -41,8 +40,7 @@ mod tests {
             EntryBody::Redacted { inputs, outputs: vec![], removed, duplicates: 0, reason: "asked".into() };
         let mut snapshot = json!(state_of(&[ingested(vec![input], 0..10), redacted]).folded());
         let affected = |snapshot: &Value| {
-            let folded = serde_json::from_value(snapshot.clone()).unwrap();
-            let state = PartitionState::restore(folded, TOPIC, Partition(0), 2).unwrap();
+            let state = decode(json!({"version": 1, "state": snapshot}).to_string().as_bytes(), 100).unwrap();
             tenants.each_ref().map(|tenant| state.may_have_redacted(tenant))
         };
         assert_eq!(affected(&snapshot), [true, false]);

@@ -1,14 +1,14 @@
 //! The rules for one entry on top of a state. They are checked before an entry is written and when it is read;
 //! [`crate::invariants`] checks whole chains independently.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, TooNew};
 
 use crate::entry::ENTRY_VERSION;
 use crate::operated::{self, Replay};
-use crate::{BlockMeta, Entry, EntryBody, PartitionState, Rejected, Violation};
+use crate::{BlockMeta, Blocks, Entry, EntryBody, PartitionState, Rejected, Violation};
 
 /// Whether `entry` may follow `state`.
 pub(crate) fn check(state: &PartitionState, entry: &Entry) -> Result<(), Violation> {
@@ -38,7 +38,7 @@ pub(crate) fn check(state: &PartitionState, entry: &Entry) -> Result<(), Violati
                 check_block(block, state.partition(), offsets_of(block, state.incarnation(), state.end()))?;
             }
             check_fresh(state, outputs)?;
-            check_merge(&replaced, outputs, *duplicates, *expired)
+            check_merge(&borrowed(&replaced), outputs, *duplicates, *expired)
         }
         EntryBody::Expired { blocks } => live_blocks(state, blocks).map(drop),
         EntryBody::Lost { offsets } => check_follows(state.end(), *offsets),
@@ -54,9 +54,8 @@ fn check_operated(state: &PartitionState, body: &EntryBody) -> Result<(), Violat
     match body {
         EntryBody::Replayed { generation, offsets, inputs, outputs, abandoned, rejected, .. } => {
             operated::check_generation(state.generation(), *generation)?;
-            let live = state.live().iter().map(AsRef::as_ref);
             let replay = Replay { offsets: *offsets, inputs, abandoned, outputs };
-            replay.check(live, state.incarnation(), state.end())?;
+            replay.check(state.live().iter(), state.incarnation(), state.end())?;
             for block in outputs {
                 check_block(block, state.partition(), *offsets)?;
             }
@@ -76,7 +75,7 @@ fn check_operated(state: &PartitionState, body: &EntryBody) -> Result<(), Violat
                 check_block(block, state.partition(), offsets_of(block, state.incarnation(), state.end()))?;
             }
             check_fresh(state, outputs)?;
-            operated::check_redaction(&replaced, outputs, removed.saturating_add(*duplicates))
+            operated::check_redaction(&borrowed(&replaced), outputs, removed.saturating_add(*duplicates))
         }
         EntryBody::Ingested { .. }
         | EntryBody::Compacted { .. }
@@ -154,25 +153,24 @@ fn is_date(text: &str) -> bool {
 }
 
 /// Block ids are unique: a repeated block would be counted twice.
-fn check_fresh(state: &PartitionState, added: &[BlockMeta]) -> Result<(), Violation> {
-    let mut ids = HashSet::with_capacity(added.len());
-    if let Some(twice) = added.iter().find(|block| !ids.insert(block.id)) {
-        return Err(Violation::RepeatedBlock { id: twice.id });
-    }
-    let retired = state.retired().iter().map(|retired| &retired.block);
-    match state.live().iter().chain(retired).chain(state.superseded()).find(|known| ids.contains(&known.id)) {
+pub(super) fn check_fresh<'a>(
+    state: &PartitionState,
+    added: impl IntoIterator<Item = &'a BlockMeta>,
+) -> Result<(), Violation> {
+    let mut ids = HashSet::new();
+    match added.into_iter().find(|block| !ids.insert(block.id) || state.names(block.id)) {
         None => Ok(()),
-        Some(known) => Err(Violation::RepeatedBlock { id: known.id }),
+        Some(twice) => Err(Violation::RepeatedBlock { id: twice.id }),
     }
 }
 
 /// Finds the live blocks with these ids: at least one, each named once.
-fn live_blocks<'a>(state: &'a PartitionState, ids: &[BlockId]) -> Result<Vec<&'a BlockMeta>, Violation> {
+fn live_blocks(state: &PartitionState, ids: &[BlockId]) -> Result<Vec<Arc<BlockMeta>>, Violation> {
     named(state.live(), ids)
 }
 
 /// Finds the blocks with these ids: at least one, each named once.
-fn named<'a>(blocks: &'a [Arc<BlockMeta>], ids: &[BlockId]) -> Result<Vec<&'a BlockMeta>, Violation> {
+fn named(blocks: &Blocks, ids: &[BlockId]) -> Result<Vec<Arc<BlockMeta>>, Violation> {
     if ids.is_empty() {
         return Err(Violation::NoBlocks);
     }
@@ -180,12 +178,11 @@ fn named<'a>(blocks: &'a [Arc<BlockMeta>], ids: &[BlockId]) -> Result<Vec<&'a Bl
     if let Some(twice) = ids.iter().find(|id| !requested.insert(**id)) {
         return Err(Violation::RepeatedBlock { id: *twice });
     }
-    let live: HashMap<_, _> = blocks
-        .iter()
-        .filter(|block| requested.contains(&block.id))
-        .map(|block| (block.id, block.as_ref()))
-        .collect();
-    ids.iter().map(|id| live.get(id).copied().ok_or(Violation::UnknownBlock { id: *id })).collect()
+    ids.iter().map(|id| blocks.get(*id).ok_or(Violation::UnknownBlock { id: *id })).collect()
+}
+
+fn borrowed(blocks: &[Arc<BlockMeta>]) -> Vec<&BlockMeta> {
+    blocks.iter().map(AsRef::as_ref).collect()
 }
 
 /// A merge keeps the spans of each tenant except for those that it reports as dropped: rows add up. Only expired spans

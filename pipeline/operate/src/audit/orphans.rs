@@ -35,8 +35,8 @@ pub(super) async fn find(bucket: &Bucket) -> Result<Orphans, OperateError> {
     // too: that is what young files are for.
     for topic in bucket.all_topics().await? {
         for state in topic.states(None).await? {
-            known.extend(state.live().iter().chain(state.superseded()).map(|block| block.id));
-            known.extend(state.retired().iter().map(|retired| retired.block.id));
+            known.extend(state.live().ids().chain(state.superseded().ids()));
+            known.extend(state.retired().ids());
         }
     }
     let now = bucket.clock.now();

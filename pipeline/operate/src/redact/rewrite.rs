@@ -115,7 +115,7 @@ impl Redactor {
 }
 
 fn is_live(state: &PartitionState, block: &BlockMeta) -> bool {
-    state.live().iter().any(|live| live.id == block.id)
+    state.live().contains(block.id)
 }
 
 fn body(

@@ -37,8 +37,8 @@ pub(super) fn plan(
     log: OffsetRange,
     request: &PlanRequest,
 ) -> Result<ReplayPlan, ReplayError> {
-    let blocks: Vec<_> =
-        state.live().iter().filter(|block| block.incarnation == state.incarnation()).collect();
+    let live = state.live().to_vec();
+    let blocks: Vec<_> = live.iter().filter(|block| block.incarnation == state.incarnation()).collect();
     // Ingesters continue from the chain's end. A replay goes beyond it only if there are no blocks.
     let through = if state.live().is_empty() { log.end.max(state.end()) } else { state.end() };
     let mut start = request.offsets.start;
@@ -75,7 +75,7 @@ pub(super) fn plan(
     let given_up =
         |block: &&Arc<BlockMeta>| request.gone.contains(&block.id) && !replaced.contains(&block.id);
     let abandoned: Vec<_> = if request.keep_missing {
-        state.live().iter().filter(given_up).map(Arc::clone).collect()
+        live.iter().filter(given_up).map(Arc::clone).collect()
     } else {
         Vec::new()
     };

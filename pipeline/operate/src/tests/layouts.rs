@@ -45,7 +45,7 @@ async fn a_redaction_follows_the_bucket_and_keeps_slices_of_time() {
         redactor.remove(&redactor.find(&target, None).await.unwrap(), "a test").await.unwrap();
         assert_eq!([rig.spans(1).await, rig.spans(2).await, rig.spans(3).await], [2, 0, 2]);
         assert_eq!(rig.audit().await.verdict(), Verdict::Clean);
-        let live = Arc::clone(&rig.state().await.live()[0]);
+        let live = Arc::clone(&rig.state().await.live().to_vec()[0]);
         let reader = BlockReader::new(store(), ReaderConfig::default(), Metrics::default());
         assert_eq!(reader.open(&live.path(), live.bytes).await.unwrap().layout(), rewritten);
     }
@@ -55,10 +55,10 @@ async fn a_redaction_follows_the_bucket_and_keeps_slices_of_time() {
 async fn merge_all(rig: &Rig, layout: BlockLayout, config: BlockConfig, trace_rows_max: usize) -> usize {
     let (state, store, now) = (rig.state().await, &rig.bucket.store, rig.clock.now());
     let offsets = OffsetRange::new(Offset(0), state.end());
-    let description = Description { offsets, level: 1, ..state.live()[0].description(now) };
+    let description = Description { offsets, level: 1, ..state.live().to_vec()[0].description(now) };
     let input = |block: &Arc<BlockMeta>| MergeInput { path: block.path(), file_bytes: block.bytes };
     let job = Merge {
-        inputs: state.live().iter().map(input).collect(),
+        inputs: state.live().to_vec().iter().map(input).collect(),
         description: description.clone(),
         config,
         layout,

@@ -46,7 +46,7 @@ impl TraceQuery {
             .collect();
         // Of a trace that is too large, the spans of the first blocks are returned.
         blocks.sort_by_key(|block| self.request.range.as_ref().is_some_and(|range| !block.overlaps(range)));
-        let blocks: Vec<_> = blocks.into_iter().map(|block| block_ref(block)).collect();
+        let blocks: Vec<_> = blocks.iter().map(|block| block_ref(block)).collect();
         let recent = Source::Recent(recent_source(planned));
         let blocks = blocks
             .chunks(job_blocks_max)

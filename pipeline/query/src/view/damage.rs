@@ -23,7 +23,9 @@ const LOGGED_MAX: usize = 10_000;
 pub(crate) fn ledger_problem(error: &LedgerError) -> String {
     let problem = error.explain();
     match error {
-        LedgerError::TooNew { .. } => format!("queries fail that need the partition: {problem}"),
+        LedgerError::TooNew { .. } | LedgerError::Memory(_) => {
+            format!("queries fail that need the partition: {problem}")
+        }
         _ => problem,
     }
 }
@@ -76,12 +78,11 @@ impl Damage {
         damaged: &mut Vec<DamagedFile>,
     ) -> Result<(), QueryError> {
         let UnreadableBlock { path, message, .. } = unreadable;
-        let named = state.live().iter().find(|block| block.path().as_ref() == path);
-        let Some(named) = named else {
+        let Some(named) = state.live().get_by_path(path) else {
             let text = format!("querier cannot read a block that is not in its job: {path}");
             return Err(QueryError::Job(tonic::Status::data_loss(text)));
         };
-        let block = DamagedFile::block(named, state);
+        let block = DamagedFile::block(&named, state);
         self.log(&block, message);
         if self.answer == DamagedBlocks::Error {
             return Err(QueryError::Damaged(format!(
@@ -109,7 +110,7 @@ impl Damage {
     ) -> Result<DamagedFile, QueryError> {
         match (self.answer, &source) {
             // The spans are all there: an answer without them would be wrong.
-            (_, LedgerError::TooNew { .. }) | (DamagedBlocks::Error, _) => {
+            (_, LedgerError::TooNew { .. } | LedgerError::Memory(_)) | (DamagedBlocks::Error, _) => {
                 Err(QueryError::Ledger { partition, source })
             }
             (DamagedBlocks::Partial, _) => Ok(DamagedFile::ledger(partition, &source)),

@@ -7,7 +7,7 @@
 //!
 //! Does not own: reading it (vivace-ledger).
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -33,8 +33,6 @@ const FALLBACK_REFRESH: Duration = Duration::from_secs(10);
 /// Bytes of one fetch of notifications.
 const FETCH_BYTES: usize = 64 << 10;
 
-type TenantShardings = HashMap<TenantId, BTreeSet<Sharding>>;
-
 /// The newest View.
 #[derive(Debug)]
 pub(crate) struct Views {
@@ -48,8 +46,6 @@ pub(crate) struct Views {
     /// Partitions with a chain that cannot be read, and the error.
     refused: watch::Sender<BTreeMap<Partition, LedgerError>>,
     metrics: Metrics,
-    /// For each partition: a state, and the shardings in the blocks of each tenant.
-    shardings: Mutex<HashMap<Partition, (PartitionState, TenantShardings)>>,
 }
 
 impl Views {
@@ -59,8 +55,8 @@ impl Views {
         limits: Watched<Limits>,
         metrics: Metrics,
     ) -> Self {
-        let (loaded, refused, partition_counts, shardings) = Default::default();
-        Self { keeper, limits, loaded, partitions, partition_counts, refused, metrics, shardings }
+        let (loaded, refused, partition_counts) = Default::default();
+        Self { keeper, limits, loaded, partitions, partition_counts, refused, metrics }
     }
 
     /// Follows the refused partitions.
@@ -84,7 +80,7 @@ impl Views {
         count
     }
 
-    /// Why a partition cannot be queried: its chain is damaged or too new, so its blocks are unknown.
+    /// Why a partition cannot be queried: its chain is damaged, too new or too large, so its blocks are unknown.
     pub(crate) fn refused(&self, partition: Partition) -> Option<LedgerError> {
         self.refused.borrow().get(&partition).cloned()
     }
@@ -113,22 +109,14 @@ impl Views {
     }
 
     /// All current and earlier shardings of a tenant: from the recent versions of its limits, and from all blocks of
-    /// the View. Only reads partitions that changed since the last call.
+    /// the View.
     pub(crate) fn shardings(&self, view: &View, tenant: &TenantId) -> BTreeSet<Sharding> {
-        let mut known = self.shardings.lock();
-        let mut all = BTreeSet::new();
-        for state in view.partitions() {
-            let of_blocks = || (state.clone(), shardings_of(state));
-            let known = known.entry(state.partition()).or_insert_with(of_blocks);
-            if !known.0.is_same(state) {
-                *known = of_blocks();
-            }
-            all.extend(known.1.get(tenant).into_iter().flatten());
-        }
+        let mut all: BTreeSet<_> =
+            view.partitions().iter().flat_map(|state| state.shardings(tenant)).collect();
         let counts = self.partition_counts.lock();
         for limits in self.limits.recent_versions() {
             let counts = counts.range(..=view.partitions().len() as u32);
-            all.extend(counts.map(|count| limits.of(tenant).sharding(*count)));
+            all.extend(counts.flat_map(|count| limits.of(tenant).shardings(*count)));
         }
         all
     }
@@ -190,12 +178,14 @@ impl Views {
         }
     }
 
-    /// Refreshes a partition, with retries until that succeeds or its chain is found to be damaged.
+    /// Refreshes a partition, with retries until that succeeds or the partition is refused.
     async fn catch_up(&self, partition: Partition, ready: &ReadinessCheck) {
         for (attempt, pause) in RETRY_PAUSES.enumerate() {
             let error = match self.keeper.refresh(partition).await {
                 Ok(_) => return self.refuse(partition, None, ready),
-                Err(error) if error.kind() == ErrorKind::Corrupt => {
+                Err(error)
+                    if error.kind() == ErrorKind::Corrupt || matches!(error, LedgerError::Memory(_)) =>
+                {
                     return self.refuse(partition, Some(error), ready);
                 }
                 Err(error) => error,
@@ -208,7 +198,7 @@ impl Views {
         }
     }
 
-    /// Records whether the chain of a partition is damaged or too new. Other partitions are not affected.
+    /// Records whether the chain of a partition is damaged, too new or too large. Other partitions are not affected.
     fn refuse(&self, partition: Partition, damage: Option<LedgerError>, ready: &ReadinessCheck) {
         self.refused.send_modify(|refused| match damage {
             Some(error) => {
@@ -276,14 +266,6 @@ impl Views {
             }
         }
     }
-}
-
-fn shardings_of(state: &PartitionState) -> TenantShardings {
-    let mut shardings = TenantShardings::new();
-    for block in state.live() {
-        shardings.entry(block.tenant.clone()).or_default().insert(block.sharding);
-    }
-    shardings
 }
 
 fn sequence(record: &Record, partition: Partition) -> Option<u64> {

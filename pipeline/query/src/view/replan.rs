@@ -80,7 +80,7 @@ impl PlannedPartition {
             return Ok(self);
         }
         let fresh = views.refresh(self.state.partition()).await?;
-        if !fresh.live().iter().any(|live| live.path().as_ref() == block.path) {
+        if fresh.live().get_by_path(&block.path).is_none() {
             return self.replan(views, metrics, block.message).await;
         }
         damage.exclude(&block, &fresh, &mut self.damaged)?;

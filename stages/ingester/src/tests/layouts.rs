@@ -17,7 +17,7 @@ fn file(rig: &Rig) -> LayoutFile {
 async fn layouts(rig: &Rig) -> Vec<BlockLayout> {
     let reader = BlockReader::new(Arc::clone(rig.store.inner()), ReaderConfig::default(), Metrics::default());
     let mut layouts = Vec::new();
-    for block in rig.state().await.live() {
+    for block in &rig.state().await.live().to_vec() {
         layouts.push(reader.open(&block.path(), block.bytes).await.unwrap().layout());
     }
     layouts.sort_unstable();

@@ -71,7 +71,7 @@ async fn entries_that_do_not_move_the_end_are_no_conflict() {
     let state = rig.listed(10).await;
     rig.append_spans(10..15).await;
     rig.consumed(10, 15).await;
-    let body = EntryBody::Expired { blocks: vec![state.live()[0].id] };
+    let body = EntryBody::Expired { blocks: vec![state.live().to_vec()[0].id] };
     rig.chain().append(&state, &Proposal::new(body, [9; 16])).await.unwrap();
     rig.append_spans(15..20).await;
     let state = rig.listed(20).await;

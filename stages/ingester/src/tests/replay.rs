@@ -66,7 +66,7 @@ async fn a_part_is_replaced_while_ingest_goes_on() {
     let state = rig.state().await;
     assert_eq!((state.generation(), state.end(), state.superseded().len()), (1, Offset(30), 1));
     assert_eq!(state.live().iter().filter(|block| old.contains(block)).count(), 2);
-    rig.store.inner().head(&state.superseded()[0].path()).await.unwrap();
+    rig.store.inner().head(&state.superseded().to_vec()[0].path()).await.unwrap();
     rig.append_spans(30..40).await;
     rig.listed(40).await;
     check_numbers(&rig, 40).await;
@@ -84,8 +84,7 @@ async fn what_the_topic_lacks_is_refused_or_kept() {
     assert_eq!(done.plan.offsets, range(20, 30), "a block that is cut by the loss stays whole");
     check_numbers(&rig, 30).await;
     // A block whose file and records are gone is given up; else queries would fail for ever.
-    let lost =
-        rig.state().await.live().iter().find(|block| block.offsets.start == Offset(0)).cloned().unwrap();
+    let lost = rig.state().await.live().iter().find(|block| block.offsets.start == Offset(0)).unwrap();
     rig.store.inner().delete(&lost.path()).await.unwrap();
     let done = rig.replayer().replay(&keeping(range(0, 5))).await.unwrap();
     assert_eq!((done.plan.abandoned.len(), done.plan.inputs.len(), done.blocks.len()), (1, 0, 0));

@@ -19,7 +19,7 @@ async fn records_become_listed_blocks_and_the_commit_follows() {
     let rig = Rig::start(config()).await;
     rig.append_spans(0..10).await;
     let state = rig.listed(10).await;
-    let [block] = state.live() else { panic!("one block expected: {state:?}") };
+    let [block] = &state.live().to_vec()[..] else { panic!("one block expected: {state:?}") };
     assert_eq!((block.rows, block.traces, block.sharding, block.level), (10, 1, Sharding::UNKNOWN, 0));
     assert_eq!((block.offsets.start, block.offsets.end), (Offset(0), Offset(10)));
     assert_eq!(block.start_min, UnixNanos(1_780_000_000_000_000_000));
@@ -51,7 +51,7 @@ async fn a_block_says_how_its_records_were_spread_if_all_were_alike() {
         });
         rig.append(records.collect()).await;
         let state = rig.listed(10).await;
-        assert_eq!(state.live()[0].sharding, expected, "{shardings:?}");
+        assert_eq!(state.live().to_vec()[0].sharding, expected, "{shardings:?}");
     }
 }
 
@@ -107,6 +107,19 @@ async fn one_entry_lists_the_blocks_of_all_tenants() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn many_small_blocks_are_uploaded_at_once() {
+    let rig = Rig::start(Config { rows_max: 100, ..config() }).await;
+    rig.append_spans(0..1).await;
+    rig.consumed(0, 1).await;
+    // A request takes a second on average.
+    rig.store.set_faults(Faults { slow: 1.0, slow_max: Duration::from_secs(1), ..Faults::NONE });
+    let started = Instant::now();
+    rig.append((1..100).map(|n| record_of(value(vec![span(n)]), Some(&format!("t{n}")))).collect()).await;
+    assert_eq!(rig.listed(100).await.live().len(), 100);
+    assert!(started.elapsed() < Duration::from_secs(12), "{:?}", started.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
 async fn spans_sent_again_are_stored_once_while_their_original_is_held() {
     let rig = Rig::start(config()).await;
     rig.append(vec![record(&[1, 2]), record(&[2, 3]), record(&[1, 2])]).await;
@@ -157,7 +170,7 @@ async fn what_cannot_be_stored_is_quarantined_and_named() {
     assert_eq!(named, [(1, 0), (2, 0), (3, 1)]);
     assert_eq!(rejected.len(), 3);
     assert!(TracesData::decode(rejected[0].value.clone()).is_ok());
-    assert_eq!(state.live()[0].rows, 10);
+    assert_eq!(state.live().to_vec()[0].rows, 10);
 }
 
 #[tokio::test(start_paused = true)]

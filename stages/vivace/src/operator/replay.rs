@@ -125,6 +125,7 @@ fn replayer(settings: &Settings, bucket: &Bucket) -> Result<Replayer> {
         memory,
         metrics: Metrics::default(),
         ledger_metrics: vivace_ledger::Metrics::default(),
+        ledger_memory: vivace_ledger::LedgerMemory::default(),
     };
     let Settings { ingester, block, topics, .. } = settings;
     let limits = ReplayLimits {

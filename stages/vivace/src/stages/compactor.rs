@@ -13,7 +13,7 @@ use vivace_memory::{Claim, Demand, Governor, Part};
 use vivace_model::{ByteSize, Limits, SystemClock};
 use vivace_runtime::Watched;
 
-use super::{DryRun, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand};
+use super::{DryRun, LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand};
 use crate::overrides;
 use crate::settings::Settings;
 use crate::store_check::open_for_dry_run;
@@ -50,32 +50,35 @@ fn demands(settings: &Settings) -> Vec<Demand> {
     vec![
         demand(Part::Decode, ByteSize(MERGE_INPUTS.0 * merges), LIMIT, Claim::Elastic),
         demand(Part::Encode, ByteSize(MERGE_OUTPUT.0 * merges), LIMIT, Claim::Elastic),
+        LEDGER,
     ]
 }
 
 fn start(wiring: &mut Wiring) -> Result<()> {
-    let metrics = Metrics::new(&mut wiring.registry.lock());
-    let Wiring { settings, log, queries_store: store, layout, memory, limits, .. } = &*wiring;
-    let compactor = compactor(settings, log, store, layout.clone(), memory, limits, metrics)?;
+    let dependencies = Dependencies {
+        layout: wiring.layout.clone(),
+        memory: Arc::clone(&wiring.memory),
+        metrics: Metrics::new(&mut wiring.registry.lock()),
+        ledger_memory: wiring.ledger_memory.clone(),
+        ..dependencies(&wiring.settings, &wiring.log, &wiring.queries_store, &wiring.limits)
+    };
+    let compactor = compactor(&wiring.settings, dependencies)?;
     let ready = wiring.readiness.check(COMPACTOR.name);
     wiring.spawn(&COMPACTOR, |shutdown| compactor.run(ready, shutdown));
     Ok(())
 }
 
-/// A compactor with these settings.
-fn compactor(
+/// Dependencies that share nothing else with the process.
+fn dependencies(
     settings: &Settings,
     log: &SharedLog,
     store: &Arc<dyn ObjectStore>,
-    layout: LayoutKeeper,
-    memory: &Arc<Governor>,
     limits: &Watched<Limits>,
-    metrics: Metrics,
-) -> Result<Compactor> {
-    let dependencies = Dependencies {
+) -> Dependencies {
+    Dependencies {
         log: Arc::clone(log),
         store: Arc::clone(store),
-        layout,
+        layout: LayoutKeeper::default(),
         store_clock: if vivace_storage::is_local(&settings.process.storage_url) {
             StoreClock::Ours
         } else {
@@ -83,11 +86,15 @@ fn compactor(
         },
         clock: Arc::new(SystemClock),
         random: Arc::new(Random::from_system()),
-        memory: Arc::clone(memory),
+        memory: Governor::unlimited(),
         limits: limits.clone(),
-        metrics,
+        metrics: Metrics::default(),
         ledger_metrics: vivace_ledger::Metrics::default(),
-    };
+        ledger_memory: vivace_ledger::LedgerMemory::default(),
+    }
+}
+
+fn compactor(settings: &Settings, dependencies: Dependencies) -> Result<Compactor> {
     let (config, block, topics) = (&settings.compactor, &settings.block, &settings.topics);
     Ok(Compactor::new(config.clone(), block.clone(), topics.clone(), dependencies)?)
 }
@@ -97,8 +104,6 @@ async fn dry_run(settings: &Settings) -> Result<Vec<String>> {
     let store = open_for_dry_run(&settings.process)?;
     // The log is never asked in a dry run.
     let log: SharedLog = MemoryLog::new(0);
-    let (memory, limits) = (Governor::unlimited(), overrides::in_force(settings, Arc::clone(&store)).await?);
-    Ok(compactor(settings, &log, &store, LayoutKeeper::default(), &memory, &limits, Metrics::default())?
-        .dry_run()
-        .await?)
+    let limits = overrides::in_force(settings, Arc::clone(&store)).await?;
+    Ok(compactor(settings, dependencies(settings, &log, &store, &limits))?.dry_run().await?)
 }

@@ -10,7 +10,7 @@ use vivace_memory::{Claim, Demand, Limit, Part};
 use vivace_model::ByteSize;
 use vivace_proto::internal::recent_server::RecentServer;
 
-use super::{LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, scale_all};
+use super::{LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, scale_all};
 use crate::settings::Settings;
 
 /// Sealing and encoding of a set of blocks of 150,000 common spans: two at a time, or one for each processor as long as
@@ -51,6 +51,7 @@ fn demands(settings: &Settings, limit: Limit) -> Vec<Demand> {
         demand(Part::Recent, recent, "VIVACE_INGESTER_MEMORY_BYTES_MAX", Claim::Guaranteed),
         demand(Part::Encode, sealing(limit), LIMIT, Claim::Guaranteed),
         demand(Part::Answers, ANSWERS, LIMIT, Claim::Elastic),
+        LEDGER,
     ]
 }
 
@@ -72,6 +73,7 @@ fn start(wiring: &mut Wiring) -> Result<()> {
             memory: Arc::clone(&wiring.memory),
             metrics: Metrics::new(&mut registry),
             ledger_metrics: vivace_ledger::Metrics::new(&mut registry),
+            ledger_memory: wiring.ledger_memory.clone(),
         }
     };
     let Settings { ingester, block, topics, .. } = wiring.settings.clone();

@@ -10,7 +10,7 @@ use vivace_memory::{Claim, Demand, Part};
 use vivace_query_frontend::{Dependencies, Metrics, QueryFrontend};
 use vivace_runtime::serve_on_runtime;
 
-use super::{GROUPS, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, names, scale_all};
+use super::{GROUPS, LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, names, scale_all};
 use crate::overrides;
 use crate::refresh_requests::RefreshRequests;
 use crate::settings::Settings;
@@ -52,6 +52,7 @@ fn demands(settings: &Settings) -> Vec<Demand> {
         demand(Part::Answers, answers, "VIVACE_QUERY_FRONTEND_BYTES_IN_FLIGHT_MAX", Claim::Elastic),
         demand(Part::Groups, GROUPS, LIMIT, Claim::Elastic),
         demand(Part::Caches, cache, "VIVACE_QUERY_FRONTEND_RESULT_CACHE_BYTES", Claim::Elastic),
+        LEDGER,
     ]
 }
 
@@ -60,7 +61,8 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     vivace_query::check_history_files(&query_frontend).map_err(anyhow::Error::msg)?;
     let stages = wiring.stages;
     let store = Arc::clone(&wiring.queries_store);
-    let views = ViewKeeper::new(store, &topics.spans, topics.partitions, Arc::clone(&wiring.clock));
+    let views = ViewKeeper::new(store, &topics.spans, topics.partitions, Arc::clone(&wiring.clock))
+        .with_memory(wiring.ledger_memory.clone());
     let dependencies = vivace_query::Dependencies {
         views: views.clone(),
         log: Arc::clone(&wiring.log),

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 use vivace_access::Routes;
 use vivace_distributor::Receiver;
-use vivace_ledger::LayoutKeeper;
+use vivace_ledger::{LayoutKeeper, LedgerMemory};
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::{Clock, Limits};
@@ -41,6 +41,7 @@ pub(crate) struct Wiring {
     /// The same for queries and compaction: connections belong to the runtime that opened them.
     pub(crate) queries_store: Arc<dyn ObjectStore>,
     pub(crate) layout: LayoutKeeper,
+    pub(crate) ledger_memory: LedgerMemory,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) registry: SharedRegistry,
     pub(crate) readiness: Readiness,

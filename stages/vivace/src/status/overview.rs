@@ -2,6 +2,7 @@
 //! Guarantee: what is unknown is null, never zero, and `missing` says why.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use serde::Serialize;
 use vivace_ledger::{BlockMeta, PartitionState};
@@ -97,7 +98,7 @@ struct TenantRow {
 impl Overview {
     pub(super) fn new(inputs: Inputs) -> Self {
         let Inputs { now, stages, readiness, states, log, samples, missing } = inputs;
-        let blocks = || states.iter().flat_map(PartitionState::live).map(|block| &**block);
+        let blocks = || states.iter().flat_map(|state| state.live().iter());
         let mut overview = Self {
             version: BUILD.version,
             at_unix_ms: now.as_millis(),
@@ -197,36 +198,36 @@ fn partitions(states: &[PartitionState], log: &LogState, samples: &Samples) -> V
     rows.collect()
 }
 
-fn size_classes<'a>(blocks: impl Iterator<Item = &'a BlockMeta>) -> Vec<SizeClass> {
+fn size_classes(blocks: impl Iterator<Item = Arc<BlockMeta>>) -> Vec<SizeClass> {
     let bounds = CLASS_BYTES_MAX.into_iter().map(Some).chain([None]);
     let mut classes: Vec<_> =
         bounds.map(|bytes_max| SizeClass { bytes_max, stored: Stored::default() }).collect();
     for block in blocks {
-        classes[CLASS_BYTES_MAX.partition_point(|bytes_max| *bytes_max < block.bytes)].stored.add(block);
+        classes[CLASS_BYTES_MAX.partition_point(|bytes_max| *bytes_max < block.bytes)].stored.add(&block);
     }
     classes
 }
 
 /// The tenants that have blocks or have sent spans, by name.
-fn tenants<'a>(blocks: impl Iterator<Item = &'a BlockMeta>, samples: &'a Samples) -> Vec<TenantRow> {
+fn tenants(blocks: impl Iterator<Item = Arc<BlockMeta>>, samples: &Samples) -> Vec<TenantRow> {
     let senders = samples.series(metrics::RECEIVED_SPANS).filter(|(tenant, _)| !tenant.is_empty());
-    let mut tenants: BTreeMap<&str, (Stored, Option<UnixNanos>)> =
-        senders.map(|(tenant, _)| (tenant, Default::default())).collect();
+    let mut tenants: BTreeMap<String, (Stored, Option<UnixNanos>)> =
+        senders.map(|(tenant, _)| (tenant.to_owned(), Default::default())).collect();
     for block in blocks {
-        let (stored, oldest) = tenants.entry(block.tenant.as_str()).or_default();
-        stored.add(block);
+        let (stored, oldest) = tenants.entry(block.tenant.as_str().to_owned()).or_default();
+        stored.add(&block);
         *oldest = Some(oldest.map_or(block.start_min, |oldest| oldest.min(block.start_min)));
     }
     // Metrics name a limited number of tenants, and the others share the empty name.
     let all_are_named =
         samples.has(metrics::DISTRIBUTOR) && samples.get(metrics::RECEIVED_SPANS, "").is_none();
-    let received = |metric, tenant| samples.get(metric, tenant).or(all_are_named.then_some(0));
+    let received = |metric, tenant: &str| samples.get(metric, tenant).or(all_are_named.then_some(0));
     let rows = tenants.into_iter().map(|(tenant, (stored, oldest))| TenantRow {
-        tenant: tenant.to_owned(),
         stored,
         oldest_unix_ms: oldest.map(UnixNanos::as_millis),
-        received_spans: received(metrics::RECEIVED_SPANS, tenant),
-        received_bytes: received(metrics::RECEIVED_BYTES, tenant),
+        received_spans: received(metrics::RECEIVED_SPANS, &tenant),
+        received_bytes: received(metrics::RECEIVED_BYTES, &tenant),
+        tenant,
     });
     rows.collect()
 }
