@@ -99,7 +99,8 @@ impl Noise {
         }
         if self.spans_per_second > 0.0 {
             let rate = self.spans_per_second;
-            let options = LoadOptions { rate: Some(rate), tenant: Some(NOISY), ..one_connection(server) };
+            let options =
+                LoadOptions { rate: Some(rate), tenant: Some(NOISY.into()), ..one_connection(server) };
             let options = LoadOptions { connections: 4, in_flight: 4, ..options };
             let spans = (rate * NOISE_SECONDS) as usize;
             let payload = Arc::new(Payload::build(NOISY_SEED, SystemClock.now().0, spans));
@@ -112,8 +113,11 @@ impl Noise {
         }
         // Wait until the noisy tenant's load has built up.
         sleep(Duration::from_secs(2)).await;
-        let options =
-            LoadOptions { rate: Some(QUIET_SPANS_PER_SECOND), tenant: Some(QUIET), ..one_connection(server) };
+        let options = LoadOptions {
+            rate: Some(QUIET_SPANS_PER_SECOND),
+            tenant: Some(QUIET.into()),
+            ..one_connection(server)
+        };
         let shop = Options {
             seed: self.seed,
             start: SystemClock.now().0,

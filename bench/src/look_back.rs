@@ -99,7 +99,7 @@ impl LookBack {
         let per_million = || anyhow::Ok(server.cpu()?.total() / (spans as f64 / 1e6));
         let acked = per_million()?;
         wait_stored(&self.data, spans).await?;
-        wait_merged(&server).await?;
+        wait_merged(server.client()).await?;
         Ok(format!(
             "CPU-seconds per million spans: {acked:.2} to the last acknowledgement, {:.2} with blocks and merges\n\
              peak memory: {} MiB",

@@ -13,7 +13,7 @@ use vivace_api::Client;
 use vivace_api::messages::TagsResponse;
 use vivace_bench::{
     Beside, Cost, Formats, LoadOptions, LongTraces, LookBack, LookFor, Lookups, Merges, MetricsReceiver,
-    NOISY, Needles, Noise, Payload, QUIET, SearchCase, SearchReport, Server, cases, copy_to_s3, fresh,
+    NOISY, Needles, Noise, Payload, QUIET, SearchCase, SearchReport, Server, Stack, cases, copy_to_s3, fresh,
     freshness, measure_caches, send, settings, stored, wait_stored,
 };
 use vivace_model::{Clock, SystemClock};
@@ -46,6 +46,8 @@ enum Command {
         #[command(flatten)]
         load: LoadArguments,
     },
+    /// Measures ingest and queries with a process for each stage, on Kafka and a delayed S3 server; prints tables.
+    Stack(Stack),
     /// Merges blocks in a local folder, as a compactor does, in its own process; prints the cost.
     Merge(Merges),
     /// Runs the same queries on blocks that are there already, copied to a slow S3 server, with each kind of cache;
@@ -139,6 +141,7 @@ async fn main() -> Result<()> {
             let report = send(&load.payload(), &load.options(endpoint)).await?;
             println!("{}", serde_json::to_string_pretty(&report)?);
         }
+        Command::Stack(arguments) => arguments.run(|text| print!("{text}")).await?,
         Command::Merge(arguments) => print!("{}", arguments.run().await?),
         Command::Whole { binary, data, load } => whole(&binary, &data, &load).await?,
         Command::Caches { binary, data, latency } => {
@@ -313,7 +316,7 @@ async fn fairness(binary: &Path, data: &Path, seconds: f64, load: &LoadArguments
     let payload = |seed, spans| Arc::new(Payload::build(seed, begun, spans));
     let (noisy, quiet) = (payload(load.seed, load.spans), payload(QUIET_SEED, load.spans / 10));
     for (payload, tenant) in [(&noisy, NOISY), (&quiet, QUIET)] {
-        send(payload, &LoadOptions { tenant: Some(tenant), ..load.options(server.otlp()) }).await?;
+        send(payload, &LoadOptions { tenant: Some(tenant.into()), ..load.options(server.otlp()) }).await?;
     }
     wait_stored(data, (noisy.spans + quiet.spans) as u64).await?;
     drop(server);

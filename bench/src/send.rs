@@ -9,7 +9,6 @@ use bytes::{Buf, BufMut, Bytes};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
-use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use vivace_proto::otlp::collector::trace::ExportTraceServiceRequest;
 use vivace_proto::otlp::common::any_value::Value;
@@ -78,7 +77,7 @@ impl Payload {
     }
 }
 
-fn request_id(span: &Span) -> Option<String> {
+pub(crate) fn request_id(span: &Span) -> Option<String> {
     let attribute = span.attributes.iter().find(|attribute| attribute.key == "request.id")?;
     match attribute.value.as_ref()?.value.as_ref()? {
         Value::StringValue(id) => Some(id.clone()),
@@ -98,7 +97,7 @@ pub struct LoadOptions {
     /// Spans per second in total; none: as fast as the server accepts them.
     pub rate: Option<f64>,
     /// Whose spans they are; none: of the only tenant.
-    pub tenant: Option<&'static str>,
+    pub tenant: Option<String>,
 }
 
 /// The result of sending.
@@ -184,8 +183,8 @@ async fn worker(
                 "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
             );
             let mut request = tonic::Request::new(request.clone());
-            if let Some(tenant) = options.tenant {
-                request.metadata_mut().insert("x-scope-orgid", MetadataValue::from_static(tenant));
+            if let Some(tenant) = &options.tenant {
+                request.metadata_mut().insert("x-scope-orgid", tenant.parse()?);
             }
             match client.unary(request, path, Raw).await {
                 Ok(_) => {

@@ -13,7 +13,11 @@ fn bench(arguments: &[&str]) -> Result<String> {
     let binary = std::env::var_os("VIVACE_TEST_BINARY").unwrap_or(programs.join("vivace").into());
     let mut command = Command::new(programs.join("vivace-bench"));
     command.args(arguments).arg("--binary").arg(binary).arg("--data").arg(folder.path().join("data"));
-    let output = command.env_clear().env("VIVACE_INGESTER_BLOCK_AGE_MAX", "1s").output()?;
+    // `stack` needs Java from the `PATH`, and passes no variable on to its stages.
+    if arguments[0] != "stack" {
+        command.env_clear();
+    }
+    let output = command.env("VIVACE_INGESTER_BLOCK_AGE_MAX", "1s").output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)
 }
@@ -63,4 +67,34 @@ fn formats_stores_the_same_spans_in_each() {
     let spans = formats[0][0][1];
     assert!(spans.parse::<u32>().unwrap() >= 1500);
     assert!(formats.iter().flatten().all(|cells| cells[1] == spans));
+}
+
+#[test]
+#[ignore = "needs the binary, Kafka and S3"]
+fn stack_counts_at_the_store_what_server_timing_claims() {
+    // Without this cache, small files are read by ranges, as large ones are.
+    let by_ranges = "--set=VIVACE_BLOCK_READER_SMALL_FILE_CACHE_BYTES=0";
+    let parts = "--parts=ingest,queries,refresh,day";
+    let text = bench(&[
+        "stack",
+        parts,
+        by_ranges,
+        "--spans=4000",
+        "--day-spans=20000",
+        "--partitions=2",
+        "--delay=1ms",
+    ])
+    .unwrap();
+    println!("{text}");
+    assert!(!text.contains("FAILED"));
+    let number = |cell: &str| cell.parse::<f64>().unwrap();
+    assert!(number(rows(&text, "from collectors")[0][7]) > 20.0, "Kafka has the ids of each span");
+    assert_eq!(rows(&text, "page:").len(), 5);
+    // These queries cancel no job, so they report all of their reads.
+    for query in ["a rare value", "services", "rate()", "service map", "of a day"] {
+        let cells = &rows(&text, query)[0];
+        let [gets, megabytes, claimed_gets, claimed_megabytes] = [3, 4, 5, 6].map(|at| number(cells[at]));
+        assert!(gets > 0.0 && megabytes > 0.0, "{query}");
+        assert_eq!((gets, megabytes), (claimed_gets, claimed_megabytes), "{query}");
+    }
 }

@@ -189,6 +189,24 @@ listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
         format!("127.0.0.1:{}", self.port)
     }
 
+    /// Bytes of the segments of a topic on the broker's disk.
+    ///
+    /// # Errors
+    /// When its folders cannot be read.
+    pub fn topic_bytes(&self, topic: &str) -> anyhow::Result<u64> {
+        let folders = (0_u32..).map(|partition| self.folder.path().join(format!("data/{topic}-{partition}")));
+        let mut bytes = 0;
+        for folder in folders.take_while(|folder| folder.is_dir()) {
+            for file in fs::read_dir(folder)? {
+                let path = file?.path();
+                if path.extension().is_some_and(|extension| extension == "log") {
+                    bytes += path.metadata()?.len();
+                }
+            }
+        }
+        Ok(bytes)
+    }
+
     /// One of the lines.
     #[must_use]
     pub fn line(&self, index: usize) -> &TcpProxy {

@@ -50,6 +50,12 @@ impl Process {
         Ok(Self { name: name.to_owned(), log: log.to_owned(), log_start, child })
     }
 
+    /// Its process id.
+    #[must_use]
+    pub fn id(&self) -> u32 {
+        self.child.id()
+    }
+
     /// Sends SIGTERM.
     ///
     /// # Errors
@@ -86,12 +92,24 @@ impl Process {
     /// # Errors
     /// When it still runs after `limit`.
     pub async fn stopped(&self, limit: Duration) -> anyhow::Result<()> {
+        self.reached(" T", limit).await
+    }
+
+    /// Waits for its end and does not reap it, so that `/proc` still has its CPU time.
+    ///
+    /// # Errors
+    /// When it still runs after `limit`.
+    pub async fn ended(&self, limit: Duration) -> anyhow::Result<()> {
+        self.reached(" Z", limit).await
+    }
+
+    async fn reached(&self, state: &str, limit: Duration) -> anyhow::Result<()> {
         let deadline = Instant::now() + limit;
         let path = format!("/proc/{}/stat", self.child.id());
         // The state follows the name, which ends with the last bracket.
-        while !fs::read_to_string(&path)?.rsplit_once(')').is_some_and(|(_, rest)| rest.starts_with(" T")) {
+        while !fs::read_to_string(&path)?.rsplit_once(')').is_some_and(|(_, rest)| rest.starts_with(state)) {
             if Instant::now() >= deadline {
-                bail!("{} does not stand still after {limit:?}", self.name);
+                bail!("{} still runs after {limit:?}", self.name);
             }
             sleep(POLL).await;
         }

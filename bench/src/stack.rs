@@ -1,0 +1,83 @@
+//! Measures binaries as they are deployed: a process for each stage, on Kafka and an S3 server with a delay.
+//! Owns: the order of the parts, and which of them share an installation.
+
+mod data_set;
+mod ingest;
+mod installation;
+mod options;
+mod proxy;
+mod queries;
+mod requests;
+mod table;
+
+use anyhow::{Result, ensure};
+
+use self::data_set::DataSet;
+use self::installation::Installation;
+pub use self::options::Stack;
+use self::options::{Binary, Part};
+use self::queries::Queries;
+use self::table::Tables;
+
+impl Stack {
+    /// Runs the parts for each binary, and passes the tables to `print`, also if a part fails.
+    ///
+    /// # Errors
+    /// When a process does not start, spans are not stored, or two answers to a query differ.
+    pub async fn run(&self, print: impl Fn(&str)) -> Result<()> {
+        let mut tables = Tables::default();
+        let measure_all = async {
+            for binary in &self.binaries {
+                Box::pin(self.measure_writes(binary, &mut tables)).await?;
+                Box::pin(self.measure_reads(binary, &mut tables)).await?;
+            }
+            anyhow::Ok(())
+        };
+        let measured = measure_all.await;
+        print(&tables.to_string());
+        measured?;
+        ensure!(!tables.answers_differ, "answers differ: compare {}/*/answers", self.data.display());
+        Ok(())
+    }
+
+    async fn measure_writes(&self, binary: &Binary, tables: &mut Tables) -> Result<()> {
+        if self.parts.contains(&Part::Ingest) {
+            tables.add(binary, ingest::full_speed(self, binary).await?);
+        }
+        if self.parts.contains(&Part::Paced) {
+            for batches in &self.batches {
+                tables.add(binary, ingest::paced(self, binary, *batches).await?);
+            }
+        }
+        if self.parts.contains(&Part::Tenants) {
+            tables.add(binary, ingest::tenants(self, binary).await?);
+        }
+        Ok(())
+    }
+
+    async fn measure_reads(&self, binary: &Binary, tables: &mut Tables) -> Result<()> {
+        // A refresh adds spans, so it is the last part of its installation.
+        for parts in [&[Part::Queries, Part::Scale, Part::Refresh][..], &[Part::Day]] {
+            if !parts.iter().any(|part| self.parts.contains(part)) {
+                continue;
+            }
+            let data = DataSet::open(self.blocks.as_ref().unwrap_or(&self.folder_of(binary)))?;
+            let data = match parts {
+                [Part::Day] => data.read_locally().repeated(self.day_spans),
+                _ if self.direct_reads => data.read_locally(),
+                _ => data,
+            };
+            let installation = Installation::start(self, binary, data.partitions).await?;
+            let mut queries = Queries::start(&installation, &data, tables).await?;
+            for part in parts.iter().filter(|part| self.parts.contains(part)) {
+                match part {
+                    Part::Scale => queries.scale_out().await?,
+                    Part::Refresh => queries.refresh().await?,
+                    Part::Day => queries.day().await?,
+                    _ => queries.first_answers().await?,
+                }
+            }
+        }
+        Ok(())
+    }
+}
