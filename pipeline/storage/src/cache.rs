@@ -25,8 +25,8 @@ use futures::future::join_all;
 use futures::stream::BoxStream;
 use object_store::path::Path;
 use object_store::{
-    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, OBJECT_STORE_COALESCE_DEFAULT,
-    ObjectMeta, ObjectStore, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
+    PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
 use vivace_compute::ReadCosts;
 use vivace_memory::Governor;
@@ -129,9 +129,10 @@ impl CachedStore {
     async fn fetch(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
         let failed = |error| Error::Generic { store: "fail point", source: Box::new(error) };
         STORE_READ.pass().await.map_err(failed)?;
-        let read = self.inner.get_ranges(path, ranges).await;
+        let (read, costs) = ReadCosts::of(self.inner.get_ranges(path, ranges)).await;
         let bytes = read.iter().flatten().map(|part| part.len() as u64).sum();
-        ReadCosts { store_requests: requests(ranges), ..ReadCosts::of_request(bytes) }.add_to_current();
+        // A folder reports no costs, and reads no gaps.
+        costs.unwrap_or_else(|| ReadCosts::of_request(bytes)).add_to_current();
         read
     }
 }
@@ -146,20 +147,6 @@ fn missing(ranges: &[Range<u64>], found: &[Option<Bytes>]) -> Vec<Range<u64>> {
 fn fill(found: &mut [Option<Bytes>], answers: Vec<Option<Bytes>>) {
     let places = found.iter_mut().filter(|found| found.is_none());
     places.zip(answers).for_each(|(place, answer)| *place = answer);
-}
-
-/// The number of requests for these ranges: the clients of the clouds coalesce adjacent ones.
-fn requests(ranges: &[Range<u64>]) -> u64 {
-    let mut sorted: Vec<_> = ranges.iter().collect();
-    sorted.sort_unstable_by_key(|range| range.start);
-    let (mut requests, mut end) = (0, None);
-    for range in sorted {
-        if end.is_none_or(|end| range.start > end + OBJECT_STORE_COALESCE_DEFAULT) {
-            requests += 1;
-        }
-        end = end.max(Some(range.end));
-    }
-    requests
 }
 
 #[async_trait]

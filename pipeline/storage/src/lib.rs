@@ -1,6 +1,7 @@
 //! Object stores: opening the one that the settings name, and decorators of [`ObjectStore`](object_store::ObjectStore).
 //! Owns: `open`, which reads the URL and the clouds' variables; `CachedStore`, which keeps what is read of block files
 //! on disk and in memcached; `MonitoredStore`, which reports to `StoreHealth`;
+//! `RemoteStore`, which coalesces and hedges reads of a bucket;
 //! `StoreRequests`, which counts what providers bill; `TaggedStore`, which gives files a storage class and tags;
 //! `ExplainedStore`, whose errors are short, and `lasting_problem`, which says what to change if one can never work;
 //! and [`FaultyStore`], which fails for tests.
@@ -20,6 +21,8 @@ mod faulty;
 #[cfg(feature = "process")]
 mod health;
 #[cfg(feature = "process")]
+mod hedging;
+#[cfg(feature = "process")]
 mod lasting_problem;
 #[cfg(feature = "process")]
 mod listing;
@@ -27,6 +30,8 @@ mod listing;
 mod monitored;
 #[cfg(feature = "process")]
 mod open;
+#[cfg(feature = "process")]
+mod remote;
 #[cfg(feature = "process")]
 mod requests;
 #[cfg(feature = "process")]

@@ -17,6 +17,7 @@ use vivace_model::has_credentials;
 
 use crate::address::{LOCAL_FOLDER, folder_of, local, variables_of};
 use crate::explained::ExplainedStore;
+use crate::remote::RemoteStore;
 use crate::requests::{CountingConnector, StoreRequests};
 use crate::tagged::TaggedStore;
 use crate::variables::{AWS, AZURE, Cloud, GOOGLE, check_aws_credentials, has_any, of_process};
@@ -89,7 +90,7 @@ fn open_plain(url: &str, data_dir: &Path, requests: &StoreRequests) -> Result<Ar
     }
     let parsed = Url::parse(url).map_err(StorageError::failed(opening(url)))?;
     let (scheme, prefix) = ObjectStoreScheme::parse(&parsed).map_err(StorageError::failed(opening(url)))?;
-    let store = cloud(&scheme, url, &of_process(), requests)?;
+    let store = shared(RemoteStore::new(cloud(&scheme, url, &of_process(), requests)?, requests.hedges()));
     Ok(if prefix.as_ref().is_empty() { store } else { Arc::new(PrefixStore::new(store, prefix)) })
 }
 

@@ -29,10 +29,16 @@ metrics! {
     pub struct StoreRequests: "vivace_store_" {
         /// Requests to object storage by operation, with repeated ones and each part of an upload.
         requests: Family<OperationLabel, Counter>,
+        /// Reads of blocks that were sent a second time because the first request was slow.
+        hedged_reads: Counter,
     }
 }
 
 impl StoreRequests {
+    pub(crate) fn hedges(&self) -> Counter {
+        self.hedged_reads.clone()
+    }
+
     fn count(&self, operation: &'static str) {
         self.requests.get_or_create(&OperationLabel { operation }).inc();
     }

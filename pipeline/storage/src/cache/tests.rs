@@ -13,6 +13,7 @@ use object_store::ObjectStoreExt;
 use object_store::memory::InMemory;
 use tokio::time::{sleep, timeout};
 use vivace_model::ByteSize;
+use vivace_runtime::BoxError;
 
 use super::metrics::Outcome;
 use super::*;
@@ -200,9 +201,30 @@ async fn what_waits_to_be_written_keeps_no_larger_answer_in_memory() {
     assert!(answer.is_unique());
 }
 
-#[test]
-fn neighbours_are_one_request() {
-    let far = 60 + OBJECT_STORE_COALESCE_DEFAULT;
-    assert_eq!(requests(&[far..far + 1, 0..10, 50..60]), 1);
-    assert_eq!(requests(&[far + 1..far + 2, 0..10, 50..60]), 2);
+/// An empty cache with 16 connections, and 10 ms for a lookup.
+#[derive(Debug)]
+struct BusyServer(tokio::sync::Semaphore);
+
+#[async_trait]
+impl EntryStore for BusyServer {
+    async fn get(&self, names: Vec<u128>) -> Result<Vec<Option<Bytes>>, BoxError> {
+        let _connection = self.0.acquire().await?;
+        sleep(Duration::from_millis(10)).await;
+        Ok(vec![None; names.len()])
+    }
+
+    async fn put(&self, _: u128, _: Bytes) -> Result<(), BoxError> {
+        Err("it is read-only".into())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn hundreds_of_lookups_at_once_do_not_time_out() {
+    let server: Box<dyn EntryStore> = Box::new(BusyServer(tokio::sync::Semaphore::new(16)));
+    let (members, metrics) = (std::iter::once((String::new(), server)), CacheMetrics::default());
+    let wait = CacheConfig::default().memcached_timeout;
+    let tier = Tier::new(TierName::Memcached, wait, members, 0, &Governor::unlimited(), metrics.clone());
+    let (file, ranges) = (path(0), [0..1, 5..6]);
+    join_all((0..400).map(|_| tier.get(&file, &ranges))).await;
+    assert_eq!(metrics.count(TierName::Memcached, Outcome::Miss), 800);
 }

@@ -29,6 +29,10 @@ use super::metrics::{CacheMetrics, Outcome, TierName};
 
 /// Added to the timeout of a lookup for each mebibyte: a network of 1 Gbit/s takes 9 ms.
 const WAIT_PER_MEBIBYTE: Duration = Duration::from_millis(20);
+/// Lookups in one entry store at the same time. With the writes they fill its 16 connections or threads.
+const LOOKUPS_AT_ONCE: usize = 12;
+/// A lookup that has no permit after this time is skipped.
+const PERMIT_WAIT_MAX: Duration = Duration::from_millis(500);
 /// Timeout of a write, which runs in the background.
 const WRITE_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Entries that wait to be written. The memory for them has a limit of its own.
@@ -66,6 +70,8 @@ struct Member {
     /// Its address or folder.
     name: String,
     entries: Box<dyn EntryStore>,
+    /// The timeout of a lookup begins when it has a permit: a burst of reads is no failure of the cache.
+    lookup_permits: Semaphore,
     /// Apart, because a full disk can still be read.
     lookups: Breaker,
     writes: Breaker,
@@ -93,7 +99,7 @@ impl Tier {
     ) -> Self {
         let member = |(name, entries)| {
             let (lookups, writes) = (Breaker::default(), Breaker::default());
-            Member { name, entries, lookups, writes }
+            Member { name, entries, lookup_permits: Semaphore::new(LOOKUPS_AT_ONCE), lookups, writes }
         };
         let (writes, waiting) = channel(WRITES_WAITING_MAX);
         Self {
@@ -112,7 +118,8 @@ impl Tier {
     pub(super) async fn get(&self, path: &Path, ranges: &[Range<u64>]) -> Vec<Option<Bytes>> {
         let nothing = || vec![None; ranges.len()];
         let Some(member) = self.member(path) else { return nothing() };
-        if !member.lookups.allows() {
+        let permit = timeout(PERMIT_WAIT_MAX, member.lookup_permits.acquire()).await;
+        if permit.is_err() || !member.lookups.allows() {
             self.metrics.not_looked_up(self.name, Outcome::Skipped, ranges.len());
             return nothing();
         }
