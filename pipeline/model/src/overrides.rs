@@ -124,7 +124,7 @@ impl TenantOverrides {
         Key {
             name: "shard_size",
             value: "u32",
-            meaning: "Partitions that the tenant's traces are hashed over, so that a small one makes few blocks; 0: all.",
+            meaning: "Partitions that the tenant's traces are hashed over; 0: all. On Kafka, a tenant without this key has an automatic shard.",
             keys: &[],
         },
         Key::group("ingestion", IngestionOverrides::KEYS),
@@ -195,6 +195,7 @@ impl TenantLimits {
         }
         Self {
             shard_size: by.shard_size.unwrap_or(self.shard_size),
+            automatic_shard: self.automatic_shard && by.shard_size.is_none(),
             retention,
             // Tenants without settings of their own share one value.
             metrics_generator: if by.metrics_generator == GeneratorOverrides::default() {
@@ -247,6 +248,16 @@ mod tests {
         let limits = limits(json!({"defaults": {"shard_size": 4}, "tenants": tenants}));
         let size = |name: &str| limits.of(&tenant(name)).sharding(16).shard_size;
         assert_eq!(["a", "b", "c", "d", "e"].map(size), [2, 4, 0, 0, 4]);
+    }
+
+    #[test]
+    fn a_shard_is_automatic_unless_its_size_is_set() {
+        let file = overrides(json!({"tenants": {"a": {"shard_size": 2}, "b": {"shard_size": 0}, "c": {}}}));
+        let limits =
+            Limits::new(&TenantLimits { automatic_shard: true, ..TenantLimits::default() }, file.unwrap());
+        let sizes =
+            |name| limits.of(&tenant(name)).shardings(512).map(|it| it.shard_size).collect::<Vec<_>>();
+        assert_eq!(["a", "b", "c"].map(sizes), [vec![2], vec![0], vec![1, 16, 256, 0]]);
     }
 
     #[test]

@@ -31,6 +31,14 @@ impl Sharding {
     pub const HEADER: &'static str = "x-vivace-spread";
     /// The header's next name, which is read already.
     pub const HEADER_NEXT: &'static str = "x-vivace-sharding";
+    /// The sizes of automatic shards, besides all partitions. They are far apart, so that they change rarely.
+    pub const AUTOMATIC_SIZES: [u32; 3] = [1, 16, 256];
+
+    /// Uses a shard of this size, or all partitions if there are no more.
+    #[must_use]
+    pub const fn new(partition_count: u32, shard_size: u32) -> Self {
+        Self { partition_count, shard_size: if shard_size < partition_count { shard_size } else { 0 } }
+    }
 
     /// Uses all partitions.
     #[must_use]
@@ -44,10 +52,16 @@ impl Sharding {
         (self.partition_count > 0).then(|| TenantShard::new(*self, tenant).partition_of(trace_id.as_bytes()))
     }
 
-    /// The sharding of records that have either of two.
+    /// The sharding of records of one partition that have either of two.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
-        if self == other { self } else { Self::UNKNOWN }
+        // A shard of one partition rules out no trace there, so it is true of the other records, too.
+        let covers =
+            |a: Self, b: Self| a == b || (a.shard_size == 1 && a.partition_count == b.partition_count);
+        [(self, other), (other, self)]
+            .into_iter()
+            .find(|(a, b)| covers(*a, *b))
+            .map_or(Self::UNKNOWN, |(a, _)| a)
     }
 }
 
@@ -199,7 +213,10 @@ mod tests {
     }
 
     #[test]
-    fn mixed_shardings_are_unknown() {
+    fn mixed_shardings_are_unknown_unless_one_has_a_single_partition() {
+        let (one, all) = (Sharding::new(4, 1), Sharding::all(4));
+        assert_eq!([one.or(all), all.or(one)], [one; 2]);
+        assert_eq!([one.or(Sharding::all(8)), Sharding::new(4, 2).or(all)], [Sharding::UNKNOWN; 2]);
         assert_eq!(Sharding::all(4).or(Sharding::all(4)), Sharding::all(4));
         assert_eq!(Sharding::all(4).or(Sharding::all(8)), Sharding::UNKNOWN);
     }

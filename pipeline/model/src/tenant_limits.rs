@@ -25,6 +25,8 @@ pub struct Limits {
 pub struct TenantLimits {
     /// Number of partitions that the tenant's traces are hashed over; 0: all.
     pub shard_size: u32,
+    /// Whether distributors size the shard by the tenant's rate. Overrides with a `shard_size` switch that off.
+    pub automatic_shard: bool,
     /// How long traces are kept.
     pub retention: RetentionLimits,
     /// What the metrics-generator makes of the tenant's spans.
@@ -192,11 +194,15 @@ impl Limits {
 }
 
 impl TenantLimits {
-    /// How the tenant's traces are hashed over a topic with `partition_count` partitions.
+    /// How the tenant's traces are hashed over a topic with `partition_count` partitions, unless that is automatic.
     #[must_use]
     pub const fn sharding(&self, partition_count: u32) -> Sharding {
-        // A shard of all partitions is the same as no sharding.
-        let shard_size = if self.shard_size < partition_count { self.shard_size } else { 0 };
-        Sharding { partition_count, shard_size }
+        Sharding::new(partition_count, self.shard_size)
+    }
+
+    /// All shardings that distributors may use with these limits.
+    pub fn shardings(&self, partition_count: u32) -> impl Iterator<Item = Sharding> {
+        let automatic = Sharding::AUTOMATIC_SIZES.into_iter().filter(|_| self.automatic_shard);
+        automatic.chain([self.shard_size]).map(move |size| Sharding::new(partition_count, size))
     }
 }

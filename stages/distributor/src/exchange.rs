@@ -46,7 +46,7 @@ struct Report {
 #[derive(Debug)]
 pub(crate) struct Exchange {
     log: SharedLog,
-    topic: String,
+    pub(crate) topic: String,
     rates: Arc<Rates>,
     peers: Peers,
     reader: Option<Box<dyn Reader>>,
@@ -189,7 +189,7 @@ fn largest(demands: Demands) -> Demands {
 
 impl Peers {
     fn read(&mut self, records: &[Record]) {
-        // A report that cannot be parsed is of a newer version.
+        // A report that cannot be parsed is about shards, or of a newer version.
         for report in records.iter().filter_map(|record| serde_json::from_slice::<Report>(&record.value).ok())
         {
             if report.distributor == self.own_id {

@@ -35,6 +35,7 @@ use crate::hourly_warnings::HourlyWarnings;
 use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, RepairKind};
 use crate::request_memory::{self, RequestPermit};
 use crate::rpc::{ExportTraceServiceResponse, PartialSuccess, RpcStatus};
+use crate::shards::Shards;
 use crate::usage::{Dimensions, UsageMetrics};
 
 /// Most rejected spans that a response names; more are only counted.
@@ -48,10 +49,12 @@ pub(crate) struct Intake {
     pub(crate) config: Config,
     pub(crate) metrics: Metrics,
     log: SharedLog,
-    topic: String,
+    pub(crate) topic: String,
     pub(crate) partitions: watch::Receiver<u32>,
     /// Limits of tenants.
     pub(crate) limits: Watched<Limits>,
+    /// None without multi-tenancy or a usage topic.
+    pub(crate) shards: Option<Arc<Shards>>,
     /// Whether each request must name its tenant.
     pub(crate) multitenancy_enabled: bool,
     record_limits: RecordLimits,
@@ -116,6 +119,7 @@ impl Intake {
             topic,
             partitions: watch::channel(partitions).1,
             limits,
+            shards: None,
             multitenancy_enabled,
             record_limits,
             limiter: Limiter::default(),
@@ -232,9 +236,12 @@ impl Intake {
     pub(crate) fn acknowledge(&self, checked: Checked) -> ExportTraceServiceResponse {
         let Prepared { split, usage, usage_by_values, rules, repairs, expired, unreadable, .. } =
             *checked.prepared;
-        let Rules { admission, dimensions, retention, .. } = rules;
+        let Rules { admission, dimensions, retention, shards, .. } = rules;
         let tenant = admission.tenant().clone();
         admission.keep();
+        if let Some(shards) = shards {
+            shards.count(&tenant, usage.bytes);
+        }
         self.metrics.acknowledged(&tenant, usage);
         if !usage_by_values.is_empty() {
             self.usage.add(&self.metrics.label_of(&tenant), &dimensions, usage_by_values);
@@ -301,11 +308,13 @@ impl Intake {
     fn rules(&self, admission: Admission) -> Rules {
         let tenant = admission.tenant();
         let partitions = *self.partitions.borrow();
-        let sharding = self.limits.delayed(self.config.overrides_settle).of(tenant).sharding(partitions);
+        let settled = self.limits.delayed(self.config.overrides_settle);
+        let settled = settled.of(tenant);
         let limits = self.limits.current();
         let limits = limits.of(tenant);
         Rules {
-            sharding,
+            sharding: settled.sharding(partitions),
+            shards: self.shards.clone().filter(|_| settled.automatic_shard),
             records: self.record_limits,
             own_record_bytes_max: self.own_record_limit().map_or(0, |limit| limit.bytes().as_usize()),
             dimensions: Dimensions::new(&limits.cost_attribution),

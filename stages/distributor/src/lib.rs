@@ -27,6 +27,7 @@ mod rates;
 mod request_memory;
 mod rpc;
 mod sampling;
+mod shards;
 mod topics;
 mod trace_sizes;
 mod udp;
@@ -58,8 +59,10 @@ pub use usage::UsageMetrics;
 
 use crate::exchange::Exchange;
 use crate::format::Format;
+use crate::hourly_warnings::HourlyWarnings;
 use crate::intake::Intake;
 use crate::ports::{Port, Socket};
+use crate::shards::Gossip;
 use crate::topics::{Source, TopicConsumer};
 use crate::udp::UdpPort;
 
@@ -122,7 +125,7 @@ impl Distributor {
         self
     }
 
-    /// Sets the topic on which distributors tell each other how they use global rates; it has one partition, and was
+    /// Sets the topic on which distributors share global rates and agree on shards; it has one partition, and was
     /// passed to [`Log::ensure_topic`](vivace_log::Log::ensure_topic). Without it, this distributor is the only one.
     #[must_use]
     pub fn usage_topic(mut self, topic: String, random: &Random) -> Self {
@@ -169,6 +172,10 @@ impl Distributor {
         let Self { mut intake, connections, process, exchange, auto, source } = self;
         intake.config.validate().map_err(DistributorError::Config)?;
         let topics = intake.config.external_topics().map_err(DistributorError::Config)?;
+        let gossip = match exchange.as_ref().filter(|_| intake.multitenancy_enabled) {
+            Some(exchange) => Some(Box::pin(join_gossip(&mut intake, &exchange.topic)).await),
+            None => None,
+        };
         let ports = ports::open(&intake.config, auto).await?;
         // Advice to senders names the ports, which the system may have chosen.
         for port in &ports {
@@ -193,7 +200,7 @@ impl Distributor {
             None if topics.is_empty() => Vec::new(),
             None => return Err(DistributorError::Config("VIVACE_DISTRIBUTOR_TOPICS needs brokers".into())),
         };
-        Ok(BoundDistributor { intake, connections, options, exchange, ports, consumers })
+        Ok(BoundDistributor { intake, connections, options, exchange, gossip, ports, consumers })
     }
 
     /// Opens the ports and serves them until `shutdown`.
@@ -205,6 +212,22 @@ impl Distributor {
     }
 }
 
+/// Gives the intake the automatic shards that the other distributors use.
+async fn join_gossip(intake: &mut Intake, usage_topic: &str) -> Gossip {
+    let gossip = Gossip {
+        shards: Arc::clone(intake.shards.get_or_insert_default()),
+        log: intake.log(),
+        spans_topic: intake.topic.clone(),
+        usage_topic: usage_topic.to_owned(),
+        partitions: intake.partitions.clone(),
+        clock: Arc::clone(&intake.clock),
+        metrics: intake.metrics.clone(),
+        warnings: HourlyWarnings::default(),
+    };
+    gossip.join().await;
+    gossip
+}
+
 /// A distributor with open ports; senders can connect and are served once it runs.
 #[derive(Debug)]
 pub struct BoundDistributor {
@@ -212,6 +235,7 @@ pub struct BoundDistributor {
     connections: ConnectionMetrics,
     options: ServerOptions,
     exchange: Option<Exchange>,
+    gossip: Option<Gossip>,
     ports: Vec<Port>,
     consumers: Vec<Arc<TopicConsumer>>,
 }
@@ -242,12 +266,17 @@ impl BoundDistributor {
     ///
     /// # Errors
     /// [`DistributorError::Server`] if a server stops by itself.
-    pub fn run(self, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), DistributorError>> {
-        Box::pin(self.serve(shutdown))
+    pub fn run(mut self, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), DistributorError>> {
+        let gossip = self.gossip.take();
+        let serving = Box::pin(self.serve(shutdown));
+        match gossip {
+            Some(gossip) => Box::pin(async move { gossip.run_during(serving).await }),
+            None => serving,
+        }
     }
 
     async fn serve(self, shutdown: CancellationToken) -> Result<(), DistributorError> {
-        let Self { intake, connections, options, exchange, ports, consumers } = self;
+        let Self { intake, connections, options, exchange, ports, consumers, .. } = self;
         let config = &intake.config;
         let listeners = ports.iter().filter(|port| !port.receiver.is_udp());
         let open = listeners.map(|port| connections.open(port.receiver.name()));

@@ -53,6 +53,8 @@ metrics! {
         pub(crate) connections: SumOfPorts,
         /// 1 while this distributor cannot exchange its use of global rate limits with the others.
         pub(crate) rates_stale: Gauge,
+        /// 1 while tenants with automatic shards use all partitions, because not all writers of spans agree on shards.
+        pub(crate) shards_suspended: Gauge,
         /// Strings and values of spans that were repaired or cut, by tenant and kind.
         repairs: Family<RepairLabels, Counter>,
         #[metric(skip)]

@@ -1,6 +1,7 @@
 //! Prepares a received request for the log: decompress, convert to OTLP protobuf, apply limits, repair, split.
 //! The work can move to another thread half-way.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use crate::encoding::{Encoding, Inflate};
 use crate::error::RequestError;
 use crate::format::Format;
 use crate::request_memory::RequestPermit;
+use crate::shards::Shards;
 use crate::usage::{Dimensions, UsageByValues};
 
 // Work below these limits takes about a millisecond at most and is done on the async thread.
@@ -40,6 +42,8 @@ pub(super) struct Received {
 #[derive(Debug)]
 pub(super) struct Rules {
     pub(super) sharding: Sharding,
+    /// Set if the tenant's shard is automatic. It replaces `sharding` once the spans can be read.
+    pub(super) shards: Option<Arc<Shards>>,
     pub(super) records: RecordLimits,
     /// See [`SpanLimits::own_record_bytes_max`].
     pub(super) own_record_bytes_max: usize,
@@ -155,6 +159,9 @@ impl Received {
         }
         let size = bytes.len();
         self.rules.admission.take_bytes(size)?;
+        if let Rules { shards: Some(shards), sharding, admission, now, .. } = &mut self.rules {
+            *sharding = shards.sharding(admission.tenant(), sharding.partition_count, &bytes, *now);
+        }
         let plan = plan(bytes, &mut self.rules, &mut repairs, &mut self.permit)?;
         let (spans, output, usage) = (plan.spans(), plan.output_bytes(), plan.accepted());
         self.rules.admission.take_spans(spans)?;

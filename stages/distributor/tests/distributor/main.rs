@@ -10,6 +10,7 @@ mod grpc;
 mod http;
 mod limits;
 mod payloads;
+mod shards;
 mod support;
 mod tenant_limits;
 mod topics;

@@ -8,7 +8,7 @@ use vivace_model::{Limits, Overrides, TenantId, TenantLimits, TenantOverrides};
 /// The limits in the form of a file, without the headers of remote write, which may be secrets.
 pub(crate) fn as_file(limits: &TenantLimits) -> Value {
     json!({
-        "shard_size": limits.shard_size,
+        "shard_size": (!limits.automatic_shard).then_some(limits.shard_size),
         "ingestion": limits.ingestion,
         "read": limits.queries,
         "retention": limits.retention,
