@@ -3,14 +3,14 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
+use arrow::array::{Array, AsArray, RecordBatch};
 use arrow::datatypes::{DataType, FieldRef, Int32Type, Int64Type, Schema, TimestampNanosecondType};
 use vivace_block::{BlockError, BlockWriter, FileShape, file_name};
 use vivace_model::UnixNanos;
 use vivace_model::block::BlockStats;
 use vivace_model::schema::{AttributeScope, DURATION_NANOS, START_TIME, TRACE_ID};
-use vivace_parquet::StoredRowGroup;
-use vivace_spans::{HighCardinalityColumn, numbers, trace_runs};
+use vivace_parquet::{Column, StoredRowGroup};
+use vivace_spans::{EncodedBatch, HighCardinalityColumn, numbers, trace_runs};
 
 use super::Merge;
 use super::output_schema::OutputSchema;
@@ -57,30 +57,42 @@ impl BlockFiles {
 
     /// Writes rows as a row group, column by column if it can.
     pub(super) fn write(&mut self, pending: &PendingRows) -> Result<Written, BlockError> {
-        let fits = pending.size().rows <= self.merge.config.row_group_rows_max;
-        let Some(mut file) = self.file.take_if(|_| fits) else {
+        if pending.size().rows > self.merge.config.row_group_rows_max {
             return self.write_batch(&pending.batch(&self.target)?);
-        };
+        }
+        let Some(mut file) = self.file.take() else { return self.write_first(pending) };
+        let order = file.writer.order();
         let mut group = file.writer.group().map_err(BlockError::encode)?;
         let mut counted = Vec::with_capacity(COUNTED.len());
-        for (column, field) in pending.columns(&self.target)?.zip(self.target.schema.fields()) {
-            let column = column?;
+        for (column, number) in pending.columns(&self.target, order.to_vec())?.zip(order.iter()) {
+            let (column, field) = (column?, &self.target.schema.fields()[*number]);
             group.column(field, &column).map_err(BlockError::encode)?;
             if COUNTED.contains(&field.name().as_str()) {
-                counted.push((Arc::clone(field), column.into_array().map_err(BlockError::encode)?));
+                counted.push((Arc::clone(field), column));
             }
         }
         group.close().map_err(BlockError::encode)?;
-        let (fields, columns): (Vec<FieldRef>, Vec<ArrayRef>) = counted.into_iter().unzip();
-        let schema = Arc::new(Schema::new(fields));
-        file.count(&RecordBatch::try_new(schema, columns).map_err(BlockError::encode)?)?;
+        file.count_columns(counted)?;
+        self.written(file)
+    }
+
+    /// Starts a file. Its first row group determines the encodings, so all its columns are gathered beforehand.
+    fn write_first(&mut self, pending: &PendingRows) -> Result<Written, BlockError> {
+        let (schema, rows) = (Arc::clone(&self.target.schema), pending.size().rows);
+        let columns = pending.columns(&self.target, (0..schema.fields().len()).collect())?;
+        let batch = EncodedBatch { schema, rows, columns: columns.collect::<Result<_, _>>()? };
+        let mut file = self.open(high_cardinality(&batch))?;
+        file.writer.write(&batch).map_err(BlockError::encode)?;
+        let columns = batch.schema.fields().iter().cloned().zip(batch.columns);
+        file.count_columns(columns.filter(|(field, _)| COUNTED.contains(&field.name().as_str())).collect())?;
         self.written(file)
     }
 
     /// Writes a batch as a row group, or as several if it is too large.
     pub(super) fn write_batch(&mut self, batch: &RecordBatch) -> Result<Written, BlockError> {
         let rows_max = self.merge.config.row_group_rows_max;
-        let mut file = self.file.take().map_or_else(|| self.open(high_cardinality(batch)), Ok)?;
+        let mut file =
+            self.file.take().map_or_else(|| self.open(high_cardinality(&batch.clone().into())), Ok)?;
         for start in (0..batch.num_rows()).step_by(rows_max) {
             let rows = rows_max.min(batch.num_rows() - start);
             file.writer.write(&batch.slice(start, rows).into()).map_err(BlockError::encode)?;
@@ -140,6 +152,13 @@ impl BlockFile {
         Ok(())
     }
 
+    fn count_columns(&mut self, counted: Vec<(FieldRef, Column)>) -> Result<(), BlockError> {
+        let (fields, columns): (Vec<_>, Vec<_>) = counted.into_iter().unzip();
+        let arrays: Result<_, _> = columns.into_iter().map(Column::into_array).collect();
+        let batch = arrays.and_then(|arrays| RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays));
+        self.count(&batch.map_err(BlockError::encode)?)
+    }
+
     fn add(&mut self, more: BlockStats) {
         let BlockStats { rows, traces, start_min, end_max } = &mut self.stats;
         (*rows, *traces) = (*rows + more.rows, *traces + more.traces);
@@ -167,16 +186,19 @@ fn is_span_text(field: &FieldRef) -> bool {
 }
 
 /// High-cardinality columns, determined from the first row group of the file.
-fn high_cardinality(batch: &RecordBatch) -> Vec<HighCardinalityColumn> {
-    let columns = batch.schema_ref().fields().iter().zip(batch.columns());
-    let columns = columns.filter(|(field, _)| is_span_text(field)).filter_map(|(field, array)| {
-        let distinct = array.as_dictionary::<Int32Type>().values().len();
-        let rows = array.len() - array.null_count();
+fn high_cardinality(batch: &EncodedBatch) -> Vec<HighCardinalityColumn> {
+    let columns = batch.schema.fields().iter().zip(&batch.columns);
+    let columns = columns.filter(|(field, _)| is_span_text(field)).filter_map(|(field, column)| {
+        let distinct = match column {
+            Column::Array(array) => array.as_dictionary::<Int32Type>().values().len(),
+            Column::Encoded(encoded) => encoded.values().len(),
+        };
+        let rows = column.filled();
         HighCardinalityColumn::qualifies(distinct, rows).then(|| {
             HighCardinalityColumn {
                 name: field.name().clone(),
                 // Later row groups may have more values. A bloom filter that is too large is folded.
-                distinct: batch.num_rows() as u64,
+                distinct: batch.rows as u64,
                 plain: distinct * 2 > rows,
             }
         })

@@ -15,11 +15,13 @@ use std::sync::Arc;
 
 use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::TimestampNanosecondType;
+use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockScan, LoadedGroup};
 use vivace_model::block::{BlockLayout, BlockStats};
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME, TRACE_ID};
+use vivace_parquet::StoredRowGroup;
 use vivace_spans::slices::{Size, Slicer};
 use vivace_spans::{numbers, trace_runs};
 
@@ -78,10 +80,12 @@ pub(super) async fn merge(
     groups.sort_by_key(|group| group.scan.start_bounds(group.number).map(|(_, last)| last));
     let (target, steps) = (Arc::clone(&files.target), steps(&groups, keys, &files.merge).await?);
     let mut builder = SliceBuilder::new(files);
+    let mut copies = Vec::new();
     for step in steps {
         match step {
-            Step::Copy { group, stats } => builder = groups[group].copy(stats, builder, outputs).await?,
+            Step::Copy { group, stats } => copies.push((&groups[group], stats)),
             Step::Rewrite { fragments, carry_over } => {
+                builder = copy(std::mem::take(&mut copies), builder, outputs).await?;
                 let reads =
                     fragments.into_iter().map(|(group, traces)| groups[group].read(traces, keys, &target));
                 let ranges =
@@ -91,7 +95,26 @@ pub(super) async fn merge(
             }
         }
     }
+    let builder = copy(copies, builder, outputs).await?;
     Ok((builder.files, builder.counts))
+}
+
+/// Appends row groups to the current file.
+async fn copy(
+    groups: Vec<(&InputGroup, BlockStats)>,
+    mut builder: SliceBuilder,
+    outputs: &mut Outputs<'_>,
+) -> Result<SliceBuilder, BlockError> {
+    for groups in groups.chunks(READS_AT_ONCE) {
+        let reads: Vec<_> = groups.iter().map(|(group, stats)| group.stored(*stats)).collect();
+        for (stored, stats) in try_join_all(reads).await? {
+            builder.counts.copied += stats.rows;
+            let written;
+            (builder, written) = compute(builder, move |builder| builder.files.copy(stored, stats)).await?;
+            outputs.write(written).await?;
+        }
+    }
+    Ok(builder)
 }
 
 /// Reads the trace ids of all row groups, and plans the merge.
@@ -140,21 +163,9 @@ impl InputGroup {
         Ok((PlannedGroup { row_bytes, stats }, fragments))
     }
 
-    /// Appends the row group to the current file.
-    async fn copy(
-        &self,
-        stats: BlockStats,
-        builder: SliceBuilder,
-        outputs: &mut Outputs<'_>,
-    ) -> Result<SliceBuilder, BlockError> {
-        let stored = retry(|| self.scan.stored(self.number)).await?;
-        let copy = move |builder: &mut SliceBuilder| {
-            builder.counts.copied += stats.rows;
-            builder.files.copy(stored, stats)
-        };
-        let (builder, written) = compute(builder, copy).await?;
-        outputs.write(written).await?;
-        Ok(builder)
+    /// The row group as it is stored.
+    async fn stored(&self, stats: BlockStats) -> Result<(StoredRowGroup, BlockStats), BlockError> {
+        Ok((retry(|| self.scan.stored(self.number)).await?, stats))
     }
 
     /// The rows of the traces with these keys, which ascend.

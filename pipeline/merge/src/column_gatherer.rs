@@ -12,7 +12,7 @@ use arrow::array::{
     Array, ArrayRef, ArrowPrimitiveType, AsArray, BooleanArray, FixedSizeBinaryArray, PrimitiveArray,
     RecordBatch, new_null_array,
 };
-use arrow::buffer::{Buffer, NullBuffer};
+use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
 use arrow::compute::interleave;
 use arrow::datatypes::{DataType, Field, Float64Type, Int32Type, Int64Type, UInt32Type};
 use arrow::error::ArrowError;
@@ -36,6 +36,8 @@ pub(super) struct ColumnGatherer<'a> {
     selection: Vec<RowRef>,
     /// The selected rows of each input, and their output positions.
     parts: Vec<(ReconciledRows<'a>, Vec<u32>)>,
+    /// A number for each output row. Columns share it, so that a sparse one takes time by its values, not its rows.
+    scratch: Vec<i32>,
 }
 
 impl<'a> ColumnGatherer<'a> {
@@ -50,7 +52,8 @@ impl<'a> ColumnGatherer<'a> {
             Ok((ReconciledRows::new(input.select(&part.ranges), part.to.len(), target)?, part.to))
         });
         let selection = rows.iter().map(|&(input, row)| (input as usize, row as usize)).collect();
-        Ok(Self { inputs, target, selection, parts: parts.collect::<Result<_, BlockError>>()? })
+        let parts = parts.collect::<Result<_, BlockError>>()?;
+        Ok(Self { inputs, target, selection, parts, scratch: vec![0; rows.len()] })
     }
 
     /// The output column with this number; call it once per column. If `roots` is set, each row gets the value of its
@@ -81,12 +84,13 @@ impl<'a> ColumnGatherer<'a> {
         if found.is_empty() {
             return Ok(Column::Array(new_null_array(field.data_type(), rows)));
         }
+        let scratch = &mut self.scratch;
         match field.data_type() {
-            DataType::Dictionary(..) => texts(found, rows, roots),
-            DataType::Int32 => numbers::<Int32Type, _>(found, rows, |value| value),
-            DataType::UInt32 => numbers::<UInt32Type, _>(found, rows, |value| value),
-            DataType::Int64 => numbers::<Int64Type, _>(found, rows, |value| value),
-            DataType::Float64 => numbers::<Float64Type, _>(found, rows, f64::to_bits),
+            DataType::Dictionary(..) => texts(found, scratch, roots),
+            DataType::Int32 => numbers::<Int32Type, _>(found, scratch, |value| value),
+            DataType::UInt32 => numbers::<UInt32Type, _>(found, scratch, |value| value),
+            DataType::Int64 => numbers::<Int64Type, _>(found, scratch, |value| value),
+            DataType::Float64 => numbers::<Float64Type, _>(found, scratch, f64::to_bits),
             DataType::Boolean => booleans(found, rows),
             _ => others(found, rows, field),
         }
@@ -137,7 +141,11 @@ fn parts(inputs: usize, rows: &[InputRow]) -> Vec<InputPart> {
 }
 
 /// Strings as a dictionary of distinct values.
-fn texts(found: Vec<PlacedValues<'_>>, rows: usize, roots: Option<&[u32]>) -> Result<Column, ArrowError> {
+fn texts(
+    found: Vec<PlacedValues<'_>>,
+    scratch: &mut [i32],
+    roots: Option<&[u32]>,
+) -> Result<Column, ArrowError> {
     let mut columns = Vec::with_capacity(found.len());
     for (column, to) in found {
         columns.push(match column {
@@ -149,22 +157,25 @@ fn texts(found: Vec<PlacedValues<'_>>, rows: usize, roots: Option<&[u32]>) -> Re
     let intern = |values: &ArrayRef, number: usize| {
         strings.intern(values.as_string::<i32>().value(number).as_bytes()).map(u32::cast_signed)
     };
-    let mut numbers = renumbered(&columns, rows, intern)?;
-    if let Some(roots) = roots {
-        let number = |&root: &u32| numbers.get(root as usize).copied().unwrap_or(NULL);
-        numbers = roots.iter().map(number).collect();
-    }
-    EncodedColumn::from_rows(numbers, strings.into_array(), true).map(Column::Encoded)
+    let nulls = renumber(&columns, scratch, intern)?;
+    let Some(roots) = roots else {
+        let numbers = valid_numbers(scratch, nulls.as_ref());
+        return EncodedColumn::try_new(numbers, nulls, strings.into_array(), true).map(Column::Encoded);
+    };
+    let has_value = |row| row != NO_ROW && nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row as usize));
+    let numbers = roots.iter().map(|&root| if has_value(root) { scratch[root as usize] } else { NULL });
+    EncodedColumn::from_rows(numbers.collect(), strings.into_array(), true).map(Column::Encoded)
 }
 
-/// The number that `intern` gives the value of each row. `intern` is called once per used dictionary value, not per
-/// row.
-fn renumbered<E: Error + Send + Sync + 'static>(
+/// Writes into `scratch` the number that `intern` gives the value of each row, and returns which rows have one.
+/// `intern` is called once per used dictionary value, not per row.
+fn renumber<E: Error + Send + Sync + 'static>(
     found: &[(EncodedColumn, &[u32])],
-    rows: usize,
+    scratch: &mut [i32],
     mut intern: impl FnMut(&ArrayRef, usize) -> Result<i32, E>,
-) -> Result<Vec<i32>, ArrowError> {
-    let mut numbers = vec![NULL; rows];
+) -> Result<Option<NullBuffer>, ArrowError> {
+    let is_sparse = found.iter().map(|(column, _)| column.numbers().len()).sum::<usize>() < scratch.len();
+    let mut valid = vec![0_u8; scratch.len().div_ceil(8)];
     let mut table = Vec::new();
     for (column, to) in found {
         let values = column.values();
@@ -177,15 +188,29 @@ fn renumbered<E: Error + Send + Sync + 'static>(
                     .map_err(|error| ArrowError::from_external_error(Box::new(error)))?;
             }
         }
-        column.each(|row, number| numbers[to[row] as usize] = table[number as usize]);
+        column.each(|row, number| {
+            let to = to[row] as usize;
+            scratch[to] = table[number as usize];
+            if is_sparse {
+                valid[to / 8] |= 1 << (to % 8);
+            }
+        });
     }
-    Ok(numbers)
+    Ok(is_sparse.then(|| BooleanBuffer::new(valid.into(), 0, scratch.len()).into()))
+}
+
+/// The numbers of the rows that have a value.
+fn valid_numbers(scratch: &[i32], nulls: Option<&NullBuffer>) -> Vec<i32> {
+    let Some(nulls) = nulls else { return scratch.to_vec() };
+    let mut numbers = Vec::with_capacity(nulls.len() - nulls.null_count());
+    numbers.extend(nulls.valid_indices().map(|row| scratch[row]));
+    numbers
 }
 
 /// Numbers. Values with the same `key` are equal.
 fn numbers<T: ArrowPrimitiveType, K: Eq + Hash>(
     found: Vec<PlacedValues<'_>>,
-    rows: usize,
+    scratch: &mut [i32],
     key: impl Fn(T::Native) -> K,
 ) -> Result<Column, ArrowError> {
     let (mut columns, mut arrays) = (Vec::with_capacity(found.len()), Vec::new());
@@ -205,16 +230,17 @@ fn numbers<T: ArrowPrimitiveType, K: Eq + Hash>(
             }
             i32::try_from(number)
         };
-        let numbers = renumbered(&columns, rows, intern)?;
+        let nulls = renumber(&columns, scratch, intern)?;
+        let numbers = valid_numbers(scratch, nulls.as_ref());
         let values = PrimitiveArray::<T>::new(values.into(), None);
-        return EncodedColumn::from_rows(numbers, Arc::new(values), false).map(Column::Encoded);
+        return EncodedColumn::try_new(numbers, nulls, Arc::new(values), false).map(Column::Encoded);
     }
     for (column, to) in columns {
         arrays.push((Column::Encoded(column).into_array()?, to));
     }
-    let mut values = vec![T::Native::default(); rows];
+    let mut values = vec![T::Native::default(); scratch.len()];
     // Whether a row has a value. One byte each, because they are set in any order.
-    let mut valid = vec![false; rows];
+    let mut valid = vec![false; scratch.len()];
     for (array, to) in arrays {
         let array = array.as_primitive::<T>();
         let mut put = |row: usize, to: u32| {

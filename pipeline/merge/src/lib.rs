@@ -13,6 +13,7 @@
 //! ```
 //!
 //! Memory, besides what `by_id` or `by_time` has of the inputs:
+//! - the files of small inputs;
 //! - the current output row group, encoded (and decoded if a filter is set, or if it is the first of a file);
 //! - 24 MiB of an output file, and its footer, indexes and bloom filters.
 
@@ -49,6 +50,8 @@ use self::output_schema::OutputSchema;
 use self::outputs::{Outputs, RowCounts};
 use self::retry::retry;
 
+/// An input of at most this size is read with one request, and stays in memory.
+pub const SMALL_INPUT_BYTES_MAX: u64 = 4 << 20;
 /// Inputs that are opened concurrently.
 const OPENED_AT_ONCE: usize = 8;
 
@@ -156,8 +159,7 @@ fn merge_into<'a>(
     mut outputs: Outputs<'a>,
 ) -> BoxFuture<'a, Result<MergeOutcome, BlockError>> {
     Box::pin(async move {
-        let opened: Vec<_> =
-            merge.inputs.iter().map(|input| retry(|| reader.open(&input.path, input.file_bytes))).collect();
+        let opened: Vec<_> = merge.inputs.iter().map(|input| retry(|| open(reader, input))).collect();
         let scans: Vec<BlockScan> = stream::iter(opened).buffered(OPENED_AT_ONCE).try_collect().await?;
         let outcome = run(scans, merge, &mut outputs).await;
         if outcome.is_err() {
@@ -165,6 +167,14 @@ fn merge_into<'a>(
         }
         outcome
     })
+}
+
+async fn open(reader: &BlockReader, input: &MergeInput) -> Result<BlockScan, BlockError> {
+    if input.file_bytes <= SMALL_INPUT_BYTES_MAX {
+        reader.open_in_memory(&input.path, input.file_bytes).await
+    } else {
+        reader.open(&input.path, input.file_bytes).await
+    }
 }
 
 async fn run(

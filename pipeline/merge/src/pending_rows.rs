@@ -7,7 +7,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{Int32Array, RecordBatch};
-use arrow::datatypes::FieldRef;
 use vivace_block::BlockError;
 use vivace_model::schema::{
     NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT, ROOT_SERVICE_NAME, ROOT_SPAN_NAME,
@@ -71,14 +70,15 @@ impl PendingRows {
         }
     }
 
-    /// The output columns in order. CPU-bound.
+    /// The output columns with these numbers. CPU-bound.
     pub(super) fn columns<'a>(
         &'a self,
         target: &'a OutputSchema,
+        order: Vec<usize>,
     ) -> Result<impl Iterator<Item = Result<Column, BlockError>> + 'a, BlockError> {
         let mut gather = ColumnGatherer::new(&self.inputs, &self.rows, target)?;
-        let column = move |(number, field): (usize, &FieldRef)| -> Result<Column, BlockError> {
-            let name = field.name().as_str();
+        let column = move |number: usize| -> Result<Column, BlockError> {
+            let name = target.schema.field(number).name().as_str();
             let nested = [NESTED_SET_LEFT, NESTED_SET_RIGHT, NESTED_SET_PARENT];
             if let Some(nested) = nested.iter().position(|nested| *nested == name) {
                 return Ok(Column::Array(Arc::new(Int32Array::from(self.nested[nested].clone()))));
@@ -86,12 +86,12 @@ impl PendingRows {
             let of_root = [ROOT_SERVICE_NAME, ROOT_SPAN_NAME].contains(&name);
             gather.column(number, of_root.then_some(&self.roots[..]))
         };
-        Ok(target.schema.fields().iter().enumerate().map(column))
+        Ok(order.into_iter().map(column))
     }
 
     /// All rows as a batch.
     pub(super) fn batch(&self, target: &OutputSchema) -> Result<RecordBatch, BlockError> {
-        batch_of(self.columns(target)?, target)
+        batch_of(self.columns(target, (0..target.schema.fields().len()).collect())?, target)
     }
 
     /// Drops the traces that the filter does not keep, and returns the number of their rows. `batch` has all rows; the

@@ -28,7 +28,7 @@ settings! {
         /// Merge the remaining blocks of a day, even if they are fewer than VIVACE_COMPACTOR_INPUTS_MIN, when nothing
         /// was added to the day for this time.
         settle_after: Duration = Duration::from_secs(60 * 60),
-        /// Concurrent merges.
+        /// Concurrent merges. Small merges of a partition run together, and count as one.
         #[unit = "merges"]
         merges_max: usize = 1,
         /// Spans of the inputs that a merge looks ahead to. Each takes 60 bytes, besides its compressed row group.

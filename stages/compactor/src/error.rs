@@ -1,7 +1,9 @@
 //! Errors of the compactor.
 
+use std::sync::Arc;
+
 use vivace_block::BlockError;
-use vivace_ledger::LedgerError;
+use vivace_ledger::{BlockMeta, LedgerError};
 use vivace_log::LogError;
 use vivace_model::ErrorKind;
 use vivace_runtime::{Injected, Panicked};
@@ -56,5 +58,18 @@ impl JobError {
             Self::Injected(_) => ErrorKind::Unavailable,
             Self::Panicked(_) => ErrorKind::Corrupt,
         }
+    }
+}
+
+/// A failure, and the blocks of the job that failed.
+#[derive(Debug)]
+pub(crate) struct JobFailure {
+    pub(crate) error: JobError,
+    pub(crate) blocks: Vec<Arc<BlockMeta>>,
+}
+
+impl JobFailure {
+    pub(crate) fn without_blocks(error: impl Into<JobError>) -> Self {
+        Self { error: error.into(), blocks: Vec::new() }
     }
 }

@@ -1,316 +1,177 @@
-//! Runs one job, from blocks to a ledger entry: `inputs -> outputs in the store -> Compacted`, or `Expired`.
-//! Owns: the order of these steps, and deleting outputs that no entry names.
-//! Does not own: which job (`plan`), merging itself (the block), the rules of the chain (the ledger).
+//! Runs a batch of jobs, from blocks to one ledger entry: `inputs -> outputs in the store -> Compacted`, or `Expired`.
+//! Owns: the order of these steps, and deleting outputs that the entry does not name.
+//! Does not own: which jobs (`plan`), writing outputs (`merger`), the rules of the chain (the ledger).
 //! Guarantee: a file is deleted only if it is certain that no entry names it. Otherwise it stays, and is found as an
-//! orphan later.
+//! orphan later. A merge that fails, or loses its inputs, does not cost the others of its batch.
 
 use std::sync::Arc;
 
-use object_store::path::Path;
-use tokio::time::{Duration, Instant, sleep, timeout};
+use futures::{FutureExt, StreamExt, stream};
+use tokio::sync::SemaphorePermit;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use vivace_block::BlockError;
-use vivace_ledger::{
-    Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, block_path, delete_files,
-};
-use vivace_merge::{KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, merge};
-use vivace_model::block::Description;
-use vivace_model::{BlockId, OffsetRange, UnixNanos};
+use vivace_ledger::{Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState};
 use vivace_runtime::caught;
-use vivace_spans::BlockConfig;
 
-use crate::error::{JobError, causes};
+use crate::error::{JobError, JobFailure, causes};
 use crate::fail_points;
-use crate::memory::{self, Fitted};
+use crate::merger::{Merged, Merger, drop_files};
 use crate::metrics::Outcome;
 use crate::plan::Job;
-use crate::retention::{Retention, RetentionFilter};
 use crate::shared::{Backoff, Shared};
-use crate::split_traces::SplitTraces;
 
-/// Timeout of deleting the outputs of a job; remaining files are found as orphans.
-const DROP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Merges of a batch that run concurrently, as far as their memory allows.
+const MERGES_AT_ONCE: usize = 16;
 
 /// Runs jobs of one partition.
 #[derive(Debug)]
-pub(crate) struct JobRunner {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) chain: Chain,
-    /// Cancelled when the job should end.
-    pub(crate) stop: CancellationToken,
+pub(crate) struct JobRunner<'a> {
+    pub(crate) shared: &'a Shared,
+    pub(crate) chain: &'a Chain,
+    /// Cancelled when the jobs should end.
+    pub(crate) stop: &'a CancellationToken,
 }
 
-impl JobRunner {
-    /// Runs a job on top of a state and returns the newest known state.
-    pub(crate) async fn run(&self, state: &PartitionState, job: &Job) -> Result<PartitionState, JobError> {
-        let done = match job {
-            Job::Expire(blocks) => self.expire(state, blocks).await,
-            Job::Merge(blocks) => {
-                let fitted = self.fitted(blocks);
-                // The remaining ones are merged next.
-                Box::pin(self.merge(state, &blocks[..fitted.inputs], fitted)).await
+impl JobRunner<'_> {
+    /// Runs a batch on top of a state, which becomes the newest known one. Returns what has failed.
+    pub(crate) async fn run(
+        &self,
+        state: &mut PartitionState,
+        batch: &[Job],
+        permit: SemaphorePermit<'_>,
+    ) -> Vec<JobFailure> {
+        let (merged, mut failures) = self.merge_all(state, batch).await;
+        // The next partition can merge while this one waits for the ledger.
+        drop(permit);
+        let (appended, blocks) = match batch {
+            [Job::Expire(blocks)] => (caught(self.expire(state, blocks)).boxed().await, blocks.clone()),
+            _ => {
+                let inputs = merged.iter().flat_map(|merge| merge.inputs.clone()).collect();
+                (caught(self.list(state, merged)).boxed().await, inputs)
             }
         };
-        let (outcome, state) = match done {
-            Ok((outcome, state)) => (outcome, Ok(state)),
-            Err(error) => (Outcome::Failed, Err(error)),
-        };
-        self.shared.metrics().ended(outcome);
-        state
+        match appended.unwrap_or_else(|panicked| Err(panicked.into())) {
+            Ok(newer) => *state = newer,
+            Err(error) => failures.push(JobFailure { error, blocks }),
+        }
+        self.count(Outcome::Failed, failures.len());
+        failures
     }
 
-    /// The part of a merge that fits into memory.
-    fn fitted(&self, inputs: &[Arc<BlockMeta>]) -> Fitted {
-        let (block, config) = (&self.shared.block, &self.shared.config);
-        memory::fit(&self.shared.dependencies.memory, inputs, block.row_group_rows_max, config.input_rows_max)
+    async fn merge_all(&self, state: &PartitionState, batch: &[Job]) -> (Vec<Merged>, Vec<JobFailure>) {
+        let (merger, mut merges) = (Merger::new(self.shared, state), Vec::new());
+        for job in batch {
+            if let Job::Merge(blocks) = job {
+                merges.push(merger.run(blocks, self.stop).map(move |ended| (blocks, ended)).boxed());
+            }
+        }
+        let mut merges = stream::iter(merges).buffer_unordered(MERGES_AT_ONCE).boxed();
+        let (mut merged, mut failures) = (Vec::new(), Vec::new());
+        while let Some((blocks, ended)) = merges.next().await {
+            match ended {
+                Ok(Some(merge)) => merged.push(merge),
+                Ok(None) => self.count(Outcome::Stopped, 1),
+                Err(error) => failures.push(JobFailure { error, blocks: blocks.clone() }),
+            }
+        }
+        (merged, failures)
     }
 
     async fn expire(
         &self,
-        state: &PartitionState,
+        known: &PartitionState,
         blocks: &[Arc<BlockMeta>],
-    ) -> Result<(Outcome, PartitionState), JobError> {
-        let body = EntryBody::Expired { blocks: blocks.iter().map(|block| block.id).collect() };
-        Ok(match self.append(state, body).await? {
+    ) -> Result<PartitionState, JobError> {
+        let expired = || EntryBody::Expired { blocks: blocks.iter().map(|block| block.id).collect() };
+        match self.append(known, &mut |state| are_live(blocks, state).then(expired)).await? {
             Appended::Listed(state) => {
                 let rows = blocks.iter().map(|block| block.rows).sum();
                 self.shared.metrics().expired_blocks.inc_by(blocks.len() as u64);
                 self.shared.metrics().expired_rows.inc_by(rows);
                 info!(partition = %state.partition(), sequence = state.sequence(), blocks = blocks.len(), rows, "blocks expired");
-                (Outcome::Done, state)
+                self.count(Outcome::Done, 1);
+                Ok(state)
             }
-            Appended::Outdated(state) => (Outcome::Lost, state),
-            Appended::Unknown(error) => (given_up(error)?, state.clone()),
-        })
+            Appended::Outdated(state) => {
+                self.count(Outcome::Lost, 1);
+                Ok(state)
+            }
+            Appended::Unknown(error) => self.give_up(error, 1).map(|()| known.clone()),
+        }
     }
 
-    async fn merge(
+    /// Lists the merges whose inputs are still live, and deletes the outputs of the others.
+    async fn list(
         &self,
-        state: &PartitionState,
-        inputs: &[Arc<BlockMeta>],
-        fitted: Fitted,
-    ) -> Result<(Outcome, PartitionState), JobError> {
-        let now = self.shared.dependencies.clock.now();
-        let started = Instant::now();
-        let mut named = Vec::new();
-        let merged = {
-            let work = async {
-                fail_points::MERGING.pass().await?;
-                let merged = self.write(state, inputs, fitted, now, &mut named).await;
-                let merged = merged.map_err(|source| JobError::Merge { inputs: inputs.len(), source })?;
-                fail_points::MERGED.pass().await?;
-                Ok(merged)
-            };
-            tokio::select! {
-                biased;
-                () = self.stop.cancelled() => None,
-                merged = caught(work) => Some(merged.unwrap_or_else(|panicked| Err(panicked.into()))),
-            }
+        known: &PartitionState,
+        mut merged: Vec<Merged>,
+    ) -> Result<PartitionState, JobError> {
+        let mut unlisted = Vec::new();
+        // This is called again only when the previous entry is certain not to be in the chain.
+        let mut body = |state: &PartitionState| {
+            unlisted.extend(merged.extract_if(.., |merge| !are_live(&merge.inputs, state)));
+            (!merged.is_empty()).then(|| compacted(&merged))
         };
-        let files = |named: &[BlockId]| -> Vec<Path> {
-            named
-                .iter()
-                .filter_map(|id| Some(block_path(&inputs.first()?.tenant, &inputs.first()?.date, *id)))
-                .collect()
-        };
-        let outcome = match merged {
-            Some(Ok(outcome)) => outcome,
-            Some(Err(error)) => {
-                self.drop_files(files(&named)).await;
-                return Err(error);
-            }
-            None => {
-                self.drop_files(files(&named)).await;
-                return Ok((Outcome::Stopped, state.clone()));
-            }
-        };
-        self.shared.metrics().merge_seconds.observe(started.elapsed().as_secs_f64());
-        let outputs = outputs(inputs, now, &named, &outcome.outputs);
-        let body = EntryBody::Compacted {
-            inputs: inputs.iter().map(|block| block.id).collect(),
-            outputs: outputs.clone(),
-            duplicates: outcome.duplicates,
-            expired: outcome.dropped,
-        };
-        match self.append(state, body).await {
-            Ok(Appended::Listed(state)) => {
+        let appended = self.append(known, &mut body).await;
+        self.count(Outcome::Lost, unlisted.len());
+        for lost in &unlisted {
+            info!(partition = %known.partition(), blocks = lost.inputs.len(), "another compactor already replaced these blocks, dropping our output");
+        }
+        if appended.is_err() {
+            unlisted.append(&mut merged);
+        }
+        let files = unlisted.iter().flat_map(|merge| &merge.outputs).map(BlockMeta::path).collect();
+        drop_files(self.shared, files).await;
+        match appended? {
+            Appended::Listed(state) => {
                 fail_points::LISTED.pass().await?;
-                self.count(&state, inputs, &outputs, &outcome, started);
-                Ok((Outcome::Done, state))
+                merged.iter().for_each(|merge| merge.count(self.shared.metrics(), &state));
+                self.count(Outcome::Done, merged.len());
+                Ok(state)
             }
-            Ok(Appended::Outdated(current)) => {
-                info!(partition = %state.partition(), blocks = inputs.len(), "another compactor already replaced these blocks, dropping our output");
-                self.drop_files(files(&named)).await;
-                Ok((Outcome::Lost, current))
-            }
-            Ok(Appended::Unknown(error)) => Ok((given_up(error)?, state.clone())),
-            Err(error) => {
-                self.drop_files(files(&named)).await;
-                Err(error.into())
-            }
+            Appended::Outdated(state) => Ok(state),
+            Appended::Unknown(error) => self.give_up(error, merged.len()).map(|()| known.clone()),
         }
     }
 
-    /// Writes the outputs. Their ids are added to `named` before any upload starts.
-    async fn write(
+    /// Appends the entry that `body` makes for the newest state. Tries until the jobs should end.
+    async fn append(
         &self,
-        state: &PartitionState,
-        inputs: &[Arc<BlockMeta>],
-        fitted: Fitted,
-        now: UnixNanos,
-        named: &mut Vec<BlockId>,
-    ) -> Result<MergeOutcome, BlockError> {
-        let shared = &self.shared;
-        let poisons = |block: &Arc<BlockMeta>| fail_points::MERGING.poisons(block.id.to_string().as_bytes());
-        fail_points::MERGING.panic_if(inputs.iter().any(poisons));
-        let (Some(first), Some(description)) = (inputs.first(), description(inputs, now)) else {
-            return Ok(MergeOutcome::default());
-        };
-        let layout = shared.dependencies.layout.current(&shared.dependencies.store).await;
-        let _memory = fitted.reserve(&shared.dependencies.memory).await;
-        let keep = self.retention_filter(state, inputs, fitted, now).await?;
-        let input = |block: &Arc<BlockMeta>| MergeInput { path: block.path(), file_bytes: block.bytes };
-        let job = Merge {
-            layout,
-            inputs: inputs.iter().map(input).collect(),
-            description,
-            config: BlockConfig { row_group_rows_max: fitted.group_rows, ..shared.block.clone() },
-            limits: shared.config.limits(),
-            keep,
-        };
-        let name = || {
-            let id = BlockId::new(now, shared.random().bytes());
-            named.push(id);
-            block_path(&first.tenant, &first.date, id)
-        };
-        merge(&shared.reader, &shared.dependencies.store, job, name).await
-    }
-
-    /// What drops the expired traces of a merge; none if all traces stay.
-    async fn retention_filter(
-        &self,
-        state: &PartitionState,
-        inputs: &[Arc<BlockMeta>],
-        fitted: Fitted,
-        now: UnixNanos,
-    ) -> Result<Option<Arc<dyn KeepTraces>>, BlockError> {
-        let (shared, tenant) = (&self.shared, &inputs[0].tenant);
-        let retention = Retention::of(&shared.dependencies.limits, tenant);
-        let Some(mut filter) = RetentionFilter::of(retention, inputs, now) else { return Ok(None) };
-        if filter.retention.has_classes() {
-            let blocks: Vec<_> = state.blocks(tenant, None).cloned().collect();
-            let rows_max = fitted.group_rows.min(shared.config.limits().trace_rows_max);
-            let classify = async {
-                SplitTraces::find(&shared.reader, &filter, inputs, &blocks).await?.classify(rows_max).await
-            };
-            let classified = Box::pin(classify).await;
-            filter.split = match classified {
-                // That block may have the span for which a trace is kept.
-                Err(
-                    error @ (BlockError::Missing { .. }
-                    | BlockError::Corrupt { .. }
-                    | BlockError::TooNew { .. }),
-                ) => {
-                    warn!(%tenant, error = causes(&error), "retention cannot read a block, so this merge drops no trace");
-                    return Ok(None);
-                }
-                classified => classified?,
-            };
-        }
-        Ok(Some(Arc::new(filter)))
-    }
-
-    /// Appends an entry while the blocks that it replaces are live. Tries until the job should end.
-    async fn append(&self, known: &PartitionState, body: EntryBody) -> Result<Appended, LedgerError> {
-        let is_live = |state: &PartitionState, id: &BlockId| state.live().iter().any(|block| block.id == *id);
-        let replaces = |state: &PartitionState| body.removed().iter().all(|id| is_live(state, id));
-        let (stop, mut backoff) = (&self.stop, Backoff::new());
+        known: &PartitionState,
+        body: &mut (dyn FnMut(&PartitionState) -> Option<EntryBody> + Send),
+    ) -> Result<Appended, LedgerError> {
+        let (stop, mut backoff) = (self.stop, Backoff::new());
         let retry = |error: &LedgerError| {
             warn!(partition = %known.partition(), error = causes(error), "cannot append to the ledger, retrying");
-            let wait = sleep(backoff.next(&self.shared));
+            let wait = sleep(backoff.next(self.shared));
             async move { stop.run_until_cancelled(wait).await.is_some() }
         };
-        let body = |state: &PartitionState| replaces(state).then(|| body.clone());
-        self.chain.append_to_newest(known, self.shared.random(), body, retry).await
+        self.chain.append_to_newest(known, self.shared.random(), body, retry).boxed().await
     }
 
-    fn count(
-        &self,
-        state: &PartitionState,
-        inputs: &[Arc<BlockMeta>],
-        outputs: &[BlockMeta],
-        outcome: &MergeOutcome,
-        started: Instant,
-    ) {
-        let metrics = self.shared.metrics();
-        let bytes_in = inputs.iter().map(|block| block.bytes).sum();
-        let bytes_out = outputs.iter().map(|block| block.bytes).sum();
-        let rows_out = outputs.iter().map(|block| block.rows).sum();
-        metrics.blocks_in.inc_by(inputs.len() as u64);
-        metrics.blocks_out.inc_by(outputs.len() as u64);
-        metrics.bytes_in.inc_by(bytes_in);
-        metrics.bytes_out.inc_by(bytes_out);
-        metrics.rows_in.inc_by(outcome.rows_in);
-        metrics.rows_out.inc_by(rows_out);
-        metrics.copied_rows.inc_by(outcome.copied);
-        metrics.duplicates.inc_by(outcome.duplicates);
-        metrics.expired_rows.inc_by(outcome.dropped);
-        info!(
-            partition = %state.partition(), sequence = state.sequence(), inputs = inputs.len(),
-            outputs = outputs.len(), level = level(inputs), rows = outcome.rows_in, bytes_in, bytes_out,
-            copied = outcome.copied, duplicates = outcome.duplicates, expired = outcome.dropped,
-            seconds = started.elapsed().as_secs_f64(), "blocks merged"
-        );
+    /// Ends jobs of which nobody knows whether their entry was appended.
+    fn give_up(&self, error: LedgerError, jobs: usize) -> Result<(), JobError> {
+        // Only the end of the jobs ends the retries.
+        let LedgerError::Unavailable { .. } = error else { return Err(error.into()) };
+        self.count(Outcome::Stopped, jobs);
+        Ok(())
     }
 
-    /// Deletes files that no entry names.
-    async fn drop_files(&self, files: Vec<Path>) {
-        if timeout(DROP_TIMEOUT, delete_files(&self.shared.dependencies.store, files)).await.is_err() {
-            warn!("timeout while deleting the outputs of a job; remaining files are found as orphans");
-        }
+    fn count(&self, outcome: Outcome, jobs: usize) {
+        (0..jobs).for_each(|_| self.shared.metrics().ended(outcome));
     }
 }
 
-/// The outcome if nobody knows whether the entry was appended.
-fn given_up(error: LedgerError) -> Result<Outcome, JobError> {
-    match error {
-        // Only the end of the job ends the retries.
-        LedgerError::Unavailable { .. } => Ok(Outcome::Stopped),
-        error => Err(error.into()),
+fn are_live(blocks: &[Arc<BlockMeta>], state: &PartitionState) -> bool {
+    blocks.iter().all(|block| state.live().contains(block.id))
+}
+
+fn compacted(merged: &[Merged]) -> EntryBody {
+    EntryBody::Compacted {
+        inputs: merged.iter().flat_map(|merge| &merge.inputs).map(|block| block.id).collect(),
+        outputs: merged.iter().flat_map(|merge| &merge.outputs).cloned().collect(),
+        duplicates: merged.iter().map(|merge| merge.outcome.duplicates).sum(),
+        expired: merged.iter().map(|merge| merge.outcome.dropped).sum(),
     }
-}
-
-/// Where the spans of merged blocks come from; none without inputs.
-fn description(inputs: &[Arc<BlockMeta>], created: UnixNanos) -> Option<Description> {
-    let first = inputs.first()?;
-    let (offsets, level) = (bounding_range(inputs), level(inputs));
-    Some(Description { offsets, level, ..first.description(created) })
-}
-
-fn outputs(
-    inputs: &[Arc<BlockMeta>],
-    now: UnixNanos,
-    named: &[BlockId],
-    files: &[MergedBlock],
-) -> Vec<BlockMeta> {
-    let (Some(first), Some(description)) = (inputs.first(), description(inputs, now)) else {
-        return Vec::new();
-    };
-    let block = |(id, file): (&BlockId, &MergedBlock)| BlockMeta {
-        date: first.date.clone(),
-        ..BlockMeta::new(*id, first.incarnation, description.clone(), file.stats, file.bytes)
-    };
-    named.iter().zip(files).map(block).collect()
-}
-
-/// The smallest range that contains the offsets of all inputs.
-fn bounding_range(inputs: &[Arc<BlockMeta>]) -> OffsetRange {
-    let start = inputs.iter().map(|block| block.offsets.start).min().unwrap_or_default();
-    let end = inputs.iter().map(|block| block.offsets.end).max().unwrap_or_default();
-    OffsetRange::new(start, end)
-}
-
-fn level(inputs: &[Arc<BlockMeta>]) -> u32 {
-    inputs.iter().map(|block| block.level).max().unwrap_or(0).saturating_add(1)
 }

@@ -16,6 +16,7 @@ mod failed_blocks;
 mod group;
 mod job;
 mod memory;
+mod merger;
 mod metrics;
 mod notifier;
 mod orphans;

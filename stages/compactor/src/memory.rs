@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use vivace_ledger::BlockMeta;
 use vivace_memory::{Governor, Part, Permit};
+use vivace_merge::SMALL_INPUT_BYTES_MAX;
 
 /// Memory of a row in the look-ahead: id, times and position.
 const AHEAD_ROW_BYTES: usize = 68;
@@ -15,8 +16,10 @@ const PLANNED_TRACE_BYTES: usize = 48;
 const DECODED_TIMES: usize = 16;
 /// Index and filters of an input.
 const INPUT_BYTES: usize = 512 << 10;
-/// Buffers of the file that is being written and uploaded.
+/// Buffers of the file that is being written and uploaded, unless it is small.
 const FILE_BYTES: usize = 24 << 20;
+/// Buffers of a small file as a multiple of its inputs.
+const FILE_TIMES: usize = 4;
 /// Smallest row group that is worth writing.
 const GROUP_ROWS_MIN: usize = 16_384;
 /// The name of the waiter in the log line about memory.
@@ -65,7 +68,8 @@ fn need(inputs: &[Arc<BlockMeta>], group_rows: usize, ahead_rows: usize) -> Fitt
     let row_bytes = |block: &BlockMeta| size(block.bytes).div_ceil(size(block.rows).max(1));
     // A row group of each input, and the next one while rows of both are needed.
     let stored = |block: &Arc<BlockMeta>| {
-        (2 * group_rows).saturating_mul(row_bytes(block)).min(size(block.bytes)) + INPUT_BYTES
+        let whole = if block.bytes <= SMALL_INPUT_BYTES_MAX { size(block.bytes) } else { 0 };
+        (2 * group_rows).saturating_mul(row_bytes(block)).min(size(block.bytes)) + whole + INPUT_BYTES
     };
     let stored = inputs.iter().map(stored).fold(0, usize::saturating_add);
     let rows = inputs.iter().map(|block| size(block.rows)).fold(0, usize::saturating_add);
@@ -74,11 +78,12 @@ fn need(inputs: &[Arc<BlockMeta>], group_rows: usize, ahead_rows: usize) -> Fitt
     let traces = inputs.iter().map(|block| size(block.traces)).fold(0, usize::saturating_add);
     let ahead = ahead_rows.min(rows).saturating_mul(AHEAD_ROW_BYTES);
     let ahead = ahead.max(traces.saturating_mul(PLANNED_TRACE_BYTES));
+    let bytes = inputs.iter().map(|block| size(block.bytes)).fold(0, usize::saturating_add);
     Fitted {
         inputs: inputs.len(),
         group_rows,
         decode: stored.saturating_add(ahead).saturating_add(group.saturating_mul(DECODED_TIMES)),
-        encode: group.saturating_mul(2).saturating_add(FILE_BYTES),
+        encode: group.saturating_mul(2).saturating_add(bytes.saturating_mul(FILE_TIMES).min(FILE_BYTES)),
     }
 }
 

@@ -16,20 +16,21 @@ use vivace_log::LogError;
 use vivace_model::{BlockId, ErrorKind, Offset, Partition, TenantId};
 use vivace_runtime::{ReadinessCheck, caught};
 
-use crate::error::{JobError, causes};
+use crate::error::{JobError, JobFailure, causes};
 use crate::failed_blocks::{FailedBlocks, FailureAction};
 use crate::job::JobRunner;
 use crate::notifier::send_notifications;
-use crate::plan::{Job, backlog, plan};
+use crate::plan::{Job, backlog, batch, plan};
 use crate::retention::Retention;
 use crate::shared::{Backoff, Shared};
 use crate::{clock_guard, fail_points};
 
 /// Bytes of notifications to read at once.
 const NOTIFICATION_BYTES: usize = 64 << 10;
-/// Most files to delete between two merges. A new owner deletes all retired files once more, and merges should not wait
-/// for that.
-const DELETED_AT_ONCE: usize = 64;
+/// Bounds of the files to delete before a batch of jobs. A new owner deletes all retired files once more, and merges
+/// should not wait for that.
+const DELETED_MIN: usize = 64;
+const DELETED_MAX: usize = 4096;
 
 /// Compacts one partition until it is stopped.
 #[derive(Debug)]
@@ -96,7 +97,7 @@ impl PartitionWork {
         while !self.stop.is_cancelled() {
             let seen = end_of_notifications(&self.shared, self.partition).await;
             let worked = Box::pin(caught(self.work(known.take()))).await;
-            let worked = worked.unwrap_or_else(|panicked| Err(JobFailure::without_blocks(panicked)));
+            let worked = worked.unwrap_or_else(|panicked| Err(vec![JobFailure::without_blocks(panicked)]));
             let stop = self.stop.clone();
             match worked {
                 Ok(state) => {
@@ -115,8 +116,8 @@ impl PartitionWork {
                         () = sleep(pause) => {}
                     }
                 }
-                Err(error) => {
-                    self.handle_error(&error);
+                Err(failures) => {
+                    failures.iter().for_each(|failure| self.handle_error(failure));
                     tokio::select! {
                         biased;
                         () = stop.cancelled() => {}
@@ -128,12 +129,12 @@ impl PartitionWork {
     }
 
     /// Runs all jobs that are due.
-    async fn work(&mut self, known: Option<PartitionState>) -> Result<PartitionState, JobFailure> {
+    async fn work(&mut self, known: Option<PartitionState>) -> Result<PartitionState, Vec<JobFailure>> {
         let read = match &known {
             Some(known) => self.chain.refresh(known).await,
             None => self.chain.load().await,
         };
-        let mut state = read.map_err(JobFailure::without_blocks)?;
+        let mut state = read.map_err(|error| vec![JobFailure::without_blocks(error)])?;
         loop {
             if !self.shared.clock_agrees(Some(&state)).await {
                 return Ok(state);
@@ -142,56 +143,49 @@ impl PartitionWork {
             let now = self.shared.dependencies.clock.now();
             let (blocks, age) = backlog(&jobs, now);
             self.shared.metrics().set_backlog(self.partition, blocks, age);
-            let more_to_delete = self.delete_retired(&state).await;
+            let jobs = batch(jobs);
+            // Deleting must keep up with the blocks that merges retire.
+            let retiring: usize = jobs.iter().map(|job| job.blocks().len()).sum();
+            let more_to_delete =
+                self.delete_retired(&state, (2 * retiring).clamp(DELETED_MIN, DELETED_MAX)).await;
             if self.stop.is_cancelled() {
                 return Ok(state);
             }
-            let Some(job) = jobs.first() else {
+            if jobs.is_empty() {
                 if more_to_delete {
                     continue;
                 }
                 return Ok(state);
-            };
+            }
             let permit = tokio::select! {
                 biased;
                 () = self.stop.cancelled() => return Ok(state),
-                permit = self.shared.merges.acquire() => permit,
+                permit = self.shared.merges.acquire() => permit.expect("the semaphore is never closed"),
             };
             if !self.shared.clock_agrees(Some(&state)).await {
                 return Ok(state);
             }
             // The plan may be outdated after waiting; the append finds out.
-            let work = JobRunner {
-                shared: Arc::clone(&self.shared),
-                chain: self.chain.clone(),
-                stop: self.stop.clone(),
-            };
-            let done = Box::pin(caught(work.run(&state, job))).await;
-            let done = done.unwrap_or_else(|panicked| Err(panicked.into()));
-            drop(permit);
-            match done {
-                Ok(newer) => {
-                    if !newer.is_same(&state) {
-                        self.newest.send_replace(newer.sequence());
-                    }
-                    state = newer;
-                }
-                // The next plan is without the block.
-                Err(error) if self.leave_too_new(job, &error) => {}
-                Err(error) => {
-                    let blocks = job.blocks().iter().map(|block| (block.id, block.path())).collect();
-                    return Err(JobFailure { error, blocks });
-                }
+            let (runner, before) =
+                (JobRunner { shared: &self.shared, chain: &self.chain, stop: &self.stop }, state.sequence());
+            let mut failures = Box::pin(runner.run(&mut state, &jobs, permit)).await;
+            if state.sequence() != before {
+                self.newest.send_replace(state.sequence());
+            }
+            // The next plan is without blocks that are too new.
+            failures.retain(|failure| !self.leave_too_new(failure));
+            if !failures.is_empty() {
+                return Err(failures);
             }
         }
     }
 
     /// Sets a block of a newer version aside; false if the job failed for another reason.
-    fn leave_too_new(&mut self, job: &Job, error: &JobError) -> bool {
+    fn leave_too_new(&mut self, JobFailure { error, blocks }: &JobFailure) -> bool {
         let JobError::Merge { source: source @ BlockError::TooNew { path, .. }, .. } = error else {
             return false;
         };
-        let Some(block) = job.blocks().iter().find(|block| block.path() == *path) else { return false };
+        let Some(block) = blocks.iter().find(|block| block.path() == *path) else { return false };
         let reason = causes(source);
         warn!(partition = %self.partition, error = reason, "a block is left alone, others are compacted");
         self.failed_blocks.too_new(block.id, &reason);
@@ -199,7 +193,7 @@ impl PartitionWork {
     }
 
     fn plan(&mut self, state: &PartitionState) -> Vec<Job> {
-        let avoid = self.failed_blocks.now(state.live().iter().map(|block| block.id));
+        let avoid = self.failed_blocks.now(state.live().ids());
         let dependencies = &self.shared.dependencies;
         let retention = |tenant: &TenantId| Retention::of(&dependencies.limits, tenant);
         plan(state, dependencies.clock.now(), &self.shared.config, &retention, &avoid)
@@ -207,21 +201,18 @@ impl PartitionWork {
 
     /// Deletes files of blocks whose grace period after retirement is over. Returns whether to continue: more are due,
     /// and the store does delete.
-    async fn delete_retired(&mut self, state: &PartitionState) -> bool {
+    async fn delete_retired(&mut self, state: &PartitionState, files_max: usize) -> bool {
         let now = self.shared.dependencies.clock.now();
         let grace = self.shared.config.grace;
-        let retired: HashSet<_> = state.retired().iter().map(|retired| retired.block.id).collect();
-        self.deleted.retain(|id| retired.contains(id));
+        self.deleted.retain(|id| state.retired().contains(*id));
         let mut due = state
             .retired()
             .iter()
             .filter(|retired| now.since(retired.at) > grace && !self.deleted.contains(&retired.block.id));
-        let batch: BTreeMap<_, _> = due
-            .by_ref()
-            .take(DELETED_AT_ONCE)
-            .map(|retired| (retired.block.path(), retired.block.id))
-            .collect();
+        let batch: BTreeMap<_, _> =
+            due.by_ref().take(files_max).map(|retired| (retired.block.path(), retired.block.id)).collect();
         let more = due.next().is_some();
+        drop(due);
         let paused =
             self.deletes_refused.is_some_and(|refused| refused.elapsed() < self.shared.config.look_every);
         if batch.is_empty() || paused || fail_points::DELETING.pass().await.is_err() {
@@ -291,8 +282,9 @@ impl PartitionWork {
                 None
             }
         };
-        let blocks = failed.blocks.iter().filter(|(_, path)| damaged.is_none_or(|damaged| damaged == path));
-        let blocks: Vec<BlockId> = blocks.map(|(id, _)| *id).collect();
+        let blocks =
+            failed.blocks.iter().filter(|block| damaged.is_none_or(|damaged| *damaged == block.path()));
+        let blocks: Vec<BlockId> = blocks.map(|block| block.id).collect();
         if blocks.is_empty() {
             if self.report_failing(&causes) {
                 error!(%partition, error = causes, "compaction failed, retrying");
@@ -334,19 +326,6 @@ impl PartitionWork {
             self.readiness.partition(partition.0, "refused", Some(reason.to_owned()));
         }
         self.shared.metrics().set_refused(partition, self.refused);
-    }
-}
-
-/// A failure, and the blocks of the job that failed.
-#[derive(Debug)]
-struct JobFailure {
-    error: JobError,
-    blocks: Vec<(BlockId, object_store::path::Path)>,
-}
-
-impl JobFailure {
-    fn without_blocks(error: impl Into<JobError>) -> Self {
-        Self { error: error.into(), blocks: Vec::new() }
     }
 }
 

@@ -6,6 +6,7 @@
 //! they are merged into a block of the next level, until blocks are large. So a span is rewritten only a few times, and
 //! a block has spans of about the same time. What is left of a day is merged when the day is over.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,13 @@ use vivace_model::{BlockId, Sharding, TenantId, UnixNanos};
 
 use crate::Config;
 use crate::retention::Retention;
+
+/// Most merges of a batch.
+const BATCH_MERGES_MAX: usize = 64;
+/// Most blocks that one job expires, which bounds its memory and its entry.
+const EXPIRED_MAX: usize = 4096;
+/// Most bytes of the inputs of a batch. A larger merge is a batch by itself.
+const BATCH_BYTES_MAX: u64 = 32 << 20;
 
 /// A job.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +40,10 @@ impl Job {
     }
 }
 
-/// Blocks that may be merged.
-type Key<'a> = (&'a TenantId, &'a str, Sharding, u32);
+/// Blocks of a tenant that may be merged.
+type Key<'a> = (&'a str, Sharding, u32);
 
-/// All jobs, the most urgent first. Blocks in `avoid` are left alone.
+/// All jobs: first those of retention, then the merges of the longest backlog. Blocks in `avoid` are left alone.
 pub(crate) fn plan(
     state: &PartitionState,
     now: UnixNanos,
@@ -43,34 +51,53 @@ pub(crate) fn plan(
     retention: &dyn Fn(&TenantId) -> Retention,
     avoid: &HashSet<BlockId>,
 ) -> Vec<Job> {
-    let mut groups: BTreeMap<Key<'_>, Vec<&Arc<BlockMeta>>> = BTreeMap::new();
-    for block in state.live().iter().filter(|block| !avoid.contains(&block.id)) {
-        let key = (&block.tenant, block.date.as_str(), block.sharding, block.incarnation);
-        groups.entry(key).or_default().push(block);
-    }
-    let mut jobs = Vec::new();
-    let mut expired = Vec::new();
-    let mut known: Option<(&TenantId, Retention)> = None;
-    for ((tenant, ..), mut blocks) in groups {
-        if known.as_ref().is_none_or(|(of, _)| *of != tenant) {
-            known = Some((tenant, retention(tenant)));
+    let (mut expired, mut rewrites, mut ranked) = (Vec::new(), Vec::new(), Vec::new());
+    for blocks in state.live().by_tenant() {
+        let Some(retention) = blocks.first().map(|block| retention(&block.tenant)) else { continue };
+        let mut groups: BTreeMap<Key<'_>, Vec<&Arc<BlockMeta>>> = BTreeMap::new();
+        for block in blocks.iter().filter(|block| !avoid.contains(&block.id)) {
+            if retention.is_over(block, now) {
+                expired.push(Arc::clone(block));
+            } else {
+                groups
+                    .entry((block.date.as_str(), block.sharding, block.incarnation))
+                    .or_default()
+                    .push(block);
+            }
         }
-        let Some((_, retention)) = &known else { continue };
-        let (over, stays): (Vec<_>, Vec<_>) =
-            blocks.drain(..).partition(|block| retention.is_over(block, now));
-        expired.extend(over.into_iter().cloned());
-        let (due, mut rest): (Vec<_>, Vec<_>) =
-            stays.into_iter().partition(|block| retention.is_due(block, now));
-        jobs.extend(runs(due, config, 1));
-        rest.retain(|block| {
-            block.bytes < config.block_bytes_max.0.div_ceil(2) && block.level < config.levels_max
-        });
-        merges(rest, now, config, &mut jobs);
+        let mut jobs = Vec::new();
+        for blocks in groups.into_values() {
+            let (due, mut rest): (Vec<_>, Vec<_>) =
+                blocks.into_iter().partition(|block| retention.is_due(block, now));
+            rewrites.extend(runs(due, config, 1));
+            rest.retain(|block| {
+                block.bytes < config.block_bytes_max.0.div_ceil(2) && block.level < config.levels_max
+            });
+            merges(rest, now, config, &mut jobs);
+        }
+        // A merge ranks by the backlog that its tenant still has after the earlier ones.
+        let mut waiting = 0;
+        for job in jobs.into_iter().rev() {
+            waiting += job.blocks().len();
+            ranked.push((Reverse(waiting), job));
+        }
     }
-    if !expired.is_empty() {
-        jobs.insert(0, Job::Expire(expired));
+    ranked.sort_by_key(|(waiting, job)| (*waiting, job.blocks()[0].created));
+    let expire = expired.chunks(EXPIRED_MAX).map(|blocks| Job::Expire(blocks.to_vec()));
+    expire.chain(rewrites).chain(ranked.into_iter().map(|(_, job)| job)).collect()
+}
+
+/// The jobs that run next and share a ledger entry: the first, and if that is a merge, further ones that fit.
+pub(crate) fn batch(jobs: Vec<Job>) -> Vec<Job> {
+    let bytes = |job: &Job| job.blocks().iter().map(|block| block.bytes).fold(0, u64::saturating_add);
+    let mut jobs = jobs.into_iter();
+    let mut batch: Vec<Job> = jobs.next().into_iter().collect();
+    if let [first @ Job::Merge(_)] = &batch[..] {
+        let mut room = BATCH_BYTES_MAX.saturating_sub(bytes(first));
+        let fits = |job: &Job| room.checked_sub(bytes(job)).inspect(|left| room = *left).is_some();
+        batch.extend(jobs.filter(fits).take(BATCH_MERGES_MAX - 1));
     }
-    jobs
+    batch
 }
 
 /// Merges within one group.
@@ -150,6 +177,27 @@ mod tests {
         assert_eq!(planned(blocks(0..4), &config(), &forever), [[0, 1, 2, 3]]);
         assert_eq!(planned(blocks(0..7), &config(), &forever), [[0, 1, 2, 3, 4]]);
         assert_eq!(planned(blocks(0..8), &config(), &forever), [vec![0, 1, 2, 3, 4], vec![5, 6, 7]]);
+    }
+
+    #[test]
+    fn the_longest_backlog_comes_first_and_then_the_oldest() {
+        let mut all = blocks(0..15);
+        for (block, tenant) in all.iter_mut().zip("aaabbbbzzzzzzzz".chars()) {
+            block.tenant = tenant.to_string().parse().unwrap();
+        }
+        all[12].created = NOW.before(Duration::from_secs(1));
+        let firsts: Vec<_> =
+            planned(all, &config(), &Retention::default()).iter().map(|job| job[0]).collect();
+        assert_eq!(firsts, [7, 3, 12, 0]);
+    }
+
+    #[test]
+    fn only_small_merges_share_a_batch() {
+        let merge = |mib: u64| Job::Merge(vec![Arc::new(BlockMeta { bytes: mib << 20, ..block(1) })]);
+        assert_eq!(batch([20, 100, 10, 3, 2].map(merge).into()), [20, 10, 2].map(merge));
+        assert_eq!(batch([100, 1].map(merge).into()), [merge(100)]);
+        assert_eq!(batch(vec![merge(0); 100]).len(), BATCH_MERGES_MAX);
+        assert_eq!(batch(vec![Job::Expire(Vec::new()), merge(1)]).len(), 1);
     }
 
     #[test]

@@ -6,6 +6,7 @@ mod panics;
 mod races;
 mod retention;
 mod split_traces;
+mod tenants;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -221,7 +222,7 @@ fn blocks_of_a_newer_version_are_left_alone() {
         fixture.ingest(40).await;
         let before = fixture.spans().await;
         let state = fixture.state().await;
-        let newer = [3, 20].map(|index| Arc::clone(&state.live()[index]));
+        let newer = [3, 20].map(|index| Arc::clone(&state.live().to_vec()[index]));
         let store = Arc::clone(fixture.store.inner());
         let mut files = Vec::new();
         for block in &newer {
@@ -233,7 +234,7 @@ fn blocks_of_a_newer_version_are_left_alone() {
         tokio::time::sleep(Duration::from_secs(120)).await;
         let state = fixture.state().await;
         assert!(state.live().len() <= 6, "{} blocks are left", state.live().len());
-        assert!(newer.iter().all(|block| state.live().contains(block)));
+        assert!(newer.iter().all(|block| state.live().contains(block.id)));
         let detail = readiness.report().checks[0].partitions[0].detail.clone().unwrap();
         assert!(detail.contains("2 blocks set aside") && detail.contains("upgrade"), "{detail}");
         assert!(!fixture.metrics.is_refused(Partition(0)));

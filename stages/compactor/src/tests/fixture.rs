@@ -51,6 +51,8 @@ impl Clock for SimulatedClock {
 
 pub(super) struct Fixture {
     pub(super) config: Config,
+    /// The tenant of the next blocks.
+    pub(super) tenant: TenantId,
     pub(super) retention: RetentionLimits,
     pub(super) store: FaultyStore,
     pub(super) metrics: Metrics,
@@ -88,6 +90,7 @@ impl Fixture {
         };
         Self {
             config,
+            tenant: TenantId::default(),
             retention: RetentionLimits::default(),
             store: FaultyStore::new(seed, Faults::NONE),
             metrics: Metrics::default(),
@@ -120,6 +123,7 @@ impl Fixture {
             limits: Watched::fixed(Limits::new(&limits, Overrides::default())),
             metrics: self.metrics.clone(),
             ledger_metrics: vivace_ledger::Metrics::default(),
+            ledger_memory: vivace_ledger::LedgerMemory::default(),
         };
         let config = Config { group: group.into(), ..self.config.clone() };
         Compactor::new(config, BlockConfig::default(), self.topics.clone(), dependencies).unwrap()
@@ -167,7 +171,7 @@ impl Fixture {
 
     /// Stores and lists a block of the spans of one scope.
     pub(super) async fn ingest_data(&self, data: &TracesData) {
-        let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
+        let mut block = OpenBlock::new(self.tenant.clone(), &BlockConfig::default());
         let appended = block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1));
         assert_eq!(appended.spans, data.resource_spans[0].scope_spans[0].spans.len());
         let state = self.state().await;
@@ -175,7 +179,7 @@ impl Fixture {
         let layout = LayoutKeeper::default().current(self.store.inner()).await;
         let (now, sealed) = (self.now(), block.seal(layout));
         let description = Description {
-            tenant: TenantId::default(),
+            tenant: self.tenant.clone(),
             partition: PARTITION,
             sharding: Sharding::all(1),
             offsets,
@@ -190,7 +194,7 @@ impl Fixture {
     }
 
     /// Appends an entry, also if others append at the same time.
-    async fn list(&self, body: EntryBody) {
+    pub(super) async fn list(&self, body: EntryBody) {
         let state = self.state().await;
         self.chain().append(&state, &Proposal::new(body, self.random.bytes())).await.unwrap();
     }
@@ -227,7 +231,7 @@ impl Fixture {
         let fixed = [vivace_model::schema::TRACE_ID, "span_id", vivace_model::schema::START_TIME];
         let projection = Projection { fixed: fixed.into(), ..Projection::default() };
         let mut found = Vec::new();
-        for block in self.state().await.live() {
+        for block in &self.state().await.live().to_vec() {
             let scan = reader.open(&block.path(), block.bytes).await.unwrap();
             for group in 0..scan.row_groups() {
                 let batch = scan.columns(group, &projection, None).await.unwrap();
@@ -250,7 +254,7 @@ impl Fixture {
     pub(super) async fn layouts(&self) -> Vec<BlockLayout> {
         let (store, metrics) = (Arc::clone(self.store.inner()), vivace_block::Metrics::default());
         let (reader, mut layouts) = (BlockReader::new(store, ReaderConfig::default(), metrics), Vec::new());
-        for block in self.state().await.live() {
+        for block in &self.state().await.live().to_vec() {
             layouts.push(reader.open(&block.path(), block.bytes).await.unwrap().layout());
         }
         layouts

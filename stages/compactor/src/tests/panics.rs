@@ -15,7 +15,7 @@ fn blocks_whose_merge_panics_are_set_aside_and_the_others_are_merged() {
         let mut fixture = Fixture::new(7).await;
         fixture.ingest(40).await;
         let before = fixture.spans().await;
-        let bad = fixture.state().await.live()[13].id;
+        let bad = fixture.state().await.live().to_vec()[13].id;
         let mended = Rc::new(Cell::new(false));
         let is_mended = Rc::clone(&mended);
         let _hook = hook_fail_points(FAIL_POINTS, move |_, data| {
