@@ -10,7 +10,7 @@ use vivace_model::block::BlockLayout;
 use vivace_model::{OffsetRange, TenantId};
 use vivace_spans::SealedBlock;
 
-use crate::builder::{BlockBuilder, Dependencies};
+use crate::builder::{BlockBuilder, Dependencies, UPLOADS_MAX};
 use crate::fail_points;
 use crate::metrics::observe;
 use crate::segment::{Rows, Segment};
@@ -19,6 +19,8 @@ use crate::segment::{Rows, Segment};
 const SORT_ROW_BYTES: usize = 64;
 /// Initial estimate for a row in a file; the file's buffer grows if needed.
 const FILE_ROW_BYTES: usize = 64;
+/// Memory for each further file that is uploaded concurrently: twice its footer and indexes, which do not go by rows.
+const FILE_BYTES: usize = 96 << 10;
 
 /// A set with sorted blocks.
 #[derive(Debug)]
@@ -36,13 +38,14 @@ impl SealedSet {
         let Dependencies { layout, store, .. } = &builder.dependencies;
         let layout = layout.current(store).await;
         let (bytes, rows) = (segment.memory_bytes(), segment.content.read().rows());
-        let mut memory = reserve_sealing(&builder.dependencies.memory, bytes, rows).await;
+        let files = segment.content.read().tenant_count().saturating_sub(1).min(UPLOADS_MAX) * FILE_BYTES;
+        let mut memory = reserve_sealing(&builder.dependencies.memory, bytes + files, rows).await;
         let started = Instant::now();
         let sealing = Arc::clone(&segment);
         let blocks = vivace_compute::run(move || seal_segment(&sealing, layout)).await;
         observe(&builder.metrics().seal_seconds, started.elapsed());
         // The open columns are freed; the sorted ones count as the segment's.
-        memory.shrink_to(encoding_bytes(segment.memory_bytes(), rows));
+        memory.shrink_to(encoding_bytes(segment.memory_bytes(), rows) + files);
         Self { offsets: segment.offsets(), segment, blocks, memory }
     }
 }

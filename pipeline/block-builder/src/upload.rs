@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt;
+use futures::TryStreamExt;
 use futures::stream::FuturesOrdered;
 use object_store::{ObjectStoreExt, PutPayload};
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 use vivace_block::write_block;
 use vivace_ledger::{BlockMeta, PartitionState, Rejected};
@@ -24,8 +25,8 @@ use crate::seal::SealedSet;
 use crate::segment::Segment;
 use crate::{fail_points, rejected};
 
-/// Blocks of a set that are uploaded concurrently.
-const UPLOADS_MAX: usize = 4;
+/// Files of a set that are uploaded concurrently however large they are. More of them have to fit into its memory.
+const UPLOADS_MIN: usize = 4;
 /// Timeout of one attempt to upload a block.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -52,7 +53,7 @@ impl SealedSet {
         let (partition, incarnation) = (state.partition(), state.incarnation());
         let origin = Origin { partition, incarnation, offsets };
         fail_points::ENCODING.panic_if(segment.content.read().injected_failures.encoding);
-        let blocks = upload_all(builder, origin, &shardings, blocks).await?;
+        let blocks = upload_all(builder, origin, &shardings, blocks, memory.bytes()).await?;
         fail_points::UPLOADED.pass().await?;
         let records = segment.drain_rejected();
         // Records below the chain's end have been on their topic since they were ingested; a replay reads them again.
@@ -79,22 +80,22 @@ async fn upload_all(
     origin: Origin,
     shardings: &BTreeMap<TenantId, Sharding>,
     blocks: Vec<(TenantId, Arc<SealedBlock>)>,
+    memory_bytes: usize,
 ) -> Result<Vec<BlockMeta>, BuildError> {
-    let mut stored = Vec::with_capacity(blocks.len());
-    let mut uploads = FuturesOrdered::new();
-    for (tenant, block) in blocks {
-        if uploads.len() == UPLOADS_MAX {
-            stored.extend(uploads.next().await);
-        }
+    // The other half is for encoding.
+    let bytes_max = (memory_bytes / 2).min(u32::MAX as usize);
+    let (room, encoder) = (&Semaphore::new(bytes_max), &Mutex::new(()));
+    let store = move |(tenant, block)| async move {
+        // One block is encoded at a time, and only when the file before it has room.
+        let encoding = encoder.lock().await;
         let sharding = shardings.get(&tenant).copied().unwrap_or(Sharding::UNKNOWN);
         let (meta, file) = encode(builder, origin, tenant, sharding, block).await?;
         fail_points::UPLOADING.pass().await?;
-        uploads.push_back(upload(builder, meta, file));
-    }
-    while let Some(meta) = uploads.next().await {
-        stored.push(meta);
-    }
-    Ok(stored)
+        let _room = room.acquire_many(file.len().min(bytes_max / UPLOADS_MIN) as u32).await;
+        drop(encoding);
+        Ok(upload(builder, meta, file).await)
+    };
+    blocks.into_iter().map(store).collect::<FuturesOrdered<_>>().try_collect().await
 }
 
 async fn encode(
@@ -121,6 +122,7 @@ async fn upload(builder: &BlockBuilder, meta: BlockMeta, file: Bytes) -> BlockMe
     let path = meta.path();
     let mut backoff = Backoff::until_success();
     loop {
+        let request = builder.uploads.acquire().await;
         let put = builder.dependencies.store.put(&path, PutPayload::from_bytes(file.clone()));
         let what = "cannot upload a block";
         match timeout(UPLOAD_TIMEOUT, put).await {
@@ -128,6 +130,7 @@ async fn upload(builder: &BlockBuilder, meta: BlockMeta, file: Bytes) -> BlockMe
             Ok(Err(error)) => builder.record_retry(meta.partition, what, &error),
             Err(error) => builder.record_retry(meta.partition, what, &error),
         }
+        drop(request);
         sleep(backoff.next_with_jitter(builder.random())).await;
     }
 }
