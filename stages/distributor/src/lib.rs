@@ -62,7 +62,7 @@ use crate::format::Format;
 use crate::hourly_warnings::HourlyWarnings;
 use crate::intake::Intake;
 use crate::ports::{Port, Socket};
-use crate::shards::Gossip;
+use crate::shards::Agreement;
 use crate::topics::{Source, TopicConsumer};
 use crate::udp::UdpPort;
 
@@ -172,8 +172,8 @@ impl Distributor {
         let Self { mut intake, connections, process, exchange, auto, source } = self;
         intake.config.validate().map_err(DistributorError::Config)?;
         let topics = intake.config.external_topics().map_err(DistributorError::Config)?;
-        let gossip = match exchange.as_ref().filter(|_| intake.multitenancy_enabled) {
-            Some(exchange) => Some(Box::pin(join_gossip(&mut intake, &exchange.topic)).await),
+        let agreement = match exchange.as_ref().filter(|_| intake.multitenancy_enabled) {
+            Some(exchange) => Some(Box::pin(join_agreement(&mut intake, &exchange.topic)).await),
             None => None,
         };
         let ports = ports::open(&intake.config, auto).await?;
@@ -200,7 +200,7 @@ impl Distributor {
             None if topics.is_empty() => Vec::new(),
             None => return Err(DistributorError::Config("VIVACE_DISTRIBUTOR_TOPICS needs brokers".into())),
         };
-        Ok(BoundDistributor { intake, connections, options, exchange, gossip, ports, consumers })
+        Ok(BoundDistributor { intake, connections, options, exchange, agreement, ports, consumers })
     }
 
     /// Opens the ports and serves them until `shutdown`.
@@ -213,8 +213,8 @@ impl Distributor {
 }
 
 /// Gives the intake the automatic shards that the other distributors use.
-async fn join_gossip(intake: &mut Intake, usage_topic: &str) -> Gossip {
-    let gossip = Gossip {
+async fn join_agreement(intake: &mut Intake, usage_topic: &str) -> Agreement {
+    let agreement = Agreement {
         shards: Arc::clone(intake.shards.get_or_insert_default()),
         log: intake.log(),
         spans_topic: intake.topic.clone(),
@@ -224,8 +224,8 @@ async fn join_gossip(intake: &mut Intake, usage_topic: &str) -> Gossip {
         metrics: intake.metrics.clone(),
         warnings: HourlyWarnings::default(),
     };
-    gossip.join().await;
-    gossip
+    agreement.join().await;
+    agreement
 }
 
 /// A distributor with open ports; senders can connect and are served once it runs.
@@ -235,7 +235,7 @@ pub struct BoundDistributor {
     connections: ConnectionMetrics,
     options: ServerOptions,
     exchange: Option<Exchange>,
-    gossip: Option<Gossip>,
+    agreement: Option<Agreement>,
     ports: Vec<Port>,
     consumers: Vec<Arc<TopicConsumer>>,
 }
@@ -267,10 +267,10 @@ impl BoundDistributor {
     /// # Errors
     /// [`DistributorError::Server`] if a server stops by itself.
     pub fn run(mut self, shutdown: CancellationToken) -> BoxFuture<'static, Result<(), DistributorError>> {
-        let gossip = self.gossip.take();
+        let agreement = self.agreement.take();
         let serving = Box::pin(self.serve(shutdown));
-        match gossip {
-            Some(gossip) => Box::pin(async move { gossip.run_during(serving).await }),
+        match agreement {
+            Some(agreement) => Box::pin(async move { agreement.run_during(serving).await }),
             None => serving,
         }
     }

@@ -1,9 +1,9 @@
 //! Sizes the shards of tenants that have no `shard_size`: one partition, and more while a tenant sends much.
-//! Owns: the sharding of a request. Does not own: when a shard grows (`schedule`), how distributors agree (`gossip`).
+//! Owns: the sharding of a request. Does not own: when a shard grows (`schedule`), the reports (`agreement`).
 //! Guarantee: no request waits for another process. A request that is retried within [`RETRY_WINDOW`] goes to the same
 //! partitions, where its duplicates are dropped.
 
-mod gossip;
+mod agreement;
 mod schedule;
 mod unreported;
 
@@ -14,7 +14,7 @@ use vivace_model::{Sharding, TenantId, UnixNanos};
 use vivace_otlp::view::{Group, Span, resource_spans, skip};
 use vivace_otlp::wire::{Parts, WireError};
 
-pub(crate) use self::gossip::Gossip;
+pub(crate) use self::agreement::Agreement;
 use self::schedule::{RETRY_WINDOW, Schedule};
 
 /// The automatic shards of all tenants.

@@ -11,7 +11,7 @@ use vivace_log::memory::Faults;
 use vivace_log::{Log, MemoryLog, NewRecord, TopicsConfig};
 use vivace_model::{Clock, ManualClock, Partition, UnixNanos};
 
-use super::Gossip;
+use super::Agreement;
 use super::schedule::{LEASE, RETRY_WINDOW};
 use crate::hourly_warnings::HourlyWarnings;
 use crate::metrics::Metrics;
@@ -26,7 +26,7 @@ struct Cluster {
     clock: Arc<ManualClock>,
     topics: TopicsConfig,
     /// Each runs until it is dropped.
-    distributors: Vec<(Arc<Gossip>, JoinSet<()>)>,
+    distributors: Vec<(Arc<Agreement>, JoinSet<()>)>,
 }
 
 impl Cluster {
@@ -45,7 +45,7 @@ impl Cluster {
     }
 
     async fn start(&mut self) {
-        let gossip = Arc::new(Gossip {
+        let agreement = Arc::new(Agreement {
             shards: Arc::default(),
             log: Arc::<MemoryLog>::clone(&self.log),
             spans_topic: self.topics.spans.clone(),
@@ -55,10 +55,10 @@ impl Cluster {
             metrics: Metrics::default(),
             warnings: HourlyWarnings::default(),
         });
-        gossip.join().await;
-        let (mut task, running) = (JoinSet::new(), Arc::clone(&gossip));
+        agreement.join().await;
+        let (mut task, running) = (JoinSet::new(), Arc::clone(&agreement));
         task.spawn(async move { running.run_during(std::future::pending()).await });
-        self.distributors.push((gossip, task));
+        self.distributors.push((agreement, task));
     }
 
     /// Appends records that nobody has counted.
@@ -71,10 +71,10 @@ impl Cluster {
     /// The tenant `shop` sends this many bytes per second to each distributor. They must agree all the time.
     async fn send(&self, bytes: u64, seconds: u32) -> u32 {
         for _ in 0..seconds {
-            for (gossip, _) in &self.distributors {
+            for (agreement, _) in &self.distributors {
                 self.write(1).await;
-                gossip.metrics.records_appended.inc();
-                gossip.shards.count(&"shop".parse().unwrap(), bytes);
+                agreement.metrics.records_appended.inc();
+                agreement.shards.count(&"shop".parse().unwrap(), bytes);
             }
             self.clock.advance(SECOND);
             tokio::time::sleep(SECOND).await;
@@ -89,9 +89,11 @@ impl Cluster {
         let scope_spans = vec![ScopeSpans::default(), ScopeSpans { spans, ..ScopeSpans::default() }];
         let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
         let (request, tenant) = (TracesData { resource_spans }.encode_to_vec(), tenant.parse().unwrap());
-        let sharding =
-            |gossip: &Gossip| gossip.shards.sharding(&tenant, PARTITIONS, &request, self.clock.now());
-        let sizes: Vec<_> = self.distributors.iter().map(|(gossip, _)| sharding(gossip).shard_size).collect();
+        let sharding = |agreement: &Agreement| {
+            agreement.shards.sharding(&tenant, PARTITIONS, &request, self.clock.now())
+        };
+        let sizes: Vec<_> =
+            self.distributors.iter().map(|(agreement, _)| sharding(agreement).shard_size).collect();
         assert!(sizes.iter().all(|size| *size == sizes[0]), "distributors disagree: {sizes:?}");
         sizes[0]
     }

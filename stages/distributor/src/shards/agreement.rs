@@ -63,7 +63,7 @@ struct Report {
 
 /// Keeps the shards of this distributor equal to those of the others.
 #[derive(Debug)]
-pub(crate) struct Gossip {
+pub(crate) struct Agreement {
     pub(crate) shards: Arc<Shards>,
     pub(crate) log: SharedLog,
     pub(crate) spans_topic: String,
@@ -84,7 +84,7 @@ struct Totals {
     read_at: Instant,
 }
 
-impl Gossip {
+impl Agreement {
     /// Finds the schedule. Call it before the first request.
     pub(crate) async fn join(&self) {
         let find = async {
