@@ -122,6 +122,11 @@ impl OpenBlock {
         &self.tenant
     }
 
+    /// The trace id of each span.
+    pub fn trace_ids(&self) -> impl Iterator<Item = &[u8; 16]> {
+        self.spans.trace_id.iter()
+    }
+
     /// Number of spans.
     #[must_use]
     pub const fn rows(&self) -> usize {

@@ -4,11 +4,12 @@
 //! | --- | --- | --- |
 //! | each span once: metrics, tags | one batch, which is searched as it arrives | `search_arriving` |
 //! | spans again, for summaries | all, which are searched with the blocks | `search_kept` |
-//! | full traces | all, or those of one share of the traces after the other | `search_full_traces` |
+//! | full traces | all, or else all `compressed`, and one share of the traces after the other | `search_full_traces` |
 //!
 //! `query` asks for the rows and decodes them; `sinks` has what is done with each batch.
 //! Does not own: where the rows come from (`recent`), searching them (`search`).
 
+mod compressed;
 mod query;
 mod sinks;
 
@@ -22,6 +23,7 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{self, ScanBlock, SearchJobMetrics};
 use vivace_traceql::{PlanKind, ScanPlan};
 
+use self::compressed::{KeepShare, ShareRows, halves};
 use self::query::RowsQuery;
 use self::sinks::{KeepRows, KeptRows, RowSink, SearchRows};
 use crate::JobError;
@@ -33,12 +35,11 @@ use crate::search::{Search, SearchState};
 const MESSAGES_BYTES: usize = 4 << 20;
 /// How long a job waits for that memory.
 const MESSAGES_WAIT_MAX: Duration = Duration::from_secs(10);
-/// Into how many shares the traces are divided, until the recent data of one fits into memory. Each reads all segments
-/// of the source again.
-const SHARES: [u32; 4] = [1, 4, 16, 64];
 /// A search that can divide its traces into shares takes one N-th of the memory for recent data. Each partition has a
 /// job, and other searches need memory at the same time.
 const SHARE_ONE_IN: usize = 8;
+/// Its compressed rows take up to this fraction besides. Only two jobs read a backlog at the same time.
+const COMPRESSED_ONE_IN: usize = 4;
 
 /// The recent data that a job needs.
 pub(crate) struct RowsRequest {
@@ -108,6 +109,18 @@ fn needs_spans_again(plan: &ScanPlan) -> bool {
     }
 }
 
+/// The rows of a share; none if they lack memory, and then its halves are next in `stack`.
+fn or_halve<T>(
+    rows: Result<T, JobError>,
+    share: TraceShare,
+    stack: &mut Vec<TraceShare>,
+) -> Result<Option<T>, JobError> {
+    rows.map(Some).or_else(|error| {
+        stack.extend(halves(share, error)?.into_iter().rev());
+        Ok(None)
+    })
+}
+
 impl RecentRows<'_> {
     /// Searches recent data as it arrives, then the blocks.
     async fn search_arriving(&mut self, blocks: Vec<ScanBlock>) -> Result<Results, JobError> {
@@ -125,7 +138,7 @@ impl RecentRows<'_> {
         keep: &KeepRows<'_>,
         blocks: Vec<ScanBlock>,
     ) -> Result<Results, JobError> {
-        let kept = self.read_tenants(keep, TraceShare::ALL).await?;
+        let kept = self.read_tenants(keep).await?;
         self.messages.shrink_to(0);
         self.search.finish(self.with_kept(self.search.begin(), kept), blocks).await
     }
@@ -138,36 +151,51 @@ impl RecentRows<'_> {
     ) -> Result<Results, JobError> {
         let search = self.search;
         let blocks = search.open_all(blocks).await?;
-        let mut refused = JobError::Stopped;
-        'division: for shares in SHARES {
-            let mut state = search.begin();
-            self.progress = Progress::NONE;
-            for number in 0..shares {
-                let share = TraceShare::new(number, shares);
-                let kept = match self.read_tenants(keep, share).await {
-                    Err(error) if error.lacks_memory() => {
-                        refused = error;
-                        continue 'division;
-                    }
-                    read => read?,
+        let compressed_bytes_max = search
+            .config
+            .search_recent_bytes_max
+            .as_usize()
+            .min(keep.memory.most(Part::Tail) / COMPRESSED_ONE_IN);
+        let (mut state, mut unread) = (search.begin(), vec![TraceShare::ALL]);
+        while let Some(share) = unread.pop() {
+            let sink = KeepShare { share, keep, compressed_bytes_max, budget: search.plan.budget() };
+            let Some(mut rows) = or_halve(self.read_share(&sink).await, share, &mut unread)? else {
+                continue;
+            };
+            unread.append(&mut rows.left_out);
+            if unread.is_empty() {
+                self.messages.shrink_to(0);
+            }
+            let mut shares = sink.divide(&rows);
+            while let Some(share) = shares.pop() {
+                let kept = match rows.plain.take() {
+                    Some(plain) => Ok(plain),
+                    None => sink.decompress(&rows, share).await,
                 };
-                if number + 1 == shares {
-                    self.messages.shrink_to(0);
-                }
+                let Some(kept) = or_halve(kept, share, &mut shares)? else { continue };
                 state = search.full_traces(self.with_kept(state, kept), &blocks, share).await?;
                 // The next share needs the memory of this one.
                 state = self.with_kept(state, keep.empty());
             }
-            return search.results(state, &blocks).await;
         }
-        Err(refused)
+        search.results(state, &blocks).await
+    }
+
+    /// The rows of all tenants, of as much of a share as fits.
+    async fn read_share(&mut self, sink: &KeepShare<'_>) -> Result<ShareRows, JobError> {
+        let mut all = sink.empty();
+        for tenant in self.request.tenants.clone() {
+            let rows = self.read(sink, tenant, sink.share).await?;
+            all = sink.join(all, rows).await?;
+        }
+        Ok(all)
     }
 
     /// The rows of all tenants, within one limit.
-    async fn read_tenants(&mut self, keep: &KeepRows<'_>, share: TraceShare) -> Result<KeptRows, JobError> {
+    async fn read_tenants(&mut self, keep: &KeepRows<'_>) -> Result<KeptRows, JobError> {
         let mut all = keep.empty();
         for tenant in self.request.tenants.clone() {
-            let kept = self.read(keep, tenant, share).await?;
+            let kept = self.read(keep, tenant, TraceShare::ALL).await?;
             keep.join(&mut all, kept)?;
         }
         Ok(all)
@@ -195,8 +223,8 @@ impl RecentRows<'_> {
         let RecentAnswer { answer, through, .. } = self.sources.find(&query, request.start).await?;
         self.progress.through = self.progress.through.min(through);
         self.progress.bytes += answer.bytes_read;
-        // The traces of summaries were inspected before.
-        if !matches!(plan.kind(), PlanKind::Summaries { .. }) {
+        // The traces of summaries and of further shares were inspected before.
+        if share == TraceShare::ALL && !matches!(plan.kind(), PlanKind::Summaries { .. }) {
             self.progress.spans_skipped += answer.spans_skipped();
         }
         answer.rows

@@ -1,9 +1,11 @@
 //! Tests of the querier with a log and blocks in memory, and with scripted ingesters.
 
+mod backlog;
 mod budgets;
 mod fixture;
 mod log_tail;
 mod recent;
+mod round_trips;
 mod search_jobs;
 mod slices;
 mod trace_jobs;

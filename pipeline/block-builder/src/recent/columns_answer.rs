@@ -103,7 +103,11 @@ pub(super) async fn answer(
     let RecentColumnsRequest { partition, from_offset, incarnation, .. } = request;
     let (bytes, within) = (request.search.as_ref().map_or(0, ScanPlan::planning_bytes), budget.clone());
     let scan = Arc::new(budget.run(bytes, move || Scan::new(request, &within)).await?);
-    let segments = store.segments(partition, from_offset, incarnation).await?;
+    let traces = match scan.plan.kind() {
+        PlanKind::Summaries { ids } => Some(Arc::clone(ids)),
+        _ => None,
+    };
+    let segments = store.segments(partition, from_offset, incarnation, traces).await?;
     let (sources, returned, through, _memory) = match segments {
         Segments::Owned { segments, memory } => {
             let (memory, scan) = (reserve(memory, &segments).await?, Arc::clone(&scan));

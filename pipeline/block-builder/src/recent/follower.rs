@@ -2,10 +2,12 @@
 //! Owns: which partitions are followed and for how long, and reads beside them.
 //! Does not own: when the log has to be read (the querier), the answers (`recent`).
 //! Memory: all followed partitions have one limit. Each query reads what exceeds it itself, fetch by fetch, and drops
-//! it again; few queries do so at the same time.
+//! it again; few queries do so at the same time. An index of their traces remains.
 
 mod feed;
 mod followed_partition;
+mod trace_index;
+mod unshared_read;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,7 +16,8 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
-use vivace_compute::{ANY_SIZE, FairSemaphore, WorkEnd, run_for_query};
+use tokio::time::Instant;
+use vivace_compute::FairSemaphore;
 use vivace_log::SharedLog;
 use vivace_memory::{Governor, Part};
 use vivace_model::{Offset, OffsetRange, Partition};
@@ -22,12 +25,15 @@ use vivace_spans::DuplicateFilter;
 
 use self::feed::{FETCH_BYTES, Feed, SpansTopic};
 use self::followed_partition::{FollowedPartition, MemoryLimit};
+use self::trace_index::TraceIndex;
+use self::unshared_read::UnsharedRead;
 use super::error::{RecentError, RecentStream};
 use super::segment_range::SegmentRange;
-use crate::segment::Segment;
 
 /// A partition that no query used for this long is not followed any more.
 const IDLE_MAX: Duration = Duration::from_secs(10);
+/// A search asks for summaries only when it has read all partitions, so an index is kept for longer.
+const INDEX_AGE_MAX: Duration = Duration::from_secs(120);
 const EXPIRE_EVERY: Duration = Duration::from_secs(1);
 /// Queries that read for themselves at the same time.
 const UNSHARED_MAX: usize = 2;
@@ -44,6 +50,7 @@ type Key = (Partition, Option<u32>);
 pub struct Follower {
     topic: Arc<SpansTopic>,
     partitions: Mutex<HashMap<Key, Arc<FollowedPartition>>>,
+    indexes: Mutex<HashMap<Key, Arc<TraceIndex>>>,
     limit: Arc<MemoryLimit>,
     unshared_reads: FairSemaphore,
 }
@@ -61,6 +68,7 @@ impl Follower {
         Self {
             topic: Arc::new(SpansTopic { log, name: topic, read_bytes }),
             partitions: Mutex::default(),
+            indexes: Mutex::default(),
             limit: Arc::new(MemoryLimit::new(bytes_max, memory)),
             unshared_reads: FairSemaphore::new(UNSHARED_MAX, usize::MAX),
         }
@@ -69,12 +77,14 @@ impl Follower {
     /// Stops following a partition, because its owner answers. Queries keep what they use until they are done.
     pub fn forget(&self, partition: Partition) {
         self.partitions.lock().retain(|(followed, _), _| *followed != partition);
+        self.indexes.lock().retain(|(indexed, _), _| *indexed != partition);
     }
 
     /// Stops following a partition from below the start of the log. Those records may be lost, and a span that was left
     /// out as their duplicate would be missing.
     pub fn forget_below(&self, partition: Partition, start: Offset) {
         self.partitions.lock().retain(|(own, _), followed| *own != partition || followed.start() >= start);
+        self.indexes.lock().retain(|(own, _), index| *own != partition || index.seen_from >= start);
     }
 
     /// Forgets idle partitions, forever.
@@ -82,15 +92,18 @@ impl Follower {
         loop {
             tokio::time::sleep(EXPIRE_EVERY).await;
             self.partitions.lock().retain(|_, followed| followed.idle() <= IDLE_MAX);
+            self.indexes.lock().retain(|_, index| index.updated.elapsed() <= INDEX_AGE_MAX);
         }
     }
 
-    /// The records at `offsets`, which the log must have reached: in order, each once.
+    /// The records at `offsets`, which the log must have reached: in order, each once. If the query needs only some
+    /// `traces`, records without them may be left out.
     pub(super) async fn read(
         self: &Arc<Self>,
         partition: Partition,
         incarnation: Option<u32>,
         offsets: OffsetRange,
+        traces: Option<Arc<[[u8; 16]]>>,
     ) -> Result<RecentStream<SegmentRange>, RecentError> {
         if offsets.is_empty() {
             return Ok(stream::empty().boxed());
@@ -111,10 +124,10 @@ impl Follower {
             }
         };
         // Before the shared records: the View of this query is older than that of the first. After them: no memory.
-        let before =
-            self.read_unshared(partition, OffsetRange::new(offsets.start, shared.offsets.start), None);
-        let after =
-            self.read_unshared(partition, OffsetRange::new(shared.offsets.end, offsets.end), shared.seen);
+        let before = OffsetRange::new(offsets.start, shared.offsets.start);
+        let before = self.read_unshared(key, before, None, traces.clone());
+        let seen = shared.seen.map(|seen| (followed.start(), seen));
+        let after = self.read_unshared(key, OffsetRange::new(shared.offsets.end, offsets.end), seen, traces);
         let ranges = before.chain(stream::iter(shared.ranges).map(Ok)).chain(after);
         // The memory of the shared segments stays reserved while the stream has their partition.
         Ok(ranges.inspect(move |_| followed.touch()).boxed())
@@ -132,12 +145,13 @@ impl Follower {
         followed
     }
 
-    /// Reads records for one query alone, a segment for each fetch. `seen` are the spans of earlier records.
+    /// Reads records for one query alone. `seen` are the spans of earlier records, from an offset on.
     fn read_unshared(
         self: &Arc<Self>,
-        partition: Partition,
+        key: Key,
         offsets: OffsetRange,
-        seen: Option<Arc<DuplicateFilter>>,
+        seen: Option<(Offset, Arc<DuplicateFilter>)>,
+        traces: Option<Arc<[[u8; 16]]>>,
     ) -> RecentStream<SegmentRange> {
         if offsets.is_empty() {
             return stream::empty().boxed();
@@ -147,22 +161,31 @@ impl Follower {
             let Self { topic, limit, unshared_reads, .. } = &*follower;
             let permit = unshared_reads.acquire(UNSHARED_BYTES as u64).await.expect("any number may wait");
             let memory = limit.governor.reserve_waiting(Part::Tail, UNSHARED_BYTES, UNSHARED_WAIT_MAX).await;
-            let permits = (permit, memory.map_err(RecentError::FollowerMemory)?);
-            let feed = Feed::new(topic, partition, offsets.start, seen.as_ref());
-            Ok::<_, RecentError>(stream::try_unfold((feed, permits), move |(mut feed, permits)| async move {
-                let start = feed.position();
-                if start >= offsets.end {
-                    return Ok(None);
-                }
-                let fetched = feed.fetch().await?;
-                // The permits move with the work, which may outlast the query.
-                let decode = move || {
-                    let segment = Segment::new(start);
-                    feed.decode(fetched, &segment);
-                    Some((SegmentRange::new(segment, offsets), (feed, permits)))
-                };
-                run_for_query(ANY_SIZE, decode).await.map_err(|_| RecentError::from(WorkEnd::Cancelled))
-            }))
+            let (seen_from, seen) = seen.unzip();
+            let mut read = UnsharedRead {
+                _permits: (permit, memory.map_err(RecentError::FollowerMemory)?),
+                feed: Feed::new(topic, key.0, offsets.start, seen.as_ref()),
+                offsets,
+                skipped: Vec::new(),
+                index: Some(TraceIndex::new(seen_from.unwrap_or(offsets.start), &limit.governor)),
+            };
+            let index = follower.indexes.lock().get(&key).cloned();
+            if let Some((index, traces)) = index.zip(traces) {
+                read.use_index(index, traces).await?;
+            }
+            Ok::<_, RecentError>(stream::try_unfold(
+                (read, follower),
+                move |(mut read, follower)| async move {
+                    if read.advance() {
+                        return read.fetch().await.map(|(range, read)| Some((range, (read, follower))));
+                    }
+                    if let Some(mut index) = read.index.filter(TraceIndex::is_useful) {
+                        index.updated = Instant::now();
+                        follower.indexes.lock().insert(key, Arc::new(index));
+                    }
+                    Ok(None)
+                },
+            ))
         };
         stream::once(begin).try_flatten().boxed()
     }

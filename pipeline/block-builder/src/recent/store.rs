@@ -48,12 +48,13 @@ pub(super) enum Segments<'a> {
 }
 
 impl RecentStore {
-    /// The records of a partition from an offset on, as a request names them.
+    /// The records of a partition from an offset on, as a request names them: at least those with `traces`, or all.
     pub(super) async fn segments(
         &self,
         partition: u32,
         from_offset: u64,
         incarnation: Option<u32>,
+        traces: Option<Arc<[[u8; 16]]>>,
     ) -> Result<Segments<'_>, RecentError> {
         let (partition, from) = (Partition(partition), Offset(from_offset));
         match self {
@@ -63,7 +64,8 @@ impl RecentStore {
             }
             Self::Followed { follower, end, .. } => {
                 let through = from.max(*end);
-                let ranges = follower.read(partition, incarnation, OffsetRange::new(from, through)).await?;
+                let ranges =
+                    follower.read(partition, incarnation, OffsetRange::new(from, through), traces).await?;
                 Ok(Segments::Followed { ranges, through })
             }
         }

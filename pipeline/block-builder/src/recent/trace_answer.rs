@@ -52,7 +52,9 @@ pub(super) async fn answer(
         excerpt: Excerpt::of_message(request.excerpt),
         budget,
     };
-    let segments = store.segments(request.partition, request.from_offset, request.incarnation).await?;
+    let traces = Some([*lookup.trace_id.as_bytes()].into());
+    let segments =
+        store.segments(request.partition, request.from_offset, request.incarnation, traces).await?;
     let ((slices, through), ranges) = match segments {
         Segments::Owned { segments, .. } => (
             lookup.find(segments.into_iter().map(SegmentRange::all).collect()).await?,

@@ -101,7 +101,7 @@ impl<S: RowSink> RecentQuery for RowsQuery<'_, S> {
 }
 
 /// The batches of a part, and their traces. CPU-bound.
-fn decode(arrow: Bytes) -> Result<Vec<(RecordBatch, TraceRuns)>, JobError> {
+pub(super) fn decode(arrow: Bytes) -> Result<Vec<(RecordBatch, TraceRuns)>, JobError> {
     let batches = decode_batches(arrow).map_err(|error| JobError::Recent(error.to_string()))?;
     let with_runs = batches.into_iter().map(|batch| {
         let runs = trace_runs(&batch).map_err(|error| JobError::Recent(error.to_string()))?;

@@ -71,6 +71,20 @@ impl KeepRows<'_> {
         self.check(all.memory.bytes())
     }
 
+    /// Adds a batch, if it fits.
+    pub(super) fn push(
+        &self,
+        rows: &mut KeptRows,
+        batch: &RecordBatch,
+        runs: &Arc<TraceRuns>,
+    ) -> Result<(), JobError> {
+        let bytes = rows.footprint.add(batch) + runs.memory_bytes();
+        self.check(rows.memory.bytes() + bytes)?;
+        rows.memory.grow(bytes)?;
+        rows.units.push(ScanUnit::Recent(batch.clone(), Arc::clone(runs)));
+        Ok(())
+    }
+
     const fn check(&self, bytes: usize) -> Result<(), JobError> {
         if bytes > self.bytes_max { Err(JobError::TooMuch { bytes_max: self.bytes_max }) } else { Ok(()) }
     }
@@ -89,10 +103,7 @@ impl RowSink for KeepRows<'_> {
         batch: RecordBatch,
         runs: TraceRuns,
     ) -> Result<KeptRows, JobError> {
-        let bytes = rows.footprint.add(&batch) + runs.memory_bytes();
-        self.check(rows.memory.bytes() + bytes)?;
-        rows.memory.grow(bytes)?;
-        rows.units.push(ScanUnit::Recent(batch, Arc::new(runs)));
+        self.push(&mut rows, &batch, &Arc::new(runs))?;
         Ok(rows)
     }
 }

@@ -216,7 +216,7 @@ async fn a_search_that_is_refused_reads_no_log() {
     let spans: Vec<_> = (1..200).map(|id| made(id, id, 0, 1, "a")).collect();
     let values = [encoded(&spans), encoded(&spans)];
     let ingester = FakeIngester::of_columns(move |_| Ok(columns(&spans, 1)));
-    let config = Config { search_recent_bytes_max: ByteSize(2000), ..Config::default() };
+    let config = Config { search_recent_bytes_max: ByteSize(200), ..Config::default() };
     let fixture = Fixture::new(config, &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append_values(values).await;

@@ -113,6 +113,10 @@ pub(super) async fn store_as(
 
 /// All columns of these spans, as an ingester sends them.
 pub(super) fn columns(spans: &[Made], through: u64) -> Vec<RecentColumnsPart> {
+    columns_in_parts(spans, through, 4096)
+}
+
+pub(super) fn columns_in_parts(spans: &[Made], through: u64, part_bytes: usize) -> Vec<RecentColumnsPart> {
     let fixed = fixed_fields();
     let names = ["trace_id", "span_id", "parent_span_id", "start_time", "duration_nanos", "name", "kind"];
     let more = ["status_code", "status_message", "nested_set_left", "nested_set_right", "nested_set_parent"];
@@ -125,7 +129,7 @@ pub(super) fn columns(spans: &[Made], through: u64) -> Vec<RecentColumnsPart> {
         ..Projection::default()
     };
     let batch = open(spans, &BlockConfig::default()).scan(&projection, None).unwrap();
-    let streams: Vec<_> = encode_batch(&batch, 4096).unwrap().map(Result::unwrap).collect();
+    let streams: Vec<_> = encode_batch(&batch, part_bytes).unwrap().map(Result::unwrap).collect();
     assert!(streams.iter().all(|stream| !decode_batches(stream.clone()).unwrap().is_empty()));
     streams.into_iter().map(|arrow| RecentColumnsPart { arrow, through_offset: through, spans: 0 }).collect()
 }

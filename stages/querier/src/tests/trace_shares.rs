@@ -8,17 +8,28 @@ use vivace_memory::{Governor, Part};
 use vivace_model::ByteSize;
 use vivace_model::scan::TraceShare;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{RecentColumnsPart, RecentColumnsRequest, Search};
+use vivace_proto::internal::{JointSearch, RecentColumnsPart, RecentColumnsRequest, Search, SearchJob};
 
 use super::fixture::{FakeIngester, Fixture};
-use super::search_jobs::{Made, columns, encoded, job, made, series, traces, with_recent};
+use super::search_jobs::{Made, columns_in_parts, counted, encoded, job, made, series, traces, with_recent};
 use crate::Config;
 
-/// Two hundred traces, each a chain of ten spans.
+/// Less than the chains take even when they are compressed.
+fn tiny() -> ByteSize {
+    ByteSize(half().0 / 4)
+}
+
+/// Forty traces, each a chain of ten spans.
 fn chains() -> Vec<Made> {
     let spans =
         |trace| (1..=10).map(move |id| made(trace, id, id - 1, u64::from(trace) + u64::from(id), "a"));
-    (1..=200).flat_map(spans).collect()
+    (5..=200).step_by(5).flat_map(spans).collect()
+}
+
+/// A part for each trace.
+fn columns(spans: &[Made], through: u64) -> Vec<RecentColumnsPart> {
+    let traces = spans.chunk_by(|a, b| a.trace == b.trace);
+    traces.flat_map(|trace| columns_in_parts(trace, through, usize::MAX)).collect()
 }
 
 /// Half of the memory that their columns take.
@@ -49,7 +60,7 @@ async fn search(limit: Option<ByteSize>, searches: &[Search]) -> (Vec<Found>, Ve
     let fixture = Fixture::new(config, &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     // The ingester lacks the second record.
-    let newer = [made(1, 11, 10, 12, "b"), made(200, 11, 10, 211, "b")];
+    let newer = [made(5, 11, 10, 16, "b"), made(200, 11, 10, 211, "b")];
     fixture.append_values([encoded(&chains()), encoded(&newer)]).await;
     let mut found = Vec::new();
     for search in searches {
@@ -72,7 +83,31 @@ async fn traces_are_searched_share_by_share_if_they_take_too_much_memory() {
     assert_eq!(both.traces.len(), 2);
     let (found, asked) = search(Some(half()), &searches).await;
     assert_eq!(found, expected);
+    assert_eq!(asked, [1, 1], "their rows fit compressed");
+    let (found, asked) = search(Some(tiny()), &searches).await;
+    assert_eq!(found, expected);
     assert!(asked.iter().any(|shares| *shares > 1), "{asked:?}");
+}
+
+#[tokio::test]
+async fn a_trace_of_several_tenants_is_complete_in_its_share() {
+    let ingester = FakeIngester::of_columns(|request| {
+        let (share, tenant) =
+            (TraceShare::new(request.share, request.shares), &request.search.as_ref().unwrap().tenant);
+        let is_own = |made: &Made| share.has(&[made.trace; 16]) && (made.id == 1) == (tenant == "roots");
+        let own: Vec<_> = chains().into_iter().filter(is_own).collect();
+        Ok(if own.is_empty() { vec![RecentColumnsPart::default()] } else { columns(&own, 0) })
+    });
+    for (limit, tenants) in
+        [(half(), ["roots", "rest"]), (tiny(), ["roots", "rest"]), (tiny(), ["rest", "roots"])]
+    {
+        let config = Config { search_recent_bytes_max: limit, ..Config::default() };
+        let fixture = Fixture::new(config, &[("local", &ingester)]).await;
+        fixture.announce(Some("local")).await;
+        let job = with_recent(job(&series("{ span.number = 1 } >> { } | count_over_time()"), &[]));
+        let joint = Some(JointSearch { search: job.search, tenants: tenants.map(str::to_owned).into() });
+        assert_eq!(counted(&fixture, SearchJob { search: None, joint, ..job }).await, 40 * 9);
+    }
 }
 
 #[tokio::test]
@@ -81,13 +116,13 @@ async fn only_the_memory_for_messages_is_reserved_between_shares() {
     let reserved: Arc<Mutex<Vec<usize>>> = Arc::default();
     let (governor, seen) = (Arc::clone(&memory), Arc::clone(&reserved));
     let ingester = ingester(move |_| seen.lock().push(governor.used(Part::Tail)));
-    let config = Config { search_recent_bytes_max: half(), ..Config::default() };
+    let config = Config { search_recent_bytes_max: tiny(), ..Config::default() };
     let fixture = Fixture::within(memory, config, &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append_values([encoded(&chains())]).await;
     let search = traces("{ span.number = 1 } >> { span.number = 2 }", 100);
     fixture.search(with_recent(job(&search, &[]))).await.unwrap();
     let reserved = reserved.lock();
-    assert!(reserved.len() > 4, "all traces, then four shares or more: {reserved:?}");
+    assert!(reserved.len() > 1, "all traces, then those that did not fit: {reserved:?}");
     assert!(reserved.iter().all(|bytes| *bytes == 4 << 20), "{reserved:?}");
 }

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use prometheus_client::metrics::counter::Counter;
 use tokio::time::timeout;
+use vivace_ledger::Fingerprint;
 use vivace_log::{LogError, Reader, Record, SharedLog};
 use vivace_model::{Offset, Partition};
 use vivace_spans::DuplicateFilter;
 
-use crate::decode::decode_for_queries;
+use crate::decode::{decode_for_queries, fingerprint};
 use crate::recent::error::RecentError;
 use crate::segment::Segment;
 
@@ -49,6 +50,16 @@ pub(super) struct Fetched {
     reader: Box<dyn Reader>,
 }
 
+impl Fetched {
+    pub(super) fn first(&self) -> Option<(Offset, Fingerprint)> {
+        self.records.first().map(|record| (record.offset, fingerprint(record)))
+    }
+
+    pub(super) fn last(&self) -> Option<(Offset, Fingerprint)> {
+        self.records.last().map(|record| (record.offset, fingerprint(record)))
+    }
+}
+
 impl Feed {
     /// Begins at `position`, and leaves out the spans in `seen`.
     pub(super) fn new(
@@ -66,6 +77,11 @@ impl Feed {
     /// The first offset that is not decoded.
     pub(super) const fn position(&self) -> Offset {
         self.position
+    }
+
+    /// Goes on at another offset.
+    pub(super) fn seek(&mut self, position: Offset) {
+        (self.position, self.reader) = (position, None);
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
