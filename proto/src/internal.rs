@@ -80,6 +80,9 @@ pub type QuerierService = Arc<
 /// Largest message that our clients accept. Parts are small (see [`crate::parts`]) unless a single span is large.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
+/// A [`Subjob`] has the traces of at most this many neighbouring row groups.
+pub const SUBJOB_ROW_GROUPS: usize = 16;
+
 /// Error metadata with the block that a querier cannot read: with `DATA_LOSS` its file is damaged, with
 /// `FAILED_PRECONDITION` it does not exist.
 pub const BLOCK_METADATA: &str = "x-vivace-block-bin";

@@ -43,6 +43,12 @@ impl TracesMerger {
         }
     }
 
+    /// Whether it has this trace.
+    #[must_use]
+    pub fn contains(&self, trace_id: &[u8]) -> bool {
+        self.traces.contains(trace_id)
+    }
+
     /// Estimated bytes of memory.
     #[must_use]
     pub const fn bytes(&self) -> usize {

@@ -10,6 +10,8 @@
 //!                                    full_traces, which assembles                     ▼
 //!                                    those in several units ────────────────────► evaluation ──► Search::results
 //! ```
+//!
+//! Before full traces are searched, `split` may leave most of them to other jobs, which `subjob` describes.
 
 mod candidates;
 mod evaluation;
@@ -17,34 +19,41 @@ mod far_traces;
 mod filter_batch;
 mod full_traces;
 mod indexed_unit;
+mod matching_fragments;
 mod near_units;
 mod newest_traces;
 mod out_of_range_blocks;
 mod read_ahead;
 mod scan_unit;
 mod slowest_traces;
+mod split;
+mod subjob;
 mod tag_names;
 mod trace_filters;
 mod trace_summaries;
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use vivace_block::BlockReader;
-use vivace_compute::FairSemaphore;
+use vivace_model::UnixNanos;
 use vivace_model::scan::{TimeRange, TraceShare};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{ScanBlock, SearchJobMetrics};
+use vivace_proto::internal::{ScanBlock, SearchJobMetrics, Subjob};
 use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
 
-use self::candidates::Sources;
+use self::candidates::{Candidates, Sources};
 use self::evaluation::{Evaluation, SearchedUnit, Task};
 pub(crate) use self::out_of_range_blocks::OutOfRangeBlocks;
 use self::scan_unit::sort_newest_first;
 pub(crate) use self::scan_unit::{Block, ScanUnit};
+pub(crate) use self::subjob::Subset;
 pub(crate) use self::trace_filters::path_of;
 use crate::job_memory::JobMemory;
+use crate::read_budget::ReadBudget;
 use crate::{Config, JobError};
 
 /// The search of one job.
@@ -52,11 +61,18 @@ pub(crate) struct Search<'a> {
     pub(crate) blocks: &'a Arc<BlockReader>,
     pub(crate) config: &'a Config,
     /// Limits the scan units that all jobs together read at the same time.
-    pub(crate) semaphore: &'a FairSemaphore,
+    pub(crate) reads: &'a ReadBudget,
     pub(crate) plan: Arc<ScanPlan>,
     /// For full traces: units without a span in this time are read only for traces that reach far; none: all are read.
     pub(crate) near: Option<TimeRange>,
     pub(crate) out_of_range: Option<OutOfRangeBlocks>,
+    /// For the newest full traces: candidates come only from units whose latest start is in this window.
+    pub(crate) window: Option<RangeInclusive<UnixNanos>>,
+    /// The traces of a subjob.
+    pub(crate) subset: Option<Subset>,
+    /// Whether the job may leave full traces to subjobs.
+    pub(crate) may_split: bool,
+    pub(crate) subjobs: Mutex<Vec<Subjob>>,
     pub(crate) memory: Arc<JobMemory>,
 }
 
@@ -125,18 +141,71 @@ impl Search<'_> {
                 near: self.near.as_ref(),
                 out_of_range: self.out_of_range.as_ref(),
                 share,
+                window: self.window.clone(),
+                only: None,
             };
+            let row_groups = sources.units.iter().filter(|unit| !unit.is_recent()).count() as u64;
             let collector = match *self.plan.kind() {
-                PlanKind::Traces { order: TraceOrder::Slowest, limit, .. } => {
-                    Box::pin(slowest_traces::search(&evaluation, collector, sources, limit)).await?
-                }
                 PlanKind::Traces { order: TraceOrder::Newest, limit, .. } => {
                     Box::pin(newest_traces::search(&evaluation, collector, sources, limit)).await?
                 }
-                _ => Box::pin(full_traces::search(&evaluation, collector, sources)).await?,
+                _ => {
+                    let candidates = Box::pin(self.candidates(&evaluation, sources)).await?;
+                    // Row groups of out-of-range blocks may be among the used ones.
+                    let used = candidates.units.iter().filter(|it| !it.unit.is_recent()).count() as u64;
+                    evaluation.count(|metrics| metrics.row_groups_skipped += row_groups.saturating_sub(used));
+                    Box::pin(self.evaluate(&evaluation, collector, candidates, blocks)).await?
+                }
             };
             Ok(SearchState { evaluation, collector, recent: Vec::new() })
         })
+    }
+
+    /// All full traces that may match, except those that are left to subjobs.
+    async fn candidates(
+        &self,
+        evaluation: &Arc<Evaluation>,
+        sources: Sources<'_>,
+    ) -> Result<Candidates, JobError> {
+        if let Some(subset) = &self.subset {
+            return subset.candidates(evaluation, sources).await;
+        }
+        if self.may_split
+            && sources.share == TraceShare::ALL
+            && let Some((kept, subjobs)) = split::split(evaluation, &sources).await?
+        {
+            *self.subjobs.lock() = subjobs;
+            return Ok(kept);
+        }
+        candidates::find(evaluation, sources).await
+    }
+
+    /// Evaluates the candidates. A subjob for the slowest traces only ranks them, if it may be split.
+    async fn evaluate(
+        &self,
+        evaluation: &Arc<Evaluation>,
+        collector: Collector,
+        candidates: Candidates,
+        blocks: &[Arc<Block>],
+    ) -> Result<Collector, JobError> {
+        match (self.plan.kind(), &self.subset) {
+            (PlanKind::Traces { limit, .. }, Some(subset)) if self.may_split => {
+                let subjobs = slowest_traces::rank(
+                    evaluation,
+                    candidates,
+                    subset.clone(),
+                    self.units(blocks, Vec::new()),
+                    *limit,
+                )
+                .await?;
+                *self.subjobs.lock() = subjobs;
+                Ok(collector)
+            }
+            (PlanKind::Traces { limit, .. }, subset) if !subset.as_ref().is_some_and(Subset::is_list) => {
+                slowest_traces::search(evaluation, collector, candidates, *limit).await
+            }
+            _ => full_traces::evaluate(evaluation, collector, candidates, &mut 0).await,
+        }
     }
 
     /// Ends the search, and returns its results and metrics.
@@ -167,13 +236,13 @@ impl Search<'_> {
 
     /// The evaluation of a plan, and the collector of its results.
     fn evaluation(&self, plan: &Arc<ScanPlan>) -> (Arc<Evaluation>, Collector) {
-        let Self { config, semaphore, .. } = self;
+        let Self { config, reads, .. } = self;
         let groups = GroupLimit {
             bytes_max: config.search_group_bytes_max.as_usize(),
             setting: "VIVACE_QUERIER_SEARCH_GROUP_BYTES_MAX",
         };
         let collector = Collector::new(plan).with_limit(groups);
-        (Evaluation::new(plan, semaphore, config, &self.memory), collector)
+        (Evaluation::new(plan, reads, config, &self.memory), collector)
     }
 
     /// Opens blocks concurrently.

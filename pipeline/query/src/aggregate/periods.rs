@@ -1,5 +1,5 @@
-//! Caches an aggregate that needs full traces by half hours: the parent of a span may be in any block, so the results
-//! of single blocks are of no use.
+//! Caches an aggregate that needs full traces by half hours. The results of subjobs are cached, too, but finding the
+//! subjobs takes the trace ids of the whole range, and each merge replaces some.
 //! Owns: when the result of a period is valid. That is while the number of spans is the same in the period, in the
 //! next one, and in each of the day before. Merges keep these numbers; late spans and deletions change them. They are
 //! cheap to count, as they are cached by block.

@@ -12,7 +12,8 @@ use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_model::{TenantId, UnixNanos, nanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{
-    JointSearch, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJob, SummariesKind, TracesKind,
+    JointSearch, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJob, StartWindow, Subjob,
+    SummariesKind, TracesKind,
 };
 use vivace_traceql::CompiledQuery;
 
@@ -20,6 +21,11 @@ use super::trace_planner::{block_ref, recent_source};
 use crate::caller::Restricted;
 use crate::view::PlannedPartition;
 use crate::{Caller, Config, QueryError};
+
+/// A search for the newest full traces has at most this many jobs in a partition, each with at least this many times
+/// the spans of other jobs: every one of them opens all blocks, and reads the recent data.
+const WINDOWS_MAX: u64 = 8;
+const WINDOW_JOBS_MIN: u64 = 4;
 
 /// A search of one or more tenants.
 #[derive(Clone, Debug)]
@@ -46,6 +52,10 @@ impl SearchQuery {
         let (query, (start, end)) = (restricted.text.clone(), blocks.bounds());
         let search = Search { tenant: String::new(), query, start, end, kind: Some(kind) };
         Ok(Self { caller: caller.clone(), search, blocks, full_traces: compiled.needs_full_trace() })
+    }
+
+    pub(crate) const fn is_for_slowest(&self) -> bool {
+        matches!(self.search.kind, Some(Kind::SlowestTraces(_)))
     }
 }
 
@@ -92,6 +102,8 @@ pub(crate) struct Planner<'a> {
     pub(crate) planned: &'a PlannedPartition,
     pub(crate) config: &'a Config,
     pub(crate) rule: &'a ReachRule,
+    /// False once older queriers have refused a subjob.
+    pub(crate) may_split: bool,
 }
 
 /// A planned job.
@@ -100,12 +112,26 @@ pub(crate) struct PlannedJob {
     /// The shard that it belongs to.
     pub(crate) shard: usize,
     pub(crate) purpose: Purpose,
-    /// Newest first.
+    pub(crate) traces: Traces,
+    /// Newest first. A subjob has its first block, with the times of its own row groups.
     pub(crate) blocks: Vec<Arc<BlockMeta>>,
     /// Blocks that are read only for traces that reach far.
     pub(crate) out_of_range: Vec<Arc<BlockMeta>>,
     /// Whether it also reads recent data.
     pub(crate) recent: bool,
+}
+
+/// Which traces of its blocks a job searches.
+#[derive(Clone, Debug)]
+pub(crate) enum Traces {
+    All,
+    /// Those that the row groups of this window lead to.
+    Window(StartWindow),
+    /// Those that another job has left to it. None of them has a greater rank.
+    Subjob {
+        subjob: Arc<Subjob>,
+        rank_max: u64,
+    },
 }
 
 /// What a job is for.
@@ -118,10 +144,27 @@ pub(crate) enum Purpose {
 }
 
 impl PlannedJob {
-    /// The latest start of any span that it can find.
+    /// The latest start of any span that it can find; in a search for the slowest, the greatest duration.
     pub(crate) fn newest(&self) -> UnixNanos {
-        let blocks = self.blocks.iter().map(|block| block.end_max).max();
-        if self.recent { UnixNanos(u64::MAX) } else { blocks.unwrap_or_default() }
+        match &self.traces {
+            Traces::Window(window) => UnixNanos(window.last),
+            Traces::Subjob { rank_max, .. } => UnixNanos(*rank_max),
+            Traces::All if self.recent => UnixNanos(u64::MAX),
+            Traces::All => self.blocks.iter().map(|block| block.end_max).max().unwrap_or_default(),
+        }
+    }
+
+    /// Whether it is most often needless: an older window, or traces whose durations are known.
+    pub(crate) fn is_tentative(&self) -> bool {
+        match &self.traces {
+            Traces::All => false,
+            Traces::Window(window) => window.last < u64::MAX,
+            Traces::Subjob { subjob, .. } => subjob.duration_max.is_some(),
+        }
+    }
+
+    pub(crate) const fn is_subjob(&self) -> bool {
+        matches!(self.traces, Traces::Subjob { .. })
     }
 
     /// Whether it searches blocks.
@@ -135,28 +178,37 @@ impl PlannedJob {
 }
 
 impl Planner<'_> {
-    /// The jobs that find results: one if the search needs full traces, otherwise several, newest first.
+    /// The jobs that find results, newest first.
     pub(crate) fn find_jobs(&self) -> Vec<PlannedJob> {
         let Self { query, shard, config, .. } = *self;
         let job = |blocks, recent| PlannedJob {
             shard,
             purpose: Purpose::Find,
+            traces: Traces::All,
             blocks,
             out_of_range: Vec::new(),
             recent,
         };
+        let newest = matches!(query.search.kind, Some(Kind::Traces(_)));
         if query.full_traces {
             let blocks = self.blocks(&query.blocks.widened(config.trace_slack));
             let out_of_range = match query.blocks {
                 Window::Of(_) => self.other_blocks(&Window::Any, &blocks),
                 Window::Any | Window::Since(_) => Vec::new(),
             };
-            return vec![PlannedJob { out_of_range, ..job(blocks, true) }];
+            let all = PlannedJob { out_of_range, ..job(blocks, true) };
+            if !newest {
+                return vec![all];
+            }
+            return self
+                .windows()
+                .into_iter()
+                .map(|window| PlannedJob { traces: Traces::Window(window), ..all.clone() })
+                .collect();
         }
         let mut jobs = vec![job(Vec::new(), true)];
         // The newest traces are most often in the newest block. With a cache, each block is a job of its own, so that
         // blocks older than the newest traces are still skipped.
-        let newest = matches!(query.search.kind, Some(Kind::Traces(_)));
         let cached = config.result_cache_bytes.0 > 0;
         let blocks_max = if newest && cached { 1 } else { config.job_blocks_max };
         let mut group = Vec::new();
@@ -175,6 +227,23 @@ impl Planner<'_> {
             jobs.push(job(group, false));
         }
         jobs
+    }
+
+    /// Divides all time into windows with about equally many spans of the range, newest first.
+    fn windows(&self) -> Vec<StartWindow> {
+        let blocks = self.blocks(&self.query.blocks);
+        let rows_min = blocks.iter().map(|block| block.rows).sum::<u64>().div_ceil(WINDOWS_MAX);
+        let rows_min = rows_min.max(self.config.job_rows_max.saturating_mul(WINDOW_JOBS_MIN));
+        let (mut windows, mut last, mut rows) = (Vec::new(), u64::MAX, 0);
+        for block in blocks {
+            if rows >= rows_min && block.end_max.0 < last {
+                windows.push(StartWindow { first: block.end_max.0 + 1, last });
+                (last, rows) = (block.end_max.0, 0);
+            }
+            rows += block.rows;
+        }
+        windows.push(StartWindow { first: 0, last });
+        windows
     }
 
     /// A job for the summaries of some traces, of which these extents are known.
@@ -200,7 +269,7 @@ impl Planner<'_> {
         let mut ids: Vec<_> = traces.iter().map(|(id, _)| *id).collect();
         ids.sort_unstable();
         let purpose = Purpose::Summaries(ids.into(), reach);
-        PlannedJob { shard: self.shard, purpose, blocks, out_of_range, recent: true }
+        PlannedJob { shard: self.shard, purpose, traces: Traces::All, blocks, out_of_range, recent: true }
     }
 
     /// A job as a protobuf message. `limit` is the number of traces.
@@ -223,6 +292,20 @@ impl Planner<'_> {
                 }
             }
         }
+        let window = match &job.traces {
+            Traces::All => None,
+            Traces::Window(window) => Some(*window),
+            Traces::Subjob { subjob, .. } => {
+                let Subjob { blocks, subset, duration_max, .. } = Subjob::clone(subjob);
+                return SearchJob {
+                    search: Some(search),
+                    blocks,
+                    subset,
+                    may_split: duration_max.is_none(),
+                    ..SearchJob::default()
+                };
+            }
+        };
         let joint = (tenants.len() > 1).then(|| {
             let joint =
                 JointSearch { search: Some(search.clone()), tenants: tenants.iter().map(name).collect() };
@@ -241,6 +324,9 @@ impl Planner<'_> {
             out_of_range: (query.full_traces || !job.out_of_range.is_empty())
                 .then(|| out_of_range_blocks(&job.out_of_range, self.rule)),
             joint,
+            may_split: self.may_split && query.full_traces,
+            subset: None,
+            window,
         }
     }
 
@@ -267,12 +353,12 @@ fn blocks_of(
     config: &Config,
 ) -> Vec<Arc<BlockMeta>> {
     match window {
-        Window::Any => state.blocks(tenant, None).cloned().collect(),
-        Window::Of(range) => state.blocks(tenant, Some(range.clone())).cloned().collect(),
+        Window::Any => state.blocks(tenant, None).collect(),
+        Window::Of(range) => state.blocks(tenant, Some(range.clone())).collect(),
         Window::Since(start) => {
-            let since: Vec<_> = state.blocks(tenant, Some(*start..UnixNanos(u64::MAX))).cloned().collect();
+            let since: Vec<_> = state.blocks(tenant, Some(*start..UnixNanos(u64::MAX))).collect();
             if since.is_empty() {
-                state.blocks(tenant, None).take(config.job_blocks_max).cloned().collect()
+                state.blocks(tenant, None).take(config.job_blocks_max).collect()
             } else {
                 since
             }

@@ -7,8 +7,7 @@
 //! requested for the true start times: first of those nearby, then of as many as the trace reaches. A trace is final
 //! if no unread span can start later than it.
 //!
-//! The slowest traces may be anywhere. They need full traces, so each partition has one job. That job includes recent
-//! data: its spans may start at any time, so it is always needed, and no trace is final before it has answered.
+//! The slowest traces may be anywhere, so their jobs go by the greatest duration that they can find instead.
 
 use std::cmp::Reverse;
 use std::collections::hash_map::Entry;
@@ -57,9 +56,7 @@ impl Engine {
             let query = compute_over(bytes, move || request.plan(&caller, &config)).await?;
             let (tenants, limit) = (query.search.caller.tenants(), query.limit);
             let view = self.views.current()?;
-            // For the newest block of each partition.
-            let slots = tenants.len() * view.partitions().len();
-            let mut run = JobRunner::new(self, &query.search, limit, slots)?;
+            let mut run = JobRunner::new(self, &query.search, limit)?;
             // Jobs do not tell what a search for the slowest skips, so nothing would show that a share was too small.
             let share = if query.order == TraceOrder::Newest { share_of(limit, run.spread()) } else { limit };
             run.set_limit(share);
@@ -220,7 +217,7 @@ impl TopTraces {
         let shard = &mut self.shards[shard];
         let mut summaries = Vec::new();
         for found in found {
-            let Found::Traces(found) = found else {
+            let Found::Traces(mut found) = found else {
                 return Err(QueryError::unexpected_answer());
             };
             match purpose {
@@ -229,6 +226,10 @@ impl TopTraces {
                         shard.cut_at =
                             shard.cut_at.max(found.traces.last().map(|last| order(self.ranking, last)));
                     }
+                    // The jobs of several windows may find the same full trace.
+                    found
+                        .traces
+                        .retain(|trace| !(self.full_traces && shard.merger.contains(&trace.trace_id)));
                     shard.merger.add(found);
                 }
                 Purpose::Summaries(..) => summaries.extend(found.traces),

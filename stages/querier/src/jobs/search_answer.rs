@@ -8,7 +8,8 @@ use tonic::Status;
 use vivace_model::Offset;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    FoundSeries, FoundTagScope, FoundTags, FoundTraces, PartStream, SearchJobMetrics, SearchJobPart,
+    FoundSeries, FoundTagScope, FoundTags, FoundTraces, PartStream, SearchJobMetrics, SearchJobPart, Subjob,
+    Subjobs,
 };
 use vivace_proto::parts;
 
@@ -23,6 +24,8 @@ const ITEM_FRAME_BYTES: usize = 8;
 #[derive(Debug)]
 pub(crate) struct SearchAnswer {
     pub(crate) found: Found,
+    /// The work that the job has left to other jobs.
+    pub(super) subjobs: Vec<Subjob>,
     /// For recent data: complete for all records below this offset.
     pub(crate) through: Offset,
     pub(crate) metrics: SearchJobMetrics,
@@ -32,9 +35,12 @@ pub(crate) struct SearchAnswer {
 impl SearchAnswer {
     /// The answer as messages; `permit` is dropped with the stream.
     pub(crate) fn into_stream(self, permit: impl Send + 'static) -> PartStream<SearchJobPart> {
-        let Self { found, through, metrics, memory } = self;
+        let Self { found, subjobs, through, metrics, memory } = self;
         let permit = (permit, memory);
-        let found = split(found, PART_BYTES_MAX);
+        let mut found = split(found, PART_BYTES_MAX);
+        if !subjobs.is_empty() {
+            found.extend(split(Found::Subjobs(Subjobs { jobs: subjobs }), PART_BYTES_MAX));
+        }
         let last = found.len() - 1;
         let parts = found.into_iter().enumerate().map(move |(index, found)| SearchJobPart {
             found: Some(found),
@@ -67,6 +73,9 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
         Found::Series(FoundSeries { series, truncated }) => {
             let chunks = chunks(series, bytes_max).into_iter();
             chunks.map(|series| Found::Series(FoundSeries { series, truncated })).collect()
+        }
+        Found::Subjobs(Subjobs { jobs }) => {
+            chunks(jobs, bytes_max).into_iter().map(|jobs| Found::Subjobs(Subjobs { jobs })).collect()
         }
         Found::Tags(FoundTags { scopes, values, truncated }) => {
             let values = chunks(values, bytes_max).into_iter();
@@ -140,6 +149,7 @@ mod tests {
             let traces = (0..count).map(|number| trace(number as u8)).collect();
             let answer = SearchAnswer {
                 found: Found::Traces(FoundTraces { traces, more: false }),
+                subjobs: Vec::new(),
                 through: Offset(7),
                 metrics: SearchJobMetrics::default(),
                 memory: JobMemory::new(&memory),

@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use vivace_block::BlockReader;
-use vivace_compute::FairSemaphore;
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, UnixNanos, WorkBudget};
 use vivace_proto::internal::{self, JointSearch, SearchJob};
@@ -13,35 +12,45 @@ use vivace_traceql::ScanPlan;
 use super::search_answer::SearchAnswer;
 use crate::compute::compute_over;
 use crate::job_memory::JobMemory;
+use crate::read_budget::ReadBudget;
 use crate::recent::RecentSources;
 use crate::recent_rows::{self, RowsRequest};
-use crate::search::{OutOfRangeBlocks, Search};
+use crate::search::{OutOfRangeBlocks, Search, Subset};
 use crate::{Config, JobError};
+
+/// Opening a block takes little memory, so a search of a bucket opens this many times more at once than a lookup reads.
+const OPEN_WIDENING: usize = 4;
 
 /// Runs the search jobs of a querier.
 #[derive(Debug)]
 pub(crate) struct SearchJobRunner {
     blocks: Arc<BlockReader>,
     config: Config,
-    /// Limits the scan units that all jobs together read at the same time. Tenants share them by bytes.
-    semaphore: FairSemaphore,
+    reads: ReadBudget,
     memory: Arc<Governor>,
 }
 
 impl SearchJobRunner {
-    pub(crate) fn new(blocks: Arc<BlockReader>, config: Config, memory: Arc<Governor>) -> Self {
-        // The queue needs no limit: each job waits for one permit at a time.
-        let semaphore = FairSemaphore::new(config.search_pieces_max, usize::MAX);
-        Self { blocks, config, semaphore, memory }
+    pub(crate) fn new(
+        blocks: Arc<BlockReader>,
+        config: Config,
+        memory: Arc<Governor>,
+        is_remote: bool,
+    ) -> Self {
+        let widening = if is_remote { OPEN_WIDENING } else { 1 };
+        let config =
+            Config { blocks_concurrent_max: config.blocks_concurrent_max.saturating_mul(widening), ..config };
+        Self { blocks, reads: ReadBudget::new(&config, &memory, is_remote), config, memory }
     }
 
     pub(crate) async fn run(
         &self,
         recent: &RecentSources,
-        job: SearchJob,
+        mut job: SearchJob,
         budget: &WorkBudget,
     ) -> Result<SearchAnswer, JobError> {
-        let (request, tenants) = request(job.search, job.joint)?;
+        let of_subset = job.subset.as_mut().and_then(|subset| subset.search.take());
+        let (request, tenants) = request(of_subset.or(job.search), job.joint)?;
         let (within, bytes) = (budget.clone(), ScanPlan::planning_bytes(&request));
         let plan = move || Ok((ScanPlan::with_budget(&request, &within)?, request));
         let planned = compute_over(budget, bytes, plan).await?;
@@ -51,9 +60,13 @@ impl SearchJobRunner {
         let search = Search {
             blocks: &self.blocks,
             config: &self.config,
-            semaphore: &self.semaphore,
+            reads: &self.reads,
             plan,
             near,
+            window: job.window.map(|window| UnixNanos(window.first)..=UnixNanos(window.last)),
+            subset: job.subset.map(Subset::try_from).transpose()?,
+            may_split: job.may_split,
+            subjobs: Default::default(),
             out_of_range: job.out_of_range.map(|out_of_range| {
                 OutOfRangeBlocks::new(out_of_range, &self.blocks, self.config.blocks_concurrent_max)
             }),
@@ -67,7 +80,13 @@ impl SearchJobRunner {
                 recent_rows::search(&search, recent, &self.memory, request, job.blocks).await?
             }
         };
-        Ok(SearchAnswer { found, through, metrics, memory: search.memory })
+        Ok(SearchAnswer {
+            found,
+            subjobs: search.subjobs.into_inner(),
+            through,
+            metrics,
+            memory: search.memory,
+        })
     }
 }
 

@@ -4,25 +4,24 @@
 //! Does not own: finding fragments (`near_units`, `far_traces`), evaluating traces (`full_traces`).
 //! Guarantee: a [`CandidateFinder`] chooses each trace at most once.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use futures::try_join;
 use vivace_model::UnixNanos;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{TimeRange, TraceShare};
-use vivace_traceql::Spans;
 
 use super::evaluation::Evaluation;
 use super::far_traces::{FarRule, FarTrace, OutOfRangeUnits};
-use super::indexed_unit::{IndexedUnit, TimesNeeded, latest_start, sorted};
+use super::indexed_unit::{IndexedUnit, TimesNeeded, concurrently, latest_start, may_match, sorted};
+use super::matching_fragments::matching;
 use super::near_units::{Ids, NearUnits};
 use super::out_of_range_blocks::OutOfRangeBlocks;
 use super::scan_unit::ScanUnit;
 use crate::JobError;
 use crate::compute::compute;
-
-/// If more than one in N traces of a unit may match, the following units are not filtered.
-const SELECTIVE_ONE_IN: usize = 4;
 
 /// Where a search finds its traces.
 pub(super) struct Sources<'a> {
@@ -32,9 +31,14 @@ pub(super) struct Sources<'a> {
     pub(super) near: Option<&'a TimeRange>,
     pub(super) out_of_range: Option<&'a OutOfRangeBlocks>,
     pub(super) share: TraceShare,
+    /// Candidates come only from units whose latest start is in this window.
+    pub(super) window: Option<RangeInclusive<UnixNanos>>,
+    /// Only these traces are candidates.
+    pub(super) only: Option<Ids>,
 }
 
 /// The traces to evaluate.
+#[derive(Default)]
 pub(super) struct Candidates {
     /// Trace ids as numbers, ascending.
     pub(super) ids: Vec<u128>,
@@ -58,7 +62,7 @@ pub(super) enum FragmentClass {
 pub(super) struct PotentialCandidates {
     pub(super) matching: Vec<u128>,
     pub(super) incomplete: Vec<u128>,
-    /// Traces that are candidates if they have another fragment.
+    /// Traces that are candidates if they have another fragment outside the time range.
     pub(super) others: Vec<u128>,
 }
 
@@ -71,11 +75,15 @@ pub(super) struct ClassifiedUnit {
 /// Finds candidates, all at once or step by step.
 pub(super) struct CandidateFinder<'a> {
     evaluation: &'a Arc<Evaluation>,
-    near: NearUnits,
+    near: NearUnits<'a>,
     out_of_range: Option<(OutOfRangeUnits<'a>, FarRule)>,
     share: TraceShare,
-    /// Whether the filter condition rules out most traces.
-    is_selective: bool,
+    window: Option<RangeInclusive<UnixNanos>>,
+    only: Option<Ids>,
+    /// Whether the filter condition rules out most traces; none until a unit was filtered.
+    is_selective: Option<bool>,
+    /// Whether a unit was ruled out without reading its ids.
+    has_skipped: bool,
     /// The candidates so far, ascending.
     chosen: Vec<u128>,
     /// Traces that reach far. They are handled last, because probing all blocks is expensive.
@@ -107,10 +115,29 @@ pub(super) fn find<'a>(
             }
             Ok(potential)
         };
-        let potential = compute(evaluation.plan().budget(), gather).await?;
+        let mut potential = compute(evaluation.plan().budget(), gather).await?;
+        Box::pin(finder.add_slack(&mut potential)).await?;
         let near = Box::pin(finder.choose(potential, |_| true)).await?;
         Box::pin(finder.with_far(near)).await
     })
+}
+
+impl Sources<'_> {
+    /// The units in the time range or its slack, and the others.
+    pub(super) fn near_and_outside(&self, range: &TimeRange) -> (Vec<ScanUnit>, Vec<ScanUnit>) {
+        let is_near = |unit: &ScanUnit| {
+            unit.may_run_during(range) || self.near.is_none_or(|near| unit.may_run_during(near))
+        };
+        self.units.iter().cloned().partition(is_near)
+    }
+
+    /// The rule for traces that reach far; none if there is nothing beyond the near units.
+    pub(super) fn far_rule(&self, range: &TimeRange, outside: &[ScanUnit]) -> Option<FarRule> {
+        let any_time = *range == (UnixNanos(0)..UnixNanos(u64::MAX));
+        let blocks =
+            self.out_of_range.filter(|blocks| !(any_time || blocks.is_empty() && outside.is_empty()))?;
+        Some(FarRule { reach: blocks.rule, near: self.near.cloned() })
+    }
 }
 
 impl PotentialCandidates {
@@ -140,29 +167,22 @@ impl Candidates {
 impl<'a> CandidateFinder<'a> {
     /// `needed` says what the caller has to know of the times of traces.
     pub(super) fn new(evaluation: &'a Arc<Evaluation>, sources: Sources<'a>, needed: TimesNeeded) -> Self {
-        let Sources { units, near, out_of_range, share } = sources;
-        let (plan, concurrent) = (evaluation.plan(), evaluation.concurrent);
-        let is_near = |unit: &ScanUnit| {
-            unit.may_run_during(plan.range()) || near.is_none_or(|near| unit.may_run_during(near))
-        };
-        let (units, outside): (Vec<_>, Vec<_>) = units.into_iter().partition(is_near);
-        let any_time = *plan.range() == (UnixNanos(0)..UnixNanos(u64::MAX));
-        let out_of_range = out_of_range
-            .filter(|out_of_range| !(any_time || out_of_range.is_empty() && outside.is_empty()))
-            .map(|blocks| {
-                (
-                    OutOfRangeUnits { blocks, outside, concurrent },
-                    FarRule { reach: blocks.rule, near: near.cloned() },
-                )
-            });
+        let (units, outside) = sources.near_and_outside(evaluation.plan().range());
+        let rule = sources.far_rule(evaluation.plan().range(), &outside);
+        let Sources { out_of_range, share, window, only, .. } = sources;
+        let out_of_range =
+            out_of_range.map(|blocks| OutOfRangeUnits { blocks, outside, evaluation }).zip(rule);
         let needed = if out_of_range.is_some() { TimesNeeded::Extents } else { needed };
-        let near = NearUnits::new(units, needed, plan.budget().clone(), concurrent);
+        let near = NearUnits::new(evaluation, units, needed);
         Self {
             evaluation,
             near,
             out_of_range,
             share,
-            is_selective: true,
+            window,
+            only,
+            is_selective: None,
+            has_skipped: false,
             chosen: Vec::new(),
             reaching: Vec::new(),
         }
@@ -173,18 +193,29 @@ impl<'a> CandidateFinder<'a> {
         self.near.units()
     }
 
-    /// The numbers of the units that may have a span in the time range.
+    /// The numbers of the units of the window that may have a span in the time range.
     pub(super) fn within(&self) -> Vec<usize> {
         let (units, range) = (self.units(), self.evaluation.plan().range());
-        (0..units.len()).filter(|number| units[*number].may_run_during(range)).collect()
+        let in_window =
+            |unit: &ScanUnit| self.window.as_ref().is_none_or(|it| it.contains(&unit.latest_start()));
+        (0..units.len())
+            .filter(|number| units[*number].may_run_during(range) && in_window(&units[*number]))
+            .collect()
     }
 
-    /// Reads these units, and classifies their fragments.
+    /// Whether the filter condition has ruled out all row groups so far.
+    pub(super) const fn has_no_match(&self) -> bool {
+        self.has_skipped && self.is_selective.is_none()
+    }
+
+    /// Reads these units, and classifies their fragments. It skips those whose metadata and dictionaries show that
+    /// they have neither a matching nor an incomplete fragment.
     pub(super) async fn classify(&mut self, numbers: Vec<usize>) -> Result<Vec<ClassifiedUnit>, JobError> {
-        let mut units = Vec::new();
-        for indexed in self.near.read(numbers).await? {
-            units.push((self.matching(&indexed).await?, indexed));
-        }
+        let (numbers, may_match): (Vec<_>, Vec<_>) = self.prune(numbers).await?.into_iter().unzip();
+        let indexed = self.near.index(numbers.clone()).await?.into_iter().zip(may_match).collect();
+        let (matching, timed) =
+            try_join!(matching(self.evaluation, indexed, &mut self.is_selective), self.near.read(numbers))?;
+        let (units, only) = (matching.into_iter().zip(timed), self.only.clone());
         let plan = self.evaluation.plan();
         let (range, share, rule) = (plan.range().clone(), self.share, self.rule());
         let classify = move |(matching, indexed): (Vec<bool>, IndexedUnit)| {
@@ -197,10 +228,58 @@ impl<'a> CandidateFinder<'a> {
                 false if is_incomplete(trace) => Some(FragmentClass::Incomplete),
                 false => indexed.ran(trace, &range).then_some(FragmentClass::InRange),
             };
-            let classes = (0..matching.len()).map(class).collect();
+            let mut classes = vec![None; matching.len()];
+            let mut set = |trace: usize| classes[trace] = class(trace);
+            match &only {
+                Some(only) => indexed.members(only).for_each(|member| set(member.trace)),
+                None => (0..matching.len()).for_each(set),
+            }
             ClassifiedUnit { indexed, classes }
         };
-        compute(plan.budget(), move || Ok(units.into_iter().map(classify).collect())).await
+        compute(plan.budget(), move || Ok(units.map(classify).collect())).await
+    }
+
+    /// The units that have to be read, each with whether a row may meet the filter condition.
+    async fn prune(&mut self, numbers: Vec<usize>) -> Result<Vec<(usize, bool)>, JobError> {
+        let (evaluation, units, rule) = (self.evaluation, self.units(), &self.rule());
+        let prune = |number: usize| async move {
+            let may_match = may_match(evaluation, &units[number]).await?;
+            let is_needed = match rule {
+                Some(rule) if !may_match => !rule.is_complete(&units[number]).await?,
+                _ => may_match,
+            };
+            Ok(is_needed.then_some((number, may_match)))
+        };
+        let pruned = concurrently(evaluation, numbers, prune).await?;
+        self.has_skipped |= pruned.contains(&None);
+        Ok(pruned.into_iter().flatten().collect())
+    }
+
+    /// The traces of skipped units are unknown, so they cannot be looked for outside the time range. If there are any,
+    /// this adds the matching and incomplete fragments of the slack instead.
+    pub(super) async fn add_slack(&mut self, potential: &mut PotentialCandidates) -> Result<(), JobError> {
+        if !self.has_skipped {
+            return Ok(());
+        }
+        let (evaluation, range, units) =
+            (self.evaluation, self.evaluation.plan().range().clone(), self.units());
+        let is_slack = |unit: &ScanUnit| {
+            (!unit.may_run_during(&range) || unit.latest_start() >= range.end)
+                && !evaluation.too_old(unit.latest_start())
+        };
+        let numbers = (0..units.len()).filter(|number| is_slack(&units[*number])).collect();
+        let (units, mut all) = (self.classify(numbers).await?, std::mem::take(potential));
+        let gather = move || {
+            for unit in &units {
+                let (indexed, is_within) = (&unit.indexed, unit.indexed.unit.may_run_during(&range));
+                let outside =
+                    unit.fragments().filter(|(trace, _)| !is_within || indexed.starts_after(*trace, &range));
+                outside.for_each(|(trace, class)| all.add(indexed.id(trace), class));
+            }
+            Ok(all)
+        };
+        *potential = compute(evaluation.plan().budget(), gather).await?;
+        Ok(())
     }
 
     /// The new candidates among these traces, ascending, except those that reach far. The fragments that make
@@ -210,12 +289,18 @@ impl<'a> CandidateFinder<'a> {
         potential: PotentialCandidates,
         is_included: impl Fn(&ScanUnit) -> bool + Send,
     ) -> Result<Vec<u128>, JobError> {
-        let PotentialCandidates { mut matching, incomplete, others } = potential;
+        let PotentialCandidates { mut matching, mut incomplete, others } = potential;
         let plan = self.evaluation.plan();
-        if !others.is_empty() {
+        if !others.is_empty() && !self.has_skipped {
             let others = compute(plan.budget(), move || Ok(Arc::new(sorted(others)))).await?;
             self.near.locate(&others, is_included).await?;
-            matching.extend(self.near.fragmented(others).await?);
+            for (id, is_outside) in self.near.fragmented(others).await? {
+                if is_outside {
+                    matching.push(id);
+                } else if self.out_of_range.is_some() {
+                    incomplete.push(id);
+                }
+            }
         }
         let chosen = std::mem::take(&mut self.chosen);
         let gather = move || {
@@ -278,29 +363,6 @@ impl<'a> CandidateFinder<'a> {
 
     fn rule(&self) -> Option<FarRule> {
         self.out_of_range.as_ref().map(|(_, rule)| rule.clone())
-    }
-
-    /// For each trace of a unit: whether a row may meet the filter condition.
-    async fn matching(&mut self, indexed: &IndexedUnit) -> Result<Vec<bool>, JobError> {
-        let (plan, traces) = (self.evaluation.plan(), indexed.runs.len());
-        if !indexed.unit.may_match(plan.condition()).await? {
-            return Ok(vec![false; traces]);
-        }
-        let Some(columns) = plan.condition_columns().filter(|_| self.is_selective) else {
-            return Ok(vec![true; traces]);
-        };
-        let permit = self.evaluation.permit(indexed.unit.read_bytes(&columns, None).await?).await?;
-        let batch = indexed.unit.read(&columns, None, &permit).await?;
-        let (meeting, runs) = (Arc::clone(plan), Arc::clone(&indexed.runs));
-        let meeting = move || {
-            let _permit = permit;
-            let mut found = meeting.candidates(&Spans::new(&batch, &runs))?.into_iter().peekable();
-            let count = found.len();
-            Ok((runs.ids().iter().map(|id| found.next_if_eq(id).is_some()).collect(), count))
-        };
-        let (matching, count) = compute(plan.budget(), meeting).await?;
-        self.is_selective = count * SELECTIVE_ONE_IN <= traces;
-        Ok(matching)
     }
 }
 

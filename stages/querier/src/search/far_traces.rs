@@ -2,9 +2,11 @@
 //! Owns: looking for them in out-of-range blocks, and in the units of near blocks that lie outside the slack.
 //! Does not own: how far a trace reaches (`vivace_model::reach`).
 
+use vivace_model::UnixNanos;
 use vivace_model::reach::{Extent, Reach, ReachRule};
 use vivace_model::scan::TimeRange;
 
+use super::evaluation::Evaluation;
 use super::indexed_unit::{IndexedUnit, index, sorted};
 use super::out_of_range_blocks::OutOfRangeBlocks;
 use super::scan_unit::{ScanUnit, may_contain};
@@ -21,8 +23,7 @@ pub(super) struct OutOfRangeUnits<'a> {
     pub(super) blocks: &'a OutOfRangeBlocks,
     /// Row groups that lie outside the slack, although their block overlaps it.
     pub(super) outside: Vec<ScanUnit>,
-    /// Units that are read at the same time.
-    pub(super) concurrent: usize,
+    pub(super) evaluation: &'a Evaluation,
 }
 
 /// A trace that ran during the time range, and reaches far.
@@ -47,6 +48,17 @@ impl FarRule {
     /// it has several roots.
     pub(super) fn is_incomplete(&self, fragment: Extent) -> bool {
         !fragment.has_root() || self.reach.of(fragment) == Reach::Everywhere
+    }
+
+    /// Whether the metadata of a unit show that none of its fragments is incomplete.
+    pub(super) async fn is_complete(&self, unit: &ScanUnit) -> Result<bool, JobError> {
+        Ok(!self.is_incomplete(Self::bound(unit)) && unit.has_all_roots().await?)
+    }
+
+    /// An extent that includes those of all fragments of a unit, if they have their roots.
+    pub(super) fn bound(unit: &ScanUnit) -> Extent {
+        let (start, end) = unit.time_bounds().unwrap_or((0, u64::MAX));
+        Extent::new(UnixNanos(start), UnixNanos(end), true)
     }
 
     /// Whether a trace with these spans in near units is looked for in out-of-range ones.
@@ -94,10 +106,10 @@ impl OutOfRangeUnits<'_> {
     /// The units that may have more spans of the traces, of blocks with spans in the range; none: of all.
     async fn units(&self, ids: &[u128], range: Option<TimeRange>) -> Result<Vec<IndexedUnit>, JobError> {
         let ids: TraceIds = ids.iter().map(|id| id.to_be_bytes()).collect();
-        let may_have = may_contain(&self.outside, &ids, self.concurrent).await?;
+        let may_have = may_contain(&self.outside, &ids, self.evaluation.concurrent).await?;
         let mut units: Vec<_> =
             self.outside.iter().zip(may_have).filter(|(_, may)| *may).map(|(unit, _)| unit.clone()).collect();
         units.extend(self.blocks.units(&ids, range).await?);
-        index(units, self.concurrent).await
+        index(self.evaluation, units).await
     }
 }

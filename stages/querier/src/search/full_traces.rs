@@ -19,8 +19,9 @@ use vivace_model::scan::{Projection, TraceRuns};
 use vivace_spans::{ASSEMBLE_COLUMNS, assemble};
 use vivace_traceql::{Collector, EvalError};
 
-use super::candidates::{self, Candidates, Sources};
+use super::candidates::Candidates;
 use super::evaluation::{Evaluation, SPARSE_ONE_IN, Task};
+use super::indexed_unit::concurrently;
 use super::scan_unit::ScanUnit;
 use crate::JobError;
 use crate::compute::compute;
@@ -38,21 +39,6 @@ struct AssemblyPlan {
     rows: Vec<usize>,
     /// Ranges of fragmented candidates that are assembled at once.
     windows: Vec<Range<usize>>,
-}
-
-/// Searches the traces of a share.
-pub(super) async fn search(
-    evaluation: &Arc<Evaluation>,
-    collector: Collector,
-    sources: Sources<'_>,
-) -> Result<Collector, JobError> {
-    let all = sources.units.iter().filter(|unit| !unit.is_recent()).count();
-    let candidates = candidates::find(evaluation, sources).await?;
-    let mut used = 0;
-    let collector = evaluate(evaluation, collector, candidates, &mut used).await?;
-    // Row groups of out-of-range blocks may be among the used ones.
-    evaluation.count(|metrics| metrics.row_groups_skipped += (all as u64).saturating_sub(used));
-    Ok(collector)
 }
 
 /// Evaluates the query on the candidates. Adds the number of row groups that have any to `row_groups`.
@@ -94,11 +80,12 @@ pub(super) fn evaluate<'a>(
         columns.fixed.extend(ASSEMBLE_COLUMNS);
         for window in &plan.windows {
             let reads = plan.reads(window.clone());
-            let mut bytes = 0_usize;
-            for (unit, ranges) in &reads {
-                bytes +=
-                    unit.read_bytes(&columns, Some(ranges.iter().map(ExactSizeIterator::len).sum())).await?;
-            }
+            let projection = &columns;
+            let bytes = |(unit, ranges): Read| async move {
+                let rows = ranges.iter().map(ExactSizeIterator::len).sum();
+                unit.read_bytes(projection, Some(rows)).await
+            };
+            let bytes: usize = concurrently(evaluation, reads.clone(), bytes).await?.into_iter().sum();
             // For the fragments and for the assembled traces.
             let permit = evaluation.permit(bytes.saturating_mul(2)).await?;
             let (batch, runs) = assemble_fragments(evaluation, reads, &columns, &permit).await?;

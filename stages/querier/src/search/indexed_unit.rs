@@ -4,13 +4,20 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
+use vivace_model::UnixNanos;
 use vivace_model::reach::Extent;
-use vivace_model::scan::{TimeRange, TraceRuns};
-use vivace_model::{UnixNanos, WorkBudget};
+use vivace_model::scan::{Condition, TimeRange, TraceRuns};
 
+use super::evaluation::Evaluation;
 use super::scan_unit::ScanUnit;
 use crate::JobError;
+use crate::job_memory::ScanPermit;
+
+/// About the memory for each row while the ids of a unit or its dictionaries are read, and while its times are.
+const ID_BYTES: usize = 8;
+const TIME_BYTES: usize = 32;
 
 /// A unit and its traces.
 #[derive(Clone)]
@@ -47,9 +54,46 @@ pub(super) struct Member {
     pub(super) trace: usize,
 }
 
-/// Reads the ids of units, of `concurrent` at the same time.
-pub(super) async fn index(units: Vec<ScanUnit>, concurrent: usize) -> Result<Vec<IndexedUnit>, JobError> {
-    stream::iter(units).map(IndexedUnit::new).buffered(concurrent).boxed().try_collect().await
+/// Reads something for each item, for as many at the same time as a job may. The results keep their order.
+pub(super) fn concurrently<'a, I: Send + 'a, T: Send + 'a, F>(
+    evaluation: &Evaluation,
+    items: Vec<I>,
+    read: impl FnMut(I) -> F + Send + 'a,
+) -> BoxFuture<'a, Result<Vec<T>, JobError>>
+where
+    F: Future<Output = Result<T, JobError>> + Send + 'a,
+{
+    Box::pin(stream::iter(items).map(read).buffered(evaluation.concurrent).try_collect())
+}
+
+/// Reads the ids of units.
+pub(super) async fn index(
+    evaluation: &Evaluation,
+    units: Vec<ScanUnit>,
+) -> Result<Vec<IndexedUnit>, JobError> {
+    concurrently(evaluation, units, |unit| IndexedUnit::new(evaluation, unit)).await
+}
+
+/// Whether a row of the unit may meet the filter condition. False only if that is certain.
+pub(super) async fn may_match(evaluation: &Evaluation, unit: &ScanUnit) -> Result<bool, JobError> {
+    let condition = evaluation.plan().condition();
+    if matches!(condition, Condition::Always) {
+        return Ok(true);
+    }
+    let _permit = permit(evaluation, unit, ID_BYTES).await?;
+    unit.may_match(condition).await
+}
+
+/// Waits for the permit to read some bytes of each row. Recent data needs none.
+async fn permit(
+    evaluation: &Evaluation,
+    unit: &ScanUnit,
+    row_bytes: usize,
+) -> Result<Option<Arc<ScanPermit>>, JobError> {
+    if unit.is_recent() {
+        return Ok(None);
+    }
+    evaluation.permit(unit.rows() * row_bytes).await.map(Some)
 }
 
 /// Sorts ids and removes duplicates. The ids of each unit ascend: the stable sort merges such runs.
@@ -66,21 +110,23 @@ pub(super) fn latest_start(extent: Extent) -> UnixNanos {
 }
 
 impl IndexedUnit {
-    async fn new(unit: ScanUnit) -> Result<Self, JobError> {
+    async fn new(evaluation: &Evaluation, unit: ScanUnit) -> Result<Self, JobError> {
+        let _permit = permit(evaluation, &unit, ID_BYTES).await?;
         Ok(Self { runs: unit.runs().await?, unit, times: Times::Unknown })
     }
 
     /// Reads its times, unless they were read.
     pub(super) async fn with_times(
         mut self,
+        evaluation: &Evaluation,
         needed: TimesNeeded,
-        budget: WorkBudget,
     ) -> Result<Self, JobError> {
         if matches!(self.times, Times::Unknown) {
             self.times = match needed {
                 TimesNeeded::InRange(range) if self.unit.lies_in(&range) => Times::InRange,
                 TimesNeeded::InRange(_) | TimesNeeded::Extents => {
-                    Times::Known(self.unit.extents(&self.runs, &budget).await?)
+                    let _permit = permit(evaluation, &self.unit, TIME_BYTES).await?;
+                    Times::Known(self.unit.extents(&self.runs, evaluation.plan().budget()).await?)
                 }
             };
         }
@@ -90,6 +136,11 @@ impl IndexedUnit {
     /// The id of a trace, as a number.
     pub(super) fn id(&self, trace: usize) -> u128 {
         u128::from_be_bytes(self.runs.ids()[trace])
+    }
+
+    /// The ids of all its traces, ascending.
+    pub(super) fn ids(&self) -> impl DoubleEndedIterator<Item = u128> {
+        self.runs.ids().iter().copied().map(u128::from_be_bytes)
     }
 
     /// When the spans of a trace in this unit ran; none if that was not read.

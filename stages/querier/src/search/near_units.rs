@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use futures::{StreamExt, TryStreamExt, stream};
 use vivace_model::WorkBudget;
 
-use super::indexed_unit::{IndexedUnit, TimesNeeded, index};
+use super::evaluation::Evaluation;
+use super::indexed_unit::{IndexedUnit, TimesNeeded, concurrently, index, sorted};
 use super::scan_unit::{ScanUnit, may_contain};
 use super::trace_filters::TraceIds;
 use crate::JobError;
@@ -21,16 +21,14 @@ const PROBED_MAX: usize = 1024;
 pub(super) type Ids = Arc<Vec<u128>>;
 
 /// Units, by their numbers.
-pub(super) struct NearUnits {
+pub(super) struct NearUnits<'a> {
+    evaluation: &'a Evaluation,
     units: Vec<ScanUnit>,
     /// The index of each unit; none until its ids are read.
     indexed: Vec<Option<IndexedUnit>>,
     /// The units of each block, and those of recent data.
     blocks: Vec<Vec<usize>>,
     needed: TimesNeeded,
-    budget: WorkBudget,
-    /// Units that are read at the same time.
-    concurrent: usize,
 }
 
 /// A block in which traces are looked for.
@@ -42,33 +40,45 @@ struct Lookup {
     numbers: Vec<usize>,
 }
 
-impl NearUnits {
-    pub(super) fn new(
-        units: Vec<ScanUnit>,
-        needed: TimesNeeded,
-        budget: WorkBudget,
-        concurrent: usize,
-    ) -> Self {
+impl<'a> NearUnits<'a> {
+    pub(super) fn new(evaluation: &'a Evaluation, units: Vec<ScanUnit>, needed: TimesNeeded) -> Self {
         let (mut blocks, mut places) = (Vec::new(), HashMap::new());
         for (number, unit) in units.iter().enumerate() {
             let place = *places.entry(unit.block_key()).or_insert(blocks.len());
             blocks.resize_with(places.len(), Vec::new);
             blocks[place].push(number);
         }
-        Self { indexed: vec![None; units.len()], units, blocks, needed, budget, concurrent }
+        Self { indexed: vec![None; units.len()], units, blocks, needed, evaluation }
     }
 
     pub(super) fn units(&self) -> &[ScanUnit] {
         &self.units
     }
 
+    /// The units of the time range, and the others that may have any of their traces, with their ids.
+    pub(super) async fn index_range(mut self) -> Result<Vec<IndexedUnit>, JobError> {
+        let range = self.evaluation.plan().range();
+        let within =
+            (0..self.units.len()).filter(|number| self.units[*number].may_run_during(range)).collect();
+        let within = self.index(within).await?;
+        let lookups = self.lookups(|_| true);
+        let found = concurrently(self.evaluation, lookups, |lookup| lookup.run_for_all(&within)).await?;
+        self.read_ids(found.concat()).await?;
+        Ok(self.indexed.into_iter().flatten().collect())
+    }
+
+    /// These units with their ids.
+    pub(super) async fn index(&mut self, numbers: Vec<usize>) -> Result<Vec<IndexedUnit>, JobError> {
+        self.read_ids(numbers.clone()).await?;
+        Ok(numbers.iter().filter_map(|number| self.indexed[*number].clone()).collect())
+    }
+
     /// These units with their ids and times.
     pub(super) async fn read(&mut self, numbers: Vec<usize>) -> Result<Vec<IndexedUnit>, JobError> {
-        self.read_ids(numbers.clone()).await?;
-        let known: Vec<_> = numbers.iter().filter_map(|number| self.indexed[*number].clone()).collect();
-        let (needed, budget) = (self.needed.clone(), self.budget.clone());
-        let timed = stream::iter(known).map(move |known| known.with_times(needed.clone(), budget.clone()));
-        let timed: Vec<_> = timed.buffered(self.concurrent).boxed().try_collect().await?;
+        let known = self.index(numbers.clone()).await?;
+        let (evaluation, needed) = (self.evaluation, &self.needed);
+        let timed =
+            concurrently(evaluation, known, |known| known.with_times(evaluation, needed.clone())).await?;
         for (number, indexed) in numbers.into_iter().zip(&timed) {
             self.indexed[number] = Some(indexed.clone());
         }
@@ -81,8 +91,19 @@ impl NearUnits {
         ids: &Ids,
         is_included: impl Fn(&ScanUnit) -> bool + Send,
     ) -> Result<(), JobError> {
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let (lookups, budget) = (self.lookups(is_included), self.evaluation.plan().budget());
+        let found =
+            concurrently(self.evaluation, lookups, |lookup| lookup.run(Arc::clone(ids), budget)).await?;
+        self.read_ids(found.concat()).await
+    }
+
+    /// The units that pass the test and whose ids are unknown, by block.
+    fn lookups(&self, is_included: impl Fn(&ScanUnit) -> bool) -> Vec<Lookup> {
         let mut lookups = Vec::new();
-        for block in self.blocks.iter().filter(|_| !ids.is_empty()) {
+        for block in &self.blocks {
             let unknown = block.iter().copied().filter(|number| self.indexed[*number].is_none());
             let unknown = unknown.map(|number| (self.units[number].clone(), number));
             let (units, numbers): (Vec<_>, Vec<_>) = unknown.filter(|(unit, _)| is_included(unit)).unzip();
@@ -91,22 +112,31 @@ impl NearUnits {
                 lookups.push(Lookup { known, units, numbers });
             }
         }
-        let (ids, budget) = (Arc::clone(ids), self.budget.clone());
-        let found = stream::iter(lookups).map(move |lookup| lookup.run(Arc::clone(&ids), budget.clone()));
-        let found: Vec<Vec<usize>> = found.buffered(self.concurrent).boxed().try_collect().await?;
-        self.read_ids(found.concat()).await
+        lookups
     }
 
-    /// Those of the traces that are in several units, as far as they were located.
-    pub(super) async fn fragmented(&self, ids: Ids) -> Result<Vec<u128>, JobError> {
+    /// Those of the traces that are in several units, as far as they were located. Each comes with whether one of its
+    /// fragments may lie outside the time range.
+    pub(super) async fn fragmented(&self, ids: Ids) -> Result<Vec<(u128, bool)>, JobError> {
         let known: Vec<_> = self.indexed.iter().flatten().cloned().collect();
-        compute(&self.budget, move || {
-            let mut units = vec![0_u32; ids.len()];
-            known
+        let range = self.evaluation.plan().range().clone();
+        compute(self.evaluation.plan().budget(), move || {
+            let mut found = vec![(0_u32, false); ids.len()];
+            for indexed in &known {
+                let is_inside = indexed.unit.lies_in(&range);
+                for member in indexed.members(&ids) {
+                    let (units, is_outside) = &mut found[member.place];
+                    *units += 1;
+                    *is_outside |= !(is_inside
+                        || indexed.unit.may_run_during(&range) && indexed.ran(member.trace, &range));
+                }
+            }
+            Ok(ids
                 .iter()
-                .flat_map(|indexed| indexed.members(&ids))
-                .for_each(|member| units[member.place] += 1);
-            Ok(ids.iter().zip(units).filter(|(_, units)| *units > 1).map(|(id, _)| *id).collect())
+                .zip(found)
+                .filter(|(_, (units, _))| *units > 1)
+                .map(|(id, (_, is_outside))| (*id, is_outside))
+                .collect())
         })
         .await
     }
@@ -118,14 +148,14 @@ impl NearUnits {
             let has_any = |known: &IndexedUnit| known.members(&ids).next().is_some();
             Ok((0..known.len()).filter(|number| known[*number].as_ref().is_some_and(has_any)).collect())
         };
-        let numbers = compute(&self.budget, having).await?;
+        let numbers = compute(self.evaluation.plan().budget(), having).await?;
         self.read(numbers).await
     }
 
     async fn read_ids(&mut self, mut numbers: Vec<usize>) -> Result<(), JobError> {
         numbers.retain(|number| self.indexed[*number].is_none());
         let units = numbers.iter().map(|number| self.units[*number].clone()).collect();
-        for (number, indexed) in numbers.into_iter().zip(index(units, self.concurrent).await?) {
+        for (number, indexed) in numbers.into_iter().zip(index(self.evaluation, units).await?) {
             self.indexed[number] = Some(indexed);
         }
         Ok(())
@@ -134,9 +164,9 @@ impl NearUnits {
 
 impl Lookup {
     /// The numbers of the units that may have any of the traces.
-    async fn run(self, ids: Ids, budget: WorkBudget) -> Result<Vec<usize>, JobError> {
-        let Self { known, units, numbers } = self;
-        let sought = compute(&budget, move || {
+    async fn run(mut self, ids: Ids, budget: &WorkBudget) -> Result<Vec<usize>, JobError> {
+        let known = std::mem::take(&mut self.known);
+        let sought = compute(budget, move || {
             let mut is_sought = vec![true; ids.len()];
             for indexed in &known {
                 let members = indexed.members(&ids).filter(|member| indexed.has_all_of_block(member.trace));
@@ -146,9 +176,29 @@ impl Lookup {
             Ok(sought.map(|(id, _)| id.to_be_bytes()).take(PROBED_MAX + 1).collect::<TraceIds>())
         })
         .await?;
-        if sought.len() > PROBED_MAX {
-            return Ok(numbers);
+        if sought.len() > PROBED_MAX { Ok(self.numbers) } else { self.probe(sought).await }
+    }
+
+    /// The numbers of the units that may have any trace of these other units.
+    async fn run_for_all(self, others: &[IndexedUnit]) -> Result<Vec<usize>, JobError> {
+        let mut sought = Vec::new();
+        for indexed in others {
+            if indexed.unit.block_key() == self.units[0].block_key() {
+                // See `IndexedUnit::has_all_of_block`.
+                sought.extend(indexed.ids().take(1).chain(indexed.ids().next_back()));
+            } else {
+                sought.extend(indexed.ids().take(PROBED_MAX + 1));
+            }
+            if sought.len() > PROBED_MAX {
+                return Ok(self.numbers);
+            }
         }
+        let sought = sorted(sought).into_iter().map(u128::to_be_bytes).collect();
+        self.probe(sought).await
+    }
+
+    async fn probe(self, sought: TraceIds) -> Result<Vec<usize>, JobError> {
+        let Self { units, numbers, .. } = self;
         let may_have = may_contain(&units, &sought, 1).await?;
         Ok(numbers.into_iter().zip(may_have).filter_map(|(number, may)| may.then_some(number)).collect())
     }

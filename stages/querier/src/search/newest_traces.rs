@@ -8,6 +8,8 @@
 //! 2. In a fragment that starts later. Each trace that ran during the range is looked for in units that may have one.
 //! 3. In a unit before the range. The trace starts before the range, so these units are read last, if at all.
 //! 4. In an out-of-range unit. These units are read after all others.
+//!
+//! Once the condition has ruled out a unit unread, the rows of 2. and 3. are found by filtering the slack at the end.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,6 +32,8 @@ const CANDIDATES_PER_TRACE: usize = 4;
 const ROUND_GROWTH: usize = 8;
 /// One more row group is read at once for this many that were read before.
 const READ_GROWTH_ONE_IN: usize = 2;
+/// While the filter condition has ruled out every row group, this many are read at once for each.
+const RULED_OUT_GROWTH: usize = 16;
 
 /// A fragment whose trace was not chosen or ruled out yet.
 #[derive(Clone, Copy)]
@@ -80,7 +84,10 @@ pub(super) async fn search(
             break;
         } else {
             let recent = unread.iter().take_while(|number| units[**number].is_recent()).count();
-            let count = if recent > 0 { recent } else { (read / READ_GROWTH_ONE_IN).clamp(1, unread.len()) };
+            let widened =
+                if finder.has_no_match() { evaluation.concurrent.min(read * RULED_OUT_GROWTH) } else { 0 };
+            let count = (read / READ_GROWTH_ONE_IN).max(widened).clamp(1, unread.len());
+            let count = if recent > 0 { recent } else { count };
             read += count - recent;
             let (units, range) =
                 (Box::pin(finder.classify(unread.drain(..count).collect())).await?, range.clone());
@@ -92,8 +99,11 @@ pub(super) async fn search(
             && unit.latest_start() < range.end
             && !evaluation.too_old(unit.latest_start())
     };
-    let has_before = finder.units().iter().any(is_before);
-    let ids = if has_before { Box::pin(finder.choose(passed, is_before)).await? } else { Vec::new() };
+    if !finder.units().iter().any(is_before) {
+        passed.others.clear();
+    }
+    Box::pin(finder.add_slack(&mut passed)).await?;
+    let ids = Box::pin(finder.choose(passed, is_before)).await?;
     let last = Box::pin(finder.with_far(ids)).await?;
     collector = full_traces::evaluate(evaluation, collector, last, &mut used).await?;
     evaluation.count(|metrics| metrics.row_groups_skipped += row_groups.saturating_sub(used));

@@ -1,4 +1,4 @@
-//! Searches for the slowest traces, over all scan units of a partition.
+//! Searches for the slowest traces among the candidates of a job.
 //! Owns: the order in which candidates are evaluated, and when the rest cannot be among the slowest.
 //! Does not own: which traces may match (`candidates`), evaluating them (`full_traces`).
 //! Guarantee: a candidate is skipped only if the collector is full of traces that rank before it.
@@ -7,17 +7,22 @@
 //! 1. The statistics of its row groups tell how long a trace may be at most.
 //! 2. Two columns tell how long it is.
 //! 3. The query is evaluated, for the longest first, in rounds that grow.
+//!
+//! A subjob returns the rounds of step 3 as further subjobs, so that only the longest traces of all jobs are evaluated.
 
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_model::scan::Projection;
+use vivace_proto::internal::Subjob;
 use vivace_traceql::{Collector, SpanTimes};
 
-use super::candidates::{self, Candidates, Sources};
+use super::candidates::Candidates;
 use super::evaluation::Evaluation;
 use super::full_traces;
-use super::indexed_unit::IndexedUnit;
+use super::indexed_unit::{IndexedUnit, sorted};
+use super::scan_unit::ScanUnit;
+use super::subjob::Subset;
 use crate::JobError;
 use crate::compute::compute;
 
@@ -28,6 +33,8 @@ const ROUND_GROWTH: usize = 8;
 /// A trace is an outlier if it may be this many times as long as the usual row group. A trace that merely crosses the
 /// end of a block is not.
 const OUTLIER_FACTOR: u64 = 3;
+/// A subjob names at most this many of its longest traces.
+const RANKED_MAX: usize = 128;
 
 /// The duration of a trace, or a bound of it, and its id. Greater ones come first in the answer.
 type Rank = (u64, u128);
@@ -36,22 +43,20 @@ type Times = (u64, u64);
 
 const NO_TIMES: Times = (u64::MAX, 0);
 
-/// Searches the traces of a share for the `limit` slowest.
+/// Searches the candidates for the `limit` slowest.
 pub(super) async fn search(
     evaluation: &Arc<Evaluation>,
     mut collector: Collector,
-    sources: Sources<'_>,
+    candidates: Candidates,
     limit: usize,
 ) -> Result<Collector, JobError> {
     let budget = evaluation.plan().budget();
-    let mut unread = sources.units.iter().filter(|unit| !unit.is_recent()).count();
-    let all = Arc::new(candidates::find(evaluation, sources).await?);
+    let all = Arc::new(candidates);
     evaluation.reserve(all.ids.len() * size_of::<Rank>())?;
     let bounded = Arc::clone(&all);
     for bounds in compute(budget, move || Ok(bounds_by_statistics(&bounded))).await? {
         let (all, last) = (Arc::clone(&all), collector.last_rank());
         let left = compute(budget, move || Ok(all.only(ids_before(bounds, last)))).await?;
-        unread = unread.saturating_sub(left.units.iter().filter(|it| !it.unit.is_recent()).count());
         let left = Arc::new(left);
         let mut ranks = Box::pin(durations(evaluation, &left)).await?;
         let mut count = limit.saturating_add(SPARE_TRACES);
@@ -64,8 +69,38 @@ pub(super) async fn search(
             count = count.saturating_mul(ROUND_GROWTH);
         }
     }
-    evaluation.count(|metrics| metrics.row_groups_skipped += unread as u64);
     Ok(collector)
+}
+
+/// Measures the candidates of a subjob, which has this subset and these units. Returns subjobs for the `limit` longest,
+/// in rounds that double, and one for the rest.
+pub(super) async fn rank(
+    evaluation: &Arc<Evaluation>,
+    candidates: Candidates,
+    mut rest: Subset,
+    units: Vec<ScanUnit>,
+    limit: usize,
+) -> Result<Vec<Subjob>, JobError> {
+    evaluation.reserve(candidates.ids.len() * size_of::<Rank>())?;
+    let all = Arc::new(candidates);
+    let mut ranks = Box::pin(durations(evaluation, &all)).await?;
+    compute(evaluation.plan().budget(), move || {
+        let (mut subjobs, mut taken) = (Vec::new(), 0);
+        while let duration_max @ Some(_) = ranks.iter().map(|(duration, _)| *duration).max() {
+            if taken >= limit.min(RANKED_MAX) {
+                rest.ids = sorted(rest.ids);
+                subjobs.push(Subjob { duration_max, ..rest.into_subjob(units.iter()) });
+                break;
+            }
+            let Candidates { ids, units } = all.only(take_round(&mut ranks, None, taken.max(1)));
+            taken += ids.len();
+            rest.ids.extend(&ids);
+            let round = Subset { row_groups: Vec::new(), ids }.into_subjob(units.iter().map(|it| &it.unit));
+            subjobs.push(Subjob { duration_max, ..round });
+        }
+        Ok(subjobs)
+    })
+    .await
 }
 
 /// Upper bounds of the candidates' durations, in the order of their ids: of outliers, and of the others. Outliers may

@@ -160,7 +160,9 @@ const QUERIES: [(&str, bool, Matches); 11] = [
 
 impl Case {
     pub(super) async fn new(traces: Vec<Trace>, range: Range<u64>, tenants: usize) -> Self {
-        let config = Config { multi_tenant_queries_enabled: true, ..Config::default() };
+        // With small jobs, a search for the newest full traces has several windows.
+        let job_rows_max = if traces.len().is_multiple_of(2) { 1 } else { 500_000 };
+        let config = Config { multi_tenant_queries_enabled: true, job_rows_max, ..Config::default() };
         let mut fixture = Fixture::new(Options { config, multitenancy: true, ..Options::default() }).await;
         // Several slices in a block, however few traces there are.
         fixture.block_config.slice_rows = 1 + traces.len() / 20;

@@ -5,7 +5,7 @@ use object_store::ObjectStoreExt;
 use proptest::prelude::*;
 use serde_json::Value;
 use tonic::{Code, Request, Status};
-use vivace_model::{Partition, TenantId};
+use vivace_model::{ByteSize, Partition, TenantId};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::otlp::trace::Span;
 use vivace_proto::tempopb::SearchRequest;
@@ -76,7 +76,9 @@ async fn faster_traces_are_not_evaluated() {
 
 #[tokio::test]
 async fn row_groups_that_are_too_brief_are_not_read() {
-    let fixture = Fixture::new(Options::default()).await;
+    // Jobs begin one by one, those that may have the longest traces first.
+    let config = Config { query_jobs_max: 1, result_cache_bytes: ByteSize(0), ..Config::default() };
+    let fixture = Fixture::new(Options { config, ..Options::default() }).await;
     for block in 0..5_u64 {
         let of_trace = |number: u64| {
             let brief = span("root", BEGIN + block * 60 + number % 10);
