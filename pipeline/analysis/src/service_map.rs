@@ -63,11 +63,15 @@ pub struct Edge {
 
 /// The map of services, and of what they call.
 pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
-    let (url_hosts, children) = (url_hosts::targets(&scope).await?, Children::find(&scope).await?);
-    // This aggregate needs no full traces, so the results of its blocks are cached.
+    // All groupings share one pass over the full traces.
     let (mut aggregate, reader) = (scope.aggregate(), scope.clone());
+    let children = Children::group(&mut aggregate);
     let (groupings, calls) = (ServiceGroupings::new(&mut aggregate), targets::group_calls(&mut aggregate));
+    let answer = scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?;
+    let may_have_urls = answer.warnings.truncated.is_some() || targets::has_unnamed(&answer.value, calls);
+    let url_hosts = if may_have_urls { url_hosts::targets(&scope).await? } else { Vec::new() };
     let read = move |groups: &Groups| {
+        let children = children(groups);
         let mut map = ServiceMap { seconds: scope.seconds(), nodes: Vec::new(), edges: Vec::new() };
         let (mut names, mut services) = (UniqueNames::default(), BTreeMap::new());
         for service in groupings.services(groups, &mut names) {
@@ -93,12 +97,15 @@ pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
         map.edges.sort_by_key(|edge| Reverse(edge.latency.requests));
         map
     };
-    reader.read(aggregate, read).await
+    reader.read_answer(answer, read).await
 }
 
 /// Only the edges between services, those with most requests first.
 pub async fn dependencies(scope: Scope) -> Result<Vec<Edge>, QueryError> {
-    let children = Children::find(&scope).await?;
+    let mut aggregate = scope.aggregate();
+    let read = Children::group(&mut aggregate);
+    let children =
+        scope.read_answer(scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?, read).await?;
     let mut edges: Vec<_> = children.edges(scope.caller.is_masked()).map(|(_, edge)| edge).collect();
     edges.sort_by_key(|edge| Reverse(edge.latency.requests));
     Ok(edges)

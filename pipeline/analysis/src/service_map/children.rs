@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use vivace_query::{Group, Groups, Measures, QueryError, Stats};
+use vivace_query::{Aggregate, Group, Groups, Measures, Stats};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Intrinsic, Kind, Pipeline};
 
 use super::targets::{Key, count_answered, key_of};
-use crate::Scope;
 use crate::name::Name;
 
 /// Parents and children of the time range.
@@ -21,12 +20,12 @@ pub(super) struct Children {
 }
 
 impl Children {
-    pub(super) async fn find(scope: &Scope) -> Result<Self, QueryError> {
-        let mut aggregate = scope.aggregate();
+    /// Adds its groupings, and returns the function that reads their groups.
+    pub(super) fn group(aggregate: &mut Aggregate) -> impl FnOnce(&Groups) -> Self + use<> {
         let by = [Attribute::parent_service(), Attribute::service(), Intrinsic::Kind.into()];
         let spans = aggregate.group(Pipeline::filter([]), &by, Measures::latency());
-        let (answered, [parent, service, kind]) = (count_answered(&mut aggregate), by);
-        let read = move |groups: &Groups| {
+        let (answered, [parent, service, kind]) = (count_answered(aggregate), by);
+        move |groups: &Groups| {
             let edge = |group: Group<'_>| {
                 let (from, to) = (group.label(&parent), group.label(&service));
                 (from != to && *from != LabelKey::Nil).then(|| (Name::of(from), Name::of(to)))
@@ -39,7 +38,6 @@ impl Children {
                 consumed,
                 answered: groups.totals_by(answered, key_of),
             }
-        };
-        scope.read_answer(scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?, read).await
+        }
     }
 }

@@ -11,7 +11,7 @@ use super::measure::Measure;
 use super::series_ids::{PairIds, SeriesIds};
 use super::sketch::SketchTable;
 use super::{BUCKET, CHUNK_ROWS, buckets, label, measured_values, partial};
-use crate::ast::{Attribute, MetricsFunction};
+use crate::ast::{Attribute, Intrinsic, MetricsFunction};
 use crate::collect::labels::LabelKey;
 use crate::grid::Intervals;
 use crate::{Batch, EvalError, Grid, Lists, Values};
@@ -50,6 +50,16 @@ struct Scratch {
     codes: Vec<u32>,
 }
 
+/// How a counter finds the series of rows. Several measures of the same groups encode their labels only once.
+pub(crate) enum Labels<'a> {
+    /// It encodes its labels.
+    Own,
+    /// It also notes the series of each row that it counts.
+    Leading(&'a mut [u32]),
+    /// It uses what a counter that it [follows](Counter::follows) has noted.
+    Following(&'a Counter, &'a [u32]),
+}
+
 /// The columns of a batch that the pipeline reads.
 struct BatchColumns<'a> {
     batch: &'a Batch<'a>,
@@ -57,6 +67,7 @@ struct BatchColumns<'a> {
     numbers: Option<Values<'a>>,
     labels: Vec<DictionaryEncoder<'a>>,
     weights: Option<&'a [Weight]>,
+    skips_exemplars: bool,
 }
 
 impl Counter {
@@ -95,30 +106,48 @@ impl Counter {
         self.measured.iter().chain(&self.by)
     }
 
+    /// Whether, of the same selected spans, the leader counts all that this one does, by the same labels and perhaps by
+    /// their status.
+    pub(crate) fn follows(&self, leader: &Self) -> bool {
+        let further = leader.by.strip_prefix(&self.by[..]);
+        further.is_some_and(|further| further.is_empty() || further == [Attribute::from(Intrinsic::Status)])
+            && self.measured == leader.measured
+            && leader.buckets.is_none()
+            && leader.sketches.is_none()
+    }
+
     /// With `weights`, one for each row of the batch, it counts millionths of spans.
     pub(crate) fn add(
         &mut self,
         batch: &Batch<'_>,
         rows: &[u32],
         weights: Option<&[Weight]>,
+        mut source: Labels<'_>,
     ) -> Result<(), EvalError> {
         let numbers = self.measured.as_ref().map(|attribute| batch.values(attribute, Lists::Elements));
-        let labels = self.by.iter().map(|attribute| DictionaryEncoder::of_label(batch, attribute));
+        let by = if matches!(source, Labels::Following(..)) { &[] } else { &self.by[..] };
+        let labels = by.iter().map(|attribute| DictionaryEncoder::of_label(batch, attribute));
         let mut columns = BatchColumns {
             batch,
             starts: batch.starts()?,
             numbers: numbers.transpose()?,
             labels: labels.collect::<Result<_, _>>()?,
             weights,
+            skips_exemplars: false,
         };
         for chunk in rows.chunks(CHUNK_ROWS) {
             batch.check()?;
-            self.add_chunk(&mut columns, chunk)?;
+            self.add_chunk(&mut columns, chunk, &mut source)?;
         }
         Ok(())
     }
 
-    fn add_chunk(&mut self, columns: &mut BatchColumns<'_>, rows: &[u32]) -> Result<(), EvalError> {
+    fn add_chunk(
+        &mut self,
+        columns: &mut BatchColumns<'_>,
+        rows: &[u32],
+        source: &mut Labels<'_>,
+    ) -> Result<(), EvalError> {
         let Self { is_time, intervals, series_ids, buckets, table, sketches, exemplars, scratch, .. } = self;
         let starts = columns.starts;
         let grid = *intervals;
@@ -136,7 +165,17 @@ impl Counter {
         let all_count = !scratch.drop_uncounted(rows);
         let Scratch { rows: counted, intervals, values, slots, codes } = scratch;
         let rows = if all_count { rows } else { counted };
-        series_ids.fill(&mut columns.labels, rows, slots, codes);
+        if let Labels::Following(leader, noted) = source {
+            slots.clear();
+            slots.extend(
+                rows.iter().map(|row| series_ids.translate(&leader.series_ids, noted[*row as usize])),
+            );
+        } else {
+            series_ids.fill(&mut columns.labels, rows, slots, codes);
+        }
+        if let Labels::Leading(noted) = source {
+            rows.iter().zip(&*slots).for_each(|(row, slot)| noted[*row as usize] = *slot);
+        }
         if let Some(pairs) = buckets {
             for (slot, value) in slots.iter_mut().zip(&*values) {
                 *slot = buckets::code(*value).map_or(DROPPED, |bucket| pairs.number(*slot, bucket));
@@ -152,7 +191,8 @@ impl Counter {
             (None, None) if table.has_values() => table.fold(slots, intervals, values),
             (None, None) => table.count(slots, intervals),
         }
-        let mut at = 0;
+        columns.skips_exemplars |= exemplars.skips(starts, rows);
+        let mut at = if columns.skips_exemplars { rows.len() } else { 0 };
         while let Some(skipped) =
             exemplars.next_candidate(starts, &rows[at..], &intervals[at..], &slots[at..])
         {
