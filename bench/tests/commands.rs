@@ -93,8 +93,11 @@ fn stack_counts_at_the_store_what_server_timing_claims() {
     // These queries cancel no job, so they report all of their reads.
     for query in ["a rare value", "services", "rate()", "service map", "of a day"] {
         let cells = &rows(&text, query)[0];
-        let [gets, megabytes, claimed_gets, claimed_megabytes] = [3, 4, 5, 6].map(|at| number(cells[at]));
+        let [gets, megabytes, claimed_gets, claimed_megabytes, hedged] =
+            [3, 4, 5, 6, 11].map(|at| number(cells[at]));
         assert!(gets > 0.0 && megabytes > 0.0, "{query}");
-        assert_eq!((gets, megabytes), (claimed_gets, claimed_megabytes), "{query}");
+        // A busy machine causes hedges, and the slower of the two requests is cancelled anywhere on its way.
+        assert!((gets..=gets + hedged).contains(&claimed_gets), "{query}");
+        assert!(claimed_megabytes == megabytes || (hedged > 0.0 && claimed_megabytes < megabytes), "{query}");
     }
 }

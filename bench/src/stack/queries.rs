@@ -63,6 +63,8 @@ impl<'a> Queries<'a> {
         let (mut cells, response) = self.measure(&mut readers, query, range).await?;
         let (_, peak) = readers.queriers[0].vivace.process()?.memory_bytes()?;
         cells.push(("querier, peak MiB", (peak >> 20) as f64, 0));
+        let hedged = readers.queriers[0].metric("vivace_store_hedged_reads_total").await?;
+        cells.push(("hedged", hedged as f64, 0));
         self.report(FIRST_ANSWERS, query, cells, &[response])
     }
 
