@@ -30,20 +30,20 @@ impl Query {
             Self::new("20 newest errors", "/api/search", Some("{ status = error }")),
             Self::new("a rare value", "/api/search", Some(&rare)),
             Self::new("the same, with `>>`", "/api/search", Some(&format!("{rare} >> {{ kind = client }}"))),
-            Self::new("services", "/api/metrics/services?extrapolate=true", None),
+            Self::new("services", "/api/metrics/services", None),
             Self::new("`rate() by (service)`", "/api/metrics/query_range?step=30s", Some(RATE)),
             Self::new("the slowest traces", SLOWEST, Some("{ }")),
-            Self::new("service map", "/api/metrics/service-map?extrapolate=true", None),
+            Self::new("service map", "/api/metrics/service-map", None),
         ]
     }
 
-    /// What `stages/web/app/src/home/Home.tsx` asks.
+    /// What `stages/web/app/src/home/Home.tsx` asks, without `extrapolate`, which earlier releases ignore.
     pub(super) fn start_page() -> [Self; 5] {
         let newest = "/api/search?order=newest&limit=10&spss=1";
         let failed = "{ nestedSetParent < 0 && status = error }";
         let other = format!("{failed} !>> {{ nestedSetParent >= 0 && status = error }}");
         [
-            Self::new("page: services", "/api/metrics/services?extrapolate=true&step=30s", None),
+            Self::new("page: services", "/api/metrics/services?step=30s", None),
             Self::new("page: errors by origin", "/api/metrics/errors?limit=10", None),
             Self::new("page: slowest traces", SLOWEST, Some("{ }")),
             Self::new("page: failed requests", newest, Some(failed)),
