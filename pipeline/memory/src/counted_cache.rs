@@ -74,7 +74,7 @@ where
     }
 
     fn entry(&self, key: &K, value: V) -> Entry {
-        Entry { bytes: (self.weigh)(key, &value), value: AnyValue::new(value) }
+        self.cache.entry((self.weigh)(key, &value), AnyValue::new(value))
     }
 }
 
@@ -128,6 +128,15 @@ mod tests {
         assert_eq!(both, (Err("unavailable"), Err("unavailable")));
         assert_eq!(cache.load(&key, async { Ok::<_, ()>(2) }).await, Ok(2));
         assert!(cache.contains(&key) && !cache.contains(&"another".to_owned()));
+    }
+
+    #[tokio::test]
+    async fn a_cache_that_is_short_of_memory_keeps_its_newer_entries() {
+        let memory = memory();
+        let cache = cache(&memory, 1_000_000);
+        fill(&cache, 0..3001).await;
+        assert!((8750..=10_000).contains(&memory.used(Part::Caches)), "{} bytes", cache.bytes());
+        assert!((2200..3001).all(|key| cache.contains(&key)) && !cache.contains(&2000));
     }
 
     #[tokio::test]

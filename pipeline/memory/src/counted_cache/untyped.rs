@@ -5,6 +5,7 @@
 use std::any::Any;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use ahash::RandomState;
 use futures::future::BoxFuture;
@@ -17,17 +18,22 @@ type Entries = moka::future::Cache<Box<dyn AnyKey>, Entry, RandomState>;
 
 /// Upper bound of the steps in which the cache evicts its entries.
 const STEPS_MAX: usize = 10_000;
+/// A cache that is short of memory evicts this share of its bytes at once, because finding the oldest visits all.
+const EVICTED_ONE_IN: usize = 8;
 
 pub(super) struct UntypedCache {
     pub(super) entries: Entries,
     account: CacheAccount,
+    /// The number of the next entry.
+    next: AtomicU64,
     _registration: Registration,
 }
 
 #[derive(Clone)]
 pub(super) struct Entry {
     pub(super) value: AnyValue,
-    pub(super) bytes: usize,
+    bytes: usize,
+    number: u64,
 }
 
 impl UntypedCache {
@@ -41,7 +47,11 @@ impl UntypedCache {
             .build_with_hasher(RandomState::new());
         let (own, held) = (entries.clone(), account.clone());
         let registration = memory.register_cache(&account, move || evict_all(&own, &held));
-        Self { entries, account, _registration: registration }
+        Self { entries, account, next: 0.into(), _registration: registration }
+    }
+
+    pub(super) fn entry(&self, bytes: usize, value: AnyValue) -> Entry {
+        Entry { value, bytes, number: self.next.fetch_add(1, Ordering::Relaxed) }
     }
 
     pub(super) fn load<'a>(
@@ -69,12 +79,26 @@ impl UntypedCache {
         self.account.bytes()
     }
 
-    /// Adds an entry to the account. If there is no memory for it, evicts all others.
+    /// Adds an entry to the account. If there is no memory for it, evicts the oldest ones.
     fn count(&self, entry: &Entry) {
         if !self.account.try_add(entry.bytes) {
-            evict_all(&self.entries, &self.account);
+            self.evict_oldest(entry.bytes.max(self.account.bytes() / EVICTED_ONE_IN));
             self.account.add(entry.bytes);
         }
+    }
+
+    fn evict_oldest(&self, mut bytes: usize) {
+        let mut all: Vec<_> = self.entries.iter().map(|(key, entry)| (entry.number, key)).collect();
+        all.sort_unstable_by_key(|(number, _)| *number);
+        for (_, key) in all {
+            // Pending while another thread changes the same entry.
+            let removed = self.entries.remove::<dyn AnyKey>(&**key).now_or_never().flatten();
+            bytes = bytes.saturating_sub(removed.map_or(0, |entry| entry.bytes));
+            if bytes == 0 {
+                break;
+            }
+        }
+        self.entries.run_pending_tasks().now_or_never();
     }
 }
 
