@@ -11,6 +11,8 @@ mod summaries_collector;
 mod tags_collector;
 mod traces_collector;
 
+use std::collections::BTreeMap;
+
 use arrow::array::RecordBatch;
 use vivace_model::{UnixNanos, WorkBudget};
 use vivace_proto::internal::search_job_part::Found;
@@ -123,25 +125,27 @@ impl Collector {
         self.check_bytes()
     }
 
-    /// The rows of the last filter batch that became exemplars and lack their span ids, ascending. Ids are read for
-    /// these few alone, and passed to [`Self::add_exemplars`] before the next batch.
-    #[must_use]
-    pub fn exemplar_rows(&self) -> Vec<u32> {
-        match &*self.kind {
-            CollectorKind::Series(series) => series.exemplar_rows(),
-            CollectorKind::Traces(_) | CollectorKind::Tags(_) | CollectorKind::Summaries(_) => Vec::new(),
-        }
+    /// Gives the last filter batch a new number; returns whether it has exemplars that lack their ids. Later spans
+    /// replace most exemplars, so ids are read only at the end of a job.
+    pub fn defer_exemplars(&mut self, batch: usize) -> bool {
+        self.series().is_some_and(|series| series.defer_exemplars(batch))
     }
 
-    /// Completes the exemplars; `read` has the [`ScanPlan::exemplar_columns`] of the [`Self::exemplar_rows`].
+    /// The rows of the exemplars that lack their ids, ascending, by the number of their filter batch.
+    pub fn exemplar_rows(&mut self) -> BTreeMap<usize, Vec<u32>> {
+        self.series().map(SeriesCollector::exemplar_rows).unwrap_or_default()
+    }
+
+    /// Completes the exemplars of a batch; `read` has the [`ScanPlan::exemplar_columns`] of their `rows`.
     ///
     /// # Errors
     /// [`EvalError::Batch`] for a batch of another form.
-    pub fn add_exemplars(&mut self, read: &RecordBatch) -> Result<(), EvalError> {
-        match &mut *self.kind {
-            CollectorKind::Series(series) => series.add_exemplars(read),
-            CollectorKind::Traces(_) | CollectorKind::Tags(_) | CollectorKind::Summaries(_) => Ok(()),
-        }
+    pub fn add_exemplars(&mut self, batch: usize, rows: &[u32], read: &RecordBatch) -> Result<(), EvalError> {
+        self.series().map_or(Ok(()), |series| series.add_exemplars(batch, rows, read))
+    }
+
+    fn series(&mut self) -> Option<&mut SeriesCollector> {
+        if let CollectorKind::Series(series) = &mut *self.kind { Some(series) } else { None }
     }
 
     fn check_bytes(&self) -> Result<(), EvalError> {
@@ -199,8 +203,17 @@ impl CollectorKind {
             PlanKind::Traces { order, limit, spans_max, attributes } => {
                 Self::Traces(TracesCollector::new(*order, *limit, *spans_max, attributes, plan.selectors()))
             }
-            PlanKind::Series { pipelines, grid, exemplars_max, series_max, sketches, ratios } => {
+            PlanKind::Series {
+                pipelines,
+                grid,
+                exemplars_max,
+                rare_exemplars_only,
+                series_max,
+                sketches,
+                ratios,
+            } => {
                 let series = SeriesCollector::new(pipelines, *grid, *exemplars_max, *series_max)
+                    .with_rare_exemplars_only(*rare_exemplars_only)
                     .weighted_by(ratios.clone());
                 Self::Series(
                     series.of(plan.selectors()).for_facets(plan.hints().facets).with_sketches(*sketches),

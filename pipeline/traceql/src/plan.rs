@@ -75,6 +75,8 @@ pub enum PlanKind {
         grid: Grid,
         /// Exemplars at most.
         exemplars_max: usize,
+        /// Whether batches in which many traces match give no exemplars.
+        rare_exemplars_only: bool,
         /// Series at most.
         series_max: usize,
         /// Whether quantiles are collected as sketches, not by powers of two.
@@ -290,7 +292,12 @@ impl ScanPlan {
         };
         // Single spans are counted without their spansets.
         let sets = *needs_full_trace || traces;
-        selectors.iter().map(|selector| selector.run(spans, keep, sets)).collect()
+        let mut all: Vec<Selected> = Vec::with_capacity(selectors.len());
+        for selector in &**selectors {
+            let repeated = all.last().filter(|_| selector.repeats).cloned();
+            all.push(repeated.map_or_else(|| selector.run(spans, keep, sets), Ok)?);
+        }
+        Ok(all)
     }
 
     /// Spans in the range; none if all are.

@@ -81,6 +81,8 @@ impl Selected {
 #[derive(Clone, Debug)]
 pub(crate) struct Selector {
     stages: Vec<SelectorStage>,
+    /// Whether it equals the one before it in a metrics query, as for several measures of the same spans.
+    pub(crate) repeats: bool,
 }
 
 /// How the time range of the search limits the spansets.

@@ -181,9 +181,10 @@ impl<'a> Batch<'a> {
         Ok(BooleanBuffer::collect_bool(rows.len(), |at| of_all.value(rows[at] as usize)))
     }
 
-    pub(super) fn trace_id(&self, row: usize) -> [u8; 16] {
-        let runs = self.filter_batch.runs();
-        runs.ids()[runs.trace_of(self.filter_row(row) as usize)]
+    /// None if the ids of traces were not read.
+    pub(super) fn trace_id(&self, row: usize) -> Option<&[u8]> {
+        let runs = self.filter_batch.known_runs()?;
+        Some(&runs.ids()[runs.trace_of(self.filter_row(row) as usize)])
     }
 
     /// None if the ids of spans were not read.

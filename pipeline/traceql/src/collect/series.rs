@@ -19,16 +19,17 @@ mod weights;
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow::array::{Array, RecordBatch};
 use vivace_model::Weight;
-use vivace_model::schema::SPAN_ID;
+use vivace_model::schema::{SPAN_ID, TRACE_ID};
 use vivace_proto::internal::{FoundSeries, Label, PartialSeries, Weighting};
 
 use self::compare::CompareCollector;
-use self::counter::Counter;
-use self::exemplars::Exemplars;
+use self::counter::{Counter, Labels};
+use self::exemplars::RankedExemplar;
 use super::Batch;
 use super::labels::LabelKey;
 use crate::ast::{Attribute, MetricsFunction};
@@ -105,6 +106,16 @@ impl SeriesCollector {
         Self { ratios, ..self }
     }
 
+    /// Whether batches in which many traces match give no exemplars.
+    pub(crate) fn with_rare_exemplars_only(mut self, rare_only: bool) -> Self {
+        for pipeline in &mut self.pipelines {
+            if let PipelineCollector::Counted(counter) = pipeline {
+                counter.exemplars.rare_only = rare_only;
+            }
+        }
+        self
+    }
+
     /// Whether quantiles are collected as sketches.
     pub(crate) fn with_sketches(mut self, sketches: bool) -> Self {
         for pipeline in &mut self.pipelines {
@@ -124,42 +135,72 @@ impl SeriesCollector {
         let weights = self.ratios.as_ref().map(|ratios| weights::of_batch(batch, ratios)).transpose()?;
         let weights = weights.as_deref();
         self.sampled |= weights.is_some_and(|weights| weights.iter().any(|weight| *weight != Weight::ONE));
+        let (mut leader, mut noted): (Option<&Counter>, _) = (None, Vec::new());
         for (number, (pipeline, rows)) in self.pipelines.iter_mut().zip(selections).enumerate() {
+            let repeats = |number: usize| self.selectors.get(number).is_some_and(|it| it.repeats);
+            leader = leader.filter(|_| repeats(number));
             match (pipeline, self.selectors.get(number)) {
                 (PipelineCollector::Counted(counter), Some(selector)) => {
                     let matching = batch.matching(selector, counter.attributes())?;
-                    counter.add(&matching, &rows, weights)
+                    if let Some(leader) = leader.filter(|leader| counter.follows(leader)) {
+                        counter.add(&matching, &rows, weights, Labels::Following(leader, &noted))
+                    } else if repeats(number + 1) {
+                        noted.resize(batch.rows(), 0);
+                        let added = counter.add(&matching, &rows, weights, Labels::Leading(&mut noted));
+                        leader = Some(counter);
+                        added
+                    } else {
+                        counter.add(&matching, &rows, weights, Labels::Own)
+                    }
                 }
-                (PipelineCollector::Counted(counter), None) => counter.add(batch, &rows, weights),
+                (PipelineCollector::Counted(counter), None) => {
+                    counter.add(batch, &rows, weights, Labels::Own)
+                }
                 (PipelineCollector::Compared(compare), _) => compare.add(batch, &rows, weights),
             }?;
         }
         Ok(())
     }
 
-    /// See [`Collector::exemplar_rows`](super::Collector::exemplar_rows).
-    pub(crate) fn exemplar_rows(&self) -> Vec<u32> {
-        let exemplars = self.pipelines.iter().map(|pipeline| match pipeline {
-            PipelineCollector::Counted(counter) => &counter.exemplars,
-            PipelineCollector::Compared(compare) => &compare.exemplars,
+    /// The exemplars that lack their ids, each with its row.
+    fn without_ids(&mut self) -> impl Iterator<Item = (u32, &mut RankedExemplar)> {
+        let all = self.pipelines.iter_mut().flat_map(|pipeline| match pipeline {
+            PipelineCollector::Counted(counter) => counter.exemplars.iter_mut(),
+            PipelineCollector::Compared(compare) => compare.exemplars.iter_mut(),
         });
-        let mut rows: Vec<u32> = exemplars.flat_map(Exemplars::exemplar_rows).collect();
-        rows.sort_unstable();
-        rows.dedup();
+        all.filter_map(|kept| Some((kept.row_without_id?, kept)))
+    }
+
+    /// See [`Collector::defer_exemplars`](super::Collector::defer_exemplars).
+    pub(crate) fn defer_exemplars(&mut self, batch: usize) -> bool {
+        self.without_ids().fold(false, |any, (_, kept)| any | (*kept.batch.get_or_insert(batch) == batch))
+    }
+
+    /// See [`Collector::exemplar_rows`](super::Collector::exemplar_rows).
+    pub(crate) fn exemplar_rows(&mut self) -> BTreeMap<usize, Vec<u32>> {
+        let all: BTreeSet<_> =
+            self.without_ids().filter_map(|(row, kept)| Some((kept.batch?, row))).collect();
+        let mut rows = BTreeMap::<_, Vec<_>>::new();
+        all.into_iter().for_each(|(batch, row)| rows.entry(batch).or_default().push(row));
         rows
     }
 
-    /// Completes these exemplars with their span ids.
-    pub(crate) fn add_exemplars(&mut self, read: &RecordBatch) -> Result<(), EvalError> {
-        let rows = self.exemplar_rows();
-        let ids = Spans::without_traces(read).ids(SPAN_ID)?.filter(|ids| ids.len() == rows.len());
-        let ids = ids.ok_or_else(|| EvalError::Batch("ids of spans are missing".into()))?;
-        let id = |row: u32| rows.binary_search(&row).map_or_else(|_| Vec::new(), |at| ids.value(at).to_vec());
-        for pipeline in &mut self.pipelines {
-            match pipeline {
-                PipelineCollector::Counted(counter) => counter.exemplars.set_span_ids(id),
-                PipelineCollector::Compared(compare) => compare.exemplars.set_span_ids(id),
-            }
+    /// See [`Collector::add_exemplars`](super::Collector::add_exemplars).
+    pub(crate) fn add_exemplars(
+        &mut self,
+        batch: usize,
+        rows: &[u32],
+        read: &RecordBatch,
+    ) -> Result<(), EvalError> {
+        let (read, missing) =
+            (Spans::without_traces(read), || EvalError::Batch("ids of exemplars are missing".into()));
+        let ids = |name| read.ids(name)?.filter(|ids| ids.len() == rows.len()).ok_or_else(missing);
+        let (trace_ids, span_ids) = (ids(TRACE_ID)?, ids(SPAN_ID)?);
+        for (row, kept) in self.without_ids().filter(|(_, kept)| kept.batch == Some(batch)) {
+            let at = rows.binary_search(&row).map_err(|_| missing())?;
+            kept.exemplar.trace_id = trace_ids.value(at).to_vec();
+            kept.exemplar.span_id = span_ids.value(at).to_vec();
+            kept.row_without_id = None;
         }
         Ok(())
     }

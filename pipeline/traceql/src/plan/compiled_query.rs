@@ -128,8 +128,9 @@ impl CompiledQuery {
         output_columns.fixed.insert(schema::START_TIME);
         let mut selectors = Vec::new();
         let mut needs_full_trace = false;
-        for pipeline in &found {
-            let selector = Selector::new(pipeline.0)?;
+        for (at, pipeline) in found.iter().enumerate() {
+            let mut selector = Selector::new(pipeline.0)?;
+            selector.repeats = at > 0 && found[at - 1].0 == pipeline.0;
             needs_full_trace |= full_trace::selector_needs(&selector)
                 | columns_of(*pipeline, &mut filter_columns, &mut output_columns)?;
             // A comparison returns the root name of each span, which a fragment may lack.
@@ -148,7 +149,7 @@ impl CompiledQuery {
         }
         let mut exemplar_columns = Projection::default();
         if kind.exemplars_max > 0 {
-            exemplar_columns.fixed.insert(schema::SPAN_ID);
+            exemplar_columns.fixed.extend([schema::TRACE_ID, schema::SPAN_ID]);
         }
         let grid = Grid { start: kind.grid_start, step: kind.step, intervals: kind.intervals };
         let kind = PlanKind::Series {
@@ -157,6 +158,7 @@ impl CompiledQuery {
             exemplars_max: kind.exemplars_max as usize,
             series_max: kind.series_max as usize,
             sketches: kind.sketches,
+            rare_exemplars_only: kind.rare_exemplars_only,
             ratios: kind.extrapolation.as_ref().map(|it| ratios(it, &mut output_columns)),
         };
         Ok(Self {

@@ -23,7 +23,7 @@ pub(super) fn selector(pipeline: &Pipeline) -> Result<Selector, EvalError> {
             Stage::Select(_) => continue,
         });
     }
-    Ok(Selector { stages })
+    Ok(Selector { stages, repeats: false })
 }
 
 fn spansets(expr: &SpansetExpr) -> Result<Spansets, EvalError> {

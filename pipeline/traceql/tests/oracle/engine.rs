@@ -45,12 +45,13 @@ pub(crate) fn collect(plan: &ScanPlan, blocks: &[Block]) -> Result<(Found, Vec<S
             let rows = collector.needed_rows(selected.clone(), &spans)?;
             let read = output.as_ref().map(|output| take(&output[number], rows.numbers()));
             collector.add(&Batch::new(&spans, &rows, plan.output_columns(), read.as_ref())?)?;
-            let rows = collector.exemplar_rows();
-            if !rows.is_empty() {
-                collector.add_exemplars(&take(&block.scan(plan.exemplar_columns())[number], &rows))?;
-            }
+            collector.defer_exemplars(searched.len());
             searched.push(SearchedBatch { runs, selected });
         }
+    }
+    for (batch, rows) in collector.exemplar_rows() {
+        let ids = blocks.iter().flat_map(|block| block.scan(plan.exemplar_columns())).nth(batch).unwrap();
+        collector.add_exemplars(batch, &rows, &take(&ids, &rows))?;
     }
     Ok((collector.finish(), searched))
 }

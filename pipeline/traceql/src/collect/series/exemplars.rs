@@ -8,6 +8,8 @@ use crate::{Batch, EvalError};
 
 /// Maximum number of exemplars of a stretch of intervals.
 const STRETCH_MAX: usize = 2;
+/// If this many traces of a batch match, almost certainly some of the same time match in every other partition.
+const COMMON_TRACES: usize = 16;
 
 /// As the maximum number of exemplars, this asks for one of each series. Earlier versions return a few of any series.
 pub const EXEMPLAR_PER_SERIES: u32 = u32::MAX;
@@ -26,6 +28,8 @@ pub(crate) struct Exemplars {
     stretches: Stretches,
     /// Whether each series takes the place of a stretch.
     per_series: bool,
+    /// Whether another job gives the exemplars of common matches.
+    pub(super) rare_only: bool,
     kept: Vec<Vec<RankedExemplar>>,
     /// For each stretch: only ranks below this can be accepted.
     limits: Vec<u64>,
@@ -38,8 +42,10 @@ pub(crate) struct RankedExemplar {
     pub(crate) slot: u32,
     pub(crate) interval: u32,
     pub(crate) exemplar: Exemplar,
-    /// Row of the span in the last filter batch, until its id is known.
-    row_without_id: Option<u32>,
+    /// The row of the span in its filter batch, until its ids are known.
+    pub(super) row_without_id: Option<u32>,
+    /// The caller's number of that batch; none while it is the last one.
+    pub(super) batch: Option<usize>,
 }
 
 impl Exemplars {
@@ -50,7 +56,13 @@ impl Exemplars {
         let count = exemplars_max.checked_div(each_max).unwrap_or(0).min(intervals.max(1) as usize);
         let per_interval = ((count as u64) << 32) / u64::from(intervals.max(1));
         let stretches = Stretches { per_interval, each_max };
-        Self { stretches, per_series, kept: vec![Vec::new(); count], limits: vec![u64::MAX; count] }
+        Self {
+            stretches,
+            per_series,
+            rare_only: false,
+            kept: vec![Vec::new(); count],
+            limits: vec![u64::MAX; count],
+        }
     }
 
     /// Estimated bytes of memory that grow with the number of series: two exemplars each, and their ids and lists.
@@ -61,6 +73,13 @@ impl Exemplars {
     /// Whether exemplars are switched off.
     pub(crate) const fn is_off(&self) -> bool {
         self.kept.is_empty()
+    }
+
+    /// Whether the batch of these counted rows gives no exemplars. Rows are sorted by trace and start, so one that
+    /// starts before its predecessor begins another trace.
+    pub(super) fn skips(&self, starts: &[i64], rows: &[u32]) -> bool {
+        let mut traces = rows.windows(2).filter(|pair| starts[pair[1] as usize] < starts[pair[0] as usize]);
+        self.rare_only && traces.nth(COMMON_TRACES - 2).is_some()
     }
 
     /// Whether a span may be accepted.
@@ -106,14 +125,14 @@ impl Exemplars {
         row: usize,
         value: f64,
     ) -> Result<(), EvalError> {
-        let span_id = batch.span_id(row)?;
+        let (trace_id, span_id) = (batch.trace_id(row), batch.span_id(row)?);
         let exemplar = Exemplar {
-            trace_id: batch.trace_id(row).to_vec(),
+            trace_id: trace_id.unwrap_or_default().to_vec(),
             span_id: span_id.unwrap_or_default().to_vec(),
             time: batch.starts()?[row].cast_unsigned(),
             value,
         };
-        self.insert(slot, interval, exemplar, span_id.is_none().then(|| batch.filter_row(row)));
+        self.insert(slot, interval, exemplar, trace_id.and(span_id).is_none().then(|| batch.filter_row(row)));
         Ok(())
     }
 
@@ -127,8 +146,14 @@ impl Exemplars {
             self.limits.resize(stretch + 1, u64::MAX);
         }
         let kept = &mut self.kept[stretch];
-        let offered =
-            RankedExemplar { rank: rank_of(exemplar.time), slot, interval, exemplar, row_without_id };
+        let offered = RankedExemplar {
+            rank: rank_of(exemplar.time),
+            slot,
+            interval,
+            exemplar,
+            row_without_id,
+            batch: None,
+        };
         let at = kept.partition_point(|other| other.order() < offered.order());
         if at >= self.stretches.each_max {
             return;
@@ -141,18 +166,9 @@ impl Exemplars {
         }
     }
 
-    /// Rows of the last filter batch that are exemplars without a span id.
-    pub(crate) fn exemplar_rows(&self) -> impl Iterator<Item = u32> {
-        self.iter().filter_map(|kept| kept.row_without_id)
-    }
-
-    /// Sets the span ids of these exemplars, by row.
-    pub(crate) fn set_span_ids(&mut self, id: impl Fn(u32) -> Vec<u8>) {
-        for kept in self.kept.iter_mut().flatten() {
-            if let Some(row) = kept.row_without_id.take() {
-                kept.exemplar.span_id = id(row);
-            }
-        }
+    /// All exemplars, to give them their ids.
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut RankedExemplar> {
+        self.kept.iter_mut().flatten()
     }
 
     /// All exemplars, ordered by time.
@@ -199,18 +215,6 @@ mod tests {
             }
             assert_eq!(exemplars.iter().count(), expected, "{intervals} {exemplars_max}");
         }
-    }
-
-    #[test]
-    fn spans_get_their_ids_once() {
-        let mut exemplars = Exemplars::new(1, 2);
-        exemplars.insert(0, 0, exemplar(1), Some(7));
-        exemplars.offer(0, 0, exemplar(2));
-        assert_eq!(exemplars.exemplar_rows().collect::<Vec<_>>(), [7]);
-        exemplars.set_span_ids(|row| vec![row as u8; 8]);
-        exemplars.set_span_ids(|_| unreachable!("all have one"));
-        let of = |time: u64| exemplars.iter().find(|kept| kept.exemplar.time == time).unwrap();
-        assert_eq!((&*of(1).exemplar.span_id, &*of(2).exemplar.span_id), (&[7; 8][..], &[][..]));
     }
 
     proptest! {
