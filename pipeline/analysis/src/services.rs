@@ -45,11 +45,36 @@ pub(crate) struct ServiceGroupings {
     points: usize,
 }
 
-/// The services, each with its requests in `points` equal parts of the range.
-pub async fn services(scope: Scope, points: u32) -> Result<Services, QueryError> {
-    let (mut aggregate, start, end) = (scope.aggregate(), scope.range.start.0, scope.range.end.0);
-    aggregate.grid =
-        Some(Grid { start, step: end.saturating_sub(start).div_ceil(points.into()), intervals: points });
+/// How the time range is divided for the series of requests.
+#[derive(Clone, Copy, Debug)]
+pub enum Parts {
+    /// Into this many equal parts.
+    Equal(u32),
+    /// At the multiples of this many nanoseconds, so that the results of blocks stay cached while the range moves.
+    Step(u64),
+}
+
+/// Parts of a time range at most.
+pub const POINTS_MAX: u32 = 500;
+
+impl Parts {
+    fn grid(self, start: u64, end: u64) -> Result<Grid, QueryError> {
+        let (start, step, intervals) = match self {
+            Self::Equal(points) => (start, end.saturating_sub(start).div_ceil(points.into()), points.into()),
+            Self::Step(step) => (start / step * step, step, end.div_ceil(step).saturating_sub(start / step)),
+        };
+        if intervals > u64::from(POINTS_MAX) {
+            let message = format!("step is too small: a series would have more than {POINTS_MAX} points");
+            return Err(QueryError::Invalid(message));
+        }
+        Ok(Grid { start, step, intervals: intervals as u32 })
+    }
+}
+
+/// The services, each with its requests in the parts of the range.
+pub async fn services(scope: Scope, parts: Parts) -> Result<Services, QueryError> {
+    let mut aggregate = scope.aggregate();
+    aggregate.grid = Some(parts.grid(scope.range.start.0, scope.range.end.0)?);
     let groupings = ServiceGroupings::new(&mut aggregate);
     let read = move |groups: &Groups| groupings.services(groups, &mut UniqueNames::default());
     Ok(Services { seconds: scope.seconds(), services: scope.read(aggregate, read).await? })

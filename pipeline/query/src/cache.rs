@@ -1,17 +1,18 @@
-//! Caches the search results of single blocks; they never expire, because a block never changes.
-//! Owns: splitting a job by blocks, the cache key, the size of the cache.
-//! Does not own: running jobs that are not cached.
+//! Caches the search results of single blocks and of subjobs; they never expire, because a block never changes.
+//! Owns: splitting a job by blocks, and the size of the cache.
+//! Does not own: the keys of blocks (`block_job`), running jobs that are not cached.
+
+pub(crate) mod block_job;
 
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use prost::Message;
-use vivace_ledger::BlockMeta;
 use vivace_memory::{CountedCache, Governor};
-use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{Search, SearchJob, SearchJobPart, SeriesKind, Weighting};
+use vivace_proto::internal::{Search, SearchJob, SearchJobPart, Weighting};
 
+use self::block_job::{BlockJob, start_of};
 use crate::jobs::planner::PlannedJob;
 use crate::memory_budget::MemoryBudget;
 use crate::queriers::SearchJobAnswer;
@@ -20,18 +21,22 @@ use crate::{Caller, Config, Metrics, QueryError};
 /// Answers by job, as length-delimited `SearchJobPart`s.
 #[derive(Clone, Debug)]
 pub(crate) struct ResultCache {
-    answers: Option<Arc<CountedCache<Vec<u8>, Bytes>>>,
+    answers: Option<Arc<CountedCache<Vec<u8>, Entry>>>,
     metrics: Metrics,
 }
 
-/// The part of a job that covers one block.
+/// A cached result.
 #[derive(Debug)]
-pub(crate) struct BlockJob {
-    /// Independent of the time range of the query, as far as the block allows, so that more queries share the result.
-    pub(crate) message: SearchJob,
-    /// Offset of its intervals against those of the query.
-    shift: u32,
-    key: CacheKey,
+pub(crate) struct CachedAnswer {
+    pub(crate) answer: SearchJobAnswer,
+    /// The start of the search that found it. Some keys leave it out.
+    start: u64,
+}
+
+#[derive(Clone)]
+struct Entry {
+    encoded: Bytes,
+    start: u64,
 }
 
 /// The key of a result. In the key of a block, the search has the tenant and the mask.
@@ -49,7 +54,7 @@ impl CacheKey {
 impl ResultCache {
     pub(crate) fn new(config: &Config, memory: &Arc<Governor>, metrics: Metrics) -> Self {
         let bytes_max = config.result_cache_bytes.as_u64();
-        let weigh = |key: &Vec<u8>, answer: &Bytes| key.len() + answer.len();
+        let weigh = |key: &Vec<u8>, entry: &Entry| key.len() + entry.encoded.len();
         let answers = (bytes_max > 0).then(|| Arc::new(CountedCache::new(memory, bytes_max, weigh)));
         Self { answers, metrics }
     }
@@ -61,16 +66,9 @@ impl ResultCache {
             return None;
         }
         let search = message.search.as_ref()?;
-        let parts = job.blocks.iter().zip(&message.blocks).filter_map(|(block, requested)| {
-            // A block outside all intervals of the query has no results.
-            let (search, shift) = within(search, block)?;
-            let mut key = search.encode_to_vec();
-            key.extend_from_slice(block.path().as_ref().as_bytes());
-            let message =
-                SearchJob { search: Some(search), blocks: vec![requested.clone()], ..SearchJob::default() };
-            Some(BlockJob { message, shift, key: CacheKey(key) })
-        });
-        Some(parts.collect())
+        let blocks = job.blocks.iter().zip(&message.blocks);
+        let parts = blocks.filter_map(|(block, requested)| BlockJob::new(search, block, requested));
+        Some(parts.map(|part| if job.is_subjob() { part.of_subjob(message) } else { part }).collect())
     }
 
     /// Whether all results of a job are cached.
@@ -85,17 +83,17 @@ impl ResultCache {
     /// A hit reserves as much memory as the answer of a querier.
     pub(crate) async fn get(
         &self,
-        job: &BlockJob,
+        key: &CacheKey,
         budget: &MemoryBudget,
-    ) -> Result<Option<SearchJobAnswer>, QueryError> {
-        let Some(bytes) = self.get_encoded(&job.key).await else { return Ok(None) };
-        let answer = SearchJobAnswer::reserved(budget, bytes.len())?;
-        Ok(decoded(bytes).map(|found| SearchJobAnswer { found, ..answer }))
+    ) -> Result<Option<CachedAnswer>, QueryError> {
+        let Some(Entry { encoded, start }) = self.entry(key).await else { return Ok(None) };
+        let answer = SearchJobAnswer::reserved(budget, encoded.len())?;
+        Ok(decoded(encoded).map(|found| CachedAnswer { answer: SearchJobAnswer { found, ..answer }, start }))
     }
 
-    pub(crate) async fn insert(&self, job: &BlockJob, answer: &SearchJobAnswer) {
+    pub(crate) async fn insert(&self, key: &CacheKey, job: &SearchJob, answer: &SearchJobAnswer) {
         // An older querier does not extrapolate. Its answer must not outlast the update.
-        let extrapolates = job.message.search.as_ref().is_some_and(Search::extrapolates);
+        let extrapolates = job.search.as_ref().is_some_and(Search::extrapolates);
         if extrapolates && answer.found.iter().any(is_unweighted) {
             return;
         }
@@ -104,65 +102,31 @@ impl ResultCache {
             let part = SearchJobPart { found: Some(found.clone()), ..SearchJobPart::default() };
             bytes.extend(part.encode_length_delimited_to_vec());
         }
-        self.insert_encoded(&job.key, bytes.into()).await;
+        let start = job.search.as_ref().map_or(0, start_of);
+        self.insert_entry(key, Entry { encoded: bytes.into(), start }).await;
     }
 
     /// An encoded result.
     pub(crate) async fn get_encoded(&self, key: &CacheKey) -> Option<Bytes> {
+        self.entry(key).await.map(|entry| entry.encoded)
+    }
+
+    async fn entry(&self, key: &CacheKey) -> Option<Entry> {
         let known = self.answers.as_ref()?.get(&key.0).await;
         let counter = if known.is_some() { &self.metrics.cache_hits } else { &self.metrics.cache_misses };
         counter.inc();
         known
     }
 
-    pub(crate) async fn insert_encoded(&self, key: &CacheKey, result: Bytes) {
+    pub(crate) async fn insert_encoded(&self, key: &CacheKey, encoded: Bytes) {
+        self.insert_entry(key, Entry { encoded, start: 0 }).await;
+    }
+
+    async fn insert_entry(&self, key: &CacheKey, entry: Entry) {
         let Some(answers) = &self.answers else { return };
-        answers.insert(key.0.clone(), result).await;
+        answers.insert(key.0.clone(), entry).await;
         self.metrics.cache_bytes.set(i64::try_from(answers.bytes()).unwrap_or(i64::MAX));
     }
-}
-
-impl BlockJob {
-    /// Converts the answer back to the intervals of the query.
-    pub(crate) fn restore(&self, mut answer: SearchJobAnswer) -> SearchJobAnswer {
-        for found in &mut answer.found {
-            if let Found::Series(series) = found {
-                let intervals = series.series.iter_mut().flat_map(|series| &mut series.intervals);
-                intervals.for_each(|interval| *interval = interval.saturating_add(self.shift));
-            }
-        }
-        answer
-    }
-}
-
-/// The search limited to the time range of the block, and the offset of its intervals.
-fn within(search: &Search, block: &BlockMeta) -> Option<(Search, u32)> {
-    let mut search = search.clone();
-    // `end_max` also bounds the starts of spans.
-    let (first, last) = (block.start_min.0, block.end_max.0);
-    let mut shift = 0;
-    if let Some(Kind::Series(kind)) = &mut search.kind {
-        shift = narrowed(kind, first, last)?;
-    }
-    if (search.start, search.end) != (0, 0) {
-        let inside = search.start <= first && last < search.end;
-        let clipped = (search.start.max(first), search.end.min(last.saturating_add(1)));
-        (search.start, search.end) = if inside { (0, 0) } else { clipped };
-    }
-    Some((search, shift))
-}
-
-/// Limits the intervals to those of the block; returns how many came before. None if there are none.
-fn narrowed(kind: &mut SeriesKind, first: u64, last: u64) -> Option<u32> {
-    if kind.step == 0 {
-        return Some(0);
-    }
-    let interval = |time: u64| time.saturating_sub(kind.grid_start) / kind.step;
-    let (from, to) = (interval(first), interval(last).min(u64::from(kind.intervals).checked_sub(1)?));
-    let intervals = u32::try_from(to.checked_sub(from)?).ok()? + 1;
-    kind.grid_start += from * kind.step;
-    kind.intervals = intervals;
-    u32::try_from(from).ok()
 }
 
 fn is_unweighted(found: &Found) -> bool {

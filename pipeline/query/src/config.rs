@@ -50,9 +50,9 @@ settings! {
         /// tenants, a query does not wait: there may be twice as many.
         #[unit = "queries"]
         queries_running_max: usize = 32,
-        /// Jobs of one query at the same time.
+        /// Jobs of one query at the same time; at most 64 for each querier.
         #[unit = "jobs"]
-        query_jobs_max: usize = 32,
+        query_jobs_max: usize = 512,
         /// Jobs of all queries at the same time; more wait, and tenants take turns. Of several tenants there may be
         /// twice as many.
         #[unit = "jobs"]

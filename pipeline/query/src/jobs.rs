@@ -1,8 +1,10 @@
 //! The jobs of searches. This file answers one job, from the cache or by a querier.
 //! Does not own: merging results (`search`), choosing a querier (`queriers`).
 
+mod pace;
 pub(crate) mod planner;
 pub(crate) mod runner;
+mod split;
 pub(crate) mod trace_planner;
 
 use futures::{StreamExt, TryStreamExt, stream};
@@ -11,14 +13,19 @@ use vivace_model::ByteSize;
 use vivace_proto::internal::SearchJob;
 
 use self::planner::PlannedJob;
-use crate::cache::BlockJob;
+use crate::cache::block_job::BlockJob;
 use crate::queriers::{JobFailure, SearchJobAnswer};
 use crate::{Config, Engine, QueryError, Totals};
 
-/// Blocks of one job that are searched at the same time, each with a job of its own, so that its result can be cached.
-const BLOCKS_AT_ONCE: usize = 4;
+/// As many jobs as a querier runs at the same time by default. Most of them wait for the store.
+const JOBS_PER_QUERIER: usize = 64;
 
 impl Engine {
+    /// The jobs of one query at the same time.
+    pub(crate) fn jobs_max(&self) -> usize {
+        self.config.query_jobs_max.min(JOBS_PER_QUERIER * self.dispatcher.queriers.reachable().max(1))
+    }
+
     /// Refuses a search that is too large, before it reads anything. The View tells the most that it can read: the size
     /// of the blocks in its time range, which callers with a mask do not learn.
     fn check(&self, totals: &Totals, bytes_max: ByteSize, masked: bool) -> Result<(), QueryError> {
@@ -50,7 +57,7 @@ impl Engine {
             return self.run_job(&message, permits).await;
         };
         let parts = stream::iter(parts).map(|part| self.answer_of_block(part, permits));
-        let mut answers = parts.buffered(BLOCKS_AT_ONCE);
+        let mut answers = parts.buffered(self.config.job_blocks_max);
         let mut all = SearchJobAnswer::default();
         while let Some(answer) = answers.try_next().await? {
             all.merge(answer);
@@ -63,11 +70,15 @@ impl Engine {
         job: BlockJob,
         permits: &Semaphore,
     ) -> Result<SearchJobAnswer, JobFailure> {
-        if let Some(known) = self.cache.get(&job, &self.dispatcher.budget).await.map_err(JobFailure::Query)? {
-            return Ok(job.restore(known));
+        let cached = self.cache.get(&job.key, &self.dispatcher.budget).await.map_err(JobFailure::Query)?;
+        if let Some((mut answer, edge)) = cached.and_then(|cached| job.reuse(cached)) {
+            if let Some(edge) = edge {
+                answer.merge(self.run_job(&edge, permits).await?);
+            }
+            return Ok(job.restore(answer));
         }
         let answer = self.run_job(&job.message, permits).await?;
-        self.cache.insert(&job, &answer).await;
+        self.cache.insert(&job.key, &job.message, &answer).await;
         Ok(job.restore(answer))
     }
 

@@ -79,7 +79,7 @@ metrics! {
         #[metric(skip)]
         tenants: NamedTenants,
         /// Spans that searches looked at.
-        pub(crate) spans_inspected as "inspected_spans": Counter,
+        pub spans_inspected as "inspected_spans": Counter,
         /// Jobs whose answer was cached.
         pub cache_hits as "result_cache_hits": Counter,
         /// Jobs whose answer was not cached yet.

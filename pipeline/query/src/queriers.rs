@@ -1,5 +1,5 @@
 //! The queriers that run jobs.
-//! Owns: resolving their names regularly, choosing the one with the fewest jobs, and avoiding those that are gone.
+//! Owns: resolving their names regularly, choosing one for each job, and avoiding those that are gone.
 //! Does not own: retries (`dispatch`).
 //! Guarantee: once a querier is known to be gone, no job goes there while another one can be reached.
 
@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use vivace_proto::internal::QuerierService;
 use vivace_runtime::GrpcClient;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 pub(crate) use self::dispatch::{Dispatcher, JobFailure, SearchJobAnswer, TraceJobAnswer, UnreadableBlock};
 use self::member::{LoadGuard, Member};
@@ -32,6 +33,8 @@ const RESOLVE_PAUSE: Duration = Duration::from_secs(1);
 const RESOLVE_PAUSE_MIN: Duration = Duration::from_millis(100);
 /// For how long after the last querier has gone jobs wait for another one. Name servers keep answers for some seconds.
 const REPLACEMENT_WAIT: Duration = Duration::from_secs(6);
+/// A querier is passed over once it has an eighth more jobs than the mean, and this many.
+const LOAD_SLACK: usize = 2;
 
 /// All known queriers.
 #[derive(Debug)]
@@ -61,10 +64,10 @@ impl Queriers {
         Self { names, client, members: RwLock::default(), turn: 0.into(), known, losses }
     }
 
-    /// The querier with the fewest jobs that is not among `tried`; if all were tried, of all. If all are gone, it waits
-    /// a while for another one.
-    async fn choose(&self, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
-        let best = self.best(tried)?;
+    /// A querier that is not among `tried`; if all were tried, any. Jobs of one `affinity` go to the same, by
+    /// rendezvous hashing with bounded load; others to the least busy. If all are gone, it waits a while for another.
+    async fn choose(&self, affinity: Option<u64>, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
+        let best = self.best(affinity, tried)?;
         if !best.is_gone() {
             return Some(best);
         }
@@ -75,7 +78,7 @@ impl Queriers {
             // Without one, the attempt says what is wrong.
             drop(timeout_at(last_loss + REPLACEMENT_WAIT, other).await);
         }
-        self.best(tried)
+        self.best(affinity, tried)
     }
 
     /// Notes that the connection to a querier has failed.
@@ -86,15 +89,28 @@ impl Queriers {
         }
     }
 
-    fn best(&self, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
+    fn best(&self, affinity: Option<u64>, tried: &[Arc<Member>]) -> Option<Arc<Member>> {
         let members = self.members.read();
+        let reachable = members.iter().filter(|member| !member.is_gone());
+        let (count, load) = reachable.fold((0, 0), |(count, load), it| (count + 1, load + it.load()));
+        let load_max = (load + load / 8) / count.max(1) + LOAD_SLACK;
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
-        // Queriers with equally few jobs take turns.
+        // Queriers of equal rank take turns.
         let from = turn.checked_rem(members.len())?;
         let (before, after) = members.split_at(from);
         let is_tried = |member: &Arc<Member>| tried.iter().any(|tried| Arc::ptr_eq(tried, member));
-        let key = |member: &&Arc<Member>| (member.is_gone(), is_tried(member), member.load());
+        let key = |member: &&Arc<Member>| {
+            let load = member.load();
+            let rank =
+                affinity.map_or(load as u64, |seed| xxh3_64_with_seed(member.address.as_bytes(), seed));
+            (member.is_gone(), is_tried(member), load >= load_max, rank)
+        };
         after.iter().chain(before).min_by_key(key).cloned()
+    }
+
+    /// The number of queriers that are not gone.
+    pub(crate) fn reachable(&self) -> usize {
+        self.members.read().iter().filter(|member| !member.is_gone()).count()
     }
 
     /// The number of known queriers, with its changes.

@@ -134,6 +134,7 @@ impl SeriesRequest {
             grid_start: grid.start,
             intervals: grid.intervals,
             exemplars_max,
+            rare_exemplars_only: false,
             // Which series are in the answer is known only after all jobs, so jobs return more.
             series_max: u32::try_from(config.series_max.saturating_mul(2)).unwrap_or(u32::MAX),
             sketches: !query.wants_tempo_quantiles(),

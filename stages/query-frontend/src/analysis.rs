@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use serde::Serialize;
 use vivace_analysis::llm::{self, SessionsRequest, UsageRequest};
+use vivace_analysis::services::{POINTS_MAX, Parts};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{Scope, differences, errors, facets, peers, service_map, services};
 use vivace_query::QueryError;
@@ -23,7 +24,6 @@ const FACETS_MAX: u32 = 50;
 const VALUES_DEFAULT: u32 = 8;
 const VALUES_MAX: u32 = 1000;
 const POINTS_DEFAULT: u32 = 30;
-const POINTS_MAX: u32 = 500;
 const ERRORS_MAX: u32 = 500;
 const ROWS_DEFAULT: u32 = 50;
 const ROWS_MAX: u32 = 10_000;
@@ -102,8 +102,14 @@ async fn peers(request: ApiRequest) -> Result<Response, ApiError> {
 
 async fn services(request: ApiRequest) -> Result<Response, ApiError> {
     let extrapolate = request.params.flag("extrapolate")?;
-    let points = request.params.count("points", POINTS_DEFAULT, POINTS_MAX)?;
-    respond(&request, "services", |scope| services::services(scope.extrapolating(extrapolate), points)).await
+    let parts = match request.params.step()? {
+        0 => Parts::Equal(request.params.count("points", POINTS_DEFAULT, POINTS_MAX)?),
+        _ if request.params.get("points").is_some() => {
+            return Err(invalid("give either points or step".into()));
+        }
+        step => Parts::Step(step),
+    };
+    respond(&request, "services", |scope| services::services(scope.extrapolating(extrapolate), parts)).await
 }
 
 async fn service_map(request: ApiRequest) -> Result<Response, ApiError> {

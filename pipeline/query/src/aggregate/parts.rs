@@ -13,7 +13,7 @@ use super::request::Aggregate;
 use crate::request::check_metrics_range;
 use crate::{Answer, Caller, Engine, QueryError, compute};
 
-/// Spans are counted in this many slices of a time at once.
+/// Spans are counted in up to this many slices of a time at once.
 const SLICES: u32 = 256;
 /// A pass takes at most this many times the parts of the one before, and a job returns the groups of as many parts.
 const GROWTH: usize = 10;
@@ -73,14 +73,16 @@ impl Engine {
         let all = counting.count(spans, &[]);
         let (mut answer, mut parts, mut undivided) = (Answer::new(()), Vec::new(), vec![aggregate.time()]);
         while let Some(range) = undivided.pop() {
-            let step = (range.end - range.start).div_ceil(SLICES.into());
-            let grid = Some(Grid { start: range.start, step, intervals: SLICES });
+            // Slices keep their places while the range moves, so the counts of blocks stay cached.
+            let step = (range.end - range.start).div_ceil(SLICES.into()).next_power_of_two();
+            let first = range.start / step * step;
+            let grid = Some(Grid { start: first, step, intervals: SLICES + 1 });
             let groups = answer.absorb(self.groups_of(caller, counting.during(range.clone(), grid)).await?);
             // The last part, and its spans.
             let mut open: Option<(Range<u64>, u64)> = None;
             for (slice, stats) in groups.of(all).flat_map(|group| group.intervals) {
-                let (start, count) = (range.start + u64::from(*slice) * step, stats.count);
-                let slice = start..range.end.min(start.saturating_add(step));
+                let (start, count) = (first + u64::from(*slice) * step, stats.count);
+                let slice = start.max(range.start)..range.end.min(start.saturating_add(step));
                 parts.extend(open.take_if(|(_, spans)| *spans + count > spans_max).map(|(part, _)| part));
                 if count > spans_max && step > 1 {
                     undivided.extend((!slice.is_empty()).then_some(slice));

@@ -133,6 +133,7 @@ impl Planner {
             exemplars_max,
             series_max: u32::try_from(job_series_max).unwrap_or(u32::MAX),
             sketches: true,
+            rare_exemplars_only: false,
             extrapolation: extrapolation.clone(),
         });
         let search =

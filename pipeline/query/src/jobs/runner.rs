@@ -9,20 +9,27 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
+use prost::Message;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing::Span;
+use vivace_memory::{Part, Permit};
 use vivace_model::reach::ReachRule;
 use vivace_model::{ByteSize, Partition, TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
+use super::pace::{JobLoad, Pace};
 use super::planner::{PlannedJob, Planner, Purpose, SearchQuery};
+use super::split::{Gate, take_subjobs};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
 use crate::{Answer, Config, Engine, MemoryPermit, QueryError, Totals, Warnings};
+
+/// About the memory of a planned subjob, beyond its encoded message.
+const SUBJOB_BYTES: usize = 600;
 
 /// What the search has to handle next.
 #[derive(Debug)]
@@ -49,17 +56,14 @@ pub(crate) struct JobRunner<'a> {
     jobs_begun: u64,
     /// Limits requests to queriers: a job of several blocks sends several.
     permits: Arc<Semaphore>,
-    /// Jobs that search blocks at the same time. It grows with each answer, so that a search that ends early reads
-    /// little in vain.
-    slots: usize,
-    /// While recent data is searched, no more than this many jobs search blocks altogether: it may have enough traces.
-    early_jobs: usize,
-    /// Jobs that search blocks now.
-    reading_jobs: usize,
-    /// Jobs that search only recent data now.
-    recent_jobs: usize,
-    /// Running jobs whose results are cached.
-    cached_jobs: usize,
+    jobs_max: usize,
+    /// None if the search needs all its jobs.
+    pace: Option<Pace>,
+    gate: Gate,
+    /// False once older queriers have refused a subjob.
+    may_split: bool,
+    /// The memory of all subjobs.
+    memory: Permit,
     /// All warnings but damaged blocks, which the shards have.
     warnings: Warnings,
 }
@@ -81,26 +85,13 @@ struct Shard<'a> {
 /// Why a shard is planned again.
 enum ReplanReason {
     View(String),
-    /// A block of the View is missing in the store.
+    /// A block of the View cannot be read.
     Block(UnreadableBlock),
 }
 
 enum TaskResult {
     Job(Box<FinishedJob>),
     Planned(usize, Box<Result<PlannedPartition, QueryError>>),
-}
-
-/// What a job costs.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum JobLoad {
-    /// It searches blocks.
-    Blocks,
-    /// Its results are cached.
-    Cached,
-    /// It searches recent data.
-    Recent,
-    /// It returns summaries.
-    Summaries,
 }
 
 struct FinishedJob {
@@ -113,15 +104,9 @@ struct FinishedJob {
 }
 
 impl<'a> JobRunner<'a> {
-    /// Plans all partitions. `limit` is the number of traces, `slots` the initial number of jobs that search blocks at
-    /// the same time.
-    pub(crate) fn new(
-        engine: &'a Engine,
-        query: &'a SearchQuery,
-        limit: u32,
-        slots: usize,
-    ) -> Result<Self, QueryError> {
-        let view = engine.views.current()?;
+    /// Plans all partitions. `limit` is the number of traces.
+    pub(crate) fn new(engine: &'a Engine, query: &'a SearchQuery, limit: u32) -> Result<Self, QueryError> {
+        let (view, jobs_max) = (engine.views.current()?, engine.jobs_max());
         let Config { trace_slack, trace_slack_without_root, .. } = engine.config;
         let mut run = Self {
             engine,
@@ -133,12 +118,13 @@ impl<'a> JobRunner<'a> {
             running: FuturesUnordered::new(),
             reading: HashMap::new(),
             jobs_begun: 0,
-            permits: Arc::new(Semaphore::new(engine.config.query_jobs_max.min(Semaphore::MAX_PERMITS))),
-            slots,
-            early_jobs: if matches!(query.search.kind, Some(Kind::Traces(_))) { slots } else { usize::MAX },
-            reading_jobs: 0,
-            recent_jobs: 0,
-            cached_jobs: 0,
+            permits: Arc::new(Semaphore::new(jobs_max)),
+            jobs_max,
+            pace: None,
+            // Most often, the longest traces all match.
+            gate: Gate::new(if query.is_for_slowest() { limit as usize } else { usize::MAX }),
+            may_split: true,
+            memory: engine.memory.empty(Part::Groups),
             warnings: Warnings::default(),
         };
         let mut states = Vec::new();
@@ -163,6 +149,11 @@ impl<'a> JobRunner<'a> {
                 });
                 run.plan(run.shards.len() - 1, PlannedPartition::new(state.clone()))?;
             }
+        }
+        if matches!(query.search.kind, Some(Kind::Traces(_))) {
+            // It begins with the newest block of each partition.
+            let with_blocks = run.shards.iter().filter(|shard| shard.totals.blocks > 0);
+            run.pace = Some(Pace::new(limit as usize, with_blocks.count()));
         }
         let Totals { jobs, blocks, block_bytes, .. } = run.sum();
         let span = Span::current();
@@ -200,7 +191,15 @@ impl<'a> JobRunner<'a> {
     pub(crate) fn planner(&self, shard: usize) -> Option<Planner<'_>> {
         let Shard { tenants, planned, .. } = &self.shards[shard];
         let (query, config, rule) = (self.query, &self.engine.config, &self.rule);
-        Some(Planner { query, shard, tenants, planned: planned.as_ref()?, config, rule })
+        Some(Planner {
+            query,
+            shard,
+            tenants,
+            planned: planned.as_ref()?,
+            config,
+            rule,
+            may_split: self.may_split,
+        })
     }
 
     /// Runs jobs until one has an answer or a shard is reset; none if no needed job is left. `is_needed` gets the
@@ -273,7 +272,7 @@ impl<'a> JobRunner<'a> {
         self.shards[shard].planned = Some(planned);
         let jobs = self.planner(shard).map(|planner| planner.find_jobs()).unwrap_or_default();
         let totals = &mut self.shards[shard].totals;
-        let blocks = || jobs.iter().flat_map(|job| &job.blocks);
+        let blocks = || jobs.iter().filter(|job| !job.is_tentative()).flat_map(|job| &job.blocks);
         totals.blocks = blocks().count() as u64;
         totals.block_bytes = blocks().map(|block| block.bytes).sum();
         totals.jobs = jobs.len() as u64;
@@ -293,7 +292,7 @@ impl<'a> JobRunner<'a> {
 
     fn start(&mut self, is_needed: impl Fn(UnixNanos) -> bool) {
         let engine = self.engine;
-        while self.running.len() < engine.config.query_jobs_max {
+        while self.running.len() < self.jobs_max {
             let Some(job) = self.waiting.front().filter(|job| !job.finds() || is_needed(job.newest())) else {
                 return;
             };
@@ -301,35 +300,28 @@ impl<'a> JobRunner<'a> {
                 self.waiting.pop_front();
                 continue; // it was added by a state that is not there any more
             };
+            if !self.gate.admits(job) {
+                return;
+            }
             let Shard { stop, generation, limit, .. } = &self.shards[job.shard];
             let message = planner.message(job, *limit);
             let load = match job.reads_blocks() {
-                true if engine.cache.contains(job, &message) => JobLoad::Cached,
+                true if self.pace.is_some() && engine.cache.contains(job, &message) => JobLoad::Cached,
                 true => JobLoad::Blocks,
                 false if job.finds() => JobLoad::Recent,
                 false => JobLoad::Summaries,
             };
-            if load == JobLoad::Blocks {
-                // Wait for cached results and recent data: they may show that no block has to be read.
-                let is_early = self.recent_jobs > 0;
-                if self.cached_jobs > 0
-                    || self.reading_jobs >= self.slots
-                    || (is_early && self.early_jobs == 0)
-                {
-                    return;
-                }
-                self.early_jobs -= usize::from(is_early);
+            if self.pace.as_mut().is_some_and(|pace| !pace.try_begin(load)) {
+                return;
             }
             let (number, generation, stop) = (self.jobs_begun, *generation, stop.clone());
             let permits = Arc::clone(&self.permits);
             let Some(job) = self.waiting.pop_front() else { return };
             self.jobs_begun += 1;
+            self.gate.begin(&job);
             if job.finds() {
                 self.reading.insert(number, job.newest());
             }
-            self.reading_jobs += usize::from(load == JobLoad::Blocks);
-            self.recent_jobs += usize::from(load == JobLoad::Recent);
-            self.cached_jobs += usize::from(load == JobLoad::Cached);
             let run = async move {
                 let result = stop.run_until_cancelled(engine.answer(&job, message, &permits)).await;
                 TaskResult::Job(Box::new(FinishedJob { number, generation, job, load, result }))
@@ -342,31 +334,55 @@ impl<'a> JobRunner<'a> {
         let FinishedJob { number, generation, job, load, result } = end;
         let shard = job.shard;
         self.reading.remove(&number);
-        self.reading_jobs -= usize::from(load == JobLoad::Blocks);
-        self.recent_jobs -= usize::from(load == JobLoad::Recent);
-        self.cached_jobs -= usize::from(load == JobLoad::Cached);
+        self.gate.end(&job);
+        if let Some(pace) = &mut self.pace {
+            let found = result.iter().flatten().flat_map(|answer| &answer.found);
+            let traces = |found: &Found| if let Found::Traces(it) = found { it.traces.len() } else { 0 };
+            pace.end(load, found.map(traces).sum());
+        }
         let Some(result) = result.filter(|_| generation == self.shards[shard].generation) else {
             return Ok(None);
         };
         match result {
             Ok(answer) => {
-                self.slots += usize::from(load == JobLoad::Blocks);
                 self.shards[shard].totals.count(&answer.metrics, job.finds());
                 self.warnings.far_traces |= answer.metrics.far_traces_skipped;
-                let SearchJobAnswer { found, permit, .. } = answer;
+                let SearchJobAnswer { mut found, permit, .. } = answer;
+                self.add_subjobs(&job, &mut found)?;
                 Ok(Some(RunnerEvent::JobDone { shard, purpose: job.purpose, found, permit }))
             }
             // Queriers reject invalid queries; that is an error of the client, not of the querier.
             Err(JobFailure::Query(QueryError::Job(status))) if status.code() == Code::InvalidArgument => {
                 Err(QueryError::Invalid(status.message().to_owned()))
             }
+            Err(JobFailure::Query(QueryError::Job(status)))
+                if job.is_subjob() && status.code() == Code::Unimplemented =>
+            {
+                self.may_split = false;
+                self.restart(shard, self.shards[shard].limit)?;
+                Ok(Some(RunnerEvent::ShardReset { shard }))
+            }
             Err(JobFailure::Query(error)) => Err(error),
             Err(JobFailure::Stale(message)) => Ok(Some(self.replan(shard, ReplanReason::View(message)))),
-            Err(JobFailure::Block(block)) if block.missing => {
+            // Without one of its blocks, the traces of a subjob belong to others.
+            Err(JobFailure::Block(block)) if block.missing || job.is_subjob() => {
                 Ok(Some(self.replan(shard, ReplanReason::Block(block))))
             }
             Err(JobFailure::Block(block)) => self.retry_without_block(job, &block).map(|()| None),
         }
+    }
+
+    /// Moves the subjobs among the results of a job into the queue.
+    fn add_subjobs(&mut self, parent: &PlannedJob, found: &mut Vec<Found>) -> Result<(), QueryError> {
+        let bytes = |found: &Found| if let Found::Subjobs(it) = found { it.encoded_len() } else { 0 };
+        let bytes: usize = found.iter().map(bytes).sum();
+        let jobs = take_subjobs(parent, found, self.query.is_for_slowest())?;
+        if !jobs.is_empty() {
+            self.memory.grow(bytes + jobs.len() * SUBJOB_BYTES)?;
+            self.shards[parent.shard].totals.jobs += jobs.len() as u64;
+            self.enqueue(jobs);
+        }
+        Ok(())
     }
 
     /// Searches a shard again, with its newest state.

@@ -99,7 +99,7 @@ impl Dispatcher {
     async fn try_members<J: Job>(&self, job: &J) -> Result<J::Answer, JobFailure> {
         let mut tried = Vec::new();
         loop {
-            let Some(member) = self.queriers.choose(&tried).await else {
+            let Some(member) = self.queriers.choose(job.affinity(), &tried).await else {
                 return Err(JobFailure::Query(QueryError::Job(Status::unavailable("no querier is known"))));
             };
             if tried.iter().any(|tried| Arc::ptr_eq(tried, &member)) {

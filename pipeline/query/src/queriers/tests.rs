@@ -1,4 +1,4 @@
-//! Queriers that are gone.
+//! The choice of a querier, and queriers that are gone.
 
 use std::future::ready;
 use std::io;
@@ -48,6 +48,28 @@ async fn succeeds(dispatcher: &Dispatcher) -> bool {
     dispatcher.run(&TraceJob::default()).await.is_ok()
 }
 
+fn queriers(count: usize) -> Queriers {
+    let queriers = Queriers::fixed(Vec::new());
+    queriers.set((0..count).map(|at| Member::new(format!("querier-{at}"), Arc::new(Fake::There))).collect());
+    queriers
+}
+
+#[test]
+fn a_block_keeps_its_querier_unless_a_new_one_takes_it() {
+    let (three, four) = (queriers(3), queriers(4));
+    let of = |queriers: &Queriers, block| queriers.best(Some(block), &[]).unwrap().address.clone();
+    let moved: Vec<_> = (0..1000).filter(|block| of(&three, *block) != of(&four, *block)).collect();
+    assert!((200..300).contains(&moved.len()), "{}", moved.len());
+    assert!(moved.iter().all(|block| of(&four, *block) == "querier-3"));
+}
+
+#[test]
+fn jobs_of_one_block_do_not_pile_up_at_its_querier() {
+    let queriers = queriers(4);
+    let _jobs: Vec<_> = (0..100).map(|_| LoadGuard::new(&queriers.best(Some(7), &[]).unwrap())).collect();
+    assert_eq!(queriers.members.read().iter().map(|member| member.load()).max(), Some(29));
+}
+
 #[tokio::test(start_paused = true)]
 async fn only_the_first_job_goes_to_a_querier_that_is_gone() {
     let dispatcher = dispatcher(Queriers::fixed(vec![Arc::new(Fake::Gone), Arc::new(Fake::There)]));
@@ -87,7 +109,7 @@ async fn a_querier_that_refuses_connections_is_gone_until_it_takes_them_again() 
     queriers.resolve().await;
     assert!(queriers.probe().await, "nothing is known against it");
 
-    let member = queriers.best(&[]).unwrap();
+    let member = queriers.best(None, &[]).unwrap();
     let status = member.service.trace(Request::new(TraceJob::default())).await.err().unwrap();
     assert!(GrpcClient::is_disconnected(&status), "{status:?}");
     queriers.lost(&member);

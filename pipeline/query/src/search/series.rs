@@ -1,6 +1,7 @@
 //! Merges the series of a metrics query.
-//! Guarantee: results of a partition count only once they are complete and from one state of its ledger, so no span is
-//! counted twice.
+//! Guarantee: the results of a partition that count are from one state of its ledger, so no span is counted twice.
+
+use std::collections::BTreeSet;
 
 use vivace_memory::{Part, Permit};
 use vivace_model::ErrorKind;
@@ -18,6 +19,9 @@ use crate::{
     Answer, Caller, Engine, MemoryPermit, QueryError, Reports, SeriesRequest, compute, compute_over,
 };
 
+/// The results that all shards of a query keep unmerged. Until its first merge, a shard is planned again alone.
+const PENDING_BYTES_MAX: usize = 2 << 20;
+
 /// The series of a metrics query.
 #[derive(Debug)]
 pub struct TimeSeries {
@@ -33,7 +37,7 @@ struct Merged {
     memory: Permit,
 }
 
-/// Results of a shard that is not complete yet.
+/// Results of a shard that are not merged yet.
 #[derive(Default)]
 struct Pending {
     found: Vec<FoundSeries>,
@@ -104,14 +108,14 @@ impl Engine {
             };
             let (grid, empty) = (query.grid, || SeriesMerger::new(body, query.grid, options));
             let (remote, search) = self.remote_series(query, body).await;
-            let counted = match self.count(&search, grid, empty(), &mut reports).await {
+            let counted = match self.count(&search, grid, &empty, &mut reports).await {
                 // Sketches take up to twenty times the memory of buckets. An approximate answer is better than none.
                 Err(error) if is_too_large(&error) && empty().has_sketches() => {
                     let mut search = SearchQuery::clone(&search);
                     if let Some(Kind::Series(kind)) = &mut search.search.kind {
                         kind.sketches = false;
                     }
-                    self.count(&search, grid, empty(), &mut reports).await
+                    self.count(&search, grid, &empty, &mut reports).await
                 }
                 counted => counted,
             };
@@ -130,11 +134,12 @@ impl Engine {
         &self,
         search: &SearchQuery,
         grid: Grid,
-        merger: SeriesMerger,
+        empty: &(dyn Fn() -> SeriesMerger + Sync),
         reports: &mut Reports<TimeSeries>,
     ) -> Result<Answer<Merged>, QueryError> {
-        let mut merged = Merged { merger, memory: self.memory.empty(Part::Groups) };
-        let mut run = JobRunner::new(self, search, 0, self.config.query_jobs_max)?;
+        let empty = || Merged { merger: empty(), memory: self.memory.empty(Part::Groups) };
+        let (mut merged, mut merged_shards) = (empty(), BTreeSet::new());
+        let mut run = JobRunner::new(self, search, 0)?;
         let mut pending: Vec<_> = (0..run.shards()).map(|_| Pending::default()).collect();
         loop {
             let step = tokio::select! {
@@ -148,11 +153,24 @@ impl Engine {
             match step {
                 Some(RunnerEvent::JobDone { shard, found, permit, .. }) => {
                     pending[shard].add(found, permit)?;
-                    if run.is_finished(shard) {
+                    if run.is_finished(shard)
+                        || pending[shard].permit.bytes() > PENDING_BYTES_MAX / run.shards()
+                    {
+                        merged_shards.insert(shard);
                         merged = merged.add(std::mem::take(&mut pending[shard])).await?;
                     }
                 }
-                Some(RunnerEvent::ShardReset { shard }) => pending[shard] = Pending::default(),
+                Some(RunnerEvent::ShardReset { shard }) => {
+                    pending[shard] = Pending::default();
+                    if merged_shards.remove(&shard) {
+                        // Its results cannot be taken out again. Those of the others mostly come from the cache now.
+                        merged = empty();
+                        for other in std::mem::take(&mut merged_shards) {
+                            pending[other] = Pending::default();
+                            run.restart(other, 0)?;
+                        }
+                    }
+                }
                 None => break,
             }
         }

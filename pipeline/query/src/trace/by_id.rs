@@ -108,7 +108,7 @@ impl Engine {
             }
             let query = |tenant| TraceQuery { tenant, request: request.clone(), excerpt };
             let queries: Vec<_> = caller.tenants.iter().cloned().map(query).collect();
-            let jobs = Semaphore::new(self.config.query_jobs_max);
+            let jobs = Semaphore::new(self.jobs_max());
             let (likely, others): (Vec<_>, Vec<_>) = queries
                 .iter()
                 .flat_map(|query| {

@@ -1,3 +1,6 @@
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
@@ -5,7 +8,7 @@ use vivace_proto::internal::{
 };
 
 use super::fixture::NOW;
-use super::scripted::{Scripted, block_at, paths};
+use super::scripted::{Scripted, block_at, nothing, partition, paths};
 use crate::Config;
 
 const S: u64 = 1_000_000_000;
@@ -96,17 +99,59 @@ async fn an_answer_is_partial_if_traces_without_a_root_were_not_followed() {
     assert_eq!([&answer.json()["status"], &answer.json()["message"]], ["PARTIAL", warning]);
 }
 
-#[tokio::test]
-async fn cached_series_count_against_the_memory_of_answers() {
-    let querier = Scripted::new(|job| {
-        let value = Some(LabelValue { value: Some(label_value::Value::Float(1.0)) });
-        let labels = vec![Label { name: "x".repeat(400_000), value }];
-        let series =
-            PartialSeries { labels, intervals: vec![0], counts: vec![1], ..PartialSeries::default() };
-        Ok(Found::Series(FoundSeries { series: vec![series; paths(job).len()], ..FoundSeries::default() }))
+/// One span for each block, in a series that takes 400 kB.
+fn large(job: &SearchJob) -> Found {
+    let value = Some(LabelValue { value: Some(label_value::Value::Float(1.0)) });
+    let labels = vec![Label { name: "x".repeat(400_000), value }];
+    let series = PartialSeries { labels, intervals: vec![0], counts: vec![1], ..PartialSeries::default() };
+    Found::Series(FoundSeries { series: vec![series; paths(job).len()], ..FoundSeries::default() })
+}
+
+#[tokio::test(start_paused = true)]
+async fn series_are_merged_as_they_come_and_count_once_if_a_partition_is_planned_again() {
+    let is_stale = AtomicBool::new(true);
+    let pause = |job: &SearchJob| Duration::from_secs((partition(job) == Some(0)).into());
+    let querier = Scripted::with_pause(pause, move |job| {
+        if partition(job) == Some(0) && is_stale.swap(false, Ordering::Relaxed) {
+            return Err(tonic::Status::failed_precondition("the View is too old"));
+        }
+        Ok(large(job))
     });
     let bytes_max = vivace_model::ByteSize::mib(1);
     let config = Config { bytes_in_flight_max: bytes_max, trace_bytes_max: bytes_max, ..config() };
+    let fixture = querier.fixture(config).await;
+    for number in 0..10 {
+        block_at(&fixture, number % 2, 1030).await;
+    }
+    fixture.refresh().await;
+    let path = "/api/metrics/query?q=%7B%7D%7Ccount_over_time()by(name)&start=1000&end=1060";
+    assert_eq!(fixture.get(path, &[]).await.json()["series"][0]["value"], 10.0);
+    assert_eq!((querier.finds().iter().flat_map(paths).count(), fixture.metrics.stale_views.get()), (10, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn series_and_a_search_that_finds_nothing_keep_a_querier_busy() {
+    let querier = Scripted::slow(Duration::from_secs(1), |job| {
+        Ok(if job.search.as_ref().unwrap().query.contains("rate") { one(job) } else { nothing() })
+    });
+    let fixture = querier.fixture(Config::default()).await;
+    for number in 0..60 {
+        block_at(&fixture, number % 4, 1030).await;
+    }
+    fixture.refresh().await;
+    for (path, rounds) in [("metrics/query?q=%7B%7D%7Crate()", 1), ("search?q=%7B%7D", 2)] {
+        let began = tokio::time::Instant::now();
+        assert_eq!(fixture.get(&format!("/api/{path}&start=1000&end=1060"), &[]).await.status, 200);
+        assert_eq!(began.elapsed().as_secs(), rounds, "{path}");
+    }
+}
+
+#[tokio::test]
+async fn cached_series_count_against_the_memory_of_answers() {
+    let querier = Scripted::new(|job| Ok(large(job)));
+    let bytes_max = vivace_model::ByteSize::mib(1);
+    // The three blocks are one job.
+    let config = Config { bytes_in_flight_max: bytes_max, trace_bytes_max: bytes_max, ..Config::default() };
     let fixture = querier.fixture(config).await;
     let status = async |start: u64, end: u64| {
         let path = format!("/api/metrics/query_range?q=%7B%7D%7Crate()&start={start}&end={end}&step=60");

@@ -3,6 +3,7 @@
 mod errors;
 mod facets;
 mod llm;
+mod refresh;
 mod sampled;
 mod services;
 
@@ -206,6 +207,8 @@ async fn wrong_requests_are_told_why() {
         ("/api/metrics/peers?service=a&name=a&duration=-1", "duration must be"),
         ("/api/metrics/peers?service=a&name=a&duration=1&kind=x", "kind must be one of"),
         ("/api/metrics/errors?limit=501", "limit must be from 1 to 500"),
+        ("/api/metrics/services?step=1s", "step is too small"),
+        ("/api/metrics/services?step=1m&points=2", "either points or step"),
         ("/api/metrics/services?points=501", "points must be from 1 to 500"),
     ] {
         let (status, answer) = caller.send(path).await;

@@ -7,7 +7,11 @@ use futures::TryStreamExt;
 use prost::Message;
 use tonic::{Request, Status};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{JobCosts, JobMetrics, QuerierService, SearchJob, SearchJobMetrics, TraceJob};
+use vivace_proto::internal::trace_job::Source;
+use vivace_proto::internal::{
+    BlockRef, JobCosts, JobMetrics, QuerierService, SUBJOB_ROW_GROUPS, SearchJob, SearchJobMetrics, TraceJob,
+};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::QueryError;
 use crate::memory_budget::{MemoryBudget, MemoryPermit};
@@ -19,6 +23,9 @@ pub(crate) trait Job: Sync {
     type Answer: Send;
 
     fn tenant(&self) -> &str;
+
+    /// A hash of what it reads, which the querier of an earlier job may have in its caches.
+    fn affinity(&self) -> Option<u64>;
 
     /// What it may read, by the sizes of its blocks.
     fn bytes_estimated(&self) -> u64;
@@ -48,6 +55,10 @@ impl From<Status> for AttemptError {
     }
 }
 
+fn hash_of(block: &BlockRef) -> u64 {
+    xxh3_64(block.path.as_bytes())
+}
+
 fn cut_off() -> AttemptError {
     AttemptError::Failed(Status::unavailable("answer was cut off"))
 }
@@ -71,6 +82,14 @@ impl Job for TraceJob {
 
     fn tenant(&self) -> &str {
         &self.tenant
+    }
+
+    fn affinity(&self) -> Option<u64> {
+        match self.source.as_ref()? {
+            // The largest block has the largest filters, and stays in its job while new blocks come.
+            Source::Blocks(source) => source.blocks.iter().max_by_key(|block| block.bytes).map(hash_of),
+            Source::Recent(recent) => Some(recent.partition.into()),
+        }
     }
 
     fn bytes_estimated(&self) -> u64 {
@@ -143,6 +162,16 @@ impl Job for SearchJob {
         self.search.as_ref().map_or("", |search| &search.tenant)
     }
 
+    fn affinity(&self) -> Option<u64> {
+        if let Some(recent) = &self.recent {
+            // A partition stays with its querier while new blocks come. Older windows go to others.
+            return Some(u64::from(recent.partition) ^ self.window.map_or(0, |window| !window.last));
+        }
+        let first = self.blocks.first()?;
+        let row_group = first.row_groups.first().copied().unwrap_or(0) as usize;
+        Some(hash_of(first.block.as_ref()?) ^ (row_group / SUBJOB_ROW_GROUPS) as u64)
+    }
+
     fn bytes_estimated(&self) -> u64 {
         self.blocks.iter().filter_map(|block| block.block.as_ref()).map(|block| block.bytes).sum()
     }
@@ -159,6 +188,11 @@ impl Job for SearchJob {
         let mut job = self.clone();
         let joint = job.joint.as_mut().and_then(|joint| joint.search.as_mut());
         job.search.iter_mut().chain(joint).for_each(vivace_traceql::mark_extended);
+        if let (Some(subset), Some(search)) = (&mut job.subset, &mut job.search) {
+            // Older queriers would ignore the subset. They refuse a search without a kind.
+            subset.search = Some(search.clone());
+            search.kind = None;
+        }
         let mut stream = querier.search(Request::new(job)).await?.into_inner();
         let (mut found, mut permit) = (Vec::new(), MemoryPermit::default());
         while let Some(part) = stream.try_next().await? {

@@ -38,7 +38,7 @@ pub(super) const SERVICE_MAP: Tool = Tool {
 
 async fn all_services(call: Call) -> Result<ToolOutput, QueryError> {
     let scope = call.scope()?.extrapolating(true);
-    let found = scope.run("services", |scope| services::services(scope, 1)).await?;
+    let found = scope.run("services", |scope| services::services(scope, services::Parts::Equal(1))).await?;
     let services = &found.value.services;
     let title = format!("{} {}; {ESTIMATES}.", counted(services.len(), "service"), during(&call.range()?));
     let line = |row: &services::Service| format!("{}: {}", data(&row.name), numbers(&row.latency, "request"));
