@@ -1,7 +1,7 @@
 // What is going on: the services, their errors, and the slowest and the failed requests.
 
-import { createMemo, createSignal, Index, type JSX, Show } from "solid-js";
-import { href, last, MINUTE, range, refresh } from "../address";
+import { createMemo, createSignal, Index, type JSX, Show, untrack } from "solid-js";
+import { href, last, MINUTE, type Range, range, refresh } from "../address";
 import { durationOf, type Search, search, startOf } from "../api/search";
 import { type Errors, errors, type Services, services } from "../api/summaries";
 import { count, duration, ESTIMATED, percent, rate, shortName } from "../format";
@@ -13,6 +13,7 @@ import { createNewest, Earlier } from "../ui/Earlier";
 import { Service, Time, useTitle } from "../ui/parts";
 import { Request, serviceOf } from "../ui/Request";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
+import { stepOf, wholeSteps } from "./steps";
 import { Welcome } from "./Welcome";
 import "./home.css";
 
@@ -251,9 +252,15 @@ function Requests(props: { title: string; q: string; order: Search["order"]; non
   );
 }
 
+async function loadServices(range: Range, signal: AbortSignal): Promise<Services> {
+  if (!untrack(last)) return services(range, {}, signal);
+  const answer = await services(range, { step: `${stepOf(range)}ms` }, signal);
+  return { ...answer, services: answer.services.map((it) => ({ ...it, series: wholeSteps(it.series, range) })) };
+}
+
 export default function Home(): JSX.Element {
   useTitle(() => undefined);
-  const summary = createLoad(range, (range, signal) => services(range, {}, signal));
+  const summary = createLoad(range, loadServices);
   const isEmpty = (): boolean => summary.value()?.services.length === 0;
   const newest = createNewest(() => (isEmpty() ? "{ }" : undefined));
   // Rows do not move under the pointer or the focus.
