@@ -171,7 +171,7 @@ async fn what_tempo_would_misread_or_cannot_add_is_not_passed_on() {
 async fn redact(new: &Fixture) {
     let chain = new.chain(Partition(0));
     let state = chain.load().await.unwrap();
-    let (inputs, removed) = (vec![state.live()[0].id], state.live()[0].rows);
+    let (inputs, removed) = (vec![state.live().to_vec()[0].id], state.live().to_vec()[0].rows);
     let body =
         EntryBody::Redacted { inputs, outputs: vec![], removed, duplicates: 0, reason: "asked".into() };
     chain.append(&state, &Proposal::new(body, [7; 16])).await.unwrap();
