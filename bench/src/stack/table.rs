@@ -45,8 +45,22 @@ impl Tables {
             self.answers.insert(query.to_owned(), answer);
             return "";
         };
-        self.answers_differ |= *first != answer;
-        if *first == answer { "same answer" } else { "DIFFERENT ANSWER" }
+        let is_same = extends(&answer, first);
+        self.answers_differ |= !is_same;
+        if is_same { "same answer" } else { "DIFFERENT ANSWER" }
+    }
+}
+
+/// Whether two answers are equal, apart from fields that only the later one has.
+fn extends(later: &Value, first: &Value) -> bool {
+    match (later, first) {
+        (Value::Object(_), Value::Object(first)) => {
+            first.iter().all(|(name, value)| extends(&later[name], value))
+        }
+        (Value::Array(later), Value::Array(first)) => {
+            later.len() == first.len() && later.iter().zip(first).all(|(later, first)| extends(later, first))
+        }
+        _ => later == first,
     }
 }
 
@@ -86,7 +100,15 @@ impl fmt::Display for Tables {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+
+    #[test]
+    fn a_later_release_may_add_fields_and_nothing_else() {
+        let later = [json!([{"a": 1, "b": 2}]), json!([{"a": 2}]), json!([{}]), json!([{"a": 1}, {"a": 1}])];
+        assert_eq!(later.map(|later| extends(&later, &json!([{"a": 1}]))), [true, false, false, false]);
+    }
 
     #[test]
     fn later_binaries_are_compared_with_the_first() {
