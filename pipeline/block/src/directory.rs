@@ -15,6 +15,8 @@ pub(crate) const EXTENSION: Extension =
     Extension(0x7b1d_52c4_e0a9_4f36_9c58_d3f1_6a27_be40_u128.to_be_bytes());
 /// A file with more row groups stores its directory. The footer of the others fits into a reader's first request.
 const WALKED_ROW_GROUPS_MAX: usize = 2;
+/// Row groups whose metadata and page indexes are read and cached together. They take about 500 KiB.
+pub(crate) const NEIGHBOURS: usize = 8;
 /// Stored bytes of an [`Entry`].
 const ENTRY_BYTES: usize = 128;
 
@@ -51,7 +53,7 @@ pub(crate) struct Entry {
 /// if it has many row groups. `tail` has at least its filters, page indexes and footer.
 pub(crate) fn arrange_tail(tail: &mut Vec<u8>) -> Decoded<()> {
     let ids = flat_leaf(&tail[footer_within(tail)?], TRACE_ID).ok_or("it has no column of trace ids")?;
-    gather_filters(tail, ids)?;
+    gather_filters(tail, ids, NEIGHBOURS)?;
     let directory = Directory::of_footer(&Bytes::copy_from_slice(&tail[footer_within(tail)?]))?;
     if directory.entries.len() > WALKED_ROW_GROUPS_MAX {
         EXTENSION.append(tail, &directory.encode())?;
@@ -128,7 +130,7 @@ impl Entry {
 }
 
 /// The smallest range that includes all that are not empty.
-fn around(ranges: impl Iterator<Item = Range<u64>>) -> Range<u64> {
+pub(crate) fn around(ranges: impl Iterator<Item = Range<u64>>) -> Range<u64> {
     let ranges = ranges.filter(|range| !range.is_empty());
     ranges.reduce(|all, range| all.start.min(range.start)..all.end.max(range.end)).unwrap_or_default()
 }

@@ -5,6 +5,7 @@
 //!   one of these, its column gets the suffix `:text`.
 //! - Strings are plain columns; the encoding takes care of repeated values.
 //! - Kinds and statuses have an additional column with their names, which Vivace does not read.
+//! - The columns that most queries read come first, so that one request reads them without a gap.
 //!
 //! Owns: mapping between the two schemas. Does not own: encodings (`write`), which attributes have columns.
 
@@ -13,7 +14,8 @@ use std::sync::Arc;
 use arrow::array::{Array, AsArray, StringArray};
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, Int32Type, Schema};
 use arrow::error::ArrowError;
-use vivace_model::schema::{AttributeScope, KIND, STATUS_CODE, dictionary};
+use vivace_model::block::BlockLayout;
+use vivace_model::schema::{self, AttributeScope, KIND, STATUS_CODE, dictionary};
 use vivace_parquet::{Column, EncodedColumn};
 use vivace_spans::{with_views, without_views};
 
@@ -22,6 +24,25 @@ const INT: &str = ":int";
 const FLOAT: &str = ":float";
 const BOOL: &str = ":bool";
 const TEXT: &str = ":text";
+
+/// The first columns of a file. Lists of traces begin with ids, rates with starts, and latencies end with durations.
+const LEADING: [&str; 12] = [
+    schema::TRACE_ID,
+    schema::START_TIME,
+    "resource.service.name",
+    schema::TRACE_STATE,
+    STATUS_CODE,
+    schema::STATUS_MESSAGE,
+    KIND,
+    schema::NAME,
+    schema::NESTED_SET_PARENT,
+    schema::DURATION_NANOS,
+    schema::NESTED_SET_LEFT,
+    schema::NESTED_SET_RIGHT,
+];
+/// The last columns of a file. Release a5a74c48 reads `trace_id` and `span_id` apart from the other columns of a large
+/// trace, and fails if those ranges overlap. So each of the two must be at an end.
+const TRAILING: [&str; 2] = [schema::PARENT_SPAN_ID, schema::SPAN_ID];
 
 /// A column of numbers with an additional column of names in files. The last name stands for all unknown numbers.
 struct EnumColumn {
@@ -69,6 +90,18 @@ impl EnumColumn {
     fn field(&self) -> Field {
         Field::new(self.column, DataType::Utf8, false)
     }
+}
+
+/// The numbers of a schema's columns, in their order in a file. Blocks by id keep the order of earlier versions.
+pub(crate) fn file_order(schema: &Schema, layout: BlockLayout) -> Vec<usize> {
+    let mut order: Vec<usize> = (0..schema.fields().len()).collect();
+    if layout == BlockLayout::ByTime {
+        order.sort_by_cached_key(|column| {
+            let place = |names: &[&str]| names.iter().position(|name| name == schema.field(*column).name());
+            (place(&LEADING).unwrap_or(usize::MAX), place(&TRAILING))
+        });
+    }
+    order
 }
 
 /// The file schema for a schema in memory.
@@ -155,6 +188,20 @@ mod tests {
         // `code:int` and `code:INT` are one key to readers that ignore case.
         assert_eq!(names.len(), all - types.len());
         assert_eq!(file_name("duration_nanos", &DataType::Int64), "duration_nanos");
+    }
+
+    #[test]
+    fn blocks_by_time_begin_with_the_columns_of_most_queries() {
+        let attributes = ["resource.host.name", "resource.service.name"];
+        let attributes = attributes.map(|name| Field::new(name, dictionary(), true));
+        let schema = Schema::new([schema::fixed_fields(), attributes.into()].concat());
+        let mut order = file_order(&schema, BlockLayout::ByTime);
+        let names: Vec<_> = order.iter().map(|column| schema.field(*column).name()).collect();
+        assert_eq!(names[..LEADING.len()], LEADING);
+        assert_eq!([names[0], names[names.len() - 1]], [schema::TRACE_ID, schema::SPAN_ID]);
+        order.sort_unstable();
+        assert_eq!(order, Vec::from_iter(0..schema.fields().len()));
+        assert_eq!(order, file_order(&schema, BlockLayout::ById));
     }
 
     #[test]

@@ -16,6 +16,8 @@ pub use error::BlockError;
 pub use file_metadata::as_newer_version;
 pub use file_schema::file_name;
 pub use metrics::Metrics;
-pub use reader::{BlockReader, BlockScan, LoadedGroup, LoadedRows, Probed, ReaderConfig, TraceRows};
+pub use reader::{
+    BlockReader, BlockScan, LoadedGroup, LoadedRows, PinnedGroup, Probed, ReaderConfig, TraceRows,
+};
 pub use reader::{ReadStats, merge_ranges};
 pub use write::{BlockRowGroupWriter, BlockWriter, FileShape, write_block};

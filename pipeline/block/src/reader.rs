@@ -22,8 +22,9 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
-use object_store::ObjectStore;
+use object_store::memory::InMemory;
 use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_memory::Governor;
 use vivace_model::TraceId;
 use vivace_parquet::Fetched;
@@ -37,7 +38,7 @@ use self::metadata_cache::MetadataCache;
 use self::range_cache::RangeCache;
 pub use self::ranges::merge_ranges;
 use self::scan::ScanCache;
-pub use self::scan::{BlockScan, LoadedGroup, LoadedRows};
+pub use self::scan::{BlockScan, LoadedGroup, LoadedRows, PinnedGroup};
 use self::trace_rows::{Lookup, LookupGroup};
 use crate::{BlockError, Metrics};
 
@@ -157,6 +158,17 @@ impl BlockReader {
         file_bytes: u64,
     ) -> BoxFuture<'a, Result<BlockScan, BlockError>> {
         Box::pin(async move { BlockScan::open(self, path, file_bytes).await })
+    }
+
+    /// As [`Self::open`], but reads the whole file with one request. The scan keeps it in memory.
+    ///
+    /// # Errors
+    /// As for [`Self::trace`].
+    pub async fn open_in_memory(&self, path: &Path, file_bytes: u64) -> Result<BlockScan, BlockError> {
+        let file = self.source(path, file_bytes, &Counters::default()).range(0..file_bytes).await?;
+        let store = Arc::new(InMemory::new());
+        store.put(path, file.into()).await.expect("an unconditional put into memory succeeds");
+        Self { store, ..self.clone() }.open(path, file_bytes).await
     }
 
     fn source<'a>(&'a self, path: &'a Path, file_bytes: u64, counters: &'a Counters) -> FileSource<'a> {

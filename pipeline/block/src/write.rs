@@ -9,7 +9,7 @@ use std::io::Write;
 use std::sync::Arc;
 
 use arrow::array::Array;
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::{DataType, Field, Schema};
 use bytes::Bytes;
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::ParquetError;
@@ -147,15 +147,22 @@ impl<W: Write + Send> BlockRowGroupWriter<'_, W> {
     }
 }
 
-fn properties(shape: &FileShape, config: &BlockConfig) -> Result<WriterProperties, ParquetError> {
+fn properties(
+    schema: &Schema,
+    shape: &FileShape,
+    config: &BlockConfig,
+) -> Result<WriterProperties, ParquetError> {
     let path = |name: &str| ColumnPath::new(vec![name.to_owned()]);
+    // No list comes before these columns, so their numbers are those of their leaves.
+    let sorted_by = |name| {
+        let ascending =
+            |column| SortingColumn { column_idx: column as i32, descending: false, nulls_first: false };
+        schema.index_of(name).map(ascending)
+    };
     let page_rows = config.page_rows_max.min(PAGE_ROWS);
     let mut builder = WriterProperties::builder()
         .set_created_by(concat!("vivace ", env!("CARGO_PKG_VERSION")).to_owned())
-        .set_sorting_columns(Some(vec![
-            SortingColumn { column_idx: 0, descending: false, nulls_first: false },
-            SortingColumn { column_idx: 3, descending: false, nulls_first: false },
-        ]))
+        .set_sorting_columns(Some(vec![sorted_by(TRACE_ID)?, sorted_by(START_TIME)?]))
         .set_max_row_group_row_count(Some(shape.group_rows))
         .set_data_page_row_count_limit(page_rows)
         .set_write_batch_size(page_rows.min(1024))

@@ -19,8 +19,7 @@ use vivace_parquet::Fetched;
 use super::range_cache::RangeCache;
 use crate::{BlockError, Metrics};
 
-/// Ranges with smaller gaps share a request: reading the gap is faster than another round trip, and requests cost
-/// money. `object_store` splits requests at larger gaps.
+/// Ranges with smaller gaps share a call of the store. That of a bucket decides which gaps are worth another request.
 const GAP_BYTES_MAX: u64 = 1 << 20;
 /// Maximum sum of the gaps of one request: they take memory until it is answered.
 const GAPS_BYTES_MAX: u64 = 4 << 20;
@@ -131,14 +130,19 @@ impl FileSource<'_> {
         if self.file_bytes > self.cache.file_bytes_max {
             return Ok(None);
         }
-        let (key, mut memory_bytes) = ((self.path.clone(), 0..self.file_bytes), total_bytes(ranges));
+        self.shared_range(0..self.file_bytes, total_bytes(ranges)).await.map(Some)
+    }
+
+    /// Reads a range once for all concurrent callers, and caches it. This caller uses `used_bytes` of it.
+    pub(super) async fn shared_range(&self, range: Range<u64>, used_bytes: u64) -> Result<Bytes, BlockError> {
+        let (key, mut memory_bytes) = ((self.path.clone(), range), used_bytes);
         let load = async {
             memory_bytes = 0;
             Ok(self.fetch(std::slice::from_ref(&key.1)).await?.pop().unwrap_or_default())
         };
-        let file = self.cache.parts.load(&key, pin!(load)).await;
+        let bytes = self.cache.parts.load(&key, pin!(load)).await;
         self.counters.add(0, ReadCosts { memory_bytes, ..ReadCosts::default() });
-        file.map(Some)
+        bytes
     }
 
     /// Ranges of a larger file. Those that are not cached are read with one request.

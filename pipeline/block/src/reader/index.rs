@@ -15,11 +15,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::block_schema::{BlockSchema, EncodedSchema};
 use super::file_source::{FileSource, blocking};
-use crate::directory::{Directory, EXTENSION, Entry};
+use crate::directory::{Directory, EXTENSION, Entry, NEIGHBOURS};
 use crate::{BlockError, file_metadata};
 
-/// Row groups whose metadata and page indexes are read and cached together. They take about 500 KiB.
-pub(super) const NEIGHBOURS: usize = 8;
 /// Approximate memory of a key and its value.
 const PAIR_BYTES: usize = 96;
 
@@ -149,6 +147,11 @@ impl Neighbours {
         };
         let groups = entries.map(group).collect::<Option<_>>();
         Ok(Self { first, groups: groups.ok_or_else(|| source.corrupt("its page index is out of place"))? })
+    }
+
+    /// Their numbers in the file.
+    pub(super) fn numbers(&self) -> Range<usize> {
+        self.first..self.first + self.groups.len()
     }
 
     /// Bytes in memory.

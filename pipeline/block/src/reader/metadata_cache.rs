@@ -13,8 +13,9 @@ use super::ReaderConfig;
 use super::block_schema::{BlockSchema, EncodedSchema};
 use super::file_source::{FileSource, PANICKED, blocking};
 use super::filter::BlockFilter;
-use super::index::{BlockIndex, NEIGHBOURS, Neighbours, OpenFile};
+use super::index::{BlockIndex, Neighbours, OpenFile};
 use super::metered_cache::MeteredCache;
+use crate::directory::NEIGHBOURS;
 use crate::{BlockError, Metrics};
 
 /// The caches of trace-id filters and of indexes.

@@ -11,6 +11,7 @@ mod elements;
 mod group;
 mod loaded_row_group;
 mod page_bounds;
+mod pinned;
 mod projection;
 mod scan_cache;
 mod stored_row_group;
@@ -29,7 +30,7 @@ use vivace_compute::ANY_SIZE;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TraceRuns};
-use vivace_model::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, START_TIME};
+use vivace_model::schema::{AttributeScope, DURATION_NANOS, NESTED_SET_PARENT, ROOT_SPAN_NAME, START_TIME};
 use vivace_model::{TraceId, UnixNanos};
 use vivace_parquet::Fetched;
 use vivace_spans::{any_folded, extents_by, trace_extents, unfolded};
@@ -37,6 +38,7 @@ use vivace_spans::{any_folded, extents_by, trace_extents, unfolded};
 use self::elements::{Unneeded, lacks_large};
 use self::group::{Group, LastUsed};
 pub use self::loaded_row_group::{LoadedGroup, LoadedRows};
+pub use self::pinned::PinnedGroup;
 pub(super) use self::scan_cache::ScanCache;
 use super::BlockReader;
 use super::file_source::{Counters, FileSource, ReadStats, blocking};
@@ -210,6 +212,16 @@ impl BlockScan {
         Ok(rows.filter(|rows| rows.first() != Some(&(0..self.rows(group)))))
     }
 
+    /// Whether the statistics of the row group show that the root of each of its traces is in the file.
+    ///
+    /// # Errors
+    /// See [`Self::may_contain`].
+    pub async fn has_all_roots(&self, group: usize) -> Result<bool, BlockError> {
+        let Some(column) = self.block.column(ROOT_SPAN_NAME) else { return Ok(false) };
+        let group = Group::load(&self.block, group).await?;
+        group.checked(|| Ok(group.index.chunk(self.block.leaves(column).start)?.nulls == Some(0)))
+    }
+
     /// The traces of the row group and their rows in it.
     ///
     /// # Errors
@@ -270,7 +282,7 @@ impl BlockScan {
     /// See [`Self::may_contain`].
     pub async fn columns_bytes(&self, group: usize, projection: &Projection) -> Result<usize, BlockError> {
         let group = Group::load(&self.block, group).await?;
-        group.checked(|| projection::bytes(&group, projection))
+        group.checked(|| projection::bytes(&group, projection, projection::VALUE_BYTES))
     }
 
     /// Reads the projected columns of all rows, or of ascending, non-overlapping ranges, as one batch of the block's

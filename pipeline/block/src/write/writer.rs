@@ -14,13 +14,14 @@ use vivace_spans::{BlockConfig, EncodedBatch};
 
 use super::{BlockRowGroupWriter, FileShape, key_values, properties};
 use crate::directory::arrange_tail;
-use crate::file_schema::of_file;
+use crate::file_schema::{file_order, of_file};
 
 /// Writes one block. Bloom filters, indexes and the footer are kept in memory until the end.
 #[derive(Debug)]
 pub struct BlockWriter {
     file: FileWriter<SharedBuffer>,
     layout: BlockLayout,
+    order: Arc<[usize]>,
 }
 
 impl BlockWriter {
@@ -32,20 +33,29 @@ impl BlockWriter {
         capacity: usize,
     ) -> Result<Self, ParquetError> {
         let buffer = SharedBuffer(Mutex::new(Vec::with_capacity(capacity)));
-        let file = FileWriter::new(buffer, Arc::new(of_file(schema)), properties(shape, config)?)?;
+        let order = file_order(schema, shape.layout);
+        let schema = Arc::new(of_file(&schema.project(&order)?));
+        let properties = properties(&schema, shape, config)?;
+        let file = FileWriter::new(buffer, schema, properties)?;
         let file = match shape.layout {
             // Keep the encoding that earlier versions write, and read fastest.
             BlockLayout::ById => file,
             BlockLayout::ByTime => file.with_long_pages(config.page_rows_max),
         };
-        Ok(Self { file, layout: shape.layout })
+        Ok(Self { file, layout: shape.layout, order: order.into() })
+    }
+
+    /// The numbers of the schema's columns, in the order in which [`Self::group`] takes them.
+    pub fn order(&self) -> Arc<[usize]> {
+        Arc::clone(&self.order)
     }
 
     /// Writes a batch as a row group.
     pub fn write(&mut self, batch: &EncodedBatch) -> Result<(), ParquetError> {
+        let order = self.order();
         let mut group = self.group()?;
-        for (field, column) in batch.schema.fields().iter().zip(&batch.columns) {
-            group.column(field, column)?;
+        for &column in order.iter() {
+            group.column(batch.schema.field(column), &batch.columns[column])?;
         }
         group.close()
     }

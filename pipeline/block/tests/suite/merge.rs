@@ -276,6 +276,6 @@ async fn files_are_cut_between_traces() {
     assert_eq!(outcome.outputs.len(), 40);
     let batches = blocks.read(&outcome).await;
     assert!(batches.iter().all(|batch| batch.num_rows() == 8));
-    let ids = |batch: &RecordBatch| batch.column(0).as_fixed_size_binary().value(0).to_vec();
+    let ids = |batch: &RecordBatch| batch["trace_id"].as_fixed_size_binary().value(0).to_vec();
     assert!(batches.is_sorted_by_key(ids));
 }

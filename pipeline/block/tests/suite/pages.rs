@@ -34,7 +34,9 @@ fn parsed(file: Vec<u8>) -> ParquetMetaData {
 #[test]
 fn trace_ids_have_a_dictionary_where_it_pays_and_earlier_versions_do_not_read_the_file() {
     let has_dictionary = |spans, layout| {
-        metadata(&traces(50, spans), layout).row_group(0).column(0).dictionary_page_offset().is_some()
+        let file = metadata(&traces(50, spans), layout);
+        let ids = file.row_group(0).columns().iter().find(|chunk| chunk.column_descr().name() == "trace_id");
+        ids.unwrap().dictionary_page_offset().is_some()
     };
     assert!(has_dictionary(8, BlockLayout::ByTime));
     assert!(!has_dictionary(2, BlockLayout::ByTime));

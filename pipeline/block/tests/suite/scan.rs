@@ -279,6 +279,29 @@ fn text(text: &str) -> Test {
     Test::Text(text.into())
 }
 
+#[tokio::test]
+async fn neighbouring_row_groups_share_a_request_for_their_bloom_filters() {
+    let (config, path) =
+        (BlockConfig { row_group_rows_max: 1000, ..BlockConfig::default() }, Path::from(PATH));
+    let (store, length) = stored(&path, file(&traces(200, 20), &config)).await;
+    let ranged = ReaderConfig {
+        small_file_bytes_max: ByteSize(0),
+        footer_read_bytes: ByteSize::kib(1),
+        ..ReaderConfig::default()
+    };
+    let reader = BlockReader::new(Arc::clone(&store) as _, ranged, Metrics::default());
+    let scan = reader.open(&path, length).await.unwrap();
+    scan.pin(0).await.unwrap();
+    store.take_reads();
+    let mut matching = 0;
+    for group in 0..scan.row_groups() {
+        matching +=
+            usize::from(scan.may_match(group, &leaf(span("url"), text("/things/7/7"))).await.unwrap());
+    }
+    assert!((1..scan.row_groups()).contains(&matching), "{matching} row groups");
+    assert_eq!(store.take_reads(), 1);
+}
+
 /// `url` differs in each of 4000 rows, `number` is from 1 to 20, the name is one of seven.
 #[tokio::test]
 async fn row_groups_without_matches_are_ruled_out() {

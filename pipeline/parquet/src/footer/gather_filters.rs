@@ -1,4 +1,4 @@
-//! Moves the bloom filters of one column together, so that one request reads them. The Parquet library writes filters
+//! Moves the bloom filters of each column together, so that one request reads them. The Parquet library writes filters
 //! row group by row group.
 
 use std::ops::Range;
@@ -11,24 +11,26 @@ use crate::varint::{put_varint, zigzag};
 
 /// A bloom filter.
 struct Filter {
-    /// Whether the filter belongs to the column that is gathered.
-    gathered: bool,
+    row_group: usize,
+    /// The number of its leaf column.
+    leaf: usize,
     /// Where it is in the file.
     range: Range<u64>,
     /// Where the footer stores the filter's offset.
     field: Range<usize>,
 }
 
-/// Moves the bloom filters of a leaf column behind all others. `tail` is the end of a file that was just written, with
-/// at least its filters, page indexes and footer. Only the footer changes its size.
+/// Moves the bloom filters of `leaf` behind all others, and sorts the others of every `neighbours` row groups by
+/// column. `tail` is the end of a file that was just written, with at least its filters, page indexes and footer.
+/// Only the footer changes its size.
 ///
 /// # Errors
 /// If `tail` is not such an end of a file.
-pub fn gather_filters(tail: &mut Vec<u8>, leaf: usize) -> Decoded<()> {
+pub fn gather_filters(tail: &mut Vec<u8>, leaf: usize, neighbours: usize) -> Decoded<()> {
     let range = footer_within(tail)?;
     let footer = Bytes::copy_from_slice(&tail[range.clone()]);
     // The footer follows the last offset index.
-    let (mut filters, mut footer_start) = (Vec::new(), 0);
+    let (mut filters, mut footer_start, mut row_group) = (Vec::new(), 0, 0);
     walk_footer(
         &footer,
         |_| true,
@@ -37,11 +39,13 @@ pub fn gather_filters(tail: &mut Vec<u8>, leaf: usize) -> Decoded<()> {
                 footer_start = footer_start.max(chunk.offset_index.end);
                 let (range, field) = (chunk.filter.clone(), chunk.filter_field.clone());
                 filters.extend((!range.is_empty()).then_some(Filter {
-                    gathered: number == leaf,
+                    row_group,
+                    leaf: number,
                     range,
                     field,
                 }));
             }
+            row_group += 1;
         },
     )?;
     let (Some(first), Some(last)) = (filters.first(), filters.last()) else { return Ok(()) };
@@ -52,18 +56,14 @@ pub fn gather_filters(tail: &mut Vec<u8>, leaf: usize) -> Decoded<()> {
     let tail_start = tail_start.ok_or("its filters are not at its end")?;
     let local = |position: u64| (position - tail_start) as usize;
 
-    let (mut gathered, mut next) = (Vec::new(), all.start);
-    for filter in &mut filters {
-        let from = local(filter.range.start)..local(filter.range.end);
-        if filter.gathered {
-            gathered.extend_from_slice(&tail[from]);
-        } else {
-            tail.copy_within(from, local(next));
-            filter.move_to(&mut next);
-        }
+    let mut sorted: Vec<&mut Filter> = filters.iter_mut().collect();
+    sorted.sort_by_key(|filter| (filter.leaf == leaf, filter.row_group / neighbours, filter.leaf));
+    let (mut gathered, mut next) = (Vec::with_capacity((all.end - all.start) as usize), all.start);
+    for filter in sorted {
+        gathered.extend_from_slice(&tail[local(filter.range.start)..local(filter.range.end)]);
+        filter.move_to(&mut next);
     }
-    tail[local(next)..local(all.end)].copy_from_slice(&gathered);
-    filters.iter_mut().filter(|filter| filter.gathered).for_each(|filter| filter.move_to(&mut next));
+    tail[local(all.start)..local(all.end)].copy_from_slice(&gathered);
 
     let (mut changed, mut copied) = (Vec::with_capacity(footer.len()), 0);
     for filter in filters {

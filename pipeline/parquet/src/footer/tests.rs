@@ -157,7 +157,7 @@ fn gathered_filters_are_neighbours_and_the_same() {
     let mut after = before.clone();
     // The first bytes of a file may have been released.
     let mut tail = after.split_off(100);
-    gather_filters(&mut tail, 1).unwrap();
+    gather_filters(&mut tail, 1, 2).unwrap();
     after.extend(tail);
     let groups = walk(&after).1;
     assert!(groups.windows(2).all(|pair| pair[0][1].filter.end == pair[1][1].filter.start));
@@ -169,5 +169,5 @@ fn gathered_filters_are_neighbours_and_the_same() {
     }
     assert_eq!(by_library(&after, true).num_row_groups(), 3);
     let mut only_footer = before[footer_within(&before).unwrap().start..].to_vec();
-    assert!(gather_filters(&mut only_footer, 1).is_err());
+    assert!(gather_filters(&mut only_footer, 1, 2).is_err());
 }

@@ -40,11 +40,10 @@ impl Fetched {
     #[must_use]
     pub fn get(&self, range: Range<u64>) -> Option<Bytes> {
         let after = self.parts.partition_point(|(start, _)| *start <= range.start);
-        let (start, bytes) = &self.parts[..after].last()?;
-        let from = usize::try_from(range.start - start).ok()?;
-        let length = usize::try_from(range.end.checked_sub(range.start)?).ok()?;
-        let end = from.checked_add(length).filter(|&end| end <= bytes.len())?;
-        Some(bytes.slice(from..end))
+        let contains =
+            |(start, bytes): &&(u64, Bytes)| (range.start..=start + bytes.len() as u64).contains(&range.end);
+        let (start, bytes) = self.parts[..after].iter().rfind(contains)?;
+        Some(bytes.slice((range.start - start) as usize..(range.end - start) as usize))
     }
 }
 
@@ -96,5 +95,7 @@ mod tests {
         }
         assert!(fetched.get_bytes(u64::MAX, 2).is_err());
         assert!(fetched.get_read(13).is_err());
+        let overlapping = Fetched::new(100, vec![part(10, b"abcd"), part(11, b"b")]);
+        assert_eq!(overlapping.get_bytes(12, 2).unwrap(), "cd");
     }
 }

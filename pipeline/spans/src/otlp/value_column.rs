@@ -87,7 +87,7 @@ impl<'a> ValueColumn<'a> {
     }
 }
 
-/// The promoted columns of a scope with their keys. Columns without any value are left out.
+/// The promoted columns of a scope sorted by their keys. Columns without any value are left out.
 pub(crate) fn promoted(
     batch: &RecordBatch,
     scope: AttributeScope,
@@ -103,6 +103,7 @@ pub(crate) fn promoted(
             }
         }
     }
+    columns.sort_unstable_by_key(|(key, _)| *key);
     Ok(columns)
 }
 

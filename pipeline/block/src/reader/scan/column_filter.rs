@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, StringArray};
 use bytes::Bytes;
+use futures::future::{try_join, try_join_all};
 use parquet::basic::Type;
 use vivace_model::indexed_keys;
 use vivace_model::schema::FOLDED_KEY;
@@ -14,10 +15,13 @@ use vivace_parquet::{BloomFilter, BloomKey, Decoded, Fetched, dictionary_strings
 
 use super::group::Group;
 use crate::BlockError;
+use crate::directory::around;
 use crate::reader::file_source::blocking;
 
 /// The member of an attribute with its key.
 pub(super) const KEY: &str = "key";
+/// The Bloom filters of a column in neighbouring row groups are read together if they lie within this many bytes.
+const SHARED_BYTES_MAX: u64 = 256 << 10;
 
 /// Identifies a filter by column chunk and kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -113,8 +117,13 @@ impl Group {
         if missing.is_empty() {
             return Ok(filters);
         }
-        let ranges = self.checked(|| missing.iter().map(|key| self.range_of(*key)).collect())?;
-        let fetched = Arc::new(self.block.source().ranges(ranges).await?);
+        let (blooms, dictionaries): (Vec<FilterKey>, Vec<_>) =
+            missing.iter().partition(|key| key.kind == FilterKind::Bloom);
+        let ranges = self.checked(|| dictionaries.iter().map(|key| self.range_of(*key)).collect())?;
+        let blooms = try_join_all(blooms.into_iter().map(|key| self.read_bloom(key)));
+        let (mut fetched, blooms) = try_join(self.read(ranges, &self.block.file.tail), blooms).await?;
+        blooms.into_iter().for_each(|bloom| fetched.merge(bloom));
+        let fetched = Arc::new(fetched);
         let (group, bytes) = (Arc::clone(self), fetched.bytes());
         let decode = move |key| Ok((key, Arc::new(group.decode_filter(key, &fetched)?)));
         let work = move || missing.into_iter().map(decode).collect::<Decoded<Vec<_>>>();
@@ -123,6 +132,30 @@ impl Group {
             filters.insert(key, filter);
         }
         Ok(filters)
+    }
+
+    /// Reads a Bloom filter, with those of the neighbours: a search for a rare value needs them all.
+    async fn read_bloom(&self, key: FilterKey) -> Result<Fetched, BlockError> {
+        let (own, source, file) =
+            (self.checked(|| self.range_of(key))?, self.block.source(), &self.block.file);
+        let is_at_hand =
+            source.file_bytes <= source.cache.file_bytes_max || file.tail.get(own.clone()).is_some();
+        if !is_at_hand {
+            let neighbours = self.block.reader.metadata.neighbours(&source, file, self.number).await?;
+            let groups = neighbours.numbers().filter_map(|number| file.index.row_group(&neighbours, number));
+            let filters = self.checked(|| {
+                groups.map(|group| Ok(group.chunk(key.leaf)?.filter)).collect::<Decoded<Vec<_>>>()
+            })?;
+            let all = around(filters.into_iter());
+            if all.end <= source.file_bytes
+                && all.end - all.start <= SHARED_BYTES_MAX.min(source.cache.range_bytes_max)
+            {
+                let bytes = source.shared_range(all.clone(), own.end - own.start).await?;
+                let bytes = bytes.slice((own.start - all.start) as usize..(own.end - all.start) as usize);
+                return Ok(Fetched::new(source.file_bytes, vec![(own.start, bytes)]));
+            }
+        }
+        self.read(vec![own], &file.tail).await
     }
 
     fn range_of(&self, key: FilterKey) -> Decoded<Range<u64>> {

@@ -8,7 +8,9 @@ use arrow::datatypes::DataType;
 use vivace_compute::ANY_SIZE;
 use vivace_model::indexed_keys;
 use vivace_model::scan::{Condition, ScanColumn, Test};
-use vivace_model::schema::{AttributeScope, EVENTS, LARGE, LARGE_VALUE_BYTES, NAME, START_TIME, value_type};
+use vivace_model::schema::{
+    AttributeScope, EVENTS, FOLDED_KEY, LARGE, LARGE_VALUE_BYTES, NAME, START_TIME, value_type,
+};
 use vivace_parquet::{Chunk, Decoded};
 
 use super::column_filter::{ColumnFilter, ColumnFilters, FilterKey, KEY};
@@ -97,14 +99,15 @@ impl ConditionLeaf {
         let (column, (key, in_list)) = match column {
             ScanColumn::Fixed(name) => (presence(name, Presence::Maybe)?, (String::new(), Presence::No)),
             ScanColumn::Attribute(scope @ AttributeScope::Span, key) if indexed_keys::has_wildcard(key) => {
-                (group.columns_named(key, test)?, (key.clone(), group.keys(scope.overflow())?))
+                (group.columns_named(key, test)?, (key.clone(), group.keys(scope.overflow(), key)?))
             }
-            ScanColumn::Attribute(scope, key) => {
-                (presence(&scope.column(key), Presence::No)?, (key.clone(), group.keys(scope.overflow())?))
-            }
+            ScanColumn::Attribute(scope, key) => (
+                presence(&scope.column(key), Presence::No)?,
+                (key.clone(), group.keys(scope.overflow(), key)?),
+            ),
             ScanColumn::EventName => (group.member(EVENTS, NAME, test)?, (String::new(), Presence::No)),
             ScanColumn::ElementAttribute(list, key) => {
-                (group.element_values(list, test)?, (key.clone(), group.keys(list)?))
+                (group.element_values(list, test)?, (key.clone(), group.keys(list, key)?))
             }
         };
         let own = own.filter(|_| column != Presence::No);
@@ -144,10 +147,17 @@ impl ConditionLeaf {
 }
 
 impl Group {
-    /// The filter that has the attribute keys of a list.
-    fn keys(&self, list: &str) -> Decoded<Presence> {
+    /// Whether a list may have an attribute, by the bounds of its keys. That reads nothing.
+    pub(super) fn is_within_keys(&self, list: &str, key: &str) -> Decoded<bool> {
+        let Some(leaf) = self.block.member(list, KEY) else { return Ok(true) };
+        let chunk = &self.index.leaf(leaf)?.chunk;
+        Ok(indexed_keys::has_wildcard(key) || text_within(chunk, key) || text_within(chunk, FOLDED_KEY))
+    }
+
+    /// Whether a list may have an attribute, or the filter of its keys.
+    fn keys(&self, list: &str, key: &str) -> Decoded<Presence> {
         Ok(match self.block.member(list, KEY) {
-            Some(leaf) if self.has_value(leaf)? => {
+            Some(leaf) if self.has_value(leaf)? && self.is_within_keys(list, key)? => {
                 self.dictionary(leaf)?.map_or(Presence::Maybe, Presence::Lookup)
             }
             _ => Presence::No,

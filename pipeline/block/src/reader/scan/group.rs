@@ -3,8 +3,9 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use parking_lot::Mutex;
 use vivace_parquet::{Decoded, Fetched, RowGroup};
 
 use super::Block;
@@ -20,6 +21,8 @@ pub(super) struct LastUsed {
     neighbours: Option<Neighbours>,
     /// With their numbers, newest first.
     decoded: VecDeque<(usize, Arc<RowGroup>)>,
+    /// Those that are in use, with their numbers.
+    alive: Vec<(usize, Weak<Group>)>,
 }
 
 /// A row group with its metadata and page indexes.
@@ -28,9 +31,16 @@ pub(super) struct Group {
     pub(super) block: Arc<Block>,
     pub(super) number: usize,
     pub(super) index: Arc<RowGroup>,
+    /// Pages that were read ahead.
+    prefetched: Mutex<Vec<Fetched>>,
 }
 
 impl LastUsed {
+    fn alive(&mut self, number: usize) -> Option<Arc<Group>> {
+        self.alive.retain(|(_, group)| group.strong_count() > 0);
+        self.alive.iter().find(|(own, _)| *own == number)?.1.upgrade()
+    }
+
     /// None if it has to be read.
     fn row_group(&mut self, block: &Block, number: usize) -> Option<Arc<RowGroup>> {
         if let Some((_, group)) = self.decoded.iter().find(|(own, _)| *own == number) {
@@ -46,6 +56,9 @@ impl LastUsed {
 impl Group {
     /// Reads the metadata and page indexes, unless they are in memory.
     pub(super) async fn load(block: &Arc<Block>, number: usize) -> Result<Arc<Self>, BlockError> {
+        if let Some(group) = block.last_used.lock().alive(number) {
+            return Ok(group);
+        }
         let known = block.last_used.lock().row_group(block, number);
         let index = match known {
             Some(index) => index,
@@ -57,7 +70,9 @@ impl Group {
                 last_used.row_group(block, number).expect("the caller names a row group of the block")
             }
         };
-        Ok(Arc::new(Self { block: Arc::clone(block), number, index }))
+        let group = Arc::new(Self { block: Arc::clone(block), number, index, prefetched: Mutex::default() });
+        block.last_used.lock().alive.push((number, Arc::downgrade(&group)));
+        Ok(group)
     }
 
     /// Runs a step that decodes only metadata. What it cannot decode is damaged.
@@ -101,7 +116,46 @@ impl Group {
         leaves: impl IntoIterator<Item = usize>,
         rows: &[Range<usize>],
     ) -> Result<Arc<Fetched>, BlockError> {
-        let ranges = self.checked(|| Ok(self.index.ranges(leaves, rows)?))?;
-        self.block.source().ranges(ranges).await.map(Arc::new)
+        self.read(self.ranges(leaves.into_iter().collect(), rows)?, &Fetched::default()).await.map(Arc::new)
+    }
+
+    /// Where the pages of leaves for these rows are in the file.
+    pub(super) fn ranges(
+        &self,
+        leaves: Vec<usize>,
+        rows: &[Range<usize>],
+    ) -> Result<Vec<Range<u64>>, BlockError> {
+        self.checked(|| Ok(self.index.ranges(leaves, rows)?))
+    }
+
+    /// Reads ranges that do not overlap. Those that were read ahead, or that `known` has, are not read again.
+    pub(super) async fn read(
+        &self,
+        mut ranges: Vec<Range<u64>>,
+        known: &Fetched,
+    ) -> Result<Fetched, BlockError> {
+        let in_memory = self.take_known(&mut ranges, known);
+        let mut fetched = self.block.source().ranges(ranges).await?;
+        fetched.merge(in_memory);
+        Ok(fetched)
+    }
+
+    /// Reads ranges, and keeps them for later reads.
+    pub(super) async fn prefetch(&self, mut ranges: Vec<Range<u64>>) -> Result<(), BlockError> {
+        self.take_known(&mut ranges, &Fetched::default());
+        let fetched = self.block.source().ranges(ranges).await?;
+        self.prefetched.lock().push(fetched);
+        Ok(())
+    }
+
+    /// Removes the ranges that are in memory, and returns their bytes.
+    fn take_known(&self, ranges: &mut Vec<Range<u64>>, known: &Fetched) -> Fetched {
+        let (prefetched, mut parts) = (self.prefetched.lock(), Vec::new());
+        ranges.retain(|range| !range.is_empty());
+        ranges.retain(|range| {
+            let found = prefetched.iter().chain([known]).find_map(|fetched| fetched.get(range.clone()));
+            found.map(|bytes| parts.push((range.start, bytes))).is_none()
+        });
+        Fetched::new(self.block.file_bytes, parts)
     }
 }

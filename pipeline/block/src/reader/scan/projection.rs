@@ -7,12 +7,20 @@ use vivace_model::scan::Projection;
 use vivace_model::schema::{AttributeScope, EVENTS, FOLDED_KEY, LINKS};
 use vivace_parquet::Decoded;
 
+use super::Block;
 use super::column_filter::{ColumnFilter, FilterKey, KEY};
 use super::group::Group;
 use crate::BlockError;
 
 /// Bytes of a value or dictionary key, with its validity.
-const VALUE_BYTES: usize = 8;
+pub(super) const VALUE_BYTES: usize = 8;
+
+/// Numbers of the fixed columns and attribute columns of a projection.
+pub(super) fn named_columns(block: &Block, projection: &Projection) -> Vec<usize> {
+    let attributes = block.attributes().filter(|(_, scope, key)| projection.includes(*scope, key));
+    let fixed = projection.fixed.iter().filter_map(|name| block.column(name));
+    fixed.chain(attributes.map(|(column, ..)| column)).collect()
+}
 
 /// Numbers of the columns to read, ascending. Leaves out attributes without a value in the pages of these rows, and
 /// overflow lists without any of the keys.
@@ -32,7 +40,11 @@ pub(super) async fn needed_columns(
     let mut lookups = Vec::new();
     for scope in AttributeScope::ALL.into_iter().filter(|scope| needs_overflow(projection, *scope)) {
         let Some(list) = block.column(scope.overflow()) else { continue };
-        if !any_value(list)? {
+        let mut may_have = projection.scopes.contains(&scope);
+        for key in keys_of(projection, scope) {
+            may_have |= group.checked(|| group.is_within_keys(scope.overflow(), key))?;
+        }
+        if !may_have || !any_value(list)? {
             continue;
         }
         match group.checked(|| keys(group, scope.overflow()))? {
@@ -54,9 +66,9 @@ pub(super) async fn needed_columns(
     Ok(needed)
 }
 
-/// Approximate memory for reading the columns: fetched bytes, decompressed pages, and arrays. Lists of attributes count
-/// with all of their keys.
-pub(super) fn bytes(group: &Group, projection: &Projection) -> Decoded<usize> {
+/// Approximate memory for reading the columns: fetched bytes, decompressed pages, and arrays with `value_bytes` for
+/// each row. Lists of attributes count with all of their keys.
+pub(super) fn bytes(group: &Group, projection: &Projection, value_bytes: usize) -> Decoded<usize> {
     let is_needed = |name: &str| {
         projection.fixed.contains(name)
             || AttributeScope::parse_column(name).is_some_and(|(scope, key)| projection.includes(scope, key))
@@ -71,7 +83,7 @@ pub(super) fn bytes(group: &Group, projection: &Projection) -> Decoded<usize> {
             let chunk = &group.index.leaf(leaf)?.chunk;
             let stored = usize::try_from(chunk.range.end - chunk.range.start + chunk.uncompressed_bytes)?;
             bytes =
-                bytes.saturating_add(stored).saturating_add(group.index.rows().saturating_mul(VALUE_BYTES));
+                bytes.saturating_add(stored).saturating_add(group.index.rows().saturating_mul(value_bytes));
         }
     }
     Ok(bytes)

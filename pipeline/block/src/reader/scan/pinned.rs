@@ -1,0 +1,71 @@
+//! A row group that a search takes several steps with. Its metadata, and the bytes that were read ahead for these
+//! steps, stay in memory whatever caches evict.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use futures::future::{BoxFuture, try_join, try_join_all};
+use vivace_model::scan::Projection;
+
+use super::elements::{Unneeded, unneeded};
+use super::group::Group;
+use super::{BlockScan, projection};
+use crate::BlockError;
+
+/// While this lives, the methods of [`BlockScan`] use what it keeps of the row group.
+#[derive(Clone, Debug)]
+pub struct PinnedGroup(Arc<Group>);
+
+impl BlockScan {
+    /// Loads the metadata of a row group.
+    ///
+    /// # Errors
+    /// See [`Self::may_contain`].
+    pub fn pin(&self, group: usize) -> BoxFuture<'_, Result<PinnedGroup, BlockError>> {
+        Box::pin(async move { Group::load(&self.block, group).await.map(PinnedGroup) })
+    }
+}
+
+impl PinnedGroup {
+    /// The bytes of the columns' pages, compressed and decompressed.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`].
+    pub fn stored_bytes(&self, projection: &Projection) -> Result<usize, BlockError> {
+        self.0.checked(|| projection::bytes(&self.0, projection, 0))
+    }
+
+    /// Reads the bytes of several projections together, for some rows or all, and if asked for all trace ids.
+    ///
+    /// # Errors
+    /// See [`BlockScan::may_contain`].
+    pub fn prefetch<'a>(
+        &'a self,
+        projections: &'a [&'a Projection],
+        with_trace_ids: bool,
+        rows: Option<&'a [Range<usize>]>,
+    ) -> BoxFuture<'a, Result<(), BlockError>> {
+        Box::pin(async move {
+            let (group, block, all) = (&self.0, &self.0.block, self.0.all_rows());
+            let rows = rows.unwrap_or(&all);
+            let columns = projections.iter().flat_map(|columns| projection::named_columns(block, columns));
+            let flat = columns.map(|column| block.leaves(column)).filter(|leaves| leaves.len() == 1);
+            let mut ranges = group.ranges(flat.flatten().collect(), rows)?;
+            if with_trace_ids {
+                ranges.extend(group.ranges(vec![block.file.index.trace_id_leaf], &all)?);
+            }
+            // The dictionaries of keys say which lists are needed. Mostly none is.
+            let leaves = try_join_all(projections.iter().map(|columns| self.leaves(columns, rows)));
+            let ((), leaves) = try_join(group.prefetch(ranges), leaves).await?;
+            group.prefetch(group.ranges(leaves.concat(), rows)?).await
+        })
+    }
+
+    /// The leaves that a read of the projection begins with.
+    async fn leaves(&self, projection: &Projection, rows: &[Range<usize>]) -> Result<Vec<usize>, BlockError> {
+        let needed = projection::needed_columns(&self.0, projection, rows);
+        let (columns, Unneeded { leaves, large }) = try_join(needed, unneeded(&self.0, projection)).await?;
+        let all = columns.into_iter().flat_map(|column| self.0.block.leaves(column));
+        Ok(all.filter(|leaf| !leaves.contains(leaf) && !large.contains(leaf)).collect())
+    }
+}
