@@ -73,6 +73,7 @@ impl QueryPath {
             blocks: Arc::new(blocks),
             log: Arc::clone(&log),
             spans_topic: world.topics.spans.clone(),
+            is_remote: true,
             owners_topic: world.topics.owners.clone(),
             recent,
             memory: Governor::unlimited(),

@@ -131,6 +131,14 @@ impl<T> FairQueue<T> {
         Some((context, work))
     }
 
+    /// Changes the number of slots that running work takes. It begins and ends with one.
+    pub(crate) fn resize(&mut self, context: &TenantContext, from: usize, to: usize) {
+        self.running = self.running - from + to;
+        if let Some(tenant) = self.tenants.get_mut(context.tenant()) {
+            tenant.running = tenant.running - from + to;
+        }
+    }
+
     /// Whether the query has not used much yet.
     pub(crate) fn is_short(&self, context: &TenantContext) -> bool {
         let query =

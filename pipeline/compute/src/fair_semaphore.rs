@@ -16,8 +16,14 @@ const NONE_IS_SHORT: u64 = 0;
 /// A limited number of permits. Clones share them. While all are taken, other tenants get as many again at most.
 #[derive(Clone, Debug)]
 pub struct FairSemaphore {
-    queue: Arc<Mutex<FairQueue<oneshot::Sender<FairPermit>>>>,
+    queue: Arc<Mutex<FairQueue<Waiter>>>,
     waiting_max: usize,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    permits: usize,
+    granted: oneshot::Sender<FairPermit>,
 }
 
 /// The queue of waiters is full.
@@ -30,6 +36,7 @@ pub struct QueueFull;
 pub struct FairPermit {
     semaphore: FairSemaphore,
     context: TenantContext,
+    permits: usize,
     cost: u64,
 }
 
@@ -62,9 +69,21 @@ impl FairSemaphore {
     /// # Errors
     /// As [`Self::acquire`].
     pub async fn acquire_within(&self, tenant_max: usize, cost: u64) -> Result<FairPermit, QueueFull> {
+        self.wait(1, tenant_max, cost).await
+    }
+
+    /// As [`Self::acquire`], for several permits. It takes them as soon as one is free, so that it cannot starve.
+    ///
+    /// # Errors
+    /// As [`Self::acquire`].
+    pub async fn acquire_many(&self, permits: usize, cost: u64) -> Result<FairPermit, QueueFull> {
+        self.wait(permits.max(1), usize::MAX, cost).await
+    }
+
+    async fn wait(&self, permits: usize, tenant_max: usize, cost: u64) -> Result<FairPermit, QueueFull> {
         let context = TenantContext::current();
         let (granted, permit) = oneshot::channel();
-        let number = self.queue.lock().push(context.clone(), tenant_max, granted);
+        let number = self.queue.lock().push(context.clone(), tenant_max, Waiter { permits, granted });
         let _entry = QueueEntry { semaphore: self, context, number };
         self.serve();
         self.shed();
@@ -89,10 +108,12 @@ impl FairSemaphore {
     /// Gives out all permits that are free.
     fn serve(&self) {
         loop {
-            let next = self.queue.lock().begin();
-            let Some((context, granted)) = next else { return };
+            let mut queue = self.queue.lock();
+            let Some((context, Waiter { permits, granted })) = queue.begin() else { return };
+            queue.resize(&context, 1, permits);
+            drop(queue);
             // If the caller is gone, the permit ends here.
-            drop(granted.send(FairPermit { semaphore: self.clone(), context, cost: 0 }));
+            drop(granted.send(FairPermit { semaphore: self.clone(), context, permits, cost: 0 }));
         }
     }
 
@@ -114,7 +135,10 @@ impl FairPermit {
 
 impl Drop for FairPermit {
     fn drop(&mut self) {
-        self.semaphore.queue.lock().end(&self.context, self.cost);
+        let mut queue = self.semaphore.queue.lock();
+        queue.resize(&self.context, self.permits, 1);
+        queue.end(&self.context, self.cost);
+        drop(queue);
         self.semaphore.serve();
     }
 }

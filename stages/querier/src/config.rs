@@ -9,20 +9,20 @@ settings! {
     pub struct Config: "VIVACE_QUERIER_" {
         /// Jobs that run at the same time; of several tenants there may be twice as many.
         #[unit = "jobs"]
-        jobs_max: usize = 32,
+        jobs_max: usize = 64,
         /// Jobs that wait for their turn; more are refused, first those of the tenant with most.
         #[unit = "jobs"]
         jobs_waiting_max: usize = 512,
         /// Spans in the answer of one job, as OTLP bytes. A larger answer is truncated and marked as such.
         job_bytes_max: ByteSize = ByteSize::mib(128),
-        /// Blocks that one job reads at the same time.
+        /// Blocks that one job reads at the same time. A search of a bucket opens four times as many.
         #[unit = "blocks"]
         blocks_concurrent_max: usize = 8,
-        /// Row groups, or batches of recent data, that all searches together read at the same time: each takes some
-        /// megabytes and a core. Of several tenants there may be twice as many.
+        /// Row groups that all searches together read at the same time, with 16 MiB for each. Up to 32 smaller reads
+        /// of a bucket share that memory. Of several tenants there may be twice as many.
         #[unit = "row groups"]
         search_pieces_max: usize = 8,
-        /// Row groups, or batches of recent data, that one job reads at the same time.
+        /// Row groups that one job reads of a folder at the same time. Of a bucket it reads up to eight times as many.
         #[unit = "row groups"]
         search_job_pieces_max: usize = 4,
         /// For searches that need full traces: rows of fragmented traces that are assembled at once. A trace that alone

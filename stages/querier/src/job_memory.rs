@@ -8,16 +8,17 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use vivace_compute::{FairPermit, FairSemaphore};
+use vivace_compute::FairPermit;
 use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
 use vivace_spans::Footprint;
 
 use crate::JobError;
+use crate::read_budget::ReadBudget;
 
 /// Groups are in memory twice while the answer is encoded.
 const COPIES: usize = 2;
 /// The smallest reservation for a read.
-const READ_BYTES_MIN: usize = 1 << 20;
+const READ_BYTES_MIN: usize = 128 << 10;
 /// One read reserves at most one N-th of the memory for all reads, however wide its columns are.
 const READ_ONE_IN: usize = 3;
 /// How long a read waits for memory.
@@ -58,12 +59,8 @@ impl JobMemory {
     }
 
     /// Waits for the permit to scan a unit, then for memory to read about `bytes` of it.
-    pub(crate) async fn scan_permit(
-        &self,
-        semaphore: &FairSemaphore,
-        bytes: usize,
-    ) -> Result<ScanPermit, JobError> {
-        let permit = semaphore.acquire(bytes as u64).await.map_err(|_| JobError::Busy)?;
+    pub(crate) async fn scan_permit(&self, reads: &ReadBudget, bytes: usize) -> Result<ScanPermit, JobError> {
+        let permit = reads.acquire(bytes).await?;
         let memory = reserve_read(&self.governor, bytes).await?;
         Ok(ScanPermit { _permit: Some(permit), read: Mutex::new((memory, Footprint::default())) })
     }

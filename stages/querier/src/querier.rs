@@ -33,6 +33,8 @@ use crate::{Config, JobError, Metrics, RecentServices, costs, fail_points};
 pub struct Dependencies {
     /// Reads blocks.
     pub blocks: Arc<BlockReader>,
+    /// Whether the blocks are in a bucket, not in a local folder.
+    pub is_remote: bool,
     /// For the announcements of owners, and for recent data of partitions without an owner.
     pub log: SharedLog,
     /// Topic of spans.
@@ -107,7 +109,12 @@ impl Querier {
                 config.clone(),
                 Arc::clone(&dependencies.memory),
             ),
-            search_jobs: SearchJobRunner::new(dependencies.blocks, config.clone(), dependencies.memory),
+            search_jobs: SearchJobRunner::new(
+                dependencies.blocks,
+                config.clone(),
+                dependencies.memory,
+                dependencies.is_remote,
+            ),
             recent,
             metrics: dependencies.metrics,
             semaphore: FairSemaphore::new(config.jobs_max, config.jobs_waiting_max),

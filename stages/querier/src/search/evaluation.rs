@@ -1,34 +1,32 @@
 //! Evaluates a search on scan units in the steps that vivace-traceql names: selects spans by the filter columns, reads
 //! the output columns of those that the collector needs, and adds them.
-//! Owns: concurrency, and the order in which results are collected.
+//! Owns: the steps of one unit. `schedule` runs those of many at the same time, and `prefetch` saves round trips.
 //! Does not own: which units are searched, and what is collected of them (vivace-traceql).
 //! Guarantee: results are collected in the order of the units, so that the same job always gives the same answer.
+
+mod exemplars;
+mod prefetch;
+mod schedule;
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use futures::future::BoxFuture;
-use futures::{StreamExt, TryStreamExt, stream, try_join};
 use parking_lot::Mutex;
-use tokio::sync::mpsc;
 use vivace_block::merge_ranges;
-use vivace_compute::{ANY_SIZE, FairSemaphore};
+use vivace_compute::ANY_SIZE;
 use vivace_model::UnixNanos;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::TRACE_ID;
 use vivace_proto::internal::SearchJobMetrics;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::{
-    Batch, Collector, EvalError, NeededRows, PlanKind, ScanPlan, Selected, Spans, TraceOrder,
-};
+use vivace_traceql::{Batch, Collector, EvalError, NeededRows, PlanKind, ScanPlan, Selected, Spans};
 
 use super::filter_batch::{FilterBatch, runs_of_traces};
-use super::read_ahead::ReadAhead;
-use super::scan_unit::ScanUnit;
+use super::scan_unit::{PinnedUnit, ScanUnit};
 use crate::compute::{bytes_of, compute_over};
 use crate::job_memory::{JobMemory, ScanPermit};
-use crate::panics::catch_panics;
+use crate::read_budget::ReadBudget;
 use crate::{Config, JobError};
 
 /// If more than one in N rows of a unit are needed, all of them are read.
@@ -60,7 +58,7 @@ pub(super) struct Evaluation {
     plan: Arc<ScanPlan>,
     state: Mutex<State>,
     /// Limits the units that all jobs together read at the same time.
-    semaphore: FairSemaphore,
+    reads: ReadBudget,
     /// Units that this job reads at the same time.
     pub(super) concurrent: usize,
     /// Rows of fragmented traces that are assembled at once, unless one trace has more.
@@ -78,21 +76,15 @@ struct State {
     searched: Vec<SearchedUnit>,
     /// Some spans were skipped because they are too old.
     too_old: bool,
+    exemplar_batches: Vec<exemplars::ExemplarBatch>,
 }
 
 /// The spans of a unit that match.
 struct Selection {
     filter: Arc<FilterBatch>,
     selected: Vec<Selected>,
+    pinned: PinnedUnit,
     permit: Arc<ScanPermit>,
-}
-
-/// A unit whose filter was evaluated.
-struct Step {
-    /// The unit is skipped if this start is too old.
-    latest_start: Option<UnixNanos>,
-    /// None if no span matches.
-    selection: Option<Selection>,
 }
 
 impl State {
@@ -118,15 +110,15 @@ impl Task {
 impl Evaluation {
     pub(super) fn new(
         plan: &Arc<ScanPlan>,
-        semaphore: &FairSemaphore,
+        reads: &ReadBudget,
         config: &Config,
         memory: &Arc<JobMemory>,
     ) -> Arc<Self> {
         Arc::new(Self {
             plan: Arc::clone(plan),
             state: Mutex::default(),
-            semaphore: semaphore.clone(),
-            concurrent: config.search_job_pieces_max,
+            reads: reads.clone(),
+            concurrent: reads.job_width(),
             rows_max: config.search_rows_max,
             output_columns: plan.output_columns_to_read(),
             memory: Arc::clone(memory),
@@ -139,19 +131,7 @@ impl Evaluation {
 
     /// Waits for the permit to read about `bytes` of a unit.
     pub(super) async fn permit(&self, bytes: usize) -> Result<Arc<ScanPermit>, JobError> {
-        Ok(Arc::new(self.memory.scan_permit(&self.semaphore, bytes).await?))
-    }
-
-    /// Waits for the permit to read the filter and output columns of a unit.
-    async fn permit_of(&self, task: &Task) -> Result<Arc<ScanPermit>, JobError> {
-        if task.unit.is_recent() {
-            return Ok(Arc::new(self.memory.without_read()));
-        }
-        let rows = task.sparse.then(|| task.unit.rows() / SPARSE_ONE_IN);
-        let bytes = |projection| task.unit.read_bytes(projection, rows);
-        // Output columns that are not read again are copied from the filter columns.
-        let output_bytes = bytes(self.plan.output_columns()).await?;
-        self.permit(bytes(self.filter_columns(&task.unit)).await?.saturating_add(output_bytes)).await
+        Ok(Arc::new(self.memory.scan_permit(&self.reads, bytes).await?))
     }
 
     fn filter_columns(&self, unit: &ScanUnit) -> &Projection {
@@ -182,94 +162,12 @@ impl Evaluation {
         });
     }
 
-    /// Searches all units in order. Reads of blocks are counted by `Block::count`.
-    pub(super) fn run(
-        self: &Arc<Self>,
-        mut collector: Collector,
-        tasks: Vec<Task>,
-    ) -> BoxFuture<'_, Result<Collector, JobError>> {
-        Box::pin(async move {
-            let is_gradual = matches!(self.plan.kind(), PlanKind::Traces { order: TraceOrder::Newest, .. });
-            // One unit is collected while the next waits and others are read. The channel has room for all of them: if
-            // sending waited, reads would stand still, and the collector may wait for metadata that one of them loads.
-            let ahead_max = self.concurrent.min(tasks.len()) + 2;
-            let ahead = Arc::new(ReadAhead::new(is_gradual, ahead_max));
-            let (sender, mut receiver) = mpsc::channel(ahead_max);
-            let select = async {
-                // Permits are acquired in the order of the units: a unit with a permit never waits for one without.
-                let (permits, work, ahead) = (Arc::clone(self), Arc::clone(self), Arc::clone(&ahead));
-                let admit = move |task| Arc::clone(&permits).admit(task, Arc::clone(&ahead));
-                let admitted = stream::iter(tasks).map(Ok).try_filter_map(admit);
-                let steps =
-                    admitted.map_ok(move |(task, permit)| Arc::clone(&work).select_caught(task, permit));
-                let sender = sender;
-                let mut steps = steps.try_buffered(self.concurrent).boxed();
-                while let Some(step) = steps.try_next().await? {
-                    if sender.send(step).await.is_err() {
-                        break;
-                    }
-                }
-                Ok(())
-            };
-            let collect = async {
-                while let Some(Step { latest_start, selection }) = receiver.recv().await {
-                    // The unit may have been read ahead, under an earlier horizon.
-                    let too_old = latest_start.is_some_and(|start| self.too_old(start));
-                    match selection {
-                        Some(selection) if too_old => {
-                            self.record_searched(selection.filter.unit.clone(), Vec::new(), true)
-                        }
-                        Some(selection) => {
-                            let unit = selection.filter.unit.clone();
-                            // Boxed, because the future is large.
-                            let collect = Box::pin(self.collect(collector, selection));
-                            collector = catch_panics(|| unit.name(), collect).await?;
-                        }
-                        None => {}
-                    }
-                    ahead.collected();
-                }
-                Ok(collector)
-            };
-            try_join!(select, collect).map(|((), collector)| collector)
-        })
-    }
-
-    /// Waits until the unit may be read. None if its times rule it out; that reads nothing.
-    async fn admit(
-        self: Arc<Self>,
-        task: Task,
-        ahead: Arc<ReadAhead>,
-    ) -> Result<Option<(Task, Arc<ScanPermit>)>, JobError> {
-        let (unit, range) = (&task.unit, self.plan.range());
-        let in_range = if self.plan.kind().goes_by_start() {
-            unit.may_start_in(range)
-        } else {
-            unit.may_run_during(range)
-        };
-        let mut is_skipped = task.prune && !in_range;
-        if !is_skipped {
-            ahead.room().await;
-            if task.prune && self.state.lock().is_before_horizon(unit.latest_start()) {
-                // A unit that is being read may move the horizon back, by an earlier fragment of a found trace.
-                ahead.drained().await;
-                is_skipped = self.too_old(unit.latest_start());
-            }
-        }
-        if is_skipped {
-            self.record_searched(task.unit, Vec::new(), false);
-            return Ok(None);
-        }
-        ahead.begin();
-        let permit = self.permit_of(&task).await?;
-        Ok(Some((task, permit)))
-    }
-
     /// The result, the metrics, and the units that were searched, in order.
     pub(super) async fn finish(
         self: Arc<Self>,
         collector: Collector,
     ) -> Result<(Found, SearchJobMetrics, Vec<SearchedUnit>), JobError> {
+        let collector = Box::pin(self.complete_exemplars(collector)).await?;
         let this = Arc::into_inner(self).expect("all steps have ended");
         let State { metrics, searched, too_old, .. } = this.state.into_inner();
         let (budget, bytes) = (this.plan.budget(), collector.bytes());
@@ -289,30 +187,21 @@ impl Evaluation {
         too_old
     }
 
-    async fn select_caught(self: Arc<Self>, task: Task, permit: Arc<ScanPermit>) -> Result<Step, JobError> {
-        let unit = task.unit.clone();
-        let latest_start = task.prune.then(|| unit.latest_start());
-        Ok(Step { latest_start, selection: catch_panics(|| unit.name(), self.select(task, permit)).await? })
-    }
-
-    /// Selects the spans that match. None if there are none.
+    /// Selects the spans that match, in the rows of some pages or of all. None if there are none.
     async fn select(
-        self: Arc<Self>,
+        &self,
         task: Task,
+        pages: Option<Vec<Range<usize>>>,
+        pinned: PinnedUnit,
         permit: Arc<ScanPermit>,
     ) -> Result<Option<Selection>, JobError> {
-        let pages = if task.prune { task.unit.candidate_rows(self.plan.condition()).await? } else { None };
-        if pages.as_ref().is_some_and(Vec::is_empty) {
-            self.record_searched(task.unit, Vec::new(), false);
-            return Ok(None);
-        }
         if pages.is_some() && !self.goes_by_trace(&task) {
-            match self.select_in(task.clone(), pages, Arc::clone(&permit)).await? {
+            match self.select_in(task.clone(), pages, pinned.clone(), Arc::clone(&permit)).await? {
                 Some(cut) if cut.has_cut_off_trace() => self.count(|metrics| cut.filter.uncount(metrics)),
                 selection => return Ok(selection),
             }
         }
-        self.select_in(task, None, permit).await
+        self.select_in(task, None, pinned, permit).await
     }
 
     /// Whether selecting needs trace ids and all rows of each trace. A search for single spans needs neither.
@@ -325,15 +214,22 @@ impl Evaluation {
         &self,
         task: Task,
         pages: Option<Vec<Range<usize>>>,
+        pinned: PinnedUnit,
         permit: Arc<ScanPermit>,
     ) -> Result<Option<Selection>, JobError> {
         let by_trace = self.goes_by_trace(&task);
         let Task { unit, traces, sparse, .. } = task;
+        if !sparse {
+            self.prefetch_filter(&unit, &pinned, by_trace, pages.as_deref()).await?;
+        }
         let all = if by_trace { Some(unit.runs().await?) } else { None };
         let only = all.as_ref().zip(traces.as_ref()).filter(|_| sparse);
         let read = only
             .map(|(all, traces)| merge_ranges(traces.iter().map(|trace| all.rows_of(*trace as usize))))
             .or(pages);
+        if sparse {
+            self.prefetch_traces(&unit, &pinned, read.as_deref()).await?;
+        }
         let columns = unit.read(self.filter_columns(&unit), read.as_deref(), &permit).await?;
         match &all {
             Some(all) => self.count_inspected(all, traces.as_deref()),
@@ -358,24 +254,20 @@ impl Evaluation {
             self.record_searched(filter.unit, Vec::new(), true);
             return Ok(None);
         }
-        if !by_trace && self.collects_trace_ids() {
+        if !by_trace && self.plan.output_columns().fixed.contains(TRACE_ID) {
             let runs = filter.read_runs().await?;
             self.count(|metrics| metrics.traces_inspected += runs.len() as u64);
             if matches!(self.plan.kind(), PlanKind::Traces { .. }) {
                 selected.iter_mut().for_each(|selected| selected.group_by_trace(runs));
             }
         }
-        Ok(Some(Selection { filter: Arc::new(filter), selected, permit }))
-    }
-
-    /// Whether results name traces, as lists and exemplars do.
-    fn collects_trace_ids(&self) -> bool {
-        self.plan.output_columns().fixed.contains(TRACE_ID) || !self.plan.exemplar_columns().fixed.is_empty()
+        self.prefetch_output(&filter, &selected, &pinned).await?;
+        Ok(Some(Selection { filter: Arc::new(filter), selected, pinned, permit }))
     }
 
     /// Collects the selected spans of a unit.
     async fn collect(&self, collector: Collector, selection: Selection) -> Result<Collector, JobError> {
-        let Selection { filter, selected, permit } = selection;
+        let Selection { filter, selected, pinned: _pinned, permit } = selection;
         let to_read = self.output_columns.as_ref().filter(|_| !filter.unit.is_recent());
         let (has_output, batch) = (to_read.is_none(), Arc::clone(&filter));
         let choose_rows = move |plan: &ScanPlan, collector: &mut Collector| {
@@ -391,10 +283,7 @@ impl Evaluation {
         if let Some(columns) = to_read.filter(|_| !rows.numbers().is_empty()) {
             collector = self.read_and_add(collector, &filter, rows, columns, &permit).await?;
         }
-        let exemplar_rows = collector.exemplar_rows();
-        if !exemplar_rows.is_empty() {
-            collector.add_exemplars(&filter.read(self.plan.exemplar_columns(), &exemplar_rows).await?)?;
-        }
+        self.defer_exemplars(&mut collector, &filter);
         self.record_searched(filter.unit.clone(), returned, true);
         Ok(collector)
     }

@@ -85,7 +85,7 @@ fn runs_of_rows<'a>(
 }
 
 /// Converts rows of the batch to ranges of rows of the unit; `read` are the rows that the batch has.
-fn rows_in_unit(rows: &[u32], read: Option<&[Range<usize>]>) -> Vec<Range<usize>> {
+pub(super) fn rows_in_unit(rows: &[u32], read: Option<&[Range<usize>]>) -> Vec<Range<usize>> {
     match read {
         None if rows
             .first()

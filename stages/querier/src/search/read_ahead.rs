@@ -3,15 +3,22 @@
 
 use tokio::sync::watch;
 
+use crate::read_budget::{ReadBudget, Scanning};
+
 /// One more unit is read ahead after this many were collected.
 const GROWTH_ONE_IN: usize = 2;
+/// Of a bucket, this many more are read ahead after one without a match: the search is for something rare.
+const GROWTH_AFTER_MISS: usize = 8;
+/// Units that are read already: one is collected while the next waits.
+const COLLECTING: usize = 2;
 
 /// Counts the units of a search.
 #[derive(Debug)]
 pub(super) struct ReadAhead {
     /// Whether read-ahead starts at one unit and grows, because the first units may be enough.
     is_gradual: bool,
-    ahead_max: usize,
+    is_remote: bool,
+    scanning: Scanning,
     counts: watch::Sender<Counts>,
 }
 
@@ -20,17 +27,27 @@ struct Counts {
     /// Units that were started and are not collected yet.
     ahead: usize,
     collected: usize,
+    /// Collected units of a bucket that had no match.
+    missed: usize,
 }
 
 impl ReadAhead {
-    pub(super) fn new(is_gradual: bool, ahead_max: usize) -> Self {
-        Self { is_gradual, ahead_max, counts: watch::Sender::default() }
+    pub(super) fn new(is_gradual: bool, reads: &ReadBudget) -> Self {
+        Self {
+            is_gradual,
+            is_remote: reads.is_remote(),
+            scanning: reads.scanning(),
+            counts: watch::Sender::default(),
+        }
     }
 
     /// Waits until another unit may begin.
     pub(super) async fn room(&self) {
-        let may_grow = |counts: &Counts| !self.is_gradual || counts.ahead <= counts.collected / GROWTH_ONE_IN;
-        self.until(|counts| counts.ahead < self.ahead_max && may_grow(counts)).await;
+        let may_grow = |counts: &Counts| {
+            !self.is_gradual
+                || counts.ahead <= counts.collected / GROWTH_ONE_IN + counts.missed * GROWTH_AFTER_MISS
+        };
+        self.until(|counts| counts.ahead < self.scanning.width() + COLLECTING && may_grow(counts)).await;
     }
 
     /// Waits until all units that began are collected.
@@ -42,10 +59,11 @@ impl ReadAhead {
         self.counts.send_modify(|counts| counts.ahead += 1);
     }
 
-    pub(super) fn collected(&self) {
+    pub(super) fn collected(&self, is_miss: bool) {
         self.counts.send_modify(|counts| {
             counts.ahead -= 1;
             counts.collected += 1;
+            counts.missed += usize::from(self.is_remote && is_miss);
         });
     }
 

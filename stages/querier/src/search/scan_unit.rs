@@ -11,7 +11,7 @@ use std::time::Duration;
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use futures::{StreamExt, TryStreamExt, stream};
-use vivace_block::{BlockError, BlockReader, BlockScan};
+use vivace_block::{BlockError, BlockReader, BlockScan, PinnedGroup};
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Condition, Projection, TimeRange, TraceRuns};
 use vivace_model::{UnixNanos, WorkBudget};
@@ -45,6 +45,29 @@ pub(crate) enum ScanUnit {
     RowGroup(Arc<Block>, usize),
     /// Recent data.
     Recent(RecordBatch, Arc<TraceRuns>),
+}
+
+/// Keeps the metadata of a row group in memory, and the bytes that were read ahead. Recent data needs neither.
+#[derive(Clone, Debug)]
+pub(super) struct PinnedUnit(Option<(Arc<Block>, PinnedGroup)>);
+
+impl PinnedUnit {
+    /// The bytes of the columns' pages, compressed and decompressed.
+    pub(super) fn stored_bytes(&self, projection: &Projection) -> Result<usize, JobError> {
+        let Some((block, group)) = &self.0 else { return Ok(0) };
+        group.stored_bytes(projection).map_err(|error| block.failed(error))
+    }
+
+    /// Reads the bytes of several projections together, for some rows or all, and if asked for all trace ids.
+    pub(super) async fn prefetch(
+        &self,
+        projections: &[&Projection],
+        with_trace_ids: bool,
+        rows: Option<&[Range<usize>]>,
+    ) -> Result<(), JobError> {
+        let Some((block, group)) = &self.0 else { return Ok(()) };
+        group.prefetch(projections, with_trace_ids, rows).await.map_err(|error| block.failed(error))
+    }
 }
 
 impl Block {
@@ -105,6 +128,12 @@ impl ScanUnit {
         }
     }
 
+    pub(super) async fn pin(&self) -> Result<PinnedUnit, JobError> {
+        let Self::RowGroup(block, group) = self else { return Ok(PinnedUnit(None)) };
+        let pinned = block.scan.pin(*group).await.map_err(|error| block.failed(error))?;
+        Ok(PinnedUnit(Some((Arc::clone(block), pinned))))
+    }
+
     pub(super) fn rows(&self) -> usize {
         match self {
             Self::RowGroup(block, group) => block.scan.rows(*group),
@@ -116,6 +145,18 @@ impl ScanUnit {
     pub(super) fn block_key(&self) -> Option<usize> {
         let Self::RowGroup(block, _) = self else { return None };
         Some(block.key())
+    }
+
+    /// Its file, and its number there; none for recent data.
+    pub(super) fn place(&self) -> Option<(&BlockRef, usize)> {
+        let Self::RowGroup(block, group) = self else { return None };
+        Some((&block.file, *group))
+    }
+
+    /// Whether its metadata show that the root of each trace is in its block.
+    pub(super) async fn has_all_roots(&self) -> Result<bool, JobError> {
+        let Self::RowGroup(block, group) = self else { return Ok(false) };
+        block.scan.has_all_roots(*group).await.map_err(|error| block.failed(error))
     }
 
     /// Whether a row may meet the condition. False only if that is certain.

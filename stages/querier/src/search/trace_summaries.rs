@@ -5,6 +5,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use futures::{StreamExt, TryStreamExt, stream};
 use vivace_model::WorkBudget;
 use vivace_proto::internal::FoundTraces;
 use vivace_proto::internal::search_job_part::Found;
@@ -15,6 +16,9 @@ use super::scan_unit::may_contain;
 use super::trace_filters::TraceIds;
 use crate::JobError;
 
+/// Units whose trace ids are read at the same time. They reserve no memory.
+const IDS_AT_ONCE: usize = 8;
+
 /// One task for each unit that has spans of these traces, without those that were returned already.
 /// `concurrent` blocks are asked at the same time.
 pub(super) async fn tasks(
@@ -23,22 +27,21 @@ pub(super) async fn tasks(
     concurrent: usize,
 ) -> Result<Vec<Task>, JobError> {
     let units: Vec<_> = searched.iter().map(|searched| searched.unit.clone()).collect();
-    let mut tasks = Vec::new();
-    for (SearchedUnit { unit, returned }, may_have) in
-        searched.into_iter().zip(may_contain(&units, ids, concurrent).await?)
-    {
-        if !may_have {
-            continue;
-        }
-        let runs = unit.runs().await?;
-        let traces = ids.iter().filter_map(|id| runs.find(id)).map(|trace| trace as u32);
-        let mut traces: Vec<u32> = traces.filter(|trace| returned.binary_search(trace).is_err()).collect();
-        traces.sort_unstable();
-        if !traces.is_empty() {
-            tasks.push(Task { traces: Some(traces), sparse: true, ..Task::all_of(unit) });
-        }
-    }
-    Ok(tasks)
+    let possible = searched.into_iter().zip(may_contain(&units, ids, concurrent).await?);
+    let reads: Vec<_> = possible.filter(|(_, may_have)| *may_have).map(|(unit, _)| task(unit, ids)).collect();
+    let tasks: Vec<_> =
+        stream::iter(reads).buffered(concurrent.min(IDS_AT_ONCE)).boxed().try_collect().await?;
+    Ok(tasks.into_iter().flatten().collect())
+}
+
+/// None if the unit has no other of these traces than those that it has returned.
+async fn task(searched: SearchedUnit, ids: &TraceIds) -> Result<Option<Task>, JobError> {
+    let SearchedUnit { unit, returned } = searched;
+    let runs = unit.runs().await?;
+    let traces = ids.iter().filter_map(|id| runs.find(id)).map(|trace| trace as u32);
+    let mut traces: Vec<u32> = traces.filter(|trace| returned.binary_search(trace).is_err()).collect();
+    traces.sort_unstable();
+    Ok((!traces.is_empty()).then(|| Task { traces: Some(traces), sparse: true, ..Task::all_of(unit) }))
 }
 
 /// Adds the fragments that did not match to the summaries of found traces, as far as the job can see them.

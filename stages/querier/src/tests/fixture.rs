@@ -144,6 +144,17 @@ impl Fixture {
         config: Config,
         ingesters: &[(&str, &Arc<FakeIngester>)],
     ) -> Self {
+        Self::on(Arc::new(InMemory::new()), ReaderConfig::default(), memory, config, ingesters).await
+    }
+
+    /// With this store.
+    pub(super) async fn on(
+        store: Arc<dyn ObjectStore>,
+        reader: ReaderConfig,
+        memory: Arc<Governor>,
+        config: Config,
+        ingesters: &[(&str, &Arc<FakeIngester>)],
+    ) -> Self {
         let in_memory = MemoryLog::new(1);
         let handle = in_memory.handle();
         let log: SharedLog = in_memory;
@@ -153,9 +164,7 @@ impl Fixture {
             let spec = TopicSpec { name: name.into(), partitions, replication: 1, retention };
             log.ensure_topic(&spec).await.unwrap();
         }
-        let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
-        let reader =
-            BlockReader::new(Arc::clone(&store), ReaderConfig::default(), vivace_block::Metrics::default());
+        let reader = BlockReader::new(Arc::clone(&store), reader, vivace_block::Metrics::default());
         let recent = ingesters.iter().fold(RecentServices::default(), |services, (address, ingester)| {
             services.with_local(*address, Arc::clone(ingester) as _)
         });
@@ -164,6 +173,7 @@ impl Fixture {
             blocks: Arc::new(reader),
             log: Arc::clone(&log),
             spans_topic: SPANS.into(),
+            is_remote: true,
             owners_topic: OWNERS.into(),
             recent,
             memory,

@@ -1,7 +1,6 @@
 //! Searches of traces that are spread over blocks and slices of time.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use vivace_model::block::BlockLayout;
 use vivace_proto::internal::search_job_part::Found;
@@ -293,10 +292,10 @@ async fn full_trace_searches_do_not_depend_on_how_traces_are_split() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cancelled_search_releases_its_permit() {
     let config = Config { jobs_max: 1, jobs_waiting_max: 0, ..Config::default() };
-    let fixture = Arc::new(Fixture::new(config, &[]).await);
+    let fixture = super::round_trips::on_bucket_with(config).await;
     let block = store(&fixture, "block", &random_spans(1), 5).await;
     for _ in 0..3 {
         let cancelled =

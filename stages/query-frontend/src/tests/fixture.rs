@@ -159,6 +159,7 @@ impl Fixture {
             blocks: block_reader(&store, options.reader),
             log: Arc::clone(&log),
             spans_topic: SPANS.into(),
+            is_remote: true,
             owners_topic: OWNERS.into(),
             recent: RecentServices::default().with_local("local", Arc::clone(&ingester) as _),
             memory: Arc::clone(&memory),

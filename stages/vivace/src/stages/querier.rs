@@ -17,8 +17,6 @@ use crate::settings::Settings;
 
 /// What a querier sends back.
 const ANSWERS: ByteSize = ByteSize::mib(128);
-/// A row group that is searched, decoded.
-const SEARCHED: ByteSize = ByteSize::mib(16);
 
 pub(super) static QUERIER: StageSpec = StageSpec {
     name: "querier",
@@ -68,7 +66,7 @@ fn demands(settings: &Settings) -> Vec<Demand> {
     ];
     let caches = ByteSize(caches.iter().map(|bytes| bytes.0).fold(0, u64::saturating_add));
     let tail = querier.search_recent_bytes_max;
-    let searched = SEARCHED.0.saturating_mul(querier.search_pieces_max as u64);
+    let searched = vivace_querier::PIECE_BYTES.0.saturating_mul(querier.search_pieces_max as u64);
     let decode = ByteSize(searched.saturating_add(querier.job_bytes_max.0));
     vec![
         demand(Part::Caches, caches, "VIVACE_BLOCK_READER_*_CACHE_BYTES", Claim::Elastic),
@@ -94,6 +92,7 @@ fn start(wiring: &mut Wiring) {
         caches = Arc::clone(&store);
         Dependencies {
             blocks: Arc::new(BlockReader::with_memory(store, reader, &wiring.memory, block_metrics)),
+            is_remote: !vivace_storage::is_local(&wiring.settings.process.storage_url),
             log: Arc::clone(&wiring.log),
             spans_topic: topics.spans,
             owners_topic: topics.owners,
