@@ -65,13 +65,12 @@ impl LocalConfig {
 
 named_enum! {
     /// How records are compressed on their way to Kafka and in it.
-    #[derive(Default, Serialize, Deserialize)]
+    #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "snake_case")]
     pub enum Compression {
         /// No compression.
         None = "none",
         /// Little CPU time.
-        #[default]
         Lz4 = "lz4",
         /// Smaller, but more CPU time.
         Zstd = "zstd",
@@ -114,14 +113,15 @@ settings! {
         /// A group member that does not respond for this time loses its partitions. Until then nobody ingests them, and
         /// queries read their newest records from the log. Brokers allow at least 6 s.
         session_timeout: Duration = Duration::from_secs(15),
-        /// How long a record may wait to be sent together with others.
+        /// How long a record waits to be sent together with others. Unless this is 0, small records first wait up to
+        /// 100 ms for the write that is in flight.
         linger: Duration = Duration::from_millis(5),
-        /// Partitions that share a producer client, of which a process has at most 32. A client writes to five
-        /// partitions of a broker at a time, so lower this for brokers whose writes are slow.
+        /// Partitions that share a producer client, of which a process has at most 32 for each compression. A client
+        /// writes to five partitions of a broker at a time, so lower this for brokers whose writes are slow.
         #[unit = "partitions"]
         partitions_per_producer: u32 = 16,
-        /// `lz4`, `zstd`, `gzip` or `none`.
-        compression: Compression = Compression::Lz4,
+        /// `zstd`, `lz4`, `gzip` or `none`. Empty: the first of `zstd`, `lz4` and `none` that the brokers take.
+        compression: Option<Compression> = None,
         /// Largest record. Brokers and topics have limits of their own (message.max.bytes), which this must not exceed.
         /// Empty: 1000000, and for a single span what its topic takes, up to 20 MiB.
         message_bytes_max: Option<ByteSize> = None,

@@ -5,9 +5,12 @@
 
 mod brokers;
 mod client;
+mod codec;
+mod delivery;
 mod member;
 mod producer;
 mod reader;
+mod rounds;
 #[cfg(test)]
 mod tests;
 mod tokens;

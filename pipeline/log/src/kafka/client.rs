@@ -17,7 +17,7 @@ use vivace_model::{ByteSize, Offset, Partition};
 
 use super::brokers::{Brokers, STATISTICS_MILLIS};
 use super::tokens::Tokens;
-use crate::{KafkaConfig, LogError};
+use crate::{Compression, KafkaConfig, LogError};
 
 /// Interval of a member's heartbeats. The default of 3 s would dominate the time of a rebalance, and one small request
 /// a second is cheap.
@@ -74,7 +74,7 @@ pub(super) fn delivery_time(config: &KafkaConfig) -> Duration {
     config.linger + config.delivery_timeout
 }
 
-pub(super) fn producer(config: &KafkaConfig, writes: bool) -> ClientConfig {
+pub(super) fn producer(config: &KafkaConfig, writes: bool, compression: Compression) -> ClientConfig {
     // We limit bytes ourselves before librdkafka does; an append that is dropped releases its bytes early. A record
     // that is larger than our limit passes alone, and librdkafka must not refuse it for ever.
     let queue =
@@ -85,7 +85,7 @@ pub(super) fn producer(config: &KafkaConfig, writes: bool) -> ClientConfig {
         // An idempotent client asks for an id at once, and breaks if it has no right to write.
         .set("enable.idempotence", writes.to_string())
         .set("acks", "all")
-        .set("compression.type", config.compression.name())
+        .set("compression.type", compression.name())
         .set("linger.ms", config.linger.as_millis().to_string())
         .set("message.max.bytes", config.largest_record().as_u64().to_string())
         // A larger record is a batch of its own, so small ones are never refused because of it.
@@ -93,13 +93,17 @@ pub(super) fn producer(config: &KafkaConfig, writes: bool) -> ClientConfig {
         .set("message.timeout.ms", delivery_time(config).as_millis().to_string())
         .set("queue.buffering.max.kbytes", (queue / 1024).max(1).to_string())
         .set("queue.buffering.max.messages", "1000000");
+    if compression == Compression::Zstd {
+        // The default of 3 takes a quarter longer for 2 % fewer bytes.
+        client.set("compression.level", "1");
+    }
     client
 }
 
 /// A producer beside the first. Nobody asks it about topics, so it must look for new partitions itself, and find them
 /// before distributors begin to write there.
-pub(super) fn further_producer(config: &KafkaConfig) -> ClientConfig {
-    let mut client = producer(config, true);
+pub(super) fn further_producer(config: &KafkaConfig, compression: Compression) -> ClientConfig {
+    let mut client = producer(config, true, compression);
     client.set("topic.metadata.refresh.interval.ms", "3000");
     client
 }
@@ -109,7 +113,7 @@ const READER_FETCHES_MAX: u64 = 2;
 
 /// Assumed compression ratio of records: the limit of a fetch is for compressed data, but records are queued
 /// uncompressed. It is high, as spans that repeat a long attribute compress that well and better.
-const COMPRESSED_ONE_IN: u64 = 16;
+pub(super) const COMPRESSED_ONE_IN: u64 = 16;
 
 /// Memory of a reader: its queue, and one more fetch, since librdkafka checks the queue before it fetches.
 pub(super) fn reader_bytes(config: &KafkaConfig) -> usize {
@@ -341,7 +345,11 @@ mod tests {
     #[test]
     fn a_small_queue_has_room_for_the_largest_record() {
         let config = KafkaConfig { queue_bytes_max: ByteSize::mib(4), ..KafkaConfig::default() };
-        let kib: u64 = producer(&config, true).get("queue.buffering.max.kbytes").unwrap().parse().unwrap();
+        let kib: u64 = producer(&config, true, Compression::None)
+            .get("queue.buffering.max.kbytes")
+            .unwrap()
+            .parse()
+            .unwrap();
         assert!(kib * 1024 >= config.largest_record().as_u64());
     }
 

@@ -8,27 +8,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use futures::future::try_join_all;
 use parking_lot::Mutex;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::message::{Header, OwnedHeaders};
-use rdkafka::producer::future_producer::{DeliveryFuture, OwnedDeliveryResult};
-use rdkafka::producer::{FutureProducer, FutureRecord, Producer as _, PurgeConfig};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, PurgeConfig};
 use tokio::time::timeout;
 use tracing::warn;
 use vivace_model::{Offset, Partition};
 
 use super::brokers::Brokers;
 use super::client::{self, LogContext, drop_aside, partition_id, unavailable};
+use super::codec::Codec;
+use super::delivery::{PolledClient, Receipt, receipts};
+use super::rounds::Rounds;
 use super::tokens::Tokens;
-use crate::{KafkaConfig, LogError, NewRecord};
+use crate::{Compression, KafkaConfig, LogError, NewRecord};
 
-type Client = FutureProducer<LogContext>;
+type Client = BaseProducer<LogContext>;
 
 /// Each client has a thread and a connection for each broker.
 const CLIENTS_MAX: u32 = 32;
 /// The limit of an idempotent client for each broker.
 const REQUESTS_IN_FLIGHT: usize = 5;
+/// Records of this mean size gain little from sharing a batch, so they wait for no round.
+const FULL_RECORD_BYTES: usize = 64 << 10;
 
 pub(super) struct Producer {
     config: KafkaConfig,
@@ -39,13 +42,16 @@ pub(super) struct Producer {
     /// broker: with one client, an append to many partitions would wait for many writes in a row.
     clients: Mutex<BTreeMap<u32, Current>>,
     bytes_in_flight: AtomicUsize,
+    codec: Codec,
+    rounds: Rounds,
 }
 
-/// The current client, and its brokers.
+/// The client that is in use for some partitions.
 #[derive(Clone)]
 struct Current {
-    client: Client,
+    client: Arc<PolledClient>,
     brokers: Arc<Brokers>,
+    compression: Compression,
 }
 
 /// Bytes in flight, until this is dropped.
@@ -62,15 +68,17 @@ impl Drop for Reserved<'_> {
 
 impl Producer {
     pub(super) fn new(config: &KafkaConfig, tokens: Option<Tokens>, writes: bool) -> Result<Self, LogError> {
+        let (codec, rounds) = (Codec::new(config.compression), Rounds::new(config.linger));
         let (config, clients) = (config.clone(), Mutex::default());
-        let producer = Self { config, tokens, writes, clients, bytes_in_flight: AtomicUsize::new(0) };
+        let producer =
+            Self { config, tokens, writes, clients, bytes_in_flight: AtomicUsize::new(0), codec, rounds };
         producer.working(0)?;
         Ok(producer)
     }
 
     /// The first client, for requests that any client can make.
-    pub(super) fn current(&self) -> Client {
-        self.working(0).expect("the first client exists from the start").client
+    pub(super) fn current(&self) -> Arc<Client> {
+        Arc::clone(&self.working(0).expect("the first client exists from the start").client.producer)
     }
 
     /// The brokers of each client.
@@ -79,9 +87,21 @@ impl Producer {
         self.clients.lock().values().map(|current| Arc::clone(&current.brokers)).collect()
     }
 
-    /// A partition always has the same client, which keeps its records in order.
-    fn client_of(&self, record: &NewRecord) -> u32 {
-        record.partition.0 / self.config.partitions_per_producer % CLIENTS_MAX
+    /// The compression of each client.
+    #[cfg(test)]
+    pub(super) fn compressions(&self) -> Vec<Compression> {
+        self.clients.lock().values().map(|current| current.compression).collect()
+    }
+
+    /// The records that an append has for a partition go through one client, which keeps them in order. A client has
+    /// one compression, so appends that need lz4 have a second range of clients.
+    fn client_of(&self, record: &NewRecord, needs_lz4: bool) -> u32 {
+        let first = if needs_lz4 { CLIENTS_MAX } else { 0 };
+        first + record.partition.0 / self.config.partitions_per_producer % CLIENTS_MAX
+    }
+
+    fn compression_of(&self, index: u32) -> Compression {
+        if index < CLIENTS_MAX { self.codec.current() } else { Compression::Lz4 }
     }
 
     fn working(&self, index: u32) -> Result<Current, LogError> {
@@ -89,22 +109,32 @@ impl Producer {
             Entry::Occupied(entry) => entry.get().clone(),
             Entry::Vacant(entry) => entry.insert(self.create(index)?).clone(),
         };
-        if !current.brokers.are_lost() {
+        if current.brokers.are_lost() {
+            self.replace(index, &current, Some("it has lost its brokers"));
+            // Fail the pending appends now, so that their senders can retry elsewhere sooner.
+            current.client.producer.purge(PurgeConfig::default().queue().inflight());
+        } else if current.compression != self.compression_of(index) {
+            self.replace(index, &current, None);
+        } else {
             return Ok(current);
         }
-        self.replace(index, &current, "it has lost its brokers");
-        // Fail the pending appends now, so that their senders can retry elsewhere sooner.
-        current.client.purge(PurgeConfig::default().queue().inflight());
         drop_aside(current);
         Ok(self.clients.lock()[&index].clone())
     }
 
     pub(super) async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
-        let _reserved = self.reserve(&records)?;
+        if records.is_empty() {
+            return Ok(Vec::new());
+        }
+        let reserved = self.reserve(&records)?;
         let mut used = BTreeMap::new();
+        let sending = async {
+            let is_small = reserved.bytes / records.len() < FULL_RECORD_BYTES;
+            let _round = if is_small { Some(self.rounds.join().await) } else { None };
+            self.send_all(topic, &records, &mut used).await
+        };
         // librdkafka looks at its own timeout only once a second.
-        let sent =
-            timeout(client::delivery_time(&self.config), self.send_all(topic, &records, &mut used)).await;
+        let sent = timeout(client::delivery_time(&self.config), sending).await;
         let result = sent.unwrap_or_else(|_| {
             let mut action = format!("failed to append to {topic} within VIVACE_KAFKA_DELIVERY_TIMEOUT");
             if records.len() > REQUESTS_IN_FLIGHT * used.len() {
@@ -116,12 +146,13 @@ impl Producer {
             // An idempotent producer whose sequence is broken (for example because the brokers lost it) refuses
             // everything from then on.
             for (index, current) in &used {
-                if let Some((code, reason)) = current.client.client().fatal_error() {
-                    self.replace(*index, current, &format!("{code}: {reason}"));
+                if let Some((code, reason)) = current.client.producer.client().fatal_error() {
+                    self.replace(*index, current, Some(&format!("{code}: {reason}")));
                 }
             }
-            drop_aside(used);
         }
+        // This append may be the last user of a client that was replaced.
+        used.into_values().filter_map(|current| Arc::into_inner(current.client)).for_each(drop_aside);
         result
     }
 
@@ -131,17 +162,29 @@ impl Producer {
         records: &[NewRecord],
         used: &mut BTreeMap<u32, Current>,
     ) -> Result<Vec<Offset>, LogError> {
-        // Enqueue all before waiting for the first, so that they are sent together.
-        let mut deliveries = Vec::with_capacity(records.len());
-        for record in records {
-            let index = self.client_of(record);
-            let current = match used.entry(index) {
-                Entry::Occupied(entry) => entry.into_mut(),
-                Entry::Vacant(entry) => entry.insert(self.working(index)?),
+        loop {
+            let needs_lz4 = self.codec.needs_lz4(records);
+            let (receipts, outcome) = receipts(records.len());
+            for (record, receipt) in records.iter().zip(receipts) {
+                let index = self.client_of(record, needs_lz4);
+                let current = match used.entry(index) {
+                    Entry::Occupied(entry) => entry.into_mut(),
+                    Entry::Vacant(entry) => entry.insert(self.working(index)?),
+                };
+                send(&current.client.producer, topic, record, receipt)?;
+            }
+            let (record, error) = match outcome.await {
+                Ok(Ok(offsets)) => return offsets.into_iter().map(|raw| offset(raw, topic)).collect(),
+                Ok(Err((index, error))) => (&records[index], error),
+                Err(_) => return Err(unavailable("the producer was closed", KafkaError::Canceled)),
             };
-            deliveries.push(delivered(send(&current.client, topic, record)?, topic, record));
+            let compression = used[&self.client_of(record, needs_lz4)].compression;
+            if !error.rdkafka_error_code().is_some_and(|code| self.codec.step_down(compression, code)) {
+                return Err(failed(error, topic, record));
+            }
+            // A record that brokers took comes twice then, as when the caller retries.
+            drop_aside(std::mem::take(used));
         }
-        try_join_all(deliveries).await
     }
 
     fn reserve(&self, records: &[NewRecord]) -> Result<Reserved<'_>, LogError> {
@@ -159,12 +202,14 @@ impl Producer {
         }
     }
 
-    fn replace(&self, index: u32, broken: &Current, reason: &str) {
+    fn replace(&self, index: u32, old: &Current, broken_by: Option<&str>) {
         let mut clients = self.clients.lock();
-        if !Arc::ptr_eq(&clients[&index].brokers, &broken.brokers) {
+        if !Arc::ptr_eq(&clients[&index].client, &old.client) {
             return; // Someone else was faster.
         }
-        warn!(reason, "replacing a broken producer");
+        if let Some(reason) = broken_by {
+            warn!(reason, "replacing a broken producer");
+        }
         match self.create(index) {
             Ok(new) => drop_aside(clients.insert(index, new)),
             Err(error) => warn!(error = &error as &dyn std::error::Error, "failed to replace the producer"),
@@ -173,14 +218,14 @@ impl Producer {
 
     fn create(&self, index: u32) -> Result<Current, LogError> {
         let context = LogContext::new(self.tokens.clone());
-        let brokers = Arc::clone(&context.brokers);
+        let (brokers, compression) = (Arc::clone(&context.brokers), self.compression_of(index));
         let config = match index {
-            0 => client::producer(&self.config, self.writes),
-            _ => client::further_producer(&self.config),
+            0 => client::producer(&self.config, self.writes, compression),
+            _ => client::further_producer(&self.config, compression),
         };
-        let client = config.create_with_context(context);
+        let client = PolledClient::new(&config, context).map(Arc::new);
         let client = client.map_err(|error| unavailable("failed to set up a Kafka producer", error))?;
-        Ok(Current { client, brokers })
+        Ok(Current { client, brokers, compression })
     }
 }
 
@@ -190,12 +235,13 @@ fn size(record: &NewRecord) -> usize {
     record.value.len() + record.key.as_ref().map_or(0, Bytes::len) + headers
 }
 
-fn send(client: &Client, topic: &str, record: &NewRecord) -> Result<DeliveryFuture, LogError> {
+fn send(client: &Client, topic: &str, record: &NewRecord, receipt: Box<Receipt>) -> Result<(), LogError> {
     let mut headers = OwnedHeaders::new_with_capacity(record.headers.len());
     for (key, value) in &record.headers {
         headers = headers.insert(Header { key, value: Some(&value[..]) });
     }
-    let mut message = FutureRecord::<[u8], [u8]>::to(topic).partition(partition_id(record.partition));
+    let mut message =
+        BaseRecord::<[u8], [u8], _>::with_opaque_to(topic, receipt).partition(partition_id(record.partition));
     if !record.headers.is_empty() {
         message = message.headers(headers);
     }
@@ -206,17 +252,12 @@ fn send(client: &Client, topic: &str, record: &NewRecord) -> Result<DeliveryFutu
     if !(record.value.is_empty() && record.key.is_some()) {
         message = message.payload(&record.value);
     }
-    client.send_result(message).map_err(|(error, _)| failed(error, topic, record))
+    client.send(message).map_err(|(error, _)| failed(error, topic, record))
 }
 
-async fn delivered(delivery: DeliveryFuture, topic: &str, record: &NewRecord) -> Result<Offset, LogError> {
-    let result: OwnedDeliveryResult = match delivery.await {
-        Ok(result) => result,
-        Err(_) => return Err(unavailable("the producer was closed", KafkaError::Canceled)),
-    };
-    let delivery = result.map_err(|(error, _)| failed(error, topic, record))?;
+fn offset(raw: i64, topic: &str) -> Result<Offset, LogError> {
     // Brokers acknowledge an old duplicate without its offset: stored at an unknown offset.
-    Ok(Offset(u64::try_from(delivery.offset).map_err(|_| {
+    Ok(Offset(u64::try_from(raw).map_err(|_| {
         let code = RDKafkaErrorCode::DuplicateSequenceNumber;
         unavailable(
             format!("no offset was given for a record of {topic}"),

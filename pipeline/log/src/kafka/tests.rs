@@ -9,11 +9,12 @@ use rdkafka::ClientContext;
 use rdkafka::consumer::{Consumer, ConsumerContext, StreamConsumer};
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
+use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use vivace_model::ByteSize;
 
 use super::*;
 use crate::contract::{self, Subject};
-use crate::{Assignment, Retention};
+use crate::{Assignment, Compression, Retention};
 
 type Cluster = MockCluster<'static, DefaultProducerContext>;
 
@@ -294,9 +295,60 @@ fn losses_are_reported_before_gains_even_of_the_same_partition() {
 #[tokio::test(flavor = "multi_thread")]
 async fn records_come_back_from_gzip() {
     let cluster = cluster(&[("c.round-trip", 1)]);
-    let config = KafkaConfig { compression: crate::Compression::Gzip, ..config(&cluster) };
+    let config = KafkaConfig { compression: Some(Compression::Gzip), ..config(&cluster) };
     contract::everything_comes_back(&Subject { log: KafkaLog::connect(config).unwrap(), prefix: "c".into() })
         .await;
+}
+
+fn compressible() -> Vec<NewRecord> {
+    vec![NewRecord { partition: Partition(0), key: None, headers: Vec::new(), value: vec![7; 1000].into() }]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_compression_gives_way_to_the_next_unless_it_is_set() {
+    let codec = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNSUPPORTED_COMPRESSION_TYPE;
+    let format = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNSUPPORTED_FOR_MESSAGE_FORMAT;
+    let unknown = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNKNOWN;
+    for (compression, errors, succeeds, expected) in [
+        (None, &[][..], true, Compression::Zstd),
+        (None, &[codec], true, Compression::Lz4),
+        (None, &[format, format], true, Compression::None),
+        (None, &[format, format, format], false, Compression::None),
+        (None, &[unknown, unknown], false, Compression::Lz4),
+        (Some(Compression::Zstd), &[codec], false, Compression::Zstd),
+    ] {
+        let cluster = cluster(&[("t", 1)]);
+        if !errors.is_empty() {
+            cluster.request_errors(RDKafkaApiKey::Produce, errors);
+        }
+        let log = KafkaLog::connect(KafkaConfig { compression, ..config(&cluster) }).unwrap();
+        let offsets = log.append("t", compressible()).await.ok();
+        assert_eq!(offsets, succeeds.then(|| vec![Offset(0)]), "{errors:?}");
+        assert_eq!(log.shared.producer.compressions(), [expected], "{errors:?}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_repetitive_records_get_a_weaker_compression() {
+    let cluster = cluster(&[("t", 1)]);
+    let log = KafkaLog::connect(config(&cluster)).unwrap();
+    let append = async |value: Vec<u8>| {
+        log.append("t", vec![NewRecord { value: value.into(), ..compressible().remove(0) }]).await.unwrap();
+        log.shared.producer.compressions()
+    };
+    assert_eq!(append((0..50_000_u32).flat_map(u32::to_le_bytes).collect()).await, [Compression::Zstd]);
+    assert_eq!(append(vec![0; 200_000]).await, [Compression::Zstd, Compression::Lz4]);
+    let refusal = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNSUPPORTED_COMPRESSION_TYPE;
+    cluster.request_errors(RDKafkaApiKey::Produce, &[refusal]);
+    assert_eq!(append(vec![0; 200_000]).await[0], Compression::None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn brokers_from_before_zstd_take_records() {
+    let cluster = cluster(&[("t", 1)]);
+    cluster.apiversion(RDKafkaApiKey::Produce, Some(0), Some(6)).unwrap();
+    let log = KafkaLog::connect(config(&cluster)).unwrap();
+    assert_eq!(log.append("t", compressible()).await.unwrap(), [Offset(0)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
