@@ -73,7 +73,8 @@ topics:
   grow: true
   # Replicas of each partition. With one, acknowledged spans are lost with their broker.
   replication: 3
-  # How long Kafka keeps spans, which limits how far back a replay can go: `24h` or `2d`.
+  # How long Kafka keeps spans, which limits how far back a replay can go: `24h` or `2d`. A day of 1,000 spans a
+  # second takes about 20 GB for each replica, and less if senders have large batches.
   retention: 24h
   strimzi:
     # Name of the `Kafka` object. Required for `strimzi`.
