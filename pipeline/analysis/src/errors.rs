@@ -106,7 +106,8 @@ pub async fn errors(scope: Scope, limit: usize) -> Result<Errors, QueryError> {
     let memory = engine.memory().empty(Part::Groups);
     let empty = Collected { groups: BTreeMap::new(), total: 0, is_full: false, memory };
     let fold = move |found: &mut Collected, groups: &Groups| groups.of(all).try_for_each(|it| found.add(it));
-    // Jobs group by the exact message, so each failed span may be a group.
+    // Jobs group by the exact message, so each failed span may be a group. Mostly, messages repeat.
+    aggregate.expects_few_groups = true;
     let found =
         scope.note(engine.aggregate_in_parts(caller, aggregate, failed(Vec::new()), empty, fold).await?);
     if found.is_full {

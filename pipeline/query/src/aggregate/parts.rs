@@ -36,7 +36,8 @@ impl Engine {
         let run = |caller| async move {
             let mut answer = Answer::new(());
             let parts = answer.absorb(self.parts(&caller, spans, &aggregate).await?);
-            let (mut rest, mut count, mut count_max) = (&parts[..], 1, usize::MAX);
+            let mut count = if aggregate.expects_few_groups { usize::MAX } else { 1 };
+            let (mut rest, mut count_max) = (&parts[..], usize::MAX);
             while let (taken @ [first, ..], later) = rest.split_at(count.min(rest.len())) {
                 let (time, is_single) = (first.start..taken.last().unwrap_or(first).end, taken.len() == 1);
                 match self.groups_of(&caller, aggregate.during(time, aggregate.grid)).await {
@@ -51,7 +52,7 @@ impl Engine {
                     failed => {
                         failed.iter().for_each(|part| answer.totals.add(&part.totals));
                         count_max = taken.len() / 2;
-                        count = count_max;
+                        count = if count == usize::MAX { 1 } else { count_max };
                     }
                 }
             }

@@ -21,6 +21,9 @@ pub struct Aggregate {
     pub extrapolate: bool,
     /// Groups of each grouping that a job returns; none: as many as series of a metrics query.
     pub job_groups_max: Option<usize>,
+    /// Whether an aggregate in parts first tries a single pass. The borders between passes move with the range, and the
+    /// results of the row groups that they cut are never used again.
+    pub expects_few_groups: bool,
 }
 
 /// Which spans are grouped by what, and what is measured of each group.
@@ -60,7 +63,15 @@ impl Aggregate {
     /// An aggregate without groupings.
     pub fn new(range: Range<UnixNanos>) -> Self {
         let (groupings, lookback) = (Vec::new(), Duration::ZERO);
-        Self { groupings, range, lookback, grid: None, extrapolate: false, job_groups_max: None }
+        Self {
+            groupings,
+            range,
+            lookback,
+            grid: None,
+            extrapolate: false,
+            job_groups_max: None,
+            expects_few_groups: false,
+        }
     }
 
     /// Adds a grouping.

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 use vivace_model::{ByteSize, Partition};
-use vivace_proto::otlp::trace::TracesData;
+use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_sample::Shop;
 
 use super::{BEGIN, Caller, S, encoded, list};
 use crate::Config;
-use crate::tests::fixture::{PARTITIONS, home};
+use crate::tests::fixture::{PARTITIONS, home, span, traces};
 
 /// Two blocks of 200 seconds each, in about twenty row groups.
 async fn caller(config: Config) -> Caller {
@@ -113,4 +113,21 @@ async fn one_partition_gives_the_exemplars_of_common_matches_and_all_those_of_ra
         let found = [exemplars("true").await, exemplars(&format!("trace:id = {id:?}")).await];
         assert!(common.contains(&found[0]) && found[1] > 0, "{partition}: {found:?}");
     }
+}
+
+#[tokio::test]
+async fn errors_with_few_messages_take_one_pass_however_many_they_are() {
+    let failed = |id: u8| Span {
+        trace_id: vec![id; 16],
+        status: Some(Status { code: 2, ..Status::default() }),
+        ..span("work", BEGIN / S + 100 + u64::from(id))
+    };
+    let (config, block) =
+        (Config { series_max: 5, ..Config::default() }, traces((1..=40).map(failed).collect()));
+    let mut caller = Caller::new(config, &[block], TracesData::default()).await;
+    let (first, _) = ask(&mut caller, "/api/metrics/errors?", 0).await;
+    assert_eq!(first["total"], 40);
+    let hits = caller.fixture.metrics.cache_hits.get();
+    assert_eq!(ask(&mut caller, "/api/metrics/errors?", 10).await, (first, 0));
+    assert_eq!(caller.fixture.metrics.cache_hits.get() - hits, 2, "the count and one pass");
 }
