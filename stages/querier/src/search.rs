@@ -168,7 +168,7 @@ impl Search<'_> {
         sources: Sources<'_>,
     ) -> Result<Candidates, JobError> {
         if let Some(subset) = &self.subset {
-            return subset.candidates(evaluation, sources).await;
+            return subset.candidates(evaluation, sources.units).await;
         }
         if self.may_split
             && sources.share == TraceShare::ALL

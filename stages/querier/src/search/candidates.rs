@@ -367,7 +367,7 @@ impl<'a> CandidateFinder<'a> {
 }
 
 /// For each of the traces: whether it may have run during the range, and its extent as far as it is known.
-fn times(units: &[IndexedUnit], ids: &[u128], range: &TimeRange) -> Vec<(bool, Option<Extent>)> {
+pub(super) fn times(units: &[IndexedUnit], ids: &[u128], range: &TimeRange) -> Vec<(bool, Option<Extent>)> {
     let mut times: Vec<(bool, Option<Extent>)> = vec![(false, None); ids.len()];
     for indexed in units {
         for member in indexed.members(ids) {

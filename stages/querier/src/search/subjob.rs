@@ -1,13 +1,13 @@
 //! A subjob: some full traces, and the row groups that have all their spans.
 //! Owns: its message, and finding its traces. Does not own: how a job is split (`split`, `slowest_traces`).
 
-use std::sync::Arc;
-
 use vivace_proto::internal::{ScanBlock, Subjob, TraceSubset};
+use vivace_traceql::PlanKind;
 
-use super::candidates::{self, Candidates, Sources};
+use super::candidates::{Candidates, times};
 use super::evaluation::Evaluation;
-use super::indexed_unit::{concurrently, index, may_match, sorted};
+use super::indexed_unit::{IndexedUnit, TimesNeeded, concurrently, index, may_match, sorted};
+use super::matching_fragments::matching;
 use super::scan_unit::ScanUnit;
 use crate::JobError;
 use crate::compute::compute;
@@ -62,28 +62,55 @@ impl Subset {
     /// Those of its traces that may match.
     pub(super) async fn candidates(
         &self,
-        evaluation: &Arc<Evaluation>,
-        sources: Sources<'_>,
+        evaluation: &Evaluation,
+        units: Vec<ScanUnit>,
     ) -> Result<Candidates, JobError> {
-        let named = self.ids.clone();
         if self.is_list() {
-            return Ok(Candidates { ids: named, units: index(evaluation, sources.units).await? });
+            return Ok(Candidates { ids: self.ids.clone(), units: index(evaluation, units).await? });
         }
         let prune = |unit| async move { may_match(evaluation, &unit).await };
-        if !concurrently(evaluation, sources.units.clone(), prune).await?.contains(&true) {
+        let may_match = concurrently(evaluation, units.clone(), prune).await?;
+        if !may_match.contains(&true) {
             return Ok(Candidates::default());
         }
-        let (block, mut own) = (sources.units[0].block_key(), sources.units.clone());
-        own.retain(|unit| {
-            unit.block_key() == block
+        let mut units = index(evaluation, units).await?;
+        let pruned = units.iter().cloned().zip(may_match).collect();
+        let matching = matching(evaluation, pruned, &mut None).await?;
+        let (plan, subset) = (evaluation.plan(), self.clone());
+        let range = plan.range().clone();
+        // Evaluating leaves out the traces outside the range, but the slowest are ranked before that.
+        let needs_times =
+            matches!(plan.kind(), PlanKind::Traces { .. }) && !units.iter().all(|it| it.unit.lies_in(&range));
+        if needs_times {
+            let timed = |it: IndexedUnit| it.with_times(evaluation, TimesNeeded::InRange(range.clone()));
+            units = concurrently(evaluation, units, timed).await?;
+        }
+        compute(plan.budget(), move || {
+            let mut ids = subset.own_traces(&units, matching);
+            if needs_times {
+                let mut times = times(&units, &ids, &range).into_iter();
+                ids.retain(|_| times.next().is_some_and(|(ran, _)| ran));
+            }
+            Ok(Candidates { ids: Vec::new(), units }.only(ids))
+        })
+        .await
+    }
+
+    /// Its traces that have a matching fragment in any of the units, ascending.
+    fn own_traces(&self, units: &[IndexedUnit], matching: Vec<Vec<bool>>) -> Vec<u128> {
+        let is_own = |unit: &ScanUnit| {
+            unit.block_key() == units[0].unit.block_key()
                 && unit.place().is_some_and(|(_, group)| self.row_groups.contains(&(group as u32)))
-        });
-        let own = index(evaluation, own).await?;
-        let ids = move || {
-            let ids = own.iter().flat_map(|indexed| indexed.ids());
-            Ok(Arc::new(sorted(ids.filter(|id| named.binary_search(id).is_err()).collect())))
         };
-        let only = Some(compute(evaluation.plan().budget(), ids).await?);
-        candidates::find(evaluation, Sources { only, ..sources }).await
+        let (mut ids, mut others) = (Vec::new(), Vec::new());
+        for (indexed, mut matching) in units.iter().zip(matching) {
+            indexed.members(&self.ids).for_each(|member| matching[member.trace] = false);
+            let found = indexed.ids().zip(matching).filter_map(|(id, matches)| matches.then_some(id));
+            if is_own(&indexed.unit) { ids.extend(found) } else { others.extend(found) }
+        }
+        let others = sorted(others);
+        let own = units.iter().filter(|indexed| is_own(&indexed.unit));
+        ids.extend(own.flat_map(|indexed| indexed.members(&others)).map(|member| others[member.place]));
+        sorted(ids)
     }
 }
