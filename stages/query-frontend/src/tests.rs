@@ -26,6 +26,7 @@ mod search_traces;
 mod shuffle_sharding;
 mod slowest;
 mod streaming;
+mod subjobs;
 mod suggestions;
 mod summaries;
 mod tag_lookups;
