@@ -3,6 +3,7 @@
 //! Does not own: the accounting (`vivace_memory`), merging (the block).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use vivace_ledger::BlockMeta;
 use vivace_memory::{Governor, Part, Permit};
@@ -22,6 +23,8 @@ const FILE_BYTES: usize = 24 << 20;
 const FILE_TIMES: usize = 4;
 /// Smallest row group that is worth writing.
 const GROUP_ROWS_MIN: usize = 16_384;
+/// How long a merge that has the memory for its inputs waits for all that its output needs.
+const OUTPUT_WAIT: Duration = Duration::from_secs(10);
 /// The name of the waiter in the log line about memory.
 const MERGE: &str = "a merge";
 
@@ -95,8 +98,19 @@ impl Fitted {
     /// Reserves the memory; waits as long as needed. Cancel-safe.
     pub(crate) async fn reserve(&self, memory: &Arc<Governor>) -> MergePermits {
         let _decode = memory.reserve_patiently(Part::Decode, self.decode, MERGE).await;
-        let _encode = memory.reserve_patiently(Part::Encode, self.encode, MERGE).await;
-        MergePermits { _decode, _encode }
+        MergePermits { _decode, _encode: self.reserve_output(memory).await }
+    }
+
+    /// The ledger and the inputs of waiting merges may fill the budget, and neither returns memory. So in the end a
+    /// merge waits only for the guaranteed memory, and exceeds the budget by the rest.
+    async fn reserve_output(&self, memory: &Arc<Governor>) -> Permit {
+        if let Ok(permit) = memory.reserve_waiting(Part::Encode, self.encode, OUTPUT_WAIT).await {
+            return permit;
+        }
+        let guaranteed = memory.shares().of(Part::Encode).guaranteed;
+        let mut permit = memory.reserve_patiently(Part::Encode, self.encode.min(guaranteed), MERGE).await;
+        permit.force_resize(self.encode);
+        permit
     }
 }
 
@@ -149,5 +163,15 @@ mod tests {
         drop(first);
         drop(second.await);
         assert_eq!(memory.total(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_merge_does_not_wait_for_memory_that_it_and_the_ledger_hold() {
+        let parts = [(Part::Decode, 480, 120), (Part::Encode, 64, 16), (Part::Ledger, 200, 0)];
+        let memory = Governor::new(Shares::exact(544, &parts));
+        let _ledger = memory.reserve(Part::Ledger, 100).unwrap();
+        let fitted = Fitted { inputs: 2, group_rows: 1, decode: memory.most(Part::Decode), encode: 40 };
+        let _permits = tokio::time::timeout(2 * OUTPUT_WAIT, fitted.reserve(&memory)).await.unwrap();
+        assert_eq!(memory.used(Part::Encode), 40);
     }
 }
