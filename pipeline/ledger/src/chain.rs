@@ -174,7 +174,7 @@ impl Chain {
         Ok(())
     }
 
-    /// Merges and expiry go on when memory is short, because they make room in the end.
+    /// Only entries that add blocks are refused when memory is short: merges and expiry make room in the end.
     fn check_room(&self, entry: &Entry) -> Result<(), LedgerError> {
         if entry.body.added().len() > entry.body.removed().len() {
             self.files.memory.account.check()?;

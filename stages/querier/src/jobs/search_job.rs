@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use vivace_block::BlockReader;
+use vivace_compute::FairSemaphore;
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, UnixNanos, WorkBudget};
 use vivace_proto::internal::{self, JointSearch, SearchJob};
@@ -27,6 +28,8 @@ pub(crate) struct SearchJobRunner {
     blocks: Arc<BlockReader>,
     config: Config,
     reads: ReadBudget,
+    /// Half of the jobs may read recent data. Each reserves megabytes for messages, and rows need memory, too.
+    recent_jobs: FairSemaphore,
     memory: Arc<Governor>,
 }
 
@@ -40,7 +43,8 @@ impl SearchJobRunner {
         let widening = if is_remote { OPEN_WIDENING } else { 1 };
         let config =
             Config { blocks_concurrent_max: config.blocks_concurrent_max.saturating_mul(widening), ..config };
-        Self { blocks, reads: ReadBudget::new(&config, &memory, is_remote), config, memory }
+        let recent_jobs = FairSemaphore::new(config.jobs_max.div_ceil(2), usize::MAX);
+        Self { blocks, recent_jobs, reads: ReadBudget::new(&config, &memory, is_remote), config, memory }
     }
 
     pub(crate) async fn run(
@@ -49,6 +53,10 @@ impl SearchJobRunner {
         mut job: SearchJob,
         budget: &WorkBudget,
     ) -> Result<SearchAnswer, JobError> {
+        let _permit = match job.recent {
+            Some(_) => Some(self.recent_jobs.acquire(1).await.map_err(|_| JobError::Busy)?),
+            None => None,
+        };
         let of_subset = job.subset.as_mut().and_then(|subset| subset.search.take());
         let (request, tenants) = request(of_subset.or(job.search), job.joint)?;
         let (within, bytes) = (budget.clone(), ScanPlan::planning_bytes(&request));
