@@ -73,7 +73,7 @@ pub(super) async fn search(
 }
 
 /// Measures the candidates of a subjob, which has this subset and these units. Returns subjobs for the `limit` longest,
-/// in rounds that grow fourfold, and one for the rest.
+/// in rounds that double, and one for the rest.
 pub(super) async fn rank(
     evaluation: &Arc<Evaluation>,
     candidates: Candidates,
@@ -92,7 +92,7 @@ pub(super) async fn rank(
                 subjobs.push(Subjob { duration_max, ..rest.into_subjob(units.iter()) });
                 break;
             }
-            let Candidates { ids, units } = all.only(take_round(&mut ranks, None, (3 * taken).max(1)));
+            let Candidates { ids, units } = all.only(take_round(&mut ranks, None, taken.max(1)));
             taken += ids.len();
             rest.ids.extend(&ids);
             let round = Subset { row_groups: Vec::new(), ids }.into_subjob(units.iter().map(|it| &it.unit));
