@@ -370,6 +370,14 @@ mod tests {
         assert_eq!(threads.run(|| 7).await.unwrap(), 7);
     }
 
+    /// Work is charged to its query only after its result was sent.
+    #[cfg(target_os = "linux")]
+    async fn charged(threads: &ComputeThreads) {
+        while threads.busy() > 0 {
+            tokio::task::yield_now().await;
+        }
+    }
+
     #[cfg(target_os = "linux")]
     #[tokio::test(flavor = "multi_thread")]
     async fn long_queries_give_way_to_everything_else() {
@@ -378,6 +386,7 @@ mod tests {
         let threads = ComputeThreads { queue: Arc::new(Mutex::new(Queue::new(1, 1))) };
         let query = TenantContext::new("a");
         assert_eq!(query.clone().run(threads.run(nice)).await, Ok(usual), "it may be short");
+        charged(&threads).await;
         let long = (usual + NICER_BY).min(NICE_MAX);
         assert_eq!(query.run(threads.run(nice)).await, Ok(long), "it is not");
         assert_eq!(TenantContext::new("a").run(threads.run(nice)).await, Ok(usual), "another one");
@@ -392,6 +401,7 @@ mod tests {
         let threads = ComputeThreads { queue: Arc::new(Mutex::new(Queue::new(1, 1))) };
         let long = TenantContext::new("a");
         long.clone().run(threads.run(|| ())).await.unwrap();
+        charged(&threads).await;
         let (begins, end_long, work) = blocked();
         let mut running = Box::pin(long.run(threads.run(work)));
         assert!(running.as_mut().now_or_never().is_none());
