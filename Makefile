@@ -31,23 +31,23 @@ test-all: ## also browser, chart, cluster, containers, packages and services; us
 nightly: ## the tests that are too long for each change: limits of containers, scaling, rolling restarts; as root
 	scripts/nightly.sh
 
-drill: ## stop each stage and dependency while Prometheus watches, about 20 minutes: the table in docs/drill.md
+drill: ## stop each stage and dependency while Prometheus watches, about 20 minutes: the table in bench/reports/drill.md
 	scripts/drill.sh
 
-matrix: ## the whole fault matrix, about 40 minutes: the table in docs/fault-matrix.md
+matrix: ## the whole fault matrix, about 40 minutes: the table in bench/reports/fault-matrix.md
 	scripts/matrix.sh
 
-scaling: ## ingesters come and go under load, some minutes: the table in docs/scaling.md
+scaling: ## ingesters come and go under load, some minutes: the table in docs/reference/scaling.md
 	scripts/scaling.sh
 
 upgrades: ## the previous version beside the current one under load, some minutes; PREVIOUS=v1.2.3 chooses another
 	scripts/upgrades.sh
 
-golden: setup ## keep what this release writes, for the tests of later ones (docs/upgrading.md)
+golden: setup ## keep what this release writes, for the tests of later ones (docs/guides/upgrading.md)
 	cargo build --locked --package vivace
 	scripts/golden.py $${CARGO_TARGET_DIR:-target}/debug/vivace
 
-limits: ## each stage at the limits of its container under the heaviest loads, an hour or two, as root: docs/limits.md, docs/sizing.md
+limits: ## each stage at the limits of its container under the heaviest loads, an hour or two, as root: bench/reports/limits.md, docs/reference/sizing.md
 	scripts/limits.sh
 
 check: ## format, spelling, dependencies, lints and documentation
@@ -67,7 +67,7 @@ web: setup ## tests of the web page alone, some minutes
 	scripts/web.sh unit
 	scripts/web.sh browser
 
-pictures: setup ## take the pictures of docs/web.md again
+pictures: setup ## take the pictures of docs/guides/web.md again
 	cargo build --locked --package vivace
 	PICTURES=1 scripts/web.sh browser looks
 
@@ -93,44 +93,44 @@ pages: setup ## write the pages of docs/ that are made from the code again
 simulate: setup ## many seeds of the simulation, SEEDS=5000 by default
 	SEEDS=$${SEEDS:-5000} cargo test --workspace --test simulation -- --nocapture what_was
 
-fairness: setup ## what a tenant notices of one that sends and asks without pause, some minutes: docs/performance.md
+fairness: setup ## what a tenant notices of one that sends and asks without pause, some minutes: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench fairness
 
-bench: setup ## what a whole server costs, from OTLP to blocks and lookups: docs/performance.md
+bench: setup ## what a whole server costs, from OTLP to blocks and lookups: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench whole
 
-bench-stack: setup ## ingest and queries with the stages apart, on Kafka and a delayed S3: docs/performance.md
+bench-stack: setup ## ingest and queries with the stages apart, on Kafka and a delayed S3: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	scripts/service-tools.sh
 	target/dist/vivace-bench stack $(if $(BASELINE),--binary previous=$(BASELINE)) --binary current=target/dist/vivace $(OPTIONS)
 
-bench-month: setup ## first answers over 14 days before and after digests, and what these cost: docs/performance.md
+bench-month: setup ## first answers over 14 days before and after digests, and what these cost: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	scripts/service-tools.sh
 	target/dist/vivace-bench month $(if $(BASELINE),--baseline $(BASELINE)) $(OPTIONS)
 
-bench-search: setup ## what TraceQL queries take over blocks of three million spans: docs/performance.md
+bench-search: setup ## what TraceQL queries take over blocks of three million spans: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench search
 	scripts/service-tools.sh
 	target/dist/vivace-bench caches
 
-bench-long-traces: setup ## what searches cost with and without traces of twelve hours: docs/performance.md
+bench-long-traces: setup ## what searches cost with and without traces of twelve hours: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench long-traces --long 0
 	target/dist/vivace-bench long-traces --long 20
 
-bench-look-back: setup ## what first answers cost for the newest five minutes and for older ones, in 27 million spans: docs/performance.md
+bench-look-back: setup ## what first answers cost for the newest five minutes and for older ones, in 27 million spans: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench look-back
 
-bench-beside: setup ## Vivace beside those of Tempo 3, VictoriaTraces and Jaeger 2 that are on the PATH: docs/performance.md
+bench-beside: setup ## Vivace beside those of Tempo 3, VictoriaTraces and Jaeger 2 that are on the PATH: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench beside
 
-bench-formats: setup ## what a server costs for the same spans in OTLP and in each format of Zipkin and Jaeger: docs/performance.md
+bench-formats: setup ## what a server costs for the same spans in OTLP and in each format of Zipkin and Jaeger: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace --package vivace-bench --bins
 	target/dist/vivace-bench formats
 
@@ -138,7 +138,7 @@ bench-merge: setup ## what merging blocks costs
 	cargo build --profile dist --locked --package vivace-bench --bins
 	target/dist/vivace-bench merge
 
-bench-web: setup ## what opening traces of up to a million spans costs: docs/performance.md
+bench-web: setup ## what opening traces of up to a million spans costs: docs/reference/performance.md
 	cargo build --profile dist --locked --package vivace
 	BINARY="$$(realpath $${CARGO_TARGET_DIR:-target})/dist/vivace" scripts/web.sh bench
 

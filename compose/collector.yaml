@@ -1,5 +1,5 @@
 # Takes spans of any sender and hands them on to Vivace. While that does not answer, they wait in memory;
-# docs/getting-data-in.md has a configuration that keeps them on disk.
+# docs/guides/send-traces.md has a configuration that keeps them on disk.
 receivers:
   otlp:
     protocols:

@@ -14,7 +14,7 @@ writes:
       - {title: Bytes received, unit: Bps, queries: {"{{job}}": "sum by (job) (rate(vivace_distributor_bytes_received_total[$__rate_interval]))"}}
       - title: Requests by outcome
         unit: reqps
-        about: "`accepted` and `partial` are fine. docs/operations.md says what helps against the others."
+        about: "`accepted` and `partial` are fine. docs/reference/processes.md says what helps against the others."
         queries: {"{{outcome}}": "sum by (outcome) (rate(vivace_distributor_requests_total[$__rate_interval]))"}
       - {title: Time until Kafka has a request, unit: s, quantiles: vivace_distributor_append_seconds}
       - {title: Memory of requests in progress, unit: bytes, queries: {"{{instance}}": vivace_distributor_inflight_bytes}}
@@ -157,7 +157,7 @@ tenants:
       - {title: Bytes, unit: Bps, queries: {"{{tenant}}": "sum by (tenant) (rate(vivace_distributor_acknowledged_bytes_total[$__rate_interval]))"}}
       - title: Bytes discarded
         unit: Bps
-        about: "`rate_limited`: the tenant sends more than it may. Others: docs/senders.md."
+        about: "`rate_limited`: the tenant sends more than it may. Others: docs/reference/senders.md."
         queries: {"{{tenant}} {{reason}}": "sum by (tenant, reason) (rate(vivace_distributor_discarded_bytes_total[$__rate_interval]))"}
     Storage and queries:
       - {title: Written to blocks, unit: Bps, queries: {"{{tenant}}": "sum by (tenant) (rate(vivace_ingester_stored_bytes_total[$__rate_interval]))"}}
@@ -172,7 +172,7 @@ tenants:
     Senders and access:
       - title: Spans repaired
         unit: ops
-        about: What is repaired is in docs/senders.md.
+        about: What is repaired is in docs/reference/senders.md.
         queries: {"{{tenant}} {{kind}}": "sum by (tenant, kind) (rate(vivace_distributor_repairs_total[$__rate_interval]))"}
       - {title: Requests without access, unit: reqps, queries: {"{{port}} {{reason}}": "sum by (port, reason) (rate(vivace_access_refused_total[$__rate_interval]))"}}
 

@@ -4,7 +4,7 @@
     helm get values tempo | python3 k8s/migrate.py - > values.yaml
 
 The new values go to standard output. A report goes to standard error: what became of each old value, and what is
-left to do. docs/migrating-from-tempo.md leads through the move. Needs PyYAML.
+left to do. docs/guides/migrate-from-tempo.md leads through the move. Needs PyYAML.
 """
 
 import argparse

@@ -6,4 +6,4 @@ cd "$(dirname "$0")/.."
 scripts/setup.sh
 scripts/service-tools.sh
 cargo build --workspace --bins --tests
-VIVACE_DRILL_PAGE="$PWD/docs/drill.md" cargo test --workspace --test services -- --ignored --nocapture drill::
+VIVACE_DRILL_PAGE="$PWD/bench/reports/drill.md" cargo test --workspace --test services -- --ignored --nocapture drill::

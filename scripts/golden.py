@@ -259,7 +259,7 @@ def main() -> None:
     archive, listing = GOLDEN / f"{release}.tar.gz", GOLDEN / f"{release}.txt"
     if archive.exists() or listing.exists():
         sys.exit(f"{release} has golden files already, and those of a release never change")
-    found = names(binary, (ROOT / "docs/metrics.md").read_text())
+    found = names(binary, (ROOT / "docs/reference/metrics.md").read_text())
     write_data(binary, archive)
     listing.write_text("".join(f"{name}\n" for name in sorted(found)))
     print(f"commit {archive.relative_to(ROOT)} and {listing.name}")

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs every stage in a control group of its size through the loads of docs/limits.md, all of them unless VIVACE_LIMITS says
-# which, and puts the figures into that page, docs/sizing.md and docs/store-requests.md. Measures a build as in the container
+# Runs every stage in a control group of its size through the loads of bench/reports/limits.md, all of them unless VIVACE_LIMITS says
+# which, and puts the figures into that page, docs/reference/sizing.md and bench/reports/store-requests.md. Measures a build as in the container
 # image, or the binary that VIVACE_TEST_BINARY names. Needs the right to make control groups: root, or sudo without a password.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -6,5 +6,5 @@ cd "$(dirname "$0")/.."
 scripts/setup.sh
 scripts/service-tools.sh
 cargo build --workspace --bins --tests
-VIVACE_MATRIX="${VIVACE_MATRIX:-all}" VIVACE_MATRIX_PAGE="$PWD/docs/fault-matrix.md" \
+VIVACE_MATRIX="${VIVACE_MATRIX:-all}" VIVACE_MATRIX_PAGE="$PWD/bench/reports/fault-matrix.md" \
     cargo test --workspace --test services -- --ignored --nocapture matrix::

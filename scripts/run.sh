@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 if [ ! -e "${CARGO_TARGET_DIR:-target}/release/vivace" ]; then
-    # The processor time of docs/building.md#what-it-takes, and an estimate of the longest chain of crates.
+    # The processor time of packaging/README.md#what-it-takes, and an estimate of the longest chain of crates.
     work_minutes=24 chain_minutes=4
     cores="$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)"
     minutes=$((work_minutes / cores > chain_minutes ? work_minutes / cores : chain_minutes))

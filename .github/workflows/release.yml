@@ -1,4 +1,4 @@
-# For each tag vVERSION: packages, image and chart, tested, signed and published. docs/building.md#a-release
+# For each tag vVERSION: packages, image and chart, tested, signed and published. packaging/README.md#a-release
 name: Release
 
 on:
@@ -123,7 +123,7 @@ jobs:
       - name: Release
         run: |
           cat >target/notes <<NOTES
-          [What changed]($PAGES/CHANGELOG.md), and [how to install and verify it]($PAGES/docs/installing.md).
+          [What changed]($PAGES/CHANGELOG.md), and [how to install and verify it]($PAGES/docs/guides/quick-start.md).
 
           - Image: \`$IMAGE:$VERSION\`, which is \`$(cat target/digest)\`
           - Chart: \`oci://$CHARTS/vivace --version $VERSION\`

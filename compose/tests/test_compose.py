@@ -126,7 +126,7 @@ def test_data_sources_name_each_other():
 
 
 def test_the_collector_takes_the_documented_configuration(tmp_path):
-    examples = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/getting-data-in.md").read_text(), re.DOTALL)
+    examples = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/guides/send-traces.md").read_text(), re.DOTALL)
     examples = [example for example in examples if "receivers:" in example]
     assert examples
     for example in examples:

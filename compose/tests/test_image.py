@@ -48,7 +48,7 @@ def test_the_list_of_software():
 
 def test_a_span_goes_in_and_comes_out(tmp_path):
     with Services(tmp_path) as services:
-        # As docs/containers.md has it without Kafka.
+        # As docs/reference/packages.md has it without Kafka.
         services.start_image(options=["--volume=/data"])
         api, otlp = (f"http://{services.address('vivace', port)}" for port in (3200, 4317))
         assert eventually(lambda: fetch(f"{api}/ready")).strip() == "ready"

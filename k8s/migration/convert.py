@@ -66,7 +66,7 @@ def history(move: Move) -> None:
     url = " ".join(f"http://{name}-query-frontend:{port}{old.value('config.http_api_prefix', '')}".split())
     move.replaced(old.below("nameOverride", "fullnameOverride"), "names that begin with `vivace`")
     move.new.ending = (
-        "# SWITCH: Tempo answers for the time before `until`, from which on Vivace has all spans (docs/history.md).\n"
+        "# SWITCH: Tempo answers for the time before `until`, from which on Vivace has all spans (docs/guides/history.md).\n"
         "# The address is that of a release called `tempo`: compare it with `kubectl get services`.\n"
         f"# history:\n#   url: {url}\n"
         '#   until: "YYYY-MM-DDThh:mm:00Z"\n'
@@ -90,9 +90,9 @@ def required(move: Move) -> None:
     """What no old value can tell."""
     first = []
     for key, value, step in (
-        ("image.repository", "vivace", "Set image.repository to where you pushed the image (docs/containers.md)."),
-        ("kafka.brokers", "", "Set kafka.brokers. Vivace makes its own topics there, vivace.* (docs/kafka.md)."),
-        ("storage.url", "", "Set storage.url to a bucket, or a prefix beside Tempo's (docs/buckets.md)."),
+        ("image.repository", "vivace", "Set image.repository to where you pushed the image (docs/reference/packages.md)."),
+        ("kafka.brokers", "", "Set kafka.brokers. Vivace makes its own topics there, vivace.* (docs/reference/kafka.md)."),
+        ("storage.url", "", "Set storage.url to a bucket, or a prefix beside Tempo's (docs/reference/buckets.md)."),
     ):
         if not move.new.get(key):
             move.new.set(key, value, f"TO DO: {step}")

@@ -113,5 +113,5 @@ def receiver(move: Move, target: Leaf) -> None:
         move.unused(move.old.below((*target.key, name)), why)
     files = [leaf for leaf in move.old.below(target.key) if str(leaf.key[-1]).endswith("_file")]
     move.manual(files, FROM_FILES)
-    advice = "instead: filter_policies and dimensions of the processors (docs/metrics-generator.md)"
+    advice = "instead: filter_policies and dimensions of the processors (docs/reference/span-metrics.md)"
     move.manual(move.old.below((*target.key, "write_relabel_configs")), advice)

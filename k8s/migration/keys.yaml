@@ -103,15 +103,15 @@ manual:
     - prometheusRule.groups
   "the chart has no MinIO: name a bucket that you run yourself in storage.url": [minio]
   "instead: metaMonitoring.serviceMonitor, and an agent that you run yourself": [metaMonitoring.grafanaAgent]
-  "instead of the enterprise version: `access` has tenants and tokens (docs/security.md)":
+  "instead of the enterprise version: `access` has tenants and tokens (docs/guides/security.md)":
     - enterprise
     - config.auth
-  "instead: /jaeger of the query-frontend has Jaeger's API, and can serve Jaeger UI (docs/api/jaeger.md)":
+  "instead: /jaeger of the query-frontend has Jaeger's API, and can serve Jaeger UI (docs/reference/api/jaeger.md)":
     - queryFrontend.query
   "the gateway has a fixed configuration: for more, use a proxy of your own":
     - gateway.nginxConfig.*Snippet
     - gateway.nginxConfig.file
-  "instead: `tls`, for all ports (docs/security.md)":
+  "instead: `tls`, for all ports (docs/guides/security.md)":
     - gateway.nginxConfig.ssl
     - gateway.nginxConfig.tlsSecretName
     - config.server.*tls*
@@ -120,7 +120,7 @@ manual:
     - config.cache.caches
     - config.storage.trace.memcached
     - memcached.host
-  "there is no cache in Redis: use memcached.enabled, or a disk (docs/caches.md)": [config.storage.trace.redis]
+  "there is no cache in Redis: use memcached.enabled, or a disk (docs/reference/caches.md)": [config.storage.trace.redis]
   "spans are not forwarded: add an exporter to the collector": [config.distributor.forwarders]
   "spans are not logged or counted one by one: the metrics-generator counts them by service":
     - config.distributor.log_received_*
@@ -128,7 +128,7 @@ manual:
   "instead: kafka.securityProtocol, kafka.sasl and kafka.tls, which hold for these brokers, too":
     - config.distributor.receivers.kafka.auth
     - config.distributor.receivers.kafka.tls
-  "no such option of the bucket: docs/buckets.md has those that exist":
+  "no such option of the bucket: docs/reference/buckets.md has those that exist":
     - config.storage.trace.azure.endpoint_suffix
     - config.storage.trace.gcs.insecure
     - config.storage.trace.gcs.object_*
@@ -138,7 +138,7 @@ manual:
     - config.storage.trace.s3.tls_*
     - config.storage.trace.s3.insecure_skip_verify
   "for two IP families, write the dual-stack URL into storage.endpoint": [config.storage.trace.s3.enable_dual_stack]
-  "what users have set by the API is not copied: they must set it again (docs/tenants.md)":
+  "what users have set by the API is not copied: they must set it again (docs/reference/limits.md)":
     - config.overrides.user_configurable_overrides
   "pods and Services have fixed ports: add a Service of your own to extraObjects":
     - "*.extraPorts"

@@ -78,7 +78,7 @@ def arguments(move: Move, owner: str) -> None:
         elif flag == "mem-ballast-size-mbs":
             move.unused([leaf], "Vivace is no program in Go: memory follows the limit of the container")
         else:
-            move.manual([leaf], "an argument of Tempo: look for a setting of this kind in docs/settings.md")
+            move.manual([leaf], "an argument of Tempo: look for a setting of this kind in docs/reference/settings.md")
 
 
 def variables(move: Move, owner: str) -> None:
@@ -209,4 +209,4 @@ def complete(move: Move) -> None:
     if most > PARTITIONS:
         move.new.set("topics.partitions", most, "More pods of a stage than partitions would have nothing to do.")
     if any(move.new.get((stage, key)) for stage in STAGES for key in ("replicas", "resources")):
-        move.notes.append("Replicas and resources are still those of Tempo. Compare them with docs/sizing.md.")
+        move.notes.append("Replicas and resources are still those of Tempo. Compare them with docs/reference/sizing.md.")

@@ -96,7 +96,7 @@ def options(move: Move, keys: list[str]) -> None:
     move.unused(named("keepalive"), "connections are kept alive, and renewed every five minutes")
     move.manual(named("parse_string_tags"), "the tags of Zipkin stay strings")
     if protections := named("tls") + named("auth"):
-        move.manual(protections, "instead: `tls` and `access`, for all ports (docs/security.md)")
+        move.manual(protections, "instead: `tls` and `access`, for all ports (docs/guides/security.md)")
         move.before.append("Set `tls` or `access`. Tempo's receivers were protected; with these values, no port is.")
 
 
@@ -109,7 +109,7 @@ def topics(move: Move) -> None:
     encoding = move.old.value(f"{key}.traces.encoding") or move.old.value(f"{key}.encoding", "")
     names = [move.old.value(f"{key}.{name}") for name in ("traces.topics", "traces.topic", "topic")]
     if not fits(("traces", "kafka", "encoding"), encoding):
-        move.manual(leaves, "records in this encoding cannot be read (docs/kafka.md)")
+        move.manual(leaves, "records in this encoding cannot be read (docs/reference/kafka.md)")
         return
     if "'^" in str(names):
         move.manual(leaves, "patterns are not matched: name each topic in traces.kafka.traces.topics")
@@ -131,5 +131,5 @@ def own_kafka(move: Move) -> None:
     move.setting(move.old.at(f"{key}.address"), "kafka.brokers")
     if move.setting(move.old.at(f"{key}.sasl_username"), "kafka.sasl.username"):
         move.new.set("kafka.securityProtocol", "sasl_plaintext")
-        move.before.append("Let Tempo's user of Kafka use the topics vivace.* (docs/formats/topics.md).")
+        move.before.append("Let Tempo's user of Kafka use the topics vivace.* (docs/reference/formats/topics.md).")
     move.secret(move.old.at(f"{key}.sasl_password"), "VIVACE_KAFKA_SASL_PASSWORD")

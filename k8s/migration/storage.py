@@ -44,7 +44,7 @@ def url(move: Move, backend: str) -> None:
         step = f"Create the bucket {address}, and allow writing to it: Tempo takes each folder of its own for a tenant."
     if move.put(leaves[0], "storage.url", address):
         move.replaced([move.old.at(f"{TRACE}.backend"), leaves[1]], "storage.url")
-        move.before.append(f"{step} No lifecycle rule may expire files there (docs/buckets.md).")
+        move.before.append(f"{step} No lifecycle rule may expire files there (docs/reference/buckets.md).")
 
 
 def s3(move: Move) -> None:

@@ -11,7 +11,7 @@ from migration.old import COMPONENTS, EMPTY, TABLE, Fate, Leaf, key_of
 
 OF_CHART = yaml.safe_load((CHART / "files/tempo-distributed.yaml").read_text())
 OFF = "they were switched off"
-UNKNOWN = "not known: look for a value in the chart's README, or a setting in docs/settings.md"
+UNKNOWN = "not known: look for a value in the chart's README, or a setting in docs/reference/settings.md"
 # The chart takes anything below `global`, but reads only these.
 GLOBAL = ["clusterDomain", "commonLabels", "extraEnvFrom", "image", "podLabels", "priorityClassName"]
 

@@ -35,7 +35,7 @@ def limit(move: Move, leaf: Leaf, tenant: str, key: Key) -> None:
     by = "per_tenant_overrides" if tenant else "overrides.defaults"
     why = LIMITS.get(known)
     if known is None or (why is None and key != known and known[-1] not in TABLE["limitMaps"]):
-        move.manual([leaf], "not known: docs/tenants.md has all limits")
+        move.manual([leaf], "not known: docs/reference/limits.md has all limits")
     elif isinstance(why, dict):
         move.manual([leaf], why["instead"])
     elif why:
@@ -65,5 +65,5 @@ def several(move: Move) -> None:
         return
     move.put(together, "queries.multiTenant")
     move.new.set("queries.multiTenant", True)
-    trust = "As in Tempo, whoever reaches a port may name any tenant. docs/security.md has access control."
+    trust = "As in Tempo, whoever reaches a port may name any tenant. docs/guides/security.md has access control."
     move.new.set("access.tenantHeaderTrusted", True, trust)

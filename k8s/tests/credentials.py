@@ -1,4 +1,4 @@
-"""Makes certificates and credentials as docs/security.md says: the Secrets that values/tenants-tls.yaml names."""
+"""Makes certificates and credentials as docs/guides/security.md says: the Secrets that values/tenants-tls.yaml names."""
 
 import subprocess
 from pathlib import Path

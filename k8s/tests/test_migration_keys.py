@@ -133,7 +133,7 @@ def test_unknown_keys_are_named_wherever_they_are() -> None:
 
 
 def test_the_table_has_each_limit_that_vivace_shares_with_tempo() -> None:
-    page = (ROOT / "docs/tenants.md").read_text().partition("## Keys")[2]
+    page = (ROOT / "docs/reference/limits.md").read_text().partition("## Keys")[2]
     rows = re.findall(r"^\| `([\w.]+)` \|[^|]*\|[^|]*\| (yes|`[\w.]+`) \|", page, re.M)
     shared = {re.sub(r"(?<=intrinsic_dimensions).*", "", key) if has == "yes" else has.strip("`") for key, has in rows}
     carried = {key for key, why in TABLE["limits"].items() if why is None}

@@ -128,18 +128,18 @@ def test_the_chart_misses_only_what_it_deploys(tmp_path: Path) -> None:
 
 
 def test_each_alert_has_its_section_with_a_command() -> None:
-    sections = dict(re.findall(r"^### (\w+)\n(.*?)(?=^##|\Z)", (ROOT / "docs/alerts.md").read_text(), re.M | re.S))
+    sections = dict(re.findall(r"^### (\w+)\n(.*?)(?=^##|\Z)", (ROOT / "docs/reference/alerts.md").read_text(), re.M | re.S))
     assert set(sections) == set(alerts())
     for rule in (rule for group in GROUPS for rule in group["rules"] if "alert" in rule):
         name = rule["alert"]
-        assert rule["annotations"]["runbook_url"] == f"docs/alerts.md#{name.lower()}"
+        assert rule["annotations"]["runbook_url"] == f"docs/reference/alerts.md#{name.lower()}"
         when = f"after {rule['for']}" if "for" in rule else "at once"
         assert f"{rule['labels']['severity']} {when}" in sections[name].lower(), name
         assert "kubectl " in sections[name], name
 
 
 def test_commands_of_the_runbook_name_what_the_chart_deploys() -> None:
-    named = set(re.findall(r"(?:deploy/vivace-|component=)([a-z-]+)", (ROOT / "docs/alerts.md").read_text()))
+    named = set(re.findall(r"(?:deploy/vivace-|component=)([a-z-]+)", (ROOT / "docs/reference/alerts.md").read_text()))
     assert named and named <= {name for _, name in render(example("production"))}
 
 
@@ -168,16 +168,16 @@ def test_queries_of_dashboards_are_valid(tmp_path):
 
 
 def test_metrics_and_labels_exist():
-    table = re.findall(r"^\| `(\w+)` \| \w+ \| (.*?) \|", (ROOT / "docs/metrics.md").read_text(), re.MULTILINE)
+    table = re.findall(r"^\| `(\w+)` \| \w+ \| (.*?) \|", (ROOT / "docs/reference/metrics.md").read_text(), re.MULTILINE)
     documented = {metric: set(re.findall(r"`(\w+)`", labels)) for metric, labels in table}
     texts = [("rules.yaml", RULES.read_text(), "")]
     texts += [(panel, target["expr"], target["legendFormat"]) for panel, target in queries_of_dashboards()]
     for where, query, legend in texts:
         names = re.findall(r"\b(?:vivace|process)_\w+\b(?!:)", query)
         used = {re.sub("_(bucket|sum|count)$", "", name) for name in names}
-        assert used <= set(documented), f"{where}: no such metric in docs/metrics.md"
+        assert used <= set(documented), f"{where}: no such metric in docs/reference/metrics.md"
         known = set().union({"job", "instance"}, *(documented[metric] for metric in used))
-        assert set(re.findall(r"{{(\w+)}}", legend)) <= known, f"{where}: no such label in docs/metrics.md"
+        assert set(re.findall(r"{{(\w+)}}", legend)) <= known, f"{where}: no such label in docs/reference/metrics.md"
 
 
 def test_the_chart_installs_them():

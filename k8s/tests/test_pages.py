@@ -20,7 +20,7 @@ def test_generated_files_are_up_to_date():
 
 def test_the_image_is_built_with_the_tag_that_the_chart_pulls():
     version = yaml.safe_load((pages.CHART / "Chart.yaml").read_text())["appVersion"]
-    text = (ROOT / "docs/containers.md").read_text()
+    text = (ROOT / "docs/reference/packages.md").read_text()
     assert set(re.findall(r"vivace:(\d[\w.-]*)", text)) == {version}
 
 

@@ -25,7 +25,7 @@ def secrets_of(pod: Values) -> dict[str, list[str] | None]:
 
 
 def test_every_setting_of_security_has_a_value() -> None:
-    page = (ROOT / "docs/settings.md").read_text()
+    page = (ROOT / "docs/reference/settings.md").read_text()
     offered = {
         line.split("`")[1] for line in page.splitlines() if line.startswith(("| `VIVACE_TLS_", "| `VIVACE_ACCESS_"))
     }

@@ -53,7 +53,7 @@ def test_the_schema_has_every_default():
 
 def test_settings_have_their_own_names():
     text = refusal(minimal(ingester={"config": {"max_block_duration": "5m"}}))
-    assert "docs/settings.md" in text and "k8s/migrate.py" in text
+    assert "docs/reference/settings.md" in text and "k8s/migrate.py" in text
 
 
 def test_large_numbers_are_written_in_full():

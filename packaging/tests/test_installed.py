@@ -1,4 +1,4 @@
-"""Installed on a bare Debian as docs/installing.md says, each package does the main job, in the sandbox of its unit."""
+"""Installed on a bare Debian as docs/guides/quick-start.md says, each package does the main job, in the sandbox of its unit."""
 
 import json
 import re
@@ -13,7 +13,7 @@ TRACE = "5b8efff798038103d269b633813fc60c"
 
 def documented(heading: str) -> str:
     """The first commands below a heading of the page, for root in the folder of the packages."""
-    page = (ROOT / "docs/installing.md").read_text()
+    page = (ROOT / "docs/guides/quick-start.md").read_text()
     commands = re.search(rf"^#+ {heading}\n.*?```sh\n(.*?)```", page, re.MULTILINE | re.DOTALL)[1]
     assert VERSION in commands
     commands = commands.replace("sudo ", "").replace("amd64", ARCHITECTURE)

@@ -1,4 +1,4 @@
-// An OpenTelemetry Collector with the parts that compose.yaml and docs/getting-data-in.md use, for the tests of both, and
+// An OpenTelemetry Collector with the parts that compose.yaml and docs/guides/send-traces.md use, for the tests of both, and
 // with those of Zipkin, Jaeger and Kafka, whose translations the tests of senders compare with Vivace's.
 // scripts/collector.sh builds it.
 package main

@@ -1,5 +1,5 @@
 //! Blocks are plain Parquet: DuckDB, pyarrow, polars and pandas read many of them as one table and find the same spans,
-//! and what `docs/blocks.md` shows works.
+//! and what `docs/guides/sql.md` shows works.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -142,7 +142,7 @@ async fn readers_of_parquet_find_the_spans_of_the_blocks() {
             assert!(output.status.success());
             std::fs::write(folder.join(file), output.stdout).expect("there is room");
         }
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/blocks.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/guides/sql.md");
         let printed = run_python("read_blocks.py", &[folder.to_str().expect("a plain path"), page]).await;
         let printed = printed.expect("the script counts");
         let found: BTreeMap<String, Counts> = serde_json::from_str(&printed).expect("the script prints JSON");

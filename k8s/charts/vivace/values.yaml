@@ -172,7 +172,7 @@ log:
   # `text` or `json`.
   format: json
 
-# All other settings, by the names of docs/settings.md: `VIVACE_BLOCK_ZSTD_LEVEL: 3`. Those of a single stage are
+# All other settings, by the names of docs/reference/settings.md: `VIVACE_BLOCK_ZSTD_LEVEL: 3`. Those of a single stage are
 # better placed in `<stage>.config`, as only its pods restart then.
 config: {}
 # Settings from existing Secrets: `VIVACE_…: {name: SECRET, key: KEY}`.
@@ -265,7 +265,7 @@ traces:
 # -- LLM traces --
 
 llm:
-  # Names of attributes and prices of models, as YAML or as a string: the file of docs/llm.md.
+  # Names of attributes and prices of models, as YAML or as a string: the file of docs/guides/llm.md.
   file: null
   # Existing ConfigMap with `llm.yaml`, in place of `file`.
   existingConfigMap: ""
@@ -302,7 +302,7 @@ defaults:
   resources: {}
   # Image, as `image` above. Empty keys are taken from there.
   image: {}
-  # Settings of this component only, by the names of docs/settings.md.
+  # Settings of this component only, by the names of docs/reference/settings.md.
   config: {}
   # More arguments.
   extraArgs: []
@@ -389,7 +389,7 @@ defaults:
     targetCPUUtilizationPercentage: 75
     # Average memory use in percent of the requests. null: ignore.
     targetMemoryUtilizationPercentage: null
-    # With `keda.prometheus`: how much may wait for each pod. docs/scaling.md has the unit and default of each stage.
+    # With `keda.prometheus`: how much may wait for each pod. docs/reference/scaling.md has the unit and default of each stage.
     waitingThreshold: null
     # Without `keda.prometheus`: records of the consumer group's lag per pod. Ingesters commit when blocks are stored, so their normal
     # lag is what arrives in about two minutes. Default: 20000 for the ingester, 100 for the compactor.
@@ -648,7 +648,7 @@ prometheusRule:
   annotations: {}
   # Its labels, by which Prometheus finds it.
   labels: {}
-  # Runbook URL: your copy of docs/alerts.md. Each alert links to its section there.
+  # Runbook URL: your copy of docs/reference/alerts.md. Each alert links to its section there.
   runbookUrl: ""
   # More groups of rules.
   groups: []

@@ -39,7 +39,7 @@ use self::lookups::{Lookups, computed};
 pub use self::names::similar;
 
 /// The end of all advice.
-pub const SEE_DOCS: &str = " See docs/traceql.md for examples.";
+pub const SEE_DOCS: &str = " See docs/guides/traceql.md for examples.";
 /// Longer queries are written by programs, and are not examined.
 const QUERY_BYTES_MAX: usize = 2 << 10;
 /// How long the lookups for requested suggestions may take.

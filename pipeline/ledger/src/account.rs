@@ -42,7 +42,7 @@ pub(crate) struct Charge {
 /// The blocks of the ledger do not fit into the memory of the process.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error(
-    "the ledger lists more blocks than fit into the {} MiB that this process has for them: raise {setting} (docs/sizing.md)",
+    "the ledger lists more blocks than fit into the {} MiB that this process has for them: raise {setting} (docs/reference/sizing.md)",
     .limit >> 20
 )]
 pub struct TooManyBlocks {

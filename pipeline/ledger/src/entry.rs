@@ -1,4 +1,4 @@
-//! The format of ledger entries. `docs/formats/ledger.md` describes it for other readers.
+//! The format of ledger entries. `docs/reference/formats/ledger.md` describes it for other readers.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;

@@ -15,7 +15,7 @@ count twice. These commands name the files that count now, each span once:
     vivace blocks --duckdb    SQL that makes them the view `spans` in DuckDB
 
 Spark needs spark.sql.legacy.parquet.nanosAsLong=true, since times are in nanoseconds.
-What the columns mean is in docs/blocks.md of Vivace's sources.
+What the columns mean is in docs/guides/sql.md of Vivace's sources.
 ";
 
 /// Writes `blocks/README.txt` unless it exists.

@@ -58,7 +58,7 @@ impl TooNew {
 
 named_enum! {
     /// What clients tell errors of the API apart by. Messages may change between releases; codes do not.
-    #[allow(missing_docs, reason = "docs/api.md describes them")]
+    #[allow(missing_docs, reason = "docs/reference/api.md describes them")]
     pub enum ErrorCode {
         InvalidRequest = "invalid_request",
         InvalidQuery = "invalid_query",

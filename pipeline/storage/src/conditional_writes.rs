@@ -35,7 +35,7 @@ pub async fn check_conditional_writes(store: &dyn ObjectStore, random: &Random) 
                 Err(error) if is_unsupported(&error) => {
                     return Err(format!(
                         "the object store cannot create a file only if it is absent (`If-None-Match: *`), so no span can be \
-                     stored: {error}. docs/buckets.md names stores that work"
+                     stored: {error}. docs/reference/buckets.md names stores that work"
                     ));
                 }
                 Err(error) => failed = Some(error),
@@ -48,7 +48,7 @@ pub async fn check_conditional_writes(store: &dyn ObjectStore, random: &Random) 
         }
         if created > 1 {
             return Err("the object store lets several writers create the same file, although they say \
-                        `If-None-Match: *`: spans would get lost. docs/buckets.md names stores that work"
+                        `If-None-Match: *`: spans would get lost. docs/reference/buckets.md names stores that work"
                 .into());
         }
         if answered > 1 {

@@ -115,7 +115,9 @@ fn advice(url: &str, answer: &ErrorResponse<'_>, is_listing: bool) -> Option<Str
             return Some(format!("correct the credentials ({})", variables_of(url, keys)));
         }
         "InvalidToken" | "InvalidTokenId" => "correct AWS_SESSION_TOKEN, or unset it",
-        "AccessDenied" => "give these credentials the permissions that docs/buckets.md lists, at this bucket",
+        "AccessDenied" => {
+            "give these credentials the permissions that docs/reference/buckets.md lists, at this bucket"
+        }
         "AuthorizationHeaderMalformed" => return Some(place(url)),
         "AccountProblem" | "AccountIsDisabled" => "ask the provider why the account is blocked",
         _ if answer.message.contains(CONSOLE) => {

@@ -26,7 +26,7 @@ pub(super) async fn check(api: &Api, text: &str) -> Result<()> {
         Err(ApiError::Refused { code: Some(code), text, .. }) if code == ErrorCode::InvalidQuery.name() => {
             bail!("{}", laid_out(&text, Terminal::default()).trim_end())
         }
-        _ => bail!("{own}. See docs/traceql.md for examples."),
+        _ => bail!("{own}. See docs/guides/traceql.md for examples."),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Generates `docs/settings.md`, `docs/metrics.md` and the keys in `docs/tenants.md` from the code, and checks them.
+//! Generates `docs/reference/settings.md`, `docs/reference/metrics.md` and the keys in `docs/reference/limits.md` from the code, and checks them.
 //! Owns: these pages below their mark. `make pages` writes them, and the tests here compare them.
 //! Does not own: what is above the mark, and the type and labels of a metric with labels, which nobody can read from a
 //! registry while it has no values: those are written into the table by hand, and kept.
@@ -27,8 +27,8 @@ use crate::stages::STAGES;
 use crate::tls::TlsConfig;
 use crate::version::BUILD;
 
-const SETTINGS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/settings.md");
-const METRICS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md");
+const SETTINGS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/settings.md");
+const METRICS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md");
 const MARK: &str = "<!-- table -->\n";
 /// Placeholder for cells that must be written by hand.
 const UNKNOWN: &str = "?";

@@ -1,4 +1,4 @@
-//! Where Vivace differs from the collector on purpose; docs/formats/translations.md has the reasons.
+//! Where Vivace differs from the collector on purpose; docs/reference/formats/translations.md has the reasons.
 //! In most, Vivace keeps something that the collector loses. A rule adds just that to the collector's span.
 
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;

@@ -1,4 +1,4 @@
-//! docs/getting-data-in.md has the tables that the tests make, and its commands work.
+//! docs/guides/send-traces.md has the tables that the tests make, and its commands work.
 
 use std::time::Duration;
 use std::{env, fs};
@@ -14,7 +14,7 @@ const HEAD: &str = "| sender | sent | spans | errors | attributes | events | lin
 | --- | --- | ---: | ---: | ---: | ---: | ---: | --- |\n";
 
 fn page() -> std::io::Result<String> {
-    fs::read_to_string(repository().join("docs/getting-data-in.md"))
+    fs::read_to_string(repository().join("docs/guides/send-traces.md"))
 }
 
 /// Checks that no row has failed, and that the page has a table of just these rows.
@@ -29,7 +29,7 @@ pub(super) fn has_table(rows: Vec<(String, String, anyhow::Result<Outcome>)>) ->
     ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
     ensure!(
         page.contains(&format!("\n{table}\n")),
-        "docs/getting-data-in.md must have this table:\n\n{table}"
+        "docs/guides/send-traces.md must have this table:\n\n{table}"
     );
     Ok(())
 }

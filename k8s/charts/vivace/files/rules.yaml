@@ -1,5 +1,5 @@
 # Alerts on Vivace, and what they are computed from. The chart installs them with `prometheusRule.enabled`; any other
-# Prometheus reads this file by `rule_files`. docs/alerts.md has a section for each alert. Where Tempo has an alert
+# Prometheus reads this file by `rule_files`. docs/reference/alerts.md has a section for each alert. Where Tempo has an alert
 # on the same thing, the name after `Vivace` is Tempo's.
 # The label `namespace` tells installations apart. A Prometheus with only one does not need it.
 groups:
@@ -34,7 +34,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations: &stage
-          runbook_url: docs/alerts.md#vivacestagedown
+          runbook_url: docs/reference/alerts.md#vivacestagedown
           summary: No {{ $labels.stage }} is running.
           description: Its processes are gone or do not finish their start, or Prometheus cannot read their metrics.
       - alert: VivaceStageDown
@@ -52,7 +52,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacepartitionswithoutowner
+          runbook_url: docs/reference/alerts.md#vivacepartitionswithoutowner
           summary: "{{ $value }} partitions have no ingester."
           description: Their spans wait in Kafka, and are lost when the retention of the topic is over.
       - alert: VivacePartitionNotStored
@@ -63,7 +63,7 @@ groups:
         for: 8m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacepartitionnotstored
+          runbook_url: docs/reference/alerts.md#vivacepartitionnotstored
           summary: "{{ $value | humanize }} records wait in partition {{ $labels.partition }}, and none is being stored."
           description: Ingesters are gone, stuck or cannot write. The spans are lost when the retention of the topic is over.
 
@@ -74,7 +74,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivaceproberrefused
+          runbook_url: docs/reference/alerts.md#vivaceproberrefused
           summary: Most traces of the prober are not acknowledged.
           description: Other senders are probably refused, too. The log of the prober has the error.
       - alert: VivaceProberUnanswered
@@ -88,7 +88,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivaceproberunanswered
+          runbook_url: docs/reference/alerts.md#vivaceproberunanswered
           summary: The queries of the prober fail, or get partial answers.
           description: Those of users probably do, too. The log of the prober has the error.
       - alert: VivaceProberSilent
@@ -96,7 +96,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceprobersilent
+          runbook_url: docs/reference/alerts.md#vivaceprobersilent
           summary: The prober {{ $labels.instance }} runs, but sends nothing.
           description: Lost spans would go unnoticed. Read its log, and restart it.
       - alert: VivaceVultureHighErrorRate
@@ -107,7 +107,7 @@ groups:
           or increase(vivace_probe_miscounts_total[15m]) > 0
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacevulturehigherrorrate
+          runbook_url: docs/reference/alerts.md#vivacevulturehigherrorrate
           summary: The prober found lost, duplicate or miscounted spans.
           description: Its log names the traces. `vivace audit --deep` tells whether blocks and ledger are sound.
 
@@ -136,7 +136,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacestoredown
+          runbook_url: docs/reference/alerts.md#vivacestoredown
           summary: "{{ $labels.instance }} cannot read from the bucket, or cannot write to it."
           description: >-
             Ingesters keep what they have, then stop reading from Kafka: nothing is lost as long as Kafka retains it. Queries of
@@ -148,7 +148,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacestorerefusesdeletes
+          runbook_url: docs/reference/alerts.md#vivacestorerefusesdeletes
           summary: "{{ $labels.instance }} cannot delete files in the bucket."
           description: The bucket grows, and expired or redacted traces stay in it. Check the permission to delete, and object locks.
       - alert: VivaceTopicWeak
@@ -156,7 +156,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacetopicweak
+          runbook_url: docs/reference/alerts.md#vivacetopicweak
           summary: "`{{ $labels.setting }}` of the topic {{ $labels.topic }} is weaker than Vivace needs it."
           description: "`/ready?detail` of any process says what is at risk, and which value to set."
       - alert: VivaceLogTruncated
@@ -166,7 +166,7 @@ groups:
           or vivace_ingester_truncations_total > 0 and on (job, instance) time() - process_start_time_seconds < 900
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacelogtruncated
+          runbook_url: docs/reference/alerts.md#vivacelogtruncated
           summary: Kafka lost the end of a partition.
           description: Ingest goes on, but acknowledged spans may be lost. The log of {{ $labels.instance }} names the offsets.
       - alert: VivaceLogDown
@@ -174,7 +174,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacelogdown
+          runbook_url: docs/reference/alerts.md#vivacelogdown
           summary: Kafka does not answer {{ $labels.instance }}.
           description: >-
             Senders are asked to retry, and drop spans once their queues are full. `/ready?detail` of the process has the error.
@@ -183,7 +183,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacekafkaproducefailing
+          runbook_url: docs/reference/alerts.md#vivacekafkaproducefailing
           summary: Kafka does not take {{ $value | humanizePercentage }} of the requests of {{ $labels.job }}.
           description: >-
             Senders retry them. `log_full`: brokers are slower than the senders. `log_unavailable`: brokers refuse records or do not
@@ -196,11 +196,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceingestrequestsrefused
+          runbook_url: docs/reference/alerts.md#vivaceingestrequestsrefused
           summary: "{{ $labels.job }} refuses {{ $value | humanizePercentage }} of all requests as {{ $labels.outcome }}."
           description: >-
             `busy`: add distributors, or raise VIVACE_DISTRIBUTOR_INFLIGHT_BYTES_MAX. `invalid`, `too_large`, `tenant`, `slow`: look at
-            the sender, whose responses say why; see docs/senders.md.
+            the sender, whose responses say why; see docs/reference/senders.md.
       - alert: VivaceSpansDiscarded
         expr: |
           sum by (namespace, job, tenant, reason) (rate(vivace_distributor_discarded_spans_total{reason!="rate_limited"}[5m]))
@@ -208,17 +208,17 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacespansdiscarded
+          runbook_url: docs/reference/alerts.md#vivacespansdiscarded
           summary: "{{ $value | humanizePercentage }} of all spans are those of tenant {{ $labels.tenant }} that are discarded as {{ $labels.reason }}."
-          description: The responses to the sender say what is wrong with them; see docs/senders.md.
+          description: The responses to the sender say what is wrong with them; see docs/reference/senders.md.
       - alert: VivaceTenantRateLimited
         expr: sum by (namespace, job, tenant) (increase(vivace_distributor_discarded_bytes_total{reason="rate_limited"}[10m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacetenantratelimited
+          runbook_url: docs/reference/alerts.md#vivacetenantratelimited
           summary: Tenant {{ $labels.tenant }} exceeds its rate limit.
-          description: Its senders drop spans when their queues are full. Raise its limits or have it send less; see docs/tenants.md.
+          description: Its senders drop spans when their queues are full. Raise its limits or have it send less; see docs/reference/limits.md.
       - alert: VivaceUdpPacketsDropped
         expr: |
           sum by (namespace, job, reason) (rate(vivace_distributor_dropped_packets_total[5m]))
@@ -227,7 +227,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceudppacketsdropped
+          runbook_url: docs/reference/alerts.md#vivaceudppacketsdropped
           summary: "{{ $labels.job }} drops {{ $value | humanize }} UDP packets a second as {{ $labels.reason }}."
           description: Their spans are lost, and senders do not learn of it. The log of the distributor has the cause.
       - alert: VivaceForeignTopicDown
@@ -235,7 +235,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceforeigntopicdown
+          runbook_url: docs/reference/alerts.md#vivaceforeigntopicdown
           summary: No distributor can read the topic {{ $labels.topic }}.
           description: It does not exist, or its brokers do not answer. `/ready?detail` of a distributor has the error.
       - alert: VivaceForeignTopicLag
@@ -243,7 +243,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceforeigntopiclag
+          runbook_url: docs/reference/alerts.md#vivaceforeigntopiclag
           summary: At least {{ $value | humanize }} records wait in a partition of the topic {{ $labels.topic }}.
           description: Queries do not find their spans yet, which are lost when the retention of that topic is over.
       - alert: VivaceForeignRecordsLost
@@ -253,7 +253,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceforeignrecordslost
+          runbook_url: docs/reference/alerts.md#vivaceforeignrecordslost
           summary: "{{ $value | humanizePercentage }} of the records of the topic {{ $labels.topic }} are skipped as {{ $labels.outcome }}."
           description: They are not read again. The log of the distributor says what is wrong with them.
       - alert: VivaceRatesStale
@@ -261,7 +261,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceratesstale
+          runbook_url: docs/reference/alerts.md#vivaceratesstale
           summary: "{{ $labels.instance }} cannot divide global rates with other distributors."
           description: >-
             Tenants may send more than their limit, or less. The topic `vivace.usage` is missing, or Kafka does not answer.
@@ -270,7 +270,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacepartitionlagwarning
+          runbook_url: docs/reference/alerts.md#vivacepartitionlagwarning
           summary: "Ingesters are {{ $value | humanize }} records behind in partition {{ $labels.partition }}."
           description: >-
             Queries still find these spans, but more slowly. Add ingesters, up to the number of partitions; check that the bucket
@@ -280,7 +280,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacepartitionlagcritical
+          runbook_url: docs/reference/alerts.md#vivacepartitionlagcritical
           summary: "Ingesters are {{ $value | humanize }} records behind in partition {{ $labels.partition }}, and do not catch up."
           description: Add ingesters, and raise the retention of the topic. Spans that wait for longer than that are lost.
       - alert: VivaceSpansLost
@@ -289,7 +289,7 @@ groups:
           or vivace_ingester_lost_offsets_total > 0 and on (job, instance) time() - process_start_time_seconds < 900
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacespanslost
+          runbook_url: docs/reference/alerts.md#vivacespanslost
           summary: Kafka deleted records before {{ $labels.instance }} could store them.
           description: >-
             Their spans are lost. The retention of the topic is too short, or ingesters were down for too long: raise
@@ -301,7 +301,7 @@ groups:
           > (sum by (namespace, job) (vivace_ingester_rejected_records_total offset 15m) or 0 * sum by (namespace, job) (vivace_ingester_rejected_records_total))
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacerecordsquarantined
+          runbook_url: docs/reference/alerts.md#vivacerecordsquarantined
           summary: "{{ $labels.job }} could not store acknowledged spans."
           description: This is a bug. The records are on the topic `vivace.rejected`, and `vivace audit` names them.
       - alert: VivacePartitionRefused
@@ -309,7 +309,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacepartitionrefused
+          runbook_url: docs/reference/alerts.md#vivacepartitionrefused
           summary: "{{ $labels.job }} stores nothing of partition {{ $labels.partition }} until an operator repairs it."
           description: The topic was replaced, or the ledger is damaged. `/ready?detail` of the process says which, and what to do.
 
@@ -322,7 +322,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacequeriesfailing
+          runbook_url: docs/reference/alerts.md#vivacequeriesfailing
           summary: "{{ $value | humanizePercentage }} of all queries fail."
           description: The log of the query-frontend has the reason of each. See whether queriers, bucket and Kafka answer.
       - alert: VivaceQueriesLackPartitions
@@ -330,7 +330,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacequerieslackpartitions
+          runbook_url: docs/reference/alerts.md#vivacequerieslackpartitions
           summary: Answers of {{ $labels.instance }} lack the spans of {{ $value }} partitions.
           description: Their ledger cannot be used. The log of the query-frontend says why, and what to do.
       - alert: VivaceRequestErrors
@@ -338,7 +338,7 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacerequesterrors
+          runbook_url: docs/reference/alerts.md#vivacerequesterrors
           summary: "{{ $value | humanizePercentage }} of the queries to {{ $labels.route }} fail."
           description: The log of the query-frontend has the reason of each. See whether queriers, bucket and Kafka answer.
       - alert: VivaceRequestLatency
@@ -346,7 +346,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacerequestlatency
+          runbook_url: docs/reference/alerts.md#vivacerequestlatency
           summary: One of a hundred lookups of a trace takes {{ $value | humanizeDuration }} or longer.
           description: >-
             Look at the dashboard "Vivace / Reads". Waiting jobs: add queriers. Many requests to the bucket: enlarge the caches. A
@@ -358,7 +358,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacememcachederrorselevated
+          runbook_url: docs/reference/alerts.md#vivacememcachederrorselevated
           summary: "{{ $value | humanizePercentage }} of the lookups in memcached fail."
           description: Queriers read from the bucket instead, which is slower. Check the servers and their connections.
       - alert: VivaceAnswersIncomplete
@@ -366,7 +366,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceanswersincomplete
+          runbook_url: docs/reference/alerts.md#vivaceanswersincomplete
           summary: Answers may lack the newest spans.
           description: Kafka does not answer queriers, and VIVACE_QUERIER_ANSWER_WITHOUT_LOG lets them go on without it.
       - alert: VivaceBlocksDamaged
@@ -375,7 +375,7 @@ groups:
           or vivace_query_frontend_damaged_blocks_total > 0 and on (job, instance) time() - process_start_time_seconds < 900
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivaceblocksdamaged
+          runbook_url: docs/reference/alerts.md#vivaceblocksdamaged
           summary: Queries met blocks whose files are damaged or missing.
           description: The log of the query-frontend names them. `vivace replay` builds them again from Kafka while it retains their spans.
 
@@ -388,7 +388,7 @@ groups:
         for: 6h
         labels: {severity: warning}
         annotations: &compactors
-          runbook_url: docs/alerts.md#vivacecompactiontoomanyoutstandingblocks
+          runbook_url: docs/reference/alerts.md#vivacecompactiontoomanyoutstandingblocks
           summary: "{{ $value }} blocks wait to be merged, and their number grows."
           description: Merges are slower than ingest, which makes queries slow. Add compactors, or give them more CPU.
       - alert: VivaceCompactionTooManyOutstandingBlocks
@@ -401,7 +401,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceblockssetaside
+          runbook_url: docs/reference/alerts.md#vivaceblockssetaside
           summary: Merges of {{ $value }} blocks fail.
           description: Queries still read them. `vivace audit --deep` says what is wrong with them.
       - alert: VivaceClockSuspect
@@ -409,7 +409,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivaceclocksuspect
+          runbook_url: docs/reference/alerts.md#vivaceclocksuspect
           summary: The clock of {{ $labels.instance }} may be wrong, so nothing is merged or deleted.
           description: Check the time synchronisation of the machine. Work goes on by itself when the clock is right.
 
@@ -420,7 +420,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          runbook_url: docs/alerts.md#vivacemetricsgeneratorcollectionsfailing
+          runbook_url: docs/reference/alerts.md#vivacemetricsgeneratorcollectionsfailing
           summary: Span metrics for {{ $labels.target }} are {{ $value | humanizeDuration }} old.
           description: >-
             If `vivace_metrics_generator_remote_write_up` is 0, the receiver does not take samples: they wait in Kafka and come
@@ -432,17 +432,17 @@ groups:
           or increase(vivace_metrics_generator_remote_write_refused_samples_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacemetricsgeneratorsampleslost
+          runbook_url: docs/reference/alerts.md#vivacemetricsgeneratorsampleslost
           summary: Span metrics lack spans or samples.
           description: >-
             Kafka deleted records before they were counted, or the receiver refused samples for good. The log of the
-            metrics-generator says why; see docs/metrics-generator.md.
+            metrics-generator says why; see docs/reference/span-metrics.md.
       - alert: VivaceMetricsGeneratorTenantsBehind
         expr: vivace_metrics_generator_tenants_behind > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacemetricsgeneratortenantsbehind
+          runbook_url: docs/reference/alerts.md#vivacemetricsgeneratortenantsbehind
           summary: "{{ $labels.target }} does not take the samples of {{ $value }} tenants."
           description: Their curves have gaps. The log of the metrics-generator names them, with the answer of the receiver.
       - alert: VivaceMetricsGeneratorSeriesLimited
@@ -450,7 +450,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacemetricsgeneratorserieslimited
+          runbook_url: docs/reference/alerts.md#vivacemetricsgeneratorserieslimited
           summary: A tenant has reached its series limit.
           description: >-
             New series are counted together as `metric_overflow="true"`. `/status/metrics-generator` names the labels with the
@@ -466,7 +466,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacebadoverrides
+          runbook_url: docs/reference/alerts.md#vivacebadoverrides
           summary: "{{ $labels.instance }} cannot use new overrides of tenants."
           description: The previous ones still hold. The log, and `/ready?detail`, say what is wrong with the file or the bucket.
       - alert: VivaceBadCredentials
@@ -474,14 +474,14 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacebadcredentials
+          runbook_url: docs/reference/alerts.md#vivacebadcredentials
           summary: "{{ $labels.instance }} cannot use the new credentials file."
           description: The previous credentials still hold, but a restart would fail. The log, and `/ready?detail`, say what is wrong.
       - alert: VivaceCertificateExpires
         expr: vivace_tls_expiry_timestamp_seconds > 0 and vivace_tls_expiry_timestamp_seconds - time() < 7 * 86400
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacecertificateexpires
+          runbook_url: docs/reference/alerts.md#vivacecertificateexpires
           summary: The certificate of {{ $labels.instance }} expires within a week.
           description: Renew it. Processes read the new files by themselves.
       - alert: VivaceBadCertificate
@@ -489,7 +489,7 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacebadcertificate
+          runbook_url: docs/reference/alerts.md#vivacebadcertificate
           summary: "{{ $labels.instance }} cannot use the new certificate files."
           description: The previous ones are still in use, until they expire. The log says what is wrong.
       - alert: VivaceMemoryRefused
@@ -497,7 +497,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacememoryrefused
+          runbook_url: docs/reference/alerts.md#vivacememoryrefused
           summary: "{{ $labels.instance }} is short of memory for {{ $labels.part }}."
           description: >-
             Senders get 429, queries 422 or 429, and merges take fewer blocks. Raise the memory limit of the container, or the
@@ -507,7 +507,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceconnectionsrefused
+          runbook_url: docs/reference/alerts.md#vivaceconnectionsrefused
           summary: "{{ $labels.instance }} refuses connections to {{ $labels.listener }}: {{ $labels.reason }}."
           description: >-
             `address`: one client opens too many; behind a load balancer, raise the limit per address. `accept`: the process has
@@ -517,7 +517,7 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceconnectionsevicted
+          runbook_url: docs/reference/alerts.md#vivaceconnectionsevicted
           summary: "{{ $labels.listener }} of {{ $labels.instance }} is full."
           description: Idle connections are closed for new ones. Add processes, or raise the limit of connections.
       - alert: VivaceFileDescriptorsShort
@@ -525,13 +525,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivacefiledescriptorsshort
+          runbook_url: docs/reference/alerts.md#vivacefiledescriptorsshort
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
           description: Raise the limit on open files (`ulimit -n`).
       - alert: VivaceLogLinesLost
         expr: increase(vivace_log_lines_lost_total[15m]) > 0
         labels: {severity: warning}
         annotations:
-          runbook_url: docs/alerts.md#vivaceloglineslost
+          runbook_url: docs/reference/alerts.md#vivaceloglineslost
           summary: Nobody reads the output of {{ $labels.instance }}.
           description: Lines are dropped until somebody does. Check the container runtime, or what collects its logs.

@@ -56,7 +56,7 @@ refused:
   metaMonitoring.grafanaAgent.enabled: metaMonitoring.serviceMonitor.enabled
   minio.enabled: storage.url, with a bucket that you run yourself
   queryFrontend.ingress.enabled: ingress.enabled
-  queryFrontend.query.enabled: the path /jaeger of the query-frontend's port 3200, which has Jaeger's API and can serve Jaeger UI; see docs/api/jaeger.md
+  queryFrontend.query.enabled: the path /jaeger of the query-frontend's port 3200, which has Jaeger's API and can serve Jaeger UI; see docs/reference/api/jaeger.md
   storage.trace.azure: storage.url and storage.existingSecret
   storage.trace.backend: storage.url
   storage.trace.gcs: storage.url and storage.existingSecret
@@ -96,7 +96,7 @@ ignored:
   rbac: no component uses the Kubernetes API
   reportingEnabled: nothing is reported to anyone
   rollout_operator: ingesters need no order
-  server: ports and limits are settings, see docs/settings.md
+  server: ports and limits are settings, see docs/reference/settings.md
   storage.admin: there is no enterprise version
   storage.trace: blocks need no options
   streamOverHTTPEnabled: streaming is always on

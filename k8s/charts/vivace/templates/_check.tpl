@@ -91,7 +91,7 @@
 {{- end }}
 {{- end }}
 {{- if or $unknown (and $config (kindIs "string" $config)) }}
-- {{ printf "%s has settings by the names of docs/settings.md, not %s." $section (join ", " $unknown | default "a string") | toJson }}
+- {{ printf "%s has settings by the names of docs/reference/settings.md, not %s." $section (join ", " $unknown | default "a string") | toJson }}
 {{- end }}
 {{- end }}
 {{- with .Values.overrides }}

@@ -34,7 +34,7 @@ All ports speak TLS{{ if eq $.Values.tls.clientCertificate "required" }}, and wa
 {{- end }}
 {{- with include "vivace.modes" . }}
 
-Callers need a credential ({{ replace "," ", " . }}): see docs/security.md.
+Callers need a credential ({{ replace "," ", " . }}): see docs/guides/security.md.
 {{- end }}
 {{- with .Values.history.url }}
 

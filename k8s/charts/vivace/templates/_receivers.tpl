@@ -147,7 +147,7 @@ VIVACE_DISTRIBUTOR_TOPICS_TENANT: {{ toJson .tenant }}
 {{- $notes := list }}
 {{- range $receiver := $distributor.receivers }}
 {{- range $key, $_ := omit .config "endpoint" }}
-{{- $notes = append $notes (printf "traces.%s.receiverConfig.%s has no effect: look for a setting of this kind in docs/settings.md." $receiver.key $key) }}
+{{- $notes = append $notes (printf "traces.%s.receiverConfig.%s has no effect: look for a setting of this kind in docs/reference/settings.md." $receiver.key $key) }}
 {{- end }}
 {{- if and .udp (eq $distributor.service.type "LoadBalancer") }}
 {{- $notes = append $notes "the distributor's Service has TCP and UDP ports, which not every load balancer can do." }}
@@ -160,7 +160,7 @@ VIVACE_DISTRIBUTOR_TOPICS_TENANT: {{ toJson .tenant }}
 {{- $known := list "brokers" "encoding" "group_id" "protocol_version" "tenant" "topic" "traces" }}
 {{- range $key, $_ := . }}
 {{- if not (has $key $known) }}
-{{- $notes = append $notes (printf "traces.kafka.%s has no effect: see docs/kafka.md for how topics are read." $key) }}
+{{- $notes = append $notes (printf "traces.kafka.%s has no effect: see docs/reference/kafka.md for how topics are read." $key) }}
 {{- end }}
 {{- end }}
 {{- if and $.Values.multitenancyEnabled (not .tenant) }}

@@ -1,4 +1,4 @@
-{{- /* Environment variables of Vivace. Their meaning is in docs/settings.md. */}}
+{{- /* Environment variables of Vivace. Their meaning is in docs/reference/settings.md. */}}
 
 {{- /*
 The settings of a stage: `VARIABLE: text` or `VARIABLE: {secretKeyRef: …}`. Without empty ones, so that Vivace's

@@ -62,7 +62,7 @@ spec:
           labels: {namespace: {{ quote $.Release.Namespace }}, stage: {{ . }}}
         {{- end }}
         {{- end }}
-    {{- $rules := $.Files.Get "files/rules.yaml" | replace "docs/alerts.md" (.runbookUrl | default "docs/alerts.md") }}
+    {{- $rules := $.Files.Get "files/rules.yaml" | replace "docs/reference/alerts.md" (.runbookUrl | default "docs/reference/alerts.md") }}
     {{- concat (rest ($rules | fromYaml).groups) .groups | toYaml | nindent 4 }}
 {{- end }}
 {{- end }}

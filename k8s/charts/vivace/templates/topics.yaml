@@ -16,7 +16,7 @@ spec:
     {{- $task := include "vivace.task" (list . "topics" (list "topics" "ensure") $values) | fromYaml }}
     {{- include "vivace.pod" (list . $task) | nindent 4 }}
 {{- else if eq .Values.topics.create "strimzi" }}
-{{- /* The topics of docs/formats/topics.md, with the settings of the stages. A test compares the names. */}}
+{{- /* The topics of docs/reference/formats/topics.md, with the settings of the stages. A test compares the names. */}}
 {{- $settings := include "vivace.settingsOf" (list . "ingester") | fromYaml }}
 {{- $many := dict "partitions" $settings.VIVACE_TOPICS_PARTITIONS "retention" $settings.VIVACE_TOPICS_RETENTION }}
 {{- $rejected := $settings.VIVACE_TOPICS_REJECTED_RETENTION | default "7d" }}

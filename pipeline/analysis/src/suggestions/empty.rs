@@ -85,7 +85,9 @@ async fn no_spans(lookups: &mut Lookups<'_>) -> String {
                 names.join("|")
             )
         }
-        Some(None) => "Vivace has no spans yet: docs/getting-data-in.md shows how to send some.".to_owned(),
+        Some(None) => {
+            "Vivace has no spans yet: docs/guides/send-traces.md shows how to send some.".to_owned()
+        }
     }
 }
 

@@ -171,7 +171,7 @@ impl Agreement {
         match (self.metrics.shards_suspended.set(is_suspended.into()), is_suspended) {
             (0, true) => info!(
                 "automatic shards are suspended: tenants use all partitions until only distributors that agree on \
-                 shards have written spans for 25 hours (docs/tenants.md)"
+                 shards have written spans for 25 hours (docs/reference/limits.md)"
             ),
             (1, false) => info!("automatic shards are in use: small tenants have one partition from now on"),
             _ => {}

@@ -19,7 +19,7 @@ use super::fixture::{Fixture, LEDGER, NOW, Options, PARTITIONS, span, traces};
 const BLOCKS: usize = 100;
 const TRACES_PER_BLOCK: usize = 20;
 /// The file with the table, and the line where it begins.
-const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/store-requests.md");
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../bench/reports/store-requests.md");
 const MARK: &str = "<!-- table -->\n\n";
 
 /// Blocks of the last minutes, in a store that counts requests.
@@ -168,7 +168,7 @@ async fn a_repeated_query_sends_no_requests_to_the_store() {
     if std::env::var_os("VIVACE_TEST_WRITE_PAGES").is_some() {
         std::fs::write(PAGE, format!("{head}{MARK}{table}")).unwrap();
     } else {
-        assert_eq!(known, table, "docs/store-requests.md says otherwise");
+        assert_eq!(known, table, "bench/reports/store-requests.md says otherwise");
     }
 }
 

@@ -167,7 +167,7 @@ fn outside(settings: &Settings) -> String {
          which `vivace topics ensure` shows\n\
          - rejected records in {}, for about {rejected}\n\
          - replaced blocks, until a compactor deletes their files\n\
-         - deleted files that the bucket keeps by versioning, soft delete, object lock or replication: see docs/buckets.md\n\
+         - deleted files that the bucket keeps by versioning, soft delete, object lock or replication: see docs/reference/buckets.md\n\
          - parts of blocks in caches on disk and in memcached, until they are evicted\n{history}",
         settings.topics.spans, settings.topics.rejected
     )

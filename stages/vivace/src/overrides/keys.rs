@@ -134,7 +134,7 @@ impl Known {
         let known: Vec<&str> = self.0.keys().map(String::as_str).chain(groups).collect();
         match nearest(path, &known) {
             Some(nearest) => format!("unknown key `{path}`, did you mean `{nearest}`?"),
-            None => format!("unknown key `{path}`, docs/tenants.md has all keys"),
+            None => format!("unknown key `{path}`, docs/reference/limits.md has all keys"),
         }
     }
 

@@ -161,7 +161,7 @@ fn problems_name_what_was_meant() {
             "a: unknown key `ingestion.rate_limit_byte`, did you mean `ingestion.rate_limit_bytes`?",
         ),
         ("defaults: {ingestions: {}}", "defaults: unknown key `ingestions`, did you mean `ingestion`?"),
-        ("overrides: {a: {nonsense: 1}}", "unknown key `nonsense`, docs/tenants.md has all keys"),
+        ("overrides: {a: {nonsense: 1}}", "unknown key `nonsense`, docs/reference/limits.md has all keys"),
         ("overrides: {a: {block_retention: 1h}}", "flat format: its place is `compaction.block_retention`"),
         ("overrides: {a: {max_bytes_per_trace: 1}}", "its place is `global.max_bytes_per_trace`"),
         ("overrides: {a: {max_traces_per_user: 1}}", "its place is `ingestion.max_traces_per_user`"),

@@ -1,4 +1,4 @@
-//! The table of keys in `docs/tenants.md`.
+//! The table of keys in `docs/reference/limits.md`.
 
 use std::fmt::Write;
 
@@ -10,7 +10,7 @@ use super::{cell, check};
 use crate::overrides;
 use crate::settings::Settings;
 
-const TENANTS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/tenants.md");
+const TENANTS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/limits.md");
 /// Keys that Tempo does not have.
 const OWN: [&str; 12] = [
     "shard_size",

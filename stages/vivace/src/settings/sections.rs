@@ -1,4 +1,4 @@
-//! The order in which `vivace config` and `docs/settings.md` list the settings.
+//! The order in which `vivace config` and `docs/reference/settings.md` list the settings.
 //! Owns: which settings are the main ones. All others, including new ones, count as tuning.
 
 use vivace_runtime::{Setting, render};

@@ -1,4 +1,4 @@
-//! The answer of `/api/status/overview`, as a pure function of the inputs. docs/api/status.md describes it.
+//! The answer of `/api/status/overview`, as a pure function of the inputs. docs/reference/api/status.md describes it.
 //! Guarantee: what is unknown is null, never zero, and `missing` says why.
 
 use std::collections::{BTreeMap, HashMap};

@@ -43,7 +43,7 @@ impl Health {
                 refused(problem).filter(|_| unwritable == partitions)
             }
             Err(LogError::TopicMissing(_)) => {
-                refused(format!("topic {topic} does not exist any more, see docs/recovery.md"))
+                refused(format!("topic {topic} does not exist any more, see docs/guides/troubleshooting.md"))
             }
             Err(error) => {
                 self.answers.failed(error);

@@ -65,7 +65,7 @@ impl WeakTopics {
             metrics.weak.remove(&labels(mended));
         }
         for (key, weak) in now.iter().filter(|(key, _)| !self.known.contains_key(key)) {
-            warn!(topic = key.0, "the topic has {weak}; see docs/kafka.md");
+            warn!(topic = key.0, "the topic has {weak}; see docs/reference/kafka.md");
             metrics.weak.get_or_create(&labels(key)).set(1);
         }
         self.known = now;

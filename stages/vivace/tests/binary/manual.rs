@@ -1,4 +1,4 @@
-//! What the manual shows works: its commands, and the queries of `docs/traceql.md`.
+//! What the manual shows works: its commands, and the queries of `docs/guides/traceql.md`.
 
 mod commands;
 mod elsewhere;

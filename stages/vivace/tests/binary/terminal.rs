@@ -72,7 +72,7 @@ async fn a_slow_request_is_found_and_shown_without_traceql() {
         assert!(none.ends_with("1 means 1ns.\nDid you mean:\n    { duration < 1s }\n"), "{none}");
         let [_, refused] = run(&["query", "status == 'error'", "--errors"]);
         assert!(
-            refused.contains("\nDid you mean:\n    { status = error }\nSee docs/traceql.md"),
+            refused.contains("\nDid you mean:\n    { status = error }\nSee docs/guides/traceql.md"),
             "{refused}"
         );
         assert!(run(&["trace", SLOW, "--attributes"])[0].contains("http.response.status_code  503"));

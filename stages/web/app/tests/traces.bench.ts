@@ -1,4 +1,4 @@
-// What opening and scrolling a trace costs, by its size: the table in docs/performance.md.
+// What opening and scrolling a trace costs, by its size: the table in docs/reference/performance.md.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import type { Page } from "@playwright/test";

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::requests::Request;
 use crate::running::{Port, Running, http, vivace};
 
-/// Headers that are not the same each time: the time, and offsets, which all tenants share (docs/security.md).
+/// Headers that are not the same each time: the time, and offsets, which all tenants share (docs/guides/security.md).
 const CHANGING: [&str; 2] = ["date", "x-vivace-complete-through"];
 /// How a request over gRPC is refused whose caller is not known.
 const UNAUTHENTICATED: &str = "16";

@@ -1,4 +1,4 @@
-//! Asks the twenty questions of `docs/traceql.md`, and computes each answer from the spans that were sent.
+//! Asks the twenty questions of `docs/guides/traceql.md`, and computes each answer from the spans that were sent.
 
 use std::collections::BTreeMap;
 
@@ -203,7 +203,7 @@ async fn each_question_gets_its_answer() {
     let data = tempfile::tempdir().unwrap();
     let (process, traces) = shop::open(data.path()).await;
     let all: Vec<_> = traces.iter().flat_map(spans).collect();
-    let mut queries = blocks("docs/traceql.md");
+    let mut queries = blocks("docs/guides/traceql.md");
     queries.retain(|block| block.language == "traceql");
     assert_eq!(queries.len(), 20);
     let mut wrong = Vec::new();

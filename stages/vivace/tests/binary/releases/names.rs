@@ -30,7 +30,7 @@ fn assert_kept(list: &Path, kind: &str, mut is_kept: impl FnMut(&[&str]) -> bool
     gone.retain(|line| !is_kept(&line.split([' ', '=']).collect::<Vec<_>>()));
     assert!(
         gone.is_empty(),
-        "each {kind} of {} must keep working (docs/upgrading.md): {gone:#?}",
+        "each {kind} of {} must keep working (docs/guides/upgrading.md): {gone:#?}",
         list.display()
     );
 }
@@ -92,7 +92,8 @@ fn commands_have_the_flags_of_each_release() {
 /// Another test compares the page with the code.
 #[test]
 fn metrics_have_the_names_types_and_labels_of_each_release() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md")).unwrap();
+    let page =
+        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md")).unwrap();
     for list in golden("txt") {
         assert_kept(&list, "metric", |words| {
             let start = format!("| `{}` | {} |", words[0], words[1]);

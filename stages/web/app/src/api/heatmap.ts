@@ -1,4 +1,4 @@
-// Spans by start and duration: docs/api/changes.md.
+// Spans by start and duration: docs/reference/api/changes.md.
 
 import { type Answer, ask, type Timeline } from "./summaries";
 

@@ -6,7 +6,7 @@ import { readStorage, writeStorage } from "../storage";
 
 export type Params = Record<string, string | number | string[] | undefined>;
 
-/** An answer other than 200; status 0 if there was none. docs/api.md lists the codes; proxies send none. */
+/** An answer other than 200; status 0 if there was none. docs/reference/api.md lists the codes; proxies send none. */
 export class ApiError extends Error {
   constructor(
     readonly status: number,

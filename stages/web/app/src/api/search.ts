@@ -1,4 +1,4 @@
-// Searches for traces, whose results stream in: docs/api/search.md.
+// Searches for traces, whose results stream in: docs/reference/api/search.md.
 
 import type { Range } from "../address";
 import { inEnvironment } from "../environment";

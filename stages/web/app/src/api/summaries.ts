@@ -1,4 +1,4 @@
-// Summaries of many spans: docs/api/summaries.md. Durations are nanoseconds.
+// Summaries of many spans: docs/reference/api/summaries.md. Durations are nanoseconds.
 
 import { param, type Range } from "../address";
 import { inEnvironment } from "../environment";

@@ -1,4 +1,4 @@
-// The query of the URL, and what the server finds wrong with it: docs/api/search.md#checking-a-query.
+// The query of the URL, and what the server finds wrong with it: docs/reference/api/search.md#checking-a-query.
 
 import { createRoot } from "solid-js";
 import { param, path, range } from "../address";

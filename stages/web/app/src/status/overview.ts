@@ -1,4 +1,4 @@
-// The state of an installation: docs/api/status.md. `null` means not known. Owns: the sentence that sums it up.
+// The state of an installation: docs/reference/api/status.md. `null` means not known. Owns: the sentence that sums it up.
 
 import { getJson } from "../api/http";
 import { counted } from "../format";

@@ -1,4 +1,4 @@
-// A trace in columns, as the API sends it: docs/api/traces.md. A span is its row; rows are in depth-first order.
+// A trace in columns, as the API sends it: docs/reference/api/traces.md. A span is its row; rows are in depth-first order.
 
 export const FAILED = 1;
 export const HIDDEN = 2;

@@ -1,4 +1,4 @@
-// What the server says of a query that found nothing or is suspicious: docs/api/search.md.
+// What the server says of a query that found nothing or is suspicious: docs/reference/api/search.md.
 
 import { For, type JSX } from "solid-js";
 import { hrefWith } from "../address";
