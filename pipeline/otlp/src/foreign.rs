@@ -4,7 +4,8 @@
 //! body ── json, thrift, wire ──► one span, borrowed ── zipkin, jaeger ──► request: spans by resource and scope
 //! ```
 //!
-//! Owns: the formats, and the memory that a translation may take. `docs/reference/formats/translations.md` has the rules.
+//! Owns: the formats, and the memory that a translation may take. `docs/reference/formats/translations.md`
+//! has the rules.
 //! Does not own: whether ids are zero and strings are UTF-8: `split` checks that for all formats.
 //! Guarantee: a span that cannot be read costs no other, if its end can be found. Memory is reserved before it is
 //! allocated, and is at most [`Foreign::bytes_max`].

@@ -1,4 +1,5 @@
-//! Generates `docs/reference/settings.md`, `docs/reference/metrics.md` and the keys in `docs/reference/limits.md` from the code, and checks them.
+//! Generates `docs/reference/settings.md`, `docs/reference/metrics.md` and the keys in
+//! `docs/reference/limits.md` from the code, and checks them.
 //! Owns: these pages below their mark. `make pages` writes them, and the tests here compare them.
 //! Does not own: what is above the mark, and the type and labels of a metric with labels, which nobody can read from a
 //! registry while it has no values: those are written into the table by hand, and kept.

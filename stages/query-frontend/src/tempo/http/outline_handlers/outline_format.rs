@@ -1,4 +1,5 @@
-//! Writes an outline: as binary columns behind a JSON header, or all as JSON. docs/reference/api/traces.md has the format.
+//! Writes an outline: as binary columns behind a JSON header, or all as JSON. docs/reference/api/traces.md
+//! has the format.
 //! Values are made as they are written, so the columns are never in memory.
 
 use std::io::{self, BufWriter, Write};
