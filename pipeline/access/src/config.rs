@@ -13,25 +13,21 @@ const INTERNAL_TOKEN_LENGTH_MIN: usize = 32;
 settings! {
     /// Settings of access control.
     pub struct Config: "VIVACE_ACCESS_" {
-        /// Authentication methods: any of `tokens`, `basic`, `mtls` and `jwt`, with commas between them.
-        /// `none`: whoever reaches a port may do everything there.
+        /// Authentication methods: a list of `tokens`, `basic`, `mtls` and `jwt`. `none` allows everyone everything.
         modes: Vec<Mode> = vec![Mode::None],
         /// YAML file with the callers of `tokens`, `basic` and `mtls`. `vivace access new` makes its entries.
         credentials_file: PathBuf = PathBuf::new(),
         /// Reload interval of the credentials file.
         reload: Duration = Duration::from_secs(10),
-        /// Without access control: trust that `X-Scope-OrgID` names a tenant that the caller may use, because a proxy
-        /// sets it and nobody else reaches the ports.
+        /// Trust `X-Scope-OrgID` without access control. Safe only if all requests pass a proxy that sets it.
         tenant_header_trusted: bool = false,
-        /// Secret by which the stages of an installation know each other, at least 32 characters. They need it, or
-        /// certificates, if there is access control.
+        /// Shared secret of the stages, at least 32 characters. With access control, they need it or certificates.
         internal_token: Secret = Secret::default(),
-        /// Keys that sign the tokens of `jwt`, as a JSON Web Key Set (JWKS): a file, or a URL that is read every
-        /// minute.
+        /// JSON Web Key Set (JWKS): a file, or a URL that is read every minute.
         jwt_keys: String = String::new(),
-        /// The issuer that a JWT must have (`iss`).
+        /// Required issuer of a JWT (`iss`).
         jwt_issuer: String = String::new(),
-        /// The audience that a JWT must have (`aud`).
+        /// Required audience of a JWT (`aud`).
         jwt_audience: String = String::new(),
         /// Signature algorithms that a JWT may use.
         jwt_algorithms: Vec<Algorithm> = vec![Algorithm::RS256, Algorithm::ES256],

@@ -82,7 +82,7 @@ named_enum! {
 settings! {
     /// Settings of the Kafka log. It is used when brokers are set.
     pub struct KafkaConfig: "VIVACE_KAFKA_" {
-        /// Bootstrap brokers, as `host:port` separated by commas. Empty: the embedded log is used instead of Kafka.
+        /// Bootstrap brokers, as `host:port,…`. Empty: use the embedded log.
         brokers: String = String::new(),
         /// `plaintext`, `ssl`, `sasl_plaintext` or `sasl_ssl`.
         security_protocol: SecurityProtocol = SecurityProtocol::Plaintext,
@@ -92,7 +92,7 @@ settings! {
         sasl_username: String = String::new(),
         /// Password for SASL; with `OAUTHBEARER`, the client secret.
         sasl_password: Secret = Secret::default(),
-        /// With `OAUTHBEARER`: the OAuth 2 token endpoint, which is asked by the client credentials grant.
+        /// With `OAUTHBEARER`: token endpoint for the client credentials grant.
         sasl_token_url: String = String::new(),
         /// Scopes to ask the token endpoint for, separated by spaces.
         sasl_scope: String = String::new(),
@@ -105,36 +105,34 @@ settings! {
         ssl_certificate_location: Option<PathBuf> = None,
         /// File with the key of the client certificate.
         ssl_key_location: Option<PathBuf> = None,
-        /// Client id that brokers show. Readers use a group with the name `<client_id>-reader`, which commits nothing.
+        /// Client id. Readers use the group `<client_id>-reader`, which commits nothing.
         client_id: String = "vivace".into(),
-        /// Static member id of this process in its consumer groups: a quick restart then moves no partition. It must
-        /// differ between processes.
+        /// Static group member id, unique per process, so that a quick restart moves no partitions.
         group_instance_id: Option<String> = None,
-        /// A group member that does not respond for this time loses its partitions. Until then nobody ingests them, and
-        /// queries read their newest records from the log. Brokers allow at least 6 s.
+        /// A silent group member loses its partitions after this time, during which nobody ingests them. At least 6
+        /// s.
         session_timeout: Duration = Duration::from_secs(15),
-        /// How long a record waits to be sent together with others. Unless this is 0, small records first wait up to
-        /// 100 ms for the write that is in flight.
+        /// How long records wait for batching. Unless 0, small records also wait up to 100 ms for a write in flight.
         linger: Duration = Duration::from_millis(5),
-        /// Partitions that share a producer client, of which a process has at most 32 for each compression. A client
-        /// writes to five partitions of a broker at a time, so lower this for brokers whose writes are slow.
+        /// Partitions per producer client (at most 32 clients per compression). Lower it for slow brokers: a client
+        /// writes to five partitions per broker at once.
         #[unit = "partitions"]
         partitions_per_producer: u32 = 16,
         /// `zstd`, `lz4`, `gzip` or `none`. Empty: the first of `zstd`, `lz4` and `none` that the brokers take.
         compression: Option<Compression> = None,
-        /// Largest record. Brokers and topics have limits of their own (message.max.bytes), which this must not exceed.
-        /// Empty: 1000000, and for a single span what its topic takes, up to 20 MiB.
+        /// Largest record, at most the brokers' `message.max.bytes`. Empty: 1000000, or for a single span the topic's
+        /// limit, up to 20 MiB.
         message_bytes_max: Option<ByteSize> = None,
         /// Refuse records while this many bytes are in flight.
         queue_bytes_max: ByteSize = ByteSize::mib(64),
-        /// Most bytes that a reader fetches at once; it uses about twice as much memory.
+        /// Largest fetch. A reader uses about twice this memory.
         fetch_bytes_max: ByteSize = ByteSize::mib(4),
-        /// How long a broker may wait for new records before it answers a fetch; records are sent immediately.
+        /// How long a fetch waits while there are no records.
         fetch_wait_max: Duration = Duration::from_secs(10),
         /// Create missing topics at start.
         topics_create: bool = true,
-        /// Timeout for delivering a record, after the linger. Keep it below that of senders (collectors 5 s, SDKs
-        /// 10 s), so that they get an answer that tells them to retry.
+        /// Delivery timeout, after the linger. Keep it below the senders' timeout (collectors 5 s), so that they are
+        /// told to retry.
         delivery_timeout: Duration = Duration::from_secs(4),
         /// Timeout of all other requests to the brokers.
         request_timeout: Duration = Duration::from_secs(15),
@@ -243,20 +241,19 @@ settings! {
         owners: String = "vivace.owners".into(),
         /// Topic of rejected records.
         rejected: String = "vivace.rejected".into(),
-        /// Topic on which distributors tell each other how tenants use global rates, on Kafka.
+        /// Kafka topic on which distributors share the tenants' rates.
         usage: String = "vivace.usage".into(),
-        /// Partitions with which the spans topic and the ledger topic are created. Processes use the number that the
-        /// topic has. It can be raised (see VIVACE_TOPICS_GROW) but not lowered. A trace with spans from before and
-        /// after a change is found completely by its id, but searched in two parts.
+        /// Partitions of new spans and ledger topics. VIVACE_TOPICS_GROW can raise the number, but never lower it.
+        /// Searches see a trace that straddles the change in two parts.
         #[unit = "partitions"]
         partitions: u32 = 4,
         /// Add partitions to topics that have fewer than configured. Running processes follow without a restart.
         grow: bool = false,
-        /// Replicas of each partition, on Kafka. All but one of them must have a record before it is acknowledged.
+        /// Kafka replication factor. All replicas but one must acknowledge a record.
         #[unit = "replicas"]
         replication: u16 = 1,
-        /// How long Kafka keeps spans, which limits how far back a replay can go. The embedded log keeps what is not
-        /// stored yet, and gives up a consumer group that has had no member for this time.
+        /// How long Kafka keeps spans for replays. The embedded log keeps unstored spans, and drops consumer groups
+        /// that are empty this long.
         retention: Duration = Duration::from_secs(24 * 3600),
         /// How long Kafka keeps rejected records.
         rejected_retention: Duration = Duration::from_secs(7 * 24 * 3600),

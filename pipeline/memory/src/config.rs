@@ -5,9 +5,8 @@ use vivace_model::{ByteSize, settings};
 settings! {
     /// Settings of the process's memory.
     pub struct MemoryConfig: "VIVACE_MEMORY_" {
-        /// Memory limit of this process. Settings of single parts (VIVACE_INGESTER_MEMORY_BYTES_MAX and the like) are
-        /// upper bounds: if their sum exceeds the limit, each part gets its share. 0: the limit of the container
-        /// (cgroup), or else the memory of the machine.
+        /// Memory limit of this process. Other memory settings are scaled down to fit. 0: the container's limit, or
+        /// else the machine's memory.
         limit: ByteSize = ByteSize(0),
     }
 }

@@ -17,26 +17,26 @@ overridable! {
     /// What is counted for a tenant. Samples depend on these settings and the log alone: nothing else belongs here.
     GeneratorSettings, GeneratorOverrides
     {
-        /// What is made. Default: span metrics and the service graph.
+        /// Which metrics are generated.
         processors: BTreeSet<Processor> = BTreeSet::from([Processor::ServiceGraphs, Processor::SpanMetrics]),
-        /// Most series in a slot; what would exceed it is counted in series with `metric_overflow="true"`. 0: no limit.
+        /// Series per slot; the excess is counted with `metric_overflow="true"`. 0: no limit.
         max_active_series: u32 = 1_000_000,
-        /// Most combinations of label values in a slot, with the same consequence. 0: no limit.
+        /// Label combinations per slot, with the same overflow. 0: no limit.
         max_active_entities: u32 = 100_000,
         /// Most values of a label; others become `__cardinality_overflow__`. 0: no limit.
         max_cardinality_per_label: u32 = 0,
-        /// How often samples are written: a multiple of 15 s. Zero: as if it were not set.
+        /// Interval of samples, a multiple of 15 s. Zero: the default.
         #[serde(with = "humantime_serde")]
         collection_interval: Duration = Duration::from_secs(15),
         /// Count, but write nothing.
         disable_collection: bool = false,
         /// Which histograms are made.
         generate_native_histograms: HistogramKind = HistogramKind::Classic,
-        /// Each bucket of a native histogram is at most this much wider than the one before.
+        /// Largest growth from one bucket to the next.
         native_histogram_bucket_factor: f64 = 1.1,
-        /// Most buckets of a native histogram. With more, pairs of them become one. 0: no limit.
+        /// Most buckets; beyond it, resolution is halved. 0: no limit.
         native_histogram_max_bucket_number: u32 = 100,
-        /// A native histogram whose buckets became wider begins again after this time, with narrow ones. Zero: never.
+        /// Reset a histogram of reduced resolution after this time. Zero: never.
         #[serde(with = "humantime_serde")]
         native_histogram_min_reset_duration: Duration = Duration::from_secs(15 * 60),
         /// The label of exemplars that has the trace id.
@@ -98,9 +98,9 @@ overridable! {
             texts(&["service.peer.name", "peer.service", "db.name", "db.system", "db.system.name"]),
         /// Attributes by which a client span is a call of a database, best first.
         database_name_attributes: Vec<String> = texts(&["db.namespace", "db.name", "db.system", "db.system.name"]),
-        /// The attribute with the sampling ratio: a span with 0.25 counts four times, as does one with 4. Empty: none.
+        /// Attribute with the sampling ratio: both 0.25 and 4 count a span four times.
         span_multiplier_key: String = String::new(),
-        /// Takes the ratio from the sampling threshold `th` of the trace state, if a span has one.
+        /// Takes the ratio from the trace state's threshold `th`.
         enable_tracestate_span_multiplier: bool = false,
         /// Which spans count.
         filter_policies: Vec<FilterPolicy> = Vec::new(),
@@ -127,9 +127,9 @@ overridable! {
         target_info_excluded_dimensions: Vec<String> = Vec::new(),
         /// Whether there is a label `instance`.
         enable_instance_label: bool = true,
-        /// The attribute with the sampling ratio: a span with 0.25 counts four times, as does one with 4. Empty: none.
+        /// Attribute with the sampling ratio: both 0.25 and 4 count a span four times.
         span_multiplier_key: String = String::new(),
-        /// Takes the ratio from the sampling threshold `th` of the trace state, if a span has one.
+        /// Takes the ratio from the trace state's threshold `th`.
         enable_tracestate_span_multiplier: bool = false,
     }
     {

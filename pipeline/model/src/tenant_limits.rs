@@ -49,12 +49,12 @@ overridable! {
         /// All traces; zero: for ever.
         #[serde(with = "humantime_serde")]
         keep: Duration = Duration::ZERO,
-        /// Traces that have an error; zero: as others.
+        /// Longer retention for traces with an error.
         #[serde(with = "humantime_serde")]
         errors: Duration = Duration::ZERO,
-        /// Slow traces: `{ min: 2s, keep: 7d }`; zero: as others.
+        /// Longer retention for slow traces.
         slow: SlowTraces = SlowTraces::default(),
-        /// Traces that a query selects: `{ query: '{ span.http.route = "/pay" }', keep: 90d }`; none: as others.
+        /// Longer retention (`keep`) for traces that a TraceQL `query` selects.
         matching: Option<MatchingTraces> = None,
     }
     {}
@@ -89,23 +89,23 @@ overridable! {
     #[derive(Copy, Eq)]
     IngestionLimits, IngestionOverrides
     {
-        /// Whether the rates hold for each distributor (`local`), or for all together (`global`).
+        /// Rates apply per distributor (`local`) or to all together (`global`).
         rate_strategy: RateStrategy = RateStrategy::Local,
         /// Bytes per second, as OTLP without compression; 0: no limit.
         bytes_rate as "rate_limit_bytes": ByteSize = ByteSize(0),
-        /// Bytes that may come at once; 0: those of a second, and at least 64 MiB. A larger request is invalid.
+        /// Burst; 0: one second's rate, at least 64 MiB.
         bytes_burst as "burst_size_bytes": ByteSize = ByteSize(0),
         /// Spans per second; 0: no limit.
         spans_rate as "rate_limit_spans": u64 = 0,
-        /// Spans that may come at once; 0: those of a second, and at least 250,000. A larger request is invalid.
+        /// Burst; 0: one second's rate, at least 250,000.
         spans_burst as "burst_size_spans": u64 = 0,
-        /// Longest key or value of an attribute, in bytes; 0: no limit.
+        /// Longest attribute key or value; 0: no limit.
         attribute_bytes_max as "max_attribute_bytes": ByteSize = ByteSize(0),
-        /// Largest span with its attributes, events and links, in bytes; 0: no limit.
+        /// Largest span, including events and links; 0: no limit.
         span_bytes_max as "max_bytes_per_span": ByteSize = ByteSize(0),
         /// Largest trace, in bytes; 0: no limit. Later spans are not stored.
         trace_bytes_max as "max_bytes_per_trace": ByteSize = ByteSize(0),
-        /// What happens to longer attributes: they are shortened (`cut`), or their span is refused (`refuse`).
+        /// Truncate longer attributes (`cut`), or reject their span (`refuse`).
         long_attributes: LongAttributes = LongAttributes::Cut,
     }
     {}
@@ -141,8 +141,7 @@ overridable! {
     {
         /// Queries at the same time; 0: no limit.
         concurrent_max as "max_concurrent_queries": usize = 0,
-        /// Bytes of blocks that one query may read, by an estimate before it starts; 0: as
-        /// `VIVACE_QUERY_FRONTEND_SEARCH_BYTES_MAX`.
+        /// Total size of the blocks in a query's range; 0: as `VIVACE_QUERY_FRONTEND_SEARCH_BYTES_MAX`.
         bytes_max as "max_bytes_per_query": ByteSize = ByteSize(0),
         /// How long one query may take; 0s: as `VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT`.
         #[serde(with = "humantime_serde")]
@@ -163,8 +162,7 @@ overridable! {
     #[derive(Eq)]
     CostAttribution, CostAttributionOverrides
     {
-        /// Label of the metric by attribute, such as `{ resource.service.name: service }`. Without a label, it is
-        /// named after the attribute. Empty: not counted by attributes.
+        /// Attributes to count usage by, with optional label names: `{resource.service.name: service}`.
         dimensions: BTreeMap<String, Option<String>> = BTreeMap::new(),
         /// Most combinations of values; others are counted together.
         series_max as "max_cardinality": usize = 10_000,

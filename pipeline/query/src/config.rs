@@ -15,70 +15,62 @@ settings! {
         queriers: Vec<String> = Vec::new(),
         /// Path before `/api`, such as `/tempo`.
         http_api_prefix: String = String::new(),
-        /// Origins of web pages whose scripts may use the API, such as `https://grafana.example` or
-        /// `https://*.example`; `*`: all. Empty: none.
+        /// Origins from which browsers may query: `https://grafana.example`, `https://*.example` or `*`.
         cors_origins: Vec<String> = Vec::new(),
-        /// Version of Tempo that `/api/status/buildinfo` names. Grafana before 12.4 enables features by it: streaming
-        /// searches from 2.2.0 on, streaming metrics from 2.7.0 on.
+        /// Tempo version that `/api/status/buildinfo` reports. Grafana before 12.4 streams searches from 2.2.0, and
+        /// metrics from 2.7.0.
         tempo_version: String = "2.9.0".to_owned(),
-        /// Jaeger's API lists the services and operations that had spans within this time, and searches this far back
-        /// if no start is given; at most as far as searches may.
+        /// Default time range of Jaeger's API for services, operations and searches, within the search limit.
         jaeger_lookback: Duration = Duration::from_secs(72 * 3600),
-        /// Folder with the built files of Jaeger UI, which is then served at `/jaeger/`. Empty: none.
+        /// Folder with a build of Jaeger UI, to serve at `/jaeger/`.
         jaeger_ui_folder: PathBuf = PathBuf::new(),
         /// URL template for the web page's links to logs, such as `https://logs.example/?q={traceId}&from={startMs}`.
         /// Everyone who may query can read it. Empty: no links.
         logs_url: String = String::new(),
-        /// Whether `X-Scope-OrgID` may name several tenants, as `a|b`, whose data are read together.
+        /// Allow queries across tenants: `X-Scope-OrgID: a|b`.
         multi_tenant_queries_enabled: bool = false,
-        /// Whether `/api/mcp` answers agents by the Model Context Protocol. Its tools only read, with the access and
-        /// the limits of the API.
+        /// Serve read-only tools for agents at `/api/mcp` (Model Context Protocol).
         mcp_enabled: bool = false,
-        /// Whether `/api/status/overview` answers, which tells about all tenants. Empty: it does, unless there are
-        /// several tenants and no access control.
+        /// Serve `/api/status/overview`, which covers all tenants. Empty: on, except with multi-tenancy without
+        /// access control.
         status_enabled: Option<bool> = None,
-        /// Other processes whose metrics `/api/status/overview` adds to those of this one: their HTTP ports as
-        /// host:port; a name stands for all its addresses. A prober, which has neither TLS nor access control, as
-        /// `http://host:port`.
+        /// HTTP ports of the other processes for `/api/status/overview`, as `host:port`; a name stands for all its
+        /// addresses. Write a prober as `http://host:port`.
         status_sources: Vec<String> = Vec::new(),
-        /// How often the ledger is read even if no notification arrives. While notifications cannot be read, it is read
-        /// every ten seconds.
+        /// Polling interval of the ledger; ten seconds while notifications are unavailable.
         view_refresh: Duration = Duration::from_secs(120),
         /// Timeout of a query.
         query_timeout: Duration = Duration::from_secs(30),
-        /// Queries that run or wait at the same time; more are refused, first those of the tenant with most.
+        /// Running and queued queries; beyond it, the busiest tenant's are refused first.
         #[unit = "queries"]
         queries_max: usize = 256,
-        /// Queries that run at the same time; others wait up to ten seconds for their turn. If all are of other
-        /// tenants, a query does not wait: there may be twice as many.
+        /// Concurrent queries; others wait up to ten seconds. Tenants with none running may exceed it, up to twofold.
         #[unit = "queries"]
         queries_running_max: usize = 32,
-        /// Jobs of one query at the same time; at most 64 for each querier.
+        /// Concurrent jobs per query; at most 64 per querier.
         #[unit = "jobs"]
         query_jobs_max: usize = 512,
-        /// Jobs of all queries at the same time; more wait, and tenants take turns. Of several tenants there may be
-        /// twice as many.
+        /// Concurrent jobs of all queries; up to twice as many with several tenants.
         #[unit = "jobs"]
         jobs_in_flight_max: usize = 512,
         /// Blocks in one job.
         #[unit = "blocks"]
         job_blocks_max: usize = 16,
-        /// Spans in the blocks of one search job; a larger block gets a job of its own.
+        /// Spans per search job; a larger block gets its own.
         #[unit = "spans"]
         job_rows_max: u64 = 500_000,
-        /// Answer of a query that needs a damaged or missing block: `partial`: the data of all others, marked as
-        /// partial; `error`: an error.
+        /// Result of a query that needs a damaged or missing block: `partial` or `error`.
         damaged_blocks: DamagedBlocks = DamagedBlocks::Partial,
-        /// Look for a trace only in the partition that its id hashes to. Disable it if the topic has records of other
-        /// producers that are not keyed by trace id.
+        /// Look up a trace only in its id's partition. Disable it if other producers write records not keyed by trace
+        /// id.
         partition_pruning: bool = true,
         /// Maximum number of spans in the response for one trace.
         #[unit = "spans"]
         trace_spans_max: usize = 250_000,
         /// Maximum size of one trace, as OTLP bytes.
         trace_bytes_max: ByteSize = ByteSize::mib(128),
-        /// Trace fragments of all queries in memory at the same time, as OTLP bytes; at this limit queries are refused.
-        /// In memory they take about three times as much.
+        /// OTLP bytes of traces that all queries hold, using about three times that memory. Beyond it, queries are
+        /// refused.
         bytes_in_flight_max: ByteSize = ByteSize::mib(256),
         /// Longest time range of a search; 0: any. A search without a time range covers all data.
         search_range_max: Duration = Duration::ZERO,
@@ -90,15 +82,14 @@ settings! {
         /// Series in one answer; further series are left out, and the answer says so.
         #[unit = "series"]
         series_max: usize = 10_000,
-        /// Memory for the results that one query merges: series with their labels and steps, names and values, traces.
-        /// A query that needs more is refused (422).
+        /// Memory for a query's merged results; beyond it, 422.
         group_bytes_max: ByteSize = ByteSize::mib(128),
         /// Names of attributes in one scope, or values of one attribute, in an answer.
         #[unit = "tags"]
         tags_max: usize = 10_000,
-        /// Total size of the blocks that one search may cover; 0: any. A larger search is refused before it begins.
+        /// Refuse searches whose blocks exceed this total size; 0: no limit.
         search_bytes_max: ByteSize = ByteSize(0),
-        /// Jobs of one search. A larger search is refused before it begins.
+        /// Refuse searches that need more jobs.
         #[unit = "jobs"]
         search_jobs_max: usize = 100_000,
         /// Maximum size of a search response.
@@ -111,11 +102,9 @@ settings! {
         /// Gives the labels of fields Tempo's names: `by(span:name)` gives `name`. Otherwise a label is spelled as in
         /// the query.
         tempo_labels: bool = false,
-        /// YAML file with prices of language models, and more names of their attributes. It is read at the start.
-        /// Empty: the built-in names, and no prices.
+        /// YAML file with LLM prices and additional attribute names, read at start.
         llm_file: PathBuf = PathBuf::new(),
-        /// Whether queries use digests, the indexes and rollups that compactors make. Answers are the same without
-        /// them, but long ranges take much longer.
+        /// Use digests (indexes and rollups), which speed up long time ranges.
         digests_enabled: bool = true,
         /// Memory for cached search results of single blocks; 0: no cache.
         result_cache_bytes: ByteSize = ByteSize::mib(64),

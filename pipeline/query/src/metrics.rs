@@ -96,7 +96,7 @@ metrics! {
         /// Time of requests to the old Tempo.
         pub(crate) history_seconds as "history_request_duration_seconds": Family<RemoteKindLabels, Histogram> =
             Family::new_with_constructor(|| histogram(0.002, 15)),
-        /// Times that the part of the old Tempo was missing in an answer, or was not complete.
+        /// Answers in which Tempo's part was missing or incomplete.
         pub history_gaps: Family<GapLabels, Counter>,
     }
 }

@@ -17,8 +17,8 @@ settings! {
         /// Maximum rows of a row group, the unit of parallel search.
         #[unit = "rows"]
         row_group_rows_max: usize = 131_072,
-        /// Rows of a slice of time, about. Smaller slices make short searches cheaper; larger ones make files smaller,
-        /// and long searches take fewer requests.
+        /// Approximate rows per time slice. Smaller slices favour short searches; larger ones favour compression and
+        /// long searches.
         #[unit = "rows"]
         slice_rows: usize = 32_768,
         /// Maximum rows of a data page. Only pages of few bytes get more than 8,192.

@@ -19,17 +19,14 @@ settings! {
         /// Most blocks to merge at once.
         #[unit = "blocks"]
         inputs_max: usize = 32,
-        /// Target size of merged blocks. No row group is added beyond it, and blocks of half this size are not merged
-        /// again.
+        /// Target size of merged blocks. Blocks of half this size are not merged again.
         block_bytes_max: ByteSize = ByteSize::mib(256),
-        /// How often a span may be rewritten by merges, on its way from small blocks to large ones.
+        /// How often merges may rewrite a span.
         #[unit = "levels"]
         levels_max: u32 = 4,
-        /// Merge the remaining blocks of a day, even if they are fewer than VIVACE_COMPACTOR_INPUTS_MIN, when nothing
-        /// was added to the day for this time.
+        /// Merge a day's remaining blocks, however few, after this time without new ones.
         settle_after: Duration = Duration::from_secs(60 * 60),
-        /// Concurrent merges. Small merges of a partition run together, and count as one. As many digests are made
-        /// beside them.
+        /// Concurrent merges, and concurrent digest builds. A partition's small merges count as one.
         #[unit = "merges"]
         merges_max: usize = 1,
         /// Spans of the inputs that a merge looks ahead to. Each takes 60 bytes, besides its compressed row group.
@@ -38,25 +35,21 @@ settings! {
         /// Merge traces with more spans than this in parts. Other traces are in memory completely.
         #[unit = "spans"]
         trace_rows_max: usize = 500_000,
-        /// Whether to make digests: indexes and rollups for queries over long ranges. Those that exist are deleted
-        /// with their blocks in any case.
+        /// Build digests (indexes and rollups). Existing ones expire with their blocks either way.
         digests_enabled: bool = true,
-        /// Interval of checks for new blocks, in case that notifications are missed.
+        /// Polling interval for new blocks, in case notifications are missed.
         look_every: Duration = Duration::from_secs(120),
-        /// Keep the files of replaced and expired blocks for this time, for queries that still read them. At most 45
-        /// minutes.
+        /// How long replaced and expired files stay for running queries. At most 45 minutes.
         grace: Duration = Duration::from_secs(15 * 60),
         /// Keep traces for this time after their end; 0: for ever.
         retention: Duration = Duration::from_secs(14 * 24 * 60 * 60),
-        /// Keep traces with an error for this time, if it is longer than VIVACE_COMPACTOR_RETENTION.
+        /// Longer retention for traces with an error.
         retention_errors: Duration = Duration::ZERO,
-        /// Keep traces that take VIVACE_COMPACTOR_SLOW_MIN or longer for this time, if it is longer than
-        /// VIVACE_COMPACTOR_RETENTION.
+        /// Longer retention for traces that take at least VIVACE_COMPACTOR_SLOW_MIN.
         retention_slow: Duration = Duration::ZERO,
         /// Shortest duration of a slow trace.
         slow_min: Duration = Duration::from_secs(1),
-        /// Keep traces that VIVACE_COMPACTOR_MATCHING selects for this time, if it is longer than
-        /// VIVACE_COMPACTOR_RETENTION.
+        /// Longer retention for traces that VIVACE_COMPACTOR_MATCHING selects.
         retention_matching: Duration = Duration::ZERO,
         /// TraceQL query that selects the traces for VIVACE_COMPACTOR_RETENTION_MATCHING.
         matching: String = String::new(),

@@ -12,27 +12,26 @@ use crate::listen::{AutoPorts, Listen, Receiver};
 settings! {
     /// Settings of the distributor.
     pub struct Config: "VIVACE_DISTRIBUTOR_" {
-        /// Address to listen on for OTLP over gRPC; see VIVACE_LISTEN_IP.
+        /// Address for OTLP over gRPC.
         grpc_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 4317)),
-        /// Address to listen on for OTLP over HTTP, at `/v1/traces`; see VIVACE_LISTEN_IP.
+        /// Address for OTLP over HTTP.
         http_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 4318)),
-        /// Address to listen on for Zipkin's formats, or `off`. `auto`: off on Kafka, and otherwise port 9411 at the IP
-        /// address of OTLP over HTTP, if it is free.
+        /// Address for Zipkin, or `off`. `auto`: port 9411, if free, at the IP address of OTLP over HTTP; off on
+        /// Kafka.
         zipkin_listen: Listen = Listen::Auto,
-        /// Address to listen on for Jaeger over gRPC, or `off`. `auto`: as for Zipkin, with port 14250.
+        /// Address for Jaeger over gRPC, or `off`. `auto`: like Zipkin, port 14250.
         jaeger_grpc_listen: Listen = Listen::Auto,
-        /// Address to listen on for Jaeger's thrift over HTTP, or `off`. `auto`: as for Zipkin, with port 14268.
+        /// Address for Jaeger's thrift over HTTP, or `off`. `auto`: like Zipkin, port 14268.
         jaeger_http_listen: Listen = Listen::Auto,
-        /// Address to listen on for Jaeger's compact thrift over UDP, or `off`. `auto`: as for Zipkin, with port 6831,
-        /// but off with access control, TLS or multi-tenancy.
+        /// Address for Jaeger's compact thrift over UDP, or `off`. `auto`: like Zipkin, port 6831, but off with
+        /// access control, TLS or multi-tenancy.
         jaeger_compact_listen: Listen = Listen::Auto,
-        /// Address to listen on for Jaeger's binary thrift over UDP, or `off`. `auto`: as for compact thrift, with port
-        /// 6832.
+        /// Address for Jaeger's binary thrift over UDP, or `off`. `auto`: like compact thrift, port 6832.
         jaeger_binary_listen: Listen = Listen::Auto,
         /// Tenant of all UDP packets, which have no credentials. With access control, TLS or multi-tenancy, a UDP port
         /// needs it; without multi-tenancy, set `single-tenant`.
         jaeger_udp_tenant: Option<TenantId> = None,
-        /// Address to listen on for Jaeger's remote sampling, or `off`. `auto`: as for Zipkin, with port 5778.
+        /// Address for Jaeger's remote sampling, or `off`. `auto`: like Zipkin, port 5778.
         jaeger_sampling_listen: Listen = Listen::Auto,
         /// Sampling probability that Jaeger clients get by remote sampling, from 0 to 1.
         jaeger_sampling_probability: f64 = 1.0,
@@ -47,47 +46,39 @@ settings! {
         /// With multi-tenancy, the tenant of records in external topics without a header `X-Scope-OrgID`. Empty: such
         /// records are skipped.
         topics_tenant: Option<TenantId> = None,
-        /// CORS: origins of web pages whose scripts may send to the HTTP ports, such as `https://shop.example` or
-        /// `https://*.shop.example`; `*`: all. Empty: none.
+        /// Origins from which browsers may send spans: `https://shop.example`, `https://*.shop.example` or `*`.
         cors_origins: Vec<String> = Vec::new(),
-        /// Largest request, both compressed and decompressed. It is lowered to a third of the memory for requests in
-        /// progress.
+        /// Largest request, compressed or decompressed; at most a third of the memory for requests.
         request_bytes_max: ByteSize = ByteSize::mib(64),
-        /// Largest record to write to the log. A span that does not fit with its resource and scope is rejected, so
-        /// this must be below the limit of the log. Empty: 900 KiB, and for a single span what the log takes, up to
-        /// 20 MiB.
+        /// Largest record; larger spans are rejected. Keep it below the log's limit. Empty: 900 KiB, or for a single
+        /// span that limit, up to 20 MiB.
         record_bytes_max: Option<ByteSize> = None,
-        /// Memory for all requests in progress, from their first byte until the response. Beyond it, senders are asked
-        /// to retry later. A third is guaranteed; queries in the same process may use the rest.
+        /// Memory for requests in progress; beyond it, senders must retry. Queries in the same process may borrow two
+        /// thirds.
         inflight_bytes_max: ByteSize = ByteSize::mib(200),
-        /// Connections to each port of the distributor. When a port is full, the connection that has been idle for
-        /// longest is closed for a new one; while none is idle, new ones wait.
+        /// Connections per port. A full port closes its longest idle connection; if none is idle, new ones wait.
         #[unit = "connections"]
         connections_max: usize = ServerOptions::CONNECTIONS_MAX,
-        /// Connections of one IP address to each port of the distributor. Raise it to CONNECTIONS_MAX if all senders
-        /// come through a load balancer that hides their addresses.
+        /// Connections per client address and port. Raise it behind a load balancer that hides addresses.
         #[unit = "connections"]
         connections_per_address_max: usize = ServerOptions::CONNECTIONS_PER_ADDRESS_MAX,
         /// Timeout for receiving a request.
         receive_timeout: Duration = Duration::from_secs(30),
         /// Timeout for making a request durable in the log.
         append_timeout: Duration = Duration::from_secs(30),
-        /// Delay after which senders should retry, when they are asked to.
+        /// Retry delay that refused senders are given.
         retry_delay: Duration = Duration::from_secs(5),
         /// Delay before changed overrides for sharding are applied, so that all query-frontends know them first.
         overrides_settle: Duration = Duration::from_secs(120),
-        /// Age at which a connection is closed gracefully, ±10 %, so that senders use distributors that were added
-        /// since.
+        /// Close connections gracefully at this age (±10%), so that senders discover new distributors.
         connection_age_max: Duration = Duration::from_secs(300),
         /// Interval of keepalive pings on idle HTTP/2 connections.
         keepalive_interval: Duration = Duration::from_secs(30),
         /// Timeout of a keepalive ping.
         keepalive_timeout: Duration = Duration::from_secs(20),
-        /// How long to accept connections after the health service says "not serving", so that load balancers notice
-        /// first.
+        /// How long to accept connections after reporting "not serving" to load balancers.
         shutdown_delay: Duration = Duration::ZERO,
-        /// How long running requests may take to finish when their connection is closed because of its age or a
-        /// shutdown.
+        /// Time for running requests to finish when their connection is closed.
         shutdown_grace: Duration = Duration::from_secs(20),
     }
 }

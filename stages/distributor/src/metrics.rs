@@ -29,7 +29,7 @@ metrics! {
         dropped_packets: Family<DroppedLabels, Counter>,
         /// Records of external topics, by topic and outcome; all but `accepted` have lost spans.
         topic_records: Family<TopicOutcomeLabels, Counter>,
-        /// Records that are not ingested yet, for each partition of external topics that this distributor has.
+        /// Consumer lag on external topics.
         topic_lag_records: Family<TopicPartitionLabels, Gauge>,
         /// 1 while an external topic exists and its brokers answer.
         pub(crate) topic_up: Family<[(&'static str, String); 1], Gauge>,
@@ -41,7 +41,7 @@ metrics! {
         acknowledged_spans: Family<TenantLabel, Counter>,
         /// Bytes of acknowledged requests as protobuf, without discarded spans, by tenant.
         acknowledged_bytes: Family<TenantLabel, Counter>,
-        /// Spans that were refused, by tenant and reason; those of requests that were refused unread are unknown.
+        /// Refused spans, except those of requests that were refused unread.
         discarded_spans: Family<DiscardedLabels, Counter>,
         /// Bytes that were refused, by tenant and reason.
         discarded_bytes: Family<DiscardedLabels, Counter>,

@@ -11,24 +11,21 @@ settings! {
         group: String = "vivace-ingester".into(),
         /// Name of this ingester in ownership records and logs. Empty: a random name at each start.
         instance: String = String::new(),
-        /// Seal the open blocks of a partition when they have this many spans: about a second of replay.
+        /// Seal a partition's open blocks at this size: about a second of replay.
         #[unit = "spans"]
         rows_max: usize = 150_000,
-        /// Seal the open blocks of a partition when their first record is this old, however small they are.
+        /// Seal a partition's open blocks at this age.
         block_age_max: Duration = Duration::from_secs(120),
-        /// Memory for open, sealed and recent spans of all partitions together. Near the limit blocks are sealed early;
-        /// at the limit fetching pauses.
+        /// Memory for the spans of all partitions. Near the limit, blocks are sealed early; at it, fetching pauses.
         memory_bytes_max: ByteSize = ByteSize::mib(384),
-        /// Sets of blocks per partition that are being sorted, uploaded or listed, or wait for it.
+        /// Sets of sealed blocks per partition that may await storage.
         #[unit = "sets"]
         sealing_max: usize = 2,
         /// Bytes to fetch from a partition at once, approximately.
         fetch_bytes_max: ByteSize = ByteSize::mib(1),
-        /// Keep listed spans in memory for this time, for readers with a slightly older View; shorter when memory is
-        /// needed.
+        /// How long stored spans stay in memory for running queries, if memory allows.
         recent_retention: Duration = Duration::from_secs(30),
-        /// CPU time that a query may use for the recent data of one partition. A query that needs more fails
-        /// (422).
+        /// CPU time per query and partition; beyond it, 422.
         answer_cpu_max: Duration = Duration::from_secs(20),
         /// Timeout at shutdown for storing and listing the open blocks.
         drain_max: Duration = Duration::from_secs(20),

@@ -54,21 +54,21 @@ metrics! {
         pub(crate) build: vivace_block_builder::Metrics,
         /// Sets of blocks sealed, by cause.
         sealed: Family<CauseLabel, Counter>,
-        /// Blocks named by the ledger.
+        /// Blocks stored.
         pub(crate) blocks: Counter,
-        /// Bytes of blocks named by the ledger.
+        /// Bytes of stored blocks.
         pub(crate) block_bytes: Counter,
-        /// Spans in blocks named by the ledger, by tenant.
+        /// Spans in a tenant's stored blocks.
         stored_spans: Family<TenantLabel, Counter>,
-        /// Bytes of blocks named by the ledger, by tenant.
+        /// Bytes of a tenant's stored blocks.
         stored_bytes: Family<TenantLabel, Counter>,
         #[metric(skip)]
         tenants: NamedTenants,
         /// Records in the log that are not ingested yet.
         lag as "lag_records": Family<PartitionLabel, Gauge>,
-        /// Memory of spans that no entry names yet.
+        /// Memory of spans that are not stored yet.
         open_bytes: Family<PartitionLabel, Gauge>,
-        /// Memory of spans kept after an entry named them.
+        /// Memory of spans that are already stored.
         recent_bytes: Family<PartitionLabel, Gauge>,
         /// Partitions assigned to this ingester.
         pub(crate) partitions: Gauge,

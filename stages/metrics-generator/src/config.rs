@@ -12,10 +12,10 @@ use crate::remote_write::{Protocol, TargetConfig};
 settings! {
     /// Settings of the metrics-generator.
     pub struct Config: "VIVACE_METRICS_GENERATOR_" {
-        /// URL for remote write of the metrics, for Prometheus `http://prometheus:9090/api/v1/write`. Several
-        /// URLs, with commas, get the same metrics. Empty: no metrics are made if all stages run in one process.
+        /// Remote write URLs, such as `http://prometheus:9090/api/v1/write`. Each gets all metrics. Empty: `vivace
+        /// all` generates none.
         remote_write_url: Vec<String> = Vec::new(),
-        /// The newest version of remote write that is tried: `2.0`, which falls back to the older one, or `1.0`.
+        /// Remote write version: `1.0`, or `2.0` with fallback to it.
         remote_write_protocol: Protocol = Protocol::V2,
         /// Headers of all requests, as `NAME=VALUE`. Those of a tenant are in the overrides file.
         remote_write_headers: Vec<Secret> = Vec::new(),
@@ -25,14 +25,13 @@ settings! {
         remote_write_username: String = String::new(),
         /// Password for basic authentication.
         remote_write_password: Secret = Secret::default(),
-        /// Region of an Amazon Managed Service for Prometheus. Requests are signed for it, with credentials that the
-        /// client of S3 finds. Empty: they are not signed.
+        /// Sign requests for Amazon Managed Service for Prometheus in this region, with the same credentials as S3.
         remote_write_aws_region: String = String::new(),
-        /// File with CA certificates in PEM format that are trusted beside those of the system.
+        /// CA certificates (PEM) to trust besides the system's.
         remote_write_ca_file: PathBuf = PathBuf::new(),
-        /// File with the client certificate in PEM format, for receivers that ask for one.
+        /// Client certificate (PEM).
         remote_write_certificate_file: PathBuf = PathBuf::new(),
-        /// File with the private key (PKCS #8) in PEM format.
+        /// Private key (PEM, PKCS #8).
         remote_write_key_file: PathBuf = PathBuf::new(),
         /// Check the certificates of receivers.
         remote_write_tls_verify: bool = true,
@@ -43,12 +42,10 @@ settings! {
         remote_write_requests_max: usize = 4,
         /// Labels of all series, as `NAME=VALUE`: `cluster=eu-1`.
         external_labels: Vec<String> = Vec::new(),
-        /// Label of all series with the name of their tenant, for a receiver that does not tell tenants apart by the
-        /// header `X-Scope-OrgID`, such as Prometheus. Empty: none.
+        /// Label for the tenant's name, for receivers that ignore `X-Scope-OrgID`, such as Prometheus.
         tenant_label: String = String::new(),
-        /// Number of slots that share the partitions, and so the number of processes that can share the work. Each has
-        /// series of its own. Stop all metrics-generators before a change: the new slots continue where the old ones
-        /// stopped.
+        /// How many processes can share the work, each slot with its own series. Stop all metrics-generators before
+        /// changing it.
         #[unit = "slots"]
         slots: u32 = 1,
         /// A first start counts spans that are younger than this.

@@ -37,7 +37,7 @@ metrics! {
         tick_timestamp as "tick_timestamp_seconds": Family<SlotLabels, Gauge>,
         /// Records that waited when the last tick was counted.
         waiting_records: Family<SlotLabels, Gauge>,
-        /// Spans by which duplicates are found.
+        /// Spans remembered to detect duplicates.
         known_spans: Family<SlotLabels, Gauge>,
         /// Series in the memory of a slot.
         series: Family<SlotLabels, Gauge>,

@@ -38,9 +38,9 @@ metrics! {
         pub(crate) strange: Counter,
         /// Counts that were too low or too high.
         pub(crate) miscounts: Counter,
-        /// Questions answered with an error and asked again.
+        /// Queries that failed and were retried.
         pub(crate) errors: Counter,
-        /// Questions given up without an answer.
+        /// Queries given up without an answer.
         pub(crate) unanswered: Counter,
         /// From sending to the acknowledgement.
         pub(crate) ack_seconds: Histogram = histogram(0.001, 17),

@@ -7,47 +7,43 @@ use vivace_model::{ByteSize, settings};
 settings! {
     /// Settings of the querier.
     pub struct Config: "VIVACE_QUERIER_" {
-        /// Jobs that run at the same time; of several tenants there may be twice as many.
+        /// Concurrent jobs; up to twice as many with several tenants.
         #[unit = "jobs"]
         jobs_max: usize = 64,
-        /// Jobs that wait for their turn; more are refused, first those of the tenant with most.
+        /// Queued jobs; beyond it, the busiest tenant's are refused first.
         #[unit = "jobs"]
         jobs_waiting_max: usize = 512,
-        /// Spans in the answer of one job, as OTLP bytes. A larger answer is truncated and marked as such.
+        /// OTLP bytes in a job's result. Larger results are marked as truncated.
         job_bytes_max: ByteSize = ByteSize::mib(128),
-        /// Blocks that one job reads at the same time. A search of a bucket opens four times as many.
+        /// Blocks that a job reads concurrently; four times as many when searching a bucket.
         #[unit = "blocks"]
         blocks_concurrent_max: usize = 8,
-        /// Row groups that all searches together read at the same time, with 16 MiB for each. Up to 32 smaller reads
-        /// of a bucket share that memory. Of several tenants there may be twice as many.
+        /// Concurrent reads of all searches, 16 MiB each; up to twice as many with several tenants. Up to 32 smaller
+        /// bucket reads share this memory.
         #[unit = "row groups"]
         search_pieces_max: usize = 8,
-        /// Row groups that one job reads of a folder at the same time. Of a bucket it reads up to eight times as many.
+        /// Concurrent reads of one job; up to eight times as many from a bucket.
         #[unit = "row groups"]
         search_job_pieces_max: usize = 4,
-        /// For searches that need full traces: rows of fragmented traces that are assembled at once. A trace that alone
-        /// has more rows is assembled nevertheless.
+        /// Rows of fragmented traces that a search assembles at once. A single trace may exceed it.
         #[unit = "rows"]
         search_rows_max: usize = 250_000,
-        /// Processor time that one job may use, all threads together; one that needs more ends (422).
+        /// CPU time per job, over all threads; beyond it, 422.
         job_cpu_max: Duration = Duration::from_secs(20),
-        /// Memory for the recent data of one search. Searches for metrics and tags need none. A search of full traces
-        /// that needs more takes them in parts.
+        /// Memory for recent data per search. Larger searches of full traces work in parts.
         search_recent_bytes_max: ByteSize = ByteSize::mib(256),
-        /// Memory for the result of one job: series with their labels and steps, names and values, traces. A job that
-        /// needs more is refused (422).
+        /// Memory for a job's result; beyond it, 422.
         search_group_bytes_max: ByteSize = ByteSize::mib(64),
-        /// How long a job tries to read the end of a partition from the log. An answer must have all spans acknowledged
-        /// before the query, so without that end the query fails (503).
+        /// Timeout for reading a partition's end offset, which proves an answer complete; then 503.
         log_end_wait: Duration = Duration::from_secs(5),
-        /// While the end of the log cannot be read, answer from blocks and owners instead of failing. Such an answer
-        /// may lack the newest spans without saying so: use it only during outages of the log.
+        /// Answer queries while the message log is down. Answers may silently lack the newest spans: use it only
+        /// during outages.
         answer_without_log: bool = false,
-        /// How long to wait for a new owner of a partition without one, before reading the log.
+        /// How long to wait for a partition to get an ingester, before reading the log.
         owner_wait: Duration = Duration::from_secs(2),
-        /// Timeout until a partition's owner accepts a request; then the owner counts as gone.
+        /// Timeout for an ingester to accept a request.
         owner_timeout: Duration = Duration::from_secs(5),
-        /// How long an owner that is behind the log is asked again, before the missing records are read from the log.
+        /// How long to wait for a lagging ingester, before reading the log.
         catch_up_wait: Duration = Duration::from_millis(250),
     }
 }

@@ -61,14 +61,14 @@ metrics! {
         /// Jobs by source and outcome.
         jobs: Family<JobLabels, Counter>,
         // From 0.25 ms to 8 s.
-        /// Time of jobs that were done.
+        /// Duration of completed jobs.
         job_seconds as "job_duration_seconds": Family<SourceLabels, Histogram> =
             Family::new_with_constructor(|| histogram(0.000_25, 16)),
-        /// Jobs that run or give out their answer.
+        /// Jobs that are running or sending their result.
         pub(crate) jobs_running: Gauge,
         /// Answers about recent data by where it came from.
         recent as "recent_answers": Family<RecentLabels, Counter>,
-        /// Requests that an owner did not answer.
+        /// Requests that an ingester did not answer.
         pub(crate) owner_failures: Counter,
         /// Answers that may lack the newest spans, because the end of the log could not be read.
         pub(crate) without_end as "answers_without_log_end": Counter,

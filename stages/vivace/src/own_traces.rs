@@ -20,13 +20,11 @@ const CONNECT_WAIT: Duration = Duration::from_secs(5);
 settings! {
     /// Settings of self-tracing.
     pub struct OwnTracesConfig: "VIVACE_TRACING_" {
-        /// Where this process sends traces of itself, by OTLP over gRPC: `http://collector:4317`, or `https://…`. That
-        /// may be Vivace. Empty: self-tracing is off.
+        /// OTLP/gRPC endpoint for traces of Vivace itself, such as `http://collector:4317`. Empty: off.
         endpoint: String = String::new(),
-        /// Headers of self-tracing requests, as `NAME=VALUE`, with commas between several:
-        /// `X-Scope-OrgID=operators`.
+        /// Headers of self-tracing requests, as `NAME=VALUE,…`.
         headers: Vec<Secret> = Vec::new(),
-        /// Sampling ratio of self-tracing, from 0 to 1, if the caller does not decide by the header `traceparent`.
+        /// Sampling ratio from 0 to 1, unless the caller's `traceparent` decides.
         ratio: f64 = 1.0,
     }
 }

@@ -42,35 +42,32 @@ settings! {
         /// and endpoints come from the usual `AWS_*`, `GOOGLE_*` and `AZURE_*` variables. Empty: a folder in the data
         /// folder.
         storage_url: String = String::new(),
-        /// IP address of all ports whose own setting names none, but the admin port. Empty: `127.0.0.1`, so that
-        /// only this machine can connect, or `0.0.0.0` on Kafka, where stages call each other.
+        /// Default IP address of all ports except the admin port. Empty: `127.0.0.1`, or `0.0.0.0` on Kafka, where
+        /// stages call each other.
         listen_ip: Option<IpAddr> = None,
-        /// Address to listen on for HTTP: query API, health, readiness and metrics; see VIVACE_LISTEN_IP.
+        /// HTTP address for the query API, health and metrics.
         http_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 3200)),
-        /// Address to listen on for gRPC: streaming query API, and requests of other stages; see VIVACE_LISTEN_IP.
+        /// gRPC address for streaming queries and calls between stages.
         grpc_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 9095)),
-        /// Address of the admin port: settings in use, state of stages, metrics, health. Processes on the same
-        /// machine need different ones.
+        /// Address of the admin port. Each process on a machine needs its own.
         admin_listen: SocketAddr = SocketAddr::from(([127, 0, 0, 1], 3210)),
-        /// Connections to each of the HTTP, gRPC and admin ports. When a port is full, the connection that has been
-        /// idle for longest is closed for a new one. Health, readiness and metrics have reserved connections.
+        /// Connections per HTTP, gRPC and admin port. A full port closes its longest idle connection. Health checks
+        /// and metrics have a reserve.
         #[unit = "connections"]
         connections_max: usize = ServerOptions::CONNECTIONS_MAX,
-        /// Connections of one address to each of the HTTP, gRPC and admin ports.
+        /// Connections per client address and port.
         #[unit = "connections"]
         connections_per_address_max: usize = ServerOptions::CONNECTIONS_PER_ADDRESS_MAX,
-        /// Address, as `host:port`, by which other stages reach this process. Empty: the host name and the port of
-        /// VIVACE_GRPC_LISTEN.
+        /// The `host:port` at which other stages reach this process. Empty: its host name and gRPC port.
         advertise_address: String = String::new(),
-        /// Host names that requests may use besides IP addresses and local names, separated by commas:
-        /// `traces.example`, `*.example`, or `*` for any. Others get 403, against DNS rebinding. Empty: only ports on
-        /// loopback check names, and only without access control and TLS.
+        /// Allowed host names besides IP addresses and local names, against DNS rebinding: `traces.example`,
+        /// `*.example` or `*`. Empty: only loopback ports without access control and TLS check names.
         allowed_hosts: Vec<String> = Vec::new(),
         /// Require each request to name its tenant in `X-Scope-OrgID`. Otherwise there is one tenant.
         multitenancy_enabled: bool = false,
         /// YAML file with per-tenant overrides of limits. Empty: no overrides.
         overrides_file: PathBuf = PathBuf::new(),
-        /// Interval of checks whether the overrides file has changed.
+        /// Reload interval of the overrides file.
         overrides_reload: Duration = Duration::from_secs(10),
         /// How long all stages together may take to finish after SIGTERM.
         shutdown_grace: Duration = Duration::from_secs(45),

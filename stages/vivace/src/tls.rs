@@ -10,19 +10,16 @@ use vivace_runtime::{ClientCertificates, Tls, TlsOptions};
 settings! {
     /// Settings of TLS.
     pub struct TlsConfig: "VIVACE_TLS_" {
-        /// PEM file with the certificate of this process, followed by its intermediate certificates. With it, all
-        /// ports speak TLS only, and stages call each other by TLS. A file that changes is used within seconds, for new
-        /// connections. Empty: no TLS.
+        /// Certificate chain (PEM), reloaded when it changes. It turns TLS on for all ports and between stages.
         certificate_file: Option<PathBuf> = None,
-        /// PEM file with the private key of this process.
+        /// Private key (PEM).
         key_file: Option<PathBuf> = None,
-        /// PEM file with the CAs that sign the certificates of clients and of other stages.
+        /// CA certificates (PEM) that verify clients and other stages.
         ca_file: Option<PathBuf> = None,
-        /// Client certificates (mutual TLS): `none`, `optional` or `required`. Where it is required, a client without
-        /// one only gets `/live` and `/ready`.
+        /// Client certificates (mutual TLS): `none`, `optional` or `required`. `/live` and `/ready` never require
+        /// one.
         client_certificate: ClientCertificates = ClientCertificates::None,
-        /// DNS name that the certificate of every stage has, besides names for clients: when stages call each other,
-        /// they check this one, as their addresses change.
+        /// DNS name that stages verify in each other's certificates, because their addresses change.
         stage_name: String = "vivace".into(),
     }
 }

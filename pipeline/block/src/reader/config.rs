@@ -5,24 +5,21 @@ use vivace_model::{ByteSize, settings};
 settings! {
     /// Settings of reading blocks.
     pub struct ReaderConfig: "VIVACE_BLOCK_READER_" {
-        /// Bytes read from the end of a file when it is opened. Best the size of footer, page indexes and bloom
-        /// filters of a small block.
+        /// Size of the first read, which should cover a small block's footer, page indexes and bloom filters.
         footer_read_bytes: ByteSize = ByteSize::kib(128),
-        /// Cache size for bloom filters of blocks. A block takes 1 to 4 KiB per thousand traces.
+        /// Cache for bloom filters: 1 to 4 KiB per thousand traces.
         filter_cache_bytes: ByteSize = ByteSize::mib(64),
-        /// Cache size for footers and page indexes of blocks. A row group that is in use takes 50 to 200 KiB.
+        /// Cache for footers and page indexes: 50 to 200 KiB per row group.
         index_cache_bytes: ByteSize = ByteSize::mib(64),
-        /// Cache size for the rows and times of traces in row groups. A trace takes 20 to 32 bytes.
+        /// Cache for positions and times of traces: 20 to 32 bytes each.
         runs_cache_bytes: ByteSize = ByteSize::mib(64),
-        /// Cache size for dictionaries and bloom filters of columns, which rule row groups out of searches.
+        /// Cache for dictionaries and bloom filters of columns.
         facts_cache_bytes: ByteSize = ByteSize::mib(64),
         /// Smaller files are read completely and cached. New blocks are small.
         small_file_bytes_max: ByteSize = ByteSize::kib(512),
-        /// Cache size for small files, and for the ranges that queries read of larger ones. 0: read only the needed
-        /// ranges, each time.
+        /// Cache for small files and for ranges of larger ones; 0: off.
         small_file_cache_bytes: ByteSize = ByteSize::mib(64),
-        /// A trace lookup reads all columns of the candidate pages at once up to this size. Above it, trace ids are
-        /// read first, which takes one more round trip.
+        /// Above this size, a trace lookup reads trace ids before other columns, in an extra round trip.
         lookup_read_bytes_max: ByteSize = ByteSize::mib(8),
     }
 }

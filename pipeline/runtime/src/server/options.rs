@@ -72,7 +72,7 @@ pub struct ServerOptions {
     pub timeouts: Timeouts,
     /// Age at which a connection is closed gracefully, ±10 %; `None`: never.
     pub age_max: Option<Duration>,
-    /// How long running requests may take to finish when their connection is closed because of its age or a shutdown.
+    /// Time for running requests to finish when their connection is closed.
     pub grace: Duration,
     /// Interval of keepalive pings on idle HTTP/2 connections.
     pub keepalive_interval: Duration,

@@ -8,17 +8,13 @@ use vivace_model::{ByteSize, settings};
 settings! {
     /// Settings of the caches of block files outside of the process.
     pub struct CacheConfig: "VIVACE_CACHE_" {
-        /// Folder on a fast local disk where a querier keeps what it reads of blocks. Each querier needs its own.
-        /// Empty: no such cache.
+        /// Folder for a block cache on a fast local disk. Each querier needs its own.
         disk_folder: PathBuf = PathBuf::new(),
-        /// Size limit of the disk cache. When it is reached, or the disk is full, the least recently used files are
-        /// deleted.
+        /// Size of the disk cache, which evicts the least recently used files.
         disk_bytes_max: ByteSize = ByteSize::gib(10),
-        /// Memcached servers that all queriers share, as `host:port`, separated by commas. Version 1.6 or newer. Empty:
-        /// no such cache.
+        /// Memcached servers (1.6 or newer) that all queriers share, as `host:port,…`.
         memcached_servers: String = String::new(),
-        /// Timeout of a lookup in memcached, plus 20 ms per MiB. A server that fails three times in a row is
-        /// left alone for a while.
+        /// Lookup timeout, plus 20 ms per MiB. After three consecutive failures, a server is skipped temporarily.
         memcached_timeout: Duration = Duration::from_millis(50),
         /// Memory for the write queue of each cache. Bytes that do not fit are not cached there.
         write_bytes_max: ByteSize = ByteSize::mib(32),

@@ -17,7 +17,7 @@ metrics! {
     pub(crate) struct RemoteWriteMetrics: "vivace_metrics_generator_remote_write_" {
         /// Samples that a receiver has written.
         samples: Family<TargetLabel, Counter>,
-        /// Samples that a receiver refused for good.
+        /// Samples that a receiver refused permanently.
         refused_samples: Family<TargetLabel, Counter>,
         /// Requests of remote write that failed and are repeated.
         retries: Family<TargetLabel, Counter>,

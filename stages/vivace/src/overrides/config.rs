@@ -5,16 +5,15 @@ use vivace_model::{ByteSize, settings};
 settings! {
     /// Limits of tenants without overrides.
     pub struct LimitsConfig: "VIVACE_LIMITS_" {
-        /// Bytes of spans that each tenant may send per second, as OTLP without compression; 0: no limit.
+        /// Uncompressed OTLP bytes per second and tenant; 0: no limit.
         ingestion_bytes_rate: ByteSize = ByteSize(0),
-        /// Bytes that each tenant may send at once; 0: those of a second, and at least 64 MiB. A larger request is
-        /// invalid.
+        /// Burst per tenant, which also limits a request; 0: one second's rate, at least 64 MiB.
         ingestion_bytes_burst: ByteSize = ByteSize(0),
         /// Longest key or value of an attribute; 0: no limit.
         attribute_bytes_max: ByteSize = ByteSize(0),
         /// Largest trace; 0: no limit. Later spans are not stored.
         trace_bytes_max: ByteSize = ByteSize(0),
-        /// Queries that each tenant may run at the same time; 0: no limit.
+        /// Concurrent queries per tenant; 0: no limit.
         #[unit = "queries"]
         queries_concurrent_max: usize = 0,
     }
