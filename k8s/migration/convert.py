@@ -66,7 +66,7 @@ def history(move: Move) -> None:
     url = " ".join(f"http://{name}-query-frontend:{port}{old.value('config.http_api_prefix', '')}".split())
     move.replaced(old.below("nameOverride", "fullnameOverride"), "names that begin with `vivace`")
     move.new.ending = (
-        "# SWITCH: Tempo answers for the time before `until`, from which on Vivace has all spans (docs/guides/history.md).\n"
+        "# SWITCH: Tempo answers for the time before `until` (docs/guides/migrate-from-tempo.md#history).\n"
         "# The address is that of a release called `tempo`: compare it with `kubectl get services`.\n"
         f"# history:\n#   url: {url}\n"
         '#   until: "YYYY-MM-DDThh:mm:00Z"\n'

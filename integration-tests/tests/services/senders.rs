@@ -1,6 +1,6 @@
 //! Public senders of Zipkin's and Jaeger's formats give the same bytes to Vivace and to an OpenTelemetry Collector.
 //! What Vivace returns must equal what the collector exports, but for the differences that `differences.rs` names.
-//! The tables of docs/guides/send-traces.md must say what these tests see.
+//! The tables of bench/reports/senders.md must say what these tests see.
 
 mod clients;
 mod collector;

@@ -1,4 +1,4 @@
-//! docs/guides/send-traces.md has the tables that the tests make, and its commands work.
+//! The report on senders has the tables that the tests make, and the commands of the guide work.
 
 use std::time::Duration;
 use std::{env, fs};
@@ -10,16 +10,18 @@ use vivace_integration_tests::{Vivace, bounded, repository, vivace_binary};
 use super::formats::{Port, Ports};
 use super::outcome::Outcome;
 
+const GUIDE: &str = "docs/guides/send-traces.md";
+const REPORT: &str = "bench/reports/senders.md";
 const HEAD: &str = "| sender | sent | spans | errors | attributes | events | links | differences |
 | --- | --- | ---: | ---: | ---: | ---: | ---: | --- |\n";
 
-fn page() -> std::io::Result<String> {
-    fs::read_to_string(repository().join("docs/guides/send-traces.md"))
+fn read(page: &str) -> std::io::Result<String> {
+    fs::read_to_string(repository().join(page))
 }
 
-/// Checks that no row has failed, and that the page has a table of just these rows.
+/// Checks that no row has failed, and that the report has a table of just these rows.
 pub(super) fn has_table(rows: Vec<(String, String, anyhow::Result<Outcome>)>) -> anyhow::Result<()> {
-    let (mut table, mut failures, page) = (HEAD.to_owned(), Vec::new(), page()?);
+    let (mut table, mut failures, page) = (HEAD.to_owned(), Vec::new(), read(REPORT)?);
     for (sender, sent, outcome) in rows {
         match outcome {
             Ok(outcome) => table += &format!("| {sender} | {sent} | {outcome} |\n"),
@@ -27,10 +29,7 @@ pub(super) fn has_table(rows: Vec<(String, String, anyhow::Result<Outcome>)>) ->
         }
     }
     ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
-    ensure!(
-        page.contains(&format!("\n{table}\n")),
-        "docs/guides/send-traces.md must have this table:\n\n{table}"
-    );
+    ensure!(page.contains(&format!("\n{table}\n")), "{REPORT} must have this table:\n\n{table}");
     Ok(())
 }
 
@@ -38,7 +37,7 @@ pub(super) fn has_table(rows: Vec<(String, String, anyhow::Result<Outcome>)>) ->
 #[ignore = "needs the binary and curl"]
 async fn requests_by_hand_make_their_traces() {
     bounded(Duration::from_secs(120), async {
-        let (ports, page) = (Ports::free().unwrap(), page().unwrap());
+        let (ports, page) = (Ports::free().unwrap(), read(GUIDE).unwrap());
         let vivace = Vivace::start(ports.options()).await.expect("vivace starts");
         let blocks = page.split("```sh\n").skip(1).filter_map(|rest| Some(rest.split_once("```")?.0));
         let scripts: Vec<_> = blocks.filter(|block| block.contains("curl ")).collect();

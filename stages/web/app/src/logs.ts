@@ -1,4 +1,4 @@
-// Fills in the operator's template for links to logs: docs/guides/web.md#logs.
+// Fills in the operator's template for links to logs: docs/guides/investigate.md#logs.
 
 import type { Range } from "./address";
 import { attribute, type KeyValue } from "./api/values";
