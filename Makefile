@@ -37,17 +37,17 @@ drill: ## stop each stage and dependency while Prometheus watches, about 20 minu
 matrix: ## the whole fault matrix, about 40 minutes: the table in bench/reports/fault-matrix.md
 	scripts/matrix.sh
 
-scaling: ## ingesters come and go under load, some minutes: the table in docs/reference/scaling.md
+scaling: ## ingesters come and go under load, some minutes: the table in bench/reports/scaling.md
 	scripts/scaling.sh
 
 upgrades: ## the previous version beside the current one under load, some minutes; PREVIOUS=v1.2.3 chooses another
 	scripts/upgrades.sh
 
-golden: setup ## keep what this release writes, for the tests of later ones (docs/guides/upgrading.md)
+golden: setup ## keep what this release writes, for the tests of later ones (packaging/README.md)
 	cargo build --locked --package vivace
 	scripts/golden.py $${CARGO_TARGET_DIR:-target}/debug/vivace
 
-limits: ## each stage at the limits of its container under the heaviest loads, an hour or two, as root: bench/reports/limits.md, docs/reference/sizing.md
+limits: ## each stage at the limits of its container under the heaviest loads, an hour or two, as root: bench/reports/limits.md, bench/reports/throughput.md
 	scripts/limits.sh
 
 check: ## format, spelling, dependencies, lints and documentation
@@ -67,7 +67,7 @@ web: setup ## tests of the web page alone, some minutes
 	scripts/web.sh unit
 	scripts/web.sh browser
 
-pictures: setup ## take the pictures of docs/guides/web.md again
+pictures: setup ## take the pictures of the guides again
 	cargo build --locked --package vivace
 	PICTURES=1 scripts/web.sh browser looks
 
