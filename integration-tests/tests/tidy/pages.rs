@@ -1,4 +1,4 @@
-//! The pages of the manual: the README is short, the index has each page, and links lead somewhere.
+//! The pages of the manual: they are short, an index has each one, and links lead somewhere.
 
 use std::path::Path;
 
@@ -6,7 +6,12 @@ use crate::sources::{File, ROOT};
 
 /// The README is for the first five minutes. All else belongs into `docs/`.
 const README_BYTES_MAX: usize = 5500;
+/// Folders, and the words that their pages must stay below.
+const WORDS_MAX: [(&str, usize); 2] = [("docs/", 65_000), ("docs/guides/", 20_000)];
 const INDEX: &str = "docs/README.md";
+const DESIGN_INDEX: &str = "ARCHITECTURE.md";
+/// How a page begins that stays because messages of a release name it.
+const FORWARDS: &str = "Moved to ";
 
 /// What is wrong with the pages, and with the mentions of them in other files.
 pub(crate) fn violations(pages: &[File], others: &[File]) -> Vec<String> {
@@ -19,13 +24,19 @@ pub(crate) fn violations(pages: &[File], others: &[File]) -> Vec<String> {
         for link in links(&page.text) {
             let target = resolved(&page.path, &link);
             found.extend(missing(&target, pages).map(|what| format!("{}: {what}", page.path)));
-            if page.path == INDEX {
+            if page.path == INDEX || page.path == DESIGN_INDEX && target.starts_with("docs/design/") {
                 indexed.push(target);
             }
         }
     }
-    let unlisted =
-        pages.iter().filter(|page| page.path.starts_with("docs/") && !indexed.contains(&page.path));
+    for (folder, words_max) in WORDS_MAX {
+        let inside = pages.iter().filter(|page| page.path.starts_with(folder));
+        let words: usize = inside.map(|page| page.text.split_whitespace().count()).sum();
+        found.extend((words >= words_max).then(|| format!("{folder} has {words} words: shorten it")));
+    }
+    let manual =
+        pages.iter().filter(|page| page.path.starts_with("docs/") && !page.text.starts_with(FORWARDS));
+    let unlisted = manual.filter(|page| !indexed.contains(&page.path));
     found.extend(unlisted.map(|page| format!("{}: give it a row in {INDEX}", page.path)));
     for file in others {
         let gone = mentions(&file.text).filter_map(|target| missing(target, pages));
@@ -79,6 +90,7 @@ fn resolved(page: &str, link: &str) -> String {
 fn missing(target: &str, pages: &[File]) -> Option<String> {
     let (path, anchor) = target.split_once('#').unwrap_or((target, ""));
     match pages.iter().find(|page| page.path == path) {
+        Some(page) if page.text.starts_with(FORWARDS) => Some(format!("{path} has moved")),
         Some(page) if anchor.is_empty() || anchors(&page.text).any(|own| own == anchor) => None,
         Some(_) => Some(format!("{path} has no heading #{anchor}")),
         None => (!Path::new(ROOT).join(path).exists()).then(|| format!("there is no {path}")),
@@ -103,12 +115,14 @@ fn each_rule_finds_its_page() {
             "a.md",
             "## From `x`, now\n[up](#from-x-now) [b](in/b.md#b)\n```sh\n# B\n[no](link)\n```\n[code](#b)",
         ),
-        file("in/b.md", "# B\n[a](../a.md) [gone](c.md)"),
+        file("in/b.md", "# B\n[a](../a.md) [gone](c.md) [old](../guides/old.md)"),
+        file("guides/old.md", &format!("Moved to [a](../a.md).{}", " word".repeat(19_997))),
     ];
     let code = File { path: "a.rs".into(), text: format!("// See {0}/a.md#gone, and {0}/a.md.", "docs") };
     let found = violations(&pages, &[code]).join("\n").replace("docs/", "");
     let expected = "README.md has more than 5500 bytes: move something to \n\
-        a.md: a.md has no heading #b\nin/b.md: there is no in/c.md\nin/b.md: give it a row in README.md\n\
+        a.md: a.md has no heading #b\nin/b.md: there is no in/c.md\nin/b.md: guides/old.md has moved\n\
+        guides/ has 20000 words: shorten it\nin/b.md: give it a row in README.md\n\
         a.rs: a.md has no heading #gone";
     assert_eq!(found, expected);
 }
