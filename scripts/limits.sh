@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs every stage in a control group of its size through the loads of bench/reports/limits.md, all of them unless VIVACE_LIMITS says
-# which, and puts the figures into that page, docs/reference/sizing.md and bench/reports/store-requests.md. Measures a build as in the container
+# which, and puts the figures into that page, bench/reports/throughput.md and bench/reports/store-requests.md. Measures a build as in the container
 # image, or the binary that VIVACE_TEST_BINARY names. Needs the right to make control groups: root, or sudo without a password.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -14,5 +14,5 @@ if [ -z "${VIVACE_TEST_BINARY:-}" ]; then
     VIVACE_TEST_BINARY="$(realpath "${CARGO_TARGET_DIR:-target}/dist/vivace")"
 fi
 export VIVACE_TEST_BINARY
-VIVACE_LIMITS="${VIVACE_LIMITS:-long}" VIVACE_LIMITS_PAGES="$PWD/docs" \
+VIVACE_LIMITS="${VIVACE_LIMITS:-long}" VIVACE_LIMITS_PAGES="$PWD/bench/reports" \
     cargo test --workspace --test services -- --ignored --nocapture limits::

@@ -6,5 +6,5 @@ cd "$(dirname "$0")/.."
 scripts/setup.sh
 scripts/service-tools.sh
 cargo build --workspace --bins --tests
-VIVACE_SCALING=long VIVACE_SCALING_PAGE="$PWD/docs/reference/scaling.md" \
+VIVACE_SCALING=long VIVACE_SCALING_PAGE="$PWD/bench/reports/scaling.md" \
     cargo test --workspace --test services -- --ignored --nocapture scaling::

@@ -39,4 +39,4 @@ jobs:
         if: always() && (matrix.target == 'matrix' || matrix.target == 'drill')
         with:
           name: ${{ matrix.target }}
-          path: docs/*${{ matrix.target }}.md
+          path: bench/reports/*${{ matrix.target }}.md

@@ -120,7 +120,7 @@ manual:
     - config.cache.caches
     - config.storage.trace.memcached
     - memcached.host
-  "there is no cache in Redis: use memcached.enabled, or a disk (docs/reference/caches.md)": [config.storage.trace.redis]
+  "there is no cache in Redis: use memcached.enabled, or a disk (docs/reference/sizing.md#caches)": [config.storage.trace.redis]
   "spans are not forwarded: add an exporter to the collector": [config.distributor.forwarders]
   "spans are not logged or counted one by one: the metrics-generator counts them by service":
     - config.distributor.log_received_*

@@ -88,11 +88,11 @@ def test_with_prometheus_every_stage_follows_what_waits_for_it() -> None:
     found = triggers(values, "prometheus")
     assert sorted(found) == STAGES and triggers(values, "kafka") == {}
     assert len(found["distributor"]) == 2 and found["querier"][0]["metadata"]["threshold"] == "2.5"
-    documented, page = ((ROOT / "docs" / name).read_text() for name in ("metrics.md", "scaling.md"))
+    documented, page = ((ROOT / "docs/reference" / name).read_text() for name in ("metrics.md", "sizing.md"))
     for trigger in (one for some in found.values() for one in some):
         assert trigger["metricType"] == "AverageValue"
         for metric in re.findall(r"(vivace_\w+?)(?:_sum)?\{", trigger["metadata"]["query"]):
-            assert f"| `{metric}` |" in documented and metric in page + "vivace_build_info"
+            assert f"- `{metric}` (" in documented and metric in page + "vivace_build_info"
 
 
 def test_queries_count_once_what_waits_and_tell_idle_from_unseen(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@
 //!
 //! `VIVACE_LIMITS=long` runs all loads; a list of parts of their names, such as `fat,backlog`, some of them. By default
 //! a short form runs. A failed load does not stop the others. Results are kept in `target/tmp/limits.jsonl`;
-//! `VIVACE_LIMITS_PAGES` names the folder of the pages `limits.md`, `sizing.md` and `store-requests.md`, for the
+//! `VIVACE_LIMITS_PAGES` names the folder of the pages `limits.md`, `throughput.md` and `store-requests.md`, for the
 //! tables.
 
 mod outcome;

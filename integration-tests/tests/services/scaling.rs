@@ -2,9 +2,8 @@
 //! the partitions that move, and measures how long each was without fresh data: the longest time from the
 //! acknowledgement of a marker span until it is found. Results may be late but never wrong.
 //!
-//! `VIVACE_SCALING=long` runs the steps of `docs/reference/scaling.md` with default settings, and
-//! `VIVACE_SCALING_PAGE` names the
-//! page for the table; by default it goes from one ingester to two and back.
+//! `VIVACE_SCALING=long` runs the steps of `bench/reports/scaling.md` with default settings, and
+//! `VIVACE_SCALING_PAGE` names the page for the table; by default it goes from one ingester to two and back.
 
 mod markers;
 mod owners;

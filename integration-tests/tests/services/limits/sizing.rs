@@ -1,4 +1,4 @@
-//! What stages need for a rate of spans, and ask of the object store: the tables in `docs/reference/sizing.md` and
+//! What stages need for a rate of spans, and ask of the object store: the tables in `bench/reports/throughput.md` and
 //! `bench/reports/store-requests.md`, made of the loads "idle" and "steady".
 //! Owns: dividing what was measured between time and spans. A stage under load does all that it does while idle, and
 //! more with each span.

@@ -35,14 +35,14 @@ impl Results {
     }
 
     /// Writes the tables of these loads into their pages in this folder, as far as there are results.
-    pub(crate) fn publish(&self, docs: &str) -> anyhow::Result<()> {
+    pub(crate) fn publish(&self, folder: &str) -> anyhow::Result<()> {
         let newest = newest(&fs::read_to_string(&self.path)?);
         if LONG.iter().any(|row| newest.contains_key(row.name)) {
-            publish_table(&format!("{docs}/limits.md"), &table(&newest))?;
+            publish_table(&format!("{folder}/limits.md"), &table(&newest))?;
         }
         if let Some(sizing) = Sizing::of(&newest) {
-            publish_part(&format!("{docs}/sizing.md"), &sizing.needs())?;
-            publish_part(&format!("{docs}/store-requests.md"), &sizing.requests())?;
+            publish_part(&format!("{folder}/throughput.md"), &sizing.needs())?;
+            publish_part(&format!("{folder}/store-requests.md"), &sizing.requests())?;
         }
         Ok(())
     }
