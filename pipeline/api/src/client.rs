@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use bytes::Bytes;
 use reqwest::Url;
 use tokio::time::Instant;
 use vivace_model::{TenantId, TraceId};
@@ -31,7 +32,7 @@ pub struct Client {
     pub remote: bool,
 }
 
-/// A GET request, which can be sent many times.
+/// A request, which can be sent many times.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct Request {
@@ -136,7 +137,16 @@ impl Request {
 
     /// Sends the request, and returns a response of any status.
     pub async fn send_unchecked(&self) -> Result<Response, ApiError> {
-        let request = self.client.http.get(self.url.clone()).timeout(self.client.timeout);
+        self.exchange(self.client.http.get(self.url.clone())).await
+    }
+
+    /// Sends the request as a POST with this body, and returns a response of any status.
+    pub async fn post_unchecked(&self, body: Bytes) -> Result<Response, ApiError> {
+        self.exchange(self.client.http.post(self.url.clone()).body(body)).await
+    }
+
+    async fn exchange(&self, request: reqwest::RequestBuilder) -> Result<Response, ApiError> {
+        let request = request.timeout(self.client.timeout);
         let request =
             self.headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
         let (path, sent) = (self.url.path().to_owned(), Instant::now());

@@ -2,7 +2,7 @@
 
 use reqwest::StatusCode;
 
-/// Why a request failed. Requests only read, so they may be sent again.
+/// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each message says what its fields are")]
 pub enum ApiError {

@@ -1,6 +1,6 @@
 //! The messages of the HTTP API, and its client, for the terminal, the prober, tests and benchmarks.
-//! Owns: building requests, reading responses into types, and errors. Does not own: TLS and credentials, which come
-//! with the caller's HTTP client; retries; advice for users.
+//! Owns: building requests, reading responses into types, errors, and writing spans as JSON.
+//! Does not own: TLS and credentials, which come with the caller's HTTP client; retries; advice for users.
 //! Guarantee: unknown fields are ignored and absent ones have defaults, so Tempo and other releases can be read.
 
 pub mod changes;
@@ -10,7 +10,9 @@ pub mod differences;
 mod error;
 pub mod explain;
 pub mod generator;
+pub mod json;
 pub mod messages;
+pub mod otlp_json;
 mod response;
 mod value;
 

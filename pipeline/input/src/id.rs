@@ -110,6 +110,12 @@ impl PastedTrace {
         self.digits.parse().expect("there are 1 to 32 hexadecimal digits")
     }
 
+    /// Whether it is this id, or its first digits.
+    #[must_use]
+    pub fn matches(&self, id: TraceId) -> bool {
+        id == self.id() || id.to_string().starts_with(&self.digits)
+    }
+
     /// Whether the text surely means this id: it calls it a trace, has all digits of 128 or 64 bits, and no other id.
     #[must_use]
     pub fn is_certain(&self) -> bool {

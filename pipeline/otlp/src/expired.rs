@@ -20,6 +20,9 @@ pub struct ExpiredSpans {
 }
 
 impl ExpiredSpans {
+    /// The response header with the tenant's retention in seconds. It is sent if the request has it, with any value.
+    pub const RETENTION_HEADER: &'static str = "x-vivace-retention";
+
     /// Spans that end before this time are expired. A `retention` of zero is for ever.
     #[must_use]
     pub fn limit(now: UnixNanos, retention: Duration) -> UnixNanos {

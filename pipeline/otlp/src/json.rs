@@ -15,8 +15,7 @@ use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 
-pub use self::reader::JsonError;
-pub(crate) use self::reader::Reader;
+pub use self::reader::{JsonError, Reader};
 use crate::check::NESTING_MAX;
 use crate::schema::{Field, MessageKind, Shape, resource_spans, scope_spans, traces_data};
 use crate::wire::{begin_message, end_message, put_bytes, put_fixed32, put_fixed64, put_number};

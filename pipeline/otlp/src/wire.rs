@@ -205,7 +205,7 @@ impl<'a> Fields<'a> {
 }
 
 /// The varint at the start of the bytes, and those after it.
-pub(crate) fn long_varint(bytes: &[u8]) -> Result<(u64, &[u8]), WireError> {
+pub fn long_varint(bytes: &[u8]) -> Result<(u64, &[u8]), WireError> {
     let mut number = 0_u64;
     for (index, &byte) in bytes.iter().take(10).enumerate() {
         if index == 9 && byte > 1 {
@@ -278,7 +278,7 @@ pub(crate) fn put_fixed32(out: &mut Vec<u8>, field: u32, number: u32) {
 }
 
 /// Appends a field of wire type 2.
-pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
+pub fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
     put_bytes_header(out, field, bytes.len());
     out.extend_from_slice(bytes);
 }

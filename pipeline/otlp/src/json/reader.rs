@@ -8,8 +8,10 @@ use std::borrow::Cow;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{reason} at byte {at}")]
 pub struct JsonError {
-    reason: String,
-    at: usize,
+    /// What is wrong.
+    pub reason: String,
+    /// The offset in bytes.
+    pub at: usize,
 }
 
 impl JsonError {
@@ -20,7 +22,7 @@ impl JsonError {
 
 /// A cursor over JSON.
 #[derive(Debug)]
-pub(crate) struct Reader<'a> {
+pub struct Reader<'a> {
     json: &'a [u8],
     at: usize,
     /// Halves of characters that became U+FFFD.
@@ -28,7 +30,8 @@ pub(crate) struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    pub(crate) const fn new(json: &'a [u8]) -> Self {
+    /// A cursor at the start.
+    pub const fn new(json: &'a [u8]) -> Self {
         Self { json, at: 0, half_characters: 0 }
     }
 
@@ -46,7 +49,7 @@ impl<'a> Reader<'a> {
     }
 
     /// First byte of what comes next; none at the end.
-    pub(crate) fn peek(&mut self) -> Option<u8> {
+    pub fn peek(&mut self) -> Option<u8> {
         while let Some(b' ' | b'\t' | b'\n' | b'\r') = self.json.get(self.at) {
             self.at += 1;
         }
@@ -54,7 +57,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Passes over this byte, which has to come next.
-    pub(crate) fn expect(&mut self, byte: u8) -> Result<(), JsonError> {
+    pub fn expect(&mut self, byte: u8) -> Result<(), JsonError> {
         if self.peek() != Some(byte) {
             return Err(self.error(format!("there is no {:?}", char::from(byte))));
         }
@@ -63,7 +66,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Whether another member of an object or list follows; otherwise passes over its end, which is `close`.
-    pub(crate) fn next_member(&mut self, close: u8) -> Result<bool, JsonError> {
+    pub fn next_member(&mut self, close: u8) -> Result<bool, JsonError> {
         if self.peek() == Some(b',') {
             self.at += 1;
         }
@@ -78,7 +81,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The name of a member of an object. Its value comes next.
-    pub(crate) fn name(&mut self) -> Result<Cow<'a, [u8]>, JsonError> {
+    pub fn name(&mut self) -> Result<Cow<'a, [u8]>, JsonError> {
         let name = self.text()?;
         self.expect(b':')?;
         Ok(name)
@@ -179,7 +182,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Skips a value of any type and depth.
-    pub(crate) fn skip(&mut self) -> Result<(), JsonError> {
+    pub fn skip(&mut self) -> Result<(), JsonError> {
         let mut depth = 0_usize;
         loop {
             match self.peek() {

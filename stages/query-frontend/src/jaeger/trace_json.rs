@@ -17,7 +17,7 @@ use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
 
 use super::traces::{NO_SERVICE, WARNINGS};
 use crate::response::json::{Object, bytes, double, string};
-use crate::response::otlp_json::nested_text;
+use crate::response::nested_text::nested_text;
 
 const SERVICE: &str = "service.name";
 const EVENT: &str = "event";

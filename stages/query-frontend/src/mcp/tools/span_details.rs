@@ -20,7 +20,7 @@ use crate::mcp::call::{Call, TRACE_ID, absent};
 use crate::mcp::data::{data, piece};
 use crate::mcp::measure::{duration, time};
 use crate::mcp::tool::Tool;
-use crate::response::otlp_json::nested_text;
+use crate::response::nested_text::nested_text;
 
 const SPAN_ID: Parameter = Parameter::text("span_id", "The span's id in hex").required();
 const ATTRIBUTE: Parameter =

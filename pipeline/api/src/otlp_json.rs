@@ -2,8 +2,6 @@
 
 use std::io::{self, Write};
 
-use prost::Message;
-use vivace_otlp::value as wire;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, EntityRef, InstrumentationScope, KeyValue};
 use vivace_proto::otlp::resource::Resource;
@@ -14,8 +12,8 @@ use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status};
 use super::json::{Object, bytes, double, string};
 
 /// How ids and enums are written.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Dialect {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dialect {
     /// As in protobuf's mapping: base64 and names.
     Protobuf,
     /// As OTLP specifies: hexadecimal digits and numbers.
@@ -35,11 +33,8 @@ impl Dialect {
     }
 }
 
-pub(crate) fn resource_spans<W: Write>(
-    out: &mut W,
-    value: &ResourceSpans,
-    dialect: Dialect,
-) -> io::Result<()> {
+/// Writes a resource with its scopes and spans.
+pub fn resource_spans<W: Write>(out: &mut W, value: &ResourceSpans, dialect: Dialect) -> io::Result<()> {
     Object::write(out, |object| {
         // Clients read fields of resource, scope and status without checking that these exist.
         let empty = Resource::default();
@@ -84,7 +79,8 @@ fn scope<W: Write>(out: &mut W, value: &InstrumentationScope) -> io::Result<()> 
     })
 }
 
-pub(crate) fn span<W: Write>(out: &mut W, value: &Span, dialect: Dialect) -> io::Result<()> {
+/// Writes a span.
+pub fn span<W: Write>(out: &mut W, value: &Span, dialect: Dialect) -> io::Result<()> {
     Object::write(out, |object| {
         dialect.id(object, "traceId", &value.trace_id)?;
         dialect.id(object, "spanId", &value.span_id)?;
@@ -135,7 +131,8 @@ fn status<W: Write>(out: &mut W, value: &Status, dialect: Dialect) -> io::Result
     })
 }
 
-pub(crate) fn key_value<W: Write>(out: &mut W, value: &KeyValue) -> io::Result<()> {
+/// Writes an attribute.
+pub fn key_value<W: Write>(out: &mut W, value: &KeyValue) -> io::Result<()> {
     Object::write(out, |object| {
         object.string("key", &value.key)?;
         match &value.value {
@@ -162,13 +159,4 @@ fn any_value<W: Write>(out: &mut W, value: &AnyValue) -> io::Result<()> {
             object.list("values", &list.values, key_value)
         }),
     })
-}
-
-/// A list, a map or bytes as the text by which searches find it.
-pub(crate) fn nested_text(value: &AnyValue) -> String {
-    let encoded = value.encode_to_vec();
-    match wire::AnyValue::parse(&encoded).map_err(wire::ValueError::from).and_then(wire::AnyValue::text) {
-        Ok(text) => text.unwrap_or_default().into_owned(),
-        Err(error) => format!("(unreadable: {error})"),
-    }
 }

@@ -9,14 +9,15 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
 /// A JSON object that is being written, without empty fields.
-pub(crate) struct Object<'w, W: Write> {
+#[derive(Debug)]
+pub struct Object<'w, W: Write> {
     out: &'w mut W,
     empty: bool,
 }
 
 impl<'w, W: Write> Object<'w, W> {
     /// Writes an object; `fill` writes its fields.
-    pub(crate) fn write(out: &'w mut W, fill: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
+    pub fn write(out: &'w mut W, fill: impl FnOnce(&mut Self) -> io::Result<()>) -> io::Result<()> {
         out.write_all(b"{")?;
         let mut object = Self { out, empty: true };
         fill(&mut object)?;
@@ -24,31 +25,35 @@ impl<'w, W: Write> Object<'w, W> {
     }
 
     /// Begins a field; the caller writes its value next. Names need no escapes.
-    pub(crate) fn field(&mut self, name: &str) -> io::Result<&mut W> {
+    pub fn field(&mut self, name: &str) -> io::Result<&mut W> {
         let comma = if self.empty { "" } else { "," };
         self.empty = false;
         write!(self.out, "{comma}\"{name}\":")?;
         Ok(self.out)
     }
 
-    pub(crate) fn string(&mut self, name: &str, value: &str) -> io::Result<()> {
+    /// A string, unless it is empty.
+    pub fn string(&mut self, name: &str, value: &str) -> io::Result<()> {
         if value.is_empty() { Ok(()) } else { string(self.field(name)?, value) }
     }
 
-    pub(crate) fn bytes(&mut self, name: &str, value: &[u8]) -> io::Result<()> {
+    /// Bytes, unless there are none.
+    pub fn bytes(&mut self, name: &str, value: &[u8]) -> io::Result<()> {
         if value.is_empty() { Ok(()) } else { bytes(self.field(name)?, value) }
     }
 
-    pub(crate) fn u32(&mut self, name: &str, value: u32) -> io::Result<()> {
+    /// A number, unless it is 0.
+    pub fn u32(&mut self, name: &str, value: u32) -> io::Result<()> {
         if value == 0 { Ok(()) } else { write!(self.field(name)?, "{value}") }
     }
 
-    pub(crate) fn u64(&mut self, name: &str, value: u64) -> io::Result<()> {
+    /// A number as a string, unless it is 0.
+    pub fn u64(&mut self, name: &str, value: u64) -> io::Result<()> {
         if value == 0 { Ok(()) } else { write!(self.field(name)?, "\"{value}\"") }
     }
 
     /// An enum by its name, or by its number if it has none.
-    pub(crate) fn choice(&mut self, name: &str, value: i32, value_name: Option<&str>) -> io::Result<()> {
+    pub fn choice(&mut self, name: &str, value: i32, value_name: Option<&str>) -> io::Result<()> {
         match value_name {
             _ if value == 0 => Ok(()),
             Some(value_name) => write!(self.field(name)?, "\"{value_name}\""),
@@ -57,7 +62,7 @@ impl<'w, W: Write> Object<'w, W> {
     }
 
     /// A list, unless it is empty; `item` writes each item.
-    pub(crate) fn list<T>(
+    pub fn list<T>(
         &mut self,
         name: &str,
         items: &[T],
@@ -67,7 +72,7 @@ impl<'w, W: Write> Object<'w, W> {
     }
 
     /// A list, even if it is empty.
-    pub(crate) fn full_list<T>(
+    pub fn full_list<T>(
         &mut self,
         name: &str,
         items: impl IntoIterator<Item = T>,
@@ -85,16 +90,18 @@ impl<'w, W: Write> Object<'w, W> {
     }
 }
 
-pub(crate) fn string<W: Write>(out: &mut W, value: &str) -> io::Result<()> {
+/// Writes a string with quotes and escapes.
+pub fn string<W: Write>(out: &mut W, value: &str) -> io::Result<()> {
     serde_json::to_writer(out, value).map_err(io::Error::from)
 }
 
-pub(crate) fn bytes<W: Write>(out: &mut W, value: &[u8]) -> io::Result<()> {
+/// Writes bytes in base64.
+pub fn bytes<W: Write>(out: &mut W, value: &[u8]) -> io::Result<()> {
     write!(out, "\"{}\"", STANDARD.encode(value))
 }
 
 /// JSON has no numbers for infinity and NaN.
-pub(crate) fn double<W: Write>(out: &mut W, value: f64) -> io::Result<()> {
+pub fn double<W: Write>(out: &mut W, value: f64) -> io::Result<()> {
     if value.is_finite() {
         serde_json::to_writer(out, &value).map_err(io::Error::from)
     } else if value.is_nan() {

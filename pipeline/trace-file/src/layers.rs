@@ -1,0 +1,85 @@
+//! Recognises by its first bytes what a stream is, and unwraps it until JSON or protobuf remains.
+
+use std::io::{self, Read};
+use std::ops::ControlFlow;
+
+use encoding_rs_io::DecodeReaderBytes;
+use flate2::read::MultiGzDecoder;
+use vivace_model::UnixNanos;
+
+use crate::batch::FileSpan;
+use crate::limits::{LAYERS_MAX, Limits};
+use crate::output::{Output, Place, Report};
+use crate::window::Window;
+use crate::{json, protobuf};
+
+/// Bytes by which a format is recognised.
+const HEAD_BYTES: usize = 4096;
+
+/// Calls `visit` with each valid span of a file, until it breaks. Zipkin spans without any time get `now`.
+pub fn read(
+    input: &mut dyn Read,
+    limits: &Limits<'_>,
+    now: UnixNanos,
+    visit: &mut dyn FnMut(&FileSpan<'_>) -> ControlFlow<()>,
+) -> Report {
+    let mut output = Output { limits, now, visit, message: None, report: Report::default() };
+    read_layer(input, 0, &mut output);
+    output.report
+}
+
+fn read_layer(input: &mut dyn Read, layer: usize, output: &mut Output<'_>) {
+    if layer == LAYERS_MAX {
+        return output.problem(Place::Byte(0), "the file is compressed too many times");
+    }
+    let mut window = Window::new(input, output.limits, layer);
+    match window.ahead(HEAD_BYTES) {
+        [0x1f, 0x8b, ..] => read_layer(&mut MultiGzDecoder::new(&mut window), layer + 1, output),
+        // The second is a skippable frame, with which `pzstd` begins.
+        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
+            let read =
+                zstd::Decoder::new(&mut window).map(|mut plain| read_layer(&mut plain, layer + 1, output));
+            window.error = window.error.take().or(read.err());
+        }
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            read_layer(&mut DecodeReaderBytes::new(&mut window), layer + 1, output)
+        }
+        head if is_archive(head) => output.problem(Place::Byte(0), "this is an archive: unpack it first"),
+        // The collector's file exporter writes four bytes of length before protobuf or zstd.
+        [0..=8, _, _, _, b'\n' | 0x28, ..] => read_messages(&mut window, layer, output),
+        // The tag of field 1 is also a line feed. That of field 2 is a control character, which JSON does not have.
+        head @ [b'\n', ..] if head.contains(&0x12) => protobuf::read(&mut window, output),
+        _ => json::read(&mut window, output),
+    }
+    if let Some(error) = window.error {
+        output.report.is_recognised = true;
+        output.problem(Place::Byte(window.offset), format_args!("the rest cannot be read: {error}"));
+    }
+}
+
+/// Whether it is zip or tar.
+fn is_archive(head: &[u8]) -> bool {
+    head.starts_with(b"PK\x03\x04")
+        || matches!(head.get(257..263), Some(b"ustar\0" | b"ustar ") if head.contains(&0))
+}
+
+fn read_messages(window: &mut Window<'_>, layer: usize, output: &mut Output<'_>) {
+    for number in 1.. {
+        let (place, head) = (Place::Byte(window.offset), window.ahead(4));
+        let Some(length) = head.first_chunk().map(|length| u32::from_be_bytes(*length)) else {
+            if !head.is_empty() {
+                output.problem(place, "the file ends within the length of a message");
+            }
+            return;
+        };
+        window.advance(4);
+        let (mut message, before) = (window.by_ref().take(length.into()), output.report.problem_count);
+        output.message = Some(number);
+        read_layer(&mut message, layer + 1, output);
+        output.message = None;
+        io::copy(&mut message, &mut io::sink()).expect("a window keeps its error");
+        if message.limit() > 0 && output.report.problem_count == before {
+            output.problem(place, "the file ends within this message");
+        }
+    }
+}

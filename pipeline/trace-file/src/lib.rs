@@ -1,0 +1,28 @@
+//! Reads saved traces of any format and size, for `vivace trace`, `vivace import` and the web page:
+//!
+//! ```text
+//! file ── layers: gzip, zstd, UTF-16, length prefixes ── json, protobuf: parts that fit in memory ── output ──► spans
+//! ```
+//!
+//! Owns: recognising formats by content, going on after damage, and the lines of `vivace export`.
+//! Does not own: translating formats and validating spans (vivace-otlp).
+//! Guarantee: memory does not grow with the file, and the [`Report`] counts each place where spans were left out.
+
+mod batch;
+mod contents;
+mod json;
+mod layers;
+mod limits;
+mod lines;
+mod output;
+mod protobuf;
+#[cfg(test)]
+mod tests;
+mod window;
+
+pub use batch::{Batch, FileSpan};
+pub use contents::{Contents, TraceSummary};
+pub use layers::read;
+pub use limits::Limits;
+pub use lines::write_lines;
+pub use output::Report;
