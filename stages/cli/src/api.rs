@@ -20,6 +20,9 @@ pub const QUERY_API: Endpoint = Endpoint {
     default: ENDPOINT_DEFAULT,
     option: "--endpoint or VIVACE_ENDPOINT",
 };
+/// Where spans are sent.
+pub(super) const OTLP_PORT: Endpoint =
+    Endpoint { name: "the port of OTLP over HTTP", default: "http://localhost:4318", option: "--to" };
 /// The admin port.
 pub(super) const ADMIN_PORT: Endpoint =
     Endpoint { name: "the admin port", default: "http://localhost:3210", option: "--endpoint" };
@@ -46,7 +49,7 @@ pub(super) struct Api {
     pub(super) client: Client,
     endpoint: Endpoint,
     /// The server's URL, for messages.
-    name: String,
+    pub(super) name: String,
     /// Whether answers are to be printed as they are.
     pub(super) json: bool,
 }

@@ -1,5 +1,5 @@
 //! The command-line client: sends requests to the HTTP API of a running Vivace and prints the results.
-//! Owns: the commands `why`, `services`, `query`, `trace`, `tags` and `metrics-generator status`, and their output.
+//! Owns: the commands of [`ClientCommand`] and `metrics-generator status`, and their output.
 //! Does not own: the evaluation of queries, which the server does.
 
 mod api;
@@ -7,12 +7,17 @@ mod certificates;
 mod changes;
 mod chart;
 mod compare;
+mod export;
+mod file;
 mod filter;
 mod generator_status;
+mod import;
 mod measure;
 mod period;
+mod progress;
 mod query;
 mod response;
+mod retry;
 mod series;
 mod services;
 mod suggestions;
@@ -24,6 +29,7 @@ mod trace;
 mod why;
 
 use std::io::{self, Write};
+use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
@@ -38,6 +44,8 @@ use self::terminal::Terminal;
 pub const ENDPOINT_VARIABLE: &str = "VIVACE_ENDPOINT";
 /// The default server.
 pub const ENDPOINT_DEFAULT: &str = "http://localhost:3200";
+/// The exit code of an import or export that has left something out. Wrong arguments give 2.
+const CODE_PARTIAL: u8 = 3;
 
 /// The server, and the format of the output.
 #[derive(Args, Clone, Debug, Default)]
@@ -105,7 +113,7 @@ pub enum ClientCommand {
         #[command(flatten)]
         options: Options,
     },
-    /// Shows a trace as a tree with times, errors and the attributes that matter.
+    /// Shows a trace of the server or of a file as a tree, with times, errors and the attributes that matter.
     ///
     /// Self time is the time of a span during which none of its children ran. A bar is thick where the span is on the
     /// critical path: there the trace waited for it alone.
@@ -113,6 +121,20 @@ pub enum ClientCommand {
     /// In a terminal, a large trace is folded to its slow and failed spans, and lines are cut; in pipes and files they
     /// are not. The URL of the trace's web page goes to standard error.
     Trace(trace::TraceOptions),
+    /// Stores the spans of files and folders.
+    ///
+    /// It reads OTLP and the downloads of Tempo, Grafana, Jaeger and Zipkin, also in gzip or zstd. Spans keep their
+    /// times. If some are older than the retention, it stops before it stores any.
+    ///
+    /// Exit code 0: all spans are stored; 3: some are left out; 1: the import failed.
+    Import(import::ImportOptions),
+    /// Writes all traces of a query as OTLP JSON lines, by default those of the last hour.
+    ///
+    /// Each trace has all its spans, not only the matching ones. `vivace import` and the OpenTelemetry Collector read
+    /// the result.
+    ///
+    /// Exit code 0: it is complete; 3: spans may be missing; 1: the export failed.
+    Export(export::ExportOptions),
     /// Lists the names of attributes, or the values of one.
     Tags {
         /// An attribute, such as `resource.service.name` or `status`.
@@ -128,7 +150,7 @@ pub enum ClientCommand {
 }
 
 /// Runs a command and prints its output.
-pub async fn run(command: ClientCommand) -> Result<()> {
+pub async fn run(command: ClientCommand) -> Result<ExitCode> {
     let terminal = Terminal::of_stdout();
     let (shown, page) = match command {
         ClientCommand::Why { why, options } => {
@@ -141,6 +163,8 @@ pub async fn run(command: ClientCommand) -> Result<()> {
             query::run(&Api::new(QUERY_API, &options)?, query, terminal).await?
         }
         ClientCommand::Trace(options) => trace::run(options, terminal).await?,
+        ClientCommand::Import(options) => return import::run(options).await,
+        ClientCommand::Export(options) => return export::run(options).await,
         ClientCommand::Tags { name, query, period, options } => {
             let api = Api::new(QUERY_API, &options)?;
             (tags::run(&api, name.as_deref(), &query, &period, terminal).await?, None)
@@ -151,7 +175,7 @@ pub async fn run(command: ClientCommand) -> Result<()> {
     if let Some(page) = page {
         print_error(Terminal::of_stderr().note(page.as_str()).trim_end());
     }
-    Ok(())
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Prints the status of a metrics-generator, from its admin port.

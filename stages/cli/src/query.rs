@@ -2,7 +2,7 @@
 
 mod comparison;
 mod failures;
-mod table;
+pub(super) mod table;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -146,6 +146,19 @@ async fn translate(api: &Api, options: &mut QueryOptions, now: UnixNanos) -> Res
         crate::print_error(&printable(&traceql));
     }
     Ok((traceql, is_written))
+}
+
+/// The search that words or TraceQL mean, as its parameters but for the time range, and that range.
+pub(super) async fn search_of(
+    api: &Api,
+    query: Vec<String>,
+    period: Period,
+) -> Result<(Parameters, Range<UnixNanos>)> {
+    let (mut options, now) = (QueryOptions { query, period, ..QueryOptions::default() }, SystemClock.now());
+    let (traceql, _) = translate(api, &mut options, now).await?;
+    let is_metrics = matches!(vivace_traceql::parse(&traceql)?.body, Body::Metrics(_));
+    ensure!(!is_metrics, "this query returns series, not traces: leave out its metrics function");
+    Ok(([("q", traceql)].into_iter().chain(order(&options)).collect(), options.period.range_or_hour(now)?))
 }
 
 fn order(options: &QueryOptions) -> Option<(&'static str, String)> {

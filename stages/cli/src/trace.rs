@@ -3,6 +3,7 @@
 
 mod bar;
 mod details;
+mod from_file;
 mod layout;
 mod node;
 mod tree;
@@ -28,12 +29,16 @@ use super::terminal::{Terminal, printable};
 #[derive(Args, Clone, Debug)]
 pub struct TraceOptions {
     /// The trace's id in any spelling, a string that has it, such as its URL or a `traceparent`, or the first digits
-    /// of an id of the last hour.
-    id: String,
+    /// of an id of the last hour. Or a file with traces, which needs no server; `-` is standard input.
+    #[arg(value_name = "ID|FILE")]
+    input: String,
+    /// Which trace of a file to show, by its id or the first digits. Without it, several traces are listed.
+    #[arg(long, value_parser = PastedTrace::read)]
+    id: Option<PastedTrace>,
     /// Show all attributes, events and links of all spans.
     #[arg(long)]
     attributes: bool,
-    /// Show all spans of a large trace, as in pipes and files.
+    /// Show all spans of a large trace, as in pipes and files, or list up to 10,000 traces of a file.
     #[arg(long)]
     all: bool,
     /// Only this span and those below it.
@@ -45,7 +50,11 @@ pub struct TraceOptions {
 
 /// Fetches a trace and draws it; also returns the URL of its web page.
 pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(String, Option<Url>)> {
-    let TraceOptions { id: input, attributes, all, span, options } = asked;
+    let TraceOptions { input, id, attributes, all, span, options } = asked;
+    let view = View { terminal, attributes, all: all || attributes || terminal.columns.is_none(), span };
+    if id.is_some() || from_file::is_meant(&input) {
+        return Ok((from_file::show(input.as_ref(), id.as_ref(), view, options.json)?, None));
+    }
     let pasted = PastedTrace::read(&input).with_context(|| format!("{input:?} is not a trace id"))?;
     let api = Api::new(QUERY_API, &Options { endpoint: server_of(&input).or(options.endpoint), ..options })?;
     let (id, fetched) = complete_id(&api, &pasted).await?;
@@ -62,7 +71,6 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(Stri
         );
     }
     let resources: Vec<ResourceSpans> = answer.trace.map(|trace| trace.resource_spans).unwrap_or_default();
-    let view = View { terminal, attributes, all: all || attributes || terminal.columns.is_none(), span };
     let shown = Tree::new(&resources).draw(id, view)? + &partial(&answer.message, terminal.uncut());
     Ok((shown, api.page(&["trace", &id.to_string()], &Vec::new())))
 }

@@ -13,6 +13,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use tokio::time::timeout;
 use tracing::warn;
+use vivace_otlp::ExpiredSpans;
 use vivace_runtime::{Anonymous, is_health_probe};
 
 use crate::body::{self, Framing};
@@ -120,13 +121,20 @@ async fn answer(intake: &Intake, endpoint: &Endpoint, head: &Parts, body: &mut B
     match handle(intake, format, headers, body).await {
         Ok(response) => {
             count.finish(Outcome::of(&response));
-            format.accepted(&response)
+            (retention(intake, headers), format.accepted(&response)).into_response()
         }
         Err(error) => {
             count.finish(error.outcome());
             failure(intake, &error, format)
         }
     }
+}
+
+/// The header with the tenant's retention, if the sender asks for it, as `vivace import` does.
+fn retention(intake: &Intake, headers: &HeaderMap) -> Option<[(&'static str, u64); 1]> {
+    headers.get(ExpiredSpans::RETENTION_HEADER)?;
+    let tenant = intake.tenant(headers).ok()?.unwrap_or_default();
+    Some([(ExpiredSpans::RETENTION_HEADER, intake.limits.current().of(&tenant).retention.keep.as_secs())])
 }
 
 /// Browsers send `text/plain` without asking the server first, so any web page could send spans in that way.

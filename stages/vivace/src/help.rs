@@ -11,16 +11,22 @@ const INVESTIGATE: Commands<'_> = &[
     ("why", "finds what changed, and explains it"),
     ("services", "lists services with their rate, errors and latency"),
     ("query", "finds traces by words or TraceQL, and draws metrics"),
-    ("trace", "shows a trace as a tree"),
+    ("trace", "shows a trace of the server or of a file as a tree"),
     ("tags", "lists attributes, or the values of one"),
+    ("import", "stores the spans of files and folders"),
+    ("export", "writes the traces of a query to a file"),
 ];
 const RUN: Commands<'_> = &[
     ("demo", "runs a server with the traces of a small shop"),
     ("all", "runs all stages in one process (the default)"),
     ("config", "prints the settings, which are VIVACE_* variables"),
     ("access", "creates credentials"),
+    ("service", "sets up the systemd service: TLS, login, settings"),
 ];
 const OPERATE: Commands<'_> = &[
+    ("backup", "copies all traces to a folder or bucket, while running"),
+    ("restore", "restores a backup into an empty folder or bucket"),
+    ("move", "moves the data folder to a bucket or to Kafka"),
     ("topics", "prepares the topics on Kafka"),
     ("probe", "writes traces at a low rate, and reads them back"),
     ("audit", "checks the ledger and the blocks"),

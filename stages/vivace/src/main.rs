@@ -5,12 +5,14 @@
 
 mod access;
 mod demo;
+mod disk;
 mod early_ports;
 mod freed_pages;
 mod help;
 mod kafka_tokens;
 mod memory;
 mod monitored_log;
+mod moved;
 mod operator;
 mod overrides;
 mod own_traces;
@@ -20,6 +22,7 @@ mod probe;
 mod process;
 mod refresh_requests;
 mod servers;
+mod service;
 mod settings;
 mod shell;
 mod stages;
@@ -81,6 +84,9 @@ enum Command {
     /// Creates credentials for access control.
     #[command(subcommand)]
     Access(AccessCommand),
+    /// Sets up and administers the systemd service of the packages.
+    #[command(subcommand)]
+    Service(service::ServiceCommand),
     /// Prints the completion script for a shell: `source <(vivace completions bash)`.
     Completions {
         /// The shell.
@@ -145,13 +151,14 @@ pub(crate) fn explain(error: &anyhow::Error) -> String {
 
 fn start(command: Command, log: &LogWriter) -> Result<ExitCode> {
     match command {
-        Command::Ask(command) => ask(vivace_cli::run(command)),
+        Command::Ask(command) => block_on(vivace_cli::run(command)),
         Command::CompareWithTempo(arguments) => block_on(tempo_comparison::run(arguments)),
         Command::Stage(StageCommand { status: Some(options), .. }) => ask(vivace_cli::show_status(options)),
         Command::Config { check_overrides: Some(file) } => {
             print(&overrides::check_file(&file)?).map(|()| ExitCode::SUCCESS)
         }
         Command::Access(command) => access::run(command).map(|()| ExitCode::SUCCESS),
+        Command::Service(command) => block_on(service::run(command)).map(|()| ExitCode::SUCCESS),
         Command::Completions { shell } => print(&shell::completions(shell)).map(|()| ExitCode::SUCCESS),
         Command::Man { command } => print(&shell::manual(command.as_deref())?).map(|()| ExitCode::SUCCESS),
         command => start_with_settings(command, log),

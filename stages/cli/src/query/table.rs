@@ -18,15 +18,15 @@ const ID_COLUMNS: usize = 32;
 
 /// What is listed, and where.
 #[derive(Debug, Default)]
-pub(super) struct Table {
-    pub(super) terminal: Terminal,
+pub(crate) struct Table {
+    pub(crate) terminal: Terminal,
     /// Most spans of each spanset.
-    pub(super) spans: usize,
+    pub(crate) spans: usize,
     /// Whether their attributes are shown.
-    pub(super) attributes: bool,
-    pub(super) now: UnixNanos,
+    pub(crate) attributes: bool,
+    pub(crate) now: UnixNanos,
     /// The causes of failed traces, by trace id.
-    pub(super) failures: HashMap<String, String>,
+    pub(crate) failures: HashMap<String, String>,
 }
 
 /// A trace that was found.
@@ -42,7 +42,7 @@ struct Row<'a> {
 }
 
 impl Table {
-    pub(super) fn draw(&self, traces: &[Trace], out: &mut String) {
+    pub(crate) fn draw(&self, traces: &[Trace], out: &mut String) {
         let rows: Vec<_> = traces.iter().map(Row::of).collect();
         let is_today = rows.iter().all(|row| local(row.start).date() == local(self.now).date());
         let format = if is_today { "%H:%M:%S" } else { "%Y-%m-%d %H:%M:%S" };

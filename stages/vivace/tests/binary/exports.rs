@@ -59,10 +59,29 @@ async fn each_export_of_a_trace_is_stored_as_the_same_trace() {
     };
     let stored = async |tenant: &str| String::from_utf8(export(tenant, "/api/traces", JSON).await).unwrap();
     send("original", JSON, request().to_string().into()).await;
-    let mut terminal = vivace(data.path());
-    terminal.args(["trace", TRACE, "--json", "--tenant", "original", "--endpoint", &ports["http"].address]);
-    send("terminal", JSON, terminal.output().unwrap().stdout).await;
-    assert_eq!(stored("terminal").await, stored("original").await);
+    let terminal = |tenant: &str, arguments: &[&str]| {
+        let options = ["--tenant", tenant, "--endpoint", &ports["http"].address];
+        let output = vivace(data.path()).current_dir(&data).args(arguments).args(options).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        output.stdout
+    };
+    let check = async |tenant: &str, content_type: &str, body: Vec<u8>| {
+        let importer = format!("{tenant}-file");
+        std::fs::write(data.path().join("saved"), &body).unwrap();
+        terminal(&importer, &["import", "saved"]);
+        assert_eq!(
+            terminal(tenant, &["trace", "saved"]),
+            terminal("original", &["trace", TRACE]),
+            "{tenant}"
+        );
+        send(tenant, content_type, body).await;
+        for tenant in [tenant, &importer] {
+            assert_eq!(stored(tenant).await, stored("original").await, "{tenant}");
+        }
+    };
+    check("terminal", JSON, terminal("original", &["trace", TRACE, "--json"])).await;
+    check("converted", JSON, terminal("original", &["trace", "saved", "--json"])).await;
+    check("export", JSON, terminal("original", &["export"])).await;
     for (tenant, path, content_type) in [
         ("v1", "/api/traces", JSON),
         ("v1-protobuf", "/api/traces", PROTOBUF),
@@ -71,8 +90,7 @@ async fn each_export_of_a_trace_is_stored_as_the_same_trace() {
         ("jaeger-v3", "/jaeger/api/v3/traces", JSON),
         ("jaeger", "/jaeger/api/traces", JSON),
     ] {
-        send(tenant, content_type, export("original", path, content_type).await).await;
-        assert_eq!(stored(tenant).await, stored("original").await, "{tenant}");
+        check(tenant, content_type, export("original", path, content_type).await).await;
     }
     process.stop().await;
 }

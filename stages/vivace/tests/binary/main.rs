@@ -4,6 +4,8 @@
 
 mod access;
 mod advice;
+mod backup;
+mod disk;
 mod exports;
 mod history;
 mod large_spans;
@@ -17,4 +19,5 @@ mod running;
 mod start;
 mod status;
 mod terminal;
+mod trace_files;
 mod unread_log;

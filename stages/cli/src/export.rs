@@ -1,0 +1,175 @@
+//! `vivace export`: finds all traces of a query, fetches each by its id, and writes OTLP JSON lines.
+
+mod destination;
+mod pages;
+
+use std::collections::HashSet;
+use std::io;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::{Context, Result};
+use clap::Args;
+use futures::{StreamExt, stream};
+use vivace_api::messages::SearchResponse;
+use vivace_api::{PROTOBUF, Request, Response};
+use vivace_model::{TraceId, counted};
+use vivace_proto::otlp::trace::TracesData;
+use vivace_proto::tempopb::TraceByIdResponse;
+use vivace_trace_file::write_lines;
+
+use self::destination::Destination;
+use self::pages::{LIMIT_MAX, Page};
+use crate::api::{Api, Parameters, QUERY_API};
+use crate::period::{Period, parameters};
+use crate::progress::Progress;
+use crate::retry::Retry;
+use crate::{CODE_PARTIAL, Options, query, times};
+
+/// Traces that are fetched at the same time.
+const LOOKUPS_MAX: usize = 8;
+/// Different reasons that are printed for a partial export.
+const REASONS_MAX: usize = 20;
+
+/// Arguments of `vivace export`.
+#[derive(Args, Clone, Debug)]
+#[command(mut_arg("json", |json| json.hide(true)))]
+pub struct ExportOptions {
+    /// Words such as `checkout errors`, or TraceQL such as `{ status = error }`. By default all traces match.
+    query: Vec<String>,
+    /// The file to write; compressed if it ends in `.gz` or `.zst`. Default: standard output.
+    #[arg(short, long, value_name = "FILE")]
+    output: Option<PathBuf>,
+    #[command(flatten)]
+    period: Period,
+    /// Only this many of the newest traces.
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=LIMIT_MAX as i64))]
+    limit: Option<u32>,
+    #[command(flatten)]
+    options: Options,
+}
+
+struct Export<'a> {
+    api: &'a Api,
+    retry: &'a Retry<'a>,
+    progress: &'a Progress,
+    /// A trace that spans two pages is found twice.
+    seen: HashSet<TraceId>,
+    traces: usize,
+    spans: usize,
+    /// Why the export is partial.
+    reasons: HashSet<String>,
+}
+
+pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
+    let api = &Api::new(QUERY_API, &asked.options)?;
+    let (search, range) = query::search_of(api, asked.query, asked.period).await?;
+    // A wrong address, token or query is not retried, and does not overwrite the file.
+    let trial = Page { range: range.clone(), limit: 1 };
+    request(api, &search, &trial).send().await.map_err(|error| api.explain(error))?;
+    let mut out = Destination::create(asked.output.as_deref())?;
+    let progress = &Progress::of_traces("exporting");
+    let (retry, seen, reasons) = (&Retry::new(progress), HashSet::new(), HashSet::new());
+    let mut export = Export { api, retry, progress, seen, traces: 0, spans: 0, reasons };
+    let first = Page::first(range.clone(), asked.limit);
+    let written = export.write_pages(&search, first, asked.limit.is_none(), &mut out).await;
+    let traces = counted(export.traces, "trace");
+    match written.and(out.finish().map_err(Into::into)) {
+        // The reader has closed the pipe.
+        Err(error) if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) => {
+            return Ok(ExitCode::SUCCESS);
+        }
+        written => written.with_context(|| format!("the export stopped after {traces}"))?,
+    }
+    let remark = match asked.limit {
+        _ if !export.reasons.is_empty() => "; the export is partial",
+        Some(limit) if export.traces >= limit as usize => "; more may match without --limit",
+        _ if export.traces == 0 => "; --since sets a longer period",
+        _ => "",
+    };
+    progress.clear();
+    crate::print_error(&format!(
+        "exported {traces} with {} {}{remark}",
+        counted(export.spans, "span"),
+        times::during(&range)
+    ));
+    Ok(if export.reasons.is_empty() { ExitCode::SUCCESS } else { CODE_PARTIAL.into() })
+}
+
+fn request(api: &Api, search: &Parameters, page: &Page) -> Request {
+    let size = [("limit", page.limit.to_string()), ("spss", "1".into())];
+    api.client.get("/api/search").query(search).query(&parameters(Some(&page.range))).query(&size)
+}
+
+async fn fetch(api: &Api, retry: &Retry<'_>, request: Request) -> Result<Response> {
+    let response = retry.send(async || request.send_unchecked().await).await;
+    response.and_then(Response::error_for_status).map_err(|error| api.explain(error))
+}
+
+impl Export<'_> {
+    async fn write_pages(
+        &mut self,
+        search: &Parameters,
+        first: Page,
+        wants_all: bool,
+        out: &mut Destination,
+    ) -> Result<()> {
+        let mut pages = vec![first];
+        while let Some(page) = pages.pop() {
+            let response = fetch(self.api, self.retry, request(self.api, search, &page)).await?;
+            response.warnings().for_each(|warning| self.partial(warning));
+            let SearchResponse { traces, .. } = response.json()?;
+            let starts: Vec<_> = traces.iter().map(|trace| trace.start_time_unix_nano.0).collect();
+            match page.followers(&starts) {
+                _ if !wants_all => {}
+                Some(followers) => pages.extend(followers),
+                None => self.partial(format!(
+                    "more than {LIMIT_MAX} traces ran at {}",
+                    times::shown(page.range.start)
+                )),
+            }
+            let mut ids = traces.iter().map(|trace| trace.id.parse()).collect::<Result<Vec<TraceId>, _>>()?;
+            ids.retain(|id| self.seen.insert(*id));
+            self.write_traces(ids, out).await?;
+        }
+        Ok(())
+    }
+
+    async fn write_traces(&mut self, ids: Vec<TraceId>, out: &mut Destination) -> Result<()> {
+        let (api, retry) = (self.api, self.retry);
+        let lookup = async |id: TraceId| {
+            (
+                id,
+                fetch(api, retry, api.client.get(&format!("/api/v2/traces/{id}")).header("accept", PROTOBUF))
+                    .await,
+            )
+        };
+        let mut responses = stream::iter(ids).map(lookup).buffered(LOOKUPS_MAX);
+        while let Some((id, response)) = responses.next().await {
+            let response = response?;
+            let TraceByIdResponse { trace, status, message, .. } = response.protobuf()?;
+            let trace = TracesData { resource_spans: trace.unwrap_or_default().resource_spans };
+            let scopes = trace.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
+            let spans: usize = scopes.map(|scope| scope.spans.len()).sum();
+            if status != 0 || spans == 0 {
+                self.partial(format!("trace {id}: {message}"));
+            } else {
+                response.warnings().for_each(|warning| self.partial(warning));
+            }
+            if spans > 0 {
+                write_lines(out.writer(), &trace)?;
+                self.traces += 1;
+                self.spans += spans;
+                self.progress.add(1);
+            }
+        }
+        Ok(())
+    }
+
+    fn partial(&mut self, reason: String) {
+        if self.reasons.len() < REASONS_MAX && !self.reasons.contains(&reason) {
+            self.progress.warn(&reason);
+            self.reasons.insert(reason);
+        }
+    }
+}

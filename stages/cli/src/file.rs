@@ -1,0 +1,53 @@
+//! Reads a trace file or standard input, with progress.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use vivace_model::{Clock, SystemClock};
+use vivace_trace_file::{FileSpan, Limits, Report};
+
+use crate::progress::Progress;
+
+/// The path that means standard input.
+pub(super) const STDIN: &str = "-";
+
+pub(super) fn name(path: &Path) -> String {
+    if path == STDIN { "standard input".into() } else { path.display().to_string() }
+}
+
+/// None for a pipe, which can be read only once.
+pub(super) fn size(path: &Path) -> Option<u64> {
+    path.metadata().ok().filter(|file| file.is_file() && path != STDIN).map(|file| file.len())
+}
+
+pub(super) fn read(
+    path: &Path,
+    progress: &Progress,
+    visit: &mut dyn FnMut(&FileSpan<'_>) -> ControlFlow<()>,
+) -> Result<Report> {
+    let input: Box<dyn Read> = if path == STDIN {
+        Box::new(io::stdin())
+    } else {
+        Box::new(File::open(path).with_context(|| format!("cannot open {}", path.display()))?)
+    };
+    Ok(vivace_trace_file::read(
+        &mut Counted { input, progress },
+        &Limits::default(),
+        SystemClock.now(),
+        visit,
+    ))
+}
+
+struct Counted<'a> {
+    input: Box<dyn Read>,
+    progress: &'a Progress,
+}
+
+impl Read for Counted<'_> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        self.input.read(out).inspect(|bytes| self.progress.add(*bytes as u64))
+    }
+}

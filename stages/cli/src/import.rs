@@ -1,0 +1,126 @@
+//! `vivace import`: checks the age of the spans in files, then sends them as OTLP.
+//! Owns: the order of these steps, and the summary. Does not own: reading (`sources`), requests (`sender`).
+
+mod sender;
+mod sources;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use clap::Args;
+use serde_json::json;
+use tokio::sync::mpsc;
+use vivace_model::{Clock, SystemClock, UnixNanos, counted, nanos};
+
+use self::sender::{Sender, Target};
+use self::sources::{Found, Sources};
+use crate::api::{Api, QUERY_API};
+use crate::period::page_range;
+use crate::progress::Progress;
+use crate::terminal::Terminal;
+use crate::times::shown;
+use crate::{CODE_PARTIAL, Options, response};
+
+const ADVICE: &str = "Raise the retention (VIVACE_COMPACTOR_RETENTION), add --allow-expired, \
+                      or look at a file without storing it: vivace trace FILE";
+
+/// Arguments of `vivace import`.
+#[derive(Args, Clone, Debug)]
+#[command(mut_arg("json", |json| json.help("Print the summary as JSON")))]
+#[command(mut_arg("tenant", |tenant| tenant.help("Tenant, if multi-tenancy is on")))]
+pub struct ImportOptions {
+    /// Files, and folders with all that is below them; `-` is standard input.
+    #[arg(required = true, value_name = "PATH")]
+    paths: Vec<PathBuf>,
+    /// URL of the port of OTLP over HTTP. Default: that of the server at --endpoint.
+    #[arg(long, value_name = "URL")]
+    to: Option<String>,
+    /// Import even if spans are older than the retention, which then deletes them. Files are read once, not twice.
+    #[arg(long)]
+    allow_expired: bool,
+    #[command(flatten)]
+    options: Options,
+}
+
+pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
+    let ImportOptions { paths, to, allow_expired, options } = asked;
+    let (mut sources, api) = (Sources::list(&paths)?, Api::new(QUERY_API, &options)?);
+    let knows_page = to.is_none() || options.endpoint.is_some();
+    let target = Target::connect(&api, to, options).await?;
+    if target.retention.is_none() {
+        crate::print_error(
+            "vivace: the server does not tell its retention, and may delete old spans at once",
+        );
+    }
+    let retention = target.retention.unwrap_or_default();
+    if !retention.is_zero() {
+        sources.expired_before = SystemClock.now().0.saturating_sub(nanos(retention));
+    }
+    if !retention.is_zero() && !allow_expired {
+        let found = sources.check()?;
+        ensure!(found.expired == 0, "nothing was imported: {}. {ADVICE}", expiry(&found, retention));
+    }
+
+    let progress = Arc::new(Progress::of_bytes("importing", sources.bytes()));
+    let (batches, mut received) = mpsc::channel(1);
+    // The runtime would wait for a blocking task at its end, also for one that is stuck on a pipe.
+    let reader = std::thread::spawn({
+        let progress = Arc::clone(&progress);
+        move || sources.read(allow_expired, &progress, &|batch| batches.blocking_send(batch).is_ok())
+    });
+    let mut sender = Sender::new(&target, &progress);
+    let stopped = |stored: usize| format!("the import stopped after {}", counted(stored, "span"));
+    while let Some(batch) = received.recv().await {
+        sender.send(batch).await.inspect_err(|_| progress.clear()).with_context(|| stopped(sender.stored))?;
+    }
+    let Sender { stored, rejected, .. } = sender;
+    let found =
+        reader.join().map_err(|_| anyhow!("reading panicked")).flatten().with_context(|| stopped(stored))?;
+    if found.expired > 0 {
+        ensure!(allow_expired, "{}: {}. {ADVICE}", stopped(stored), expiry(&found, retention));
+        progress.warn(&expiry(&found, retention));
+    }
+    drop(progress);
+    ensure!(stored > 0, "no spans were imported");
+    crate::print(&summary(&found, stored, rejected, api.json))?;
+    let page =
+        found.range().filter(|_| knows_page).and_then(|range| api.page(&["search"], &page_range(&range)));
+    if let Some(page) = page {
+        crate::print_error(Terminal::of_stderr().note(page.as_str()).trim_end());
+    }
+    Ok(if found.problems + rejected > 0 { CODE_PARTIAL.into() } else { ExitCode::SUCCESS })
+}
+
+fn expiry(found: &Found, retention: Duration) -> String {
+    let oldest = match found.oldest_end {
+        Some(end @ 1..) => format!("ended on {}", UnixNanos(end).date()),
+        _ => "has no time".into(),
+    };
+    let (retention, all) = (humantime::format_duration(retention), counted(found.spans, "span"));
+    format!(
+        "the retention of {retention} may delete {} of {all} within minutes (the oldest {oldest})",
+        found.expired
+    )
+}
+
+fn summary(found: &Found, stored: usize, rejected: usize, json: bool) -> String {
+    let Found { files, problems, expired, .. } = *found;
+    let (start, end) = found.range().map(|range| (shown(range.start), shown(range.end))).unzip();
+    if json {
+        return response::json(&json!({"spans": stored, "files": files, "rejectedSpans": rejected,
+            "expiredSpans": expired, "problems": problems, "start": start, "end": end}));
+    }
+    let mut out = format!("imported {} from {}\n", counted(stored, "span"), counted(files, "file"));
+    for (count, what) in [(problems, "unreadable part"), (rejected, "rejected span")] {
+        out.extend((count > 0).then(|| format!("left out {}\n", counted(count, what))));
+    }
+    out.extend(
+        start
+            .zip(end)
+            .map(|(start, end)| format!("find them with: vivace query --start {start} --end {end}\n")),
+    );
+    out
+}

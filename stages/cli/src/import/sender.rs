@@ -1,0 +1,153 @@
+//! Sends the batches of an import by OTLP over HTTP.
+//! Owns: finding the port, asking for the retention, and dividing batches that are too large for the server.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use bytes::Bytes;
+use reqwest::{StatusCode, Url};
+use serde_json::Value;
+use vivace_api::{Request, Response};
+use vivace_model::counted;
+use vivace_otlp::ExpiredSpans;
+use vivace_proto::otlp::collector::trace::ExportTraceServiceResponse;
+use vivace_trace_file::Batch;
+
+use crate::Options;
+use crate::api::{Api, OTLP_PORT};
+use crate::progress::Progress;
+use crate::retry::Retry;
+
+const PROTOBUF: &str = "application/x-protobuf";
+const PORT_DEFAULT: u16 = 4318;
+/// Rejections whose reason is printed; more are only counted.
+const REASONS_MAX: usize = 5;
+
+/// A port that takes the caller's spans.
+pub(super) struct Target {
+    api: Api,
+    request: Request,
+    /// Zero is for ever. Collectors and earlier releases do not tell.
+    pub(super) retention: Option<Duration>,
+}
+
+/// `google.rpc.Status`, the body of a refusal.
+#[derive(prost::Message)]
+struct Refusal {
+    #[prost(string, tag = "2")]
+    message: String,
+}
+
+pub(super) struct Sender<'a> {
+    target: &'a Target,
+    progress: &'a Progress,
+    retry: Retry<'a>,
+    /// Size of the smallest request that was too large.
+    too_large: usize,
+    reasons: usize,
+    pub(super) stored: usize,
+    pub(super) rejected: usize,
+}
+
+impl Target {
+    /// Sends an empty request, so that a wrong address, token or tenant shows before any file is read.
+    pub(super) async fn connect(queries: &Api, to: Option<String>, options: Options) -> Result<Self> {
+        let url = if let Some(url) = to { url } else { otlp_url(queries).await?.into() };
+        let endpoint = Some(url.trim_end_matches('/').trim_end_matches("/v1/traces").to_owned());
+        let api = Api::new(OTLP_PORT, &Options { endpoint, ..options })?;
+        let request = api.client.get("/v1/traces").header("content-type", PROTOBUF);
+        let response =
+            request.clone().header(ExpiredSpans::RETENTION_HEADER, "?").post_unchecked(Bytes::new()).await;
+        let response = response
+            .map(readable)
+            .and_then(Response::error_for_status)
+            .map_err(|error| api.explain(error))?;
+        let seconds =
+            response.header(ExpiredSpans::RETENTION_HEADER).and_then(|seconds| seconds.parse().ok());
+        Ok(Self { api, request, retention: seconds.map(Duration::from_secs) })
+    }
+}
+
+/// One process has a port of its own for OTLP. A gateway or an ingress takes spans at the address of the query API.
+async fn otlp_url(queries: &Api) -> Result<Url> {
+    let request = queries.client.get("/api/status/receivers");
+    let mut url = request.url().join("/")?;
+    if url.port().is_some() {
+        let response = request.send_unchecked().await.map_err(|error| queries.explain(error))?;
+        let port = match response.error_for_status().and_then(|response| response.json::<Value>()) {
+            Ok(ports) => ports["httpPort"].as_u64().and_then(|port| port.try_into().ok()),
+            // A token that may only write cannot ask.
+            Err(_) => (url.port() == Some(3200)).then_some(PORT_DEFAULT),
+        };
+        url.set_port(port.or(url.port())).expect("an HTTP URL has a host");
+    }
+    Ok(url)
+}
+
+/// The response, with the text of its refusal as the body.
+fn readable(mut response: Response) -> Response {
+    let is_refusal =
+        !response.status.is_success() && response.header("content-type").as_deref() == Some(PROTOBUF);
+    if is_refusal && let Ok(Refusal { message }) = response.protobuf() {
+        response.body = message.into();
+    }
+    response
+}
+
+impl<'a> Sender<'a> {
+    pub(super) const fn new(target: &'a Target, progress: &'a Progress) -> Self {
+        Self {
+            target,
+            progress,
+            retry: Retry::new(progress),
+            too_large: usize::MAX,
+            reasons: 0,
+            stored: 0,
+            rejected: 0,
+        }
+    }
+
+    pub(super) async fn send(&mut self, batch: Batch) -> Result<()> {
+        let Target { api, request, .. } = self.target;
+        let mut waiting = vec![(batch.spans(), batch.finish())];
+        while let Some((spans, body)) = waiting.pop() {
+            if body.len() >= self.too_large
+                && let Some(halves) = Batch::halves(&body)
+            {
+                waiting.extend(halves.into_iter().rev().map(|half| (half.spans(), half.finish())));
+                continue;
+            }
+            let response = self.retry.send(async || request.post_unchecked(body.clone()).await).await;
+            let response = readable(response.map_err(|error| api.explain(error))?);
+            // A request above the tenant's burst size gets 400, like one without any valid span.
+            let is_too_large =
+                response.status == StatusCode::PAYLOAD_TOO_LARGE || response.text().contains("(burst_size_");
+            if is_too_large && spans > 1 {
+                self.too_large = body.len();
+                waiting.push((spans, body));
+            } else if is_too_large || response.status == StatusCode::BAD_REQUEST {
+                self.count(spans, spans, &response.text());
+            } else {
+                let response = response.error_for_status().map_err(|error| api.explain(error))?;
+                let partial =
+                    response.protobuf::<ExportTraceServiceResponse>()?.partial_success.unwrap_or_default();
+                self.count(spans, partial.rejected_spans.try_into()?, &partial.error_message);
+            }
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, spans: usize, rejected: usize, reason: &str) {
+        self.stored += spans.saturating_sub(rejected);
+        self.rejected += rejected;
+        if rejected > 0 && self.reasons < REASONS_MAX {
+            self.reasons += 1;
+            self.progress.warn(&format!(
+                "{} rejected {}: {}",
+                self.target.api.name,
+                counted(rejected, "span"),
+                reason.trim()
+            ));
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! `vivace trace FILE`: draws the trace of a file, or lists its traces.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use anyhow::{Result, bail, ensure};
+use serde_json::json;
+use vivace_api::Number;
+use vivace_api::messages::{Stats, Trace};
+use vivace_input::PastedTrace;
+use vivace_model::{Clock, SystemClock, counted};
+use vivace_trace_file::{Contents, TraceSummary, write_lines};
+
+use super::tree::{Tree, View};
+use crate::progress::Progress;
+use crate::query::table::Table;
+use crate::terminal::{Terminal, printable};
+use crate::{file, response};
+
+/// Traces that are listed in a terminal, and with `--all` or in a pipe.
+const LISTED_DEFAULT: usize = 20;
+const LISTED_MAX: usize = 10_000;
+
+/// Whether the argument names a file. A missing one counts if it looks like a file, and has no trace id in its name.
+pub(super) fn is_meant(input: &str) -> bool {
+    let path = Path::new(input);
+    let has_id = PastedTrace::read(input).is_ok();
+    input == file::STDIN
+        || path.exists() && !(has_id && path.is_dir())
+        || !has_id && !input.contains(':') && path.extension().is_some()
+}
+
+pub(super) fn show(path: &Path, id: Option<&PastedTrace>, view: View, json: bool) -> Result<String> {
+    let (name, progress) = (file::name(path), Progress::of_bytes("reading", file::size(path)));
+    ensure!(!path.is_dir(), "{name} is a folder: name a file in it, or store all with `vivace import`");
+    let mut contents = Contents::new(if view.all { LISTED_MAX } else { LISTED_DEFAULT });
+    let report = file::read(path, &progress, &mut |span| {
+        if id.is_none_or(|id| id.matches(span.trace_id)) {
+            contents.add(span);
+        }
+        ControlFlow::Continue(())
+    })?;
+    ensure!(report.spans > 0, "{}", printable(&report.no_spans(&name)));
+    report.problems().iter().for_each(|problem| progress.warn(&format!("{name}: {problem}")));
+    drop(progress);
+    match contents.take_only()? {
+        Some((_, trace)) if json => {
+            let mut lines = Vec::new();
+            write_lines(&mut lines, &trace)?;
+            serde_json::Deserializer::from_slice(&lines)
+                .into_iter()
+                .map(|line| Ok(response::json(&line?)))
+                .collect()
+        }
+        Some((id, trace)) => Tree::new(&trace.resource_spans).draw(id, view),
+        None if contents.traces().is_empty() => {
+            bail!("{name} has no such trace: leave out --id to list its traces")
+        }
+        None if json => {
+            Ok(response::json(&json!({"traces": contents.traces(), "hasMore": contents.has_more})))
+        }
+        None => Ok(list(&contents, view)),
+    }
+}
+
+fn list(contents: &Contents, view: View) -> String {
+    let (traces, mut out): (Vec<_>, _) = (contents.traces().into_iter().map(row).collect(), String::new());
+    Table { terminal: view.terminal, now: SystemClock.now(), ..Table::default() }.draw(&traces, &mut out);
+    let first = if contents.has_more { "the first " } else { "" };
+    let more = if contents.has_more && !view.all { ", --all lists more" } else { "" };
+    let note = format!("{first}{}: --id ID shows one{more}", counted(traces.len(), "trace"));
+    if view.terminal.columns.is_some() {
+        return out + &view.terminal.note(&note);
+    }
+    // This goes to stderr, because scripts read stdout.
+    crate::print_error(Terminal::of_stderr().note(&note).trim_end());
+    out
+}
+
+fn row(trace: &TraceSummary) -> Trace {
+    Trace {
+        id: trace.trace_id.clone(),
+        root_service_name: trace.service.clone(),
+        root_trace_name: trace.name.clone(),
+        start_time_unix_nano: Number(trace.start_unix_nano),
+        duration_nanos: Some(Number(trace.duration_nanos)),
+        service_stats: [(String::new(), Stats { span_count: trace.spans, error_count: trace.errors })].into(),
+        ..Trace::default()
+    }
+}
