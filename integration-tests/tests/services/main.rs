@@ -4,6 +4,7 @@
 //! `target/debug/with-services cargo test --workspace --test services -- --ignored operator::`
 
 mod access;
+mod backups;
 mod caches;
 mod clouds;
 mod cluster;

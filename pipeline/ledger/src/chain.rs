@@ -2,6 +2,7 @@
 //! Guarantee: of several writers that append the same sequence number, one succeeds and the others learn of it. What
 //! a process remembers counts only while the store has its last entry, and no chain begins before the rest of another.
 
+mod copy;
 mod salvage;
 
 use std::collections::BTreeSet;

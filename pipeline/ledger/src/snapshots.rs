@@ -1,6 +1,7 @@
 //! Snapshots of a chain: the folded state after every 64th entry, so that readers need not read the whole chain.
 //! Owns: when a snapshot is written, which ones are kept, which one is read.
-//! Does not own: the truth, which is in the entries. Without any usable snapshot reading only takes longer.
+//! Does not own: the truth, which is in the entries. Without any usable snapshot reading only takes longer, unless
+//! the chain was salvaged or copied.
 
 mod decoder;
 
@@ -187,7 +188,7 @@ fn encoded_bytes(state: &PartitionState) -> usize {
     (1 + state.live().len() + state.retired().len() + state.superseded().len()) * BLOCK_JSON_BYTES
 }
 
-fn encode(state: &PartitionState) -> Bytes {
+pub(crate) fn encode(state: &PartitionState) -> Bytes {
     let written = Written { version: SNAPSHOT_VERSION, state: state.folded() };
     let mut json = Vec::with_capacity(encoded_bytes(state));
     serde_json::to_writer(&mut json, &written).expect("a state has only string keys and plain values");

@@ -247,6 +247,12 @@ impl PartitionState {
         Ok(())
     }
 
+    /// The same state without retired and superseded blocks.
+    pub(crate) fn only_live(&self) -> Self {
+        let (retired, superseded) = Default::default();
+        Self(Arc::new(Folded { retired, superseded, ..Folded::clone(&self.0) }))
+    }
+
     pub(crate) fn folded(&self) -> &Folded {
         &self.0
     }

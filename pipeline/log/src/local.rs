@@ -12,6 +12,7 @@
 //! ```
 
 mod disk;
+mod file_reader;
 mod frame;
 mod groups;
 mod index;
@@ -38,6 +39,7 @@ use tokio::sync::Notify;
 use vivace_model::{Clock, Offset, OffsetRange, Partition, SystemClock};
 
 use self::disk::{Disk, SystemDisk, storage};
+pub use self::file_reader::FileReader;
 use self::keeper::Signal;
 use self::member::LocalMembership;
 use self::queue::Queue;

@@ -212,10 +212,18 @@ async fn begin(
     snapshots: &[u64],
     report: &mut PartitionReport,
 ) -> Result<ChainCheck, OperateError> {
+    let entry = chain.entry(1).await?;
+    // A restore or move has left them out on purpose.
+    if entry.as_ref().is_some_and(Entry::marks_copy)
+        && let Some(sequence) = snapshots.first()
+        && let Some(state) = chain.snapshot(*sequence).await?
+    {
+        return Ok(ChainCheck::after(&state));
+    }
     let first = entries.first().copied().or(snapshots.last().map(|last| last + 1)).unwrap_or(1);
     // The listing may be stale.
     if first > 1
-        && chain.entry(1).await?.is_none()
+        && entry.is_none()
         && let Some(sequence) = snapshots.iter().find(|sequence| **sequence + 1 >= first)
         && let Some(state) = chain.snapshot(*sequence).await?
     {

@@ -1,11 +1,12 @@
 //! The operator's commands on a bucket.
 //! Owns: the audit ([`Auditor`]), listing live blocks ([`live_blocks`]), redaction ([`Redactor`]), discarding
-//! superseded blocks ([`discard`]), replaying the topic ([`Replayer`]).
+//! superseded blocks ([`discard`]), replaying the topic ([`Replayer`]), backups, restores and moves ([`backup`]).
 //! Does not own: the rules of a chain (`vivace_ledger::invariants`), building blocks from records
 //! (`vivace_block_builder`), the command line.
-//! Guarantee: other processes can go on meanwhile; each change is a single ledger entry.
+//! Guarantee: except in a restore or move, other processes can go on meanwhile, and each change is one ledger entry.
 
 mod audit;
+pub mod backup;
 mod bucket;
 mod digests;
 mod discard;

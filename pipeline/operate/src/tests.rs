@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test ends by it")]
 
+mod backups;
 mod digests;
 mod layouts;
 

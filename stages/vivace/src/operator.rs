@@ -1,21 +1,26 @@
-//! The operator's commands: `audit`, `blocks`, `layout`, `replay`, `redact`, `topics`. They use the settings of the
-//! process, open log and bucket themselves, and can run beside other processes.
+//! The operator's commands: `audit`, `backup`, `replay` and the like. They use the settings of the process, and open
+//! log and bucket themselves. All but `restore` and `move` can run beside other processes.
 //! Owns: arguments, output, exit codes.
 //! Does not own: the work itself (`vivace_operate`).
 
 mod audit;
+mod backup;
 mod blocks;
 mod layout;
+mod moving;
 mod readers;
 mod redact;
 mod replay;
+mod restore;
 mod topics;
+mod transfer;
 
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
+use object_store::ObjectStore;
 use vivace_cli::times::shown;
 use vivace_log::SharedLog;
 use vivace_model::{Clock, Random, SystemClock, TenantId, UnixNanos};
@@ -23,13 +28,22 @@ use vivace_operate::Bucket;
 
 pub(crate) use self::audit::CODE_UNKNOWN;
 use crate::settings::Settings;
-use crate::{kafka_tokens, print};
+use crate::{kafka_tokens, moved, print};
 
 /// The operator's commands.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum OperatorCommand {
     /// Checks the invariants of ledger and blocks. Exit code 0: clean, 1: a rule is broken, 2: the check failed.
     Audit(audit::Arguments),
+    /// Copies every acknowledged span to a folder or bucket, while Vivace runs or not. A repeated backup copies only
+    /// what is new. Settings, credentials and certificates are not in it.
+    Backup(backup::Arguments),
+    /// Restores a backup into the data folder or bucket of the settings, which must have no traces. Stop Vivace first.
+    /// After an interruption, run it again.
+    Restore(restore::Arguments),
+    /// Moves blocks from the data folder to VIVACE_STORAGE_URL, and continues the embedded log on VIVACE_KAFKA_BROKERS,
+    /// whichever is set. Stop Vivace first. It may be repeated.
+    Move(moving::Arguments),
     /// Lists the live blocks, also as files for other readers of Parquet. Spans of the last minutes are not in blocks
     /// yet.
     Blocks(blocks::Arguments),
@@ -49,6 +63,15 @@ pub(crate) enum OperatorCommand {
 pub(crate) async fn run(task: OperatorCommand, settings: &Settings) -> Result<ExitCode> {
     match task {
         OperatorCommand::Audit(arguments) => Ok(audit::run(&arguments, settings).await),
+        OperatorCommand::Backup(arguments) => {
+            Box::pin(backup::run(&arguments, settings)).await.map(|()| ExitCode::SUCCESS)
+        }
+        OperatorCommand::Restore(arguments) => {
+            Box::pin(restore::run(&arguments, settings)).await.map(|()| ExitCode::SUCCESS)
+        }
+        OperatorCommand::Move(arguments) => {
+            Box::pin(moving::run(&arguments, settings)).await.map(|()| ExitCode::SUCCESS)
+        }
         OperatorCommand::Blocks(arguments) => {
             blocks::run(&arguments, settings).await.map(|()| ExitCode::SUCCESS)
         }
@@ -66,9 +89,13 @@ pub(crate) async fn run(task: OperatorCommand, settings: &Settings) -> Result<Ex
 /// The bucket of the settings.
 fn bucket(settings: &Settings) -> Result<Bucket> {
     let process = &settings.process;
-    let store = vivace_storage::open_existing(&process.storage_url, &process.data_dir)?;
+    moved::refuse_old_settings(settings)?;
+    Ok(bucket_of(vivace_storage::open_existing(&process.storage_url, &process.data_dir)?, settings))
+}
+
+fn bucket_of(store: Arc<dyn ObjectStore>, settings: &Settings) -> Bucket {
     let random = Arc::new(Random::from_system());
-    Ok(Bucket { store, topic: settings.topics.spans.clone(), clock: Arc::new(SystemClock), random })
+    Bucket { store, topic: settings.topics.spans.clone(), clock: Arc::new(SystemClock), random }
 }
 
 /// The log of the settings. Only one process can open the embedded log, so Vivace must be stopped.

@@ -12,9 +12,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use vivace_ledger::{LayoutKeeper, ledger_folder, write_blocks_readme};
 use vivace_model::{Backoff, Random, causes};
+use vivace_operate::backup::Unfinished;
 use vivace_runtime::{Dependency, SharedRegistry, Supervisor};
 use vivace_storage::{MonitoredStore, StoreHealth, StoreRequests, check_conditional_writes, lasting_problem};
 
+use crate::moved;
 use crate::settings::{ProcessConfig, Settings};
 use crate::stages::StageSpec;
 
@@ -30,6 +32,7 @@ pub(crate) fn open_stores(
     supervisor: &mut Supervisor,
 ) -> Result<[Arc<dyn ObjectStore>; 2]> {
     let ProcessConfig { storage_url, data_dir, .. } = &settings.process;
+    moved::refuse_old_settings(settings)?;
     let requests = StoreRequests::new(&mut registry.lock());
     let health = StoreHealth::new(answers, &mut registry.lock());
     let open = || vivace_storage::open_counted(storage_url, data_dir, &requests);
@@ -57,13 +60,18 @@ pub(crate) fn open_for_dry_run(process: &ProcessConfig) -> Result<Arc<dyn Object
 ///
 /// # Errors
 /// When the store can never work, such as without a bucket or with wrong keys. Says what to change. Anything else may
-/// pass, and the stages wait for that.
+/// pass, and the stages wait for that. Also when a restore or move into the store has not finished.
 pub(crate) async fn refuse_unusable(stages: &[&StageSpec], store: &dyn ObjectStore) -> Result<()> {
     if !stages.iter().any(|stage| stage.needs_store) {
         return Ok(());
     }
     // One folder per topic: a short listing of what must be allowed anyway.
     let listed = timeout(ANSWER_WAIT, store.list_with_delimiter(Some(&ledger_folder()))).await;
+    if let Ok(Ok(listed)) = &listed
+        && listed.objects.iter().any(|file| file.location == Unfinished::path())
+    {
+        Unfinished::refuse(store).await?;
+    }
     if let Ok(Err(error)) = listed
         && let Some(problem) = lasting_problem(&error)
     {

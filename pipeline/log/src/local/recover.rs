@@ -56,14 +56,20 @@ pub(super) fn grow(dir: &Path, partitions: u32) -> Result<(), LogError> {
     sync_dir(dir).map_err(action())
 }
 
-/// Opens the folder of a topic; `None` if it is incomplete.
-pub(super) fn open(disk: &dyn Disk, dir: &Path) -> Result<Option<Recovered>, LogError> {
+/// The number of partitions of the topic in a folder; `None` if it is incomplete.
+pub(super) fn partitions(dir: &Path) -> Result<Option<u32>, LogError> {
     let path = dir.join(TOPIC_FILE);
     let TopicFile { partitions } = match fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| damaged_file(&path, &error))?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(storage(format!("failed to read {}", path.display()))(error)),
     };
+    Ok(Some(partitions))
+}
+
+/// Opens the folder of a topic; `None` if it is incomplete.
+pub(super) fn open(disk: &dyn Disk, dir: &Path) -> Result<Option<Recovered>, LogError> {
+    let Some(partitions) = partitions(dir)? else { return Ok(None) };
     let groups = Groups::open(dir, partitions)?;
     let sequences = segment::list(dir).map_err(storage(format!("failed to list {}", dir.display())))?;
     let Some(&last) = sequences.last() else {

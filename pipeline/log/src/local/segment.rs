@@ -21,6 +21,8 @@ const EXTENSION: &str = "log";
 const BODIES_BUFFER_BYTES: usize = 256 << 10;
 /// Read size of a scan of headers; longer frames are skipped.
 const HEADERS_BUFFER_BYTES: usize = 8 << 10;
+const HEADER_CUT_OFF: &str = "a frame header is cut off";
+const FRAME_CUT_OFF: &str = "a frame is cut off";
 
 pub(super) fn path(dir: &Path, sequence: u64) -> PathBuf {
     dir.join(format!("{sequence:020}.{EXTENSION}"))
@@ -28,12 +30,21 @@ pub(super) fn path(dir: &Path, sequence: u64) -> PathBuf {
 
 /// Sequence numbers of the segments in a folder, in order; leftovers of an interrupted creation are removed.
 pub(super) fn list(dir: &Path) -> io::Result<Vec<u64>> {
-    let mut sequences = Vec::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "new") {
             fs::remove_file(&path)?;
-        } else if path.extension().is_some_and(|extension| extension == EXTENSION) {
+        }
+    }
+    sequences(dir)
+}
+
+/// As [`list`], without changing the folder.
+pub(super) fn sequences(dir: &Path) -> io::Result<Vec<u64>> {
+    let mut sequences = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.extension().is_some_and(|extension| extension == EXTENSION) {
             let sequence = path.file_stem().and_then(|stem| stem.to_str()).and_then(|stem| stem.parse().ok());
             sequences.push(sequence.ok_or(io::ErrorKind::InvalidData)?);
         }
@@ -121,6 +132,13 @@ pub(super) struct Scan {
     pub(super) damage: Option<&'static str>,
 }
 
+impl Scan {
+    /// Whether the file ends within a frame.
+    pub(super) fn is_cut_off(&self) -> bool {
+        matches!(self.damage, Some(HEADER_CUT_OFF | FRAME_CUT_OFF))
+    }
+}
+
 /// Scans the frames of a segment and returns each header with its position. With `bodies`, bodies are validated, too
 /// (otherwise when they are read). `None` if the header of the segment is invalid.
 pub(super) fn scan(
@@ -143,7 +161,7 @@ pub(super) fn scan(
             break None;
         }
         if rest < FrameHeader::LEN as u64 {
-            break Some("a frame header is cut off");
+            break Some(HEADER_CUT_OFF);
         }
         let mut bytes = [0; FrameHeader::LEN];
         reader.read_exact(&mut bytes)?;
@@ -152,7 +170,7 @@ pub(super) fn scan(
             break Some("a frame names a partition that there is not");
         }
         if rest < header.frame_len() as u64 {
-            break Some("a frame is cut off");
+            break Some(FRAME_CUT_OFF);
         }
         if bodies && !body_is_good(&mut reader, &header)? {
             break Some("a frame's body is damaged");

@@ -70,6 +70,7 @@ async fn look(arguments: &Arguments, settings: &Settings) -> Result<Verdict> {
         Some(partition) => vec![Partition(partition)],
         None => bucket.partitions().await?,
     };
+    vivace_operate::backup::Unfinished::refuse(&*bucket.store).await?;
     let log = match arguments.log.unwrap_or_else(|| settings.log().is_kafka()) {
         true => Some(log(settings)?),
         false => None,

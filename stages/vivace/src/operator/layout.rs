@@ -14,14 +14,14 @@ use crate::settings::{ProcessConfig, Settings};
 
 const BY_TIME: &str = "\
 New blocks are laid out by time: a search reads only the part of a block that is in its range.
-Release 7d3ece8 and earlier ones cannot read these blocks, and their queries fail.
+Release 0.2 (7d3ece8) and earlier ones cannot read these blocks, and their queries fail.
 ";
 const BY_ID: &str = "\
 New blocks are laid out by trace id: a search reads all of each block that reaches into its range.
-Release 7d3ece8 reads these blocks. Once you no longer need it, `vivace layout by-time` makes searches of the past faster.
+Release 0.2 (7d3ece8) reads these blocks. Once you no longer need it, `vivace layout by-time` makes searches of the past faster.
 ";
 const NEW_BUCKET: &str = "\
-Nothing is stored here yet. The first start lays blocks out by time, which release 7d3ece8 and earlier ones cannot read.
+Nothing is stored here yet. The first start lays blocks out by time, which release 0.2 (7d3ece8) and earlier ones cannot read.
 To run such a release here, too, run `vivace layout by-id` first.
 ";
 const SWITCHED: &str = "\
@@ -31,7 +31,7 @@ redaction rewrites them in this layout.
 const SWITCHED_BACK: &str = "\
 Restart all ingesters and compactors: until then they go on by time.
 Blocks that are laid out by time stay until they expire, and so do the blocks that a merge or a redaction makes of them.
-Release 7d3ece8 cannot read them: start it only once its `vivace audit` ends with exit code 0 (docs/guides/upgrading.md).
+Release 0.2 (7d3ece8) cannot read them: start it only once its `vivace audit` ends with exit code 0 (docs/guides/upgrading.md).
 ";
 const UNUSED: &str = "\
 Nothing is stored here yet. If you meant an existing installation, it is unchanged: check VIVACE_DATA_DIR and
@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
 enum Choice {
     /// Searches of the past are faster. Earlier versions cannot read new blocks.
     ByTime,
-    /// Release 7d3ece8 can read new blocks.
+    /// Release 0.2 (7d3ece8) can read new blocks.
     ById,
 }
 

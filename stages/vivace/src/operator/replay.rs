@@ -86,7 +86,7 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<Ex
         }
         return Ok(ExitCode::SUCCESS);
     }
-    let replayer = replayer(settings, &bucket)?;
+    let replayer = replayer(settings, &bucket, log(settings)?);
     if arguments.rejected {
         return readmit(&replayer, only, arguments.dry_run).await.map(|()| ExitCode::SUCCESS);
     }
@@ -114,10 +114,10 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<Ex
     Ok(ExitCode::SUCCESS)
 }
 
-fn replayer(settings: &Settings, bucket: &Bucket) -> Result<Replayer> {
+pub(super) fn replayer(settings: &Settings, bucket: &Bucket, log: vivace_log::SharedLog) -> Replayer {
     let (settings, memory) = memory::share_out(settings.clone(), &[&INGESTER]);
     let dependencies = Dependencies {
-        log: log(&settings)?,
+        log,
         store: Arc::clone(&bucket.store),
         layout: vivace_ledger::LayoutKeeper::default(),
         clock: Arc::clone(&bucket.clock),
@@ -133,7 +133,7 @@ fn replayer(settings: &Settings, bucket: &Bucket) -> Result<Replayer> {
         memory_bytes_max: ingester.memory_bytes_max,
         fetch_bytes_max: ingester.fetch_bytes_max,
     };
-    Ok(Replayer::new(limits, block, topics, dependencies))
+    Replayer::new(limits, block, topics, dependencies)
 }
 
 async fn discard(bucket: &Bucket, partition: Partition, dry_run: bool) -> Result<()> {

@@ -33,10 +33,29 @@ async fn data_of_earlier_releases_is_read() {
     }
 }
 
-async fn check(archive: &Path, receiver: u16) {
+#[tokio::test]
+async fn data_of_earlier_releases_is_backed_up_and_restored() {
+    for archive in golden("gz") {
+        let (old, [backup, new]) = (unpack(&archive), [(); 2].map(|()| tempfile::tempdir().unwrap()));
+        for (data, command) in [(&old, "backup"), (&new, "restore")] {
+            let output = vivace(data.path()).arg(command).arg(backup.path()).output().unwrap();
+            assert!(output.status.success(), "{}: {output:?}", archive.display());
+        }
+        audit(&archive, new.path());
+        assert_eq!(layout(new.path(), &[]), layout(old.path(), &[]));
+        compare_answers(&archive, old.path(), &Running::start(&mut vivace(new.path())).await, "/api/").await;
+    }
+}
+
+fn unpack(archive: &Path) -> tempfile::TempDir {
     let data = tempfile::tempdir().unwrap();
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(data.path()).status().unwrap();
     assert!(unpacked.success(), "{}", archive.display());
+    data
+}
+
+async fn check(archive: &Path, receiver: u16) {
+    let data = unpack(archive);
     let receivers = data.path().join("store/metrics-generator/vivace.spans");
     let checkpoints = receivers.join(format!("127.0.0.1-{receiver}"));
     // The first release has no metrics-generator.

@@ -1,0 +1,64 @@
+//! Errors of backups, restores and moves.
+
+use object_store::path::Path;
+use vivace_block_builder::BuildError;
+use vivace_ledger::LedgerError;
+use vivace_log::LogError;
+use vivace_model::TooNew;
+
+use crate::{OperateError, ReplayError};
+
+pub(super) type Result<T> = std::result::Result<T, BackupError>;
+
+/// Why a backup, restore or move has stopped. The command may always be repeated.
+#[derive(Debug, thiserror::Error)]
+pub enum BackupError {
+    /// The command would do harm.
+    #[error("{0}")]
+    Refused(String),
+    /// A file that is to be read does not exist.
+    #[error("{0} is missing")]
+    Missing(Path),
+    /// A file has another size or checksum than it should, or cannot be decoded.
+    #[error("{0} is damaged: {1}")]
+    Damaged(Path, String),
+    /// A store did not answer, or refused.
+    #[error("failed to {action}")]
+    Store {
+        /// The failed action.
+        action: String,
+        /// The store's error.
+        source: object_store::Error,
+    },
+    /// The backup has a newer format.
+    #[error("failed to read the backup")]
+    TooNew(#[from] TooNew),
+    /// The log does not answer, or is damaged.
+    #[error("failed to read the message log")]
+    Log(#[from] LogError),
+    /// The ledger cannot be read.
+    #[error(transparent)]
+    Ledger(#[from] LedgerError),
+    /// Records could not be stored in blocks.
+    #[error(transparent)]
+    Build(#[from] BuildError),
+    /// The partitions of the bucket cannot be read.
+    #[error(transparent)]
+    Bucket(#[from] OperateError),
+    /// The ledger could not be continued on the new topic.
+    #[error(transparent)]
+    Topic(#[from] ReplayError),
+}
+
+/// Adds the action and the file to an error of a store.
+pub(super) fn failed(verb: &str, path: &Path) -> impl FnOnce(object_store::Error) -> BackupError {
+    move |source| BackupError::Store { action: format!("{verb} /{path}"), source }
+}
+
+/// As [`failed`], for a read.
+pub(super) fn unread(path: &Path) -> impl FnOnce(object_store::Error) -> BackupError {
+    move |source| match source {
+        object_store::Error::NotFound { .. } => BackupError::Missing(path.clone()),
+        source => failed("read", path)(source),
+    }
+}

@@ -1,0 +1,64 @@
+//! Stores batches of records in blocks at the end of a chain, as an ingester would.
+//! Guarantee: records below the chain's end are skipped, so it may be repeated. A record that makes the work fail is
+//! quarantined alone, so it cannot make a backup useless.
+
+use std::sync::Arc;
+
+use tracing::warn;
+use vivace_block_builder::{BlockBuilder, BuildError, FrozenSet, Poison, Segment, decode, shorten};
+use vivace_ledger::{PartitionState, Rejected};
+use vivace_log::Record;
+use vivace_model::causes;
+use vivace_spans::DuplicateFilter;
+
+/// For how many batches the ids of spans are kept, to drop those that a sender has repeated.
+const DUPLICATE_BATCHES: u32 = 16;
+
+pub(super) struct Ingest<'a> {
+    builder: &'a Arc<BlockBuilder>,
+    state: PartitionState,
+    /// The spans of earlier batches, and the number of these. A failure spoils it.
+    seen: Option<(DuplicateFilter, u32)>,
+}
+
+impl<'a> Ingest<'a> {
+    pub(super) const fn new(builder: &'a Arc<BlockBuilder>, state: PartitionState) -> Self {
+        Self { builder, state, seen: None }
+    }
+
+    pub(super) async fn store(&mut self, mut records: Vec<Record>) -> Result<(), BuildError> {
+        records.retain(|record| record.offset >= self.state.end());
+        let mut pending = vec![&records[..]];
+        while let Some(batch) = pending.pop().filter(|batch| !batch.is_empty()) {
+            match Box::pin(self.attempt(batch.to_vec(), Poison::new())).await {
+                Err(BuildError::Record { .. } | BuildError::Set { .. }) if batch.len() > 1 => {
+                    let (first, second) = batch.split_at(batch.len() / 2);
+                    pending.extend([second, first]);
+                }
+                Err(error @ (BuildError::Record { .. } | BuildError::Set { .. })) => {
+                    let reason = shorten(format!("{}{}", Rejected::QUARANTINED, causes(&error)));
+                    warn!(partition = %self.state.partition(), reason, "a record cannot be stored");
+                    Box::pin(self.attempt(batch.to_vec(), Poison::from([(batch[0].offset, reason)]))).await?;
+                }
+                ended => ended?,
+            }
+        }
+        Ok(())
+    }
+
+    async fn attempt(&mut self, records: Vec<Record>, poison: Poison) -> Result<(), BuildError> {
+        let (builder, segment) = (Arc::clone(self.builder), Segment::new(self.state.end()));
+        let empty = || (DuplicateFilter::new(u64::from_le_bytes(builder.random().bytes())), 0);
+        let (mut seen, batches) = self.seen.take().unwrap_or_else(empty);
+        let work = move || decode(&builder, &segment, records, &mut seen, &poison).map(|()| (segment, seen));
+        let (segment, mut seen) = vivace_compute::run(work).await?;
+        let stored = FrozenSet::new(segment).store(self.builder, &self.state, || {}).await?;
+        stored.list(self.builder, &self.builder.chain(self.state.partition()), &mut self.state).await?;
+        seen.next_generation();
+        if batches >= DUPLICATE_BATCHES {
+            seen.forget_oldest();
+        }
+        self.seen = Some((seen, batches + 1));
+        Ok(())
+    }
+}

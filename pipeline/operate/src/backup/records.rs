@@ -1,0 +1,138 @@
+//! The records that are not in blocks yet: reads them from the log, and encodes them for a backup.
+
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use object_store::path::Path;
+use prost::Message;
+use vivace_block_builder::{RangeReader, TopicMatch, compare_topic};
+use vivace_ledger::{Chain, PartitionState};
+use vivace_log::local::FileReader;
+use vivace_log::{Record, SharedLog};
+use vivace_model::{Offset, OffsetRange, UnixNanos};
+
+use super::error::{BackupError, Result};
+
+/// A batch of records is one file of a backup, and becomes one block for each tenant.
+const BATCH_BYTES: usize = 8 << 20;
+const FETCH_BYTES: usize = 1 << 20;
+/// The fastest level of zstd, as the backup shares its processors with ingest.
+const LEVEL: i32 = 1;
+
+/// Where records are read.
+#[derive(Debug)]
+pub enum LogSource {
+    /// A log that this process has opened.
+    Open(SharedLog),
+    /// The folder of an embedded log, which a running process may have locked.
+    Folder(PathBuf),
+}
+
+impl LogSource {
+    pub(super) async fn partitions(&self, topic: &str) -> Result<u32> {
+        Ok(match self {
+            Self::Open(log) => log.describe(topic).await?.partitions,
+            Self::Folder(dir) => FileReader::partitions(dir, topic)?,
+        })
+    }
+
+    /// The records from the end of `state` up to the present end of the log.
+    pub(super) async fn after(&self, chain: &Chain, state: &PartitionState) -> Result<Tail> {
+        let (topic, partition, end) = (state.topic(), state.partition(), state.end());
+        let log = match self {
+            Self::Open(log) => &**log,
+            Self::Folder(dir) => return Ok(Tail::Files(FileReader::open(dir, topic, partition, end)?)),
+        };
+        let watermarks = log.watermarks(topic, partition).await?;
+        let compared = Box::pin(compare_topic(log, chain, state, watermarks)).await?;
+        if !matches!(compared, TopicMatch::Same | TopicMatch::Unknown) || watermarks.end < end {
+            return Err(BackupError::Refused(format!(
+                "partition {partition} of the topic does not continue the ledger; `vivace audit` says more"
+            )));
+        }
+        let offsets = OffsetRange::new(end.max(watermarks.start), watermarks.end);
+        Ok(Tail::Log(RangeReader::open(log, topic, partition, offsets).await?, offsets.start))
+    }
+}
+
+/// The records at the end of a partition.
+pub(super) enum Tail {
+    Log(RangeReader, Offset),
+    Files(FileReader),
+}
+
+impl Tail {
+    pub(super) async fn next_batch(&mut self) -> Result<Option<Vec<Record>>> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while bytes < BATCH_BYTES {
+            let records = match self {
+                Self::Log(reader, _) => reader.next(FETCH_BYTES).await?.unwrap_or_default(),
+                // It blocks, but the command serves nobody meanwhile.
+                Self::Files(reader) => reader.read(FETCH_BYTES)?,
+            };
+            if records.is_empty() {
+                break;
+            }
+            bytes += records.iter().map(|record| size_of::<Record>() + record.value.len()).sum::<usize>();
+            batch.extend(records);
+        }
+        Ok((!batch.is_empty()).then_some(batch))
+    }
+
+    /// The offset from which the log still had all records.
+    pub(super) const fn complete_from(&self) -> Offset {
+        match self {
+            Self::Log(_, start) => *start,
+            Self::Files(reader) => reader.skipped_to(),
+        }
+    }
+}
+
+#[derive(Message)]
+struct Batch {
+    #[prost(message, repeated, tag = "1")]
+    records: Vec<SavedRecord>,
+}
+
+#[derive(Message)]
+struct SavedRecord {
+    #[prost(uint64, tag = "1")]
+    offset: u64,
+    #[prost(uint64, tag = "2")]
+    timestamp: u64,
+    #[prost(message, repeated, tag = "3")]
+    headers: Vec<Header>,
+    #[prost(bytes = "bytes", tag = "4")]
+    value: Bytes,
+}
+
+#[derive(Message)]
+struct Header {
+    #[prost(string, tag = "1")]
+    name: String,
+    #[prost(bytes = "bytes", tag = "2")]
+    value: Bytes,
+}
+
+pub(super) fn encode(records: Vec<Record>) -> Bytes {
+    let saved = |Record { offset, timestamp, headers, value, .. }| {
+        let headers = headers.into_iter().map(|(name, value)| Header { name, value }).collect();
+        SavedRecord { offset: offset.0, timestamp: timestamp.0, headers, value }
+    };
+    let plain = Batch { records: records.into_iter().map(saved).collect() }.encode_to_vec();
+    zstd::encode_all(&plain[..], LEVEL).expect("it writes to memory").into()
+}
+
+pub(super) fn decode(path: &Path, content: &[u8]) -> Result<Vec<Record>> {
+    let damaged = |problem| BackupError::Damaged(path.clone(), problem);
+    let plain = zstd::decode_all(content).map_err(|error| damaged(error.to_string()))?;
+    let Batch { records } = Batch::decode(Bytes::from(plain)).map_err(|error| damaged(error.to_string()))?;
+    if !records.is_sorted_by(|a, b| a.offset < b.offset) {
+        return Err(damaged("its offsets do not ascend".into()));
+    }
+    let record = |SavedRecord { offset, timestamp, headers, value }| {
+        let headers = headers.into_iter().map(|Header { name, value }| (name, value)).collect();
+        Record { offset: Offset(offset), timestamp: UnixNanos(timestamp), key: None, headers, value }
+    };
+    Ok(records.into_iter().map(record).collect())
+}

@@ -1,0 +1,122 @@
+//! The bucket that a restore or move writes to.
+//! Guarantee: no trace in it is overwritten, and it is marked as unfinished until it is complete.
+
+use bytes::Bytes;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
+use vivace_ledger::{LayoutFile, ledger_folder};
+
+use super::error::{BackupError, Result, failed};
+use super::files::{create_once, read_if_present, sizes};
+
+/// The overrides that were set by the API. Only the newest file counts.
+const OVERRIDES: &str = "overrides";
+
+/// The mark of a bucket that a restore or move has not completed. It says which one.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Unfinished(pub String);
+
+impl Unfinished {
+    /// Each process lists this folder at its start, so the mark costs no request.
+    #[must_use]
+    pub fn path() -> Path {
+        ledger_folder().join("unfinished.txt")
+    }
+
+    /// The mark of a bucket, if it has one.
+    ///
+    /// # Errors
+    /// If the store does not answer.
+    pub async fn find(store: &dyn ObjectStore) -> Result<Option<Self>> {
+        let content = read_if_present(store, &Self::path()).await?;
+        Ok(content.map(|content| Self(String::from_utf8_lossy(&content).into_owned())))
+    }
+
+    /// Refuses a bucket that has a mark.
+    ///
+    /// # Errors
+    /// Says what to do.
+    pub async fn refuse(store: &dyn ObjectStore) -> Result<()> {
+        let Some(Self(work)) = Self::find(store).await? else { return Ok(()) };
+        Err(BackupError::Refused(format!(
+            "the data is incomplete: {work} has not finished. If it no longer runs, run it again"
+        )))
+    }
+
+    /// Marks a bucket that is empty, or that the same work has left unfinished.
+    ///
+    /// # Errors
+    /// [`BackupError::Refused`] if it has other data.
+    pub async fn claim(&self, store: &dyn ObjectStore) -> Result<()> {
+        match Self::find(store).await? {
+            // Without a ledger, the blocks of other work are only orphans.
+            Some(other) if other != *self && has_folders(store, &ledger_folder()).await? => {
+                Self::refuse(store).await
+            }
+            None if has_data(store).await? => Err(BackupError::Refused(
+                "the target has traces or overrides already, and nothing is overwritten: use an empty data folder \
+                 (VIVACE_DATA_DIR), or an empty bucket or prefix (VIVACE_STORAGE_URL)"
+                    .into(),
+            )),
+            Some(_) | None => self.mark(store).await,
+        }
+    }
+
+    /// Marks a bucket, whatever it has.
+    ///
+    /// # Errors
+    /// If the store does not answer.
+    pub async fn mark(&self, store: &dyn ObjectStore) -> Result<()> {
+        let path = Self::path();
+        store.put(&path, self.0.clone().into()).await.map(drop).map_err(failed("write", &path))
+    }
+
+    /// Removes the mark.
+    ///
+    /// # Errors
+    /// If the store does not answer.
+    pub async fn finish(self, store: &dyn ObjectStore) -> Result<()> {
+        let path = Self::path();
+        store.delete(&path).await.map_err(failed("delete", &path))
+    }
+}
+
+/// Whether a bucket has more than a process leaves that never got a span.
+///
+/// # Errors
+/// If the store does not answer.
+pub async fn has_data(store: &dyn ObjectStore) -> Result<bool> {
+    Ok(has_folders(store, &ledger_folder()).await?
+        || has_folders(store, &Path::from("blocks")).await?
+        || !sizes(store, OVERRIDES).await?.is_empty())
+}
+
+async fn has_folders(store: &dyn ObjectStore, folder: &Path) -> Result<bool> {
+    let listed = store.list_with_delimiter(Some(folder)).await.map_err(failed("list", folder))?;
+    Ok(!listed.common_prefixes.is_empty())
+}
+
+/// What operators have set in a bucket: the layout of blocks, and overrides.
+pub(super) async fn settings_files(store: &dyn ObjectStore) -> Result<Vec<(Path, Bytes)>> {
+    let layout = read_if_present(store, &LayoutFile::path()).await?;
+    let mut files = Vec::from_iter(layout.map(|content| (LayoutFile::path(), content)));
+    let versions = sizes(store, OVERRIDES).await?.into_keys();
+    if let Some(newest) = versions.filter(|path| path.extension() == Some("json")).max() {
+        let content = super::files::read(store, &newest).await?;
+        files.push((newest, content));
+    }
+    Ok(files)
+}
+
+/// Writes a file of the ledger or of the settings.
+pub(super) async fn install(store: &dyn ObjectStore, path: &Path, content: Bytes) -> Result<()> {
+    // A process that ran on the empty bucket has given it a layout.
+    if *path == LayoutFile::path() {
+        store.put(path, content.into()).await.map_err(failed("write", path))?;
+    } else if !create_once(store, path, content).await? {
+        return Err(BackupError::Refused(format!(
+            "another process has written {path} in the target: stop it, and begin again with an empty target"
+        )));
+    }
+    Ok(())
+}

@@ -1,0 +1,280 @@
+//! Backups of a bucket in memory and an embedded log, and their restores.
+
+use futures::TryStreamExt;
+use object_store::path::Path;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
+use tempfile::TempDir;
+use vivace_block_builder::Dependencies;
+use vivace_log::{LocalConfig, LocalLog, MemoryLog, NewRecord, SharedLog, TopicsConfig};
+use vivace_model::ByteSize;
+
+use super::*;
+use crate::backup::{self, Backup, BackupError, Copier, LogSource, Unfinished};
+
+type Store = Arc<dyn ObjectStore>;
+
+struct Server {
+    rig: Rig,
+    log: SharedLog,
+    folder: TempDir,
+}
+
+fn topics() -> TopicsConfig {
+    TopicsConfig { partitions: 1, ..TopicsConfig::default() }
+}
+
+fn memory() -> Store {
+    Arc::new(InMemory::new())
+}
+
+async fn files(store: &Store, folder: &str) -> Vec<Path> {
+    store.list(Some(&Path::from(folder))).map_ok(|file| file.location).try_collect().await.unwrap()
+}
+
+impl Server {
+    async fn on(log: SharedLog, folder: TempDir) -> Self {
+        for topic in topics().specs() {
+            log.ensure_topic(&topic).await.unwrap();
+        }
+        let mut rig = Rig::new();
+        rig.bucket.random = Arc::new(Random::from_system());
+        Self { rig, log, folder }
+    }
+
+    async fn empty() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let log = LocalLog::open(&folder, LocalConfig::default(), vivace_log::Metrics::default()).unwrap();
+        Self::on(log, folder).await
+    }
+
+    /// Traces 1 and 2 have a block each, and trace 3 is only in the log.
+    async fn filled(self) -> Self {
+        for number in 1..=3 {
+            self.store_log().await;
+            self.send(number).await;
+        }
+        self
+    }
+
+    fn replayer(&self) -> Replayer {
+        let Bucket { store, clock, random, .. } = self.rig.bucket.clone();
+        let dependencies = Dependencies {
+            log: Arc::clone(&self.log),
+            store,
+            layout: vivace_ledger::LayoutKeeper::default(),
+            clock,
+            random,
+            memory: vivace_memory::Governor::unlimited(),
+            metrics: vivace_block_builder::Metrics::default(),
+            ledger_metrics: vivace_ledger::Metrics::default(),
+            ledger_memory: vivace_ledger::LedgerMemory::default(),
+        };
+        let (memory_bytes_max, fetch_bytes_max) = (ByteSize::mib(64), ByteSize::mib(1));
+        let limits = ReplayLimits { rows_max: 1000, memory_bytes_max, fetch_bytes_max };
+        Replayer::new(limits, BlockConfig::default(), topics(), dependencies)
+    }
+
+    async fn send(&self, number: u8) {
+        let value = traces(&[number], 0).encode_to_vec().into();
+        let record = NewRecord { partition: P, key: None, headers: Vec::new(), value };
+        self.log.append(&self.rig.bucket.topic, vec![record]).await.unwrap();
+    }
+
+    async fn store_log(&self) {
+        backup::store_log(&self.replayer()).await.unwrap();
+    }
+
+    /// Expires the oldest block, and deletes its file at once.
+    async fn expire(&self) {
+        let oldest = self.rig.state().await.live().iter().min_by_key(|block| block.offsets.start).unwrap();
+        self.rig.append(EntryBody::Expired { blocks: vec![oldest.id] }).await;
+        self.rig.bucket.store.delete(&oldest.path()).await.unwrap();
+    }
+
+    async fn back_up(&self, to: &Store) -> Result<Backup, BackupError> {
+        let log = LogSource::Folder(self.folder.path().into());
+        Ok(Box::pin(backup::create(&self.rig.bucket, &log, Arc::clone(to), &Copier::default())).await?.backup)
+    }
+
+    async fn restore(&self, from: &Store) -> Result<(), BackupError> {
+        let backup = Backup::open(Arc::clone(from)).await?.unwrap();
+        Box::pin(backup::restore(&backup, &self.replayer(), &Copier::default())).await
+    }
+
+    /// Its blocks have exactly these traces, and the audit has no finding.
+    async fn has(&self, traces: &[u8]) {
+        for number in 1..=5 {
+            let expected = if traces.contains(&number) { 2 } else { 0 };
+            assert_eq!(self.rig.spans(number).await, expected, "trace {number}");
+        }
+        let report = Box::pin(self.rig.audit()).await;
+        assert!(report.verdict() == Verdict::Clean && report.warnings.is_empty(), "{report:?}");
+    }
+}
+
+async fn restored(from: &Store) -> Server {
+    let server = Server::empty().await;
+    server.restore(from).await.unwrap();
+    server
+}
+
+#[track_caller]
+fn fails<T: std::fmt::Debug>(result: Result<T, BackupError>, text: &str) {
+    let error = vivace_model::causes(&result.unwrap_err());
+    assert!(error.contains(text), "{error}");
+}
+
+#[tokio::test]
+async fn a_restore_has_blocks_log_and_settings_and_goes_on() {
+    let (old, to) = (Server::empty().await.filled().await, memory());
+    let overrides = Path::from("overrides/00000000000000000007.json");
+    old.rig.bucket.store.put(&overrides, "{}".into()).await.unwrap();
+    let second = old.rig.state().await.live().iter().max_by_key(|block| block.offsets.start).unwrap();
+    let (inputs, reason) = (vec![second.id], String::new());
+    old.rig.append(EntryBody::Redacted { inputs, outputs: vec![], removed: 2, duplicates: 0, reason }).await;
+    let contents = old.back_up(&to).await.unwrap().contents();
+    assert_eq!((contents.spans, contents.records), (2, 1));
+
+    let new = restored(&to).await;
+    new.has(&[1, 3]).await;
+    assert!(new.rig.state().await.may_have_redacted(&TenantId::default()));
+    assert_eq!(files(&new.rig.bucket.store, "overrides").await, [overrides]);
+    assert!(files(&new.rig.bucket.store, "ledger").await.contains(&vivace_ledger::LayoutFile::path()));
+    fails(new.restore(&to).await, "nothing is overwritten");
+    new.send(4).await;
+    new.back_up(&to).await.unwrap();
+    restored(&to).await.has(&[1, 3, 4]).await;
+}
+
+#[tokio::test]
+async fn a_log_that_outlives_its_bucket_adds_what_came_after_the_backup() {
+    let (old, to) = (Server::empty().await.filled().await, memory());
+    old.back_up(&to).await.unwrap();
+    old.send(4).await;
+    let new = Server::on(old.log, old.folder).await;
+    new.restore(&to).await.unwrap();
+    new.store_log().await;
+    new.has(&[1, 2, 3, 4]).await;
+}
+
+#[tokio::test]
+async fn a_repeated_backup_copies_only_new_blocks_and_does_not_grow() {
+    let (server, to) = (Server::empty().await.filled().await, memory());
+    server.back_up(&to).await.unwrap();
+    let before: Vec<_> = to.list(None).try_collect().await.unwrap();
+    server.store_log().await;
+    server.expire().await;
+    server.send(4).await;
+    server.back_up(&to).await.unwrap();
+    let after: Vec<_> = to.list(None).try_collect().await.unwrap();
+    assert_eq!(after.len(), before.len());
+    assert_eq!(after.iter().filter(|file| before.contains(file)).count(), 2, "the label and one block");
+    restored(&to).await.has(&[2, 3, 4]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_ledger_may_move_on_at_any_step_of_a_backup() {
+    let (step, mut outcomes) = (Duration::from_secs(1), BTreeSet::new());
+    for steps in 0..20 {
+        let server = Server::on(MemoryLog::new(0), tempfile::tempdir().unwrap()).await.filled().await;
+        let config = ThrottleConfig { wait_get_per_call: step, ..ThrottleConfig::default() };
+        let store = Arc::new(ThrottledStore::new(Arc::clone(&server.rig.bucket.store), config));
+        let (slow, to, copier) = (Bucket { store, ..server.rig.bucket.clone() }, memory(), Copier::default());
+        let log = LogSource::Open(Arc::clone(&server.log));
+        let changes = Box::pin(async {
+            tokio::time::sleep(step * steps + step / 2).await;
+            server.store_log().await;
+            server.expire().await;
+        });
+        tokio::join!(Box::pin(backup::create(&slow, &log, Arc::clone(&to), &copier)), changes).0.unwrap();
+        let new = Server::on(MemoryLog::new(0), tempfile::tempdir().unwrap()).await;
+        new.restore(&to).await.unwrap();
+        let has_expired = new.rig.spans(1).await == 0;
+        new.has(&[1, 2, 3][usize::from(has_expired)..]).await;
+        outcomes.insert(has_expired);
+    }
+    assert_eq!(outcomes.len(), 2, "the steps must cover the whole backup");
+}
+
+#[tokio::test]
+async fn a_backup_that_fails_or_is_of_other_data_leaves_the_previous_one() {
+    let (server, to) = (Server::empty().await.filled().await, memory());
+    server.back_up(&to).await.unwrap();
+    fails(Server::empty().await.back_up(&to).await, "a backup of other data");
+    fails(Server::empty().await.filled().await.back_up(&to).await, "a backup of other data");
+    fails(server.back_up(&server.rig.bucket.store).await, "neither empty nor a backup");
+    server.expire().await;
+    server.store_log().await;
+    for block in files(&server.rig.bucket.store, "blocks").await {
+        server.rig.bucket.store.delete(&block).await.unwrap();
+    }
+    fails(server.back_up(&to).await, "parquet is missing");
+    restored(&to).await.has(&[1, 2, 3]).await;
+}
+
+#[tokio::test]
+async fn damage_to_any_file_stops_a_restore_which_can_go_on_later() {
+    let (server, to) = (Server::empty().await.filled().await, memory());
+    let backup = server.back_up(&to).await.unwrap();
+    for path in [files(&to, "blocks").await, files(&to, "runs").await].concat() {
+        let (new, good) = (Server::empty().await, to.get(&path).await.unwrap().bytes().await.unwrap());
+        let mut bad = good.to_vec();
+        bad[good.len() / 2] ^= 1;
+        to.put(&path, bad.into()).await.unwrap();
+        assert_eq!(backup.check(&Copier::default()).await.unwrap().len(), 1);
+        fails(new.restore(&to).await, &format!("{path} is damaged"));
+        fails(new.back_up(&memory()).await, "has not finished");
+        let mark = Unfinished::find(&*new.rig.bucket.store).await.unwrap().unwrap();
+        to.put(&path, good.into()).await.unwrap();
+        new.restore(&to).await.unwrap();
+        // As if it had been killed before its last step.
+        mark.mark(&*new.rig.bucket.store).await.unwrap();
+        new.restore(&to).await.unwrap();
+        new.has(&[1, 2, 3]).await;
+    }
+    let manifest = &files(&to, "manifests").await[0];
+    to.put(manifest, zstd::encode_all(&br#"{"version":2}"#[..], 1).unwrap().into()).await.unwrap();
+    fails(Backup::open(to).await, "a newer version");
+}
+
+#[tokio::test]
+async fn a_frame_that_is_being_written_is_left_out_and_other_damage_is_refused() {
+    let server = Server::empty().await.filled().await;
+    server.send(4).await;
+    let segment = server.folder.path().join(format!("vivace.spans/{:020}.log", 0));
+    let mut content = std::fs::read(&segment).unwrap();
+    std::fs::write(&segment, &content[..content.len() - 1]).unwrap();
+    assert_eq!(server.back_up(&memory()).await.unwrap().contents().records, 1);
+    *content.last_mut().unwrap() ^= 1;
+    std::fs::write(&segment, &content).unwrap();
+    fails(server.back_up(&memory()).await, "is damaged at position");
+    std::fs::write(&segment, &content[..30]).unwrap();
+    fails(server.back_up(&memory()).await, "before offset 2");
+}
+
+#[tokio::test]
+async fn a_restored_ledger_without_its_snapshot_is_damaged_and_not_empty() {
+    let to = memory();
+    Server::empty().await.filled().await.back_up(&to).await.unwrap();
+    let new = restored(&to).await;
+    let snapshot = files(&new.rig.bucket.store, "ledger/vivace.spans").await.pop().unwrap();
+    new.rig.bucket.store.delete(&snapshot).await.unwrap();
+    new.rig.bucket.chain(P).load().await.unwrap_err();
+    assert_eq!(new.rig.audit().await.verdict(), Verdict::Violated);
+}
+
+#[tokio::test]
+async fn a_record_that_cannot_be_stored_is_quarantined_alone() {
+    let point = &vivace_block_builder::fail_points::SEALING;
+    vivace_runtime::arm_fail_points("ingester.sealing=panic(span 77)", &[point]).unwrap();
+    let (server, to) = (Server::empty().await, memory());
+    for number in [1, 2, 77, 3] {
+        server.send(number).await;
+    }
+    server.back_up(&to).await.unwrap();
+    let state = restored(&to).await.rig.state().await;
+    assert_eq!(
+        (state.live().iter().map(|block| block.rows).sum::<u64>(), state.totals().rejected_records),
+        (6, 1)
+    );
+}
