@@ -65,7 +65,12 @@ impl Engine {
     }
 
     /// Refuses a scan of so many spans if the queriers are too few for it. Callers with a mask do not learn the number.
-    pub(super) fn check_scan(&self, query: &SearchQuery, spans: f64) -> Result<(), QueryError> {
+    pub(super) fn check_scan(
+        &self,
+        query: &SearchQuery,
+        spans: f64,
+        queriers: usize,
+    ) -> Result<(), QueryError> {
         if matches!(query.portion, Portion::AtMost(most) if spans > most) {
             return Err(QueryError::RangeTooLong("the range has too many spans to read them all".into()));
         }
@@ -78,7 +83,7 @@ impl Engine {
             _ => SPANS_PER_SECOND,
         };
         let timeout = self.query_timeout(&query.caller);
-        let limit = per_second * timeout.as_secs_f64() * self.dispatcher.queriers.reachable().max(1) as f64;
+        let limit = per_second * timeout.as_secs_f64() * queriers.max(1) as f64;
         if spans <= limit || spans.is_nan() {
             return Ok(());
         }

@@ -57,6 +57,8 @@ pub(crate) struct JobRunner<'a> {
     /// Limits requests to queriers: a job of several blocks sends several.
     permits: Arc<Semaphore>,
     jobs_max: usize,
+    /// The queriers at its start: losing one must not refuse a search that is running.
+    queriers: usize,
     /// None if the search needs all its jobs.
     pace: Option<Pace>,
     gate: Gate,
@@ -126,6 +128,7 @@ impl<'a> JobRunner<'a> {
             jobs_begun: 0,
             permits: Arc::new(Semaphore::new(jobs_max)),
             jobs_max,
+            queriers: engine.dispatcher.queriers.reachable(),
             pace: None,
             // Most often, the longest traces all match.
             gate: Gate::new(if query.is_for_slowest() { limit as usize } else { usize::MAX }),
@@ -223,7 +226,8 @@ impl<'a> JobRunner<'a> {
     ) -> Result<Option<RunnerEvent>, QueryError> {
         loop {
             // Lookups and rollups add jobs, so the estimate can grow.
-            self.engine.check_scan(self.query, self.shards.iter().map(|shard| shard.spans).sum())?;
+            let spans = self.shards.iter().map(|shard| shard.spans).sum();
+            self.engine.check_scan(self.query, spans, self.queriers)?;
             self.start(&is_needed);
             match self.running.next().await {
                 None => return Ok(None),
