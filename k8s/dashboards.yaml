@@ -14,7 +14,7 @@ writes:
       - {title: Bytes received, unit: Bps, queries: {"{{job}}": "sum by (job) (rate(vivace_distributor_bytes_received_total[$__rate_interval]))"}}
       - title: Requests by outcome
         unit: reqps
-        about: "`accepted` and `partial` are fine. docs/reference/processes.md says what helps against the others."
+        about: "`accepted` and `partial` are fine. docs/reference/alerts.md says what helps against the others."
         queries: {"{{outcome}}": "sum by (outcome) (rate(vivace_distributor_requests_total[$__rate_interval]))"}
       - {title: Time until Kafka has a request, unit: s, quantiles: vivace_distributor_append_seconds}
       - {title: Memory of requests in progress, unit: bytes, queries: {"{{instance}}": vivace_distributor_inflight_bytes}}

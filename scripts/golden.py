@@ -211,7 +211,7 @@ def routes(binary: str) -> Iterator[str]:
 
 def metrics(page: str) -> Iterator[str]:
     """Metrics with their types and labels. A process shows only those that have values; the page has all."""
-    for name, kind, labels in re.findall(r"^\| `(\w+)` \| (\w+) \| (.*?) \|", page, re.MULTILINE):
+    for name, kind, labels in re.findall(r"^- `(\w+)` \((\w+)(.*?)\):", page, re.MULTILINE):
         yield " ".join(["metric", name, kind, *re.findall(r"`(\w+)`", labels)])
 
 

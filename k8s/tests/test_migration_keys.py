@@ -134,8 +134,8 @@ def test_unknown_keys_are_named_wherever_they_are() -> None:
 
 def test_the_table_has_each_limit_that_vivace_shares_with_tempo() -> None:
     page = (ROOT / "docs/reference/limits.md").read_text().partition("## Keys")[2]
-    rows = re.findall(r"^\| `([\w.]+)` \|[^|]*\|[^|]*\| (yes|`[\w.]+`) \|", page, re.M)
-    shared = {re.sub(r"(?<=intrinsic_dimensions).*", "", key) if has == "yes" else has.strip("`") for key, has in rows}
+    items = re.findall(r"^- `([\w.]+)`(?!†).*?(?:Tempo's `([\w.]+)` works, too\.)?$", page, re.M)
+    shared = {alias or re.sub(r"(?<=intrinsic_dimensions).*", "", key) for key, alias in items}
     carried = {key for key, why in TABLE["limits"].items() if why is None}
     assert carried - shared == {"compaction.compaction_disabled"}
     assert len(shared) > 40 and shared <= TABLE["limits"].keys()

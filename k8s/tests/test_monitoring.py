@@ -168,7 +168,7 @@ def test_queries_of_dashboards_are_valid(tmp_path):
 
 
 def test_metrics_and_labels_exist():
-    table = re.findall(r"^\| `(\w+)` \| \w+ \| (.*?) \|", (ROOT / "docs/reference/metrics.md").read_text(), re.MULTILINE)
+    table = re.findall(r"^- `(\w+)` \(\w+(.*?)\):", (ROOT / "docs/reference/metrics.md").read_text(), re.MULTILINE)
     documented = {metric: set(re.findall(r"`(\w+)`", labels)) for metric, labels in table}
     texts = [("rules.yaml", RULES.read_text(), "")]
     texts += [(panel, target["expr"], target["legendFormat"]) for panel, target in queries_of_dashboards()]

@@ -26,9 +26,8 @@ def secrets_of(pod: Values) -> dict[str, list[str] | None]:
 
 def test_every_setting_of_security_has_a_value() -> None:
     page = (ROOT / "docs/reference/settings.md").read_text()
-    offered = {
-        line.split("`")[1] for line in page.splitlines() if line.startswith(("| `VIVACE_TLS_", "| `VIVACE_ACCESS_"))
-    }
+    items = (line for line in page.splitlines() if line.startswith(("- `VIVACE_TLS_", "- `VIVACE_ACCESS_")))
+    offered = {item.removeprefix("- `").partition("=")[0] for item in items}
     changes = {"access.jwt.algorithms": ["ES256"], "access.jwt.tenantsClaim": "teams", "access.internalToken.name": "a"}
     made = set()
     for values in (having(example("secure"), changes), example("production")):

@@ -3,7 +3,7 @@
 //! Does not own: which of the settings and overrides decides (`tenant_limits`), what is made of them (the stage).
 //!
 //! Checkpoints have these settings, and the previous version must read them. So a new setting has the default by which
-//! nothing changes, and `skip_serializing_if` for that value (`docs/guides/upgrading.md`).
+//! nothing changes, and `skip_serializing_if` for that value (`packaging/README.md`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! `docs/reference/limits.md` from the code, and checks them.
 //! Owns: these pages below their mark. `make pages` writes them, and the tests here compare them.
 //! Does not own: what is above the mark, and the type and labels of a metric with labels, which nobody can read from a
-//! registry while it has no values: those are written into the table by hand, and kept.
+//! registry while it has no values: those are written into the list by hand, and kept.
 
 mod tenants;
 
@@ -31,8 +31,20 @@ use crate::version::BUILD;
 const SETTINGS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/settings.md");
 const METRICS_PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md");
 const MARK: &str = "<!-- table -->\n";
-/// Placeholder for cells that must be written by hand.
+/// Placeholder for a type and labels that must be written by hand.
 const UNKNOWN: &str = "?";
+/// The headings of the page of metrics, each with how its names begin. The first match counts.
+const METRIC_GROUPS: [(&str, &[&str]); 9] = [
+    ("Distributor", &["vivace_distributor_"]),
+    ("Ingester", &["vivace_ingester_"]),
+    ("Querier and query-frontend", &["vivace_querier_", "vivace_query_"]),
+    ("Compactor", &["vivace_compactor_"]),
+    ("Metrics-generator", &["vivace_metrics_generator_"]),
+    ("Prober", &["vivace_probe_"]),
+    ("Logs and topics", &["vivace_log_", "vivace_topic_"]),
+    ("Storage", &["vivace_block_", "vivace_cache_", "vivace_disk_", "vivace_ledger_", "vivace_store_"]),
+    ("Process", &[""]),
+];
 
 /// Compares what is below the mark of a page, or writes it.
 fn check(page: &str, render: impl FnOnce(&str) -> String) {
@@ -46,11 +58,6 @@ fn check(page: &str, render: impl FnOnce(&str) -> String) {
     }
 }
 
-/// Text for a cell of a table.
-fn cell(text: &str) -> String {
-    text.replace('|', "\\|")
-}
-
 #[test]
 fn the_page_of_settings_is_up_to_date() {
     let (_, settings) = Settings::load(Environment::new(Vec::new())).unwrap();
@@ -58,11 +65,11 @@ fn the_page_of_settings_is_up_to_date() {
     for Part { title, introduction, sections } in parts(&settings) {
         write!(page, "\n## {title}\n\n{introduction}\n").unwrap();
         for (heading, section) in sections {
-            write!(page, "\n### {heading}\n\n| variable | default | meaning |\n| --- | --- | --- |\n")
-                .unwrap();
+            write!(page, "\n### {heading}\n\n").unwrap();
             for Setting { variable, default, unit, meaning, .. } in section {
-                let default = format!("{default} {unit}");
-                writeln!(page, "| `{variable}` | {} | {} |", cell(default.trim()), cell(meaning)).unwrap();
+                let names_unit = format!("{variable} {meaning}").to_lowercase().contains(unit);
+                let unit = if names_unit { String::new() } else { format!(" ({unit})") };
+                writeln!(page, "- `{variable}={default}`{unit}: {meaning}").unwrap();
             }
         }
     }
@@ -142,6 +149,7 @@ fn all_metrics() -> BTreeMap<String, Registered> {
         crate::topics::TopicMetrics::new(&mut registry),
         vivace_ledger::Metrics::new(&mut registry),
         vivace_block::Metrics::new(&mut registry),
+        vivace_disk::Metrics::new(&mut registry),
         vivace_storage::StoreHealth::new(&store, &mut registry),
         vivace_storage::StoreRequests::new(&mut registry),
     );
@@ -162,14 +170,10 @@ fn exposed_name(name: &str, kind: &str) -> String {
 }
 
 /// The type and the labels that the page gives each metric, by the name that it shows.
-fn written(page: &str) -> BTreeMap<&str, [&str; 2]> {
-    let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));
-    rows.filter_map(|row| {
-        let (name, rest) = row.split_once("` | ")?;
-        let mut cells = rest.split(" | ");
-        Some((name, [cells.next()?, cells.next()?]))
-    })
-    .collect()
+fn written(page: &str) -> BTreeMap<&str, (&str, &str)> {
+    let items =
+        page.lines().filter_map(|line| line.strip_prefix("- `")?.split_once("):")?.0.split_once("` ("));
+    items.map(|(name, form)| (name, form.split_once(" by ").unwrap_or((form, "")))).collect()
 }
 
 #[test]
@@ -177,20 +181,22 @@ fn the_page_of_metrics_is_up_to_date() {
     let metrics = all_metrics();
     check(METRICS_PAGE, |known| {
         let known = written(known);
-        let mut page = String::from("\n| metric | type | labels | meaning |\n| --- | --- | --- | --- |\n");
+        let mut groups = METRIC_GROUPS.map(|(heading, _)| format!("\n## {heading}\n\n"));
         for (name, Registered { help, kind }) in &metrics {
             let kinds = ["counter", "gauge", "histogram", "info"];
-            let row = kinds.iter().find_map(|kind| known.get(exposed_name(name, kind).as_str()));
-            let [known_kind, labels] =
-                row.copied().unwrap_or([UNKNOWN, if kind.is_empty() { UNKNOWN } else { "" }]);
+            let item = kinds.iter().find_map(|kind| known.get(exposed_name(name, kind).as_str()));
+            let (known_kind, labels) = item.copied().unwrap_or((UNKNOWN, ""));
             let kind = if kind.is_empty() { known_kind } else { kind.as_str() };
-            writeln!(page, "| `{}` | {kind} | {labels} | {} |", exposed_name(name, kind), cell(help))
+            assert_ne!(
+                kind, UNKNOWN,
+                "add a line for {name} to the page: - `NAME` (TYPE by `LABEL`, `LABEL`):"
+            );
+            let by = if labels.is_empty() { "" } else { " by " };
+            let group =
+                METRIC_GROUPS.iter().position(|(_, starts)| starts.iter().any(|it| name.starts_with(it)));
+            writeln!(groups[group.unwrap()], "- `{}` ({kind}{by}{labels}): {help}", exposed_name(name, kind))
                 .unwrap();
         }
-        assert!(
-            !page.contains("| ? |"),
-            "write type and labels of these metrics into the page by hand:\n{page}"
-        );
-        page
+        groups.concat()
     });
 }

@@ -1,4 +1,4 @@
-//! The table of keys in `docs/reference/limits.md`.
+//! The list of keys in `docs/reference/limits.md`.
 
 use std::fmt::Write;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 use vivace_model::{Key, TenantOverrides};
 use vivace_runtime::Environment;
 
-use super::{cell, check};
+use super::check;
 use crate::overrides;
 use crate::settings::Settings;
 
@@ -33,50 +33,32 @@ fn defaults() -> Value {
     overrides::understood::as_file(&overrides::defaults(&settings))
 }
 
-/// What a value looks like, by its type in Rust.
-fn form(value: &str) -> &str {
-    match value {
-        "ByteSize" => "bytes",
-        "Duration" => "duration",
-        "bool" => "true or false",
-        "u32" | "u64" | "usize" => "number",
-        list if list.starts_with("Vec") || list.starts_with("BTreeSet") => "list",
-        map if map.starts_with("BTreeMap") || map.contains("Traces") => "map",
-        _ => "string",
-    }
-}
-
-fn add_rows(page: &mut String, above: &str, keys: &[Key], defaults: &Value) {
+fn add_items(page: &mut String, above: &str, keys: &[Key], defaults: &Value) {
     for key in keys {
         let (path, default) = (format!("{above}{}", key.name), &defaults[key.name]);
         if !key.keys.is_empty() {
-            add_rows(page, &format!("{path}."), key.keys, default);
+            add_items(page, &format!("{path}."), key.keys, default);
             continue;
         }
         let default = match default {
             Value::Null => String::new(),
-            Value::String(text) => text.clone(),
-            other => other.to_string(),
+            Value::String(text) if text.is_empty() => String::new(),
+            Value::String(text) => format!(" (`{text}`)"),
+            other => format!(" (`{other}`)"),
         };
+        let own = if OWN.contains(&path.as_str()) { "†" } else { "" };
         let moved = TenantOverrides::MOVED.iter().find(|[_, ours]| *ours == path);
-        let of_tempo = match moved {
-            Some([tempo, _]) => format!("`{tempo}`"),
-            None if OWN.contains(&path.as_str()) => "no".to_owned(),
-            None => "yes".to_owned(),
-        };
-        let meaning = cell(key.meaning.trim());
-        writeln!(page, "| `{path}` | {} | {} | {of_tempo} | {meaning} |", form(key.value), cell(&default))
-            .unwrap();
+        let alias = moved.map_or(String::new(), |[tempo, _]| format!(" Tempo's `{tempo}` works, too."));
+        writeln!(page, "- `{path}`{own}{default}: {}{alias}", key.meaning.trim()).unwrap();
     }
 }
 
 #[test]
 fn the_keys_of_overrides_are_up_to_date() {
-    let mut page =
-        "\n| key | value | default | Tempo has it | meaning |\n| --- | --- | --- | --- | --- |\n".to_owned();
-    add_rows(&mut page, "", TenantOverrides::KEYS, &defaults());
+    let mut page = String::from("\n");
+    add_items(&mut page, "", TenantOverrides::KEYS, &defaults());
     for own in OWN {
-        assert!(page.contains(&format!("| `{own}` |")), "{own} is no key any more");
+        assert!(page.contains(&format!("- `{own}`†")), "{own} is no key any more");
     }
     check(TENANTS_PAGE, |_| page);
 }

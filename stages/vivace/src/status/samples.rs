@@ -129,7 +129,7 @@ vivace_distributor_repairs_total{kind="cut
     fn all_metrics_exist_with_their_labels() {
         let page = include_str!("../../../../docs/reference/metrics.md");
         for Metric { name, labels } in METRICS {
-            let start = format!("| `{}` |", name.trim_end_matches("_bucket"));
+            let start = format!("- `{}` (", name.trim_end_matches("_bucket"));
             let row = page.lines().find(|row| row.starts_with(&start)).expect(name);
             assert!(
                 labels.iter().all(|label| *label == "le" || row.contains(&format!("`{label}`"))),

@@ -1,5 +1,5 @@
 //! What was released keeps working. `scripts/golden.py` makes the files of a release;
-//! `docs/guides/upgrading.md` says when.
+//! `packaging/README.md` says when.
 
 mod data;
 mod names;

@@ -242,9 +242,9 @@ fn every_setting_that_the_documents_name_is_one() {
     let output = vivace(&["config"], &[]);
     let settings = String::from_utf8(output.stdout).unwrap();
     let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let pages = ["docs", "docs/design", "docs/formats"]
+    let pages = ["", "guides", "reference", "reference/api", "reference/formats", "design"]
         .into_iter()
-        .flat_map(|folder| std::fs::read_dir(root.join(folder)).unwrap())
+        .flat_map(|folder| std::fs::read_dir(root.join("docs").join(folder)).unwrap())
         .map(|page| page.unwrap().path())
         .filter(|page| page.is_file());
     // Not settings: the client's variables, those of scripts, a retired one, and what an example calls a secret.

@@ -30,7 +30,7 @@ fn assert_kept(list: &Path, kind: &str, mut is_kept: impl FnMut(&[&str]) -> bool
     gone.retain(|line| !is_kept(&line.split([' ', '=']).collect::<Vec<_>>()));
     assert!(
         gone.is_empty(),
-        "each {kind} of {} must keep working (docs/guides/upgrading.md): {gone:#?}",
+        "each {kind} of {} must keep working (packaging/README.md): {gone:#?}",
         list.display()
     );
 }
@@ -96,8 +96,8 @@ fn metrics_have_the_names_types_and_labels_of_each_release() {
         fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/metrics.md")).unwrap();
     for list in golden("txt") {
         assert_kept(&list, "metric", |words| {
-            let start = format!("| `{}` | {} |", words[0], words[1]);
-            let labels = page.lines().find_map(|row| row.strip_prefix(&start)?.split('|').next());
+            let start = format!("- `{}` ({}", words[0], words[1]);
+            let labels = page.lines().find_map(|row| row.strip_prefix(&start)?.split(')').next());
             labels.is_some_and(|labels| words[2..].iter().all(|label| labels.contains(&format!("`{label}`"))))
         });
     }
