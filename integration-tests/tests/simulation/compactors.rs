@@ -88,6 +88,7 @@ impl Compactors {
             memory: vivace_memory::Governor::unlimited(),
             limits: Watched::fixed(Limits::new(&limits, Overrides::default())),
             metrics: world.compactor_metrics.clone(),
+            room: vivace_disk::Room::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
             ledger_memory: vivace_ledger::LedgerMemory::default(),
         };

@@ -93,6 +93,7 @@ impl Node {
             random: Arc::new(random),
             memory: Governor::unlimited(),
             metrics: world.metrics.clone(),
+            room: vivace_disk::Room::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
             ledger_memory: vivace_ledger::LedgerMemory::default(),
         };

@@ -28,6 +28,8 @@ pub struct Dependencies {
     pub random: Arc<Random>,
     /// The memory of the process.
     pub memory: Arc<Governor>,
+    /// The room in the data folder.
+    pub room: vivace_disk::Room,
     /// The limits of tenants, for how long their traces are kept.
     pub limits: Watched<Limits>,
     /// Metrics of the compactor.

@@ -129,7 +129,8 @@ impl DigestWork {
     async fn update(&mut self, planned: &PlannedState, tenant: &TenantId, blocks: &[Arc<BlockMeta>]) {
         let (shared, state) = (&*self.shared, &planned.state);
         let (now, config) = (shared.dependencies.clock.now(), &shared.config);
-        let retention = Retention::of(&shared.dependencies.limits, tenant);
+        let room = &shared.dependencies.room;
+        let retention = shortened(Retention::of(&shared.dependencies.limits, tenant), room.lifetime());
         let candidates = candidates(blocks, &planned.busy, now, config, &retention);
         let candidates_hash = hash(candidates.iter().map(|it| (it.block.id, it.stability)));
         let schedule = self.tenants.entry(tenant.clone()).or_default();
@@ -137,7 +138,11 @@ impl DigestWork {
         if std::mem::replace(&mut schedule.blocks, blocks_hash) != blocks_hash {
             schedule.active_until = now.after(ACTIVE_FOR);
         }
-        if !schedule.is_due(candidates_hash, now, config.look_every.saturating_mul(LOOKS_PER_UPDATE)) {
+        let must_delete =
+            room.is_tight() && schedule.failures == 0 && schedule.progress.next_deletion.is_some();
+        if !must_delete
+            && !schedule.is_due(candidates_hash, now, config.look_every.saturating_mul(LOOKS_PER_UPDATE))
+        {
             return;
         }
         let permit = shared.digest_updates.acquire().await.expect("the semaphore is never closed");
@@ -183,6 +188,13 @@ impl Schedule {
     fn is_idle(&self, now: UnixNanos) -> bool {
         self.failures == 0 && self.progress.next_deletion.is_none() && now >= self.active_until
     }
+}
+
+/// The retention to expect if the disk limit deletes blocks at this age. A digest that several blocks share would be
+/// made again whenever one of them goes.
+fn shortened(retention: Retention, lifetime: Option<Duration>) -> Retention {
+    let is_shorter = lifetime.is_some_and(|lifetime| retention.keep.is_none_or(|keep| lifetime < keep));
+    if is_shorter { Retention { keep: lifetime, ..Retention::default() } } else { retention }
 }
 
 fn hash(items: impl Iterator<Item = impl Hash>) -> u64 {

@@ -145,13 +145,14 @@ impl PartitionWork {
             if !self.shared.clock_agrees(Some(&state)).await {
                 return Ok(state);
             }
-            let jobs = self.plan(&state);
+            let mut jobs = self.plan(&state);
             let now = self.shared.dependencies.clock.now();
             let (blocks, age) = backlog(&jobs, now);
             self.shared.metrics().set_backlog(self.partition, blocks, age);
             let busy = jobs.iter().flat_map(Job::blocks).map(|block| block.id).collect();
             self.planned.send_replace(Some(Arc::new(PlannedState { state: state.clone(), busy })));
-            let jobs = batch(jobs);
+            jobs.retain(|job| job.output_bytes() <= self.shared.dependencies.room.left());
+            let mut jobs = batch(jobs);
             // Deleting must keep up with the blocks that merges retire.
             let retiring: usize = jobs.iter().map(|job| job.blocks().len()).sum();
             let more_to_delete =
@@ -171,6 +172,10 @@ impl PartitionWork {
                 permit = self.shared.merges.acquire() => permit.expect("the semaphore is never closed"),
             };
             if !self.shared.clock_agrees(Some(&state)).await {
+                return Ok(state);
+            }
+            jobs.retain(|job| self.shared.dependencies.room.take(job.output_bytes()));
+            if jobs.is_empty() {
                 return Ok(state);
             }
             // The plan may be outdated after waiting; the append finds out.

@@ -38,6 +38,14 @@ impl Job {
         let (Self::Expire(blocks) | Self::Merge(blocks)) = self;
         blocks
     }
+
+    /// The bytes that it writes, approximately.
+    pub(crate) fn output_bytes(&self) -> u64 {
+        match self {
+            Self::Expire(_) => 0,
+            Self::Merge(blocks) => blocks.iter().map(|block| block.bytes).fold(0, u64::saturating_add),
+        }
+    }
 }
 
 /// Blocks of a tenant that may be merged.
@@ -92,12 +100,11 @@ pub(crate) const fn is_mergeable(block: &BlockMeta, config: &Config) -> bool {
 
 /// The jobs that run next and share a ledger entry: the first, and if that is a merge, further ones that fit.
 pub(crate) fn batch(jobs: Vec<Job>) -> Vec<Job> {
-    let bytes = |job: &Job| job.blocks().iter().map(|block| block.bytes).fold(0, u64::saturating_add);
     let mut jobs = jobs.into_iter();
     let mut batch: Vec<Job> = jobs.next().into_iter().collect();
     if let [first @ Job::Merge(_)] = &batch[..] {
-        let mut room = BATCH_BYTES_MAX.saturating_sub(bytes(first));
-        let fits = |job: &Job| room.checked_sub(bytes(job)).inspect(|left| room = *left).is_some();
+        let mut room = BATCH_BYTES_MAX.saturating_sub(first.output_bytes());
+        let fits = |job: &Job| room.checked_sub(job.output_bytes()).inspect(|left| room = *left).is_some();
         batch.extend(jobs.filter(fits).take(BATCH_MERGES_MAX - 1));
     }
     batch

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -62,6 +62,8 @@ pub(crate) struct Fetcher {
     /// Fetched records that did not fit into the open segment.
     ahead: Vec<Record>,
     memory: PartitionMemory,
+    /// A segment that was opened before this time is sealed, to make room on the disk.
+    seal_requests: watch::Receiver<Option<Instant>>,
     /// One permit per set that is being stored.
     slots: Arc<Semaphore>,
     sets: mpsc::Sender<WaitingSet>,
@@ -97,6 +99,7 @@ impl Fetcher {
             limit,
             ahead: Vec::new(),
             memory: shared.budget.add_partition(),
+            seal_requests: shared.dependencies.room.seal_requests(),
             slots: Arc::new(Semaphore::new(sealing_max)),
             backoff: Backoff::until_success(),
             retry_at: None,
@@ -168,6 +171,7 @@ impl Fetcher {
             }
             () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => Step::Look,
             () = self.memory.changed() => Step::Look,
+            Ok(()) = self.seal_requests.changed() => Step::Look,
             () = self.buffer.stored() => Step::Look,
             records = next_records(self.reader.as_mut(), &mut self.ahead, self.retry_at, bytes_max), if fetching => {
                 Step::Ingest(records)
@@ -205,6 +209,8 @@ impl Fetcher {
             Some(SealCause::Memory)
         } else if content.tenant_count() >= TENANTS_MAX {
             Some(SealCause::Tenants)
+        } else if self.seal_requests.borrow().is_some_and(|requested| opened < requested) {
+            Some(SealCause::Disk)
         } else if opened.elapsed() >= self.shared.config.block_age_max {
             Some(SealCause::Age)
         } else {

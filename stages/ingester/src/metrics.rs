@@ -17,6 +17,8 @@ named_enum! {
         Age = "age",
         /// The segment has as many tenants as one ledger entry should name.
         Tenants = "tenants",
+        /// The embedded log has used its part of the disk limit.
+        Disk = "disk",
         /// The segment has as many records as allowed during a search for a poison record.
         Search = "search",
         /// The next records were deleted from the topic: earlier ones are stored before that is noted.
@@ -34,6 +36,7 @@ impl SealCause {
             Self::Memory => "enough memory",
             Self::Age => "old enough",
             Self::Tenants => "enough tenants",
+            Self::Disk => "the log needs room on the disk",
             Self::Search => "searching for a record that cannot be stored",
             Self::Gap => "the next records were deleted from the topic",
             Self::Shutdown => "shutdown",

@@ -31,6 +31,8 @@ pub struct Dependencies {
     pub random: Arc<Random>,
     /// The memory of the process.
     pub memory: Arc<Governor>,
+    /// The room in the data folder.
+    pub room: vivace_disk::Room,
     /// Metrics of the ingester.
     pub metrics: Metrics,
     /// Metrics of the ledger.

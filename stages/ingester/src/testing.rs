@@ -321,6 +321,7 @@ impl RigParts<'_> {
             random: Arc::new(Random::seeded(PROCESSES.fetch_add(1, Ordering::Relaxed))),
             memory: Arc::clone(self.memory),
             metrics: self.metrics.clone(),
+            room: vivace_disk::Room::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
             ledger_memory: vivace_ledger::LedgerMemory::default(),
         }

@@ -77,6 +77,7 @@ impl Rig {
             random: Arc::new(Random::seeded(1)),
             memory: Arc::clone(&memory),
             metrics: Metrics::default(),
+            room: vivace_disk::Room::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
             ledger_memory: LedgerMemory::default(),
         };

@@ -1,4 +1,4 @@
-//! A log that counts appends and reads, and reports whether it takes spans.
+//! A log that counts appends and reads, refuses spans beyond the disk limit, and reports whether it takes spans.
 //! Owns: their metrics, and which appends mean that the log is down. Does not own: the consequences (`Dependency`), and
 //! whether the log answers at all, which [`crate::topics`] asks every second.
 
@@ -12,6 +12,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::histogram::Histogram;
 use tokio::time::Instant;
+use vivace_disk::Room;
 use vivace_log::{
     Log, LogError, Membership, NewRecord, Reader, Record, SharedLog, TopicSpec, TopicStatus, Weakness,
 };
@@ -22,12 +23,15 @@ use vivace_runtime::Dependency;
 const PATIENCE_MIN: Duration = Duration::from_secs(1);
 /// Failures count for this time if nobody appends any more.
 const FAILURE_AGE_MAX: Duration = Duration::from_secs(60);
+/// What a record takes on the disk besides its value, approximately.
+const FRAME_BYTES: u64 = 128;
 
 /// The monitored log of the process.
 #[derive(Debug)]
 pub(crate) struct MonitoredLog {
     inner: SharedLog,
     spans_topic: String,
+    room: Room,
     appends: Dependency,
     failed_at: Mutex<Option<Instant>>,
     metrics: TrafficMetrics,
@@ -58,11 +62,12 @@ impl MonitoredLog {
     pub(crate) fn new(
         inner: SharedLog,
         spans_topic: &str,
+        room: Room,
         answers: &Dependency,
         metrics: TrafficMetrics,
     ) -> Arc<Self> {
         let (spans_topic, appends) = (spans_topic.to_owned(), answers.kind("append"));
-        Arc::new(Self { inner, spans_topic, appends, failed_at: Mutex::default(), metrics })
+        Arc::new(Self { inner, spans_topic, room, appends, failed_at: Mutex::default(), metrics })
     }
 
     /// Keeps an idle distributor from reporting an outage that is long over.
@@ -109,11 +114,16 @@ impl Drop for Append<'_> {
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the inner log says")]
 impl Log for MonitoredLog {
     async fn append(&self, topic: &str, records: Vec<NewRecord>) -> Result<Vec<Offset>, LogError> {
-        let (count, bytes) =
+        let (count, bytes): (u64, u64) =
             (records.len() as u64, records.iter().map(|record| record.value.len() as u64).sum());
         let started = Instant::now();
         let of_spans = (topic == self.spans_topic).then(|| Append { log: self, waits_since: Some(started) });
-        let result = self.inner.append(topic, records).await;
+        let result = if of_spans.is_none() || self.room.take_for_spans(bytes + count * FRAME_BYTES) {
+            self.inner.append(topic, records).await
+        } else {
+            let action = "the data folder has no room within VIVACE_DISK_LIMIT".to_owned();
+            Err(LogError::Storage { action, source: io::ErrorKind::StorageFull.into() })
+        };
         let label = TopicLabel { topic: topic.to_owned() };
         if result.is_ok() {
             self.metrics.append_seconds.get_or_create(&label).observe(started.elapsed().as_secs_f64());

@@ -35,7 +35,7 @@ use crate::stages::{Offers, Phase, STAGES, Stages, Wiring, names};
 use crate::start::OpenLog;
 use crate::store_check::{check_store, open_stores, refuse_unusable};
 use crate::version::BUILD;
-use crate::{access, demo, memory, servers, start};
+use crate::{access, demo, disk, memory, servers, start};
 
 /// Arguments of a process.
 #[derive(Debug)]
@@ -59,8 +59,7 @@ impl Process {
         let Self { settings, list, stages, demo, queries, log_writer, own_traces } = self;
         check(&settings, stages, demo)?;
         announce(&settings);
-        let (mut settings, memory) = memory::share_out(settings, stages);
-        memory::announce(&memory);
+        let (mut settings, memory) = fit_to_limits(settings, stages)?;
         let embedded = !settings.log().is_kafka();
         arm_fail_points(&settings.process.fail_points, &fail_points())?;
         let mut supervisor = Supervisor::new(settings.process.shutdown_grace);
@@ -91,7 +90,7 @@ impl Process {
         let [store, queries_store] = open_stores(&settings, &answers, &registry, &mut supervisor)?;
         let limit_sources = Arc::new(LimitSources::open(&settings, Arc::clone(&store))?);
         let mut signal = pin!(shutdown_signal());
-        let OpenLog { log, partitions, written_partitions } = tokio::select! {
+        let OpenLog { log, room, partitions, written_partitions } = tokio::select! {
             biased;
             () = &mut signal => return Ok(()),
             log = start::open_log(&mut settings, stages, &registry, &readiness, &starting, &mut supervisor) => log?,
@@ -103,6 +102,7 @@ impl Process {
             supervisor,
             ledger_memory: LedgerMemory::new(&memory),
             memory,
+            room,
             log,
             partitions,
             written_partitions,
@@ -145,6 +145,14 @@ fn check(settings: &Settings, stages: Stages, demo: bool) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Fits the settings to the limits of memory and disk.
+fn fit_to_limits(settings: Settings, stages: Stages) -> Result<(Settings, Arc<Governor>)> {
+    let (mut settings, memory) = memory::share_out(settings, stages);
+    memory::announce(&memory);
+    disk::fit_settings(&mut settings)?;
+    Ok((settings, memory))
 }
 
 /// Logs what starts.
@@ -246,6 +254,7 @@ async fn start_stages(
     sources.register(&mut wiring.registry.lock(), &wiring.readiness);
     sources.look().await;
     wiring.supervisor.spawn("overrides", move |shutdown| sources.follow(every, shutdown));
+    disk::start(&mut wiring).await?;
     wiring.start().await?;
     if wiring.stages.iter().any(|stage| stage.writes_ledger) {
         let (store, layout) = (Arc::clone(&wiring.store), wiring.layout.clone());

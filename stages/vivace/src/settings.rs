@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tracing::warn;
 use vivace_block::ReaderConfig;
+use vivace_disk::DiskLimit;
 use vivace_log::{KafkaConfig, LocalConfig, LogConfig, TopicsConfig};
 use vivace_memory::MemoryConfig;
 use vivace_model::settings;
@@ -38,6 +39,9 @@ settings! {
     pub struct ProcessConfig: "VIVACE_" {
         /// Folder of the embedded log, and of blocks and ledger while no storage URL is set.
         data_dir: PathBuf = PathBuf::from("./vivace-data"),
+        /// Limit of the data folder, as a size (`50GB`) or a share of its volume (`80%`). The oldest traces are deleted
+        /// to keep it. Not with Kafka. Empty: no limit.
+        disk_limit: Option<DiskLimit> = None,
         /// Where blocks and ledger are kept: `s3://bucket/prefix`, `gs://…`, `az://…` or `file:///folder`. Credentials
         /// and endpoints come from the usual `AWS_*`, `GOOGLE_*` and `AZURE_*` variables. Empty: a folder in the data
         /// folder.

@@ -12,6 +12,7 @@ use axum::response::{IntoResponse, Response};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tower::ServiceExt;
+use vivace_disk::Room;
 use vivace_log::SharedLog;
 use vivace_runtime::{
     ConnectionMetrics, Dependency, Readiness, ReadinessCheck, Server, ServerOptions, SharedRegistry,
@@ -87,6 +88,8 @@ impl LateRoutes {
 /// The log of a process, and its numbers of partitions.
 pub(crate) struct OpenLog {
     pub(crate) log: SharedLog,
+    /// The log takes spans only while this has room for them.
+    pub(crate) room: Room,
     pub(crate) partitions: watch::Receiver<u32>,
     pub(crate) written_partitions: watch::Receiver<u32>,
 }
@@ -112,7 +115,8 @@ pub(crate) async fn open_log(
     let ensured = topics::ensure_all(log.as_ref(), settings, waiting).await?;
     let is_kafka = settings.log().is_kafka();
     let traffic = TrafficMetrics::new(&mut registry.lock());
-    let log = MonitoredLog::new(log, &settings.topics.spans, &answers, traffic);
+    let room = Room::default();
+    let log = MonitoredLog::new(log, &settings.topics.spans, room.clone(), &answers, traffic);
     let runs = |name| stages.iter().any(|stage| stage.name == name);
     let (takes_spans, takes_queries) = (runs("distributor"), runs("query-frontend"));
     let is_useful_without_log = is_kafka && takes_queries && settings.querier.answer_without_log;
@@ -130,7 +134,7 @@ pub(crate) async fn open_log(
         ensured.settle().await;
     }
     settings.topics.partitions = ensured.counts.spans;
-    Ok(OpenLog { log, partitions, written_partitions })
+    Ok(OpenLog { log, room, partitions, written_partitions })
 }
 
 #[cfg(test)]

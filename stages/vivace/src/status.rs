@@ -23,6 +23,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 use vivace_access::{Need, Routes};
+use vivace_disk::DiskReport;
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::Clock;
 use vivace_query_frontend::QueryFrontend;
@@ -43,6 +44,7 @@ const SWITCHED_OFF: &str = "the overview tells about all tenants, and is switche
 /// What the overview looks at.
 pub(crate) struct Observed {
     pub(crate) frontend: QueryFrontend,
+    pub(crate) disk: watch::Receiver<Option<DiskReport>>,
     /// The names of the stages of this process.
     pub(crate) stages: Vec<&'static str>,
     /// The number of partitions of the spans topic.
@@ -117,6 +119,16 @@ impl Status {
             log_state::read(log.as_ref(), &self.topics, count, now, deadline),
             self.sources.read(deadline),
         );
-        Inputs { now, stages: stages.clone(), readiness: readiness.report(), states, log, samples, missing }
+        let disk = self.observed.disk.borrow().clone();
+        Inputs {
+            now,
+            disk,
+            stages: stages.clone(),
+            readiness: readiness.report(),
+            states,
+            log,
+            samples,
+            missing,
+        }
     }
 }

@@ -12,11 +12,15 @@ use vivace_model::{BlockId, UnixNanos};
 
 use crate::Config;
 use crate::plan::is_mergeable;
-use crate::retention::Retention;
+use crate::retention::{Retention, day_end, end_of};
 
 /// A block that was merged once gets a digest if it has one part in this many of the target size. For a smaller one,
 /// two more PUT requests cost more than they save.
 const SMALL_BLOCK_PARTS: u64 = 64;
+/// By default, queries read a block of up to one part in this many with one request, as they would read its digest.
+const TINY_BLOCK_PARTS: u64 = 512;
+/// A digest is rarely larger than that.
+const BLOCK_BYTES_PER_DIGEST_BYTE: u64 = 4;
 /// Bounds of the blocks that share a build.
 const BUILD_ROWS_MAX: u64 = 1_000_000;
 const BUILD_BLOCKS_MAX: usize = 64;
@@ -26,7 +30,6 @@ pub(super) const JOIN_INPUTS_MAX: usize = 16;
 /// Bounds of the result of a join.
 const JOIN_BYTES_MAX: u64 = 2 << 30;
 const JOIN_BLOCKS_MAX: usize = 4096;
-/// The blocks of a day expire one by one within this time.
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A job.
@@ -34,8 +37,22 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 pub(super) enum DigestJob {
     /// Makes one digest of these blocks.
     Build(Vec<Arc<BlockMeta>>),
+    /// As `Build`, without names and rollups. Those of a tiny block would be about as large as the block.
+    Index(Vec<Arc<BlockMeta>>),
     /// Replaces these digests by one.
     Join(Vec<Arc<DigestMeta>>),
+}
+
+impl DigestJob {
+    /// The bytes that it writes, approximately.
+    pub(super) fn output_bytes(&self) -> u64 {
+        match self {
+            Self::Build(blocks) | Self::Index(blocks) => {
+                blocks.iter().map(|block| block.bytes / BLOCK_BYTES_PER_DIGEST_BYTE).sum()
+            }
+            Self::Join(digests) => digests.iter().map(|digest| digest.bytes).sum(),
+        }
+    }
 }
 
 /// A block that should have a digest.
@@ -50,8 +67,10 @@ pub(super) struct Candidate {
 pub(super) enum Stability {
     /// A job is about to replace it, so it gets no new digest.
     Busy,
-    /// It will be merged, or retention removes or rewrites it within a day. It shares its digest with no other block.
+    /// It will be merged, or retention has reached its day. It shares its digest with no other block.
     Temporary,
+    /// It is tiny, and temporary or alone in its day. It gets only indexes.
+    Tiny,
     /// It stays, but its day still gets blocks.
     Final,
     /// Its day has settled.
@@ -69,7 +88,8 @@ pub(super) fn candidates(
     let changes =
         |block: &&Arc<BlockMeta>| busy.contains(&block.id) || now.since(block.created) < config.settle_after;
     let open_days: HashSet<_> = blocks.iter().filter(changes).map(|block| &block.date).collect();
-    let tomorrow = now.after(DAY);
+    let mut day_blocks = HashMap::<_, usize>::new();
+    blocks.iter().for_each(|block| *day_blocks.entry(&block.date).or_default() += 1);
     let candidate = |block: &Arc<BlockMeta>| {
         if busy.contains(&block.id) {
             return Some(Candidate { block: Arc::clone(block), stability: Stability::Busy });
@@ -82,13 +102,23 @@ pub(super) fn candidates(
             2.. => Stability::Temporary,
             _ => return None,
         };
-        let expires = retention.is_over(block, tomorrow) || retention.is_due(block, tomorrow);
-        Some(Candidate {
-            block: Arc::clone(block),
-            stability: if expires { Stability::Temporary } else { stability },
-        })
+        let is_temporary = stability == Stability::Temporary || is_day_expiring(block, now, retention);
+        let is_tiny = block.bytes <= config.block_bytes_max.0 / TINY_BLOCK_PARTS;
+        let stability = match stability {
+            _ if is_tiny && (is_temporary || day_blocks[&block.date] == 1) => Stability::Tiny,
+            _ if is_temporary => Stability::Temporary,
+            stability => stability,
+        };
+        Some(Candidate { block: Arc::clone(block), stability })
     };
     blocks.iter().filter_map(candidate).collect()
+}
+
+/// Whether retention would remove or rewrite the block by now, if it had ended when its day began.
+fn is_day_expiring(block: &BlockMeta, now: UnixNanos, retention: &Retention) -> bool {
+    let is_expired = |time| retention.is_over(block, time) || retention.is_due(block, time);
+    let time_of_day = day_end(&block.date).map_or(DAY, |end| end_of(block).since(end.before(DAY)));
+    is_expired(now.after(time_of_day))
 }
 
 /// The jobs that can run now, newest day first. All blocks of the catalog are live.
@@ -101,9 +131,12 @@ pub(super) fn plan(candidates: &[Candidate], catalog: &Catalog) -> Vec<DigestJob
     }
     let mut jobs = Vec::new();
     for day in days.into_values().rev() {
-        let builds = builds(day.iter().copied().filter(|it| !covered.contains(&it.block.id)));
+        let uncovered = day.iter().copied().filter(|it| !covered.contains(&it.block.id));
+        let (tiny, others): (Vec<_>, Vec<_>) = uncovered.partition(|it| it.stability == Stability::Tiny);
+        jobs.extend(tiny.iter().map(|it| DigestJob::Index(vec![Arc::clone(&it.block)])));
+        let builds = builds(others.into_iter());
         if builds.is_empty() {
-            jobs.extend(join(&day, digests()));
+            jobs.extend(join(&day, digests().filter(|digest| digest.has(SectionKind::Rollups))));
         }
         jobs.extend(builds.into_iter().map(DigestJob::Build));
     }
@@ -131,7 +164,7 @@ fn builds<'a>(uncovered: impl Iterator<Item = &'a Candidate>) -> Vec<Vec<Arc<Blo
 /// Joins the smallest digests of a day. Until it has settled, a join at least doubles each of its inputs, so both the
 /// number of digests and the joins of each span grow with the logarithm of the day's blocks.
 fn join<'a>(day: &[&Candidate], digests: impl Iterator<Item = &'a Arc<DigestMeta>>) -> Option<DigestJob> {
-    let staying = day.iter().filter(|it| it.stability != Stability::Temporary);
+    let staying = day.iter().filter(|it| matches!(it.stability, Stability::Final | Stability::Settled));
     let rows: HashMap<_, _> = staying.map(|it| (it.block.id, it.block.rows)).collect();
     let rows_of = |digest: &DigestMeta| digest.blocks.iter().map(|id| rows.get(id)).sum::<Option<u64>>();
     let mut inputs: Vec<_> = digests.filter_map(|digest| Some((rows_of(digest)?, digest))).collect();

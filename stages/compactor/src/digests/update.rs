@@ -108,7 +108,9 @@ impl<'a> Update<'a> {
     }
 
     async fn delete_retired(&mut self) -> Result<(), DigestError> {
-        let before = self.shared.dependencies.clock.now().before(self.shared.config.grace);
+        let Shared { dependencies, config, .. } = self.shared;
+        let now = dependencies.clock.now();
+        let before = if dependencies.room.is_tight() { now } else { now.before(config.grace) };
         for retired in &self.catalog.retired {
             if (self.progress.deleted_before..before).contains(&retired.since) {
                 self.folder.delete(retired.id).await?;
@@ -130,9 +132,11 @@ impl<'a> Update<'a> {
     ) -> Result<(), DigestError> {
         for _ in 0..JOBS_MAX {
             candidates.retain(|candidate| !self.progress.failed_blocks.contains(&candidate.block.id));
-            let jobs = plan(&candidates, &self.catalog);
+            let mut jobs = plan(&candidates, &self.catalog);
+            jobs.retain(|job| job.output_bytes() <= self.shared.dependencies.room.left());
             self.progress.backlog = jobs.len().max(1);
             let goes_on = match jobs.first() {
+                Some(job) if !self.shared.dependencies.room.take(job.output_bytes()) => false,
                 Some(job) => self.run_job(job, stale).await?,
                 None => self.update_calls(blocks).await?,
             };
@@ -148,7 +152,9 @@ impl<'a> Update<'a> {
     /// Returns false if the state of the ledger is outdated.
     async fn run_job(&mut self, job: &DigestJob, stale: &[Arc<DigestMeta>]) -> Result<bool, DigestError> {
         let (inputs, blocks): (Vec<_>, Vec<_>) = match job {
-            DigestJob::Build(blocks) => (Vec::new(), blocks.iter().map(|block| block.id).collect()),
+            DigestJob::Build(blocks) | DigestJob::Index(blocks) => {
+                (Vec::new(), blocks.iter().map(|block| block.id).collect())
+            }
             DigestJob::Join(all) => {
                 (all.iter().map(|it| it.id).collect(), all.iter().flat_map(|it| it.blocks.clone()).collect())
             }

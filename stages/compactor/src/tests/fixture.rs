@@ -51,6 +51,7 @@ impl Clock for SimulatedClock {
 
 pub(super) struct Fixture {
     pub(super) config: Config,
+    pub(super) block: BlockConfig,
     /// The tenant of the next blocks.
     pub(super) tenant: TenantId,
     pub(super) retention: RetentionLimits,
@@ -90,6 +91,7 @@ impl Fixture {
         };
         Self {
             config,
+            block: BlockConfig::default(),
             tenant: TenantId::default(),
             retention: RetentionLimits::default(),
             store: FaultyStore::new(seed, Faults::NONE),
@@ -122,11 +124,12 @@ impl Fixture {
             memory: vivace_memory::Governor::unlimited(),
             limits: Watched::fixed(Limits::new(&limits, Overrides::default())),
             metrics: self.metrics.clone(),
+            room: vivace_disk::Room::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
             ledger_memory: vivace_ledger::LedgerMemory::default(),
         };
         let config = Config { group: group.into(), ..self.config.clone() };
-        Compactor::new(config, BlockConfig::default(), self.topics.clone(), dependencies).unwrap()
+        Compactor::new(config, self.block.clone(), self.topics.clone(), dependencies).unwrap()
     }
 
     /// Runs a compactor; gives what it reports of itself.
@@ -171,7 +174,7 @@ impl Fixture {
 
     /// Stores and lists a block of the spans of one scope.
     pub(super) async fn ingest_data(&self, data: &TracesData) {
-        let mut block = OpenBlock::new(self.tenant.clone(), &BlockConfig::default());
+        let mut block = OpenBlock::new(self.tenant.clone(), &self.block);
         let appended = block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1));
         assert_eq!(appended.spans, data.resource_spans[0].scope_spans[0].spans.len());
         let state = self.state().await;
@@ -186,7 +189,7 @@ impl Fixture {
             level: 0,
             created: now,
         };
-        let file = write_block(&sealed, &description, &BlockConfig::default()).unwrap();
+        let file = write_block(&sealed, &description, &self.block).unwrap();
         let id = BlockId::new(now, self.random.bytes());
         let meta = BlockMeta::new(id, 0, description, sealed.stats, file.len() as u64);
         self.store.inner().put(&meta.path(), file.into()).await.unwrap();

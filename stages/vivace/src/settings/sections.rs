@@ -11,6 +11,7 @@ const MAIN: &[(&str, &[&str])] = &[
         "Storage and retention",
         &[
             "DATA_DIR",
+            "DISK_LIMIT",
             "STORAGE_URL",
             "COMPACTOR_RETENTION",
             "COMPACTOR_RETENTION_ERRORS",

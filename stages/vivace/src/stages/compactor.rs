@@ -58,6 +58,7 @@ fn start(wiring: &mut Wiring) -> Result<()> {
     let dependencies = Dependencies {
         layout: wiring.layout.clone(),
         memory: Arc::clone(&wiring.memory),
+        room: wiring.room.clone(),
         metrics: Metrics::new(&mut wiring.registry.lock()),
         ledger_memory: wiring.ledger_memory.clone(),
         ..dependencies(&wiring.settings, &wiring.log, &wiring.queries_store, &wiring.limits)
@@ -89,6 +90,7 @@ fn dependencies(
         memory: Governor::unlimited(),
         limits: limits.clone(),
         metrics: Metrics::default(),
+        room: vivace_disk::Room::default(),
         ledger_metrics: vivace_ledger::Metrics::default(),
         ledger_memory: vivace_ledger::LedgerMemory::default(),
     }

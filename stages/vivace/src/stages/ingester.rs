@@ -71,6 +71,7 @@ fn start(wiring: &mut Wiring) -> Result<()> {
             clock: Arc::clone(&wiring.clock),
             random: Arc::new(Random::from_system()),
             memory: Arc::clone(&wiring.memory),
+            room: wiring.room.clone(),
             metrics: Metrics::new(&mut registry),
             ledger_metrics: vivace_ledger::Metrics::new(&mut registry),
             ledger_memory: wiring.ledger_memory.clone(),

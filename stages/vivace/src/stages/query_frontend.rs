@@ -89,6 +89,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     let runs = |name: &&str| *name != METRICS_GENERATOR.name || wiring.settings.metrics_generator.is_on();
     let observed = Observed {
         frontend: frontend.clone(),
+        disk: wiring.offers.disk.subscribe(),
         stages: stages.iter().map(|stage| stage.name).filter(runs).collect(),
         partitions: wiring.partitions.clone(),
         log: Arc::clone(&wiring.log),

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::service::RoutesBuilder;
 use vivace_access::Routes;
+use vivace_disk::{DiskReport, Room};
 use vivace_distributor::Receiver;
 use vivace_ledger::{LayoutKeeper, LedgerMemory};
 use vivace_log::SharedLog;
@@ -32,6 +33,7 @@ pub(crate) struct Wiring {
     pub(crate) stages: Stages,
     pub(crate) supervisor: Supervisor,
     pub(crate) memory: Arc<Governor>,
+    pub(crate) room: Room,
     pub(crate) log: SharedLog,
     /// Partitions of the spans topic. The number never falls.
     pub(crate) partitions: watch::Receiver<u32>,
@@ -62,6 +64,8 @@ pub(crate) struct Wiring {
 /// What stages that have started offer to those that start after them, and at the ports.
 #[derive(Default)]
 pub(crate) struct Offers {
+    /// The last measurement of the data folder.
+    pub(crate) disk: watch::Sender<Option<DiskReport>>,
     /// The recent data of the ingester.
     pub(crate) recent: Option<RecentService>,
     /// The querier.

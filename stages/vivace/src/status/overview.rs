@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use serde::Serialize;
+use vivace_disk::DiskReport;
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::UnixNanos;
 use vivace_runtime::ReadinessReport;
@@ -22,6 +23,7 @@ const CLASS_BYTES_MAX: [u64; 5] = [1 << 20, 4 << 20, 16 << 20, 64 << 20, 256 << 
 #[derive(Debug)]
 pub(super) struct Inputs {
     pub(super) now: UnixNanos,
+    pub(super) disk: Option<DiskReport>,
     pub(super) stages: Vec<&'static str>,
     pub(super) readiness: ReadinessReport,
     /// Of the partitions whose ledger is known.
@@ -43,6 +45,7 @@ pub(super) struct Overview {
     queryable_seconds: Option<Quantiles>,
     blocks: Option<Vec<SizeClass>>,
     backlog: Option<Backlog>,
+    disk: Option<DiskReport>,
     refusals: Vec<Refusal>,
     repairs: Option<Vec<Repair>>,
     caches: Vec<Cache>,
@@ -97,7 +100,7 @@ struct TenantRow {
 
 impl Overview {
     pub(super) fn new(inputs: Inputs) -> Self {
-        let Inputs { now, stages, readiness, states, log, samples, missing } = inputs;
+        let Inputs { now, disk, stages, readiness, states, log, samples, missing } = inputs;
         let blocks = || states.iter().flat_map(|state| state.live().iter());
         let mut overview = Self {
             version: BUILD.version,
@@ -108,6 +111,7 @@ impl Overview {
             queryable_seconds: counts::queryable(&samples),
             blocks: (!states.is_empty()).then(|| size_classes(blocks())),
             backlog: counts::backlog(&samples),
+            disk,
             refusals: counts::refusals(&samples),
             repairs: counts::repairs(&samples),
             caches: counts::caches(&samples),
@@ -250,6 +254,7 @@ mod tests {
         let (stages, readiness, samples) = (vec!["query-frontend"], readiness.report(), Samples::of(page));
         json!(Overview::new(Inputs {
             now: UnixNanos(0),
+            disk: None,
             stages,
             readiness,
             states,

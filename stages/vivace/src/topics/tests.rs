@@ -46,7 +46,13 @@ impl Fixture {
     async fn start(settings: &Settings) -> Self {
         let (mut registry, readiness) = (Registry::default(), Readiness::default());
         let answers = Dependency::new("message log", "log", readiness.dependency("log"), &mut registry);
-        let log = MonitoredLog::new(MemoryLog::new(1), SPANS, &answers, TrafficMetrics::new(&mut registry));
+        let log = MonitoredLog::new(
+            MemoryLog::new(1),
+            SPANS,
+            vivace_disk::Room::default(),
+            &answers,
+            TrafficMetrics::new(&mut registry),
+        );
         let counts = ensure_all(log.as_ref(), settings, |_| ()).await.unwrap().counts;
         let (metrics, weak) = (TopicMetrics::new(&mut registry), readiness.dependency("topics"));
         let reports = Reports { metrics, answers, intake: None, weak, lag_of: Some("g".into()) };

@@ -10,7 +10,8 @@ test("it says that all is well, and follows the counts of the server", async ({ 
   const server = await start();
   await page.goto(`${server.url}/status`);
   await expect(page.getByRole("heading", { level: 1 })).toHaveText("All is well");
-  await expect(page.getByRole("definition").first()).toContainText("run vivace probe");
+  await expect(page.getByRole("definition").first()).toContainText(/without a limit\. The volume has .* free/);
+  await expect(page.getByRole("definition").nth(1)).toContainText("run vivace probe");
   await expect(page.getByRole("definition").last()).not.toContainText("metrics-generator");
   const { partitions } = await server.api<Overview>(ROUTE);
   await expect(page.getByRole("table", { name: "Partitions" }).locator("td:nth-child(-n + 2)")).toHaveText(

@@ -7,7 +7,7 @@ import { bytes, count, counted, duration, percent } from "../format";
 import { createLoad, poll } from "../load";
 import { Failed, Time, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
-import { gaps, type Overview, overview, type Partition, type Tenant, verdict } from "./overview";
+import { type Disk, gaps, type Overview, overview, type Partition, type Tenant, verdict } from "./overview";
 import { type Column, Table } from "./Table";
 import "./status.css";
 
@@ -116,6 +116,7 @@ function Report(props: { overview: Overview }): JSX.Element {
 function Facts(props: { overview: Overview }): JSX.Element {
   return (
     <dl>
+      <Show when={props.overview.disk}>{(disk) => <DiskFacts disk={disk()} />}</Show>
       <dt>Time until queryable</dt>
       <dd>
         <Show
@@ -149,6 +150,22 @@ function Facts(props: { overview: Overview }): JSX.Element {
       <dt>Stages of this process</dt>
       <dd>{props.overview.stages.join(", ")}</dd>
     </dl>
+  );
+}
+
+function DiskFacts(props: { disk: Disk }): JSX.Element {
+  const limit = (): string => (props.disk.limitBytes ? ` of ${bytes(props.disk.limitBytes)}` : ", without a limit");
+  return (
+    <>
+      <dt>Data folder</dt>
+      <dd>
+        <p>
+          {bytes(props.disk.usedBytes) + limit()}. The volume has {bytes(props.disk.availableBytes)} free.
+        </p>
+        <p>{props.disk.estimate}</p>
+        <b>{props.disk.warning}</b>
+      </dd>
+    </>
   );
 }
 

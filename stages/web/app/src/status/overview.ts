@@ -27,6 +27,14 @@ export interface Tenant extends Stored {
   receivedBytes: number | null;
 }
 
+export interface Disk {
+  usedBytes: number;
+  limitBytes: number | null;
+  availableBytes: number;
+  estimate: string | null;
+  warning: string | null;
+}
+
 export interface Overview {
   version: string;
   atUnixMs: number;
@@ -36,6 +44,8 @@ export interface Overview {
   queryableSeconds: { p50: number; p99: number } | null;
   blocks: (Stored & { bytesMax: number | null })[] | null;
   backlog: { blocks: number; seconds: number } | null;
+  /** Only a single server has it. */
+  disk?: Disk | null;
   refusals: { what: string; reason: string; count: number }[];
   repairs: { reason: string; count: number }[] | null;
   caches: { name: string; hits: number; misses: number; bytes: number | null }[];
@@ -60,6 +70,7 @@ export function verdict(overview: Overview): { text: string; bad: boolean } {
   if (problems.length > 0)
     return { text: `${counted(problems.length, "problem needs", "problems need")} attention`, bad: true };
   if (unowned > 0) return { text: `${counted(unowned, "partition has", "partitions have")} no known owner`, bad: true };
+  if (overview.disk?.warning) return { text: "The disk needs attention", bad: false };
   return {
     text: gaps(overview).others.length > 0 ? "No problem is known, but some facts are missing" : "All is well",
     bad: false,
