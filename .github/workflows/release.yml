@@ -123,7 +123,7 @@ jobs:
       - name: Release
         run: |
           cat >target/notes <<NOTES
-          [What changed]($PAGES/CHANGELOG.md), and [how to install and verify it]($PAGES/docs/guides/quick-start.md).
+          [What changed]($PAGES/CHANGELOG.md), and [how to install and verify it]($PAGES/docs/reference/packages.md).
 
           - Image: \`$IMAGE:$VERSION\`, which is \`$(cat target/digest)\`
           - Chart: \`oci://$CHARTS/vivace --version $VERSION\`

@@ -1,7 +1,10 @@
 """The packages under test, and containers of a Debian with nothing but apt and systemd."""
 
+import json
 import os
+import re
 import subprocess
+import time
 from pathlib import Path
 
 from chart import ROOT
@@ -20,6 +23,23 @@ ARCHITECTURE = output("dpkg", "--print-architecture").strip()
 PACKAGES = Path(os.environ["PACKAGES"])
 DEB = PACKAGES / f"vivace_{VERSION}_{ARCHITECTURE}.deb"
 ARCHIVE = PACKAGES / f"vivace-{VERSION}-linux-{ARCHITECTURE}.tar.gz"
+TRACE = "5b8efff798038103d269b633813fc60c"
+
+
+def documented(page: str, heading: str, block: int = 0, folder: str | None = "/packages") -> str:
+    """A block of commands below a heading of a page in docs/, for root in a folder."""
+    section = (ROOT / "docs" / page).read_text().split(f"# {heading}\n")[1]
+    commands = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[block]
+    commands = commands.replace("sudo ", "").replace("amd64", ARCHITECTURE)
+    return f"cd {folder}; export DEBIAN_FRONTEND=noninteractive\n{commands}" if folder else commands
+
+
+def first_span() -> str:
+    """A request of OTLP in JSON."""
+    now = time.time_ns()
+    span = {"traceId": TRACE, "spanId": "eee19b7ec3c1b174", "name": "first-span"}
+    span |= {"startTimeUnixNano": str(now - 500_000_000), "endTimeUnixNano": str(now)}
+    return json.dumps({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]})
 
 
 class Machine:

@@ -1,31 +1,14 @@
-"""Installed on a bare Debian as docs/guides/quick-start.md says, each package does the main job, in the sandbox of its unit."""
+"""Installed on a bare Debian, each package does the main job, in the sandbox of its unit."""
 
-import json
 import re
-import time
 
-from bare import ARCHITECTURE, DEB, VERSION, Machine
-from chart import ROOT
+from bare import DEB, TRACE, Machine, documented, first_span
 from services import eventually
-
-TRACE = "5b8efff798038103d269b633813fc60c"
-
-
-def documented(heading: str) -> str:
-    """The first commands below a heading of the page, for root in the folder of the packages."""
-    page = (ROOT / "docs/guides/quick-start.md").read_text()
-    commands = re.search(rf"^#+ {heading}\n.*?```sh\n(.*?)```", page, re.MULTILINE | re.DOTALL)[1]
-    assert VERSION in commands
-    commands = commands.replace("sudo ", "").replace("amd64", ARCHITECTURE)
-    return f"cd /packages; export DEBIAN_FRONTEND=noninteractive\n{commands}"
 
 
 def send(machine: Machine) -> None:
     """Sends a span by OTLP over HTTP. There is no curl."""
-    now = time.time_ns()
-    span = {"traceId": TRACE, "spanId": "eee19b7ec3c1b174", "name": "first-span"}
-    span |= {"startTimeUnixNano": str(now - 500_000_000), "endTimeUnixNano": str(now)}
-    body = json.dumps({"resourceSpans": [{"scopeSpans": [{"spans": [span]}]}]})
+    body = first_span()
     head = ["POST /v1/traces HTTP/1.0", "Host: localhost", "Content-Type: application/json", f"Content-Length: {len(body)}"]
     request = "\r\n".join([*head, "", body])
     eventually(lambda: " 200 " in machine(f"exec 3<>/dev/tcp/127.0.0.1/4318; printf %s '{request}' >&3; head -n 1 <&3"))
@@ -38,7 +21,7 @@ def find(machine: Machine, port: int = 3200) -> None:
 
 
 def test_the_debian_package_from_installation_to_purge(machine: Machine) -> None:
-    machine(documented("Debian and Ubuntu"))
+    machine(f"apt install /packages/{DEB.name}")
     send(machine)
     find(machine)
     assert machine("dpkg --verify vivace") == ""
@@ -65,6 +48,6 @@ def test_the_debian_package_from_installation_to_purge(machine: Machine) -> None
 
 
 def test_the_archive_as_a_service(machine: Machine) -> None:
-    machine(documented("As a service"))
+    machine(documented("reference/packages.md", "As a service"))
     send(machine)
     find(machine)
