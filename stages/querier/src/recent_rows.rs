@@ -17,7 +17,6 @@ mod sinks;
 use std::sync::Arc;
 use std::time::Duration;
 
-use vivace_digest::calls::ActiveTimes;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_model::scan::TraceShare;
 use vivace_model::{Offset, TenantId, WorkBudget};
@@ -30,7 +29,7 @@ use self::query::RowsQuery;
 use self::sinks::{KeepRows, KeptRows, RowSink, SearchRows};
 use crate::JobError;
 use crate::recent::{RecentAnswer, RecentSources, RecentStart};
-use crate::search::{Search, SearchState};
+use crate::search::{RecentSpans, Search, SearchState};
 
 /// Memory for messages of a source: one that is in flight and one that is searched, of 2 MiB each. Columns that are
 /// kept count separately.
@@ -110,7 +109,7 @@ pub(crate) async fn active_times(
     tenant: String,
     calls: &Calls,
     budget: &WorkBudget,
-) -> Result<ActiveTimes, JobError> {
+) -> Result<RecentSpans, JobError> {
     let source =
         calls.recent.ok_or_else(|| JobError::Invalid("a job of calls names no recent data".into()))?;
     let end = calls.watched_in_recent.iter().map(|watch| watch.end).fold(1, u64::max);

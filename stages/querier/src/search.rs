@@ -51,6 +51,7 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{SampleRate, ScanBlock, SearchJobMetrics, Subjob};
 use vivace_traceql::{Collector, GroupLimit, PlanKind, ScanPlan, TraceOrder};
 
+pub(crate) use self::calls::RecentSpans;
 use self::candidates::{Candidates, Sources};
 use self::evaluation::{Evaluation, SearchedUnit, Task};
 pub(crate) use self::out_of_range_blocks::OutOfRangeBlocks;

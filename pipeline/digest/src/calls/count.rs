@@ -134,14 +134,15 @@ impl Counter {
                 seen,
                 has_orphans: counts.has_orphans,
                 unanswered_until: UnixNanos(counts.unanswered_until),
-                review: (counts.has_orphans || counts.has_unconsumed).then(|| now.after(FAR_SLACK)),
+                review: counts.open.is_sample.then(|| now.after(FAR_SLACK)),
                 ..Hour::default()
             };
             let time = hour.around(SLACK);
             let near = self.fragments.near.iter().filter(|(_, active)| active.overlap(&time));
             hour.sources.extend(near.map(|(block, _)| *block));
+            let open = counts.open.encode();
             let [services, operations] = counts.finish().map(encode);
-            hours.push(CountedHour { hour, pages: [services?, operations?] });
+            hours.push(CountedHour { hour, pages: [services?, operations?, open] });
         }
         Ok(hours)
     }

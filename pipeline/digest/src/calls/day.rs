@@ -6,11 +6,11 @@ use std::ops::Range;
 use bytes::Bytes;
 use prost::Message;
 use vivace_ledger::BlockMeta;
-use vivace_model::scan::TimeRange;
 use vivace_model::{BlockId, UnixNanos};
+use vivace_proto::internal::Watch;
 use vivace_traceql::rollup::Rollup;
 
-use super::hour::{FAR_SLACK, Hour, around};
+use super::hour::{FAR_SLACK, Hour, OPEN_PAGE, around};
 use super::table::LAYERS;
 use crate::rollups::page;
 use crate::{DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader};
@@ -32,7 +32,7 @@ pub struct Day {
 #[derive(Debug)]
 pub(super) struct CountedHour {
     pub(super) hour: Hour,
-    pub(super) pages: [Bytes; 2],
+    pub(super) pages: [Bytes; 3],
 }
 
 #[derive(Message)]
@@ -78,7 +78,7 @@ impl Day {
         let Header { day, hours, cleared } =
             Header::decode(digest.header(SectionKind::Calls)?.clone()).ok()?;
         let hour = |it: HourHeader| {
-            let [a, b, c, d] = it.pages.try_into().ok()?;
+            let pages = it.pages.as_chunks().0;
             Some(Hour {
                 number: u64::from(day) * DAY_HOURS + u64::from(it.hour),
                 sources: it
@@ -88,7 +88,7 @@ impl Day {
                     .collect::<Option<_>>()?,
                 seen: (it.incarnation, it.offset),
                 has_orphans: it.has_orphans,
-                pages: [a..b, c..d],
+                pages: std::array::from_fn(|at| pages.get(at).map_or(0..0, |&[start, end]| start..end)),
                 recounts: it.recounts,
                 due: it.due.map(UnixNanos),
                 unanswered_until: UnixNanos(it.unanswered_until),
@@ -102,12 +102,12 @@ impl Day {
         })
     }
 
-    /// The hours that a live block makes stale if it is [active](super::active_times) during the time given with each.
-    pub fn watched_in(&self, block: &BlockMeta) -> impl Iterator<Item = (u64, TimeRange)> {
+    /// The spans by which a live block would make hours stale.
+    pub fn watched_in(&self, block: &BlockMeta) -> impl Iterator<Item = Watch> {
         let may_matter =
             block.overlaps(&around(&self.all_hours(), FAR_SLACK)) && !self.cleared.contains(&block.id);
         let hours = if may_matter { &self.hours[..] } else { &[] };
-        hours.iter().filter_map(|hour| Some((hour.number, hour.watched_in(block)?)))
+        hours.iter().flat_map(|hour| hour.watched_in(block))
     }
 
     pub(super) const fn all_hours(&self) -> Range<u64> {
@@ -117,7 +117,7 @@ impl Day {
     /// Its hours with their pages.
     pub(super) async fn read(&self, section: &SectionReader) -> Result<Vec<CountedHour>, DigestError> {
         let mut hours: Vec<_> = self.hours.iter().cloned().map(CountedHour::from).collect();
-        for layer in 0..LAYERS.len() {
+        for layer in 0..=OPEN_PAGE {
             let stored: Vec<_> = hours.iter_mut().filter(|it| !it.hour.pages[layer].is_empty()).collect();
             let ranges: Vec<_> = stored.iter().map(|it| it.hour.pages[layer].clone()).collect();
             for (hour, page) in stored.into_iter().zip(section.parts(&ranges).await?) {
@@ -154,7 +154,7 @@ impl Day {
         };
         let mut headers: Vec<_> = hours.iter().map(header).collect();
         let mut writer = folder.writer(id, blocks);
-        for layer in 0..LAYERS.len() {
+        for layer in 0..=OPEN_PAGE {
             for (header, CountedHour { pages, .. }) in headers.iter_mut().zip(hours) {
                 let range = if pages[layer].is_empty() { 0..0 } else { writer.append(&pages[layer]) };
                 header.pages.extend([range.start, range.end]);

@@ -13,6 +13,7 @@ use vivace_model::reach::Extent;
 use vivace_model::scan::{Projection, TimeRange};
 use vivace_model::schema::{DURATION_NANOS, START_TIME};
 use vivace_model::{BlockId, UnixNanos};
+use vivace_proto::internal::Watch;
 use vivace_spans::{ColumnError, numbers};
 use vivace_traceql::rollup::HOUR;
 
@@ -20,6 +21,8 @@ use vivace_traceql::rollup::HOUR;
 pub const SLACK: Duration = Duration::from_secs(30 * 60);
 /// Traces that lack a parent, or that may go on, are looked for this far.
 pub const FAR_SLACK: Duration = Duration::from_secs(24 * 3600);
+/// The position of the [open traces](super::OpenTraces) among the pages of an hour.
+pub const OPEN_PAGE: usize = 2;
 /// A row group or trace of a shorter time counts as active during all of it.
 const DENSE_MAX: Duration = Duration::from_secs(10 * 60);
 /// A longer span has a wrong time, such as an unset start. It counts as active only at both ends.
@@ -38,10 +41,10 @@ pub struct Hour {
     pub(super) has_orphans: bool,
     /// The latest end of a client or producer span without children.
     pub(super) unanswered_until: UnixNanos,
-    /// If it has open traces: from when on it is counted once more. It stays valid meanwhile.
+    /// If it has more open traces than it keeps: from when on it is counted once more. It stays valid meanwhile.
     pub(super) review: Option<UnixNanos>,
-    /// Its page of each layer in the section; empty if it lacks that layer.
-    pub pages: [Range<u64>; 2],
+    /// Its page of each layer in the section, and [`OPEN_PAGE`]; empty if it lacks that page.
+    pub pages: [Range<u64>; 3],
     /// How often it has become stale.
     pub(super) recounts: u32,
     /// If it is not counted: from when on it should be.
@@ -55,12 +58,13 @@ impl Hour {
         self.around(Duration::ZERO)
     }
 
-    /// A span that arrived after the hour was counted makes it stale, if it ran during this time.
-    #[must_use]
-    pub fn watched(&self) -> TimeRange {
+    /// The spans that make it stale if they arrive after it was counted.
+    pub fn watches(&self) -> impl Iterator<Item = Watch> + use<> {
         let (near, far) = (self.around(SLACK), self.around(FAR_SLACK));
         let start = if self.has_orphans { far.start } else { near.start };
-        start..self.unanswered_until.clamp(near.end, far.end)
+        let any = self.watch(start..self.unanswered_until.clamp(near.end, far.end));
+        let open = Watch { open_only: true, ..self.watch(far) };
+        std::iter::once(any).chain((!self.pages[OPEN_PAGE].is_empty()).then_some(open))
     }
 
     /// Whether a block may have spans of its open traces that arrived after it was counted.
@@ -68,11 +72,19 @@ impl Hour {
         position_of(block) > self.seen && block.overlaps(&self.around(FAR_SLACK))
     }
 
-    /// The time during which a live block must not be [active](active_times); none if its metadata show that.
-    pub(super) fn watched_in(&self, block: &BlockMeta) -> Option<TimeRange> {
+    /// The spans that a live block must not have, unless its metadata show that.
+    pub(super) fn watched_in(&self, block: &BlockMeta) -> impl Iterator<Item = Watch> {
+        let is_later = position_of(block) > self.seen;
         // A replay may add spans at old offsets, so the hour and its slack are watched in every block.
-        let time = if position_of(block) > self.seen { self.watched() } else { self.around(SLACK) };
-        (self.due.is_none() && block.overlaps(&time) && !self.sources.contains(&block.id)).then_some(time)
+        let near = (!is_later).then(|| self.watch(self.around(SLACK)));
+        let all = self.watches().filter(move |_| is_later).chain(near);
+        all.filter(|it| {
+            self.due.is_none() && block.overlaps(&time_of(it)) && !self.sources.contains(&block.id)
+        })
+    }
+
+    const fn watch(&self, time: TimeRange) -> Watch {
+        Watch { hour: self.number, start: time.start.0, end: time.end.0, open_only: false }
     }
 
     pub(super) fn around(&self, slack: Duration) -> TimeRange {
@@ -131,21 +143,37 @@ impl ActiveTimes {
         Ok(())
     }
 
-    /// Whether a span may have run during a time.
+    /// The watches during whose time a span may have run.
     #[must_use]
-    pub fn overlap(&self, time: &TimeRange) -> bool {
+    pub fn touched(&self, mut watches: Vec<Watch>) -> Vec<Watch> {
+        watches.retain(|watch| self.overlap(&time_of(watch)));
+        watches
+    }
+
+    /// Whether a span may have run during a time.
+    pub(super) fn overlap(&self, time: &TimeRange) -> bool {
         self.0
             .get(self.0.partition_point(|own| own.end <= time.start))
             .is_some_and(|own| own.start < time.end)
     }
 }
 
-/// When the spans of a block ran, at least `within` a time. One span with a wrong clock stretches the bounds of its
-/// block, row group and trace over days, so wide row groups and traces are read.
+/// The watches during whose time a span of a block may have run.
 ///
 /// # Errors
 /// If the block cannot be read.
-pub async fn active_times(scan: &BlockScan, within: &TimeRange) -> Result<ActiveTimes, BlockError> {
+pub async fn touched_watches(scan: &BlockScan, watches: Vec<Watch>) -> Result<Vec<Watch>, BlockError> {
+    let all = watches.iter().map(time_of).reduce(|a, b| a.start.min(b.start)..a.end.max(b.end));
+    Ok(active_times(scan, &all.unwrap_or_default()).await?.touched(watches))
+}
+
+const fn time_of(watch: &Watch) -> TimeRange {
+    UnixNanos(watch.start)..UnixNanos(watch.end)
+}
+
+/// When the spans of a block ran, at least `within` a time. One span with a wrong clock stretches the bounds of its
+/// block, row group and trace over days, so wide row groups and traces are read.
+pub(super) async fn active_times(scan: &BlockScan, within: &TimeRange) -> Result<ActiveTimes, BlockError> {
     let mut active = ActiveTimes::default();
     for group in 0..scan.row_groups() {
         let bounds = bounds_of(scan, group);

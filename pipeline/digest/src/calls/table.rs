@@ -18,6 +18,7 @@ use vivace_traceql::rollup::{HOUR, Rollup, Shape};
 use vivace_traceql::{Lists, RollupNeeds, Spans, Value};
 
 use super::error::CountError;
+use super::open::OpenPage;
 
 const RESOURCE_KEYS: [&str; 3] = ["service.version", "deployment.environment.name", "deployment.environment"];
 /// The attributes by which the service map names the target of a call.
@@ -114,8 +115,7 @@ pub(super) struct HourCounts {
     layers: usize,
     /// Whether the parent of a span is missing.
     pub(super) has_orphans: bool,
-    /// Whether a producer span has no children.
-    pub(super) has_unconsumed: bool,
+    pub(super) open: OpenPage,
     /// The latest end of a client or producer span without children; Unix nanoseconds.
     pub(super) unanswered_until: u64,
 }
@@ -137,19 +137,23 @@ impl Counts {
         let column = |name| numbers::<Int32Type>(batch, name);
         let (kinds, parents) = (column(KIND)?, column(NESTED_SET_PARENT)?);
         let (lefts, rights) = (column(NESTED_SET_LEFT)?, column(NESTED_SET_RIGHT)?);
-        let mut rows = runs.rows_of_all(traces);
-        rows.retain(|row| {
-            let row = *row as usize;
-            let start = starts[row].cast_unsigned();
-            let Some(hour) = self.0.get_mut(&(start / HOUR)) else { return false };
-            hour.has_orphans |= parents[row] == ORPHAN;
-            if matches!(kinds[row], CLIENT | PRODUCER) && rights[row].abs_diff(lefts[row]) == 1 {
-                hour.has_unconsumed |= kinds[row] == PRODUCER;
-                hour.unanswered_until =
-                    hour.unanswered_until.max(start.saturating_add_signed(durations[row]));
+        let mut rows = Vec::new();
+        for trace in traces.iter().map(|trace| *trace as usize) {
+            for row in runs.rows_of(trace) {
+                let start = starts[row].cast_unsigned();
+                let Some(hour) = self.0.get_mut(&(start / HOUR)) else { continue };
+                let (is_orphan, is_leaf) = (parents[row] == ORPHAN, rights[row].abs_diff(lefts[row]) == 1);
+                hour.has_orphans |= is_orphan;
+                if is_leaf && matches!(kinds[row], CLIENT | PRODUCER) {
+                    hour.unanswered_until =
+                        hour.unanswered_until.max(start.saturating_add_signed(durations[row]));
+                }
+                if is_orphan || is_leaf && kinds[row] == PRODUCER {
+                    hour.open.add(&runs.ids()[trace]);
+                }
+                rows.push(row as u32);
             }
-            true
-        });
+        }
         let batch = with_origins(batch)?;
         for rollup in Rollup::of_spans(&Spans::new(&batch, runs), &rows, &dimensions(ORIGIN))? {
             self.0.entry(rollup.time().start / HOUR).and_modify(|hour| hour.parts.push(rollup));

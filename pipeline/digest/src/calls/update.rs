@@ -16,7 +16,8 @@ use super::count::count;
 use super::day::{CountedHour, DAY_HOURS, Day};
 use super::error::CountError;
 use super::fragments::Stored;
-use super::hour::{Hour, SLACK, active_times, around};
+use super::hour::{Hour, OPEN_PAGE, SLACK, around, touched_watches};
+use super::open::OpenTraces;
 use crate::rollups::hours_with_spans;
 use crate::{Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader};
 
@@ -114,7 +115,7 @@ impl<'a> Update<'a> {
     /// # Errors
     /// If the store fails.
     pub async fn run(
-        mut self,
+        self,
         folder: &DigestFolder,
         reader: &BlockReader,
         catalog: &mut Catalog,
@@ -126,12 +127,14 @@ impl<'a> Update<'a> {
             catalog.replace(&old, None, self.now);
             return Ok(());
         }
-        let stale = self.stale_hours(reader).await?;
-        for hour in self.day.hours.iter_mut().filter(|hour| stale.contains(&hour.number)) {
-            let due = if hour.recounts < RECOUNTS_MAX { self.now } else { self.now.after(RETRY_AFTER) };
-            *hour = Hour { recounts: hour.recounts.saturating_add(1), ..waiting(hour.number, due) };
-        }
         let mut hours = self.read_old(folder, reader).await?;
+        let open = OpenTraces::new(hours.iter().map(|it| (it.hour.number, it.pages[OPEN_PAGE].clone())));
+        let stale = self.stale_hours(reader, &open).await?;
+        for counted in hours.iter_mut().filter(|it| stale.contains(&it.hour.number)) {
+            let Hour { number, recounts, .. } = counted.hour;
+            let due = if recounts < RECOUNTS_MAX { self.now } else { self.now.after(RETRY_AFTER) };
+            *counted = Hour { recounts: recounts.saturating_add(1), ..waiting(number, due) }.into();
+        }
         hours.extend(self.new_hours().map(|number| waiting(number, self.now).into()));
         hours.sort_by_key(|it| it.hour.number);
         self.count_some(&mut hours, &Stored { reader, blocks: self.blocks, folder, catalog }, bytes_max)
@@ -152,23 +155,37 @@ impl<'a> Update<'a> {
         Ok(())
     }
 
-    async fn stale_hours(&self, reader: &BlockReader) -> Result<BTreeSet<u64>, BlockError> {
+    async fn stale_hours(
+        &self,
+        reader: &BlockReader,
+        open: &OpenTraces,
+    ) -> Result<BTreeSet<u64>, BlockError> {
         let live = self.blocks.iter().map(|block| block.id).collect();
         let without_source = self.day.hours.iter().filter(|hour| !hour.sources.is_subset(&live));
         let mut stale: BTreeSet<_> = without_source.map(|hour| hour.number).collect();
         for block in self.blocks {
-            let mut watched: Vec<_> =
-                self.day.watched_in(block).filter(|(hour, _)| !stale.contains(hour)).collect();
-            let times = watched.iter().map(|(_, time)| time.clone());
-            let Some(all) = times.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)) else { continue };
-            match async { active_times(&reader.open(&block.path(), block.bytes).await?, &all).await }.await {
-                Ok(active) => watched.retain(|(_, time)| active.overlap(time)),
+            let watches: Vec<_> = self.day.watched_in(block).filter(|it| !stale.contains(&it.hour)).collect();
+            if watches.is_empty() {
+                continue;
+            }
+            let violated = async {
+                let scan = reader.open(&block.path(), block.bytes).await?;
+                let mut touched = touched_watches(&scan, watches.clone()).await?;
+                if touched.iter().any(|watch| watch.open_only) {
+                    let continued = open.hours_in(&scan).await?;
+                    touched.retain(|watch| !watch.open_only || continued.contains(&watch.hour));
+                }
+                Ok(touched)
+            };
+            let violated = match violated.await {
+                Ok(violated) => violated,
                 Err(error @ BlockError::Read { .. }) => return Err(error),
                 Err(error) => {
-                    warn!(error = causes(&error), "failed to read a block; the calls near it are stale")
+                    warn!(error = causes(&error), "failed to read a block; the calls near it are stale");
+                    watches
                 }
-            }
-            stale.extend(watched.into_iter().map(|(hour, _)| hour));
+            };
+            stale.extend(violated.iter().map(|watch| watch.hour));
         }
         Ok(stale)
     }

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_digest::SectionKind;
-use vivace_digest::calls::{Day, FAR_SLACK, Hour, SLACK, layer_for};
+use vivace_digest::calls::{Day, FAR_SLACK, Hour, OPEN_PAGE, SLACK, layer_for};
 use vivace_model::UnixNanos;
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    Calls, CallsDay, CallsPage, DigestSection, Gaps, Search, SearchJob, Watch, WatchedBlock,
+    Calls, CallsDay, CallsPage, DigestSection, Gaps, Search, SearchJob, WatchedBlock,
 };
 use vivace_traceql::CompiledQuery;
 use vivace_traceql::rollup::HOUR;
@@ -64,31 +64,25 @@ pub(crate) fn plan(
     let days: BTreeMap<_, _> = days.collect();
     let mut calls = Calls { layer: layer as u32, recent: Some(recent_source(planned)), ..Calls::default() };
     for block in planned.state.blocks(tenant, None) {
-        let times: Vec<_> = days
-            .values()
-            .flat_map(|(day, _)| day.watched_in(&block))
-            .map(|(hour, time)| watch(hour, time))
-            .collect();
+        let times: Vec<_> = days.values().flat_map(|(day, _)| day.watched_in(&block)).collect();
         if planned.reads(&block) && !times.is_empty() {
             calls.watched.push(WatchedBlock { block: Some(block_ref(&block)), times });
         }
     }
     for (day, section) in days.into_values() {
-        calls.watched_in_recent.extend(day.hours.iter().map(|hour| watch(hour.number, hour.watched())));
+        calls.watched_in_recent.extend(day.hours.iter().flat_map(Hour::watches));
         let page = |hour: &Hour| CallsPage {
             hour: hour.number,
             start: hour.pages[layer].start,
             end: hour.pages[layer].end,
+            open_start: hour.pages[OPEN_PAGE].start,
+            open_end: hour.pages[OPEN_PAGE].end,
         };
         let section = Some(DigestSection { header: Default::default(), ..section });
         calls.days.push(CallsDay { section, pages: day.hours.iter().map(page).collect() });
     }
     let watches: usize = calls.watched.iter().map(|block| block.times.len()).sum();
     (!calls.watched_in_recent.is_empty() && watches <= WATCHES_MAX).then_some(calls)
-}
-
-const fn watch(hour: u64, time: Range<UnixNanos>) -> Watch {
-    Watch { hour, start: time.start.0, end: time.end.0 }
 }
 
 pub(super) fn message(calls: &Calls, search: Search) -> SearchJob {

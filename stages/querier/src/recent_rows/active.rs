@@ -1,7 +1,7 @@
-//! Finds out when the spans of recent data ran. Late spans make the calls of their hours stale.
+//! Finds out when the spans of recent data ran, and their traces. Late spans make the calls of their hours stale.
 
 use arrow::array::RecordBatch;
-use vivace_digest::calls::ActiveTimes;
+use vivace_digest::calls::TraceKey;
 use vivace_model::WorkBudget;
 use vivace_model::scan::{TraceRuns, TraceShare};
 use vivace_proto::internal::search::Kind;
@@ -12,6 +12,7 @@ use super::sinks::RowSink;
 use crate::JobError;
 use crate::compute::compute_over;
 use crate::recent::{RecentSources, RecentStart};
+use crate::search::RecentSpans;
 
 /// For this query, ingesters of every version send the start and the duration of each span.
 const QUERY: &str = "{ } | max_over_time(duration)";
@@ -25,7 +26,7 @@ pub(super) async fn find(
     tenant: String,
     end: u64,
     budget: &WorkBudget,
-) -> Result<ActiveTimes, JobError> {
+) -> Result<RecentSpans, JobError> {
     let kind = Some(Kind::Series(SeriesKind { step: end, intervals: 1, ..SeriesKind::default() }));
     let search = Search { tenant, query: QUERY.into(), start: 0, end, kind };
     let query = RowsQuery {
@@ -40,21 +41,22 @@ pub(super) async fn find(
 }
 
 impl RowSink for NoteTimes<'_> {
-    type Rows = ActiveTimes;
+    type Rows = RecentSpans;
 
-    fn empty(&self) -> ActiveTimes {
-        ActiveTimes::default()
+    fn empty(&self) -> RecentSpans {
+        RecentSpans::default()
     }
 
     async fn add(
         &self,
-        mut active: ActiveTimes,
+        mut spans: RecentSpans,
         batch: RecordBatch,
-        _: TraceRuns,
-    ) -> Result<ActiveTimes, JobError> {
+        runs: TraceRuns,
+    ) -> Result<RecentSpans, JobError> {
         compute_over(self.0, batch.num_rows(), move || {
-            active.add_spans(&batch).map_err(|error| JobError::Recent(error.to_string()))?;
-            Ok(active)
+            spans.traces.extend(runs.ids().iter().map(TraceKey::of));
+            spans.active.add_spans(&batch).map_err(|error| JobError::Recent(error.to_string()))?;
+            Ok(spans)
         })
         .await
     }

@@ -1,5 +1,6 @@
 //! Answers a metrics query from the calls that digests have counted.
-//! Guarantee: each time of the range is counted or a gap. An hour is a gap if a span that it lacks ran near it.
+//! Guarantee: each time of the range is counted or a gap. An hour is a gap if a span that it lacks ran near it, or
+//! belongs to one of its open traces.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,11 +9,13 @@ use bytes::Bytes;
 use futures::future::join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use tracing::debug;
-use vivace_digest::calls::{ActiveTimes, DIMENSIONS, active_times, decode};
+use vivace_block::BlockScan;
+use vivace_digest::calls::{
+    ActiveTimes, DIMENSIONS, FAR_SLACK, OpenTraces, TraceKey, decode, touched_watches,
+};
 use vivace_digest::{SectionKind, SectionReader};
-use vivace_model::UnixNanos;
-use vivace_model::scan::TimeRange;
-use vivace_proto::internal::{Calls, CallsDay, JobCosts, SearchJobMetrics, Watch, WatchedBlock};
+use vivace_model::nanos;
+use vivace_proto::internal::{Calls, CallsDay, CallsPage, JobCosts, SearchJobMetrics, Watch, WatchedBlock};
 use vivace_traceql::rollup::{HOUR, RollupCollector};
 
 use super::rollups::Counted;
@@ -24,6 +27,22 @@ use crate::{JobError, costs};
 const READ_BYTES_MAX: usize = 16 << 20;
 /// About the memory for the times of a row group.
 const TIMES_BYTES: usize = 1 << 20;
+/// About the memory for the open traces of a day, and the trace ids that are compared with them.
+const OPEN_BYTES: usize = 4 << 20;
+
+/// When the spans of recent data ran, and their traces.
+#[derive(Debug, Default)]
+pub(crate) struct RecentSpans {
+    pub(crate) active: ActiveTimes,
+    pub(crate) traces: Vec<TraceKey>,
+}
+
+/// A block, and the watches during whose time it has spans.
+struct TouchingBlock {
+    path: String,
+    scan: BlockScan,
+    watches: Vec<Watch>,
+}
 
 /// The hours that were counted so far.
 struct Sum {
@@ -37,16 +56,32 @@ impl Search<'_> {
     pub(crate) async fn calls(
         &self,
         mut calls: Calls,
-        recent: &ActiveTimes,
+        recent: &RecentSpans,
     ) -> Result<(Option<Counted>, SearchJobMetrics), JobError> {
-        let (mut metrics, mut stale) = (SearchJobMetrics::default(), BTreeSet::new());
-        let checks = stream::iter(calls.watched).map(|block| self.stale_hours(block));
-        let checks: Vec<_> = checks.buffered(self.config.blocks_concurrent_max).boxed().try_collect().await?;
-        for (hours, costs) in checks {
-            stale.extend(hours);
-            JobCosts::add(&mut metrics.costs, costs);
+        let mut metrics = SearchJobMetrics::default();
+        let checks = stream::iter(calls.watched).map(|block| self.touched(block));
+        let blocks: Vec<_> = checks.buffered(self.config.blocks_concurrent_max).boxed().try_collect().await?;
+        let in_recent = recent.active.touched(calls.watched_in_recent);
+        let [mut stale, followed] = [false, true].map(|open_only| {
+            let touched = blocks.iter().flat_map(|block| &block.watches).chain(&in_recent);
+            touched.filter(|it| it.open_only == open_only).map(|it| it.hour).collect::<BTreeSet<_>>()
+        });
+        for day in &calls.days {
+            let pages =
+                day.pages.iter().filter(|it| followed.contains(&it.hour) && !stale.contains(&it.hour));
+            let pages: Vec<_> =
+                pages.map(|it| CallsPage { start: it.open_start, end: it.open_end, ..*it }).collect();
+            if !pages.is_empty() {
+                let open = CallsDay { section: day.section.clone(), pages };
+                let continued = self.continued_hours(&open, &blocks, recent, &mut metrics).await?;
+                // A scan finds the rest of these traces only if its range reaches that far.
+                let far_hours = nanos(FAR_SLACK) / HOUR;
+                stale.extend(continued.into_iter().flat_map(|hour| hour..=hour.saturating_add(far_hours)));
+            }
         }
-        stale.extend(touched(&calls.watched_in_recent, recent));
+        for block in blocks {
+            JobCosts::add(&mut metrics.costs, costs::of_block(block.scan.stats()));
+        }
         calls.days.iter_mut().for_each(|day| day.pages.retain(|page| !stale.contains(&page.hour)));
         match self.count_calls(&calls.days, calls.layer as usize, &mut metrics).await {
             // The days have more spans than a job of blocks, so only a scan shows whether the query is too large.
@@ -58,15 +93,38 @@ impl Search<'_> {
         }
     }
 
-    /// The hours that the spans of a block make stale.
-    async fn stale_hours(&self, watched: WatchedBlock) -> Result<(Vec<u64>, Option<JobCosts>), JobError> {
-        let (block, times) = (watched.block.unwrap_or_default(), watched.times);
-        let all = times.iter().map(time_of).reduce(|a, b| a.start.min(b.start)..a.end.max(b.end));
+    async fn touched(&self, watched: WatchedBlock) -> Result<TouchingBlock, JobError> {
+        let block = watched.block.unwrap_or_default();
         let (path, _permit) = (path_of(&block)?, self.memory.scan_permit(self.reads, TIMES_BYTES).await?);
         let failed = |error| JobError::of_block(&block.path, error);
         let scan = self.blocks.open(&path, block.bytes).await.map_err(failed)?;
-        let active = active_times(&scan, &all.unwrap_or_default()).await.map_err(failed)?;
-        Ok((touched(&times, &active).collect(), costs::of_block(scan.stats())))
+        let watches = touched_watches(&scan, watched.times).await.map_err(failed)?;
+        Ok(TouchingBlock { path: block.path, scan, watches })
+    }
+
+    /// The hours whose open traces go on in the blocks or in recent data; all if the pages of these cannot be read.
+    async fn continued_hours(
+        &self,
+        open: &CallsDay,
+        blocks: &[TouchingBlock],
+        recent: &RecentSpans,
+        metrics: &mut SearchJobMetrics,
+    ) -> Result<BTreeSet<u64>, JobError> {
+        let _permit = self.memory.scan_permit(self.reads, OPEN_BYTES).await?;
+        let hours: BTreeSet<_> = open.pages.iter().map(|page| page.hour).collect();
+        let Some((section, pages)) = self.read_day(open).await else { return Ok(hours) };
+        JobCosts::add(&mut metrics.costs, costs::of_block(section.stats()));
+        let open = compute(self.plan.budget(), move || Ok(OpenTraces::new(pages))).await?;
+        let mut continued: BTreeSet<_> =
+            recent.traces.iter().flat_map(|trace| open.hours_of(*trace)).collect();
+        for TouchingBlock { path, scan, watches } in blocks {
+            let watched: BTreeSet<_> = watches.iter().map(|watch| watch.hour).collect();
+            if !watched.is_disjoint(&hours) {
+                let found = open.hours_in(scan).await.map_err(|error| JobError::of_block(path, error))?;
+                continued.extend(found.intersection(&watched));
+            }
+        }
+        Ok(continued)
     }
 
     async fn count_calls(
@@ -130,13 +188,4 @@ impl Sum {
         }
         Ok(())
     }
-}
-
-/// The hours in whose watched time a span ran.
-fn touched(times: &[Watch], active: &ActiveTimes) -> impl Iterator<Item = u64> {
-    times.iter().filter(|watch| active.overlap(&time_of(watch))).map(|watch| watch.hour)
-}
-
-const fn time_of(watch: &Watch) -> TimeRange {
-    UnixNanos(watch.start)..UnixNanos(watch.end)
 }

@@ -3,7 +3,7 @@
 use vivace_block::{BlockReader, ReaderConfig};
 use vivace_digest::calls::{FAR_SLACK, Update};
 use vivace_digest::testing::digest_blocks;
-use vivace_digest::{DigestFolder, DigestId};
+use vivace_digest::{DigestFolder, DigestId, SectionKind, build};
 use vivace_model::UnixNanos;
 
 use super::*;
@@ -98,10 +98,17 @@ impl Pair {
         let folder = DigestFolder::new(&store, state.topic(), home(), &blocks[0].tenant);
         let reader = BlockReader::new(store, ReaderConfig::default(), Default::default());
         let (mut catalog, mut updates) = (folder.catalog().await.unwrap(), 0);
+        let is_new = |id| catalog.digests.iter().all(|digest| !digest.blocks.contains(&id));
+        let new: Vec<_> = blocks.iter().filter(|block| is_new(block.id)).cloned().collect();
+        let id = |number| DigestId::new(UnixNanos(now.0 + state.sequence() * S), [number; 10]);
+        if !new.is_empty() {
+            catalog
+                .digests
+                .push(Arc::new(build(&folder, &reader, id(0), &new, &SectionKind::OF_BLOCKS).await.unwrap()));
+        }
         while let Some(update) = Update::next(&blocks, &catalog, 0, now) {
             updates += 1;
-            let id = DigestId::new(UnixNanos(now.0 + state.sequence() * S), [updates; 10]);
-            update.run(&folder, &reader, &mut catalog, id, 1 << 20).await.unwrap();
+            update.run(&folder, &reader, &mut catalog, id(updates), 8 << 20).await.unwrap();
         }
         folder.save(&catalog).await.unwrap();
         updates
@@ -236,23 +243,61 @@ async fn a_late_child_answers_a_long_call_at_once() {
     assert_eq!(["x", "worker"].map(|to| requests(&map, "job", to)), [None, Some(1)]);
 }
 
-#[tokio::test]
-async fn hours_with_open_traces_are_counted_once_more() {
+/// A message without its consumer, and a span without its parent.
+fn open_traces() -> Vec<ResourceSpans> {
     let message = span(1, 0, PRODUCER, vec![text("messaging.system", "kafka")]);
-    let pair =
-        Pair::with(vec![at(10, 102, "job", message), at(70, 103, "early", span(2, 1, SERVER, vec![]))]).await;
+    vec![at(10, 9002, "job", message), at(70, 9003, "early", span(2, 1, SERVER, vec![]))]
+}
+
+/// The rest of [`open_traces`], nine and ten hours later.
+fn continuations() -> Vec<ResourceSpans> {
+    vec![
+        at(610, 9002, "worker", span(2, 1, CONSUMER, vec![])),
+        at(610, 9003, "job", span(1, 0, SERVER, vec![])),
+    ]
+}
+
+/// Checks that the map has the [`continuations`], and returns how many spans were read for it.
+async fn assert_continued(pair: &Pair) -> u64 {
+    let (map, inspected) = pair.compare().await;
+    assert_eq!(["kafka", "worker", "early"].map(|to| requests(&map, "job", to)), [None, Some(1), Some(1)]);
+    inspected
+}
+
+#[tokio::test]
+async fn open_traces_go_on_in_recent_data() {
+    let pair = Pair::with(open_traces()).await;
+    for caller in &pair.0 {
+        caller.fixture.append(home(), &[TracesData { resource_spans: continuations() }]).await;
+    }
+    assert_continued(&pair).await;
+}
+
+#[tokio::test]
+async fn open_traces_go_on_in_a_block() {
+    let pair = Pair::with(open_traces()).await;
+    pair.add_block(continuations()).await;
+    assert_continued(&pair).await;
+}
+
+#[tokio::test]
+async fn hours_whose_open_traces_went_on_are_counted_again() {
+    let pair = Pair::with(open_traces()).await;
+    pair.add_block(continuations()).await;
+    pair.count_calls(NOW).await;
+    assert_eq!(assert_continued(&pair).await, 0);
+}
+
+#[tokio::test]
+async fn an_hour_with_too_many_open_traces_is_counted_once_more() {
+    let others = (200..4400).map(|trace| at(10, trace, "log", span(1, 0, PRODUCER, vec![])));
+    let pair = Pair::with(others.chain(open_traces()).collect()).await;
     let next_day = NOW.after(FAR_SLACK);
     assert_eq!(pair.count_calls(next_day).await, 0, "nothing has arrived");
-    pair.add_block(vec![
-        at(610, 102, "worker", span(2, 1, CONSUMER, vec![])),
-        at(610, 103, "job", span(1, 0, SERVER, vec![])),
-    ])
-    .await;
+    pair.add_block(continuations()).await;
     pair.count_calls(next_day).await;
-    let (map, inspected) = pair.compare().await;
-    let edges = ["kafka", "worker", "early"].map(|to| requests(&map, "job", to));
-    assert_eq!((edges, inspected), ([None, Some(1), Some(1)], 0));
-    // Trace 100 still lacks its root.
+    assert_continued(&pair).await;
     pair.add_block(vec![at(800, 104, "web", span(1, 0, SERVER, vec![]))]).await;
+    pair.count_calls(next_day).await;
     assert_eq!(pair.count_calls(next_day.after(FAR_SLACK)).await, 0);
 }
