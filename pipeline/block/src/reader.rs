@@ -247,7 +247,7 @@ impl BlockReader {
         let one_of_many = matches!(group.lookup.excerpt, Excerpt::Span(_))
             && candidates.iter().map(Range::len).sum::<usize>() > SPAN_AMONG_ROWS_MAX;
         if !one_of_many && total_bytes(&all) <= self.config.lookup_read_bytes_max.as_u64() {
-            let fetched = Arc::new(source.ranges(all).await?);
+            let fetched = Arc::new(source.sparse_ranges(all).await?);
             let bytes = fetched.bytes();
             return blocking(source, bytes, move || {
                 group.rows(&fetched, &group.find(&fetched, &candidates)?)

@@ -6,7 +6,7 @@ settings! {
     /// Settings of reading blocks.
     pub struct ReaderConfig: "VIVACE_BLOCK_READER_" {
         /// Size of the first read, which should cover a small block's footer, page indexes and bloom filters.
-        footer_read_bytes: ByteSize = ByteSize::kib(128),
+        footer_read_bytes: ByteSize = ByteSize::kib(176),
         /// Cache for bloom filters: 1 to 4 KiB per thousand traces.
         filter_cache_bytes: ByteSize = ByteSize::mib(64),
         /// Cache for footers and page indexes: 50 to 200 KiB per row group.

@@ -21,6 +21,8 @@ use crate::{BlockError, Metrics};
 
 /// Ranges with smaller gaps share a call of the store. That of a bucket decides which gaps are worth another request.
 const GAP_BYTES_MAX: u64 = 1 << 20;
+/// A lookup needs a page of each column, so most bytes between its ranges are gaps. It skips some of this size.
+const SPARSE_GAP_BYTES_MIN: u64 = 48 << 10;
 /// Maximum sum of the gaps of one request: they take memory until it is answered.
 const GAPS_BYTES_MAX: u64 = 4 << 20;
 /// Approximate compression ratio of a file.
@@ -93,7 +95,16 @@ impl FileSource<'_> {
 
     /// Reads all ranges, with one request for neighbours.
     pub(super) async fn ranges(&self, ranges: Vec<Range<u64>>) -> Result<Fetched, BlockError> {
-        let requests = stream::iter(clusters(ranges)).map(|cluster| self.cluster(cluster));
+        self.clusters(clusters(ranges)).await
+    }
+
+    /// As [`Self::ranges`], but skips the largest gaps, as far as that adds no round trip.
+    pub(super) async fn sparse_ranges(&self, ranges: Vec<Range<u64>>) -> Result<Fetched, BlockError> {
+        self.clusters(split_at_gaps(clusters(ranges))).await
+    }
+
+    async fn clusters(&self, clusters: Vec<Vec<Range<u64>>>) -> Result<Fetched, BlockError> {
+        let requests = stream::iter(clusters).map(|cluster| self.cluster(cluster));
         let parts: Vec<_> = requests.buffer_unordered(REQUESTS_MAX).try_collect().await?;
         Ok(Fetched::new(self.file_bytes, parts.into_iter().flatten().collect()))
     }
@@ -279,6 +290,19 @@ fn clusters(mut ranges: Vec<Range<u64>>) -> Vec<Vec<Range<u64>>> {
     clusters
 }
 
+/// Splits clusters at their largest gaps, while all can be read concurrently.
+fn split_at_gaps(mut clusters: Vec<Vec<Range<u64>>>) -> Vec<Vec<Range<u64>>> {
+    while clusters.len() < REQUESTS_MAX {
+        let gaps = clusters.iter().enumerate().flat_map(|(number, ranges)| {
+            (1..ranges.len()).map(move |at| (ranges[at].start - ranges[at - 1].end, number, at))
+        });
+        let Some((SPARSE_GAP_BYTES_MIN.., number, at)) = gaps.max() else { break };
+        let rest = clusters[number].split_off(at);
+        clusters.insert(number + 1, rest);
+    }
+    clusters
+}
+
 pub(super) fn total_bytes(ranges: &[Range<u64>]) -> u64 {
     ranges.iter().map(|range| range.end - range.start).sum()
 }
@@ -286,6 +310,16 @@ pub(super) fn total_bytes(ranges: &[Range<u64>]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_lookup_skips_its_largest_gaps() {
+        let sizes = |count: u64| {
+            let ranges = (0..count).map(|number| number * number * 10_000).map(|at| at..at + 1);
+            Vec::from_iter(split_at_gaps(clusters(ranges.collect())).iter().map(Vec::len))
+        };
+        assert_eq!(sizes(4), [3, 1]);
+        assert_eq!(sizes(12), [5, 1, 1, 1, 1, 1, 1, 1]);
+    }
 
     #[test]
     fn neighbours_are_read_together() {
