@@ -20,4 +20,5 @@ pub use reader::{
     BlockReader, BlockScan, LoadedGroup, LoadedRows, PinnedGroup, Probed, ReaderConfig, TraceRows,
 };
 pub use reader::{ReadStats, merge_ranges};
+pub use vivace_parquet::EncodedColumn;
 pub use write::{BlockRowGroupWriter, BlockWriter, FileShape, write_block};

@@ -32,12 +32,18 @@ use crate::{DigestError, DigestWriter, JoinInput, RowGroup, SectionBuilder, Sect
 /// Searching this many row groups costs about as much as another round trip to the index.
 const FEW_ROW_GROUPS: usize = 2;
 
-/// Builds both sections.
+/// Builds the index, and the names if asked.
 #[derive(Default)]
 pub(crate) struct AttributesBuilder {
     index: IndexBuilder,
     omissions: Omissions,
-    names: Names,
+    names: Option<Names>,
+}
+
+impl AttributesBuilder {
+    pub(crate) fn new(with_names: bool) -> Self {
+        Self { names: with_names.then(Names::default), ..Self::default() }
+    }
 }
 
 impl SectionBuilder for AttributesBuilder {
@@ -48,12 +54,13 @@ impl SectionBuilder for AttributesBuilder {
     }
 
     fn add(&mut self, group: &RowGroup) -> Result<(), DigestError> {
-        let attributes = distinct::attributes(&group.batch).map_err(DigestError::build)?;
+        let attributes = distinct::attributes(group).map_err(DigestError::build)?;
         let hashes = entries::hashes(attributes.as_ref(), group.batch.num_rows(), &mut self.omissions);
         self.index.add(Location { block: group.block, row_group: group.number }, hashes);
-        match &attributes {
-            Some(attributes) => self.names.add_row_group(attributes),
-            None => self.names.set_incomplete(),
+        match (&mut self.names, &attributes) {
+            (Some(names), Some(attributes)) => names.add_row_group(attributes),
+            (Some(names), None) => names.set_incomplete(),
+            (None, _) => {}
         }
         Ok(())
     }
@@ -61,7 +68,9 @@ impl SectionBuilder for AttributesBuilder {
     fn finish(self: Box<Self>, writer: &mut DigestWriter) -> Result<(), DigestError> {
         let header = self.index.finish(writer);
         writer.end_section(SectionKind::Values, [&self.omissions.0, header.as_slice()].concat());
-        pages::write(&pages::encode(self.names)?, writer);
+        if let Some(names) = self.names {
+            pages::write(&pages::encode(names)?, writer);
+        }
         Ok(())
     }
 }

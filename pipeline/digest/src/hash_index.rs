@@ -11,7 +11,7 @@ mod page;
 mod tests;
 mod write;
 
-pub use self::join::join;
-pub use self::lookup::find;
+pub(crate) use self::join::{JoinInput, Relocation, join};
+pub use self::lookup::{find, find_bytes};
 pub use self::page::Location;
 pub use self::write::IndexBuilder;

@@ -9,7 +9,6 @@ mod join;
 mod layers;
 pub(crate) mod page;
 mod read;
-pub(crate) mod roots;
 #[cfg(test)]
 mod tests;
 

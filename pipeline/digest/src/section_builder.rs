@@ -1,40 +1,35 @@
-//! The inputs from which a section is built or joined.
+//! The interface of what computes sections from rows.
 
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
+use arrow::datatypes::FieldRef;
+use vivace_block::EncodedColumn;
 use vivace_model::scan::{Projection, TraceRuns};
 
-use crate::{DigestError, DigestWriter, SectionReader};
+use crate::{DigestError, DigestWriter};
 
 /// All rows of a row group.
 #[derive(Debug)]
-pub struct RowGroup {
+pub(crate) struct RowGroup {
     /// The position of its block in the digest.
-    pub block: u32,
+    pub(crate) block: u32,
     /// Its number in the block.
-    pub number: u32,
+    pub(crate) number: u32,
     /// The columns that the builders have asked for.
-    pub batch: RecordBatch,
+    pub(crate) batch: RecordBatch,
+    /// Attribute columns that they have asked for only by scope, and that the batch lacks.
+    pub(crate) encoded: Vec<(FieldRef, EncodedColumn)>,
     /// Its traces.
-    pub runs: Arc<TraceRuns>,
+    pub(crate) runs: Arc<TraceRuns>,
 }
 
 /// Computes one or more sections. Its methods run on a compute thread.
-pub trait SectionBuilder: Send {
+pub(crate) trait SectionBuilder: Send {
     /// The columns that it needs.
     fn projection(&self) -> Projection;
     /// Adds the next row group.
     fn add(&mut self, group: &RowGroup) -> Result<(), DigestError>;
     /// Writes and ends its sections.
     fn finish(self: Box<Self>, writer: &mut DigestWriter) -> Result<(), DigestError>;
-}
-
-/// A section that is joined with others.
-#[derive(Debug)]
-pub struct JoinInput {
-    /// Its bytes.
-    pub section: SectionReader,
-    /// For an index: the new position of each of its blocks; none if the block is left out.
-    pub positions: Vec<Option<u32>>,
 }

@@ -19,6 +19,8 @@ pub enum SectionKind {
 impl SectionKind {
     /// The sections that are a function of the digest's blocks alone.
     pub const OF_BLOCKS: [Self; 4] = [Self::TraceIds, Self::Values, Self::Names, Self::Rollups];
+    /// Those of them that name row groups.
+    pub const INDEXES: [Self; 2] = [Self::TraceIds, Self::Values];
 
     /// The name and version. Any change of a section's bytes or meaning needs a new version.
     #[must_use]

@@ -29,7 +29,9 @@ pub async fn digest_blocks(
         for blocks in blocks.chunks(blocks_max) {
             let mut digests = Vec::new();
             for block in blocks.chunks(1) {
-                digests.push(Arc::new(build(&folder, &reader, next_id(), block, None).await?));
+                digests.push(Arc::new(
+                    build(&folder, &reader, next_id(), block, &SectionKind::OF_BLOCKS).await?,
+                ));
             }
             catalog.digests.push(Arc::new(join(&folder, &reader, next_id(), &digests).await?));
         }

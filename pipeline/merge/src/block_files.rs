@@ -12,9 +12,9 @@ use vivace_model::schema::{AttributeScope, DURATION_NANOS, START_TIME, TRACE_ID}
 use vivace_parquet::{Column, StoredRowGroup};
 use vivace_spans::{EncodedBatch, HighCardinalityColumn, numbers, trace_runs};
 
-use super::Merge;
 use super::output_schema::OutputSchema;
 use super::pending_rows::PendingRows;
+use super::{CopiedRowGroup, Merge};
 
 /// Columns that the file's statistics are computed from.
 const COUNTED: [&str; 3] = [TRACE_ID, START_TIME, DURATION_NANOS];
@@ -28,6 +28,7 @@ const NO_ROWS: BlockStats =
 pub(super) struct BlockFiles {
     pub(super) target: Arc<OutputSchema>,
     pub(super) merge: Merge,
+    pub(super) copies: Vec<CopiedRowGroup>,
     /// Rows of all inputs.
     rows_in: u64,
     file: Option<BlockFile>,
@@ -52,7 +53,7 @@ pub(super) struct Written {
 
 impl BlockFiles {
     pub(super) const fn new(target: Arc<OutputSchema>, merge: Merge, rows_in: u64) -> Self {
-        Self { target, merge, rows_in, file: None }
+        Self { target, merge, copies: Vec::new(), rows_in, file: None }
     }
 
     /// Writes rows as a row group, column by column if it can.
@@ -101,13 +102,19 @@ impl BlockFiles {
         self.written(file)
     }
 
-    /// Copies a row group that shares none of its traces with another.
-    pub(super) fn copy(&mut self, group: StoredRowGroup, stats: BlockStats) -> Result<Written, BlockError> {
+    /// Copies the row group with this `number` in an `input`. It shares none of its traces with another.
+    pub(super) fn copy(
+        &mut self,
+        (input, number): (usize, usize),
+        group: StoredRowGroup,
+        stats: BlockStats,
+    ) -> Result<Written, BlockError> {
         let mut file = match self.file.take() {
             Some(file) => file,
             None => self.open(filtered(&group, &self.target, stats.rows))?,
         };
         file.writer.copy(group).map_err(BlockError::encode)?;
+        self.copies.push(CopiedRowGroup { input, number, first_row: file.stats.rows });
         file.add(stats);
         self.written(file)
     }

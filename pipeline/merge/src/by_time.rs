@@ -21,7 +21,6 @@ use vivace_block::{BlockError, BlockScan, LoadedGroup};
 use vivace_model::block::{BlockLayout, BlockStats};
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, SPAN_ID, START_TIME, TRACE_ID};
-use vivace_parquet::StoredRowGroup;
 use vivace_spans::slices::{Size, Slicer};
 use vivace_spans::{numbers, trace_runs};
 
@@ -44,6 +43,8 @@ const KEPT_ONE_IN: usize = 4;
 #[derive(Clone, Debug)]
 struct InputGroup {
     scan: BlockScan,
+    /// The position of its block among the inputs.
+    input: usize,
     number: usize,
     /// Whether [`may_copy`] allows it, and the outputs have all columns of its block.
     may_copy: bool,
@@ -68,9 +69,10 @@ pub(super) async fn merge(
     outputs: &mut Outputs<'_>,
 ) -> Result<(BlockFiles, RowCounts), BlockError> {
     let mut groups = Vec::new();
-    for (scan, fits) in scans.iter().zip(fits) {
+    for (input, (scan, fits)) in scans.iter().zip(fits).enumerate() {
         groups.extend((0..scan.row_groups()).map(|number| InputGroup {
             scan: scan.clone(),
+            input,
             number,
             may_copy: fits && may_copy(scan, number, &files.merge),
         }));
@@ -106,11 +108,14 @@ async fn copy(
     outputs: &mut Outputs<'_>,
 ) -> Result<SliceBuilder, BlockError> {
     for groups in groups.chunks(READS_AT_ONCE) {
-        let reads: Vec<_> = groups.iter().map(|(group, stats)| group.stored(*stats)).collect();
-        for (stored, stats) in try_join_all(reads).await? {
+        let reads: Vec<_> =
+            groups.iter().map(|(group, _)| retry(|| group.scan.stored(group.number))).collect();
+        for (stored, &(group, stats)) in try_join_all(reads).await?.into_iter().zip(groups) {
+            let source = (group.input, group.number);
             builder.counts.copied += stats.rows;
             let written;
-            (builder, written) = compute(builder, move |builder| builder.files.copy(stored, stats)).await?;
+            (builder, written) =
+                compute(builder, move |builder| builder.files.copy(source, stored, stats)).await?;
             outputs.write(written).await?;
         }
     }
@@ -161,11 +166,6 @@ impl InputGroup {
             stats = None;
         }
         Ok((PlannedGroup { row_bytes, stats }, fragments))
-    }
-
-    /// The row group as it is stored.
-    async fn stored(&self, stats: BlockStats) -> Result<(StoredRowGroup, BlockStats), BlockError> {
-        Ok((retry(|| self.scan.stored(self.number)).await?, stats))
     }
 
     /// The rows of the traces with these keys, which ascend.

@@ -136,6 +136,19 @@ pub struct MergeOutcome {
     pub dropped: u64,
     /// Rows of `outputs` whose row groups were copied as they were stored.
     pub copied: u64,
+    /// These row groups.
+    pub copies: Vec<CopiedRowGroup>,
+}
+
+/// A row group that a merge copied as it was stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CopiedRowGroup {
+    /// The position of its block among the inputs.
+    pub input: usize,
+    /// Its number in that block.
+    pub number: usize,
+    /// The rows before it in its output.
+    pub first_row: u64,
 }
 
 /// Merges blocks. `name` gives the path of each output. On an error, or if the future is dropped, files may exist at
@@ -201,9 +214,9 @@ async fn run(
         BlockLayout::ById => by_id::merge(scans, files, outputs).await?,
         BlockLayout::ByTime => by_time::merge(scans, fits, files, outputs).await?,
     };
-    outputs.write_all(files, BlockFiles::finish).await?;
+    let copies = outputs.write_all(files, BlockFiles::finish).await?.copies;
     let outputs = std::mem::take(&mut outputs.complete);
     let written: u64 = outputs.iter().map(|output| output.stats.rows).sum();
     assert_eq!(written + duplicates + dropped, rows_in, "a merge accounts for every row");
-    Ok(MergeOutcome { outputs, rows_in, duplicates, dropped, copied })
+    Ok(MergeOutcome { outputs, rows_in, duplicates, dropped, copied, copies })
 }

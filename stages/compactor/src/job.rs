@@ -128,7 +128,7 @@ impl JobRunner<'_> {
                 fail_points::LISTED.pass().await?;
                 for merge in &merged {
                     merge.count(self.shared.metrics(), &state);
-                    self.shared.merge_inputs.record(&merge.inputs, &merge.outputs);
+                    self.shared.merge_inputs.record(&merge.inputs, &merge.outputs, &merge.outcome);
                 }
                 self.count(Outcome::Done, merged.len());
                 Ok(state)

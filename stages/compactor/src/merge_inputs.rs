@@ -1,32 +1,47 @@
-//! Remembers the inputs of recent merges that dropped no row, because their rollups add up to those of the output.
+//! Remembers the inputs of recent merges whose output can get its digest from theirs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use vivace_digest::{DigestMeta, MergedInput, SectionKind};
 use vivace_ledger::BlockMeta;
+use vivace_merge::MergeOutcome;
 use vivace_model::BlockId;
 
-/// Older merges are forgotten, so the rollups of their outputs are computed from rows.
+/// Older merges are forgotten, so the digests of their outputs are computed from rows.
 const MERGES_MAX: usize = 64;
 
-/// The inputs of merges, by their output.
+/// By the output of a merge: its inputs, and how many rows it copied.
 #[derive(Debug, Default)]
-pub(crate) struct MergeInputs(Mutex<BTreeMap<BlockId, Vec<Arc<BlockMeta>>>>);
+pub(crate) struct MergeInputs(Mutex<BTreeMap<BlockId, (Vec<MergedInput>, u64)>>);
 
 impl MergeInputs {
-    pub(crate) fn record(&self, inputs: &[Arc<BlockMeta>], outputs: &[BlockMeta]) {
+    pub(crate) fn record(&self, inputs: &[Arc<BlockMeta>], outputs: &[BlockMeta], outcome: &MergeOutcome) {
         let [output] = outputs else { return };
-        if output.level > 1 && output.rows == inputs.iter().map(|block| block.rows).sum::<u64>() {
-            let mut merges = self.0.lock();
-            merges.insert(output.id, inputs.to_vec());
-            if merges.len() > MERGES_MAX {
-                merges.pop_first();
-            }
+        if output.level <= 1 || output.rows != outcome.rows_in || outcome.copied == 0 {
+            return;
+        }
+        let input = |block| MergedInput { block, digest: None, copies: BTreeMap::new() };
+        let mut inputs: Vec<_> = inputs.iter().cloned().map(input).collect();
+        for copy in &outcome.copies {
+            inputs[copy.input].copies.insert(copy.number, copy.first_row);
+        }
+        let mut merges = self.0.lock();
+        merges.insert(output.id, (inputs, outcome.copied));
+        if merges.len() > MERGES_MAX {
+            merges.pop_first();
         }
     }
 
-    pub(crate) fn take(&self, output: BlockId) -> Option<Vec<Arc<BlockMeta>>> {
-        self.0.lock().remove(&output)
+    /// The inputs with their `digests`. None unless these save more rows than have to be read twice.
+    pub(crate) fn take(&self, output: BlockId, digests: &[Arc<DigestMeta>]) -> Option<Vec<MergedInput>> {
+        let (mut inputs, copied) = self.0.lock().remove(&output)?;
+        for MergedInput { block, digest, .. } in &mut inputs {
+            *digest =
+                digests.iter().find(|it| it.blocks == [block.id] && it.has(SectionKind::Rollups)).cloned();
+        }
+        let undigested: u64 = inputs.iter().filter(|it| it.digest.is_none()).map(|it| it.block.rows).sum();
+        (undigested < copied).then_some(inputs)
     }
 }

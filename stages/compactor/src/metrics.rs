@@ -74,6 +74,8 @@ metrics! {
         pub(crate) orphans as "orphan_files": Counter,
         /// Digests that were built or joined.
         pub(crate) digests: Counter,
+        /// Digests of merged blocks that were made from those of their inputs.
+        pub digests_derived as "derived_digests": Counter,
         /// Bytes of digests that were built or joined.
         pub(crate) digest_bytes: Counter,
         /// Deleted files of digests.

@@ -196,7 +196,7 @@ pub(crate) fn end_of(block: &BlockMeta) -> UnixNanos {
 }
 
 /// The end of a day `yyyy-mm-dd`.
-fn day_end(date: &str) -> Option<UnixNanos> {
+pub(crate) fn day_end(date: &str) -> Option<UnixNanos> {
     let tomorrow = date.parse::<jiff::civil::Date>().ok()?.tomorrow().ok()?;
     let timestamp = tomorrow.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?.timestamp();
     Some(UnixNanos::from_secs(u64::try_from(timestamp.as_second()).ok()?))

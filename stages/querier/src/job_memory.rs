@@ -42,7 +42,15 @@ pub(crate) struct ScanPermit {
 
 /// Waits for memory to read about `bytes`. The permit is resized to the actual size after the read.
 pub(crate) async fn reserve_read(governor: &Arc<Governor>, bytes: usize) -> Result<Permit, MemoryExhausted> {
-    let bytes = bytes.min(governor.most(Part::Decode) / READ_ONE_IN).max(READ_BYTES_MIN);
+    reserve_small_read(governor, bytes.max(READ_BYTES_MIN)).await
+}
+
+/// As [`reserve_read`] without a minimum, for reads that decode no columns.
+pub(crate) async fn reserve_small_read(
+    governor: &Arc<Governor>,
+    bytes: usize,
+) -> Result<Permit, MemoryExhausted> {
+    let bytes = bytes.min(READ_BYTES_MIN.max(governor.most(Part::Decode) / READ_ONE_IN));
     governor.reserve_waiting(Part::Decode, bytes, READ_WAIT_MAX).await
 }
 

@@ -8,6 +8,7 @@ mod column_decoder;
 mod column_filter;
 mod condition;
 mod elements;
+mod encoded;
 mod group;
 mod loaded_row_group;
 mod page_bounds;
@@ -307,22 +308,32 @@ impl BlockScan {
                 Some(rows) => checked(rows, group.index.rows())?,
             };
             let columns = projection::needed_columns(&group, projection, &rows).await?;
-            let Unneeded { leaves, large } = elements::unneeded(&group, projection).await?;
-            let left_out = [leaves.as_slice(), &large].concat();
-            let keys = projection.element_keys.as_ref();
-            let mut batch = self.read(&group, &columns, &rows, left_out, keys).await?;
-            if !large.is_empty() && keys.is_some_and(|keys| lacks_large(&batch, keys)) {
-                drop(batch);
-                batch = self.read(&group, &columns, &rows, leaves, keys).await?;
-            }
-            let folded =
-                |scope: &AttributeScope| batch.column_by_name(scope.overflow()).is_some_and(any_folded);
-            if !AttributeScope::ALL.iter().any(folded) {
-                return Ok(batch);
-            }
-            let projection = projection.clone();
-            blocking(&self.block.source(), ANY_SIZE, move || Ok(unfolded(&batch, &projection)?)).await
+            self.batch(&group, projection, &columns, &rows).await
         })
+    }
+
+    /// Reads some of the columns that the projection needs.
+    async fn batch(
+        &self,
+        group: &Arc<Group>,
+        projection: &Projection,
+        columns: &[usize],
+        rows: &[Range<usize>],
+    ) -> Result<RecordBatch, BlockError> {
+        let Unneeded { leaves, large } = elements::unneeded(group, projection).await?;
+        let left_out = [leaves.as_slice(), &large].concat();
+        let keys = projection.element_keys.as_ref();
+        let mut batch = self.read(group, columns, rows, left_out, keys).await?;
+        if !large.is_empty() && keys.is_some_and(|keys| lacks_large(&batch, keys)) {
+            drop(batch);
+            batch = self.read(group, columns, rows, leaves, keys).await?;
+        }
+        let folded = |scope: &AttributeScope| batch.column_by_name(scope.overflow()).is_some_and(any_folded);
+        if !AttributeScope::ALL.iter().any(folded) {
+            return Ok(batch);
+        }
+        let projection = projection.clone();
+        blocking(&self.block.source(), ANY_SIZE, move || Ok(unfolded(&batch, &projection)?)).await
     }
 
     /// Reads all columns that have a value, for these rows of the row group.

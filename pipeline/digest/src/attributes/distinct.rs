@@ -6,7 +6,8 @@ use std::hash::Hash;
 use std::sync::Arc;
 
 use arrow::array::{Array, AsArray, RecordBatch};
-use arrow::datatypes::{Int64Type, TimestampNanosecondType};
+use arrow::datatypes::{Float64Type, Int64Type, TimestampNanosecondType};
+use vivace_block::EncodedColumn;
 use vivace_model::scan::UNNAMED_MAX;
 use vivace_model::schema::{self, AttributeScope};
 use vivace_traceql::ast::{Attribute, Target};
@@ -14,6 +15,7 @@ use vivace_traceql::{ColumnVector, EvalError, Spans, Value};
 
 use super::keys::INTRINSICS;
 use super::seen::Seen;
+use crate::RowGroup;
 
 pub(super) type FastMap<K, V> = hashbrown::HashMap<K, V, ahash::RandomState>;
 type TargetOfKey = fn(Arc<str>) -> Target;
@@ -67,7 +69,9 @@ impl<'a> Scalar<'a> {
 }
 
 /// None if the batch may lack some attributes: a reader lists only so many of those that are folded.
-pub(super) fn attributes(batch: &RecordBatch) -> Result<Option<Attributes<'_>>, EvalError> {
+pub(super) fn attributes(
+    RowGroup { batch, encoded, .. }: &RowGroup,
+) -> Result<Option<Attributes<'_>>, EvalError> {
     let shared = [schema::RESOURCE_ATTRIBUTES, schema::INSTRUMENTATION_ATTRIBUTES].into_iter();
     let mut shared = shared.filter_map(|name| batch.column_by_name(name)?.as_list_opt::<i32>());
     if shared.any(|lists| lists.offsets().lengths().any(|items| items >= UNNAMED_MAX)) {
@@ -82,6 +86,11 @@ pub(super) fn attributes(batch: &RecordBatch) -> Result<Option<Attributes<'_>>, 
     }
     for (target, vector) in vectors {
         all.entry(target.with_common_name()).or_default().add_vector(vector, &times)?;
+    }
+    for (field, column) in encoded {
+        let Some((scope, key)) = AttributeScope::parse_column(field.name()) else { continue };
+        let target = Target::Scoped(scope, key.into()).with_common_name();
+        all.entry(target).or_default().add_encoded(column, &times)?;
     }
     let values_max = times.len().max(1024) * VALUES_PER_ROW_MAX;
     for (list, target) in LISTS {
@@ -119,11 +128,9 @@ impl<'a> Distinct<'a> {
     fn add_vector(&mut self, vector: ColumnVector<'a>, times: &[Seen]) -> Result<(), EvalError> {
         match vector {
             ColumnVector::Text(array) => {
-                let (texts, keys) = (array.values().as_string::<i32>(), array.keys().values());
-                let mut seen = vec![Seen::NEVER; texts.len()];
+                let (mut seen, keys) = (vec![Seen::NEVER; array.values().len()], array.keys().values());
                 self.each_valid(array, |row| seen[keys[row] as usize].add(times[row]));
-                let used = texts.iter().zip(seen).filter(|(_, seen)| *seen != Seen::NEVER);
-                self.values.extend(used.filter_map(|(text, seen)| Some((Scalar::Text(text?.into()), seen))));
+                self.add_dictionary(array.values(), seen)?;
             }
             ColumnVector::Int(array) => self.add_plain(array, times, |row| array.value(row), Scalar::Int),
             ColumnVector::Bool(array) => self.add_plain(array, times, |row| array.value(row), Scalar::Bool),
@@ -139,6 +146,41 @@ impl<'a> Distinct<'a> {
                 self.values.extend(seen);
             }
             _ => return Err(EvalError::Batch("an attribute has the type of an intrinsic".into())),
+        }
+        Ok(())
+    }
+
+    fn add_encoded(&mut self, column: &'a EncodedColumn, times: &[Seen]) -> Result<(), EvalError> {
+        let (mut seen, numbers) = (vec![Seen::NEVER; column.values().len()], column.numbers());
+        match column.nulls() {
+            Some(nulls) => {
+                for (number, row) in numbers.iter().zip(nulls.valid_indices()) {
+                    seen[*number as usize].add(times[row]);
+                }
+            }
+            None => {
+                for (number, time) in numbers.iter().zip(times) {
+                    seen[*number as usize].add(*time);
+                }
+            }
+        }
+        self.occurrences += numbers.len() as u64;
+        self.add_dictionary(column.values(), seen)
+    }
+
+    /// Adds those values of a dictionary that were seen.
+    fn add_dictionary(&mut self, values: &'a dyn Array, seen: Vec<Seen>) -> Result<(), EvalError> {
+        self.values.reserve(seen.len());
+        let used =
+            seen.into_iter().enumerate().filter(|(at, seen)| *seen != Seen::NEVER && values.is_valid(*at));
+        if let Some(texts) = values.as_string_opt::<i32>() {
+            self.values.extend(used.map(|(at, seen)| (Scalar::Text(texts.value(at).into()), seen)));
+        } else if let Some(ints) = values.as_primitive_opt::<Int64Type>() {
+            self.values.extend(used.map(|(at, seen)| (Scalar::Int(ints.value(at)), seen)));
+        } else if let Some(floats) = values.as_primitive_opt::<Float64Type>() {
+            self.values.extend(used.map(|(at, seen)| (Scalar::Float(floats.value(at).to_bits()), seen)));
+        } else {
+            return Err(EvalError::Batch(format!("an attribute has a dictionary of {}", values.data_type())));
         }
         Ok(())
     }

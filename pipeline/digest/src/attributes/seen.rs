@@ -20,7 +20,10 @@ impl Seen {
 
     #[inline]
     pub(super) fn add(&mut self, other: Self) {
-        (self.first, self.last) = (self.first.min(other.first), self.last.max(other.last));
+        // Few rows change it. Without the test, each would wait for the store of the row before.
+        if other.first < self.first || other.last > self.last {
+            (self.first, self.last) = (self.first.min(other.first), self.last.max(other.last));
+        }
     }
 
     /// Whether any of the spans ran during the range. None if only their rows tell: some ran before it, and some after.

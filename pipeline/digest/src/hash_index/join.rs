@@ -1,7 +1,7 @@
 //! Merges hash indexes into one.
 //! Guarantee: it holds a few pages of each input, the locations of one key, and 16 bytes for each page of the result.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -9,27 +9,48 @@ use bytes::Bytes;
 use super::lookup::{MALFORMED, PAGES_AT_ONCE, read_header, read_pages};
 use super::page::{Coding, Entry, Location};
 use super::write::PageWriter;
-use crate::{DigestError, DigestWriter, JoinInput, SectionReader};
+use crate::{DigestError, DigestWriter, SectionReader};
+
+/// A section that is joined with others.
+#[derive(Debug)]
+pub(crate) struct JoinInput {
+    pub(crate) section: SectionReader,
+    pub(crate) relocation: Relocation,
+}
+
+/// Where the row groups of an input are in the joined digest.
+#[derive(Clone, Debug)]
+pub(crate) enum Relocation {
+    /// Its blocks get these positions.
+    Blocks(Range<u32>),
+    /// These row groups get new numbers in the only block. The others are left out.
+    RowGroups(BTreeMap<Location, u32>),
+}
 
 /// Appends the joined index's pages as the only parts of the current section, and returns its header. In the header
 /// of each input's section, that of its index begins at `header_start`.
 ///
 /// # Errors
 /// If an input is missing or damaged, or the store fails.
-pub async fn join(
+pub(crate) async fn join(
     inputs: &[JoinInput],
     header_start: usize,
     writer: &mut DigestWriter,
 ) -> Result<Vec<u8>, DigestError> {
     let (mut cursors, mut keys, mut greatest) = (Vec::new(), 0_u64, Location::default());
-    for JoinInput { section, positions } in inputs {
+    for JoinInput { section, relocation } in inputs {
         let header = read_header(section, section.header().get(header_start..).unwrap_or_default())?;
         keys = keys.saturating_add(header.keys);
-        greatest.block = positions.iter().flatten().copied().fold(greatest.block, u32::max);
-        greatest.row_group |= (1 << header.coding().row_group_bits) - 1;
+        match relocation {
+            Relocation::Blocks(positions) => {
+                greatest.block = greatest.block.max(positions.end.saturating_sub(1));
+                greatest.row_group |= (1 << header.coding().row_group_bits) - 1;
+            }
+            Relocation::RowGroups(numbers) => greatest.row_group |= numbers.values().max().unwrap_or(&0),
+        }
         cursors.push(Cursor {
             section: section.clone(),
-            positions: positions.clone(),
+            relocation: relocation.clone(),
             coding: header.coding(),
             unread: 0..header.pages,
             pages: VecDeque::new(),
@@ -72,11 +93,11 @@ fn merge(cursors: &mut [Cursor], pages: &mut PageWriter) -> Result<(), DigestErr
 /// The progress in one input: pages are read, then decoded, then written.
 struct Cursor {
     section: SectionReader,
-    positions: Vec<Option<u32>>,
+    relocation: Relocation,
     coding: Coding,
     unread: Range<u32>,
     pages: VecDeque<Bytes>,
-    /// With the new positions of their blocks.
+    /// With their new locations.
     entries: VecDeque<Entry>,
     /// The last key that was decoded.
     last_key: u64,
@@ -98,12 +119,20 @@ impl Cursor {
     fn decode(&mut self, page: &[u8]) -> Result<(), DigestError> {
         let mut is_valid = true;
         let decoded = self.coding.decode(page, |Entry { key, location }| {
-            let position = self.positions.get(location.block as usize);
-            is_valid &= self.last_key <= key && position.is_some();
+            is_valid &= self.last_key <= key;
             self.last_key = key;
-            if let Some(&Some(block)) = position {
-                self.entries.push_back(Entry { key, location: Location { block, ..location } });
-            }
+            let location = match &self.relocation {
+                Relocation::Blocks(positions) => {
+                    let block = positions.start + location.block;
+                    is_valid &= block < positions.end;
+                    Location { block, ..location }
+                }
+                Relocation::RowGroups(numbers) => {
+                    let Some(&row_group) = numbers.get(&location) else { return };
+                    Location { block: 0, row_group }
+                }
+            };
+            self.entries.push_back(Entry { key, location });
         });
         decoded.filter(|()| is_valid).ok_or_else(|| self.section.damaged(MALFORMED))
     }

@@ -13,6 +13,18 @@ pub(super) const PAGES_AT_ONCE: usize = 512;
 pub(super) const MALFORMED: &str = "its hash index is malformed";
 const STORED_PAGE_BYTES: u64 = (PAGE_BYTES + CHECKSUM_BYTES) as u64;
 
+/// About the memory that [`find`] takes for this many hashes.
+#[must_use]
+pub fn find_bytes(section: &SectionReader, hashes: usize) -> usize {
+    /// The pages that may have a hash, in the largest index.
+    const WINDOW_BYTES: u64 = 24 * STORED_PAGE_BYTES;
+    /// A response also has the bytes between pages that are this near.
+    const GAP_BYTES: u64 = 128 << 10;
+    let hashes = hashes.min(PAGES_AT_ONCE) as u64;
+    let pages = (hashes * WINDOW_BYTES).min(PAGES_AT_ONCE as u64 * STORED_PAGE_BYTES).min(section.bytes());
+    (pages + section.bytes().min(pages + hashes.saturating_sub(1) * GAP_BYTES)) as usize
+}
+
 /// The locations of each hash, ascending.
 ///
 /// # Errors

@@ -9,7 +9,7 @@ use super::page::{Coding, KEY_BITS, key_of};
 use super::{IndexBuilder, Location, find};
 use crate::SectionKind::TraceIds;
 use crate::testing::section;
-use crate::{JoinInput, SectionReader};
+use crate::{JoinInput, Relocation, SectionReader};
 
 /// A hash, a block and a row group.
 type Row = (u64, u32, u32);
@@ -54,17 +54,19 @@ async fn the_smallest_indexes_are_read_and_joined() {
     for rows in [&[][..], &[(0, 0, 0)], &[(u64::MAX, 0, 9), (0, 0, (1 << 24) - 1), (u64::MAX, 0, 9)]] {
         let section = built(rows).await;
         assert_has(&section, rows).await;
-        assert_has(&joined(&[JoinInput { section, positions: vec![Some(0)] }]).await, rows).await;
+        assert_has(&joined(&[JoinInput { section, relocation: Relocation::Blocks(0..1) }]).await, rows).await;
     }
 }
 
 #[tokio::test]
 async fn an_entry_takes_few_bytes_and_a_lookup_one_small_request() {
     let rows: Vec<Row> = (0..140_000).map(|number| (hash(number), 0, number % 120)).collect();
-    let index = joined(&[JoinInput { section: built(&rows).await, positions: vec![Some(0)] }]).await;
+    let index =
+        joined(&[JoinInput { section: built(&rows).await, relocation: Relocation::Blocks(0..1) }]).await;
     assert!(index.bytes() < 140_000 * 44 / 10, "{}", index.bytes());
     find(&index, index.header(), &[hash(7)]).await.unwrap();
     assert_eq!(index.stats().costs.store_requests, 1);
+    assert!((index.stats().bytes as usize..64 << 10).contains(&super::find_bytes(&index, 1)));
     assert!(index.stats().bytes < 6000, "{}", index.stats().bytes);
     assert_has(&index, &rows).await;
 }
@@ -75,11 +77,12 @@ async fn a_join_renumbers_and_drops_blocks_although_a_hash_fills_many_pages() {
     rows.extend((0..9000).map(|number| (hash(5), number % 3, number * 100)));
     let section = built(&rows).await;
     assert_has(&section, &rows).await;
-    let copy = |at| JoinInput { section: section.clone(), positions: vec![Some(20 - at), None, Some(at)] };
-    let inputs: Vec<_> = (0..6).map(copy).collect();
-    let moved = inputs.iter().flat_map(|input| {
-        rows.iter().filter_map(|&(hash, block, group)| Some((hash, input.positions[block as usize]?, group)))
-    });
+    let input = |relocation| JoinInput { section: section.clone(), relocation };
+    let mut inputs = Vec::from([20, 1, 9, 4].map(|at| input(Relocation::Blocks(at..at + 3))));
+    inputs.push(input(Relocation::RowGroups([(Location { block: 1, row_group: 100 }, 1 << 22)].into())));
+    let shifted = |at| rows.iter().map(move |&(hash, block, group)| (hash, at + block, group));
+    let copied = rows.iter().filter(|row| (row.1, row.2) == (1, 100)).map(|row| (row.0, 0, 1 << 22));
+    let moved = [20, 1, 9, 4].into_iter().flat_map(shifted).chain(copied);
     assert_has(&joined(&inputs).await, &moved.collect::<Vec<_>>()).await;
 }
 

@@ -29,18 +29,6 @@ impl IndexBuilder {
         self.entries.extend(hashes.into_iter().map(|hash| hash & !SLOT_MASK | slot));
     }
 
-    /// The number of hashes that were added.
-    #[must_use]
-    pub const fn len(&self) -> usize {
-        self.entries.len()
-    }
-
-    /// Whether no hash was added.
-    #[must_use]
-    pub const fn is_empty(&self) -> bool {
-        self.entries.is_empty()
-    }
-
     /// Appends the pages as the only parts of the current section, and returns the header. CPU-bound.
     #[must_use]
     pub fn finish(self, writer: &mut DigestWriter) -> Vec<u8> {

@@ -20,9 +20,6 @@ pub static DIMENSIONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
     [resource, intrinsics.map(Attribute::from)].concat()
 });
 
-/// The position of `nestedSetParent` in a tuple.
-pub(super) const ROOT: usize = 6;
-
 pub(super) const SERVICE_HOURS: Shape = Shape { dimensions: 7, period: HOUR, durations: true };
 pub(super) const SERVICE_MINUTES: Shape = Shape { period: MINUTE, ..SERVICE_HOURS };
 pub(super) const OPERATION_HOURS: Shape = Shape { dimensions: 8, ..SERVICE_HOURS };

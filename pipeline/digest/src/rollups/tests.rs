@@ -13,7 +13,7 @@ use super::directory::{Directory, HOURS_MAX, PageRef};
 use super::layers::LAYERS;
 use super::{RollupsBuilder, join};
 use crate::testing::section;
-use crate::{JoinInput, RowGroup, SectionBuilder, SectionKind, SectionReader};
+use crate::{JoinInput, Relocation, RowGroup, SectionBuilder, SectionKind, SectionReader};
 
 /// The rollups of spans that start `step` apart, and have this many names.
 async fn built(spans: Range<u64>, step: u64, names: u64) -> SectionReader {
@@ -27,12 +27,13 @@ async fn built(spans: Range<u64>, step: u64, names: u64) -> SectionReader {
     ];
     let (batch, mut builder) =
         (RecordBatch::try_from_iter(columns).unwrap(), Box::new(RollupsBuilder::new()));
-    builder.add(&RowGroup { block: 0, number: 0, batch, runs: Arc::new(TraceRuns::default()) }).unwrap();
+    let runs = Arc::new(TraceRuns::default());
+    builder.add(&RowGroup { block: 0, number: 0, batch, encoded: Vec::new(), runs }).unwrap();
     section(SectionKind::Rollups, async |writer| builder.finish(writer)).await.unwrap()
 }
 
 async fn joined(sections: [SectionReader; 2]) -> SectionReader {
-    let inputs = sections.map(|section| JoinInput { section, positions: Vec::new() });
+    let inputs = sections.map(|section| JoinInput { section, relocation: Relocation::Blocks(0..0) });
     section(SectionKind::Rollups, async |writer| join(&inputs, writer).await).await.unwrap()
 }
 

@@ -1,11 +1,11 @@
 //! Runs a build, a join or a count of calls.
-//! Owns: its memory, and reusing the rollups of a merge's inputs. Does not own: saving the catalog.
+//! Owns: its memory, and reusing the digests of a merge's inputs. Does not own: saving the catalog.
 
 use std::sync::Arc;
 
 use tracing::debug;
 use vivace_digest::{
-    Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SameRows, SectionKind, build, calls, join,
+    Catalog, DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, build, calls, derive, join,
 };
 use vivace_ledger::BlockMeta;
 use vivace_memory::Part;
@@ -32,20 +32,31 @@ pub(super) async fn run(
     job: &DigestJob,
     stale: &[Arc<DigestMeta>],
 ) -> Result<DigestMeta, DigestError> {
-    let bytes = ByteSize(memory_bytes(job, shared.block.row_group_rows_max as u64)).as_usize();
+    let inputs = match job {
+        DigestJob::Build(blocks) if blocks.len() == 1 => shared.merge_inputs.take(blocks[0].id, stale),
+        _ => None,
+    };
+    let inputs = inputs.filter(|inputs| inputs.len() <= JOIN_INPUTS_MAX);
+    let bytes = memory_bytes(job, shared.block.row_group_rows_max as u64);
+    let joined = join_bytes(inputs.iter().flatten().filter_map(|input| input.digest.as_ref()));
+    let bytes = ByteSize(bytes.max(joined)).as_usize();
     let _memory = shared.dependencies.memory.reserve_patiently(Part::Decode, bytes, "a digest").await;
     let id = || DigestId::new(shared.dependencies.clock.now(), shared.random().bytes());
-    let blocks = match job {
+    let (blocks, kinds) = match job {
         DigestJob::Join(digests) => return join(folder, &shared.reader, id(), digests).await,
-        DigestJob::Build(blocks) => blocks,
+        DigestJob::Build(blocks) => (blocks, &SectionKind::OF_BLOCKS[..]),
+        DigestJob::Index(blocks) => (blocks, &SectionKind::INDEXES[..]),
     };
-    if let Some(same_rows) = same_rows(shared, blocks, stale) {
-        match build(folder, &shared.reader, id(), blocks, Some(&same_rows)).await {
-            Ok(digest) => return Ok(digest),
-            Err(error) => debug!(error = causes(&error), "failed to reuse rollups, computing them again"),
+    if let Some(inputs) = inputs {
+        match derive(folder, &shared.reader, id(), &blocks[0], &inputs).await {
+            Ok(digest) => {
+                shared.metrics().digests_derived.inc();
+                return Ok(digest);
+            }
+            Err(error) => debug!(error = causes(&error), "failed to reuse digests, reading all rows"),
         }
     }
-    build(folder, &shared.reader, id(), blocks, None).await
+    build(folder, &shared.reader, id(), blocks, kinds).await
 }
 
 /// Counts the calls of the next few hours, and changes the catalog. Returns false if none are due.
@@ -64,23 +75,14 @@ pub(super) async fn count_calls(
     Ok(true)
 }
 
-/// The inputs of the merge that made the block, if most of them have rollups.
-fn same_rows(shared: &Shared, blocks: &[Arc<BlockMeta>], stale: &[Arc<DigestMeta>]) -> Option<SameRows> {
-    let [block] = blocks else { return None };
-    let mut same = SameRows::default();
-    for input in shared.merge_inputs.take(block.id)? {
-        match stale.iter().find(|digest| digest.blocks == [input.id] && digest.has(SectionKind::Rollups)) {
-            Some(digest) => same.digests.push(Arc::clone(digest)),
-            None => same.blocks.push(input),
-        }
-    }
-    (same.blocks.len().max(1)..JOIN_INPUTS_MAX).contains(&same.digests.len()).then_some(same)
+fn join_bytes<'a>(digests: impl Iterator<Item = &'a Arc<DigestMeta>>) -> u64 {
+    JOIN_BYTES.min(digests.map(|it| it.bytes * SMALL_TIMES).sum())
 }
 
 fn memory_bytes(job: &DigestJob, group_rows: u64) -> u64 {
     match job {
-        DigestJob::Join(digests) => JOIN_BYTES.min(digests.iter().map(|it| it.bytes * SMALL_TIMES).sum()),
-        DigestJob::Build(blocks) => {
+        DigestJob::Join(digests) => join_bytes(digests.iter()),
+        DigestJob::Build(blocks) | DigestJob::Index(blocks) => {
             let groups = blocks.iter().map(|it| it.bytes.div_ceil(it.rows.max(1)) * it.rows.min(group_rows));
             groups.max().unwrap_or(0) * DECODED_TIMES as u64
                 + BUILD_BYTES.min(blocks.iter().map(|it| it.bytes * SMALL_TIMES).sum())

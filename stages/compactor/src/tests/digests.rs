@@ -7,7 +7,8 @@ use std::time::Duration;
 use futures::StreamExt;
 use object_store::ObjectStoreExt;
 use tokio::time::sleep;
-use vivace_digest::{DigestFolder, DigestId, DigestMeta, SectionKind};
+use vivace_block::BlockReader;
+use vivace_digest::{DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader, build, trace_ids};
 use vivace_ledger::EntryBody;
 use vivace_model::{ByteSize, Partition};
 use vivace_storage::Faults;
@@ -44,7 +45,12 @@ impl Fixture {
         covered.sort_unstable();
         assert_eq!(covered, Vec::from_iter(self.state().await.live().ids().collect::<BTreeSet<_>>()));
         for digest in &digests {
-            assert!(SectionKind::OF_BLOCKS.iter().all(|kind| digest.has(*kind)));
+            let kinds = SectionKind::OF_BLOCKS.into_iter().filter(|kind| digest.has(*kind));
+            let are_tiny = self.config.block_bytes_max >= ByteSize::mib(64);
+            assert_eq!(
+                Vec::from_iter(kinds),
+                if are_tiny { &SectionKind::INDEXES[..] } else { &SectionKind::OF_BLOCKS }
+            );
             self.folder().verify(digest).await.unwrap();
         }
         digests.len()
@@ -83,7 +89,7 @@ fn a_day_has_few_digests_and_ends_with_one() {
 }
 
 #[test]
-fn small_blocks_get_a_digest_with_their_second_merge() {
+fn tiny_blocks_get_only_indexes_with_their_second_merge() {
     paused(async {
         let mut fixture = Fixture::new(2).await;
         fixture.start("a");
@@ -93,6 +99,48 @@ fn small_blocks_get_a_digest_with_their_second_merge() {
         assert_eq!(fixture.complete_digests().await, 1);
         fixture.ingest_slowly(18, MINUTE).await;
         assert_eq!((fixture.complete_digests().await, fixture.metrics.digests.get()), (1, 3));
+    });
+}
+
+#[test]
+fn the_digest_of_a_merged_block_is_derived_from_those_of_its_inputs() {
+    paused(async {
+        let mut fixture = Fixture::new(8).await;
+        (fixture.block.slice_rows, fixture.config.block_bytes_max) = (4, ByteSize::mib(2));
+        fixture.start("a");
+        for block in 0..9 {
+            // Neighbours share a trace, so their ends are rewritten.
+            let span =
+                |number: u8| (1 + block * 16 + number, fixture.now().0 + u64::from(number) * 10_000_000_000);
+            fixture.ingest_spans(&Vec::from_iter((0..=16).map(span))).await;
+            fixture.notify().await;
+            sleep(3 * MINUTE).await;
+        }
+        assert_eq!((fixture.complete_digests().await, fixture.metrics.digests_derived.get()), (1, 1));
+        let blocks: Vec<_> = fixture.state().await.blocks(&fixture.tenant, None).collect();
+        let reader =
+            BlockReader::new(Arc::clone(fixture.store.inner()), Default::default(), Default::default());
+        let (folder, kind) = (fixture.folder(), SectionKind::TraceIds);
+        let built = Box::pin(build(&folder, &reader, blocks[0].id, &blocks, &[kind])).await.unwrap();
+        let open = |digest: &DigestMeta| {
+            SectionReader::open(&reader, &folder.section(digest, kind).unwrap(), kind).unwrap()
+        };
+        let (built, derived) = (open(&built), open(&fixture.digests().await[0]));
+        for id in (1..=145).map(|trace| [[trace; 16]]) {
+            let expected = trace_ids::find(&built, &id).await.unwrap();
+            assert_eq!(trace_ids::find(&derived, &id).await.unwrap(), [expected[0]]);
+        }
+    });
+}
+
+#[test]
+fn a_day_shares_a_digest_until_retention_reaches_it() {
+    paused(async {
+        let mut fixture = Fixture::with_final_blocks(9, 3).await;
+        fixture.retention.keep = 12 * HOUR;
+        fixture.start("a");
+        sleep(2 * HOUR).await;
+        assert_eq!(fixture.complete_digests().await, 1);
     });
 }
 

@@ -62,24 +62,30 @@ impl SearchJobRunner {
         let (request, tenants) = request(of_subset.or(job.search), job.joint)?;
         let (within, bytes) = (budget.clone(), ScanPlan::planning_bytes(&request));
         let plan = move || Ok((ScanPlan::with_budget(&request, &within)?, request));
-        let planned = compute_over(budget, bytes, plan).await?;
-        let (plan, request) = (Arc::new(planned.0), planned.1);
+        let (plan, request) = compute_over(budget, bytes, plan).await?;
         let any_time = job.read_start == 0 && job.read_end == 0;
         let near = (!any_time).then_some(UnixNanos(job.read_start)..UnixNanos(job.read_end));
         let search = Search {
             blocks: &self.blocks,
             config: &self.config,
             reads: &self.reads,
-            plan,
+            plan: Arc::new(plan),
             near,
             sample: request.sample_rate(),
             window: job.window.map(|window| UnixNanos(window.first)..=UnixNanos(window.last)),
             subset: job.subset.map(Subset::try_from).transpose()?,
             may_split: job.may_split && job.rare.is_none(),
-            rare: job.rare.map(|rare| RareTraces::new(rare, &mut job.blocks, &self.blocks, &self.config)),
+            rare: job
+                .rare
+                .map(|rare| RareTraces::new(rare, &mut job.blocks, &self.blocks, &self.memory, &self.config)),
             subjobs: Default::default(),
             out_of_range: job.out_of_range.map(|out_of_range| {
-                OutOfRangeBlocks::new(out_of_range, &self.blocks, self.config.blocks_concurrent_max)
+                OutOfRangeBlocks::new(
+                    out_of_range,
+                    &self.blocks,
+                    &self.memory,
+                    self.config.blocks_concurrent_max,
+                )
             }),
             memory: JobMemory::new(&self.memory),
         };

@@ -85,8 +85,8 @@ impl TraceJobRunner {
         trace_id: &TraceId,
         mut answer: TraceAnswer,
     ) -> Result<TraceAnswer, JobError> {
-        let indexes = TraceIndexes::new(&self.blocks, indexes, |number| blocks.get(number));
-        let indexed = &indexes.row_groups(&blocks, &[*trace_id.as_bytes()]).await;
+        let indexes = TraceIndexes::new(&self.blocks, &self.memory, indexes, |number| blocks.get(number));
+        let indexed = &indexes.row_groups(&blocks, &[*trace_id.as_bytes()]).await?;
         indexes.count(&mut answer.metrics.bytes_read, &mut answer.metrics.costs);
         let skipped = blocks.extract_if(.., |it| indexed.get(&it.path).is_some_and(Vec::is_empty)).count();
         answer.metrics.blocks_inspected += skipped as u64;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use vivace_block::BlockReader;
+use vivace_memory::Governor;
 use vivace_model::UnixNanos;
 use vivace_model::reach::ReachRule;
 use vivace_model::scan::TimeRange;
@@ -36,6 +37,7 @@ impl OutOfRangeBlocks {
     pub(crate) fn new(
         out_of_range: internal::OutOfRangeBlocks,
         reader: &Arc<BlockReader>,
+        memory: &Arc<Governor>,
         concurrent: usize,
     ) -> Self {
         let rule = ReachRule {
@@ -44,7 +46,7 @@ impl OutOfRangeBlocks {
             arriving_since: UnixNanos(out_of_range.arriving_since),
         };
         let block = |number: usize| out_of_range.blocks.get(number)?.block.as_ref();
-        let indexes = TraceIndexes::new(reader, out_of_range.indexes, block);
+        let indexes = TraceIndexes::new(reader, memory, out_of_range.indexes, block);
         let (filters, reader) = (TraceFilters::new(Arc::clone(reader)), Arc::clone(reader));
         Self {
             rule,
@@ -69,7 +71,7 @@ impl OutOfRangeBlocks {
         range: Option<TimeRange>,
     ) -> Result<Vec<ScanUnit>, JobError> {
         let mut blocks: Vec<BlockRef> = self.within(range).collect();
-        let indexed = self.indexes.row_groups(&blocks, ids).await;
+        let indexed = self.indexes.row_groups(&blocks, ids).await?;
         // Blocks that need no read must not take the places of those that are read concurrently.
         blocks.retain(|block| !indexed.get(&block.path).is_some_and(Vec::is_empty));
         let opened = stream::iter(blocks).map(|block| self.open(block, ids, &indexed));

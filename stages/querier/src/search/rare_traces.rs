@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use vivace_block::BlockReader;
+use vivace_memory::Governor;
 use vivace_proto::internal::{self, ScanBlock, SearchJobMetrics};
 
 use super::evaluation::Evaluation;
@@ -33,12 +34,14 @@ impl RareTraces {
         rare: internal::RareTraces,
         blocks: &mut Vec<ScanBlock>,
         reader: &Arc<BlockReader>,
+        memory: &Arc<Governor>,
         config: &Config,
     ) -> Self {
         Self {
             by_trace: OutOfRangeBlocks::new(
                 rare.blocks.unwrap_or_default(),
                 reader,
+                memory,
                 config.blocks_concurrent_max,
             ),
             all: std::mem::replace(blocks, rare.matching),

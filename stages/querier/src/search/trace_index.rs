@@ -5,13 +5,15 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use futures::{StreamExt, stream};
+use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::BlockReader;
-use vivace_digest::{SectionKind, SectionReader, trace_ids};
+use vivace_digest::{SectionKind, SectionReader, hash_index, trace_ids};
+use vivace_memory::{Governor, MemoryExhausted};
 use vivace_proto::internal::{BlockRef, JobCosts, TraceIdIndex};
 
 use super::trace_filters::path_of;
 use crate::costs;
+use crate::job_memory::reserve_small_read;
 
 /// Indexes that a job reads at the same time.
 const INDEXES_AT_ONCE: usize = 32;
@@ -30,6 +32,7 @@ pub(crate) type IndexedRowGroups = HashMap<String, Vec<usize>>;
 #[derive(Debug)]
 pub(crate) struct TraceIndexes {
     reader: Arc<BlockReader>,
+    memory: Arc<Governor>,
     sections: Vec<SectionReader>,
     /// By the path of a block: the number of its section, and its position there.
     places: HashMap<String, (usize, u32)>,
@@ -39,6 +42,7 @@ impl TraceIndexes {
     /// `block` returns a block of the list that the indexes refer to.
     pub(crate) fn new<'a>(
         reader: &Arc<BlockReader>,
+        memory: &Arc<Governor>,
         indexes: Vec<TraceIdIndex>,
         block: impl Fn(usize) -> Option<&'a BlockRef>,
     ) -> Self {
@@ -52,11 +56,15 @@ impl TraceIndexes {
             }
             sections.push(section);
         }
-        Self { reader: Arc::clone(reader), sections, places }
+        Self { reader: Arc::clone(reader), memory: Arc::clone(memory), sections, places }
     }
 
     /// Looks the traces up in the indexes of these blocks.
-    pub(crate) async fn row_groups(&self, blocks: &[BlockRef], ids: &[[u8; 16]]) -> IndexedRowGroups {
+    pub(crate) async fn row_groups(
+        &self,
+        blocks: &[BlockRef],
+        ids: &[[u8; 16]],
+    ) -> Result<IndexedRowGroups, MemoryExhausted> {
         let mut covered = vec![Vec::new(); self.sections.len()];
         for block in blocks {
             if let Some(&(section, position)) = self.places.get(&block.path) {
@@ -65,7 +73,7 @@ impl TraceIndexes {
         }
         let sections = self.sections.iter().zip(&covered);
         let lookups: Vec<_> = sections.map(|(section, blocks)| self.look_up(section, blocks, ids)).collect();
-        stream::iter(lookups).buffer_unordered(INDEXES_AT_ONCE).boxed().concat().await
+        stream::iter(lookups).buffer_unordered(INDEXES_AT_ONCE).boxed().try_concat().await
     }
 
     /// Adds what was read to the metrics of a job.
@@ -81,18 +89,19 @@ impl TraceIndexes {
         section: &SectionReader,
         blocks: &[(u32, &BlockRef)],
         ids: &[[u8; 16]],
-    ) -> IndexedRowGroups {
+    ) -> Result<IndexedRowGroups, MemoryExhausted> {
         let count = ids.len() as u64;
         if self.filters_cost(blocks, count).await < count.min(section.bytes().div_ceil(REQUEST_BYTES)) {
-            return IndexedRowGroups::new();
+            return Ok(IndexedRowGroups::new());
         }
+        let _pages = reserve_small_read(&self.memory, hash_index::find_bytes(section, ids.len())).await?;
         let found = trace_ids::find(section, ids).await.inspect_err(|error| section.report_fallback(error));
-        let Ok(found) = found else { return IndexedRowGroups::new() };
+        let Ok(found) = found else { return Ok(IndexedRowGroups::new()) };
         let row_groups = |position: u32| {
             let from = &found[found.partition_point(|location| location.block < position)..];
             from.iter().take_while(|it| it.block == position).map(|it| it.row_group as usize).collect()
         };
-        blocks.iter().map(|(position, block)| (block.path.clone(), row_groups(*position))).collect()
+        Ok(blocks.iter().map(|(position, block)| (block.path.clone(), row_groups(*position))).collect())
     }
 
     async fn filters_cost(&self, blocks: &[(u32, &BlockRef)], ids: u64) -> u64 {

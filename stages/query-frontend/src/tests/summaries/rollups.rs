@@ -3,7 +3,7 @@
 use futures::TryStreamExt;
 use vivace_block::BlockReader;
 use vivace_digest::testing::digest_blocks;
-use vivace_digest::{Catalog, DigestFolder, SameRows, build};
+use vivace_digest::{Catalog, DigestFolder, MergedInput, derive};
 use vivace_proto::otlp::common::ArrayValue;
 use vivace_proto::otlp::trace::Status;
 
@@ -173,9 +173,9 @@ async fn a_server_that_meets_its_client_in_a_merge_is_no_root() {
     let merged = blocks.split_off(2);
     let folder = DigestFolder::new(&fixture.store, crate::tests::fixture::SPANS, home(), &merged[0].tenant);
     let reader = BlockReader::new(Arc::clone(&fixture.store), Default::default(), Default::default());
-    let of_inputs = Box::pin(build(&folder, &reader, blocks[0].id, &blocks, None)).await.unwrap();
-    let inputs = SameRows { digests: vec![Arc::new(of_inputs)], blocks: Vec::new() };
-    let digest = Box::pin(build(&folder, &reader, merged[0].id, &merged, Some(&inputs))).await.unwrap();
+    let input = |block| MergedInput { block, digest: None, copies: Default::default() };
+    let inputs: Vec<_> = blocks.into_iter().map(input).collect();
+    let digest = Box::pin(derive(&folder, &reader, merged[0].id, &merged[0], &inputs)).await.unwrap();
     folder.save(&Catalog { digests: vec![Arc::new(digest)], ..Catalog::default() }).await.unwrap();
     fixture.refresh().await;
     caller.range = FIRST..FIRST + HOUR;
