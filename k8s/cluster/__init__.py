@@ -1,7 +1,7 @@
 """A Kubernetes for tests, on one machine and in a network of its own that has no way out. It needs root.
 
 etcd, API server, controllers, scheduler and kube-proxy are Kubernetes' own, and runc runs the containers. This package
-stands in for kubelets, network plugin, name server and registry. docs/design/kubernetes.md says how far.
+stands in for kubelets, network plugin, name server, disks and registry. docs/design/kubernetes.md says how far.
 
     with Cluster(folder, binary) as cluster:
         services.start(cluster)    # Kafka and MinIO

@@ -107,5 +107,6 @@ class Objects:
         self.pods = Watched(api, "/api/v1/pods")
         self.services = Watched(api, "/api/v1/services")
         self.endpoints = Watched(api, "/apis/discovery.k8s.io/v1/endpointslices")
+        self.claims = Watched(api, "/api/v1/persistentvolumeclaims")
         self.config_maps = Watched(api, "/api/v1/configmaps")
         self.secrets = Watched(api, "/api/v1/secrets", "type!%3Dhelm.sh/release.v1")

@@ -12,7 +12,7 @@ import yaml
 
 from cluster.api import Api, Object, is_ready
 from cluster.node import LOST
-from cluster.pod import KILL
+from cluster.pod import KILL, folder_of
 from cluster.tools import DEFINITIONS, KUBECTL, KUBERNETES, ROOT, run
 from cluster.waiting import PATIENCE, eventually
 
@@ -51,7 +51,7 @@ class Cluster(contextlib.ExitStack):
             started.callback(_enter_network, started.enter_context(open("/proc/thread-self/ns/net")).fileno())
             with open(f"/proc/{machine.pid}/ns/net") as network:
                 _enter_network(network.fileno())
-            self.api = Api(self.folder)
+            self.api, self.namespaces = Api(self.folder), f"/proc/{machine.pid}/ns"
             self.push(started.pop_all())
         return self
 
@@ -101,6 +101,12 @@ class Cluster(contextlib.ExitStack):
     def kill(self, namespace: str, pod: str) -> None:
         """Lets the node send SIGKILL to the containers of a pod. They restart in place."""
         self._annotate(f"/api/v1/namespaces/{namespace}/pods/{pod}", KILL, secrets.token_hex(4))
+
+    def execute(self, pod: Object, *command: str) -> str:
+        """Stands in for `kubectl exec`: what a command prints in the container that started last. It must succeed."""
+        config = max(folder_of(self.folder, pod).glob("*/config.json"), key=os.path.getmtime)
+        enter = ("nsenter", f"--mount={self.namespaces}/mnt", f"--pid={self.namespaces}/pid_for_children")
+        return run(*enter, "runc", "exec", config.parent.name, *command)
 
     def lose(self, node: str) -> None:
         """Takes power and network from node `a` or `b`. Kubernetes has to notice by itself."""

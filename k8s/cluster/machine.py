@@ -14,6 +14,7 @@ from cluster import control_plane, images, logs, names, network
 from cluster.api import Objects
 from cluster.node import NODES, Node
 from cluster.pod import STEP_SECONDS
+from cluster.storage import Provisioner
 from cluster.tools import run
 
 
@@ -27,15 +28,16 @@ def main(folder: Path, binary: Path) -> None:
     threading.Thread(target=names.serve, args=(objects,), daemon=True).start()
     threading.Thread(target=logs.serve, args=(objects, folder), daemon=True).start()
     nodes = [Node(name, objects, folder, images.known(binary)) for name in NODES]
+    steps = {"storage": Provisioner(objects).step} | {f"node {node.name}": node.step for node in nodes}
     control_plane.start_proxy(folder, NODES[-1])
     print("ready", flush=True)
     try:
         while not select.select([sys.stdin], [], [], STEP_SECONDS)[0]:
-            for node in nodes:
+            for name, step in steps.items():
                 try:
-                    node.step()
+                    step()
                 except OSError as error:
-                    logging.warning("node %s: %s", node.name, error)
+                    logging.warning("%s: %s", name, error)
     finally:
         # Control groups would outlast the namespaces.
         for node in nodes:

@@ -9,6 +9,7 @@ from pathlib import Path
 from cluster.api import Object
 from cluster.images import Image
 from cluster.sources import CannotStart, Sources, expanded, quantity
+from cluster.volumes import WRITABLE
 
 CPU_PERIOD_MICROSECONDS = 100_000
 SYSTEM_MOUNTS = [
@@ -102,11 +103,11 @@ def _config(sandbox: Sandbox, container: Object, image: Image, name: str) -> Obj
 def _mounts(sandbox: Sandbox, container: Object, image: Image) -> list[Object]:
     files = image.files | {f"/etc/{name}": sandbox.folder / name for name in ("resolv.conf", "hosts")}
     mounts = [(target, source, "ro") for target, source in files.items()]
-    scratch = {volume["name"] for volume in sandbox.sources.pod["spec"].get("volumes", []) if "emptyDir" in volume}
+    writable = {volume["name"] for volume in sandbox.sources.pod["spec"].get("volumes", []) if volume.keys() & WRITABLE}
     for mount in container.get("volumeMounts", []):
         source = sandbox.folder / "volumes" / mount["name"] / mount.get("subPath", "")
         mounts.append(
-            (mount["mountPath"], source, "rw" if mount["name"] in scratch and not mount.get("readOnly") else "ro")
+            (mount["mountPath"], source, "rw" if mount["name"] in writable and not mount.get("readOnly") else "ro")
         )
     # A folder comes before what is mounted in it.
     return [

@@ -7,8 +7,10 @@ from pathlib import Path
 
 from cluster.api import Object
 from cluster.sources import CannotStart, Sources
+from cluster.storage import folder_of_claim
 
 PROJECTED = ("projected", "secret", "configMap", "downwardAPI")
+WRITABLE = ("emptyDir", "persistentVolumeClaim")
 
 
 class Volume:
@@ -26,14 +28,28 @@ class Volume:
         """Writes the files if they have changed."""
         if "emptyDir" in self.spec:
             return
+        if "persistentVolumeClaim" in self.spec:
+            return self._attach(self.spec["persistentVolumeClaim"]["claimName"])
         kind = next((kind for kind in PROJECTED if kind in self.spec), None)
         if kind is None:
-            raise CannotStart(f"volume {self.spec['name']}: this cluster has only emptyDir, {', '.join(PROJECTED)}")
+            raise CannotStart(f"volume {self.spec['name']}: this cluster has only {', '.join(WRITABLE + PROJECTED)}")
         parts = self.spec[kind]["sources"] if kind == "projected" else [{kind: self.spec[kind]}]
         files = {path: data for part in parts for path, data in self._read(part).items()}
         if files != self.files:
             self._write(files, self.spec[kind]["defaultMode"])
             self.files = files
+
+    def _attach(self, name: str) -> None:
+        if self.folder.is_symlink():
+            return
+        claim = self.sources.objects.claims.get(self.sources.namespace, name)
+        if claim is None:
+            raise CannotStart(f'persistentvolumeclaim "{name}" not found')
+        self.folder.rmdir()
+        self.folder.symlink_to(folder_of_claim(claim))
+        if self.group is not None:
+            os.chown(self.folder, 0, self.group)
+            self.folder.chmod(0o2775)
 
     def _read(self, part: Object) -> dict[str, bytes]:
         [(kind, source)] = part.items()
