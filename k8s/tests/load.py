@@ -33,7 +33,15 @@ class Refused(Exception):
 class Load:
     """Runs within its context. Each answer must have each span once that was acknowledged before the question."""
 
-    def __init__(self, release: Release, headers: dict[str, str] | None = None, tls: ssl.SSLContext | None = None):
+    def __init__(
+        self,
+        release: Release,
+        headers: dict[str, str] | None = None,
+        tls: ssl.SSLContext | None = None,
+        with_downtime: bool = False,
+    ) -> None:
+        # While the only pod restarts, requests get no answer, or 503.
+        self.with_downtime = with_downtime
         self.headers, self.tls, self.namespace = headers or {}, tls, release.namespace
         # Through the gateway, if the release has one.
         self.ways = {name: "gateway" if release.pods("gateway") else name for name in ("distributor", "query-frontend")}
@@ -67,7 +75,12 @@ class Load:
         wanted = len(self.acknowledged) + 2
         eventually("new spans are found", lambda: self.wrong or self.confirmed >= wanted)
         assert not self.wrong, "\n".join(self.wrong)
-        assert connections_may_fail or not self.unanswered, "\n".join(self.unanswered)
+        assert connections_may_fail or self.with_downtime or not self.unanswered, "\n".join(self.unanswered)
+
+    def check_again(self, release: Release) -> None:
+        """After the load has ended: a new installation must have all its spans."""
+        self.services = {name: release.service(way) for name, way in self.ways.items()}
+        self._ask(0)
 
     def _get(self, path: str, **parameters: Any) -> Any:
         """The answer of the query-frontend, for all the time since the load began."""
@@ -136,6 +149,8 @@ class Load:
             headers = headers | {"Content-Type": "application/json"}
             connection.request("POST" if body else "GET", path, body, headers)
             answer = connection.getresponse()
+            if answer.status == 503 and self.with_downtime:
+                raise ConnectionError(answer.read())
             if answer.status != 200:
                 raise Refused(f"{answer.status} {answer.read().decode(errors='replace')} for {path}")
             return json.load(answer)

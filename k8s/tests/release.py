@@ -111,7 +111,7 @@ class Release:
         eventually("the release has settled", is_settled)
         # kube-proxy follows a moment later.
         for component, port in PORTS.items():
-            if self.pods(component):
+            if self.pods(component) or (component != "gateway" and self.pods("standalone")):
                 # With TLS, the gateway has the port of HTTPS.
                 offered = {one["port"] for one in self.service(component)["spec"]["ports"]}
                 eventually_connects(self.address(component), port if port in offered else 443)

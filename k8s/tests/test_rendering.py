@@ -63,6 +63,7 @@ def test_the_examples_cover_all_kinds():
         "Job",
         "KafkaTopic",
         "NetworkPolicy",
+        "PersistentVolumeClaim",
         "Pod",
         "PodDisruptionBudget",
         "PodMonitor",

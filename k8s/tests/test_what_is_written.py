@@ -26,6 +26,8 @@ SECTIONS = [
     key for key, value in walk(DEFAULTS) if isinstance(value, dict | list) and not any(part in key for part in VERBATIM)
 ]
 SWITCHES = {key: True for key, value in walk(DEFAULTS) if key.endswith(".enabled") and value is False}
+# It replaces the pods of the stages.
+del SWITCHES["standalone.enabled"]
 EVERYTHING = having(minimal(), SWITCHES | {"remoteWrite.url": "http://prometheus", "route.parentRefs": [{"name": "a"}]})
 
 
@@ -91,7 +93,7 @@ def test_a_null_alone_removes_one_default_of_resources(version: str) -> None:
 
 def test_the_comments_have_the_default_resources() -> None:
     text = (CHART / "values.yaml").read_text()
-    for (kind, name), pod in pods(render(EVERYTHING)).items():
+    for (kind, name), pod in (pods(render(EVERYTHING)) | pods(render(example("standalone")))).items():
         if kind != "Pod":
             found = container(pod)["resources"]
             said = ", ".join(f"{kind} {' and '.join(found[kind].values())}" for kind in ("requests", "limits"))
@@ -217,7 +219,11 @@ def test_every_value_changes_something_or_is_named(stack: Path) -> None:
     given, usual = dict(walk(values)), outcome(values)
     leaves = {key: given.get(key, value) for key, value in walk(DEFAULTS) if not (value and isinstance(value, dict))}
     keys = [key for key in leaves if not any(part in key for part in (*VERBATIM, "annotations."))]
-    assert [key for key in keys if outcome(having(values, {key: another(key, leaves[key])})) == usual] == []
+    same = [key for key in keys if outcome(having(values, {key: another(key, leaves[key])})) == usual]
+    one = example("standalone")
+    for key in same:
+        assert key.startswith("standalone."), key
+        assert outcome(having(one, {key: another(key, leaves[key])})) != outcome(one), key
 
 
 @pytest.mark.parametrize("name", ["minimal", "production", "operators", "ipv6"])

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: vivace
-description: Distributed tracing on a message log, with the API of Grafana Tempo. Needs Kafka and a bucket.
+description: Distributed tracing on a message log, with the API of Grafana Tempo. One pod with a volume, or stages on Kafka and a bucket.
 type: application
 version: 0.4.0
 appVersion: 0.4.0

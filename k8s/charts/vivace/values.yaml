@@ -28,10 +28,34 @@ image:
   # Names of image pull Secrets.
   pullSecrets: []
 
+# -- One pod --
+
+# One pod with a volume that runs all stages. It takes the values of `defaults`, and the `config` of each stage.
+standalone:
+  # Run it in place of a Deployment for each stage. Kafka and a bucket are then optional.
+  enabled: false
+  # 0 stops the pod.
+  replicas: 1
+  podSecurityContext:
+    fsGroupChangePolicy: OnRootMismatch
+  # Default: requests 500m and 2Gi, limits 2Gi.
+  resources: {}
+persistence:
+  # Size of the volume. `VIVACE_DISK_LIMIT` is 80 % of it.
+  size: 20Gi
+  # StorageClass. Default: that of the cluster.
+  storageClass: ""
+  # Annotations of the PersistentVolumeClaim.
+  annotations: {}
+  # Existing PersistentVolumeClaim, in place of the three above.
+  existingClaim: ""
+  # URL of a backup that fills a new volume: `s3://backups/vivace`.
+  restoreFrom: ""
+
 # -- Kafka --
 
 kafka:
-  # Bootstrap brokers, as `host:port`; a list or a string with commas. Required.
+  # Bootstrap brokers, as `host:port`; a list or a string with commas. Required, except with `standalone`.
   brokers: ""
   # `plaintext`, `ssl`, `sasl_plaintext` or `sasl_ssl`.
   securityProtocol: ""
@@ -85,7 +109,7 @@ topics:
 # -- Object storage --
 
 storage:
-  # Where blocks are kept: `s3://bucket/prefix`, `gs://bucket/prefix` or `az://container/prefix`. Required.
+  # Where blocks are kept: `s3://bucket/prefix`, `gs://bucket/prefix` or `az://container/prefix`. Required with Kafka.
   url: ""
   # Region of an S3 bucket.
   region: ""
@@ -208,7 +232,7 @@ access:
   # Existing Secret with `credentials.yaml`, in place of `credentials`.
   existingSecret: ""
   # `{name, key}` in an existing Secret: 32 random characters or more, by which stages know each other. Required with
-  # `modes`, unless there is `tls.clientCertificate`.
+  # `modes` and Kafka, unless there is `tls.clientCertificate`.
   internalToken: {name: "", key: internal-token}
   # The same for the secret of the prober and of `helm test`: a credential for one tenant, with `write` and `read`.
   proberToken: {name: "", key: prober-token}
@@ -389,7 +413,7 @@ defaults:
     targetCPUUtilizationPercentage: 75
     # Average memory use in percent of the requests. null: ignore.
     targetMemoryUtilizationPercentage: null
-    # With `keda.prometheus`: how much may wait for each pod. docs/reference/scaling.md has the unit and default of each stage.
+    # With `keda.prometheus`: how much may wait for each pod. docs/reference/sizing.md has the unit and default of each stage.
     waitingThreshold: null
     # Without `keda.prometheus`: records of the consumer group's lag per pod. Ingesters commit when blocks are stored, so their normal
     # lag is what arrives in about two minutes. Default: 20000 for the ingester, 100 for the compactor.

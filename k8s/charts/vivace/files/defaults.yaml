@@ -3,6 +3,8 @@ nameOverride: ""
 fullnameOverride: ""
 global: {}
 image: {"registry": "", "repository": "vivace", "tag": "", "digest": "", "pullPolicy": "IfNotPresent", "pullSecrets": []}
+standalone: {"enabled": false, "replicas": 1, "podSecurityContext": {"fsGroupChangePolicy": "OnRootMismatch"}, "resources": {}}
+persistence: {"size": "20Gi", "storageClass": "", "annotations": {}, "existingClaim": "", "restoreFrom": ""}
 kafka: {"brokers": "", "securityProtocol": "", "sasl": {"mechanism": "", "username": "", "existingSecret": "", "usernameKey": "username", "passwordKey": "password", "tokenUrl": "", "scope": "", "tokenFile": ""}, "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}
 topics: {"create": "start", "partitions": 16, "grow": true, "replication": 3, "retention": "24h", "strimzi": {"cluster": "", "namespace": ""}}
 storage: {"url": "", "region": "", "endpoint": "", "existingSecret": "", "virtualHostedStyle": false, "sse": {"type": "", "kmsKeyId": ""}, "accountName": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "insecureSkipVerify": false}}

@@ -5,7 +5,7 @@
 {{- fail (printf "\n\n- %s\n\nk8s/migrate.py turns values of tempo-distributed into values of this chart.\n" (join "\n- " .)) }}
 {{- end }}
 {{- $problems := list }}
-{{- range list "missingSettings" "securityProblems" "receiverProblems" "routeProblems" }}
+{{- range list "moveProblems" "missingSettings" "standaloneProblems" "securityProblems" "receiverProblems" "routeProblems" }}
 {{- $problems = concat $problems (include (print "vivace." .) $ | fromYamlArray) }}
 {{- end }}
 {{- range (include "vivace.deployed" . | fromYaml).names }}
@@ -29,10 +29,10 @@
 {{- /* These may also come from a ConfigMap or Secret. */}}
 {{- if not (or .Values.defaults.extraEnvFrom .Values.global.extraEnvFrom) }}
 {{- $settings := include "vivace.settingsOf" (list . "distributor") | fromYaml }}
-{{- if not $settings.VIVACE_KAFKA_BROKERS }}
-- "kafka.brokers is missing: the addresses of Kafka, such as kafka:9092."
+{{- if not (or $settings.VIVACE_KAFKA_BROKERS .Values.standalone.enabled) }}
+- "kafka.brokers is missing: the addresses of Kafka, such as kafka:9092. For one pod without Kafka, set standalone.enabled: true."
 {{- end }}
-{{- if not $settings.VIVACE_STORAGE_URL }}
+{{- if not (or $settings.VIVACE_STORAGE_URL (include "vivace.embedded" .)) }}
 - "storage.url is missing: where blocks are kept, such as s3://bucket/prefix."
 {{- end }}
 {{- if and .Values.multitenancyEnabled (not (or $settings.VIVACE_ACCESS_MODES $settings.VIVACE_ACCESS_TENANT_HEADER_TRUSTED)) }}
@@ -45,6 +45,9 @@
 {{- end }}
 {{- end }}
 {{- with .Values }}
+{{- if .standalone.persistence }}
+- standalone.persistence is not read. Move persistence to the top level.
+{{- end }}
 {{- if and .basicAuth.existingSecret (not .gateway.enabled) }}
 - basicAuth.existingSecret needs gateway.enabled.
 {{- end }}

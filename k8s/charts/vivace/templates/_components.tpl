@@ -49,6 +49,12 @@ metrics-generator:
   stage: true
   ports: {http-metrics: 3200}
   headless: true
+standalone:
+  values: standalone
+  size: {requests: {cpu: 500m, memory: 2Gi}, limits: {memory: 2Gi}}
+  stage: true
+  kind: StatefulSet
+  headless: true
 memcached:
   values: memcached
   size: {requests: {cpu: 300m, memory: 400Mi}, limits: {cpu: 500m, memory: 700Mi}}
@@ -69,7 +75,8 @@ prober:
 
 {{- /*
 A component: its line of the table above, and its values over `defaults`, as YAML. Also gives `name` and `fullname`,
-and the `receivers` of _receivers.tpl, whose ports are among its own.
+the `receivers` of _receivers.tpl, whose ports are among its own, the component whose pods it `runsIn`, and the
+components that its own pods run (`runs`).
 Usage: include "vivace.component" (list $ "ingester") | fromYaml
 */}}
 {{- define "vivace.component" -}}
@@ -84,7 +91,7 @@ Usage: include "vivace.component" (list $ "ingester") | fromYaml
 {{- include "vivace.overlay" (list $component $own false) }}
 {{- include "vivace.prune" (list $component list) }}
 {{- $component = mergeOverwrite $component (dict "kind" "Deployment") (omit $facts "size") }}
-{{- if eq $name "memcached" }}
+{{- if eq $component.kind "StatefulSet" }}
 {{- $_ := set $component.autoscaling "enabled" false }}
 {{- end }}
 {{- $shared := and $facts.stage $root.Values.defaults.resources }}
@@ -109,6 +116,13 @@ Usage: include "vivace.component" (list $ "ingester") | fromYaml
 {{- $_ := set $component "clients" (append $component.clients $port) }}
 {{- end }}
 {{- end }}
+{{- $_ := set $component "runs" (list $name) }}
+{{- $_ := set $component "runsIn" (and $facts.stage $root.Values.standalone.enabled "standalone" | default $name) }}
+{{- if and (eq $name "standalone") $component.enabled }}
+{{- range $key, $value := include "vivace.standalone" $root | fromYaml }}
+{{- $_ := set $component $key $value }}
+{{- end }}
+{{- end }}
 {{- $_ := set $component "name" $name }}
 {{- $_ := set $component "fullname" (include "vivace.nameOf" (list $root $name)) }}
 {{- $_ := set $root $kept (toJson $component) }}
@@ -116,14 +130,21 @@ Usage: include "vivace.component" (list $ "ingester") | fromYaml
 {{- get $root $kept }}
 {{- end }}
 
-{{- /* The names of all components that are deployed, as a YAML list below `names`. */}}
+{{- /* The components that have pods, as a list below `names`, and those that have a Service, below `services`. */}}
 {{- define "vivace.deployed" -}}
-names:
+{{- $names := list }}
+{{- $services := list }}
 {{- range $name, $_ := include "vivace.components" . | fromYaml }}
-{{- if (include "vivace.component" (list $ $name) | fromYaml).enabled }}
-- {{ $name }}
+{{- with include "vivace.component" (list $ $name) | fromYaml }}
+{{- if and .enabled (eq .runsIn $name) }}
+{{- $names = append $names $name }}
+{{- end }}
+{{- if and .enabled (or .clients (eq .runsIn $name)) }}
+{{- $services = append $services $name }}
 {{- end }}
 {{- end }}
+{{- end }}
+{{- dict "names" $names "services" $services | toJson }}
 {{- end }}
 
 {{- /* The fewest pods that a component has at any time. */}}
@@ -139,7 +160,7 @@ Usage: include "vivace.task" (list $ NAME ARGUMENTS VALUES) | fromYaml
 {{- $task := deepCopy (index . 0).Values.defaults }}
 {{- include "vivace.prune" (list $task list) }}
 {{- $image := mergeOverwrite (deepCopy (index . 0).Values.image) $task.image }}
-{{- range $key, $value := merge (dict "name" (index . 1) "args" (index . 2) "image" $image "restartPolicy" "Never") (index . 3) }}
+{{- range $key, $value := merge (dict "name" (index . 1) "args" (index . 2) "runs" list "image" $image "restartPolicy" "Never") (index . 3) }}
 {{- $_ := set $task $key $value }}
 {{- end }}
 {{- toJson $task }}

@@ -16,13 +16,17 @@ not count: that is how one switches it off.
 {{- if not (include "vivace.changed" (list $ $own)) }}
 {{- $_ := set $used $key (append (get $used $key | default list) $why) }}
 {{- else }}
-{{- $_ := set $used $key (append (get $used $key | default list) ($why | default "every component that could use it has its own")) }}
+{{- /* The settings of a component are added to those of `defaults`. */}}
+{{- $replaced := ternary "" "every component that could use it has its own" (eq $key "config") }}
+{{- $_ := set $used $key (append (get $used $key | default list) ($why | default $replaced)) }}
 {{- with $why }}
 - {{ printf "%s changes nothing: %s." $own . | toJson }}
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if ne . "standalone" }}
 {{- include "vivace.foreignSettings" (list $ $component) }}
+{{- end }}
 {{- end }}
 {{- range $key, $reasons := $used }}
 {{- if and (not (has "" $reasons)) (include "vivace.changed" (list $ (print "defaults." $key))) }}
@@ -33,6 +37,7 @@ not count: that is how one switches it off.
 
 {{- /* Keys that would change nothing with the other values, and why. */}}
 {{- define "vivace.idleKeys" -}}
+{{- include "vivace.idleStandaloneKeys" . }}
 {{- with .Values }}
 {{- $settings := include "vivace.settingsOf" (list $ "ingester") | fromYaml }}
 {{- /* Variables from a ConfigMap or Secret are not known here. */}}
@@ -146,13 +151,16 @@ topics.retention: VIVACE_TOPICS_RETENTION
 {{- $prometheus := (index . 0).Values.keda.prometheus.serverAddress }}
 {{- with index . 1 }}
 {{- $keda := eq .autoscaling.type "keda" }}
-replicas: ""
+replicas: "{{ if and (eq .name "standalone") .replicas }}standalone.enabled means one pod{{ end }}"
 resources: "{{ if not .stage }}{{ if not (get (index $ 0).Values .values).resources }}every stage has its own{{ end }}{{ end }}"
 config: "{{ if not .stage }}the {{ .name }} is not Vivace{{ end }}"
 mcp_server.enabled: "{{ if ne .name "query-frontend" }}it belongs below queryFrontend{{ end }}"
 {{- if eq .name "memcached" }}
 strategy: memcached is a StatefulSet
 autoscaling.enabled: queriers have the name of each memcached; set replicas
+{{- else if eq .name "standalone" }}
+strategy: the old pod must end before the new one gets its volume
+autoscaling.enabled: standalone.enabled means one pod
 {{- else }}
 strategy: ""
 autoscaling.enabled: ""

@@ -27,6 +27,10 @@ Clients of Jaeger's API:       {{ $api }}/jaeger
 {{- if ((include "vivace.component" (list . "query-frontend") | fromYaml).mcp_server).enabled }}
 Agents, by MCP:                {{ $api }}/api/mcp
 {{- end }}
+{{- if .Values.standalone.enabled }}
+
+{{ include "vivace.standaloneNotes" . }}
+{{- end }}
 {{- with include "vivace.tlsSecret" . }}
 
 All ports speak TLS{{ if eq $.Values.tls.clientCertificate "required" }}, and want a client certificate{{ end }}. Clients need the CA:
@@ -118,7 +122,7 @@ NOTE: {{ . }}
 
 {{- define "vivace.otherNotes" -}}
 {{- with .Values }}
-{{- if le (int .topics.replication) 1 }}
+{{- if and (le (int .topics.replication) 1) (not (include "vivace.embedded" $)) }}
 - "topics.replication is {{ .topics.replication }}: spans that were acknowledged are lost if their broker is."
 {{- end }}
 {{- if and (not .multitenancyEnabled) (without (keys .per_tenant_overrides) "single-tenant") }}

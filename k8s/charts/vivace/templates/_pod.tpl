@@ -14,7 +14,7 @@ metadata:
   {{- $annotations := deepCopy .podAnnotations }}
   {{- if eq .name "gateway" }}
   {{- $_ := set $annotations "checksum/config" (include "vivace.nginx" $root | sha256sum) }}
-  {{- else if and (eq .name "query-frontend") $root.Values.llm.file }}
+  {{- else if and (has "query-frontend" .runs) $root.Values.llm.file }}
   {{- $_ := set $annotations "checksum/llm" (toYaml $root.Values.llm.file | sha256sum) }}
   {{- end }}
   {{- with $annotations }}
@@ -46,6 +46,9 @@ spec:
   {{- with .podSecurityContext }}
   securityContext:
     {{- toYaml . | nindent 4 }}
+  {{- end }}
+  {{- if eq .name "standalone" }}
+  {{- $_ := set . "initContainers" (concat .initContainers (include "vivace.dataContainers" $ | fromYamlArray)) }}
   {{- end }}
   {{- range $key := list "nodeSelector" "tolerations" "hostAliases" "dnsConfig" "initContainers" }}
   {{- with get $component $key }}
@@ -136,7 +139,7 @@ ports:
 {{- if .lifecycle }}
 lifecycle:
   {{- toYaml .lifecycle | nindent 2 }}
-{{- else if and .clients (semverCompare ">=1.30-0" $root.Capabilities.KubeVersion.Version) }}
+{{- else if and .clients (ne .name "standalone") (semverCompare ">=1.30-0" $root.Capabilities.KubeVersion.Version) }}
 lifecycle:
   preStop:
     sleep:
@@ -153,7 +156,7 @@ securityContext:
 {{- $mounts := list }}
 {{- range include "vivace.folders" (list $root .) | fromYamlArray }}
 {{- $mount := dict "name" .name "mountPath" .path }}
-{{- $mounts = append $mounts (ternary $mount (merge (dict "readOnly" true) $mount) (hasKey . "emptyDir")) }}
+{{- $mounts = append $mounts (ternary $mount (merge (dict "readOnly" true) $mount) (not (or .secret .configMap))) }}
 {{- end }}
 {{- with concat $mounts .extraVolumeMounts }}
 volumeMounts:
@@ -216,7 +219,7 @@ References such as $(POD_IP) work only to variables before.
 {{- $root := index . 0 }}
 {{- $component := index . 1 }}
 {{- $all := list }}
-{{- if eq $component.name "ingester" }}
+{{- if has "ingester" $component.runs }}
 {{- range $name, $field := dict "POD_IP" "status.podIP" "POD_NAME" "metadata.name" }}
 {{- $all = append $all (dict "name" $name "valueFrom" (dict "fieldRef" (dict "fieldPath" $field))) }}
 {{- end }}
@@ -247,9 +250,10 @@ follow changes of their ConfigMap or Secret.
 {{- with $root.Values }}
 {{- if $component.stage }}
 {{- $secrets := dict "kafka" .kafka.tls.existingSecret "storage" .storage.tls.existingSecret }}
-{{- if eq $component.name "metrics-generator" }}
+{{- if has "metrics-generator" $component.runs }}
 {{- $_ := set $secrets "remote-write" .remoteWrite.tls.existingSecret }}
-{{- else if eq $component.name "query-frontend" }}
+{{- end }}
+{{- if has "query-frontend" $component.runs }}
 {{- $secrets = merge $secrets (dict "history" .history.existingSecret "history-tls" .history.tls.existingSecret) }}
 {{- end }}
 {{- range $name, $secret := merge $secrets .secretFiles }}
@@ -261,8 +265,11 @@ follow changes of their ConfigMap or Secret.
 {{- $overrides := .externalRuntimeConfigName | default (include "vivace.nameOf" (list $root "overrides")) }}
 - {name: overrides, path: /etc/vivace/overrides, configMap: {name: {{ $overrides }}}}
 {{- end }}
-{{- with and (eq $component.name "query-frontend") (include "vivace.llmConfigMap" $root) }}
+{{- with and (has "query-frontend" $component.runs) (include "vivace.llmConfigMap" $root) }}
 - {name: llm, path: /etc/vivace/llm, configMap: {name: {{ . }}}}
+{{- end }}
+{{- if eq $component.name "standalone" }}
+- {name: data, path: /data, persistentVolumeClaim: {claimName: {{ include "vivace.claim" $root | quote }}}}
 {{- end }}
 {{- else if eq $component.name "gateway" }}
 - {name: config, path: /etc/nginx, configMap: {name: {{ $component.fullname }}}}

@@ -99,7 +99,7 @@ VIVACE_DISTRIBUTOR_TOPICS_TENANT: {{ toJson .tenant }}
 {{- /* What is wrong with the values of receivers, as a YAML list. */}}
 {{- define "vivace.receiverProblems" -}}
 {{- $distributor := include "vivace.component" (list . "distributor") | fromYaml }}
-{{- $settings := include "vivace.settings" (list . $distributor) | fromYaml }}
+{{- $settings := include "vivace.settingsOf" (list . "distributor") | fromYaml }}
 {{- $problems := list }}
 {{- $taken := dict "3200" "metrics" "4317" "OTLP" "4318" "OTLP" "9095" "calls between stages" }}
 {{- /* The tenant may also come from a variable that the chart does not make. */}}

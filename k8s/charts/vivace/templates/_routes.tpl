@@ -6,7 +6,7 @@ What is reached from outside, for Ingress, Gateway API and our own gateway. Of a
   aliasOf   the path to which the gateway hands on what is posted to it
 */}}
 {{- define "vivace.routes" -}}
-{{- $deployed := (include "vivace.deployed" . | fromYaml).names }}
+{{- $deployed := (include "vivace.deployed" . | fromYaml).services }}
 {{- range $protocol, $routes := include "vivace.allRoutes" . | fromYaml }}
 {{ $protocol }}:
 {{- range $routes }}

@@ -1,6 +1,6 @@
 {{- /*
 What waits for each stage, by which KEDA scales it: a query with PODS for the selector of its pods, and how much each pod
-should have. `max by` counts a partition once while it moves. docs/reference/scaling.md explains them.
+should have. `max by` counts a partition once while it moves. docs/reference/sizing.md explains them.
 */}}
 {{- define "vivace.waiting" -}}
 distributor:

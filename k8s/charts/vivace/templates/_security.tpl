@@ -26,7 +26,7 @@ http{{ if include "vivace.tlsSecret" . }}s{{ end }}
 
 {{- /* The names by which clients in the cluster reach the release, as a YAML list. The last of each is the full one. */}}
 {{- define "vivace.serverNames" -}}
-{{- range (include "vivace.deployed" . | fromYaml).names }}
+{{- range without (include "vivace.deployed" . | fromYaml).services "standalone" }}
 {{- with include "vivace.component" (list $ .) | fromYaml }}
 {{- $domain := trimPrefix .fullname (include "vivace.hostOf" (list $ .name)) }}
 {{- range ternary (list .fullname (ternary (include "vivace.discovery" .) "" (default false .stage))) list (not (empty .clients)) | compact }}
@@ -158,7 +158,7 @@ authorization: {type: Bearer, credentials: {{ toJson .Values.access.monitorToken
 {{- end }}
 {{- if and (eq $tls.clientCertificate "none") (has "mtls" $modes) }}
 - "access.modes with mtls needs tls.clientCertificate: optional or required."
-{{- else if and (eq $tls.clientCertificate "none") (not $access.internalToken.name) }}
+{{- else if and (eq $tls.clientCertificate "none") (not (or $access.internalToken.name (include "vivace.embedded" .))) }}
 - "With access control, stages must know each other: name a Secret in access.internalToken, or set tls.clientCertificate."
 {{- end }}
 {{- range list "proberToken" "monitorToken" }}

@@ -36,9 +36,10 @@ Usage: include "vivace.settings" (list $ COMPONENT) | fromYaml
 {{- get $root $kept }}
 {{- end }}
 
-{{- /* The same by the name of a stage. Usage: include "vivace.settingsOf" (list $ "ingester") | fromYaml */}}
+{{- /* Those of the pods that run a stage. Usage: include "vivace.settingsOf" (list $ "ingester") | fromYaml */}}
 {{- define "vivace.settingsOf" -}}
-{{- include "vivace.settings" (list (index . 0) (include "vivace.component" . | fromYaml)) }}
+{{- $host := list (index . 0) (include "vivace.component" . | fromYaml).runsIn }}
+{{- include "vivace.settings" (list (index . 0) (include "vivace.component" $host | fromYaml)) }}
 {{- end }}
 
 {{- /* A map as `NAME=VALUE`, in a JSON list. */}}
@@ -77,6 +78,12 @@ VIVACE_OVERRIDES_FILE: /etc/vivace/overrides/overrides.yaml
 {{- include "vivace.securitySettings" $root }}
 {{- end }}
 {{- include "vivace.storageSettings" .storage }}
+{{- if eq $component.name "standalone" }}
+VIVACE_DATA_DIR: /data
+{{- end }}
+{{- if include "vivace.embedded" $root }}
+VIVACE_DISK_LIMIT: {{ include "vivace.diskLimit" $root }}
+{{- else }}
 {{- if and .topics.grow (or (eq .topics.create "start") (eq $component.name "topics")) }}
 VIVACE_TOPICS_GROW: true
 {{- end }}
@@ -85,6 +92,7 @@ VIVACE_TOPICS_REPLICATION: {{ .topics.replication }}
 VIVACE_TOPICS_RETENTION: {{ toJson .topics.retention }}
 VIVACE_KAFKA_TOPICS_CREATE: {{ or (eq .topics.create "start") (eq $component.name "topics") }}
 VIVACE_KAFKA_BROKERS: {{ toJson .kafka.brokers }}
+{{- end }}
 VIVACE_KAFKA_SECURITY_PROTOCOL: {{ toJson .kafka.securityProtocol }}
 {{- with .kafka.sasl }}
 VIVACE_KAFKA_SASL_MECHANISM: {{ toJson .mechanism }}
@@ -100,10 +108,12 @@ VIVACE_KAFKA_SASL_USERNAME: {{ toJson . }}
 {{- end }}
 {{- end }}
 {{- include "vivace.certificateSettings" (list .kafka.tls "VIVACE_KAFKA_SSL_%s_LOCATION" "kafka") }}
-{{- if eq $component.name "distributor" }}
+{{- if has "distributor" $component.runs }}
 VIVACE_DISTRIBUTOR_GRPC_LISTEN: "{{ $any }}:4317"
 VIVACE_DISTRIBUTOR_HTTP_LISTEN: "{{ $any }}:4318"
 {{- include "vivace.receiverSettings" (list $root $component) | nindent 0 }}
+{{- end }}
+{{- if eq $component.name "distributor" }}
 {{- /* It warns senders of spans that the compactor would delete at once. */}}
 {{- $compactor := include "vivace.component" (list $root "compactor") | fromYaml }}
 {{- range $variable, $value := mergeOverwrite (dict "VIVACE_COMPACTOR_RETENTION" .retention) $compactor.config }}
@@ -111,13 +121,19 @@ VIVACE_DISTRIBUTOR_HTTP_LISTEN: "{{ $any }}:4318"
 {{ $variable }}: {{ toJson $value }}
 {{- end }}
 {{- end }}
-{{- else if eq $component.name "ingester" }}
+{{- end }}
+{{- if has "ingester" $component.runs }}
 VIVACE_INGESTER_INSTANCE: $(POD_NAME)
 VIVACE_ADVERTISE_ADDRESS: "{{ ternary "[$(POD_IP)]" "$(POD_IP)" (eq $any "[::]") }}:9095"
-{{- else if eq $component.name "querier" }}
+{{- end }}
+{{- if has "querier" $component.runs }}
 VIVACE_CACHE_MEMCACHED_SERVERS: {{ include "vivace.memcachedServers" $root }}
-{{- else if eq $component.name "query-frontend" }}
+{{- end }}
+{{- if has "query-frontend" $component.runs }}
+{{- $frontend := include "vivace.component" (list $root "query-frontend") | fromYaml }}
+{{- if not (has "querier" $component.runs) }}
 VIVACE_QUERY_FRONTEND_QUERIERS: {{ include "vivace.hostOf" (list $root "querier") }}:9095
+{{- end }}
 VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT: {{ toJson .queries.timeout }}
 VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX: {{ toJson .queries.searchRangeMax }}
 VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX: {{ toJson .queries.metricsRangeMax }}
@@ -134,21 +150,23 @@ VIVACE_QUERY_FRONTEND_HISTORY_SECRET_FILE: /etc/vivace/secrets/history/{{ ternar
 {{- include "vivace.certificateSettings" (list .tls "VIVACE_QUERY_FRONTEND_HISTORY_%s_FILE" "history-tls") }}
 {{- end }}
 VIVACE_QUERY_FRONTEND_STATUS_SOURCES: {{ include "vivace.statusSources" $root | fromYamlArray | toJson }}
-{{- if ($component.mcp_server).enabled }}
+{{- if ($frontend.mcp_server).enabled }}
 VIVACE_QUERY_FRONTEND_MCP_ENABLED: true
 {{- end }}
 {{- if include "vivace.llmConfigMap" $root }}
 VIVACE_QUERY_FRONTEND_LLM_FILE: /etc/vivace/llm/llm.yaml
 {{- end }}
 {{- /* An Ingress cannot leave out one path below /api, so the query-frontend refuses it. */}}
-{{- $outside := or .ingress.enabled .route.enabled .gateway.enabled (ne $component.service.type "ClusterIP") }}
+{{- $outside := or .ingress.enabled .route.enabled .gateway.enabled (ne $frontend.service.type "ClusterIP") (ne $component.service.type "ClusterIP") }}
 {{- $modes := $component.config.VIVACE_ACCESS_MODES | default (include "vivace.modes" $root) | default "none" }}
 {{- if and $outside (eq (include "vivace.text" $modes) "none") }}
 VIVACE_QUERY_FRONTEND_STATUS_ENABLED: false
 {{- end }}
-{{- else if eq $component.name "compactor" }}
+{{- end }}
+{{- if has "compactor" $component.runs }}
 VIVACE_COMPACTOR_RETENTION: {{ toJson .retention }}
-{{- else if eq $component.name "metrics-generator" }}
+{{- end }}
+{{- if has "metrics-generator" $component.runs }}
 VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL: {{ toJson .remoteWrite.url }}
 {{- with .remoteWrite }}
 VIVACE_METRICS_GENERATOR_REMOTE_WRITE_HEADERS: {{ include "vivace.pairs" .headers }}
@@ -204,7 +222,7 @@ SSL_CERT_FILE: /etc/vivace/secrets/storage/{{ .tls.caKey }}
 
 {{- /* The names of all pods whose metrics the status page adds up, as a YAML list. */}}
 {{- define "vivace.statusSources" -}}
-{{- range (include "vivace.deployed" . | fromYaml).names }}
+{{- range without (include "vivace.deployed" . | fromYaml).names "standalone" }}
 {{- $component := include "vivace.component" (list $ .) | fromYaml }}
 {{- $host := include "vivace.hostOf" (list $ .) }}
 {{- if eq . "prober" }}

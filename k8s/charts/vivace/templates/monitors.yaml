@@ -14,6 +14,11 @@ spec:
   selector:
     matchLabels:
       {{- include "vivace.selector" (list $ "") | nindent 6 }}
+    {{- if and $.Values.standalone.enabled (eq $kind "ServiceMonitor") }}
+    {{- /* This Service leads to the same pod, which would be scraped twice. */}}
+    matchExpressions:
+      - {key: app.kubernetes.io/component, operator: NotIn, values: [query-frontend]}
+    {{- end }}
   {{ ternary "endpoints" "podMetricsEndpoints" (eq $kind "ServiceMonitor") }}:
     {{- $secure := include "vivace.scrapeSecurity" $ | fromYaml }}
     {{- if or .authorization .basicAuth .oauth2 }}
@@ -57,9 +62,11 @@ spec:
         {{- range (include "vivace.deployed" $ | fromYaml).names }}
         {{- $component := include "vivace.component" (list $ .) | fromYaml }}
         {{- if and (or $component.stage (eq . "prober")) (include "vivace.podsMin" $component | int) }}
+        {{- range $component.runs }}
         - record: namespace_stage:vivace_processes:expected
           expr: vector(1)
           labels: {namespace: {{ quote $.Release.Namespace }}, stage: {{ . }}}
+        {{- end }}
         {{- end }}
         {{- end }}
     {{- $rules := $.Files.Get "files/rules.yaml" | replace "docs/reference/alerts.md" (.runbookUrl | default "docs/reference/alerts.md") }}

@@ -39,7 +39,7 @@ spec:
         {{- toYaml . | nindent 8 }}
       {{- end }}
     {{- end }}
-  {{- $urls := list (and .stage $.Values.access.jwt.keys) (and (eq .name "query-frontend") $.Values.history.url) }}
+  {{- $urls := list (and .stage $.Values.access.jwt.keys) (and (has "query-frontend" .runs) $.Values.history.url) }}
   {{- with $.Values.networkPolicy.egress }}
   egress:
     - to:

@@ -1,5 +1,5 @@
 {{- include "vivace.prepare" . }}
-{{- range (include "vivace.deployed" . | fromYaml).names }}
+{{- range (include "vivace.deployed" . | fromYaml).services }}
 {{- with include "vivace.component" (list $ .) | fromYaml }}
 ---
 apiVersion: v1
@@ -25,9 +25,10 @@ spec:
   {{- end }}
   {{- end }}
   selector:
-    {{- include "vivace.selector" (list $ .name) | nindent 4 }}
+    {{- include "vivace.selector" (list $ .runsIn) | nindent 4 }}
   ports:
-    {{- include "vivace.servicePorts" (list $ . (keys .ports)) | nindent 4 }}
+    {{- /* In one pod, the port of metrics also answers queries, which the Service for senders must not expose. */}}
+    {{- include "vivace.servicePorts" (list $ . (ternary (keys .ports) .clients (eq .runsIn .name))) | nindent 4 }}
 {{- if has .name (list "distributor" "query-frontend") }}
 ---
 # The addresses of all pods: for the status page, and for senders that balance by themselves, such as the exporter
@@ -44,7 +45,7 @@ spec:
   {{- end }}
   {{- end }}
   selector:
-    {{- include "vivace.selector" (list $ .name) | nindent 4 }}
+    {{- include "vivace.selector" (list $ .runsIn) | nindent 4 }}
   ports:
     {{- /* With the port of metrics, a ServiceMonitor would read each pod twice. */}}
     {{- include "vivace.servicePorts" (list $ . (without .clients "http-metrics")) | nindent 4 }}

@@ -1,0 +1,126 @@
+"""One pod on the cluster, as docs/guides/kubernetes.md has it. Each answer has each acknowledged span exactly once."""
+
+from pathlib import Path
+
+import pytest
+
+import installations
+from chart import CHART
+from cluster import eventually, services
+from cluster.certificates import Authority
+from load import Load
+from release import Release, Values, merged
+
+POD = "x-vivace-standalone-0"
+APART = {"standalone": {"enabled": False}}
+
+
+def steps(release: Release, **more: object) -> tuple[Values, Values, Values]:
+    """The values of one pod: on its volume, with a bucket, and with Kafka, which has more partitions."""
+    on_kafka = release.values(
+        standalone={"enabled": True, "readinessProbe": {"periodSeconds": 1}},
+        persistence={"size": "2Gi"},
+        topics={"partitions": 6},
+        ingester={"config": {"VIVACE_INGESTER_BLOCK_AGE_MAX": "10s"}},
+        # A prober fails, rightly, if all its traces fall into restarts. `helm test` runs one.
+        probe={"enabled": False},
+        **more,
+    )
+    on_bucket = merged(on_kafka, {"kafka": {"brokers": ""}})
+    return merged(on_bucket, {"storage": {"url": ""}}), on_bucket, on_kafka
+
+
+def refusal(release: Release, values: Values) -> str:
+    return release.helm("upgrade", CHART, values=values, fails=True)
+
+
+def uninstall(release: Release) -> None:
+    release.helm("uninstall")
+    eventually("all pods have ended", lambda: not release.cluster.pods(release.namespace))
+
+
+def wait_for_failed_start(release: Release) -> None:
+    before = len(release.warnings())
+    eventually("the pod fails", lambda: any("exit code 1" in text for text in release.warnings()[before:]))
+
+
+def test_from_one_pod_to_the_stages_apart(release: Release, authority: Authority, tmp_path: Path) -> None:
+    secured = installations.tenants_tls(release, authority, tmp_path)
+    access = {"modes": ["tokens"], "existingSecret": "vivace-access", "proberToken": {"name": "vivace-access"}}
+    security = {"tls": {"existingSecret": "vivace-tls"}, "access": access, "multitenancyEnabled": True}
+    on_volume, _, on_kafka = steps(release, **security)
+    on_kafka = merged(on_kafka, {"access": {"internalToken": {"name": "vivace-access"}}})
+    release.install(on_volume)
+    # The load keeps the addresses of the Services to the end.
+    with Load(release, secured.headers, secured.tls, with_downtime=True) as load:
+        release.test()
+        release.upgrade(merged(on_volume, {"image": {"tag": "next"}}))
+        load.check()
+
+        release.cluster.kill(release.namespace, POD)
+        eventually("it is dead", release.warnings)
+        load.check()
+
+        assert "cannot shrink" in refusal(release, merged(on_volume, {"persistence": {"size": "1Gi"}}))
+        assert "have not moved to Kafka" in refusal(release, merged(on_kafka, APART))
+        release.upgrade(on_kafka)
+        load.check()
+        assert "do not move back" in refusal(release, on_volume)
+        assert "stay behind" in refusal(release, merged(on_kafka, {"storage": {"url": "s3://other"}}))
+
+        release.upgrade(merged(on_kafka, APART))
+        release.kubectl("delete", "pvc", "x-vivace-data")
+        load.check()
+        assert "do not move back" in refusal(release, on_volume)
+        release.cluster.execute(release.pods("compactor")[0], "vivace", "audit", "--deep")
+    assert release.warnings() == ["standalone ended with exit code 137"]
+
+
+def test_the_volume_outlasts_the_release_and_a_backup_outlasts_the_volume(release: Release) -> None:
+    values, backup = steps(release)[0], f"s3://{services.BUCKET}/{release.namespace}-backup"
+    release.install(values)
+    with Load(release) as load:
+        load.check()
+    uninstall(release)
+    release.install(values)
+    load.check_again(release)
+
+    release.cluster.execute(release.pods("standalone")[0], "vivace", "backup", backup)
+    uninstall(release)
+    release.kubectl("delete", "pvc", "x-vivace-data")
+    release.install(merged(values, {"persistence": {"restoreFrom": backup}}))
+    load.check_again(release)
+    assert release.warnings() == []
+
+
+@pytest.mark.nightly
+def test_mistakes_during_a_move_lose_nothing(release: Release) -> None:
+    release.helm_version = "helm3"
+    on_volume, on_bucket, on_kafka = steps(release)
+    release.install(on_volume)
+    with Load(release, with_downtime=True) as load:
+        load.check()
+        backup = f"s3://{services.BUCKET}/{release.namespace}-backup"
+        release.cluster.execute(release.pods("standalone")[0], "vivace", "backup", backup)
+
+        release.helm("upgrade", CHART, values=merged(on_kafka, {"storage": {"url": "s3://no-such-bucket"}}))
+        wait_for_failed_start(release)
+        assert "have not moved to Kafka" in refusal(release, merged(on_kafka, APART))
+        release.upgrade(on_volume)
+        load.check()
+
+        # The old backup must not take the place of the newer spans.
+        forgotten = {"persistence": {"restoreFrom": backup}}
+        for values in (merged(on_bucket, forgotten), merged(on_kafka, forgotten)):
+            release.upgrade(values)
+            load.check()
+            release.helm("rollback")
+            wait_for_failed_start(release)
+            release.upgrade(values)
+            load.check()
+
+        release.upgrade(merged(on_kafka, APART))
+        load.check()
+        # Helm 3 cannot roll back to a revision whose claim it has kept.
+        release.upgrade(on_kafka)
+        load.check()
