@@ -1,9 +1,10 @@
 //! Measures the data folder in rounds, and acts on the result.
 //! Owns: the order and pace of the steps, and how often the log repeats a message.
-//! Does not own: what goes (`survey`), the ledger entries (`blocks`).
+//! Does not own: what goes (`survey`), the ledger entries (`blocks`, `history`).
 //! Guarantee: while a ledger cannot be read, no block is chosen, and the limit holds by refusing spans.
 
 mod blocks;
+mod history;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ use vivace_model::{Clock, Limits, Partition, causes};
 use vivace_runtime::{ReadinessCheck, Watched};
 
 use self::blocks::Blocks;
+use self::history::{TrimError, trim};
 use self::survey::{Plan, Survey};
 use crate::forecast::DAY_SECONDS;
 use crate::limit::DiskLimit;
@@ -42,6 +44,8 @@ const PAUSE_UNLIMITED: Duration = Duration::from_secs(60);
 const REPEAT_AFTER: Duration = Duration::from_secs(60 * 60);
 /// A volume with less free space may not take a ledger entry.
 const FULL_BELOW: u64 = 1 << 20;
+/// The ledger is trimmed when it takes more than one part in this many of the limit.
+const LEDGER_ONE_IN: u64 = 20;
 
 /// What the keeper gets from its process.
 #[derive(Debug)]
@@ -86,6 +90,8 @@ enum RoundError {
     Panicked(#[from] JoinError),
     #[error("the oldest traces cannot be deleted")]
     Ledger(#[from] LedgerError),
+    #[error("old ledger entries cannot be deleted")]
+    Trim(#[from] TrimError),
 }
 
 impl DiskKeeper {
@@ -169,10 +175,30 @@ impl DiskKeeper {
         let Some(limit) = limit else { return Ok(None) };
         let is_refusing = self.grant(limit, taken, &plan).await;
         states?;
-        if let Some(blocks) = &mut self.blocks {
+        let trimmed = if usage.ledger > limit / LEDGER_ONE_IN { self.trim_ledger().await } else { Ok(false) };
+        // After a trim, the next round may find that fewer blocks have to go.
+        if let Some(blocks) = &mut self.blocks
+            && !matches!(trimmed, Ok(true))
+        {
             blocks.expire(take(&mut plan.expire), usage.volume.available < FULL_BELOW).await?;
         }
+        trimmed?;
         Ok(is_refusing.then(|| refusal(limit, &plan.usage, &plan.budget)))
+    }
+
+    /// Returns whether any entries were deleted.
+    async fn trim_ledger(&mut self) -> Result<bool, TrimError> {
+        let Some(Blocks { store, chains, .. }) = &self.blocks else { return Ok(false) };
+        let mut trimmed = false;
+        for (chain, known) in chains {
+            if let Some(known) = known
+                && trim(&**store, chain, known.topic()).await?
+            {
+                self.meter.forget_ledger();
+                trimmed = true;
+            }
+        }
+        Ok(trimmed)
     }
 
     /// Deletes retired files, and gives writers the room that there is then. Returns whether spans are refused.

@@ -69,6 +69,11 @@ impl Meter {
         Self { folder, ledger: 0, ledger_due: Instant::now() }
     }
 
+    /// Makes the next measurement look at the ledger again.
+    pub(crate) fn forget_ledger(&mut self) {
+        self.ledger_due = Instant::now();
+    }
+
     /// The usage without `live` and `retired`, and the size of each block's file.
     pub(crate) fn measure(&mut self) -> io::Result<(Usage, HashMap<BlockId, u64>)> {
         let [log, ledger, digests, blocks] =

@@ -228,7 +228,7 @@ async fn begin(
         && let Some(state) = chain.snapshot(*sequence).await?
     {
         report.warnings.add(format!(
-            "the entries before {first} are gone, so snapshot {sequence} is trusted. No lifecycle rule may delete files in ledger/"
+            "the entries before {first} are gone, so snapshot {sequence} is trusted. No lifecycle rule may delete files in ledger/. With VIVACE_DISK_LIMIT, this is expected"
         ));
         return Ok(ChainCheck::after(&state));
     }

@@ -5,9 +5,9 @@ use std::fs::{self, File};
 use object_store::local::LocalFileSystem;
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use vivace_ledger::{EntryBody, Proposal};
+use vivace_ledger::{EntryBody, PartitionState, Proposal};
 use vivace_log::MemoryLog;
-use vivace_model::{ByteSize, Random, UnixNanos};
+use vivace_model::{ByteSize, Offset, OffsetRange, Random, UnixNanos};
 use vivace_runtime::Readiness;
 
 use super::*;
@@ -147,4 +147,33 @@ async fn nothing_goes_while_a_ledger_is_damaged() {
     fixture.keeper.round().await;
     assert_eq!((fixture.files().len(), fixture.room.left()), (12, 0));
     assert!(fixture.problem().starts_with("the oldest traces cannot be deleted"));
+}
+
+#[tokio::test]
+async fn a_large_ledger_loses_only_entries_that_no_reader_needs() {
+    let mut fixture = Fixture::new(LIMIT).await;
+    let store = fixture.keeper.dependencies.store.clone().unwrap();
+    let chain =
+        || Chain::new(Arc::clone(&store), "vivace.spans", Partition(0), Arc::new(FastClock(NOW.into())));
+    let append = async |state: &PartitionState| {
+        let offsets = OffsetRange::new(state.end(), Offset(state.end().0 + 1));
+        chain()
+            .append(state, &Proposal::new(EntryBody::Lost { offsets }, Random::from_system().bytes()))
+            .await
+    };
+    let old = chain().load().await.unwrap();
+    let mut state = old.clone();
+    while state.sequence() < 640 {
+        state = append(&state).await.unwrap();
+    }
+    let live = fixture.settle().await;
+    assert_eq!(chain().listed().await.unwrap().0[0], 1, "a small ledger stays whole");
+
+    fixture.write("store/ledger/filler", 15 << 20);
+    fixture.keeper.meter.forget_ledger();
+    assert_eq!(fixture.settle().await[..5], live[..5]);
+    let (entries, snapshots) = chain().listed().await.unwrap();
+    assert_eq!((entries[0], snapshots[0]), (129, 192));
+    assert_eq!(chain().load().await.unwrap().end(), state.end());
+    assert!(matches!(append(&old).await, Err(LedgerError::Conflict { .. })));
 }

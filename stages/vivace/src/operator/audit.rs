@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     deep: bool,
     /// How long the files of replaced blocks must exist after the replacement; by default 10 minutes, or
-    /// VIVACE_COMPACTOR_GRACE if that is less.
+    /// VIVACE_COMPACTOR_GRACE if that is less, or 0 with VIVACE_DISK_LIMIT.
     #[arg(long, value_parser = vivace_cli::times::duration)]
     grace: Option<Duration>,
     /// Compare chains with the topic, too. Default: with Kafka; the embedded log can be read only while Vivace is
@@ -76,7 +76,9 @@ async fn look(arguments: &Arguments, settings: &Settings) -> Result<Verdict> {
         false => None,
     };
     let topic = bucket.topic.clone();
-    let grace = arguments.grace.unwrap_or(settings.compactor.grace.min(GRACE));
+    let promised =
+        if settings.process.disk_limit.is_some() { Duration::ZERO } else { settings.compactor.grace };
+    let grace = arguments.grace.unwrap_or(promised.min(GRACE));
     let auditor =
         Auditor::new(bucket, AuditOptions { deep: arguments.deep, grace }).with_records_of(log.clone());
     let looks = stream::iter(partitions).map(|partition| {
