@@ -60,7 +60,11 @@ pub(crate) fn check(seeds: Range<u64>) {
 impl Findings {
     async fn add(&mut self, seed: u64) {
         let (mut history, mut dice) = (History::begin(seed).await, dice(seed, "queries"));
-        history.ingest(3).await;
+        let derives = History::derives(seed);
+        if derives {
+            history.ingest_complete().await;
+        }
+        history.ingest(if derives { 1 } else { 3 }).await;
         let stale = files(&history.world, "digests").await;
         history.ingest(2).await;
         self.compare(&history, stale, &mut dice).await;

@@ -105,7 +105,8 @@ impl BlockFiles {
     /// Copies the row group with this `number` in an `input`. It shares none of its traces with another.
     pub(super) fn copy(
         &mut self,
-        (input, number): (usize, usize),
+        input: usize,
+        number: usize,
         group: StoredRowGroup,
         stats: BlockStats,
     ) -> Result<Written, BlockError> {

@@ -111,11 +111,11 @@ async fn copy(
         let reads: Vec<_> =
             groups.iter().map(|(group, _)| retry(|| group.scan.stored(group.number))).collect();
         for (stored, &(group, stats)) in try_join_all(reads).await?.into_iter().zip(groups) {
-            let source = (group.input, group.number);
+            let InputGroup { input, number, .. } = *group;
             builder.counts.copied += stats.rows;
             let written;
             (builder, written) =
-                compute(builder, move |builder| builder.files.copy(source, stored, stats)).await?;
+                compute(builder, move |builder| builder.files.copy(input, number, stored, stats)).await?;
             outputs.write(written).await?;
         }
     }

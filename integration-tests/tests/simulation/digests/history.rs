@@ -55,8 +55,8 @@ impl History {
         let compactor = vivace_compactor::Config {
             inputs_min: 2,
             // Blocks that are small beside this get no digest.
-            block_bytes_max: ByteSize::kib(256),
-            levels_max: dice.random_range(1..=2),
+            block_bytes_max: ByteSize::kib(if Self::derives(seed) { 1024 } else { 256 }),
+            levels_max: if Self::derives(seed) { 2 } else { dice.random_range(1..=2) },
             look_every: Duration::from_secs(5),
             grace: Duration::from_secs(10),
             retention: RETENTION,
@@ -64,7 +64,7 @@ impl History {
             ..vivace_compactor::Config::default()
         };
         let block = BlockConfig {
-            slice_rows: dice.random_range(100..=500),
+            slice_rows: if Self::derives(seed) { 100 } else { dice.random_range(100..=500) },
             // Some attributes are in overflow lists.
             promote_one_in: dice.random_range(3..=30),
             ..BlockConfig::default()
@@ -90,6 +90,18 @@ impl History {
         Self { world, node, traces: Vec::new(), redacted: Vec::new(), compactors, dice, delayed: Vec::new() }
     }
 
+    /// Whether the seed begins with [`Self::ingest_complete`]. It has one partition, with blocks by time.
+    pub(super) const fn derives(seed: u64) -> bool {
+        seed.is_multiple_of(6)
+    }
+
+    /// No trace is split, so merges copy row groups, and the second level reuses the digests of the first.
+    pub(super) async fn ingest_complete(&mut self) {
+        self.round(false).await;
+        self.round(false).await;
+        assert!(self.world.compactor_metrics.digests_derived.get() > 0, "no digest was derived");
+    }
+
     /// Seconds that cover all spans.
     pub(super) fn range(&self) -> Range<u64> {
         let first = self.traces.iter().map(|(_, start)| *start).min().expect("traces were sent");
@@ -101,25 +113,29 @@ impl History {
         for _ in 0..rounds {
             let minutes = [3, 50, 5 * 60, 14 * 60][self.dice.random_range(0..4)];
             self.world.clock.skip(Duration::from_secs(60 * minutes));
-            for _ in 0..2 {
-                self.send(TRACES / 2).await;
-                stored(&self.world, std::slice::from_mut(&mut self.node)).await;
-            }
-            self.compact().await;
+            self.round(true).await;
         }
+    }
+
+    async fn round(&mut self, splits: bool) {
+        for _ in 0..2 {
+            self.send(TRACES / 2, splits).await;
+            stored(&self.world, std::slice::from_mut(&mut self.node)).await;
+        }
+        self.compact().await;
     }
 
     /// Leaves a block that no compactor has seen, and spans that are in no block.
     pub(super) async fn add_recent(&mut self) {
-        self.send(TRACES / 8).await;
+        self.send(TRACES / 8, true).await;
         stored(&self.world, std::slice::from_mut(&mut self.node)).await;
-        self.send(TRACES / 8).await;
+        self.send(TRACES / 8, true).await;
     }
 
-    async fn send(&mut self, traces: usize) {
+    async fn send(&mut self, traces: usize, splits: bool) {
         let (dice, now) = (&mut self.dice, self.world.clock.now().as_secs());
         let mut records = std::mem::take(&mut self.delayed);
-        let is_orderly = dice.random_bool(0.4);
+        let is_orderly = dice.random_bool(0.4) || !splits;
         for _ in 0..traces {
             let age_max = if !is_orderly && dice.random_bool(0.05) { 30 * 3600 } else { 240 };
             let (id, start) = (TraceId::from_bytes(dice.random()), now - dice.random_range(0..age_max));
@@ -132,8 +148,8 @@ impl History {
             let spans = trace(id, self.traces.len(), start * SECOND, dice);
             let (head, tail) = spans.split_at(dice.random_range(1..spans.len()));
             let (prompt, delayed) = match dice.random_range(0..25) {
-                0 => (head, tail),
-                1 => (tail, head),
+                0 if splits => (head, tail),
+                1 if splits => (tail, head),
                 2 if !is_orderly => (&spans[..], tail),
                 3 if !is_orderly => (&spans[..], &spans[..]),
                 4 if !is_orderly => (tail, &[][..]),
