@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use futures::future::try_join_all;
+use vivace_digest::DigestFolder;
 use vivace_integration_tests::Stage;
-use vivace_model::{Clock, SystemClock};
+use vivace_model::{Clock, Partition, SystemClock, TenantId};
 use vivace_sample::Options;
 
-use super::data_set::{DataSet, END, TOPIC, digest_files};
+use super::data_set::{DataSet, END, TOPIC};
 use super::installation::{Installation, Pod, cpu_of};
 use super::options::{Binary, Stack};
 use super::table::{Cell, Row};
@@ -58,7 +59,11 @@ pub(super) async fn full_speed(options: &Stack, binary: &Binary, rate: u64) -> R
     let (bucket, request_id) = (writers.installation.store()?, traffic.request_id.context("too few spans")?);
     let data = DataSet::save(&bucket, &options.folder_of(binary), options.partitions, request_id).await?;
     ensure!(data.spans() == traffic.spans, "{} of {} spans are stored", data.spans(), traffic.spans);
-    let digests: u64 = digest_files(&bucket).await?.iter().map(|file| file.size).sum();
+    let (tenant, mut digests) = (TenantId::default(), 0);
+    for partition in (0..options.partitions).map(Partition) {
+        let catalog = DigestFolder::new(&bucket, TOPIC, partition, &tenant).catalog().await?;
+        digests += catalog.digests.iter().map(|digest| digest.bytes).sum::<u64>();
+    }
     let (_, peak) = writers.compactor.vivace.process()?.memory_bytes()?;
     let mut cells = after.since(&before, traffic.spans);
     cells.extend([
