@@ -6,14 +6,13 @@ use std::io::Write;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
 use object_store::ObjectStore;
 use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 use vivace_model::{Partition, TooNew, UnixNanos};
 
 use super::error::{BackupError, Result};
-use super::files::{Checksum, Copier, FILES_AT_ONCE, SourceFile, read, sizes};
+use super::files::{Checksum, Copier, SourceFile, read, sizes};
 
 pub(super) const VERSION: u32 = 1;
 pub(super) const MANIFESTS: &str = "manifests";
@@ -144,17 +143,7 @@ impl Backup {
     /// # Errors
     /// If the store does not answer.
     pub async fn check(&self, copier: &Copier) -> Result<Vec<BackupError>> {
-        let checks = stream::iter(self.files(Path::default())).map(async |file| {
-            match copier.copy(&file, &*self.store, None).await {
-                Err(error @ (BackupError::Missing(_) | BackupError::Damaged(..))) => Ok(Some(error)),
-                checked => checked.map(|_| None),
-            }
-        });
-        checks
-            .buffered(FILES_AT_ONCE)
-            .try_filter_map(|found| std::future::ready(Ok(found)))
-            .try_collect()
-            .await
+        copier.copy_all(self.files(Path::default()), &*self.store, None).await
     }
 
     /// The files below a folder, ordered by name.

@@ -50,6 +50,16 @@ pub enum BackupError {
     Topic(#[from] ReplayError),
 }
 
+impl BackupError {
+    /// The file, if the error is that it is missing or damaged.
+    pub(super) const fn unusable_file(&self) -> Option<&Path> {
+        match self {
+            Self::Missing(path) | Self::Damaged(path, _) => Some(path),
+            _ => None,
+        }
+    }
+}
+
 /// Adds the action and the file to an error of a store.
 pub(super) fn failed(verb: &str, path: &Path) -> impl FnOnce(object_store::Error) -> BackupError {
     move |source| BackupError::Store { action: format!("{verb} /{path}"), source }

@@ -95,17 +95,34 @@ impl Copier {
         Ok(checksum)
     }
 
-    /// Copies the blocks that an earlier attempt has not copied.
+    /// Copies files, or only checks them. Returns an error for each that is missing or damaged.
+    pub(super) async fn copy_all(
+        &self,
+        files: impl Iterator<Item = SourceFile>,
+        from: &dyn ObjectStore,
+        to: Option<&dyn ObjectStore>,
+    ) -> Result<Vec<BackupError>> {
+        let copies = stream::iter(files).map(async |file| match self.copy(&file, from, to).await {
+            Err(error) if error.unusable_file().is_some() => Ok(Some(error)),
+            copied => copied.map(|_| None),
+        });
+        copies
+            .buffer_unordered(FILES_AT_ONCE)
+            .try_filter_map(|found| std::future::ready(Ok(found)))
+            .try_collect()
+            .await
+    }
+
+    /// As [`Self::copy_all`], for the blocks that an earlier attempt has not copied.
     pub(super) async fn copy_blocks(
         &self,
         blocks: impl Iterator<Item = SourceFile>,
         from: &dyn ObjectStore,
         to: &dyn ObjectStore,
-    ) -> Result<()> {
+    ) -> Result<Vec<BackupError>> {
         let present = sizes(to, "blocks").await?;
-        let missing = blocks.filter(|file| present.get(&file.path) != Some(&file.bytes));
-        let copies = stream::iter(missing).map(async |file| self.copy(&file, from, Some(to)).await.map(drop));
-        copies.buffer_unordered(FILES_AT_ONCE).try_collect().await
+        self.copy_all(blocks.filter(|file| present.get(&file.path) != Some(&file.bytes)), from, Some(to))
+            .await
     }
 
     /// Copies a file to the same path of another store. Without one, it only computes and compares the checksum.

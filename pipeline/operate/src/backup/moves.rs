@@ -23,7 +23,9 @@ pub async fn copy_blocks(from: &Bucket, to: &dyn ObjectStore, copier: &Copier) -
         let states = topic.states(None).await?;
         let blocks = states.iter().flat_map(|state| state.live().iter());
         let files = blocks.map(|block| SourceFile { path: block.path(), bytes: block.bytes, crc32c: None });
-        copier.copy_blocks(files, &*from.store, to).await?;
+        if let Some(damage) = copier.copy_blocks(files, &*from.store, to).await?.pop() {
+            return Err(damage);
+        }
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 
 use object_store::path::Path;
 use vivace_block_builder::{TopicMatch, compare_topic};
+use vivace_ledger::{EntryBody, Proposal};
 use vivace_model::{Offset, Partition};
 
 use super::archive::{Backup, Manifest, bucket_folder, records_folder};
@@ -13,11 +14,17 @@ use super::records;
 use super::target::{Unfinished, install};
 use crate::Replayer;
 
-/// Restores a backup into the bucket of `target`, whose topic must have all partitions of the backup.
+/// Restores a backup into the bucket of `target`, whose topic must have all partitions of the backup. With
+/// `skip_damaged`, it leaves out unusable files of blocks and records, and returns what is wrong with them.
 ///
 /// # Errors
 /// [`BackupError::Refused`] if the bucket has data; or a file is damaged, or cannot be copied.
-pub async fn restore(backup: &Backup, target: &Replayer, copier: &Copier) -> Result<()> {
+pub async fn restore(
+    backup: &Backup,
+    target: &Replayer,
+    copier: &Copier,
+    skip_damaged: bool,
+) -> Result<Vec<BackupError>> {
     let (builder, Manifest { id, topic, .. }) = (&target.builder, &backup.manifest);
     let (from, to) = (&*backup.store, &*builder.dependencies.store);
     if *topic != builder.topics.spans {
@@ -27,25 +34,39 @@ pub async fn restore(backup: &Backup, target: &Replayer, copier: &Copier) -> Res
     }
     let unfinished = Unfinished(format!("`vivace restore` of backup {id}"));
     unfinished.claim(to).await?;
-    copier.copy_blocks(backup.files(Path::from("blocks")), from, to).await?;
+    let mut skipped = copier.copy_blocks(backup.files(Path::from("blocks")), from, to).await?;
+    if !skip_damaged && let Some(damage) = skipped.pop() {
+        return Err(damage);
+    }
     let folder = bucket_folder(id);
     for file in backup.files(folder.clone()) {
         let path: Path = file.path.parts().skip(folder.parts().count()).collect();
         install(to, &path, file.read(from).await?).await?;
     }
     for partition in (0..backup.contents().partitions).map(Partition) {
-        let state = builder.chain(partition).load().await?;
+        let chain = builder.chain(partition);
+        let mut state = chain.load().await?;
+        let paths = skipped.iter().filter_map(BackupError::unusable_file);
+        let blocks: Vec<_> =
+            paths.filter_map(|path| Some(state.live().get_by_path(path.as_ref())?.id)).collect();
+        if !blocks.is_empty() {
+            let proposal = Proposal::new(EntryBody::Expired { blocks }, builder.random().bytes());
+            state = chain.append(&state, &proposal).await?;
+        }
         // An earlier attempt may have begun a new incarnation, in which the records' offsets mean something else.
         if state.incarnation() != backup.manifest.partitions[partition.0 as usize].incarnation {
             continue;
         }
         let mut ingest = Ingest::new(builder, state);
         for file in backup.files(records_folder(id, partition)) {
-            ingest.store(records::decode(&file.path, &file.read(from).await?)?).await?;
+            match file.read(from).await {
+                Err(error) if skip_damaged && error.unusable_file().is_some() => skipped.push(error),
+                content => ingest.store(records::decode(&file.path, &content?)?).await?,
+            }
         }
         continue_on_topic(target, partition, "restored from a backup").await?;
     }
-    unfinished.finish(to).await
+    unfinished.finish(to).await.map(|()| skipped)
 }
 
 /// Begins a new incarnation if the topic is not the one that the chain has ingested. If it is, as after losing only

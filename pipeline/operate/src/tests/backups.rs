@@ -98,7 +98,7 @@ impl Server {
 
     async fn restore(&self, from: &Store) -> Result<(), BackupError> {
         let backup = Backup::open(Arc::clone(from)).await?.unwrap();
-        Box::pin(backup::restore(&backup, &self.replayer(), &Copier::default())).await
+        Box::pin(backup::restore(&backup, &self.replayer(), &Copier::default(), false)).await.map(drop)
     }
 
     /// Its blocks have exactly these traces, and the audit has no finding.
@@ -235,6 +235,18 @@ async fn damage_to_any_file_stops_a_restore_which_can_go_on_later() {
     let manifest = &files(&to, "manifests").await[0];
     to.put(manifest, zstd::encode_all(&br#"{"version":2}"#[..], 1).unwrap().into()).await.unwrap();
     fails(Backup::open(to).await, "a newer version");
+}
+
+#[tokio::test]
+async fn damaged_files_can_be_left_out() {
+    let (server, to) = (Server::empty().await.filled().await, memory());
+    let (backup, new) = (server.back_up(&to).await.unwrap(), Server::empty().await);
+    to.delete(&files(&to, "blocks").await[0]).await.unwrap();
+    to.put(files(&to, "runs").await.last().unwrap(), "no records".into()).await.unwrap();
+    let skipped =
+        Box::pin(backup::restore(&backup, &new.replayer(), &Copier::default(), true)).await.unwrap();
+    let report = new.rig.audit().await;
+    assert_eq!((skipped.len(), report.verdict(), report.rows), (2, Verdict::Clean, 2));
 }
 
 #[tokio::test]

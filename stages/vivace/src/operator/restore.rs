@@ -23,6 +23,9 @@ pub(crate) struct Arguments {
     /// Succeed without a change if there is data already, as an init container needs.
     #[arg(long, conflicts_with = "check")]
     if_empty: bool,
+    /// Leave out damaged or missing files of blocks and records, and name them. Their spans are lost.
+    #[arg(long, conflicts_with = "check")]
+    skip_damaged: bool,
 }
 
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()> {
@@ -31,7 +34,10 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
         let backup = find(&arguments.source).await?;
         let problems = with_progress(&copier, backup.check(&copier)).await?;
         problems.iter().for_each(|problem| print_error(&problem.to_string()));
-        ensure!(problems.is_empty(), "the backup is damaged: delete these files, and make the backup again");
+        ensure!(
+            problems.is_empty(),
+            "the backup is damaged: delete these files and make it again, or restore with --skip-damaged"
+        );
         return print("All its files are intact.\n");
     }
     require_owner(settings)?;
@@ -42,7 +48,10 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
     }
     let (backup, bucket) = (find(&arguments.source).await?, bucket_of(store, settings));
     let target = replayer(settings, &bucket, target_log(settings, backup.contents().partitions).await?);
-    with_progress(&copier, Box::pin(restore(&backup, &target, &copier))).await?;
+    let work = Box::pin(restore(&backup, &target, &copier, arguments.skip_damaged));
+    for damage in with_progress(&copier, work).await? {
+        print_error(&format!("warning: {damage}; its spans are not restored"));
+    }
     report(&bucket, settings).await.context("the restore is complete, but its summary failed")
 }
 
