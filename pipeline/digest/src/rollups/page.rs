@@ -98,7 +98,9 @@ pub(crate) fn decode(bytes: &[u8], dimensions: usize) -> Option<Rollup> {
     let known = columns.values.into_iter().map(|value| Some(LabelKey::of_message(Some(value))));
     let values: Vec<_> = [None].into_iter().chain(known).collect();
     let tuple = |numbers: &[u32]| -> Option<Tuple> {
-        (0..=dimensions).map(|at| values.get(*numbers.get(at)? as usize).cloned()).collect()
+        // Checking first lets the tuple be allocated once.
+        let is_valid = numbers.len() > dimensions && numbers.iter().all(|it| (*it as usize) < values.len());
+        is_valid.then(|| numbers.iter().map(|it| values[*it as usize].clone()).collect())
     };
     let tuples: Vec<_> = columns.tuples.chunks(dimensions + 1).map(tuple).collect::<Option<_>>()?;
     let times: Vec<_> = sums(&columns.times).collect();

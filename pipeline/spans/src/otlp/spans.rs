@@ -92,7 +92,10 @@ fn read_numbers(batch: &RecordBatch, spans: &mut [Span]) -> Result<(), ColumnErr
 }
 
 fn read_attributes(batch: &RecordBatch, spans: &mut [Span]) -> Result<(), ColumnError> {
-    for (key, column) in promoted(batch, AttributeScope::Span)? {
+    let (columns, mut counts) = (promoted(batch, AttributeScope::Span)?, vec![0; spans.len()]);
+    columns.iter().flat_map(|(_, column)| column.rows()).for_each(|row| counts[row] += 1);
+    spans.iter_mut().zip(counts).for_each(|(span, count)| span.attributes.reserve_exact(count));
+    for (key, column) in columns {
         for row in column.rows() {
             spans[row].attributes.push(attribute(key, column.value(row)));
         }

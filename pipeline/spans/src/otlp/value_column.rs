@@ -49,8 +49,9 @@ impl<'a> ValueColumn<'a> {
 
     /// The rows that have a value.
     pub(super) fn rows(&self) -> impl Iterator<Item = usize> + use<'a> {
-        let array = self.array();
-        (0..array.len()).filter(move |&row| array.is_valid(row))
+        let (length, nulls) = (self.array().len(), self.array().nulls());
+        let all = 0..if nulls.is_none() { length } else { 0 };
+        all.chain(nulls.into_iter().flat_map(|nulls| nulls.valid_indices()))
     }
 
     pub(crate) fn has_value(&self, row: usize) -> bool {

@@ -85,9 +85,13 @@ impl RollupCollector {
             GivenValues { rows: rollup.tuples.len(), columns: self.named.iter().map(column).collect() };
         let (empty, meter) = (RecordBatch::new_empty(Arc::new(Schema::empty())), self.plan.budget().meter());
         let spans = Spans::without_traces(&empty).with_given(&given).metered(&meter);
+        let mut selected = Vec::new();
         for (pipeline, selector) in self.pipelines.iter_mut().zip(self.plan.selectors().iter()) {
             meter.check()?;
-            let (selected, mut counted) = (selector.run(&spans, RangeFilter::All, false)?.rows, Vec::new());
+            if !selector.repeats {
+                selected = selector.run(&spans, RangeFilter::All, false)?.rows;
+            }
+            let mut counted = Vec::new();
             for cells in rollup.cells.chunk_by(|a, b| a.tuple == b.tuple) {
                 let number = cells[0].tuple;
                 let mut cells =

@@ -9,8 +9,8 @@ use crate::collect::labels::LabelKey;
 /// Pairs are looked up in a table if their second half is below this and their first half below [`TABLE_HEIGHT`]; all
 /// others in a map.
 const TABLE_WIDTH: u32 = 64;
-/// See [`TABLE_WIDTH`].
-const TABLE_HEIGHT: u32 = 1 << 16;
+/// Each label has a table, whose rows are mostly empty if there are many series. This keeps it at 256 KiB.
+const TABLE_HEIGHT: u32 = 1 << 10;
 const UNKNOWN: u32 = u32::MAX - 1;
 /// Maximum bytes of text of one label.
 const LABEL_BYTES_MAX: usize = 16 << 20;

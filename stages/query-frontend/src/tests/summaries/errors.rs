@@ -111,9 +111,9 @@ async fn more_messages_than_a_job_returns_hide_no_rare_error() {
 async fn groups_beyond_the_limit_count_only_in_the_total() {
     let status = failed(1, 0, "").status;
     let named = |id: u64| Span { name: id.to_string(), status: status.clone(), ..span(id, 0, 2, vec![]) };
-    let caller = Caller::of_block(vec![of_service("a", (1..=5001).map(named).collect())]).await;
+    let caller = Caller::of_block(vec![of_service("a", (1..=9000).map(named).collect())]).await;
     let answer = caller.get("/api/metrics/errors?").await;
-    assert_eq!(json!([answer["total"], answer["message"]]), json!([5001, vivace_query::TOO_MANY_GROUPS]));
+    assert_eq!(json!([answer["total"], answer["message"]]), json!([9000, vivace_query::TOO_MANY_GROUPS]));
 }
 
 #[tokio::test]
