@@ -22,6 +22,7 @@ pub const CONSUMER: u8 = 5;
 type Keys = &'static [&'static str];
 
 const STATEMENT: Keys = &["db.query.text", "db.statement"];
+const DATABASE: Keys = &["db.system.name", "db.system"];
 const ROUTE: Keys = &["http.route", "url.template"];
 const URL: Keys = &["url.full", "http.url", "url.path", "http.target", "http.path"];
 const HOST: Keys = &["server.address", "net.peer.name", "http.host"];
@@ -33,6 +34,8 @@ const HTTP_STATUS: Keys = &["http.response.status_code", "http.status_code"];
 const EXCEPTION: [Keys; 2] = [&["exception.type", "error.kind"], &["exception.message", "error.object"]];
 
 const METHODS: [&str; 9] = ["GET", "POST", "PUT", "DELETE", "PATCH", "HEAD", "OPTIONS", "CONNECT", "TRACE"];
+/// Databases whose statements are a command and a key.
+const KEY_VALUE_STORES: [&str; 3] = ["redis", "valkey", "memcached"];
 /// The status codes of gRPC, in the order of their numbers.
 const GRPC_CODES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND ALREADY_EXISTS \
     PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE UNIMPLEMENTED INTERNAL UNAVAILABLE \
@@ -42,7 +45,10 @@ const CHARS_MAX: usize = 200;
 
 /// All span attributes that a description may read.
 pub fn attribute_keys() -> impl Iterator<Item = &'static str> {
-    [STATEMENT, ROUTE, URL, HOST, QUEUE, ERROR, RPC_STATUS, HTTP_STATUS].into_iter().flatten().copied()
+    [STATEMENT, DATABASE, ROUTE, URL, HOST, QUEUE, ERROR, RPC_STATUS, HTTP_STATUS]
+        .into_iter()
+        .flatten()
+        .copied()
 }
 
 /// A span, as a message or as a row of columns. Attributes are strings or numbers; large values count as absent.
@@ -58,7 +64,7 @@ pub trait SpanFields {
 /// What the attributes of a span add to its name. Each text is one short line, or empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Description {
-    /// Replaces the name: a SQL statement without its literals, or a method with host and route.
+    /// Replaces the name: a SQL statement without its literals, a cache's command, or a method with host and route.
     pub label: String,
     /// Why the span failed.
     pub reason: String,
@@ -99,6 +105,14 @@ fn line(text: &str) -> String {
 }
 
 fn label(name: &str, kind: u8, span: &impl SpanFields) -> Option<String> {
+    if kind == CLIENT
+        && name.bytes().all(|byte| byte.is_ascii_alphabetic())
+        && let Some(store) =
+            first(span, DATABASE).filter(|it| KEY_VALUE_STORES.contains(&&**it) && it != name)
+    {
+        let keys = first(span, STATEMENT).and_then(|it| statement::key_pattern(&it));
+        return Some(format!("{store} {name} {}", keys.unwrap_or_default()));
+    }
     if kind == CLIENT
         && let Some(statement) = first(span, STATEMENT)
     {

@@ -1,4 +1,4 @@
-//! Shortens a SQL statement to what all its executions have in common.
+//! Shortens a statement to what all its executions have in common.
 
 const VERBS: [&str; 9] = ["SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "MERGE", "REPLACE", "CALL", "EXEC"];
 /// A `FROM` after this many bytes would be out of view, so the columns before it are left out.
@@ -23,6 +23,12 @@ pub(super) fn without_literals(statement: &str) -> Option<String> {
         out.replace_range(verb.len()..from, " …");
     }
     Some(out)
+}
+
+/// `rate:*` for `GET rate:17`. None unless the key begins with a word and a colon: the rest may be an id.
+pub(super) fn key_pattern(command: &str) -> Option<String> {
+    let (prefix, _) = command.split(' ').nth(1)?.split_once(':')?;
+    prefix.bytes().all(|byte| byte.is_ascii_alphabetic() || byte == b'_').then(|| format!("{prefix}:*"))
 }
 
 /// What is written for the first token of a text, and the text after it.
