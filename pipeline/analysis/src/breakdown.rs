@@ -15,6 +15,7 @@ use crate::changes::series::{self, Frame, NOT_COMPARED, Series};
 use crate::changes::shifts::shifts;
 use crate::name::Name;
 use crate::services::is_requests_of_service;
+use crate::suggestions::SentQuery;
 use crate::timeline::{Axis, millis};
 
 /// From this length on, callers are counted by hours, as digests have them.
@@ -108,10 +109,11 @@ pub async fn breakdown(
     if scope.is_extrapolated() {
         stored = table.count(&scope.clone().extrapolating(false), Measures::COUNT).await?;
     }
+    let hint = table.hint(&scope, &rows).await;
     compute(move || {
         Series::prepend(&mut rows, before.unwrap_or_default());
         Series::weigh(&mut rows, &stored);
-        Ok(table.finish(&scope, &rows, limit))
+        Ok(Breakdown { hint, ..table.finish(&scope, &rows, limit) })
     })
     .await
 }
@@ -130,6 +132,20 @@ impl Table {
             rows
         };
         scope.read(aggregate, read).await
+    }
+
+    /// Names a similar attribute for the first column that is empty in all rows.
+    async fn hint(&self, scope: &Scope, rows: &BTreeMap<Key, Series>) -> Option<String> {
+        let is_empty = |column: usize| !rows.is_empty() && rows.keys().all(|key| key[column].is_none());
+        let (_, by) = self.by.iter().enumerate().find(|(column, by)| !by.is_digested && is_empty(*column))?;
+        let text = &format!("{{ }} | select({})", by.attributes[0]);
+        let query = SentQuery {
+            engine: &scope.engine,
+            caller: &scope.caller,
+            text,
+            range: Some(scope.range.clone()),
+        };
+        scope.optional("similar attributes were not looked for", query.check()).await?.problem
     }
 
     fn finish(&self, scope: &Scope, rows: &BTreeMap<Key, Series>, limit: usize) -> Breakdown {
@@ -161,7 +177,7 @@ impl Table {
             timeline: self.axis.timeline(),
             rows: rows.collect(),
             more: ranked.len() > limit,
-            message: None,
+            ..Breakdown::default()
         }
     }
 }

@@ -1,13 +1,14 @@
-//! What changed: errors, latency, traffic, versions and silent services, each once, at its source.
+//! What changed: errors, latency, traffic, queues, versions and silent services, each once, at its source.
 //!
 //! ```text
-//! survey: series by operation ─► shifts, presence: symptoms ─► calls: a sample of traces ─► sources ─► report
+//! survey: series by operation ─► shifts, presence, queues: symptoms ─► calls: a sample of traces ─► sources ─► report
 //! ```
 //!
-//! Does not own: why it changed (`explain`). Guarantee: it reads no traces unless something has changed.
+//! Does not own: why it changed (`explain`). Guarantee: it reads only consumers' traces unless something has changed.
 
 mod calls;
 pub(crate) mod presence;
+mod queues;
 mod report;
 pub(crate) mod series;
 pub(crate) mod shifts;
@@ -48,7 +49,12 @@ pub async fn changes(scope: Scope, service: Option<&str>) -> Result<Overview, Qu
     while let Some((scope, axis)) = zoomed(&scope, closer.as_ref().unwrap_or(&shown)) {
         closer = Some(Box::pin(Survey::of(&scope, axis, service)).await?);
     }
-    let search = move || Ok((worst_first(closer.as_ref().unwrap_or(&shown).symptoms()), shown, closer));
+    let backlogs = Box::pin(queues::backlogs(&scope, closer.as_ref().unwrap_or(&shown)));
+    let mut symptoms = scope.optional("waits in queues are not compared", backlogs).await.unwrap_or_default();
+    let search = move || {
+        symptoms.extend(closer.as_ref().unwrap_or(&shown).symptoms());
+        Ok((worst_first(symptoms), shown, closer))
+    };
     let (mut symptoms, shown, closer) = compute(search).await?;
     if symptoms.len() > SYMPTOMS_MAX {
         symptoms.truncate(SYMPTOMS_MAX);

@@ -4,8 +4,8 @@
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
 use regex::Regex;
@@ -47,6 +47,10 @@ static REASONS: LazyLock<Vec<Attribute>> = LazyLock::new(|| {
     all
 });
 const MESSAGES: usize = 5;
+/// The attributes that name what a client has called, and how many of their values a group lists.
+static HOSTS: LazyLock<[Attribute; 2]> =
+    LazyLock::new(|| ["server.address", "net.peer.name"].map(Attribute::span));
+const HOSTS_MAX: usize = 3;
 
 /// The errors of a time range.
 #[derive(Debug, Serialize)]
@@ -63,6 +67,8 @@ struct ErrorGroup {
     service: String,
     operation: String,
     message: String,
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    hosts: BTreeSet<String>,
     count: u64,
     healed: u64,
     series: Vec<u64>,
@@ -80,6 +86,8 @@ struct Counted {
     stats: Stats,
     /// The variables of each template.
     variables: Vec<Variables>,
+    /// It stops growing when it has too many to list.
+    hosts: BTreeSet<String>,
     healed: u64,
     series: Vec<u64>,
 }
@@ -123,6 +131,7 @@ pub async fn errors(scope: Scope, service: Option<&str>, limit: usize) -> Result
     aggregate.grid = Some(axis.grid());
     let own = Vec::from_iter(service.map(|name| Attribute::service().equals(name)));
     let healed = aggregate.count(healed(own.clone()), &by);
+    let by = [&by[..], &[Intrinsic::Kind.into()], &HOSTS[..]].concat();
     let all = aggregate.group(origins(own.clone()), &by, Measures { exemplar: true, ..Measures::times() });
     let memory = engine.memory().empty(Part::Groups);
     let empty = Collected { groups: BTreeMap::new(), axis, total: 0, is_full: false, memory };
@@ -178,13 +187,13 @@ impl Collected {
         let (key, variables) = Key::of(group);
         let (stats, has_room) = (group.total(), self.groups.len() < GROUPS_MAX);
         self.total += stats.count;
-        let series = match self.groups.entry(key) {
+        let Counted { series, hosts, .. } = match self.groups.entry(key) {
             Entry::Occupied(entry) => {
-                let Counted { stats: sum, variables: known, series, .. } = entry.into_mut();
-                sum.add(&stats);
-                let pairs = known.iter_mut().flatten().zip(variables.iter().flatten());
+                let counted = entry.into_mut();
+                counted.stats.add(&stats);
+                let pairs = counted.variables.iter_mut().flatten().zip(variables.iter().flatten());
                 pairs.filter(|(known, new)| known != new).for_each(|(known, _)| *known = None);
-                series
+                counted
             }
             Entry::Vacant(entry) if has_room => {
                 let Key { service, operation, .. } = entry.key();
@@ -194,7 +203,7 @@ impl Collected {
                 let series = vec![0; self.axis.len()];
                 self.memory
                     .grow(size_of_val(&series[..]) + 4 * size_of::<String>() * strings + texts + 2 * names)?;
-                &mut entry.insert(Counted { stats, variables, healed: 0, series }).series
+                entry.insert(Counted { stats, variables, hosts: BTreeSet::new(), healed: 0, series })
             }
             Entry::Vacant(_) => {
                 self.is_full = true;
@@ -202,13 +211,21 @@ impl Collected {
             }
         };
         group.intervals.iter().for_each(|(step, stats)| series[*step as usize] += stats.count);
+        if hosts.len() <= HOSTS_MAX
+            && *group.label(&Intrinsic::Kind.into()) == LabelKey::Kind(Kind::Client)
+            && let Some(host) = HOSTS.iter().map(|it| group.label(it)).find(|it| **it != LabelKey::Nil)
+            && hosts.insert(Name::of(host).text)
+        {
+            self.memory.grow(host.bytes())?;
+        }
         Ok(())
     }
 
     fn finish(self, scope: &Scope, limit: usize) -> Errors {
         let mut ranked: Vec<_> = self.groups.iter().collect();
         ranked.sort_by_key(|(_, it)| Reverse(it.stats.count));
-        let groups = ranked.iter().take(limit).map(|(key, Counted { stats, variables, healed, series })| {
+        let groups = ranked.iter().take(limit).map(|(key, counted)| {
+            let Counted { stats, variables, hosts, healed, series } = counted;
             let texts = key.templates.iter().zip(variables).map(|(it, variables)| it.text(variables));
             let (trace_id, span_id) =
                 stats.exemplar().map(|(trace, span)| (trace.to_string(), span.to_string())).unzip();
@@ -216,6 +233,7 @@ impl Collected {
                 service: key.service.text.clone(),
                 operation: key.operation.text.clone(),
                 message: Description::of("", 0, true, &ReasonTexts(texts.collect())).reason,
+                hosts: if hosts.len() <= HOSTS_MAX { hosts.clone() } else { BTreeSet::new() },
                 count: stats.count,
                 healed: *healed,
                 series: series.clone(),

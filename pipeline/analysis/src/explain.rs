@@ -35,7 +35,7 @@ use self::question::Selection;
 pub use self::question::{Question, earlier, filter, filter_of, roots};
 
 /// The size of each sample. It bounds the cost of an explanation.
-const SPANS_MAX: usize = 30_000;
+const SPANS_MAX: usize = 15_000;
 
 /// Samples the window and the baseline as one query, and compares them.
 pub async fn explain(
@@ -49,6 +49,7 @@ pub async fn explain(
         for Selection { filter, range } in question.selections() {
             let request = SampleRequest::new(Query::of_filter(Some(filter)).into(), range);
             let sample = engine.sample(&caller, SampleRequest { spans_max: SPANS_MAX, ..request }).await?;
+            let sample = engine.follow_links(&caller, answer.absorb(sample)).await?;
             samples.push(answer.absorb(sample));
         }
         compute(move || {

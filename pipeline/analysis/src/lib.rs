@@ -17,6 +17,7 @@ mod name;
 pub mod pattern;
 pub mod peers;
 pub mod plain;
+mod samples;
 mod scope;
 pub mod service_map;
 pub mod services;

@@ -49,6 +49,14 @@ pub fn attributes_of(resource: &ResourceSpans) -> &[KeyValue] {
     resource.resource.as_ref().map_or(&[], |resource| &resource.attributes)
 }
 
+/// The value of an attribute, if it is a string.
+pub(crate) fn text<'a>(attributes: &'a [KeyValue], key: &str) -> Option<&'a str> {
+    match attributes.iter().find(|it| it.key == key)?.value.as_ref()?.value.as_ref()? {
+        Value::StringValue(text) => Some(text),
+        _ => None,
+    }
+}
+
 /// The status of a span, and its message.
 pub fn status_of(span: &Span) -> (Status, &str) {
     span.status.as_ref().map_or((Status::Unset, ""), |it| (Status::from_number(it.code), &it.message))

@@ -6,8 +6,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use vivace_model::UnixNanos;
-use vivace_query::{Aggregate, Answer, Caller, Engine, Groups, QueryError, TOO_MANY_GROUPS, compute};
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline};
+use vivace_query::{
+    Aggregate, Answer, Caller, Engine, Groups, QueryError, Sample, SampleRequest, TOO_MANY_GROUPS, compute,
+};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 
 /// The attribute of today's semantic conventions, and the older one.
 pub(crate) const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
@@ -142,6 +144,18 @@ impl Scope {
         let (result, memory) = compute(move || Ok((read(&groups), groups.into_memory()))).await?;
         self.notes.lock().memory.merge(memory.into());
         Ok(result)
+    }
+
+    /// A sample of the traces with such a span, in as much of this time as the caller may aggregate.
+    pub(crate) async fn sample(
+        &self,
+        spans: FieldExpr,
+        time: Range<u64>,
+        spans_max: usize,
+    ) -> Result<Sample, QueryError> {
+        let range = UnixNanos(time.start.max(time.end.saturating_sub(self.nanos_max())))..UnixNanos(time.end);
+        let query = Query::from(self.narrow(Pipeline::filter([spans]))).into();
+        Ok(self.note(self.engine.sample(&self.caller, SampleRequest { query, range, spans_max }).await?))
     }
 
     /// Takes over the warnings, costs and memory of an answer.

@@ -58,6 +58,10 @@ impl Axis {
         self.origin.saturating_add(self.step.saturating_mul(step as u64)).min(self.end)
     }
 
+    pub(crate) const fn step_of(self, time: u64) -> usize {
+        (time.saturating_sub(self.origin) / self.step) as usize
+    }
+
     pub(crate) fn times(self, steps: &Range<usize>) -> Range<u64> {
         self.time(steps.start)..self.time(steps.end)
     }

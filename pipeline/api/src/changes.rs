@@ -84,6 +84,8 @@ pub enum ChangeKind {
     Silent,
     /// Requests take longer.
     Slower,
+    /// Messages wait longer for their consumer.
+    Queue,
     /// There are fewer requests.
     LessTraffic,
     /// There are more requests.
@@ -185,6 +187,9 @@ pub struct Breakdown {
     pub rows: Vec<Row>,
     /// Whether there are more rows than the limit.
     pub more: bool,
+    /// Which attribute may have been meant, if no span has one that the rows are grouped by.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
     /// Why the answer is partial.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,

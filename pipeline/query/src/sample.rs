@@ -9,12 +9,14 @@
 
 mod census;
 mod draw;
+mod links;
 mod spans;
 
+use std::collections::HashMap;
 use std::ops::Range;
 
 use vivace_model::{TraceId, UnixNanos};
-use vivace_proto::otlp::trace::TracesData;
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_traceql::draw::thin;
 
 use self::draw::Population;
@@ -57,6 +59,10 @@ pub struct Sample {
     pub time_share: f64,
     /// Whether slow and failed traces were looked for in the whole range.
     pub covers_rare: bool,
+    /// By trace and id of a consumer: the end of the span that it links to. [`Engine::follow_links`] adds them.
+    pub sent: HashMap<TraceId, HashMap<u64, u64>>,
+    /// The links of the sample that each of those stands for.
+    pub link_weight: f64,
 }
 
 /// A whole trace.
@@ -78,6 +84,13 @@ impl SampleRequest {
     /// A request with the default size.
     pub const fn new(query: ParsedQuery, range: Range<UnixNanos>) -> Self {
         Self { query, range, spans_max: SPANS_DEFAULT }
+    }
+}
+
+impl SampledTrace {
+    /// The spans that the caller may see, without their resources.
+    fn visible(&self) -> impl Iterator<Item = &Span> {
+        self.spans.resource_spans.iter().flat_map(|it| &it.scope_spans).flat_map(|it| &it.spans)
     }
 }
 
@@ -143,7 +156,7 @@ impl Engine {
             };
             let complete =
                 time_share >= 1.0 && drawn.traces.len() == found && traces.iter().all(|it| it.weight <= 1.0);
-            Ok(answer.map(|()| Sample { traces, complete, time_share, covers_rare }))
+            Ok(answer.map(|()| Sample { traces, complete, time_share, covers_rare, ..Sample::default() }))
         })
     }
 }

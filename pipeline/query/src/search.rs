@@ -2,7 +2,7 @@
 
 mod limit_share;
 mod locations;
-mod sample_rate;
+pub(crate) mod sample_rate;
 pub(crate) mod series;
 mod tags;
 mod traces;

@@ -56,13 +56,14 @@ pub struct Outline {
 impl Outline {
     /// Shapes the collected spans. Beyond `spans_max` it keeps those that began first.
     #[must_use]
-    pub fn new(collected: OutlineBuilder, spans_max: usize, wait_rows: WaitRows) -> Self {
+    pub fn new(mut collected: OutlineBuilder, spans_max: usize, wait_rows: WaitRows) -> Self {
+        let sent = std::mem::take(&mut collected.sent);
         let (mut spans, [names, services, mut texts]) = collected.sorted();
         let copies = copies::merge(&mut spans, &services);
         let truncated = spans.len() > spans_max;
         spans.truncate(spans_max);
         let (tree, adjustments) = clocks::adjust(SpanTree::new(spans));
-        let (tree, longest_waits) = queues::add_waits(tree, &mut texts, wait_rows);
+        let (tree, longest_waits) = queues::add_waits(tree, &sent, &mut texts, wait_rows);
         let (time, critical_path, attempts) =
             (tree.time_range(), tree.critical_path(), failures::attempts(&tree));
         Self {

@@ -80,8 +80,9 @@ pub(super) async fn run(
         Line::new(&subject.without_changes(&overview)).wrap(0, terminal, &mut out);
     }
     let (more, message) = if service.is_some() {
-        let Breakdown { rows, more, message, .. } = api.json(path, &parameters).await?;
+        let Breakdown { rows, more, hint, message, .. } = api.json(path, &parameters).await?;
         out += &table(&by.join(", "), rows.iter().map(Entry::of_row).collect(), terminal);
+        out.extend(hint.map(|hint| format!("\n{}", terminal.note(&hint))));
         (more, message)
     } else {
         let entries = overview.services.iter().take(options.limit as usize).map(Entry::of_service);

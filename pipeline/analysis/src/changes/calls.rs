@@ -2,16 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use vivace_model::UnixNanos;
-use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::span::SpanKind;
-use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
-use vivace_query::{QueryError, SampleRequest, compute};
-use vivace_traceql::ast::{FieldExpr, Pipeline, Query, Status};
+use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_query::{QueryError, compute};
+use vivace_traceql::ast::{FieldExpr, Status};
 
 use super::survey::Symptom;
 use crate::Scope;
-use crate::plain::{attributes_of, spans_of, status_of};
+use crate::plain::{attributes_of, spans_of, status_of, text};
 
 const SPANS_MAX: usize = 10_000;
 /// A span's ancestors are followed so far. Parent ids may form a cycle.
@@ -38,11 +36,9 @@ impl Calls {
         let Some((start, end)) = start.zip(symptoms.iter().map(|it| it.shift.time.end).max()) else {
             return Ok(Self::default());
         };
-        let range = UnixNanos(start.max(end.saturating_sub(scope.nanos_max())))..UnixNanos(end);
-        let spans = scope.narrow(Pipeline::filter([FieldExpr::any(symptoms.iter().map(Symptom::condition))]));
-        let request =
-            SampleRequest { spans_max: SPANS_MAX, ..SampleRequest::new(Query::from(spans).into(), range) };
-        let sample = scope.note(scope.engine.sample(&scope.caller, request).await?);
+        let sample = scope
+            .sample(FieldExpr::any(symptoms.iter().map(Symptom::condition)), start..end, SPANS_MAX)
+            .await?;
         let symptoms = symptoms.to_vec();
         compute(move || {
             let mut calls = Self::default();
@@ -55,7 +51,7 @@ impl Calls {
     fn add(&mut self, trace: &TracesData, symptoms: &[Symptom]) {
         let mut spans = HashMap::new();
         for resource in &trace.resource_spans {
-            let service = service_of(resource);
+            let service = text(attributes_of(resource), "service.name").unwrap_or_default();
             for span in spans_of(resource) {
                 let shows = |it: &Symptom| {
                     it.service.text == service
@@ -100,12 +96,4 @@ impl Calls {
 
 fn is_request(span: &Span) -> bool {
     matches!(span.kind(), SpanKind::Server | SpanKind::Consumer) || span.parent_span_id.is_empty()
-}
-
-fn service_of(resource: &ResourceSpans) -> &str {
-    let attribute = attributes_of(resource).iter().find(|it| it.key == "service.name");
-    match attribute.and_then(|it| it.value.as_ref()?.value.as_ref()) {
-        Some(Value::StringValue(name)) => name,
-        _ => "",
-    }
 }

@@ -120,7 +120,10 @@ impl Report<'_> {
             until_ms: shift.is_over.then_some(millis(shift.time.end)),
             version,
             affected: affected.into_iter().map(|it| it.text.clone()).collect(),
-            curve: self.curve(service, operation.as_ref(), shift.kind),
+            curve: match shift.kind {
+                ChangeKind::Queue => self.waits(&shift.waits),
+                kind => self.curve(service, operation.as_ref(), kind),
+            },
             query: self.filter([source.condition(), is_request()]).to_string(),
             explain: question(&self.explained(index), &shift.window, &shift.baseline),
         }
@@ -181,6 +184,12 @@ impl Report<'_> {
             }
         };
         frame.axis.shown().map(value).collect()
+    }
+
+    /// The sample may lack a step, which then has the wait of the one before.
+    fn waits(&self, waits: &BTreeMap<u64, u64>) -> Vec<Option<f64>> {
+        let axis = self.shown.frame.axis;
+        axis.shown().map(|step| Some(*waits.range(..axis.time(step + 1)).next_back()?.1 as f64)).collect()
     }
 
     fn service(&self, name: &Name, last_seen: u64, names: &mut UniqueNames) -> Service {

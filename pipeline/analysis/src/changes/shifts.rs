@@ -3,6 +3,7 @@
 //! The window that differs most from the rest is taken out, again and again. So one incident neither hides another nor
 //! is part of its baseline. A window is a shift if it is large, lasts, is no chance and is no habit.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
@@ -22,7 +23,7 @@ const ERRORS_SCORE_MIN: f64 = 14.0;
 const RECOVERY_SCORE_MIN: f64 = 14.0;
 pub(super) const BASELINE_STEPS_MIN: usize = 4;
 /// A new level, and the recovery from it, must last so long.
-const LASTING: u64 = 45 * SECOND;
+pub(super) const LASTING: u64 = 45 * SECOND;
 /// Fewer spans make no baseline.
 pub(super) const SPANS_MIN: u64 = 20;
 /// So many spans must be slow, or have failed.
@@ -53,6 +54,8 @@ pub(crate) struct Shift {
     pub(crate) after: f64,
     /// The additional nanoseconds, errors or spans of each second.
     pub(crate) excess: f64,
+    /// Of a queue, which has no series: the median nanoseconds that messages waited at some times.
+    pub(crate) waits: BTreeMap<u64, u64>,
 }
 
 /// A value and its weight: the logarithm of a mean, a share of spans, or a rate for some seconds.
@@ -101,6 +104,7 @@ impl Shift {
             before: 0.0,
             after: 0.0,
             excess: 0.0,
+            waits: BTreeMap::new(),
         }
     }
 

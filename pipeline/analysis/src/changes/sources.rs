@@ -1,6 +1,6 @@
 //! Traces symptoms to their sources. Delays and errors travel up to the callers, and traffic down to the callees.
 
-use vivace_api::changes::ChangeKind::{Errors, LessTraffic, MoreTraffic, Silent, Slower};
+use vivace_api::changes::ChangeKind::{Errors, LessTraffic, MoreTraffic, Queue, Silent, Slower};
 
 use super::calls::Calls;
 use super::survey::Symptom;
@@ -85,6 +85,7 @@ fn is_side_effect(pair: &Pair<'_>) -> bool {
         (MoreTraffic, Errors) => is_same && calls.callers.contains_key(&pair.effect),
         (MoreTraffic, Slower) => pair.is_called_by_cause(),
         (LessTraffic, Errors | Slower) => is_related,
+        (Queue, Errors | Slower) | (LessTraffic, Queue) => is_same,
         (Silent, Errors) => {
             let is_missed = |above: &usize| calls.above.get(&(*above, pair.effect)) == Some(&true);
             pair.is_called_by_cause() && cause.shift.after > 0.9 && !calls.unanswered.iter().any(is_missed)

@@ -1,12 +1,12 @@
 //! Counts the services, operations and versions of a range and of the time before it, and lists their shifts.
 //! Guarantee: it groups only by dimensions of rollups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_api::changes::{ChangeKind, Version};
 use vivace_query::{Groups, Measures, QueryError};
 use vivace_traceql::LabelKey;
-use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
+use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 use super::presence::{arrival, silence};
 use super::series::{self, Frame, Series};
@@ -28,6 +28,8 @@ pub(super) struct Counts {
     pub(super) spans: BTreeMap<Name, Series>,
     pub(super) requests: BTreeMap<Name, Series>,
     pub(super) operations: BTreeMap<Name, BTreeMap<Name, Series>>,
+    /// The services with consumer spans in the range.
+    pub(super) consumers: BTreeSet<Name>,
     versions: BTreeMap<Name, BTreeMap<Name, Series>>,
 }
 
@@ -59,12 +61,16 @@ impl Counts {
         let filter = Pipeline::filter(only.map(|it| service.equals(it)).into_iter().chain([is_request()]));
         // The other services tell whether one is silent, or all spans are late.
         let spans = aggregate.count(Pipeline::filter([]), &[service.clone(), version.clone()]);
-        let requests = aggregate.group(filter.clone(), std::slice::from_ref(&service), measures);
+        let requests = aggregate.group(filter.clone(), &[service.clone(), Intrinsic::Kind.into()], measures);
         let operations = aggregate.group(filter, &[service, name.clone()], series::means());
         let read = move |groups: &Groups| {
             let mut counts = Self::default();
             groups.of(spans).for_each(|it| counts.spans.entry(service_of(it)).or_default().add(it));
             groups.of(requests).for_each(|it| counts.requests.entry(service_of(it)).or_default().add(it));
+            let consumers = groups
+                .of(requests)
+                .filter(|it| *it.label(&Intrinsic::Kind.into()) == LabelKey::Kind(Kind::Consumer));
+            counts.consumers.extend(consumers.map(service_of));
             for (all, grouping, by) in
                 [(&mut counts.versions, spans, version), (&mut counts.operations, operations, name)]
             {

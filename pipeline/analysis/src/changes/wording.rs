@@ -24,6 +24,7 @@ impl Shift {
             ChangeKind::Slower if self.before < 1.0 => format!("{} slower", duration(self.after as u64)),
             ChangeKind::Slower if factor < 2.0 => format!("{} slower", percent(factor - 1.0)),
             ChangeKind::Slower => format!("{} times slower", number(factor)),
+            ChangeKind::Queue => format!("{} behind its queue", duration(self.after as u64)),
             ChangeKind::MoreTraffic => format!("{} times the requests", number(factor)),
             ChangeKind::LessTraffic if self.after == 0.0 => "no requests".into(),
             ChangeKind::LessTraffic => format!("{} fewer requests", percent((1.0 - factor).min(0.99))),
@@ -35,7 +36,7 @@ impl Shift {
     pub(super) fn predicate(&self) -> String {
         let (present, past) = match self.kind {
             ChangeKind::Errors => ("has", "had"),
-            ChangeKind::Slower => ("is", "was"),
+            ChangeKind::Slower | ChangeKind::Queue => ("is", "was"),
             ChangeKind::Silent => ("has sent", "sent"),
             _ => ("gets", "got"),
         };
@@ -50,6 +51,9 @@ impl Shift {
             ChangeKind::Errors => format!("{} failed before.", percent(before)),
             ChangeKind::Slower => {
                 format!("The mean rose from {} to {}.", duration(before as u64), duration(after as u64))
+            }
+            ChangeKind::Queue => {
+                format!("Messages waited about {} before.", duration(before as u64))
             }
             ChangeKind::Silent => format!("It sent {} a second before.", number(before)),
             _ => format!("The rate went from {} to {} a second.", number(before), number(after)),

@@ -24,10 +24,12 @@ pub(super) fn changes(requests: &Requests<'_>) -> Vec<Candidate> {
         |calls: &Vec<usize>| calls.iter().copied().filter(|it| requests.calls[*it].is_origin()).collect();
     let mut places: Vec<Vec<usize>> = requests.calls_at.iter().map(origins).collect();
     places.sort_by_key(|origins| Reverse(origins.len()));
+    let mut by_target = vec![Vec::new(); places.len()];
+    requests.calls.iter().enumerate().for_each(|(position, call)| by_target[call.target].push(position));
     places
         .into_iter()
         .take(PLACES_MAX)
-        .filter_map(|origins| change(requests, narrowed(requests, origins)))
+        .filter_map(|origins| change(requests, &by_target, narrowed(requests, origins)))
         .collect()
 }
 
@@ -94,7 +96,7 @@ fn has_moved(requests: &Requests<'_>, clients: &[usize]) -> bool {
     !sides[BEFORE].is_empty() && !Shift::of_shares(&sides, |it| it > 0.0).is_clear
 }
 
-fn change(requests: &Requests<'_>, origins: Vec<usize>) -> Option<Candidate> {
+fn change(requests: &Requests<'_>, by_target: &[Vec<usize>], origins: Vec<usize>) -> Option<Candidate> {
     let first = &requests.calls[*origins.first()?];
     let (place, target) = (requests.places[first.place], requests.places[first.target]);
     // Requests are tested, not calls, as the baseline may not have the place.
@@ -103,14 +105,13 @@ fn change(requests: &Requests<'_>, origins: Vec<usize>) -> Option<Candidate> {
         .observe_with(&requests.tops(), weight_of, |top| hit.contains(&requests.calls[top].request).into());
     let shift = Shift::of_shares(&hits, |it| it > 0.0);
 
-    let alike: Vec<_> =
-        (0..requests.calls.len()).filter(|it| requests.calls[*it].target == first.target).collect();
-    let sides = requests.observe_with(&alike, weight_of, |call| origins.binary_search(&call).is_ok().into());
+    let alike = &by_target[first.target];
+    let sides = requests.observe_with(alike, weight_of, |call| origins.binary_search(&call).is_ok().into());
     let Shift { now, before, .. } = Shift::of_shares(&sides, |it| it > 0.0);
     let is_more = shift.change() > 0.0;
     if sides[NOW].is_empty()
         || (now > before) != is_more
-        || (first.lacks_server() && has_moved(requests, &alike))
+        || (first.lacks_server() && has_moved(requests, alike))
     {
         return None;
     }

@@ -5,8 +5,6 @@ use std::collections::BTreeSet;
 
 use vivace_api::explain::NodeKind;
 use vivace_model::conventions::attribute_keys;
-use vivace_proto::otlp::common::KeyValue;
-use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::{
     Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Pipeline, Relation, Target,
@@ -15,7 +13,7 @@ use vivace_traceql::ast::{
 use super::candidate::Candidate;
 use super::requests::Requests;
 use crate::pattern::escaped;
-use crate::plain::status_of;
+use crate::plain::{status_of, text};
 
 /// Most characters that a condition quotes from either end of a string.
 const CHARS_MAX: usize = 200;
@@ -72,13 +70,6 @@ pub(super) fn message_of(requests: &Requests<'_>, calls: &[usize]) -> Option<Fie
 
 fn sources<'a>(requests: &Requests<'a>, calls: &[usize]) -> Vec<&'a Span> {
     calls.iter().filter_map(|call| Some(requests.calls[*call].source?.0)).collect()
-}
-
-fn text<'a>(attributes: &'a [KeyValue], key: &str) -> Option<&'a str> {
-    match attributes.iter().find(|it| it.key == key)?.value.as_ref()?.value.as_ref()? {
-        Value::StringValue(text) => Some(text),
-        _ => None,
-    }
 }
 
 /// The one value, or else the words with which all values begin and end: spans outside the sample have other ids.

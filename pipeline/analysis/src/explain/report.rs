@@ -26,8 +26,9 @@ const LIKELY: (f64, f64) = (3.0, 0.1);
 /// `samples` are those of the question's selections.
 pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -> Explanation {
     let sides = samples.iter().enumerate();
-    let traces: Vec<_> =
-        sides.flat_map(|(side, it)| it.traces.iter().map(move |trace| Shaped::new(trace, side))).collect();
+    let traces: Vec<_> = sides
+        .flat_map(|(side, it)| it.traces.iter().map(move |trace| Shaped::new(it, trace, side)))
+        .collect();
     let (requests, selections) = (&Requests::new(question, &traces, is_masked), question.selections());
     let mut candidates = candidates(question, requests);
     let mut answer = Explanation {
@@ -253,6 +254,9 @@ fn effect(requests: &Requests<'_>, operation: usize, finding: &Finding) -> Optio
 fn notes(samples: &[Sample], significant: usize) -> Vec<String> {
     let sampled = samples.iter().zip(["Window", "Baseline"]).filter(|(sample, _)| !sample.complete);
     let mut notes: Vec<_> = sampled.map(|(sample, name)| format!("{name}: {}", sample.describe())).collect();
+    if samples.iter().any(|sample| sample.link_weight > 1.0) {
+        notes.push("Waits in queues are estimated from a part of the span links.".into());
+    }
     if significant > FINDINGS_MAX {
         notes
             .push(format!("The list leaves out {}.", counted(significant - FINDINGS_MAX, "smaller finding")));

@@ -8,22 +8,25 @@ use std::ops::Range;
 use vivace_api::explain::NodeKind;
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::Span;
-use vivace_query::SampledTrace;
+use vivace_query::{Sample, SampledTrace};
 use vivace_trace::OutlineFlags;
-use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
+use vivace_trace::outline::Outline;
 use vivace_trace::span_tree::{CLIENT, CONSUMER, SERVER};
 
 use super::question::Question;
 use super::statistics::{Observation, Observations, ratio};
 use crate::plain::{attributes_of, spans_of};
+use crate::samples::outline;
+use crate::timeline::SECOND;
 
 /// The position of the window in a pair of sides.
 pub(super) const NOW: usize = 0;
 /// The position of the baseline.
 pub(super) const BEFORE: usize = 1;
-pub(super) const SECOND: u64 = 1_000_000_000;
 /// A moment is a second, or less if a side would have fewer than this.
 const MOMENTS_MIN: u64 = 30;
+/// The calls above or after a call that are looked at. The limit keeps large traces linear.
+const NEIGHBOURS_MAX: usize = 32;
 
 /// The requests of both sides, each side in time order.
 #[derive(Default)]
@@ -77,6 +80,8 @@ pub(super) struct Call<'a> {
     /// The same, but for a client whose server span is missing: the place of such calls that have one.
     pub(super) target: usize,
     pub(super) id: u64,
+    /// The calls of the sample that it stands for.
+    pub(super) weight: f64,
     pub(super) label: &'a str,
     /// None if it is hidden. A wait has that of its consumer.
     pub(super) source: Option<Source<'a>>,
@@ -98,6 +103,7 @@ pub(super) type Source<'a> = (&'a Span, &'a [KeyValue]);
 
 /// A sampled trace with its shape.
 pub(super) struct Shaped<'a> {
+    sample: &'a Sample,
     trace: &'a SampledTrace,
     side: usize,
     outline: Outline,
@@ -108,16 +114,13 @@ pub(super) struct Shaped<'a> {
 }
 
 impl<'a> Shaped<'a> {
-    pub(super) fn new(trace: &'a SampledTrace, side: usize) -> Self {
-        let (mut builder, resources) = (OutlineBuilder::default(), &trace.spans.resource_spans);
-        builder.add_spans(resources, false);
-        builder.add_spans(&trace.hidden.resource_spans, true);
-        let outline = Outline::new(builder, usize::MAX, WaitRows::All);
+    pub(super) fn new(sample: &'a Sample, trace: &'a SampledTrace, side: usize) -> Self {
+        let (outline, resources) = (outline(sample, trace), &trace.spans.resource_spans);
         let sources = resources.iter().flat_map(|it| spans_of(it).map(move |span| (span, attributes_of(it))));
         let consumers = outline.tree.spans().iter().zip(0..).filter(|(span, _)| span.kind == CONSUMER);
         let messages = consumers.map(|(span, row)| (span.id, row)).collect();
         let retried = outline.attempts.iter().flatten().copied().collect();
-        Self { trace, side, outline, sources: sources.collect(), messages, retried }
+        Self { sample, trace, side, outline, sources: sources.collect(), messages, retried }
     }
 
     /// The rows that match, and are not below another that does.
@@ -136,6 +139,13 @@ impl<'a> Shaped<'a> {
 
     fn is_wait(&self, row: usize) -> bool {
         self.outline.labels(row).has(OutlineFlags::WAIT)
+    }
+
+    /// Only some links are followed, so the wait of a linked message stands for several.
+    fn weight(&self, row: usize) -> f64 {
+        let has_link = |sent: &HashMap<_, _>| sent.contains_key(&!self.outline.tree.spans()[row].id);
+        let is_linked = self.is_wait(row) && self.sample.sent.get(&self.trace.id).is_some_and(has_link);
+        if is_linked { self.sample.link_weight } else { 1.0 }
     }
 
     fn source(&self, row: usize) -> Option<Source<'a>> {
@@ -196,7 +206,10 @@ impl<'a> Requests<'a> {
         let mut paths = Vec::new();
         for row in tree.subtree(top) {
             let is_empty_wait = shaped.is_wait(row) && tree.spans()[row].duration() == 0;
-            let waiter = tree.awaited_by(row).and_then(call_of).filter(|_| !is_empty_wait);
+            let waiter = tree
+                .awaited_by(row)
+                .and_then(call_of)
+                .filter(|_| !is_empty_wait && shaped.weight(row) <= 1.0);
             paths.extend(waiter.is_none().then_some(row));
             let background = waiter.map_or(row != top, |call| self.calls[call].background);
             self.add_call(shaped, row, tree.parent(row).and_then(call_of), background);
@@ -257,6 +270,7 @@ impl<'a> Requests<'a> {
             place,
             target: place,
             id: if shaped.is_wait(row) { !span.id } else { span.id },
+            weight: shaped.weight(row),
             label: outline.label(row),
             source: shaped.source(row),
             time: span.start..span.end,
@@ -334,9 +348,15 @@ impl<'a> Requests<'a> {
         self.places[self.calls[call].place]
     }
 
-    /// A call and those above it. The limit keeps deep traces linear.
+    /// A call and those above it.
     pub(super) fn upwards(&self, call: usize) -> impl Iterator<Item = usize> {
-        std::iter::successors(Some(call), |call| self.calls[*call].parent).take(32)
+        std::iter::successors(Some(call), |call| self.calls[*call].parent).take(NEIGHBOURS_MAX)
+    }
+
+    /// The first calls that a call makes.
+    pub(super) fn first_children(&self, call: usize) -> impl Iterator<Item = usize> {
+        let later = (call + 1..self.request_of(call).calls.end).take(NEIGHBOURS_MAX);
+        later.filter(move |it| self.calls[*it].parent == Some(call))
     }
 
     /// A value of each of these sorted calls, weighted to compare like with like.
@@ -353,8 +373,13 @@ impl<'a> Requests<'a> {
         let mut sides = Observations::default();
         for &call in calls {
             let (request, of) = (self.calls[call].request, self.request_of(call));
-            let observation =
-                Observation { call, request, moment: of.moment, weight: weight(of), value: value(call) };
+            let observation = Observation {
+                call,
+                request,
+                moment: of.moment,
+                weight: weight(of) * self.calls[call].weight,
+                value: value(call),
+            };
             sides[of.side].extend((observation.weight > 0.0).then_some(observation));
         }
         sides

@@ -6,9 +6,10 @@ use vivace_api::explain::{Finding, FindingKind, NodeKind};
 use vivace_model::UnixNanos;
 
 use super::candidate::{Candidate, Groups};
-use super::requests::{NOW, Requests, SECOND};
+use super::requests::{NOW, Requests};
 use super::statistics::Shift;
 use super::words::{clock, from, percent};
+use crate::timeline::SECOND;
 
 /// The spans of the newest calls may still be in the batch of an exporter.
 const EXPORT_DELAY: u64 = 15 * SECOND;

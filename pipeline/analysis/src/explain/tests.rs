@@ -11,7 +11,7 @@ use vivace_trace::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
 use super::question::Question;
 use super::report::report;
-use super::requests::SECOND;
+use crate::timeline::SECOND;
 
 const MS: u64 = 1_000_000;
 /// The start of the window, 08:00:00 UTC.
@@ -29,6 +29,7 @@ struct Step {
     /// Whether its caller goes on at once.
     is_parallel: bool,
     error: &'static str,
+    attribute: Option<KeyValue>,
     calls: Vec<Self>,
 }
 
@@ -65,7 +66,9 @@ fn run(step: &Step, parent: u64, at: u64, customer: u64, out: &mut Vec<ResourceS
         kind: step.kind.into(),
         start_time_unix_nano: start,
         end_time_unix_nano: end,
-        attributes: Vec::from_iter((parent == 0).then(|| text("customer", &format!("c-{customer}")))),
+        attributes: Vec::from_iter(
+            (parent == 0).then(|| text("customer", &format!("c-{customer}"))).or(step.attribute.clone()),
+        ),
         status: (!step.error.is_empty()).then(|| Status { code: 2, message: step.error.into() }),
         ..Span::default()
     };
@@ -144,6 +147,20 @@ fn loops_new_calls_and_early_ends_are_not_slower_calls() {
     check("web", headline, |it, _| it.calls.push(step("web", "GET tax", CLIENT, 9, vec![])));
     let headline = "checkout takes 13.0 ms less, because web ends checkout early, after it calls cart get";
     check("cart", headline, |it, _| it.calls.truncate(1));
+}
+
+#[test]
+fn more_calls_after_misses_name_the_cache() {
+    let misses = |of_seven: u64| {
+        move |it: &mut Step, number: u64| {
+            let is_hit = number % 7 >= of_seven;
+            let attribute = Some(text("cache.hit", &is_hit.to_string()));
+            it.calls.push(Step { attribute, ..step("web", "lookup", CLIENT, 1, vec![]) });
+            it.calls.extend((!is_hit).then(|| step("web", "load", CLIENT, 40, vec![])));
+        }
+    };
+    let answer = explain(&[sample(START, misses(6)), sample(START - SECONDS * SECOND, misses(1))]);
+    assert!(answer.summary.ends_with("web calls load more often (cache.hit = false)"), "{}", answer.summary);
 }
 
 #[test]

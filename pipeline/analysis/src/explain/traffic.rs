@@ -6,9 +6,10 @@ use vivace_api::explain::{Finding, FindingKind};
 use vivace_model::UnixNanos;
 
 use super::candidate::{Candidate, Groups, MINOR};
-use super::requests::{BEFORE, NOW, Requests, SECOND};
+use super::requests::{BEFORE, NOW, Requests};
 use super::statistics::{Observation, Observations, SIGNIFICANT, Shift, quantile, ratio, weight};
 use super::words::{clock, from, number, percent, signed};
+use crate::timeline::SECOND;
 
 /// Traffic always varies, so a change must have this factor.
 const FACTOR_MIN: f64 = 2.0;

@@ -89,8 +89,10 @@ fn merge(requests: &Requests<'_>) -> (Vec<Branch>, Vec<usize>) {
         });
         branch_of.push(number);
         let (branch, request) = (&mut branches[number], &requests.all[call.request]);
-        let (values, share) =
-            (&mut branch.values[request.side], request.trace.weight / requests.population[request.side]);
+        let (values, share) = (
+            &mut branch.values[request.side],
+            call.weight * request.trace.weight / requests.population[request.side],
+        );
         values.calls += share;
         values.ms += share * call.critical_ms;
         values.errors += share * f64::from(call.is_origin());

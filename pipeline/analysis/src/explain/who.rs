@@ -127,7 +127,9 @@ fn compare(requests: &Requests<'_>, groups: [&[Observation]; 2], selected_by: &F
 /// The attributes of a call, of its server, and of the calls above it: often only the first span knows the customer.
 /// Of each key, the nearest value counts.
 fn attributes<'a>(requests: &Requests<'a>, call: usize, with_server: bool) -> Vec<(Key<'a>, Scalar<'a>)> {
-    let server = with_server.then_some(call + 1);
+    let is_server =
+        |it: &usize| with_server && requests.place_of(*it).service == requests.place_of(call).peer;
+    let server = requests.first_children(call).find(is_server);
     let (mut seen, mut found) = (HashSet::new(), Vec::new());
     for (span, resource) in
         server.into_iter().chain(requests.upwards(call)).filter_map(|it| requests.calls[it].source)
@@ -138,6 +140,12 @@ fn attributes<'a>(requests: &Requests<'a>, call: usize, with_server: bool) -> Ve
             let new = attributes.iter().filter(|it| !is_outcome(&it.key) && seen.insert((scope, &*it.key)));
             found.extend(new.filter_map(|it| Some(((scope, &*it.key), scalar(it)?))));
         }
+    }
+    // The outcome of a lookup in a cache decides what its caller does next. Other attributes below are only effects.
+    let below = requests.first_children(call).filter_map(|it| requests.calls[it].source);
+    for it in below.flat_map(|(span, _)| &span.attributes).filter(|it| it.key.contains("cache")) {
+        let key = (AttributeScope::Span, &*it.key);
+        found.extend(scalar(it).filter(|_| seen.insert(key)).map(|value| (key, value)));
     }
     found
 }

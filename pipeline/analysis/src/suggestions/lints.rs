@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use vivace_query::SAMPLE_HINTS;
 use vivace_traceql::Series;
 use vivace_traceql::ast::{
     Attribute, FieldExpr, Intrinsic, Literal, MetricsExpr, Query, ScalarExpr, Stage, Target,
@@ -17,7 +18,7 @@ use super::written::{Written, duration};
 /// A larger duration without a unit is meant as nanoseconds.
 const UNITLESS_MAX: f64 = 100_000.0;
 
-/// Durations without a unit, and HTTP status codes as a status.
+/// Durations without a unit, HTTP status codes as a status, and samples that are no share.
 pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
     let mut original = findings.original();
     for expr in comparisons(&mut original) {
@@ -28,6 +29,23 @@ pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
     for reason in aggregates_without_unit(&mut findings.meant) {
         findings.changed(reason);
     }
+    if let Some(reason) = findings.meant.hints.iter_mut().find_map(sample_without_share) {
+        findings.changed(reason);
+    }
+}
+
+/// The engine ignores such a hint. `sample=7` may mean 7 %.
+fn sample_without_share((name, value): &mut (String, Literal)) -> Option<String> {
+    let number = value.plain().parse::<f64>().unwrap_or(0.0);
+    let is_valid =
+        matches!(value, Literal::Bool(_) | Literal::Int(1) | Literal::Float(f64::MIN_POSITIVE..=1.0));
+    if is_valid || !SAMPLE_HINTS.contains(&name.as_str()) {
+        return None;
+    }
+    let reason = format!("`{name}={value}` is ignored: a sample is `true`, or a share between 0 and 1.");
+    *value =
+        if number > 1.0 && number <= 100.0 { Literal::Float(number / 100.0) } else { Literal::Bool(true) };
+    Some(reason)
 }
 
 async fn of_condition(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<Finding> {

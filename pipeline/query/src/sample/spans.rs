@@ -88,7 +88,8 @@ impl Engine {
         let (mut traces, mut all) = (drawn.traces.clone(), BTreeMap::<_, Vec<_>>::new());
         traces.sort_by_key(|trace| trace.start);
         for trace in traces {
-            let (id, mut partitions) = (trace.id(), BTreeSet::from([drawn.partitions[&trace.id()]]));
+            let id = trace.id();
+            let mut partitions = BTreeSet::from_iter(drawn.partitions.get(&id).copied());
             if anywhere {
                 partitions.extend(view.partitions().iter().map(|state| state.partition()));
             } else {

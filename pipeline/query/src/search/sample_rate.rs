@@ -7,7 +7,7 @@ use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
 use crate::QueryError;
 
 /// Tempo's names of the hint. Here all of them sample traces.
-const NAMES: [&str; 3] = ["sample", "trace_sample", "span_sample"];
+pub const SAMPLE_HINTS: [&str; 3] = ["sample", "trace_sample", "span_sample"];
 /// `sample=true` reads between this many spans and twice as many.
 const SPANS_READ: f64 = 250_000.0;
 /// A larger share than one in N would save little.
@@ -34,7 +34,7 @@ impl SampleHint {
             query.body,
             Body::Metrics(MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. })
         );
-        match query.hints.iter().rev().find(|(name, _)| NAMES.contains(&name.as_str())) {
+        match query.hints.iter().rev().find(|(name, _)| SAMPLE_HINTS.contains(&name.as_str())) {
             Some((_, Literal::Bool(true))) if compares => Self::Adaptive,
             Some((_, Literal::Float(share))) if *share > 0.0 => Self::Fixed(share.recip().round() as u32),
             _ => Self::Exact,

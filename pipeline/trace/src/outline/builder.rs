@@ -27,6 +27,8 @@ pub struct OutlineBuilder {
     names: Texts,
     services: Texts,
     texts: Texts,
+    /// By the id of a consumer: when its message was sent, if the sender is a linked span and not its parent.
+    pub sent: HashMap<u64, u64>,
 }
 
 /// A fragment is damaged.
@@ -38,7 +40,13 @@ impl Default for OutlineBuilder {
     fn default() -> Self {
         let mut texts = Texts::default();
         texts.number("");
-        Self { spans: Vec::new(), names: Texts::default(), services: Texts::default(), texts }
+        Self {
+            spans: Vec::new(),
+            names: Texts::default(),
+            services: Texts::default(),
+            texts,
+            sent: HashMap::new(),
+        }
     }
 }
 
@@ -136,7 +144,7 @@ impl OutlineBuilder {
 
     /// The spans by start, and their sorted names, services and texts.
     pub(super) fn sorted(self) -> (Vec<Row>, [Vec<String>; 3]) {
-        let Self { mut spans, names, services, texts } = self;
+        let Self { mut spans, names, services, texts, .. } = self;
         let [(names, name_of), (services, service_of), (texts, text_of)] =
             [names, services, texts].map(Texts::sorted);
         for (TreeSpan { data, .. }, source) in spans.iter_mut().zip(0..) {

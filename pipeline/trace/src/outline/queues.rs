@@ -29,6 +29,7 @@ pub(super) type Wait = (u64, u32);
 /// Also returns the longest wait of the slowest queues, in time order.
 pub(super) fn add_waits(
     tree: SpanTree<Labels>,
+    sent: &HashMap<u64, u64>,
     texts: &mut Vec<String>,
     rows: WaitRows,
 ) -> (SpanTree<Labels>, Vec<Wait>) {
@@ -37,7 +38,7 @@ pub(super) fn add_waits(
     // A message that is delivered again has waited only since its last attempt failed.
     let mut failed_at = HashMap::new();
     let waits = (0..tree.spans().len()).filter_map(|row| {
-        let (wait, consumer) = (wait_before(&tree, row)?, &tree.spans()[row]);
+        let (wait, consumer) = (wait_before(&tree, sent, row)?, &tree.spans()[row]);
         let delivery = (consumer.parent_id, consumer.data.service, consumer.data.name);
         let previous = failed_at.insert(delivery, if consumer.data.failed() { consumer.end } else { 0 });
         let previous = previous.filter(|end| *end <= consumer.start.saturating_add(CLOCK_RESOLUTION));
@@ -67,14 +68,17 @@ pub(super) fn add_waits(
     (SpanTree::new(spans), longest)
 }
 
-fn wait_before(tree: &SpanTree<Labels>, row: usize) -> Option<Row> {
-    let (consumer, sender) = (&tree.spans()[row], &tree.spans()[tree.parent(row)?]);
+fn wait_before(tree: &SpanTree<Labels>, sent: &HashMap<u64, u64>, row: usize) -> Option<Row> {
+    let consumer = tree.spans().get(row).filter(|it| it.kind == CONSUMER)?;
+    let parent = tree.parent(row).map(|parent| &tree.spans()[parent]);
+    let start =
+        sent.get(&consumer.id).copied().or_else(|| Some(parent.filter(|it| it.kind != CONSUMER)?.end))?;
     let Labels { service, name, queue, .. } = consumer.data;
-    let queue = if queue == 0 { sender.data.queue } else { queue };
-    (consumer.kind == CONSUMER && sender.kind != CONSUMER).then(|| Row {
+    let queue = parent.filter(|_| queue == 0).map_or(queue, |it| it.data.queue);
+    Some(Row {
         // Links to a row need an id that is the same for each request.
         id: !consumer.id,
-        start: sender.end,
+        start,
         end: consumer.start,
         data: Labels { service, name, queue, flags: OutlineFlags::WAIT, ..Labels::default() },
         ..*consumer

@@ -1,6 +1,8 @@
 //! Changes, tables, heatmaps and environments, of a gateway that calls a service with a bad deploy.
 
 use serde_json::json;
+use vivace_proto::otlp::trace::Status;
+use vivace_proto::otlp::trace::span::Link;
 
 use super::*;
 
@@ -127,4 +129,76 @@ async fn a_harmless_version_is_explained_only_until_the_next_change() {
     let [slower, version] = list(&answer, "changes") else { panic!("{answer}") };
     assert_eq!(json!([slower["version"], version["summary"]]), json!([null, "orders runs version 2"]));
     assert_eq!(version["explain"]["end"], json!((slower["sinceMs"].as_u64().unwrap() / 1000).to_string()));
+}
+
+/// A message each second, which has waited `wait(second)` milliseconds. A linked consumer begins a new trace.
+async fn queued(is_linked: bool, wait: fn(u64) -> u64) -> Caller {
+    let at = |trace: u64, start: u64, span: Span| Span {
+        trace_id: u128::from(trace + 1).to_be_bytes().to_vec(),
+        start_time_unix_nano: start,
+        end_time_unix_nano: start + 1_000_000,
+        ..span
+    };
+    let message = |second: u64| {
+        let taken = BEGIN + second * S;
+        let producer = at(second, taken - (wait(second) + 1) * 1_000_000, span(1, 0, 4, vec![]));
+        let Span { trace_id, span_id, .. } = producer.clone();
+        let links = vec![Link { trace_id, span_id, ..Link::default() }];
+        let (trace, parent) = if is_linked { (second + 1000, 0) } else { (second, 1) };
+        (producer, at(trace, taken, Span { links, ..span(2, parent, 5, vec![]) }))
+    };
+    let (producers, consumers) = (0..600).map(message).unzip();
+    let resource_spans = vec![of_service("orders", producers), of_service("mailer", consumers)];
+    // All traces are in one partition, whatever their ids.
+    let config = Config { partition_pruning: false, ..Config::default() };
+    Caller::new(config, &[TracesData { resource_spans }], TracesData::default()).await
+}
+
+#[tokio::test]
+async fn a_backlog_is_found_and_explained_by_parents_and_by_links() {
+    for is_linked in [false, true] {
+        let mut caller = queued(is_linked, |second| if second < 420 { 20 } else { 4000 }).await;
+        let answer = caller.get("/api/changes?").await;
+        assert_eq!(
+            texts(list(&answer, "changes"), "summary"),
+            ["mailer work is 4.00 s behind its queue"],
+            "{answer}"
+        );
+        caller.range.start = BEGIN + 420 * S;
+        assert!(
+            answer["changes"][0]["sinceMs"].as_u64().unwrap().abs_diff(caller.range.start / 1_000_000)
+                <= 5000
+        );
+        let route = format!("/api/explain?baseline=before&q={}", encoded("{ kind = consumer }"));
+        let answer = caller.get(&route).await;
+        assert_eq!(answer["summary"], "Messages wait 4.00 s in the queue");
+        assert_eq!(answer["tree"][1]["window"]["ms"].as_f64().map(f64::round), Some(4000.0));
+        if is_linked {
+            caller.mask = Some("{ kind = consumer }");
+            assert_eq!(caller.get(&route).await["verdict"], "unchanged");
+        }
+    }
+    let batched = queued(false, |second| second % 10 * 1000).await;
+    assert_eq!(batched.get("/api/changes?").await["changes"], json!([]), "long waits are usual here");
+}
+
+#[tokio::test]
+async fn an_unknown_attribute_and_an_ignored_sample_get_a_hint() {
+    let spans = vec![span(1, 0, 2, vec![text("cloud.availability_zone", "a")])];
+    let caller = Caller::of_block(vec![of_service("a", spans)]).await;
+    let hint = "No span has `.zone`, but there is `span.cloud.availability_zone`.";
+    assert_eq!(caller.get("/api/metrics/breakdown?by=zone").await["hint"], hint);
+    let answer = caller.fixture.get("/api/search/check?q={}|rate()with(sample=7)", &[]).await.json();
+    assert_eq!(answer["problem"], "`sample=7` is ignored: a sample is `true`, or a share between 0 and 1.");
+}
+
+#[tokio::test]
+async fn an_error_group_names_the_hosts_that_its_clients_called() {
+    let failed = |id, kind, host| Span {
+        status: Some(Status { code: 2, message: "reset".into() }),
+        ..span(id, 0, kind, vec![text("server.address", host)])
+    };
+    let spans = vec![failed(1, 3, "bank"), failed(2, 3, "fraud"), failed(3, 2, "own")];
+    let answer = Caller::of_block(vec![of_service("a", spans)]).await.get("/api/metrics/errors?").await;
+    assert_eq!(answer["groups"][0]["hosts"], json!(["bank", "fraud"]));
 }
