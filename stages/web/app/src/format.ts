@@ -76,6 +76,11 @@ export function time(millis: number): string {
   return date(millis) === date(Date.now()) ? clock(millis) : `${day(millis)}, ${clock(millis)}`;
 }
 
+/** As `time`, but with the full date if it is long ago, as traces of files are. */
+export function datedTime(millis: number): string {
+  return Date.now() - millis > 300 * 86_400_000 ? `${date(millis)} ${clock(millis)}` : time(millis);
+}
+
 export function utc(millis: number): string {
   return new Date(millis).toISOString().replace("T", " ").replace("Z", " UTC");
 }
@@ -87,6 +92,11 @@ export function shortName(name: string): string {
 
 /** A sentence with the short names of its spans. */
 export const withShortNames = (sentence: string): string => sentence.replace(/[\w./-]*\w/g, shortName);
+
+/** A sentence of the server, which names this time in UTC, for the chosen zone. */
+export function inOwnZone(sentence: string, millis: number | undefined): string {
+  return millis ? sentence.replace(`${utc(millis).slice(11, 19)} UTC`, time(millis)) : sentence;
+}
 
 /** A range of Unix milliseconds: `Dec 24, 14:05:09 to 14:20:09`. */
 export function period(range: { from: number; to: number }): string {

@@ -154,6 +154,21 @@ for (const [fault, { title, change, kind, cause, who }] of Object.entries(CASES)
   });
 }
 
+test("the map shows the rise of calls in a retry storm, and the name of a queue", async ({ page, start }) => {
+  const server = await start([], SETTINGS);
+  await page.goto(startPage(server, await fill(server, "retries", 15)));
+  await page.getByRole("link", { name: "Map", exact: true }).click();
+  await expect(page.locator(".edge", { hasText: "orders calls payments" })).toContainText(/0\.5 → 2\.\d per request/);
+  await expect(page.locator(".edge", { hasText: "orders calls mailer" }).locator(".at-rest")).toHaveText("receipts");
+});
+
+test("a silence is dated in the user's zone", async ({ page, start }) => {
+  const server = await start([], SETTINGS);
+  await page.goto(startPage(server, await fill(server, "silent", 15)));
+  await items(page, "What changed").getByRole("link", { name: "Why?" }).click();
+  await expect(page.locator("h1")).toContainText(/no spans since Jan 5, 17:2\d:\d\d/);
+});
+
 test("twenty healthy minutes show no change", async ({ page, start }) => {
   const server = await start([], SETTINGS);
   const range = await fill(server, "none", 20);

@@ -13,10 +13,12 @@ test("map and table have the numbers of the API, and lead to the traces", async 
   await page.goto(`${demo.server.url}/services?${demo.times}`);
   await expect(page.locator(".node")).toHaveCount(map.nodes.length);
   await expect(page.locator("td.number")).toHaveText(
-    map.edges.flatMap(({ from, requests, errors, p50, p95 }) => [
+    map.edges.flatMap(({ from, to, requests, errors, p50, p95 }) => [
       count(requests),
       rate(requests / map.seconds),
-      digits(requests / Number(map.nodes.find(({ name }) => name === from)?.requests)),
+      `${from} ${to}` === "checkout postgresql"
+        ? /\d → \d/
+        : digits(requests / Number(map.nodes.find(({ name }) => name === from)?.requests)),
       percent(errors / requests),
       duration(Number(p50)),
       duration(Number(p95)),
@@ -45,7 +47,7 @@ test("map and table have the numbers of the API, and lead to the traces", async 
   await expect.poll(query).toBe(own[1]?.query);
 });
 
-test("a silent service stays in the list and on the map", async ({ page, start }) => {
+test("a silent service stays in the list and on the map, with its former callers", async ({ page, start }) => {
   const server = await start();
   const to = (Math.floor(Date.now() / 60_000) - 1) * 60_000;
   for (const [service, length] of [
@@ -53,19 +55,20 @@ test("a silent service stays in the list and on the map", async ({ page, start }
     ["bank", 780],
   ] as const) {
     const spans = Array.from({ length }, (_, at) => ({
-      id: at + 1,
+      ...(service === "bank" ? { id: at + 2001, parent: at + 1, kind: 2 } : { id: at + 1 }),
       service,
       name: "GET /",
       from: at * 1000,
       to: at * 1000 + 5,
     }));
-    await server.send(otlp(traceId(length), spans, to - 1_800_000));
+    await server.send(otlp(traceId(1), spans, to - 1_800_000));
   }
   await page.goto(`${server.url}/?from=${to - 900_000}&to=${to}`);
   await expect(page.getByRole("table", { name: "Services" }).getByRole("row", { name: "bank" })).toContainText(
     /no spans since|last span/,
   );
   await page.getByRole("link", { name: "Map", exact: true }).click();
+  await expect(page.locator(".edge", { hasText: "no spans now" })).toContainText("shop calls bank");
   await page.locator(".node", { hasText: "sends no spans" }).click();
   await expect(page.locator(".identity")).toHaveText(/^bank.*last span/);
 });

@@ -9,7 +9,7 @@ export type { Timeline };
 export type Curve = (number | null)[];
 
 export interface Trend {
-  kind: "errors" | "silent" | "slower" | "lessTraffic" | "moreTraffic" | "version" | "other";
+  kind: "errors" | "silent" | "slower" | "queue" | "lessTraffic" | "moreTraffic" | "version" | "other";
   figure: string;
   sinceMs: number;
   /** Parameters of `/api/explain`. */
@@ -60,6 +60,7 @@ export interface Row extends Numbers {
 export interface Breakdown extends Answer {
   timeline: Timeline;
   rows: Row[];
+  hint?: string;
   more: boolean;
 }
 
@@ -67,6 +68,7 @@ export interface ErrorGroup {
   service: string;
   operation: string;
   message: string;
+  hosts?: string[];
   count: number;
   /** How many of `count` belong to requests that did not fail. */
   healed: number;

@@ -8,7 +8,7 @@ import { instant } from "../api/summaries";
 import { isExplained } from "../box/check";
 import { Durations } from "../charts/Heatmap";
 import { slowestFrom } from "../compare/selection";
-import { count, millis, percent, period, withShortNames } from "../format";
+import { count, inOwnZone, millis, percent, period, withShortNames } from "../format";
 import { createLoad } from "../load";
 import { filterOf, withStage } from "../query/conditions";
 import { durationLiteral, nanosOf } from "../query/slow";
@@ -192,11 +192,12 @@ export default function Explain(): JSX.Element {
         : { question: questionOf(linked(), range(), against()), range: range(), against: against() },
     answer,
   );
-  useTitle(() => load.value()?.summary ?? "Explain");
+  const headline = (): string => inOwnZone(load.value()?.summary ?? "", load.value()?.findings[0]?.sinceMs);
+  useTitle(() => headline() || "Explain");
   return (
     <section class="explain">
       <h1 classList={{ stale: load.loading() }} aria-live="polite">
-        {withShortNames(load.value()?.summary ?? "What changed, and why?")}
+        {withShortNames(headline() || "What changed, and why?")}
       </h1>
       <div class="heading">
         <Baselines />

@@ -4,9 +4,8 @@ import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import type { Explanation, Finding, Side } from "../api/explain";
 import { withoutEnvironment } from "../environment";
-import { change, counted, time, withShortNames } from "../format";
+import { change, counted, inOwnZone, withShortNames } from "../format";
 import { Dot } from "../ui/parts";
-import { zoneName } from "../zone";
 import { toneOf } from "./operations";
 
 export function searchHref(query: string, side: Side): string {
@@ -21,10 +20,6 @@ function tracesHref({ example, baselineExample }: Finding): string | undefined {
   return one && href(`trace/${one.traceId}`, { span: one.spanId, view: other && "beside", with: other?.traceId });
 }
 
-/** The server's sentences have times in UTC. */
-const inOwnZone = (millis: number): string =>
-  zoneName(millis) === "UTC" ? "" : ` The time is ${time(millis)} in your zone.`;
-
 function Item(props: { finding: Finding; answer: Explanation }): JSX.Element {
   const { finding, answer } = props;
   const side = (finding.kind === "missingCall" && answer.baseline) || answer.window;
@@ -35,8 +30,7 @@ function Item(props: { finding: Finding; answer: Explanation }): JSX.Element {
       <div>
         <p>
           <Dot service={finding.service} />
-          {withShortNames(finding.summary)}
-          {finding.sinceMs && inOwnZone(finding.sinceMs)}
+          {withShortNames(inOwnZone(finding.summary, finding.sinceMs))}
         </p>
         {finding.detail && <pre>{finding.detail}</pre>}
         {finding.who && (

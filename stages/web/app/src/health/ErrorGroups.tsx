@@ -24,7 +24,11 @@ function Group(props: { group: ErrorGroup; timeline: Timeline }): JSX.Element {
     <tr>
       <td class="cut">
         <a data-row href={href("search", { q: props.group.query })} title={props.group.message}>
-          <Service name={props.group.service} /> <bdi class="soft">{shortName(props.group.operation)}</bdi>
+          <Service name={props.group.service} />{" "}
+          <bdi class="soft">
+            {shortName(props.group.operation)}
+            {props.group.hosts && ` → ${props.group.hosts.join(", ")}`}
+          </bdi>
           <bdi class="reason">{props.group.message || "no message"}</bdi>
         </a>
       </td>

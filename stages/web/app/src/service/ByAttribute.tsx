@@ -89,6 +89,7 @@ export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
         {(answer) => (
           <div classList={{ stale: load.loading() }}>
             <Partial message={answer().message} />
+            <Show when={answer().hint}>{(hint) => <p class="notice">{hint().replaceAll("`", "")}</p>}</Show>
             <HealthTable
               label={`Requests by ${by()}`}
               headings={[NAMED.get(by()) ?? by(), "Change", "Explain"]}

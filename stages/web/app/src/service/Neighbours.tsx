@@ -2,11 +2,13 @@
 
 import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
+import type { Overview } from "../api/changes";
 import { serviceMap } from "../api/summaries";
-import { brief, digits, ESTIMATED, percent } from "../format";
+import { brief, ESTIMATED, percent } from "../format";
 import { createPacedLoad } from "../health/paced";
 import { errorShare, isFailing } from "../health/trouble";
-import { annotated, type Edge, type Graph, timeOf } from "../services/calls";
+import { callsPerRequest, type Edge, type Graph, remark, timeOf } from "../services/calls";
+import { withDetails } from "../services/details";
 import { Service } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 
@@ -21,7 +23,7 @@ function Neighbour(props: { name: string; type: string | undefined; edge: Edge }
             <i class="dot hollow" />
             <bdi>{props.name}</bdi> <span class="soft">{props.type}</span>
           </Show>
-          <span class="soft">{props.edge.queued && " by queue"}</span>
+          <span class="soft">{remark(props.edge)}</span>
         </a>
       </td>
       <td class="number">
@@ -29,7 +31,7 @@ function Neighbour(props: { name: string; type: string | undefined; edge: Edge }
           {brief(props.edge.requests)}
         </a>
       </td>
-      <td class="number wide">{props.edge.perRequest && digits(props.edge.perRequest)}</td>
+      <td class="number wide">{callsPerRequest(props.edge)}</td>
       <td class="number" classList={{ failing: isFailing(props.edge), soft: !props.edge.errors }}>
         {percent(errorShare(props.edge))}
       </td>
@@ -66,12 +68,9 @@ function Side(props: { map: Graph; service: string; end: "from" | "to"; title: s
   );
 }
 
-export function Neighbours(props: { service: string }): JSX.Element {
-  const load = createPacedLoad(
-    "traces",
-    () => ({}),
-    (...question) => serviceMap(...question).then(annotated),
-  );
+export function Neighbours(props: { service: string; overview: Overview }): JSX.Element {
+  const calls = createPacedLoad("traces", () => ({}), serviceMap);
+  const load = withDetails(calls, () => props.overview);
   return (
     <section class="neighbours">
       <div class="heading">

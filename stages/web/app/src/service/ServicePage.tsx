@@ -134,7 +134,7 @@ function Report(props: { service: ServiceHealth; overview: Overview }): JSX.Elem
       </Show>
       <div class="halves">
         <ErrorGroups service={props.service.name} />
-        <Neighbours service={props.service.name} />
+        <Neighbours service={props.service.name} overview={props.overview} />
       </div>
     </div>
   );

@@ -10,7 +10,7 @@ import { errorShare, isFailing } from "../health/trouble";
 import { createLoad } from "../load";
 import { createSize } from "../ui/parts";
 import { Loaded } from "../ui/states";
-import { described, drawnPart, type Edge, type Graph, type Node, timeOf } from "./calls";
+import { callsPerRequest, described, drawnPart, type Edge, type Graph, type Node, REPEATED, timeOf } from "./calls";
 import type { Layout, Point, Shape } from "./layout";
 import { NODE_HEIGHT, SCALE_MIN } from "./sizes";
 
@@ -22,8 +22,7 @@ interface Drawn {
 
 const [WIDTH_MIN, WIDTH_MAX] = [168, 240];
 const PADDING = 8;
-/** From this many calls per request, an edge says so: it may be a loop or retries. */
-const REPEATED = 1.5;
+const LABEL_WIDTH = 128;
 /** The layout follows the width of the window in these steps. */
 const ROOM_STEP = 64;
 /** A service's dot and the space after it. */
@@ -166,15 +165,18 @@ function Picture(props: { drawn: Drawn }): JSX.Element {
 
 function Arrow(props: { edge: Edge; place: Layout["edges"][number]; seconds: number }): JSX.Element {
   const above = (): string | undefined => {
-    const { perRequest = 0, queued, tone, p95 } = props.edge;
+    const { perRequest = 0, rise, queued, queue, isFormer, tone, p95 } = props.edge;
+    if (isFormer) return "no spans now";
+    if (rise) return `${callsPerRequest(props.edge)} per request`;
     if (perRequest >= REPEATED) return `${perRequest.toFixed(1)} per request`;
-    if (queued) return "queue";
+    if (queued) return fitted(queue || "queue", LABEL_WIDTH);
     return tone === "changed" ? timeOf(p95) : undefined;
   };
+  const dashes = (): string | undefined => (props.edge.isFormer ? "1 4" : props.edge.queued ? "4 4" : undefined);
   return (
     <g>
       <path class="reach" d={props.place.line} />
-      <path class="line" d={props.place.line} stroke-dasharray={props.edge.queued ? "4 4" : undefined} />
+      <path class="line" d={props.place.line} stroke-dasharray={dashes()} />
       <path class="head" d={props.place.head} />
       <g transform={`translate(${props.place.label.x} ${props.place.label.y - 0.5})`}>
         <text class="at-rest" y="-7" text-anchor="middle">

@@ -4,13 +4,14 @@ import { createMemo, createSignal, For, type JSX, Show } from "solid-js";
 import { go, href, hrefWith, param, range } from "../address";
 import { changes } from "../api/changes";
 import { serviceMap } from "../api/summaries";
-import { count, digits, ESTIMATED, percent, rate } from "../format";
+import { count, ESTIMATED, percent, rate } from "../format";
 import { errorShare, isFailing } from "../health/trouble";
 import { createLoad } from "../load";
 import { Failed, Service, useTitle } from "../ui/parts";
 import { Empty, Extrapolated, Loaded, Partial } from "../ui/states";
-import { annotated, around, type Graph, timeOf } from "./calls";
+import { around, callsPerRequest, type Graph, remark, timeOf } from "./calls";
 import { Drawing } from "./Drawing";
+import { withDetails } from "./details";
 import "./services.css";
 
 /** Rows that are shown at first. */
@@ -20,11 +21,7 @@ export default function Services(): JSX.Element {
   useTitle(() => "Map");
   const calls = createLoad(range, (range, signal) => serviceMap(range, {}, signal));
   const overview = createLoad(range, (range, signal) => changes(range, {}, signal));
-  const value = createMemo(() => {
-    const map = calls.value();
-    return map && annotated(map, overview.value());
-  });
-  const load = { ...calls, value };
+  const load = withDetails(calls, overview.value);
   const names = createMemo(() =>
     (load.value()?.nodes ?? []).map(({ name }) => name).sort((a, b) => a.localeCompare(b)),
   );
@@ -134,13 +131,11 @@ function Calls(props: { map: Graph }): JSX.Element {
                     <i class="dot hollow" />
                     {edge.to} <span class="soft wide">{types().get(edge.to)}</span>
                   </Show>
-                  <Show when={edge.queued}>
-                    <span class="soft wide"> by queue</span>
-                  </Show>
+                  <span class="soft wide">{remark(edge)}</span>
                 </td>
                 <td class="number wide">{count(edge.requests)}</td>
                 <td class="number wide">{rate(edge.requests / props.map.seconds)}</td>
-                <td class="number wide">{edge.perRequest && digits(edge.perRequest)}</td>
+                <td class="number wide">{callsPerRequest(edge)}</td>
                 <td class="number" classList={{ error: isFailing(edge), soft: !isFailing(edge) }}>
                   <Show when={isFailing(edge)}>
                     <Failed />

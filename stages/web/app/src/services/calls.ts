@@ -2,13 +2,26 @@
 
 import type { Overview } from "../api/changes";
 import type { Requests, ServiceMap } from "../api/summaries";
-import { duration, percent, rate } from "../format";
+import { digits, duration, percent, rate } from "../format";
 import { errorShare, isFailing, type Tone, toneOf } from "../health/trouble";
 
 /** `change` says how a service has changed; `isSource` that no other service is the cause. */
-export type Node = ServiceMap["nodes"][number] & { change?: string; tone?: Tone; isSource?: boolean };
-/** `perRequest` is the number of calls for each request that the caller served. */
-export type Edge = ServiceMap["edges"][number] & { perRequest?: number; tone?: Tone };
+export type Node = ServiceMap["nodes"][number] & {
+  change?: string;
+  tone?: Tone;
+  isSource?: boolean;
+  isSilent?: boolean;
+};
+export type Edge = ServiceMap["edges"][number] & {
+  /** The number of calls for each request that the caller served. */
+  perRequest?: number;
+  /** The same before a change and now, if it has risen. */
+  rise?: { before: number; now: number };
+  queue?: string;
+  /** Whether it is known only from before a service fell silent. */
+  isFormer?: boolean;
+  tone?: Tone;
+};
 
 export interface Graph extends ServiceMap {
   nodes: Node[];
@@ -18,6 +31,19 @@ export interface Graph extends ServiceMap {
 /** A larger map is unreadable, and its layout takes too long. */
 export const NODES_MAX = 200;
 export const EDGES_MAX = 300;
+/** From this many calls per request, or this factor, an edge says so: it may be a loop or retries. */
+export const REPEATED = 1.5;
+
+export function callsPerRequest({ rise, perRequest }: Edge): string {
+  if (rise) return `${rise.before.toFixed(1)} → ${rise.now.toFixed(1)}`;
+  return perRequest ? digits(perRequest) : "";
+}
+
+/** What follows the name of a caller or callee in a table. */
+export function remark({ isFormer, queued, queue = "" }: Edge): string {
+  if (isFormer) return " before the silence";
+  return queued ? ` by queue ${queue}` : "";
+}
 
 export const timeOf = (nanos: number | null): string => (nanos === null ? "–" : duration(nanos));
 
@@ -35,7 +61,7 @@ export function annotated(map: ServiceMap, overview?: Overview): Graph {
     const change = lastSeenMs ? "sends no spans" : trend?.figure;
     const node = nodes.get(name) ?? { name, query, type: "service", requests: 0, errors: 0, p50: null, p95: null };
     const isSource = troubles.some(({ service }) => service === name);
-    if (change) nodes.set(name, { ...node, change, tone: trend && toneOf(trend), isSource });
+    if (change) nodes.set(name, { ...node, change, tone: trend && toneOf(trend), isSource, isSilent: !!lastSeenMs });
   }
   const edges = map.edges.map((edge): Edge => {
     const served = nodes.get(edge.from)?.requests;

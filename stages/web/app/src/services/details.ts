@@ -1,0 +1,88 @@
+// What the totals of a range do not tell about edges. Owns: the short times that are read for it.
+
+import { createMemo } from "solid-js";
+import { MINUTE, type Range, range } from "../address";
+import type { Overview } from "../api/changes";
+import { instant, type ServiceMap, serviceMap } from "../api/summaries";
+import { attribute } from "../api/values";
+import { createLoad, type Load } from "../load";
+import { SERVICE } from "../query/known";
+import { annotated, type Edge, type Graph, REPEATED } from "./calls";
+
+/** The length of each time that is read, so that the cost does not grow with the range. */
+const SLICE = 5 * MINUTE;
+/** The last span of a service may be known only to this time. */
+const LAST_SEEN_STEP = 15 * MINUTE;
+/** Fewer calls rise by chance. */
+const CALLS_MIN = 100;
+const SILENCES_MAX = 3;
+const DESTINATIONS = ["span.messaging.destination.name", "span.messaging.destination"];
+const MESSAGES = `{ kind = producer || kind = consumer } | count_over_time() by (${SERVICE}, kind, ${DESTINATIONS})`;
+
+const endOf = ({ from, to }: Range, length: number): Range => ({ from: Math.max(from, to - length), to });
+const keyOf = ({ from, to }: Edge): string => JSON.stringify([from, to]);
+
+async function edgesOf(time: Range, signal: AbortSignal): Promise<Map<string, Edge>> {
+  return new Map(annotated(await serviceMap(time, {}, signal)).edges.map((edge) => [keyOf(edge), edge]));
+}
+
+/** The end of the baseline of the worst change, and the end of the change. */
+function aroundChange(overview: Overview | undefined): Range[] {
+  const times = overview?.changes.find(({ kind, untilMs }) => !untilMs && kind !== "silent")?.explain;
+  const slice = (start?: string, end?: string): Range =>
+    endOf({ from: Number(start) * 1000, to: Number(end) * 1000 }, SLICE);
+  return times ? [slice(times.baselineStart, times.baselineEnd), slice(times.start, times.end)] : [];
+}
+
+/** The last times of services that have no spans in the range. */
+function beforeSilences(overview: Overview | undefined): Range[] {
+  const ends = overview?.services.flatMap(({ requests, lastSeenMs }) => (lastSeenMs && !requests ? [lastSeenMs] : []));
+  return [...new Set(ends)].slice(0, SILENCES_MAX).map((to) => ({ from: to - LAST_SEEN_STEP - SLICE, to }));
+}
+
+/** Returns a function for the queues of an edge: those that both ends name, or the only end that names any. */
+async function queuesOf(time: Range, signal: AbortSignal): Promise<(edge: Edge) => string> {
+  const { series } = await instant(time, { q: MESSAGES }, signal);
+  const named = (service: string, kind: string): string[] =>
+    series
+      .filter(({ labels }) => attribute(labels, SERVICE) === service && attribute(labels, "kind") === kind)
+      .flatMap(({ labels }) => DESTINATIONS.flatMap((key) => attribute(labels, key) ?? []))
+      .filter((name) => name && name !== "nil");
+  return ({ from, to }) => {
+    const [sent, taken] = [named(from, "producer"), named(to, "consumer")];
+    const shared = taken.filter((name) => sent.includes(name));
+    return [...new Set([shared, taken, sent].find((names) => names.length))].sort().join(", ");
+  };
+}
+
+/** The map with what changed. Rises of calls, the edges of silent services and the names of queues follow later. */
+export function withDetails(calls: Load<ServiceMap>, overview: () => Overview | undefined): Load<Graph> {
+  const edgesAt = (times: Range[], signal: AbortSignal) => Promise.all(times.map((time) => edgesOf(time, signal)));
+  const sides = createLoad(() => aroundChange(overview()), edgesAt);
+  const former = createLoad(() => beforeSilences(overview()), edgesAt);
+  const queues = createLoad(
+    () => (calls.value()?.edges.some(({ queued }) => queued) ? endOf(range(), 3 * SLICE) : undefined),
+    queuesOf,
+  );
+  const detailed = (edge: Edge): Edge => {
+    const [before, now] = (sides.value() ?? []).map((edges) => edges.get(keyOf(edge))?.perRequest);
+    const isBusy = Number(sides.value()?.[1]?.get(keyOf(edge))?.requests) >= CALLS_MIN;
+    const rise = isBusy && before && now && now >= Math.max(1, REPEATED * before) ? { before, now } : undefined;
+    return { ...edge, rise, tone: edge.tone ?? (rise && "changed"), queue: edge.queued ? queues.value()?.(edge) : "" };
+  };
+  const value = createMemo(() => {
+    const totals = calls.value();
+    if (!totals) return undefined;
+    const map = annotated(totals, overview());
+    const edges = new Map(map.edges.map((edge) => [keyOf(edge), detailed(edge)]));
+    for (const [key, { from, to, query, queued }] of former.value()?.flatMap((edges) => [...edges]) ?? []) {
+      const ends = [from, to].map((end) => map.nodes.find(({ name }) => name === end));
+      if (!edges.has(key) && ends.every(Boolean) && ends.some((node) => node?.isSilent))
+        edges.set(key, { from, to, query, queued, requests: 0, errors: 0, p50: null, p95: null, isFormer: true });
+    }
+    const error = sides.error() ?? former.error() ?? queues.error();
+    const message = map.message ?? (error && `Some details of the calls are missing: ${error.message}`);
+    return { ...map, edges: [...edges.values()], message };
+  });
+  return { ...calls, value };
+}
