@@ -76,11 +76,12 @@ fn formats_stores_the_same_spans_in_each() {
 #[test]
 #[ignore = "needs the binary, Kafka and S3"]
 fn month_gets_the_same_answers_with_fewer_requests() {
-    let only = "--only=by id,rare,p95,names";
+    let only = "--only=by id,rare,p95,names,5 minutes";
     let text =
         bench(&["month", "--parts=digests,before,after", only, "--days=4", "--rates=20", "--delay=1ms"])
             .unwrap();
     println!("{text}");
+    assert_eq!(rows(&text, "an explanation").len(), 1);
     for query in ["a trace by id", "a rare value", "p95 by service", "attribute names"] {
         let rows = rows(&text, query);
         let [before, after] =

@@ -4,6 +4,7 @@
 mod blocks;
 mod team;
 mod tempo;
+mod views;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -93,7 +94,7 @@ enum MonthPart {
     Digests,
     /// First answers without digests.
     Before,
-    /// First answers with digests.
+    /// First answers with digests, and the views of the web page.
     After,
     /// First answers of Tempo, if it is installed.
     Tempo,
@@ -152,6 +153,9 @@ impl Month {
             reader.add_recent(recent(team)).await?;
             for query in &queries {
                 reader.first_answer(query, &team.range()).await?;
+            }
+            if part == MonthPart::After {
+                views::measure(&mut reader, team.range()).await?;
             }
         }
         if self.parts.contains(&MonthPart::Tempo)
@@ -217,7 +221,7 @@ impl Month {
     async fn measure_ingest(&self) -> Result<Tables> {
         let mut tables = Tables::default();
         // Span time passes faster than the clock, and a compactor that is behind would take more inputs.
-        let settings = [&NO_GRACE[..], &[("VIVACE_COMPACTOR_INPUTS_MAX", "8")]].concat();
+        let settings = [("VIVACE_COMPACTOR_LOOK_EVERY", "2s"), ("VIVACE_COMPACTOR_INPUTS_MAX", "8")];
         for options in self.before_and_after(&self.data.join("ingest"), &settings)? {
             let options = Stack { partitions: 1, spans: self.ingest_spans, ..options };
             let binary = &options.binaries[0];

@@ -78,6 +78,23 @@ impl<'a> Queries<'a> {
         self.report(FIRST_ANSWERS, query, cells, &[response])
     }
 
+    /// Sends the requests of a view to new processes, one after the other, and adds a row with their sum.
+    pub(super) async fn view(&mut self, name: &str, requests: Vec<(Query, Range<u64>)>) -> Result<()> {
+        if !self.installation.options.runs_query(name) {
+            return Ok(());
+        }
+        let (mut readers, mut sums) = (self.readers(1, Semaphore::MAX_PERMITS).await?, Vec::<Cell>::new());
+        for (query, range) in requests {
+            let (mut cells, response) = self.measure(&mut readers, &query, &range).await?;
+            anyhow::ensure!(response.status.is_success(), "{}: {:.1000}", query.name, response.text());
+            cells.iter_mut().zip(&sums).for_each(|(cell, sum)| cell.1 += sum.1);
+            sums = cells;
+        }
+        let row = Row { table: "Views of the web page", name: name.into(), cells: sums, note: String::new() };
+        self.tables.add(self.installation.binary, row);
+        Ok(())
+    }
+
     pub(super) async fn scale_out(&mut self) -> Result<()> {
         for query in self.selected(Query::kinds(&self.data.request_id)) {
             let ask = async |queriers| {

@@ -63,7 +63,7 @@ impl Query {
         ]
     }
 
-    /// What `stages/web/app/src/home/Home.tsx` asks, without `extrapolate`, which earlier releases ignore.
+    /// What the start page of 0.3 asks, without `extrapolate`, so that earlier releases can be compared.
     pub(super) fn start_page() -> [Self; 5] {
         let newest = "/api/search?order=newest&limit=10&spss=1";
         let failed = "{ nestedSetParent < 0 && status = error }";
@@ -75,6 +75,11 @@ impl Query {
             Self::new("page: failed requests", newest, Some(failed)),
             Self::new("page: other errors", newest, Some(&other)),
         ]
+    }
+
+    /// A request of a view, with all its parameters.
+    pub(super) fn of_view(path: &'static str) -> Self {
+        Self::new(path, path, None)
     }
 
     pub(super) fn rate_of_day() -> Self {
