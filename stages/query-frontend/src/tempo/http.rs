@@ -16,6 +16,7 @@ use crate::serving::{Route, serve};
 mod accept;
 mod diff_handler;
 mod encoded_response;
+mod file_handler;
 mod logfmt;
 mod outline_handlers;
 mod search_handlers;
@@ -23,7 +24,7 @@ mod trace_handlers;
 
 /// Tempo's routes, and our own.
 fn table() -> Vec<Route> {
-    let own = [outline_handlers::routes(), crate::analysis::routes()];
+    let own = [outline_handlers::routes(), file_handler::routes(), crate::analysis::routes()];
     tempo_routes().into_iter().chain(own.into_iter().flatten()).collect()
 }
 
@@ -52,7 +53,7 @@ pub(crate) fn paths() -> Vec<&'static str> {
     table().into_iter().map(|(path, _)| path).collect()
 }
 
-/// All routes, below the configured prefix. All but the diff accept GET only (405).
+/// All routes, below the configured prefix. All but the diff and the trace file accept GET only (405).
 pub(crate) fn routes(api: &Arc<Api>) -> Routes {
     // The configured URL of a data source may end with a slash.
     let prefix = &api.config.http_api_prefix;

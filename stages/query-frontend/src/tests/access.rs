@@ -184,6 +184,7 @@ fn examples(path: &str) -> (bool, Vec<String>) {
         "/api/echo" | "/api/status/buildinfo" | "/api/status/services" | "/status/services" => {
             (false, vec![path.to_owned()])
         }
+        "/api/trace-file" => (false, Vec::new()),
         // It takes POST, and has a test of its own.
         "/api/v2/traces/diff" => (true, Vec::new()),
         "/api/traces/{id}" => (true, vec![path.replace("{id}", TRACE_HEX)]),

@@ -8,6 +8,7 @@ import { back, followLinks, href, param, path } from "./address";
 import { challenge } from "./api/http";
 import { QUERY_VIEWS } from "./box/check";
 import { Understood } from "./box/SearchBox";
+import { Drop, FILE_PATH } from "./file/Drop";
 import Home from "./home/Home";
 import { moveAmongRows, onKeys } from "./keys";
 import { Header } from "./shell/Header";
@@ -24,6 +25,7 @@ const VIEWS: Record<string, Component> = {
     fetchEarly();
     return import("./trace/Trace");
   }),
+  [FILE_PATH]: lazy(() => import("./file/TraceFile")),
   compare: lazy(() => import("./compare/Compare")),
   services: lazy(() => import("./services/Services")),
   status: lazy(() => import("./status/Status")),
@@ -60,12 +62,13 @@ function Page(): JSX.Element {
             // Also catches a view that cannot be fetched, because the server has a newer version of the page.
             <ErrorBoundary fallback={(error: Error) => <Failure error={error} retry={() => location.reload()} />}>
               <Suspense fallback={<Waiting doing="Opening" />}>
-                <Dynamic component={VIEWS[name()] ?? Unknown} />
+                <Dynamic component={VIEWS[path()] ?? VIEWS[name()] ?? Unknown} />
               </Suspense>
             </ErrorBoundary>
           )}
         </Show>
       </main>
+      <Drop />
     </>
   );
 }

@@ -1,6 +1,6 @@
 //! Parts of a trace: its outline, single spans, its events.
 
-mod outline_format;
+pub(super) mod outline_format;
 
 use std::io::{self, Write};
 

@@ -62,9 +62,16 @@ export function apiHeaders(): Record<string, string> {
 }
 
 /** A successful response. Throws an `ApiError`. */
-export async function request(path: string, params: Params, signal?: AbortSignal, accept?: string): Promise<Response> {
+export async function request(
+  path: string,
+  params: Params,
+  signal?: AbortSignal,
+  accept?: string,
+  body?: Blob,
+): Promise<Response> {
   const headers = { ...apiHeaders(), Accept: accept ?? "application/json" };
-  const response = await fetch(apiUrl(path, params), { headers, signal }).catch((error: unknown) => {
+  const method = body ? "POST" : "GET";
+  const response = await fetch(apiUrl(path, params), { method, headers, signal, body }).catch((error: unknown) => {
     throw signal?.aborted ? error : new ApiError(0, "The server does not answer");
   });
   if (response.ok) return response;

@@ -5,6 +5,7 @@ import { href, param } from "../address";
 import { challenge, isSignedIn } from "../api/http";
 import { QUERY_VIEWS } from "../box/check";
 import { SearchBox } from "../box/SearchBox";
+import { FileChooser } from "../file/Drop";
 import { progress } from "../load";
 import { dark, switchTheme } from "../theme";
 import { EnvironmentPicker } from "./EnvironmentPicker";
@@ -56,6 +57,7 @@ export function Header(props: { view: string; children: JSX.Element }): JSX.Elem
               {param("tenant") ?? "Account"}
             </a>
           </Show>
+          <FileChooser class="wide" label="Open file" />
           <Help />
           <button type="button" onClick={switchTheme}>
             {dark() ? "Light" : "Dark"}

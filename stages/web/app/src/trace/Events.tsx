@@ -1,23 +1,16 @@
 // The events of all spans, in time order.
 
 import { createSignal, For, type JSX, Show } from "solid-js";
-import { getJson } from "../api/http";
 import { attribute, textOf, withKeys } from "../api/values";
 import { count, duration } from "../format";
 import { createLoad } from "../load";
 import { Failed } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
 import { spanOf } from "./outline";
-import { offsetOf, type SpanEvent } from "./spans";
+import { fetchEvents, offsetOf, type SpanEvent, type TraceEvents } from "./spans";
 import type { TraceView } from "./view";
 
 const LIMITS = [500, 10_000];
-
-interface Answer {
-  events: (SpanEvent & { spanId: string })[];
-  total: number;
-  message?: string;
-}
 
 function gist({ attributes }: SpanEvent): string {
   const pairs = withKeys(attributes)
@@ -30,10 +23,8 @@ export function Events(props: { view: TraceView }): JSX.Element {
   const { trace } = props.view;
   const [limit, setLimit] = createSignal(LIMITS[0]);
   const [picked, setPicked] = createSignal<SpanEvent>();
-  const load = createLoad(limit, (limit, signal) =>
-    getJson<Answer>(`traces/${trace.traceId}/events`, { limit }, signal),
-  );
-  const pick = (event: Answer["events"][number]): void => {
+  const load = createLoad(limit, (limit, signal) => fetchEvents(trace, limit, signal));
+  const pick = (event: TraceEvents["events"][number]): void => {
     setPicked(event);
     props.view.select(spanOf(trace, event.spanId) ?? props.view.selected());
   };

@@ -187,7 +187,9 @@ export function Panel(props: { view: TraceView; ref: (element: HTMLElement) => v
         {duration(trace.start[span()]!)}
       </p>
       <Show when={hasDetails()} fallback={<p class="notice">{isWait() ? ABOUT_WAIT : ABOUT_HIDDEN}</p>}>
-        <Peers trace={trace} span={span()} />
+        <Show when={!trace.ofFile}>
+          <Peers trace={trace} span={span()} />
+        </Show>
         <Show when={has(trace, span(), ORPHAN)}>
           <p class="notice">Its parent has not arrived, was not sent, or is its own descendant.</p>
         </Show>

@@ -110,9 +110,13 @@ function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
           }))}
         />
         <span class="buttons">
-          <Copy label="Copy link" button text={() => location.href} />
+          <Show when={!trace.ofFile}>
+            <Copy label="Copy link" button text={() => location.href} />
+          </Show>
           <Copy label="Copy id" button text={() => trace.traceId} />
-          <Download id={trace.traceId} />
+          <Show when={!trace.ofFile}>
+            <Download id={trace.traceId} />
+          </Show>
         </span>
       </div>
       <Story trace={trace} />
@@ -168,7 +172,8 @@ function flawOf(trace: Data): string | undefined {
   return `The parent of ${counted(orphans, "span")} is missing: it may still run, was not sent, or has a wrong id.`;
 }
 
-function Shown(props: { trace: Data }): JSX.Element {
+/** Children are notices. */
+export function Shown(props: { trace: Data; children?: JSX.Element }): JSX.Element {
   let panel: HTMLElement | undefined;
   const { trace } = props;
   const view = createView(trace, spanOf(trace, param("span")) ?? openingSpan(trace, spanOf(trace, param("match"))));
@@ -195,6 +200,7 @@ function Shown(props: { trace: Data }): JSX.Element {
   return (
     <div class="trace">
       <Heading view={view} toError={toError} />
+      {props.children}
       <Partial message={trace.message ?? flawOf(trace)} />
       <Show when={trace.notes.length}>
         <p class="notice" data-state="adjusted">

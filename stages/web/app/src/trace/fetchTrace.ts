@@ -39,6 +39,11 @@ export function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
 async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
   const traceId = hexOf(id);
   if (!traceId) throw new ApiError(404, `${id} is not the id of a trace, which has 32 hexadecimal digits`);
+  const response = request(`traces/${traceId}/outline`, { waits: "true" }, signal, "application/vnd.vivace.outline");
+  return layOutInWorker(response.then((response) => response.arrayBuffer()));
+}
+
+export async function layOutInWorker(outline: ArrayBuffer | Promise<ArrayBuffer>): Promise<Trace> {
   // It starts while the server works.
   const worker = new Worker(new URL("./worker.ts", import.meta.url), { type: "module" });
   const answer = new Promise<{ buffer: ArrayBuffer; layout: Layout } | undefined>((resolve) => {
@@ -46,13 +51,7 @@ async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
     worker.onerror = () => resolve(undefined);
   });
   try {
-    const response = await request(
-      `traces/${traceId}/outline`,
-      { waits: "true" },
-      signal,
-      "application/vnd.vivace.outline",
-    );
-    const buffer = await response.arrayBuffer();
+    const buffer = await outline;
     worker.postMessage(buffer, [buffer]);
     const laidOut = await answer;
     if (!laidOut) throw new Error("The trace could not be laid out. Load the page again");

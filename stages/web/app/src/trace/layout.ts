@@ -1,6 +1,7 @@
 // What the views of a trace need besides its outline. Each part takes one or two passes, without recursion.
 
 import { FAILED, type Outline, operationOf } from "./outline";
+import type { Source } from "./spans";
 
 /** Fewer alike siblings are not worth folding. */
 const GROUP_MIN = 3;
@@ -31,7 +32,7 @@ export interface Layout {
   errors: number;
 }
 
-export type Trace = Outline & Layout;
+export type Trace = Outline & Layout & Source;
 
 export function itemsOf(buckets: Buckets, from: number, to = from + 1): Uint32Array {
   return buckets.items.subarray(buckets.offsets[from], buckets.offsets[to]);

@@ -1,7 +1,7 @@
 // One span with all that was sent, and the groups in which its attributes are shown.
 
 import { getJson } from "../api/http";
-import type { KeyValue } from "../api/values";
+import { hexOfBase64, type KeyValue } from "../api/values";
 import { has, idOf, KINDS, MERGED, nameOf, type Outline } from "./outline";
 
 export interface SpanEvent {
@@ -11,6 +11,7 @@ export interface SpanEvent {
 }
 
 interface Span {
+  spanId: string;
   name?: string;
   kind?: string;
   startTimeUnixNano?: string;
@@ -27,10 +28,13 @@ interface Scope {
   attributes?: KeyValue[];
 }
 
-interface Answer {
-  trace: {
-    resourceSpans: { resource?: { attributes?: KeyValue[] }; scopeSpans: { scope?: Scope; spans: Span[] }[] }[];
-  };
+export interface Spans {
+  resourceSpans: { resource?: { attributes?: KeyValue[] }; scopeSpans: { scope?: Scope; spans: Span[] }[] }[];
+}
+
+export interface Source {
+  /** All spans of a trace that is from a file. The server does not have them. */
+  ofFile?: Spans;
 }
 
 export interface Details extends Span {
@@ -40,11 +44,15 @@ export interface Details extends Span {
   scope: Scope | undefined;
 }
 
-export async function fetchSpan(outline: Outline, row: number, signal: AbortSignal): Promise<Details> {
-  const { trace } = await getJson<Answer>(`traces/${outline.traceId}/spans/${idOf(outline, row)}`, {}, signal);
+export async function fetchSpan(outline: Outline & Source, row: number, signal: AbortSignal): Promise<Details> {
+  const path = `traces/${outline.traceId}/spans/${idOf(outline, row)}`;
+  const trace = outline.ofFile ?? (await getJson<{ trace: Spans }>(path, {}, signal)).trace;
+  const id = btoa(String.fromCharCode(...outline.id.subarray(8 * row, 8 * row + 8)));
   const all = trace.resourceSpans.flatMap(({ resource, scopeSpans }) =>
     scopeSpans.flatMap(({ scope, spans }) =>
-      spans.map((span) => ({ ...span, row, scope, resource: resource?.attributes })),
+      spans
+        .filter((span) => span.spanId === id)
+        .map((span) => ({ ...span, row, scope, resource: resource?.attributes })),
     ),
   );
   // A client and its server may have the same id, and a span may have come in parts.
@@ -66,6 +74,22 @@ export async function fetchSpan(outline: Outline, row: number, signal: AbortSign
     events: merged((span) => span.events),
     links: merged((span) => span.links),
   };
+}
+
+export interface TraceEvents {
+  events: (SpanEvent & { spanId: string })[];
+  total: number;
+  message?: string;
+}
+
+/** The first events of all spans. */
+export async function fetchEvents(outline: Outline & Source, limit: number, signal: AbortSignal): Promise<TraceEvents> {
+  if (!outline.ofFile) return getJson(`traces/${outline.traceId}/events`, { limit }, signal);
+  const all = outline.ofFile.resourceSpans
+    .flatMap((resource) => resource.scopeSpans.flatMap((scope) => scope.spans))
+    .flatMap(({ spanId, events = [] }) => events.map((event) => ({ ...event, spanId: hexOfBase64(spanId) })))
+    .sort((a, b) => offsetOf(outline, a) - offsetOf(outline, b));
+  return { events: all.slice(0, limit), total: all.length };
 }
 
 const GROUPS: [string, RegExp][] = [

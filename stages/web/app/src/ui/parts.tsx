@@ -2,7 +2,7 @@
 
 import { createEffect, createSignal, For, type JSX, onCleanup } from "solid-js";
 import { serviceColor } from "../colors";
-import { time, utc } from "../format";
+import { datedTime, utc } from "../format";
 
 export function Dot(props: { service: string }): JSX.Element {
   return <i class="dot" style={{ background: serviceColor(props.service) }} />;
@@ -21,7 +21,7 @@ export function Service(props: { name: string }): JSX.Element {
 
 /** In the chosen zone, and in UTC on hover. */
 export function Time(props: { millis: number }): JSX.Element {
-  return <time title={utc(props.millis)}>{props.millis > 0 ? time(props.millis) : "unknown"}</time>;
+  return <time title={utc(props.millis)}>{props.millis > 0 ? datedTime(props.millis) : "unknown"}</time>;
 }
 
 /** The mark of an error: a shape as well as a colour. */

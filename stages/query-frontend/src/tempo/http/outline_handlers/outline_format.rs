@@ -14,7 +14,7 @@ const VERSION: u32 = 1;
 const ALIGNMENT: usize = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Format {
+pub(crate) enum Format {
     Binary,
     Json,
     /// JSON without anything about single rows.
@@ -22,11 +22,11 @@ pub(super) enum Format {
 }
 
 /// An outline, and what its header says.
-pub(super) struct OutlineAnswer {
-    pub(super) outline: Outline,
-    pub(super) trace_id: TraceId,
+pub(crate) struct OutlineAnswer {
+    pub(crate) outline: Outline,
+    pub(crate) trace_id: TraceId,
     /// Why it is partial.
-    pub(super) message: Option<String>,
+    pub(crate) message: Option<String>,
 }
 
 /// A column of numbers. All are integers; `f64` is for those that need more than 32 bits.
@@ -57,7 +57,7 @@ impl NumberType {
 }
 
 impl OutlineAnswer {
-    pub(super) fn write(&self, format: Format, out: &mut impl Write) -> io::Result<()> {
+    pub(crate) fn write(&self, format: Format, out: &mut impl Write) -> io::Result<()> {
         match format {
             Format::Binary => self.write_binary(out),
             Format::Json => self.write_json(out),
