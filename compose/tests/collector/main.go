@@ -1,16 +1,18 @@
 // An OpenTelemetry Collector with the parts that compose.yaml and docs/guides/send-traces.md use, for the tests of both, and
 // with those of Zipkin, Jaeger and Kafka, whose translations the tests of senders compare with Vivace's.
-// scripts/collector.sh builds it.
+// It also reads and writes trace files. scripts/collector.sh builds it.
 package main
 
 import (
 	"log"
 
+	"github.com/open-telemetry/opentelemetry-collector-contrib/exporter/fileexporter"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/exporter/kafkaexporter"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/exporter/zipkinexporter"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/extension/storage/filestorage"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/receiver/jaegerreceiver"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/receiver/kafkareceiver"
+	"github.com/open-telemetry/opentelemetry-collector-contrib/receiver/otlpjsonfilereceiver"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/receiver/zipkinreceiver"
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/confmap"
@@ -29,14 +31,16 @@ func factories() (all otelcol.Factories, err error) {
 		return
 	}
 	all.Receivers, err = otelcol.MakeFactoryMap(
-		otlpreceiver.NewFactory(), zipkinreceiver.NewFactory(), jaegerreceiver.NewFactory(), kafkareceiver.NewFactory())
+		otlpreceiver.NewFactory(), zipkinreceiver.NewFactory(), jaegerreceiver.NewFactory(), kafkareceiver.NewFactory(),
+		otlpjsonfilereceiver.NewFactory())
 	if err != nil {
 		return
 	}
 	if all.Processors, err = otelcol.MakeFactoryMap[processor.Factory](memorylimiterprocessor.NewFactory()); err != nil {
 		return
 	}
-	all.Exporters, err = otelcol.MakeFactoryMap(otlpexporter.NewFactory(), zipkinexporter.NewFactory(), kafkaexporter.NewFactory())
+	all.Exporters, err = otelcol.MakeFactoryMap(
+		otlpexporter.NewFactory(), zipkinexporter.NewFactory(), kafkaexporter.NewFactory(), fileexporter.NewFactory())
 	return
 }
 

@@ -14,6 +14,7 @@ use crate::window::Window;
 const HEADER_BYTES_MAX: usize = 20;
 /// The first resource must end within so many bytes for a response of Tempo to be recognised.
 const HEAD_BYTES: usize = 1 << 20;
+const RESOURCE_TAG: u8 = 0x0a;
 const MALFORMED: &str = "the protobuf is malformed from here on";
 const TRUNCATED: &str = "the protobuf is truncated";
 
@@ -62,14 +63,15 @@ fn read_fields(
     let (mut own, mut has_members) = (Vec::new(), false);
     let is_group = matches!(level, Level::Resource | Level::Scope);
     while end.is_none_or(|end| window.offset < end) {
-        let (place, ahead) = (Place::Byte(window.offset), window.ahead(HEADER_BYTES_MAX));
+        let offset = window.offset;
+        let (place, ahead) = (Place::Byte(offset), window.ahead(HEADER_BYTES_MAX));
         if ahead.is_empty() && end.is_none() {
             break;
         }
         let header =
             Header::of(ahead).ok_or(if ahead.len() < HEADER_BYTES_MAX { TRUNCATED } else { MALFORMED })?;
         let bytes = header.bytes.saturating_add(header.length.unwrap_or(0));
-        let field_end = window.offset.saturating_add(bytes as u64);
+        let field_end = offset.saturating_add(bytes as u64);
         if end.is_some_and(|end| field_end > end) {
             return Err(MALFORMED);
         }
@@ -78,8 +80,13 @@ fn read_fields(
             header.length.is_some() && matches!((is_group, header.number), (true, 2 | 1000) | (false, 1));
         has_members |= is_member;
         let inner = level.inner().filter(|_| is_member);
-        let bytes_max =
-            if inner.is_some() { output.limits.part_bytes } else { UNDIVIDED_MAX.as_usize() - own.len() };
+        // The collector writes a resource after its spans, which would lose it if they were divided.
+        let has_resource_last = level == Level::Request && ahead.get(header.bytes) != Some(&RESOURCE_TAG);
+        let bytes_max = if inner.is_some() && !has_resource_last {
+            output.limits.part_bytes
+        } else {
+            UNDIVIDED_MAX.as_usize() - own.len()
+        };
         if inner == Some(Level::Request) || bytes > bytes_max || window.ahead(bytes).len() < bytes {
             let inner = inner.ok_or(if bytes > bytes_max { MALFORMED } else { TRUNCATED })?;
             window.advance(header.bytes);

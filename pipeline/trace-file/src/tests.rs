@@ -158,6 +158,17 @@ fn each_format_gives_the_same_trace() {
 }
 
 #[test]
+fn a_resource_after_its_spans_is_kept_or_reported() {
+    let spans = TracesData::decode(&*protobuf([1])).unwrap().resource_spans.remove(0);
+    let fields =
+        [field(2, &spans.scope_spans[0].encode_to_vec()), field(1, &spans.resource.unwrap().encode_to_vec())];
+    let limits = divided_at(8, Limits::default());
+    assert_eq!(open_within(&field(1, &fields.concat()), &limits).0.traces()[0].service, "shop");
+    let report = open_within(br#"{"scopeSpans": [], "resource": {}}"#, &limits).1;
+    assert!(report.problems()[0].contains("is left out"), "{report:?}");
+}
+
+#[test]
 fn zipkin_protobuf_is_not_taken_for_otlp() {
     let span = [field(1, &[0x12; 16]), field(3, &[2; 8]), field(5, b"get")].concat();
     assert_eq!(open(field(1, &span)).0.traces()[0].name, "get");

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use bytes::Bytes;
 use reqwest::{StatusCode, Url};
 use serde_json::Value;
@@ -52,7 +52,14 @@ pub(super) struct Sender<'a> {
 impl Target {
     /// Sends an empty request, so that a wrong address, token or tenant shows before any file is read.
     pub(super) async fn connect(queries: &Api, to: Option<String>, options: Options) -> Result<Self> {
-        let url = if let Some(url) = to { url } else { otlp_url(queries).await?.into() };
+        if let Some(url) = to {
+            return Self::at(&url, options).await;
+        }
+        let url = otlp_url(queries).await?;
+        Self::at(url.as_str(), options).await.context("cannot send spans (--to names another address)")
+    }
+
+    async fn at(url: &str, options: Options) -> Result<Self> {
         let endpoint = Some(url.trim_end_matches('/').trim_end_matches("/v1/traces").to_owned());
         let api = Api::new(OTLP_PORT, &Options { endpoint, ..options })?;
         let request = api.client.get("/v1/traces").header("content-type", PROTOBUF);

@@ -9,6 +9,8 @@ use tempfile::TempDir;
 
 use crate::running::{Running, vivace};
 
+const COLLECTOR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../.tools/collector/otelcol");
+
 /// A line for each trace, with a root and a failed child.
 fn lines(traces: Range<u32>, days_ago: u64) -> String {
     let start = (UNIX_EPOCH.elapsed().unwrap().as_secs() - 60 - days_ago * 86_400) * 1_000_000_000;
@@ -93,6 +95,41 @@ async fn a_folder_is_imported_within_the_limits_and_exported_again() {
     }
     assert_eq!(shell.run("export --since 10d --limit 7", 0, &["more may match"]).lines().count(), 7);
     shell.run("export {}|rate()", 1, &["series, not traces"]);
+}
+
+#[tokio::test]
+#[ignore = "needs the collector"]
+async fn a_collector_reads_an_export_and_its_files_are_read() {
+    let exporters = json!({
+        "file/a": {"path": "a"},
+        "file/b": {"path": "b", "format": "proto"},
+        "file/c": {"path": "c", "compression": "zstd"},
+        "file/d": {"path": "d", "format": "proto", "compression": "zstd"},
+    });
+    let pipeline =
+        json!({"receivers": ["otlpjsonfile"], "exporters": ["file/a", "file/b", "file/c", "file/d"]});
+    let config = json!({
+        "receivers": {"otlpjsonfile": {"include": ["export"], "start_at": "beginning", "include_file_name": false}},
+        "exporters": exporters,
+        "service": {"telemetry": {"metrics": {"level": "none"}}, "pipelines": {"traces": pipeline}},
+    });
+    // The trace is too large for one line.
+    let large = lines(1..2, 0).replace("\"name\":\"", &format!("\"name\":\"{}", "x".repeat(600_000)));
+    let mut shell =
+        Shell::with_files(&[("input", &large), ("config", &config.to_string())]).with_server(&[]).await;
+    shell.run("import input", 0, &[]);
+    shell.run("export -o export", 0, &["2 spans"]);
+    let expected = shell.run("trace export --json", 0, &[]);
+    let mut collector = tokio::process::Command::new(COLLECTOR);
+    let _running =
+        collector.arg("--config=config").current_dir(&shell.folder).kill_on_drop(true).spawn().unwrap();
+    for file in ["a", "b", "c", "d"] {
+        let mut read = vivace(shell.folder.path());
+        read.args(["trace", file, "--json"]).current_dir(&shell.folder);
+        while read.output().unwrap().stdout != expected.as_bytes() {
+            shell.server.as_mut().unwrap().wait_a_moment().await;
+        }
+    }
 }
 
 #[tokio::test]
