@@ -17,7 +17,7 @@ fn lines(traces: Range<u32>, days_ago: u64) -> String {
     let line = |trace: u32| {
         let spans = [(1, "GET /cart", 0), (2, "SELECT", 2)].map(|(id, name, code)| {
             json!({"traceId": format!("{trace:a<32}"), "spanId": format!("{id:016}"), "name": name,
-                "parentSpanId": format!("{:016}", id - 1), "status": {"code": code},
+                "parentSpanId": (id > 1).then_some("0000000000000001"), "status": {"code": code},
                 "startTimeUnixNano": start, "endTimeUnixNano": start + 5000})
         });
         format!("{}\n", json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}))
