@@ -35,7 +35,7 @@ const FETCH_AHEAD_BLOCKS: u64 = 1024;
 /// processes, may work on the same partition.
 ///
 /// ```text
-/// ledger/<topic>/<partition>/<sequence, 20 digits>.json            created once, never changed, never deleted
+/// ledger/<topic>/<partition>/<sequence, 20 digits>.json            created once, never changed
 /// ledger/<topic>/<partition>/snapshot-<sequence, 20 digits>.json   only saves time
 /// ```
 ///

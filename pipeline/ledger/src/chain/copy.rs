@@ -1,4 +1,4 @@
-//! Copies a chain without its history, for backups and moves: entries stay for ever, but a copy must not grow.
+//! Copies a chain without its history, for backups and moves: a chain grows with each entry, but a copy must not grow.
 //!
 //! ```text
 //! entry 1      marks the chain as a copy
