@@ -58,7 +58,11 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
         if arguments.delete {
             delete(&folder).with_context(|| format!("failed to delete {}", folder.display()))?;
         }
-        let rest = if arguments.delete { "The folder is deleted" } else { "--delete deletes the folder" };
+        let rest = if arguments.delete {
+            "The folder is deleted"
+        } else {
+            "`vivace move --delete` deletes that old folder"
+        };
         print(&format!("{destination} has taken over from {}. {rest}.\n", folder.display()))?;
     }
     Ok(())
