@@ -268,6 +268,9 @@ mod tests {
         let mut found = Vec::new();
         list(&crate::Arguments::command(), &mut found);
         found.sort();
-        assert_eq!(found, ["compare-with-tempo", "probe", "query", "services", "tags", "trace", "why"]);
+        assert_eq!(
+            found,
+            ["compare-with-tempo", "export", "import", "probe", "query", "services", "tags", "trace", "why"]
+        );
     }
 }
