@@ -193,7 +193,7 @@ impl Operator {
             Ok(kept) => {
                 world
                     .journal
-                    .note(format_args!("partition {partition}: {} old blocks discarded", kept.len()));
+                    .note(format_args!("partition {partition}: {} old blocks discarded", kept.blocks.len()));
             }
             Err(error) => self.record_failure("not discarded", &error),
         }

@@ -7,12 +7,20 @@ use vivace_model::Partition;
 
 use crate::{Bucket, OperateError};
 
-/// Discards the superseded blocks of earlier generations: appends the ledger entry, then deletes their files. Returns
-/// the blocks. Files that could not be deleted become orphans.
+/// Result of [`discard`].
+#[derive(Debug)]
+pub struct Discarded {
+    /// The blocks that the ledger no longer names.
+    pub blocks: Vec<Arc<BlockMeta>>,
+    /// How many of their files could not be deleted. These become orphans.
+    pub undeleted: usize,
+}
+
+/// Discards the superseded blocks of earlier generations: appends the ledger entry, then deletes their files.
 ///
 /// # Errors
 /// [`OperateError::Ledger`]; nothing was deleted then.
-pub async fn discard(bucket: &Bucket, partition: Partition) -> Result<Vec<Arc<BlockMeta>>, OperateError> {
+pub async fn discard(bucket: &Bucket, partition: Partition) -> Result<Discarded, OperateError> {
     let chain = bucket.chain(partition);
     let known = chain.load().await?;
     let mut superseded = Vec::new();
@@ -23,10 +31,11 @@ pub async fn discard(bucket: &Bucket, partition: Partition) -> Result<Vec<Arc<Bl
     };
     match chain.append_to_newest(&known, &bucket.random, body, |_| retry_after(None)).await? {
         Appended::Listed(_) => {
-            delete_files(&bucket.store, superseded.iter().map(|block| block.path()).collect()).await;
-            Ok(superseded)
+            let deleted =
+                delete_files(&bucket.store, superseded.iter().map(|block| block.path()).collect()).await;
+            Ok(Discarded { undeleted: superseded.len() - deleted.len(), blocks: superseded })
         }
-        Appended::Outdated(_) => Ok(superseded),
+        Appended::Outdated(_) => Ok(Discarded { blocks: superseded, undeleted: 0 }),
         Appended::Unknown(error) => Err(error.into()),
     }
 }

@@ -22,7 +22,7 @@ mod tests;
 
 pub use audit::{AuditOptions, Auditor, Findings, Orphans, PartitionReport, Quarantined, Verdict};
 pub use bucket::Bucket;
-pub use discard::discard;
+pub use discard::{Discarded, discard};
 pub use error::OperateError;
 pub use layouts::{LayoutCounts, count_layouts};
 pub use listing::{BlockFilter, duckdb, files, live_blocks};

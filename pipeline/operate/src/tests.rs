@@ -364,10 +364,10 @@ async fn kept_blocks_are_given_up_before_traces_are_removed() {
     assert!(refused.to_string().contains(&format!("--partition {P} --discard-old")), "{refused}");
     assert_eq!(found.refusal, Some(refused.to_string()), "a dry run says it, too");
     assert!(rig.has(&old).await);
-    let gone = discard(&rig.bucket, P).await.unwrap();
+    let gone = discard(&rig.bucket, P).await.unwrap().blocks;
     assert_eq!(gone.iter().map(|block| block.id).collect::<Vec<_>>(), [old.id]);
     assert!(!rig.has(&old).await && rig.has(&new).await);
-    assert!(discard(&rig.bucket, P).await.unwrap().is_empty());
+    assert!(discard(&rig.bucket, P).await.unwrap().blocks.is_empty());
     redactor.remove(&found, "x").await.unwrap();
     assert_eq!((rig.spans(2).await, rig.audit().await.verdict()), (0, Verdict::Clean));
 }

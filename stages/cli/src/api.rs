@@ -2,6 +2,8 @@
 
 use std::error::Error;
 use std::io;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 
 use anyhow::{Context, Result, anyhow, bail};
 use reqwest::{StatusCode, Url};
@@ -11,6 +13,7 @@ use vivace_api::{ApiError, Client, Response};
 use vivace_model::ErrorCode;
 
 use super::certificates::TOKEN_VARIABLE;
+use super::output::Output;
 use super::terminal::printable;
 use super::{ENDPOINT_DEFAULT, Options, response};
 
@@ -26,6 +29,9 @@ pub(super) const OTLP_PORT: Endpoint =
 /// The admin port.
 pub(super) const ADMIN_PORT: Endpoint =
     Endpoint { name: "the admin port", default: "http://localhost:3210", option: "--endpoint" };
+
+const TRUNCATED: &str =
+    "the answer is partial, as it reached a limit of the server: narrow the query or its time range";
 
 /// What commands ask, and how people give its address.
 #[derive(Clone, Copy, Debug)]
@@ -52,6 +58,8 @@ pub(super) struct Api {
     pub(super) name: String,
     /// Whether answers are to be printed as they are.
     pub(super) json: bool,
+    /// Whether any answer so far has lacked something.
+    is_partial: AtomicBool,
 }
 
 /// The error of a request that got a 404.
@@ -69,7 +77,17 @@ impl Api {
         let mut client = Client::with_http(http.build().context("failed to set up HTTP")?, address.as_str())?;
         client.tenant.clone_from(&options.tenant);
         let name = without_credentials(address).as_str().trim_end_matches('/').to_owned();
-        Ok(Self { client, endpoint, name, json: options.json })
+        Ok(Self { client, endpoint, name, json: options.json, is_partial: AtomicBool::new(false) })
+    }
+
+    /// The output that was rendered from the answers so far. It is partial if any of them was.
+    pub(super) fn output(&self, text: String, page: Option<Url>) -> Output {
+        Output { text, page, is_partial: self.is_partial.load(Relaxed) }
+    }
+
+    /// Notes a gap that no header names. The caller says what is missing.
+    pub(super) fn note_partial(&self) {
+        self.is_partial.store(true, Relaxed);
     }
 
     /// The URL of a view of the web page; none if the output is JSON.
@@ -99,7 +117,14 @@ impl Api {
             self.get(&["api", "search"], parameters, "application/x-ndjson, application/json").await?;
         match response.last_line().json()? {
             SearchResponse { error: Some(error), .. } => bail!("{}", printable(&error.message)),
-            answer => Ok(answer),
+            answer => {
+                // The headers of a stream are sent before its gaps are known.
+                if !answer.message.is_empty() {
+                    self.note_partial();
+                }
+
+                Ok(answer)
+            }
         }
     }
 
@@ -112,9 +137,12 @@ impl Api {
     ) -> Result<Response> {
         let request = self.client.get_segments(path).query(parameters).header("accept", accept);
         let response = request.send_unchecked().await.map_err(|error| self.explain(error))?;
-        for warning in response.warnings() {
-            crate::print_error(&format!("vivace: {}", printable(&warning)));
+
+        for gap in gaps(&response) {
+            crate::print_error(&format!("vivace: {}", printable(&gap)));
+            self.note_partial();
         }
+
         response.error_for_status().map_err(|error| self.explain(error))
     }
 
@@ -176,6 +204,12 @@ impl Api {
             _ => format!("{endpoint} answered {status}: {text}"),
         }
     }
+}
+
+/// What a response lacks, by its headers. An estimate from a sample lacks nothing: the query has asked for it.
+pub(super) fn gaps(response: &Response) -> impl Iterator<Item = String> {
+    let truncated = response.header("x-vivace-truncated").map(|_| TRUNCATED.to_owned());
+    response.warnings().chain(truncated)
 }
 
 /// An address with or without `http://`. The error has an example, and names the option.

@@ -8,7 +8,7 @@ use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use clap::Args;
 use futures::{StreamExt, stream};
 use vivace_api::messages::SearchResponse;
@@ -20,11 +20,11 @@ use vivace_trace_file::write_lines;
 
 use self::destination::Destination;
 use self::pages::{LIMIT_MAX, Page};
-use crate::api::{Api, Parameters, QUERY_API};
+use crate::api::{Api, Parameters, QUERY_API, gaps};
 use crate::period::{Period, parameters};
 use crate::progress::Progress;
 use crate::retry::Retry;
-use crate::{CODE_PARTIAL, Options, query, times};
+use crate::{CODE_PARTIAL, Options, PartlyDone, query, times};
 
 /// Traces that are fetched at the same time.
 const LOOKUPS_MAX: usize = 8;
@@ -35,7 +35,8 @@ const REASONS_MAX: usize = 20;
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("json", |json| json.hide(true)))]
 pub struct ExportOptions {
-    /// Words such as `checkout errors`, or TraceQL such as `{ status = error }`. By default all traces match.
+    /// Words such as `checkout errors`, TraceQL such as `{ status = error }`, or a trace id. By default all traces
+    /// match.
     query: Vec<String>,
     /// The file to write; compressed if it ends in `.gz` or `.zst`. Default: standard output.
     #[arg(short, long, value_name = "FILE")]
@@ -63,6 +64,7 @@ struct Export<'a> {
 
 pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
     let api = &Api::new(QUERY_API, &asked.options)?;
+    let named = named_trace(api, &asked.query).await?;
     let (search, range) = query::search_of(api, asked.query, asked.period).await?;
     // A wrong address, token or query is not retried, and does not overwrite the file.
     let trial = Page { range: range.clone(), limit: 1 };
@@ -72,12 +74,15 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
     let (retry, seen, reasons) = (&Retry::new(progress), HashSet::new(), HashSet::new());
     let mut export = Export { api, retry, progress, seen, traces: 0, spans: 0, reasons };
     let first = Page::first(range.clone(), asked.limit);
-    let written = export.write_pages(&search, first, asked.limit.is_none(), &mut out).await;
+    let written = match named {
+        Some(id) => export.write_traces(vec![id], &mut out).await,
+        None => export.write_pages(&search, first, asked.limit.is_none(), &mut out).await,
+    };
+
     let traces = counted(export.traces, "trace");
     match written.and(out.finish().map_err(Into::into)) {
-        // The reader has closed the pipe.
         Err(error) if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) => {
-            return Ok(ExitCode::SUCCESS);
+            bail!(PartlyDone(format!("the reader closed the output after {traces}; --limit exports fewer")));
         }
         written => written.with_context(|| format!("the export stopped after {traces}"))?,
     }
@@ -87,13 +92,27 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
         _ if export.traces == 0 => "; --since sets a longer period",
         _ => "",
     };
+    let period = if named.is_some() { String::new() } else { format!(" {}", times::during(&range)) };
+
     progress.clear();
-    crate::print_error(&format!(
-        "exported {traces} with {} {}{remark}",
-        counted(export.spans, "span"),
-        times::during(&range)
-    ));
+    crate::print_error(&format!("exported {traces} with {}{period}{remark}", counted(export.spans, "span")));
     Ok(if export.reasons.is_empty() { ExitCode::SUCCESS } else { CODE_PARTIAL.into() })
+}
+
+/// The trace that the query names by its id, if there is one. The same digits may also be a word in a message.
+async fn named_trace(api: &Api, query: &[String]) -> Result<Option<TraceId>> {
+    let Some(id) = query::trace_id_of(query) else { return Ok(None) };
+
+    let found: TraceByIdResponse =
+        lookup(api, id).send().await.map_err(|error| api.explain(error))?.protobuf()?;
+    let exists = found.trace.is_some_and(|trace| !trace.resource_spans.is_empty());
+    // The trace may be in a damaged block.
+    let is_unknown = found.status != 0;
+    Ok((exists || is_unknown).then_some(id))
+}
+
+fn lookup(api: &Api, id: TraceId) -> Request {
+    api.client.get(&format!("/api/v2/traces/{id}")).header("accept", PROTOBUF)
 }
 
 fn request(api: &Api, search: &Parameters, page: &Page) -> Request {
@@ -117,7 +136,7 @@ impl Export<'_> {
         let mut pages = vec![first];
         while let Some(page) = pages.pop() {
             let response = fetch(self.api, self.retry, request(self.api, search, &page)).await?;
-            response.warnings().for_each(|warning| self.partial(warning));
+            gaps(&response).for_each(|gap| self.partial(gap));
             let SearchResponse { traces, .. } = response.json()?;
             let starts: Vec<_> = traces.iter().map(|trace| trace.start_time_unix_nano.0).collect();
             match page.followers(&starts) {
@@ -137,14 +156,8 @@ impl Export<'_> {
 
     async fn write_traces(&mut self, ids: Vec<TraceId>, out: &mut Destination) -> Result<()> {
         let (api, retry) = (self.api, self.retry);
-        let lookup = async |id: TraceId| {
-            (
-                id,
-                fetch(api, retry, api.client.get(&format!("/api/v2/traces/{id}")).header("accept", PROTOBUF))
-                    .await,
-            )
-        };
-        let mut responses = stream::iter(ids).map(lookup).buffered(LOOKUPS_MAX);
+        let fetch_trace = async |id: TraceId| (id, fetch(api, retry, lookup(api, id)).await);
+        let mut responses = stream::iter(ids).map(fetch_trace).buffered(LOOKUPS_MAX);
         while let Some((id, response)) = responses.next().await {
             let response = response?;
             let TraceByIdResponse { trace, status, message, .. } = response.protobuf()?;
@@ -154,7 +167,7 @@ impl Export<'_> {
             if status != 0 || spans == 0 {
                 self.partial(format!("trace {id}: {message}"));
             } else {
-                response.warnings().for_each(|warning| self.partial(warning));
+                gaps(&response).for_each(|gap| self.partial(gap));
             }
             if spans > 0 {
                 write_lines(out.writer(), &trace)?;

@@ -2,6 +2,7 @@
 //! Owns: the order of these steps, and the summary. Does not own: reading (`sources`), requests (`sender`).
 
 mod sender;
+mod skipped;
 mod sources;
 
 use std::path::PathBuf;

@@ -13,6 +13,7 @@ mod filter;
 mod generator_status;
 mod import;
 mod measure;
+mod output;
 mod period;
 mod progress;
 mod query;
@@ -28,7 +29,6 @@ pub mod times;
 mod trace;
 mod why;
 
-use std::io::{self, Write};
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -37,6 +37,7 @@ use clap::Args;
 use self::api::{ADMIN_PORT, Api};
 pub use self::api::{QUERY_API, parse_address};
 pub use self::certificates::{Certificates, TOKEN_VARIABLE};
+pub use self::output::{CODE_PARTIAL, PartlyDone, print, print_error};
 use self::period::Period;
 use self::terminal::Terminal;
 
@@ -44,8 +45,6 @@ use self::terminal::Terminal;
 pub const ENDPOINT_VARIABLE: &str = "VIVACE_ENDPOINT";
 /// The default server.
 pub const ENDPOINT_DEFAULT: &str = "http://localhost:3200";
-/// The exit code of an import or export that has left something out. Wrong arguments give 2.
-const CODE_PARTIAL: u8 = 3;
 
 /// The server, and the format of the output.
 #[derive(Args, Clone, Debug, Default)]
@@ -131,7 +130,7 @@ pub enum ClientCommand {
     /// Writes all traces of a query as OTLP JSON lines, by default those of the last hour.
     ///
     /// Each trace has all its spans, not only the matching ones. `vivace import` and the OpenTelemetry Collector read
-    /// the result.
+    /// the result. A trace id in place of the query exports that trace, at any age.
     ///
     /// Exit code 0: it is complete; 3: spans may be missing; 1: the export failed.
     Export(export::ExportOptions),
@@ -152,49 +151,37 @@ pub enum ClientCommand {
 /// Runs a command and prints its output.
 pub async fn run(command: ClientCommand) -> Result<ExitCode> {
     let terminal = Terminal::of_stdout();
-    let (shown, page) = match command {
+    let output = match command {
         ClientCommand::Why { why, options } => {
-            why::run(&Api::new(QUERY_API, &options)?, &why, terminal).await?
+            let api = Api::new(QUERY_API, &options)?;
+            let (text, page) = why::run(&api, &why, terminal).await?;
+            api.output(text, page)
         }
         ClientCommand::Services { services, options } => {
-            services::run(&Api::new(QUERY_API, &options)?, &services, terminal).await?
+            let api = Api::new(QUERY_API, &options)?;
+            let (text, page) = services::run(&api, &services, terminal).await?;
+            api.output(text, page)
         }
         ClientCommand::Query { query, options } => {
-            query::run(&Api::new(QUERY_API, &options)?, query, terminal).await?
+            let api = Api::new(QUERY_API, &options)?;
+            let (text, page) = query::run(&api, query, terminal).await?;
+            api.output(text, page)
         }
         ClientCommand::Trace(options) => trace::run(options, terminal).await?,
         ClientCommand::Import(options) => return import::run(options).await,
         ClientCommand::Export(options) => return export::run(options).await,
         ClientCommand::Tags { name, query, period, options } => {
             let api = Api::new(QUERY_API, &options)?;
-            (tags::run(&api, name.as_deref(), &query, &period, terminal).await?, None)
+            let text = tags::run(&api, name.as_deref(), &query, &period, terminal).await?;
+            api.output(text, None)
         }
     };
-    print(&shown)?;
-    // This goes to stderr, because scripts read stdout.
-    if let Some(page) = page {
-        print_error(Terminal::of_stderr().note(page.as_str()).trim_end());
-    }
-    Ok(ExitCode::SUCCESS)
+
+    output.print()
 }
 
 /// Prints the status of a metrics-generator, from its admin port.
 pub async fn show_status(options: Options) -> Result<()> {
     let shown = generator_status::run(&Api::new(ADMIN_PORT, &options)?, Terminal::of_stdout()).await?;
     print(&shown)
-}
-
-/// Prints a line to standard error.
-#[allow(clippy::print_stderr, reason = "errors of commands go to stderr")]
-pub fn print_error(line: &str) {
-    eprintln!("{line}");
-}
-
-/// Prints the output of a command.
-pub fn print(text: &str) -> Result<()> {
-    match io::stdout().write_all(text.as_bytes()) {
-        // The reader has closed the pipe.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        written => Ok(written?),
-    }
 }

@@ -12,7 +12,7 @@ use clap::Args;
 use reqwest::Url;
 use vivace_api::messages::SearchResponse;
 use vivace_input::{SimpleSearch, narrow};
-use vivace_model::{Clock, SystemClock, UnixNanos};
+use vivace_model::{Clock, SystemClock, TraceId, UnixNanos};
 use vivace_traceql::ast::{Body, Pipeline};
 
 use self::table::Table;
@@ -25,6 +25,7 @@ use crate::{filter, times};
 
 /// Spans of each trace that a query in TraceQL shows.
 const SPANS_DEFAULT: u32 = 3;
+const TRACE_ID_DIGITS: usize = 32;
 
 /// The query without arguments.
 const ALL: &str = "{ }";
@@ -106,9 +107,10 @@ pub(super) async fn run(
     parameters.extend((!has_words).then(suggestions::parameter));
     let mut answer = api.search(&parameters).await?;
     if has_words && answer.traces.is_empty() {
-        answer
-            .suggestions
-            .push("One span must match all words. `vivace services` lists the services.".into());
+        answer.suggestions.push(match trace_id_of(&options.query) {
+            Some(id) => format!("Words do not match ids. `vivace trace {id}` shows that trace."),
+            None => "One span must match all words. `vivace services` lists the services.".into(),
+        });
     }
     let failures = failures::fetch(api, &answer.traces).await;
     let spans = options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(traceql != ALL) });
@@ -159,6 +161,14 @@ pub(super) async fn search_of(
     let is_metrics = matches!(vivace_traceql::parse(&traceql)?.body, Body::Metrics(_));
     ensure!(!is_metrics, "this query returns series, not traces: leave out its metrics function");
     Ok(([("q", traceql)].into_iter().chain(order(&options)).collect(), options.period.range_or_hour(now)?))
+}
+
+/// The trace id, if the query is only one, with all its digits.
+pub(super) fn trace_id_of(query: &[String]) -> Option<TraceId> {
+    match query {
+        [word] if word.len() == TRACE_ID_DIGITS => word.parse().ok(),
+        _ => None,
+    }
 }
 
 fn order(options: &QueryOptions) -> Option<(&'static str, String)> {

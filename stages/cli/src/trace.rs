@@ -10,7 +10,6 @@ mod tree;
 
 use anyhow::{Context, Result, bail};
 use clap::Args;
-use reqwest::Url;
 use vivace_api::PROTOBUF;
 use vivace_api::messages::SearchResponse;
 use vivace_input::{PastedTrace, read_span_id};
@@ -21,6 +20,7 @@ use vivace_proto::tempopb::TraceByIdResponse;
 use self::tree::{Tree, View};
 use super::Options;
 use super::api::{Api, QUERY_API};
+use super::output::Output;
 use super::period::{Period, parameters};
 use super::series::partial;
 use super::terminal::{Terminal, printable};
@@ -48,18 +48,19 @@ pub struct TraceOptions {
     options: Options,
 }
 
-/// Fetches a trace and draws it; also returns the URL of its web page.
-pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(String, Option<Url>)> {
+/// Fetches a trace and draws it.
+pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<Output> {
     let TraceOptions { input, id, attributes, all, span, options } = asked;
     let view = View { terminal, attributes, all: all || attributes || terminal.columns.is_none(), span };
     if id.is_some() || from_file::is_meant(&input) {
-        return Ok((from_file::show(input.as_ref(), id.as_ref(), view, options.json)?, None));
+        return from_file::show(input.as_ref(), id.as_ref(), view, options.json);
     }
     let pasted = PastedTrace::read(&input).with_context(|| format!("{input:?} is not a trace id"))?;
     let api = Api::new(QUERY_API, &Options { endpoint: server_of(&input).or(options.endpoint), ..options })?;
     let (id, fetched) = complete_id(&api, &pasted).await?;
     if api.json {
-        return Ok((api.raw_json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?, None));
+        let text = api.raw_json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?;
+        return Ok(api.output(text, None));
     }
     let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };
     if !has_spans(&answer) {
@@ -70,9 +71,13 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<(Stri
             printable(why)
         );
     }
+    // Tempo says only here that it has cut a trace.
+    if answer.status != 0 {
+        api.note_partial();
+    }
     let resources: Vec<ResourceSpans> = answer.trace.map(|trace| trace.resource_spans).unwrap_or_default();
     let shown = Tree::new(&resources).draw(id, view)? + &partial(&answer.message, terminal.uncut());
-    Ok((shown, api.page(&["trace", &id.to_string()], &Vec::new())))
+    Ok(api.output(shown, api.page(&["trace", &id.to_string()], &Vec::new())))
 }
 
 /// The server, if this is the URL of a trace on its web page or in one of its APIs.

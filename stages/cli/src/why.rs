@@ -69,6 +69,7 @@ async fn what_changed(api: &Api, subject: &Subject<'_>, limit: usize, layout: La
             }
             // The other changes are still worth knowing.
             Err(error) => {
+                api.note_partial();
                 Line::styled(Style::Red, &format!("  The explanation failed: {error}"))
                     .wrap(2, terminal, &mut out);
                 answer["changes"][at]["error"] = error.to_string().into();

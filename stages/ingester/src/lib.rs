@@ -24,6 +24,7 @@ mod store;
 mod testing;
 #[cfg(test)]
 mod tests;
+mod undrained;
 mod upkeep;
 
 use std::sync::Arc;
@@ -42,6 +43,7 @@ pub use error::IngesterError;
 pub use fail_points::FAIL_POINTS;
 pub use metrics::Metrics;
 pub use shared::Dependencies;
+pub use undrained::Undrained;
 
 use crate::memory_budget::MemoryBudget;
 use crate::shared::{Retries, Shared};
@@ -86,6 +88,7 @@ impl Ingester {
             buffers: RecentBuffers::default(),
             commits: Commits::default(),
             status,
+            undrained: Undrained::default(),
             config,
             topics,
             dependencies,
@@ -112,6 +115,12 @@ impl Ingester {
             panics: metrics.panics.clone(),
         };
         Arc::new(RecentData::new(store, counters))
+    }
+
+    /// Tells after [`Self::run`] which partitions the shutdown could not store.
+    #[must_use]
+    pub fn undrained(&self) -> Undrained {
+        self.shared.undrained.clone()
     }
 
     /// Takes part in the consumer group until `shutdown`; then stores and lists the open segments and leaves.

@@ -85,8 +85,13 @@ impl Pipeline {
         }
         self.shared.status.starting(self.partition);
         while !self.stop.finish.is_cancelled() {
+            self.shared.undrained.insert(self.partition);
+
             let pause = match caught(Box::pin(self.session())).await {
-                Ok(Ok(FetchEnd::Drained)) => return,
+                Ok(Ok(FetchEnd::Drained)) => {
+                    self.shared.undrained.remove(self.partition);
+                    return;
+                }
                 Ok(Ok(FetchEnd::Gap)) => self.handle_gap(),
                 Ok(Err(error)) => self.handle_error(&error),
                 Err(panicked) => {

@@ -15,6 +15,7 @@ use crate::config::Config;
 use crate::memory_budget::MemoryBudget;
 use crate::metrics::Metrics;
 use crate::status::Status;
+use crate::undrained::Undrained;
 
 /// Dependencies of an ingester. Tests can replace all of them.
 #[derive(Clone, Debug)]
@@ -73,6 +74,7 @@ pub(crate) struct Shared {
     pub(crate) budget: Arc<MemoryBudget>,
     pub(crate) buffers: RecentBuffers,
     pub(crate) commits: Commits,
+    pub(crate) undrained: Undrained,
     pub(crate) status: Arc<Status>,
 }
 

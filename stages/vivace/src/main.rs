@@ -42,7 +42,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Parser, Subcommand};
 use vivace_allocator as _;
-use vivace_cli::{ClientCommand, print, print_error, tempo_comparison};
+use vivace_cli::{CODE_PARTIAL, ClientCommand, PartlyDone, print, print_error, tempo_comparison};
 use vivace_model::causes;
 use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry};
 use vivace_storage::lasting_problem;
@@ -137,8 +137,12 @@ fn main() -> ExitCode {
             code
         }
         Err(error) => {
-            log.last_word(&format!("vivace: {}", explain(&error)));
-            failure
+            let (message, code) = match error.chain().find_map(|cause| cause.downcast_ref::<PartlyDone>()) {
+                Some(left_out) => (left_out.to_string(), CODE_PARTIAL.into()),
+                None => (explain(&error), failure),
+            };
+            log.last_word(&format!("vivace: {message}"));
+            code
         }
     }
 }

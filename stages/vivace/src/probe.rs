@@ -13,7 +13,7 @@ use clap::Args;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
-use vivace_cli::{Certificates, ENDPOINT_VARIABLE};
+use vivace_cli::{Certificates, ENDPOINT_VARIABLE, PartlyDone};
 use vivace_model::SystemClock;
 use vivace_probe::{Config, Metrics, Probe, Tally};
 use vivace_runtime::{
@@ -105,7 +105,16 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
         () = server.run(CancellationToken::new()) => End::Signal,
     };
     info!("{}", probe.report());
-    verdict(&probe.tally(), end, &probe.last_error())
+    verdict(&probe.tally(), end, &probe.last_error())?;
+
+    // Without --for, a signal is the only way to end.
+    if end == End::Signal && arguments.duration.is_some() {
+        bail!(PartlyDone(
+            "stopped before the time of --for was over, so the last traces were not checked".into()
+        ));
+    }
+
+    Ok(())
 }
 
 /// Opens this port, or else a free one: metrics that nobody has asked for must not prevent a run.

@@ -11,6 +11,7 @@ use vivace_model::UnixNanos;
 use vivace_model::span_time::is_timed;
 use vivace_trace_file::{Batch, FileSpan};
 
+use super::skipped::Skipped;
 use crate::file;
 use crate::progress::Progress;
 
@@ -20,6 +21,8 @@ const BATCH_BYTES: usize = 2 << 20;
 pub(super) struct Sources {
     /// Each with whether it was named. Only others may be of another kind.
     files: Vec<(PathBuf, bool)>,
+    /// Entries of folders that cannot be examined, such as broken links, each with its error.
+    unreadable: Vec<(PathBuf, io::Error)>,
     /// Retention deletes spans that end before this time.
     pub(super) expired_before: u64,
 }
@@ -56,10 +59,19 @@ impl Sources {
         let entries =
             fs::read_dir(path).and_then(Iterator::collect::<io::Result<Vec<_>>>).with_context(failed)?;
         let visible = entries.iter().filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
-        let mut paths: Vec<_> =
-            visible.map(fs::DirEntry::path).filter(|path| path.is_file() || path.is_dir()).collect();
+        let mut paths: Vec<_> = visible.map(fs::DirEntry::path).collect();
         paths.sort();
-        paths.iter().try_for_each(|path| self.add(path, false, seen))
+
+        for path in paths {
+            match path.metadata() {
+                Ok(entry) if entry.is_file() || entry.is_dir() => self.add(&path, false, seen)?,
+                // Reading a pipe or a device might never end.
+                Ok(_) => {}
+                Err(error) => self.unreadable.push((path, error)),
+            }
+        }
+
+        Ok(())
     }
 
     pub(super) fn bytes(&self) -> Option<u64> {
@@ -86,6 +98,12 @@ impl Sources {
         send: &dyn Fn(Batch) -> bool,
     ) -> Result<Found> {
         let (mut found, mut batch, mut goes_on) = (Found::default(), Batch::default(), true);
+
+        for (path, error) in &self.unreadable {
+            progress.warn(&format!("skipped {}: {error}", path.display()));
+            found.problems += 1;
+        }
+
         for (path, is_named) in &self.files {
             let report = file::read(path, progress, &mut |span| {
                 found.add(span, self.expired_before);
@@ -104,7 +122,9 @@ impl Sources {
                 }
                 (0, true) => progress.warn(&report.no_spans(&name)),
                 (0, false) => {
-                    progress.warn(&format!("skipped {name}: it is not a trace file"));
+                    let skipped = Skipped::of_file(path)?;
+                    progress.warn(&format!("skipped {name}: {}", skipped.reason()));
+                    found.problems += usize::from(skipped.may_have_traces());
                     continue;
                 }
             }

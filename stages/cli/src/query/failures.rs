@@ -26,7 +26,10 @@ pub(super) async fn fetch(api: &Api, traces: &[Trace]) -> HashMap<String, String
 async fn cause(api: &Api, id: &str) -> Option<(String, String)> {
     let cause = match api.json(&["api", "traces", id, "outline"], &[("summary", "true".into())]).await {
         Ok(OutlineSummary { failure }) => failure?,
-        Err(error) => format!("an error whose reason could not be fetched: {error}"),
+        Err(error) => {
+            api.note_partial();
+            format!("an error whose reason could not be fetched: {error}")
+        }
     };
     Some((id.to_owned(), cause))
 }

@@ -12,6 +12,7 @@ use vivace_model::{Clock, SystemClock, counted};
 use vivace_trace_file::{Contents, TraceSummary, write_lines};
 
 use super::tree::{Tree, View};
+use crate::output::Output;
 use crate::progress::Progress;
 use crate::query::table::Table;
 use crate::terminal::{Terminal, printable};
@@ -30,7 +31,7 @@ pub(super) fn is_meant(input: &str) -> bool {
         || !has_id && !input.contains(':') && path.extension().is_some()
 }
 
-pub(super) fn show(path: &Path, id: Option<&PastedTrace>, view: View, json: bool) -> Result<String> {
+pub(super) fn show(path: &Path, id: Option<&PastedTrace>, view: View, json: bool) -> Result<Output> {
     let (name, progress) = (file::name(path), Progress::of_bytes("reading", file::size(path)));
     ensure!(!path.is_dir(), "{name} is a folder: name a file in it, or store all with `vivace import`");
     let mut contents = Contents::new(if view.all { LISTED_MAX } else { LISTED_DEFAULT });
@@ -43,6 +44,13 @@ pub(super) fn show(path: &Path, id: Option<&PastedTrace>, view: View, json: bool
     ensure!(report.spans > 0, "{}", printable(&report.no_spans(&name)));
     report.problems().iter().for_each(|problem| progress.warn(&format!("{name}: {problem}")));
     drop(progress);
+
+    // With --all or in a pipe, the list is meant to have all traces.
+    let is_partial = report.problem_count > 0 || (view.all && contents.has_more);
+    Ok(Output { text: render(contents, &name, view, json)?, page: None, is_partial })
+}
+
+fn render(mut contents: Contents, name: &str, view: View, json: bool) -> Result<String> {
     match contents.take_only()? {
         Some((_, trace)) if json => {
             let mut lines = Vec::new();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use object_store::ObjectStore;
+use vivace_cli::PartlyDone;
 use vivace_ledger::{LayoutFile, LedgerError};
 use vivace_model::block::BlockLayout;
 use vivace_operate::{BlockFilter, Bucket, LayoutCounts, count_layouts, live_blocks};
@@ -62,15 +63,14 @@ enum Choice {
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()> {
     let ProcessConfig { storage_url, data_dir, .. } = &settings.process;
     let existing = || vivace_storage::open_existing(storage_url, data_dir);
+    let report = |text: &str| print(&format!("{}: {text}", vivace_storage::base(storage_url, data_dir)?));
+
     let text = match arguments.layout {
         None => {
             let bucket = bucket(settings)?;
-            let layout = show(Arc::clone(&bucket.store)).await?;
-            let counted = count(&bucket, if arguments.count { usize::MAX } else { COUNTED_MAX }).await;
-            // The layout is of use while a ledger is damaged, too.
-            layout
-                + &counted
-                    .unwrap_or_else(|error| format!("Live blocks were not counted: {}\n", explain(&error)))
+            // The layout comes first: it is of use while a ledger is damaged, too.
+            report(&show(Arc::clone(&bucket.store)).await?)?;
+            return count(&bucket, if arguments.count { usize::MAX } else { COUNTED_MAX }).await;
         }
         Some(Choice::ByTime) => switch(existing()?, BlockLayout::ByTime).await?,
         Some(Choice::ById) => match existing() {
@@ -81,7 +81,7 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
             }
         },
     };
-    print(&format!("{}: {text}", vivace_storage::base(storage_url, data_dir)?))
+    report(&text)
 }
 
 async fn show(store: Arc<dyn ObjectStore>) -> Result<String> {
@@ -97,18 +97,27 @@ async fn show(store: Arc<dyn ObjectStore>) -> Result<String> {
 }
 
 /// Says how many live blocks each layout has, unless there are too many.
-async fn count(bucket: &Bucket, blocks_max: usize) -> Result<String> {
-    let blocks = live_blocks(&bucket.states(None).await?, &BlockFilter::default());
+async fn count(bucket: &Bucket, blocks_max: usize) -> Result<()> {
+    let not_counted = |error| PartlyDone(format!("live blocks were not counted: {}", explain(&error)));
+    let states = bucket.states(None).await.map_err(|error| not_counted(anyhow::Error::from(error)))?;
+    let blocks = live_blocks(&states, &BlockFilter::default());
     if blocks.len() > blocks_max {
         let blocks = blocks.len();
-        return Ok(format!("Live blocks: {blocks}. `vivace layout --count` reads the layout of each.\n"));
+        return print(&format!("Live blocks: {blocks}. `vivace layout --count` reads the layout of each.\n"));
     }
+
     let LayoutCounts { by_time, by_id, unknown } = count_layouts(bucket, &blocks).await;
-    let unknown = match unknown {
+    let unreadable = match unknown {
         0 => String::new(),
         unknown => format!(", {unknown} that cannot be read (`vivace audit` says why)"),
     };
-    Ok(format!("Live blocks: {by_time} by time, {by_id} by id{unknown}.\n"))
+    print(&format!("Live blocks: {by_time} by time, {by_id} by id{unreadable}.\n"))?;
+
+    if unknown > 0 {
+        bail!(PartlyDone("the layout of some blocks is unknown".into()));
+    }
+
+    Ok(())
 }
 
 /// Chooses the layout. A mistyped folder or prefix looks like a new bucket, so it says if the bucket is new.

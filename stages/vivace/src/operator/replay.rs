@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use vivace_block_builder::{Dependencies, Metrics};
-use vivace_cli::times;
-use vivace_model::{BlockId, Offset, OffsetRange, Partition, Random, UnixNanos};
-use vivace_operate::{Bucket, ReplayLimits, ReplayPlan, ReplayRequest, Replayer, Salvaged};
+use vivace_cli::{CODE_PARTIAL, PartlyDone, times};
+use vivace_model::{BlockId, Offset, OffsetRange, Partition, Random, UnixNanos, counted};
+use vivace_operate::{Bucket, Discarded, ReplayLimits, ReplayPlan, ReplayRequest, Replayer, Salvaged};
 
 use super::{ago, bucket, bytes, log, print};
 use crate::memory;
@@ -79,39 +79,53 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<Ex
         "all" => None,
         number => Some(Partition(number.parse().context("--partition is a number, or `all`")?)),
     };
-    let mut failed = 0;
+
     if arguments.discard_old {
-        for partition in if let Some(only) = only { vec![only] } else { bucket.partitions().await? } {
-            discard(&bucket, partition, arguments.dry_run).await?;
-        }
-        return Ok(ExitCode::SUCCESS);
+        let partitions = if let Some(only) = only { vec![only] } else { bucket.partitions().await? };
+        return for_each(&partitions, async |partition| discard(&bucket, partition, arguments.dry_run).await)
+            .await;
     }
+
     let replayer = replayer(settings, &bucket, log(settings)?);
     if arguments.rejected {
         return readmit(&replayer, only, arguments.dry_run).await.map(|()| ExitCode::SUCCESS);
     }
+
     let partitions = if let Some(only) = only { vec![only] } else { replayer.partitions().await? };
-    for partition in &partitions {
-        let done = if arguments.new_topic {
-            new_topic(&replayer, *partition, arguments).await
+    let repair = async |partition| {
+        if arguments.new_topic {
+            new_topic(&replayer, partition, arguments).await
         } else if arguments.salvage {
-            salvage(&replayer, *partition, arguments.dry_run).await
+            salvage(&replayer, partition, arguments.dry_run).await
         } else {
-            replay(&replayer, *partition, arguments).await
-        };
-        match done {
-            Ok(()) => {}
-            Err(error) if partitions.len() > 1 => {
-                crate::print_error(&format!("partition {partition}: {}", crate::explain(&error)));
-                failed += 1;
-            }
-            Err(error) => return Err(error),
+            replay(&replayer, partition, arguments).await
+        }
+    };
+    for_each(&partitions, repair).await
+}
+
+/// Works on all partitions, also if some fail. The command fails only if all do; otherwise it is partly done.
+async fn for_each(partitions: &[Partition], work: impl AsyncFn(Partition) -> Result<()>) -> Result<ExitCode> {
+    if let [only] = partitions {
+        return work(*only).await.map(|()| ExitCode::SUCCESS);
+    }
+
+    let mut failed = 0;
+    let mut code = ExitCode::SUCCESS;
+    for partition in partitions {
+        if let Err(error) = work(*partition).await {
+            crate::print_error(&format!("partition {partition}: {}", crate::explain(&error)));
+            failed += usize::from(!error.is::<PartlyDone>());
+            code = CODE_PARTIAL.into();
         }
     }
-    if failed > 0 {
-        bail!("{failed} of {} partitions were not changed", partitions.len());
+
+    let unchanged = format!("{failed} of {} partitions were not changed", partitions.len());
+    match failed {
+        0 => Ok(code),
+        _ if failed == partitions.len() => bail!(unchanged),
+        _ => bail!(PartlyDone(unchanged)),
     }
-    Ok(ExitCode::SUCCESS)
 }
 
 pub(super) fn replayer(settings: &Settings, bucket: &Bucket, log: vivace_log::SharedLog) -> Replayer {
@@ -137,16 +151,23 @@ pub(super) fn replayer(settings: &Settings, bucket: &Bucket, log: vivace_log::Sh
 }
 
 async fn discard(bucket: &Bucket, partition: Partition, dry_run: bool) -> Result<()> {
-    let (superseded, what) = if dry_run {
-        (bucket.chain(partition).load().await?.superseded().to_vec(), "would be deleted")
+    let Discarded { blocks, undeleted } = if dry_run {
+        Discarded { blocks: bucket.chain(partition).load().await?.superseded().to_vec(), undeleted: 0 }
     } else {
-        (vivace_operate::discard(bucket, partition).await?, "deleted")
+        vivace_operate::discard(bucket, partition).await?
     };
-    let size = bytes(superseded.iter().map(|block| block.bytes).sum());
-    print(&format!(
-        "partition {partition}: {} blocks of earlier generations {what}, {size}\n",
-        superseded.len()
-    ))
+
+    if undeleted > 0 {
+        bail!(PartlyDone(format!(
+            "the old blocks are discarded, but {undeleted} of {} could not be deleted. A compactor deletes them as \
+             orphans once the store allows it",
+            counted(blocks.len(), "file")
+        )));
+    }
+
+    let what = if dry_run { "would be deleted" } else { "deleted" };
+    let size = bytes(blocks.iter().map(|block| block.bytes).sum());
+    print(&format!("partition {partition}: {} blocks of earlier generations {what}, {size}\n", blocks.len()))
 }
 
 async fn readmit(replayer: &Replayer, only: Option<Partition>, dry_run: bool) -> Result<()> {
@@ -157,20 +178,22 @@ async fn readmit(replayer: &Replayer, only: Option<Partition>, dry_run: bool) ->
         if places.is_empty() { String::new() } else { format!(" (partition/offset {})", places.join(", ")) }
     };
     let what = if dry_run { "would be ingested again" } else { "will be ingested again" };
-    let mut text = format!(
+    print(&format!(
         "{} quarantined records {what}{}; {} were ingested again earlier\n",
         done.readmitted.len(),
         places(&done.readmitted),
         done.before
-    );
+    ))?;
+
     if !done.without_value.is_empty() {
-        text += &format!(
-            "{} were too large for the topic of rejected records{}: while the topic of spans has them, replay their offsets\n",
+        bail!(PartlyDone(format!(
+            "{} were too large for the topic of rejected records{}: while the topic of spans has them, replay their offsets",
             done.without_value.len(),
             places(&done.without_value)
-        );
+        )));
     }
-    print(&text)
+
+    Ok(())
 }
 
 async fn salvage(replayer: &Replayer, partition: Partition, dry_run: bool) -> Result<()> {
@@ -187,7 +210,13 @@ async fn salvage(replayer: &Replayer, partition: Partition, dry_run: bool) -> Re
     print(&format!(
         "partition {partition}: the first {missing} entries are gone; the others name {blocks} blocks that stay, and {gone} whose \
          files are gone. {next}\n"
-    ))
+    ))?;
+
+    if gone > 0 && !dry_run {
+        bail!(PartlyDone(format!("{} could not be salvaged", counted(gone, "block"))));
+    }
+
+    Ok(())
 }
 
 async fn new_topic(replayer: &Replayer, partition: Partition, arguments: &Arguments) -> Result<()> {
@@ -230,7 +259,22 @@ async fn replay(replayer: &Replayer, partition: Partition, arguments: &Arguments
         done.rejected,
         done.sequence,
         done.plan.generation
-    ))
+    ))?;
+
+    let abandoned_spans: u64 = done.plan.abandoned.iter().map(|block| block.rows).sum();
+    let mut losses = Vec::new();
+    if abandoned_spans > 0 {
+        losses.push(format!("abandoned blocks had {}", counted(abandoned_spans, "span")));
+    }
+    if done.rejected > 0 {
+        losses.push(format!("`vivace audit` names {}", counted(done.rejected, "rejected record")));
+    }
+
+    if !losses.is_empty() {
+        bail!(PartlyDone(format!("not all was rebuilt: {}", losses.join(", and "))));
+    }
+
+    Ok(())
 }
 
 async fn offset(

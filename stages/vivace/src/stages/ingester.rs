@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use futures::FutureExt;
+use tokio_util::sync::CancellationToken;
+use vivace_cli::PartlyDone;
 use vivace_ingester::{Dependencies, FAIL_POINTS, Ingester, Metrics, Random};
 use vivace_memory::{Claim, Demand, Limit, Part};
-use vivace_model::ByteSize;
+use vivace_model::{ByteSize, counted};
 use vivace_proto::internal::recent_server::RecentServer;
+use vivace_runtime::BoxError;
 
 use super::{LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, scale_all};
 use crate::settings::Settings;
@@ -85,6 +88,28 @@ fn start(wiring: &mut Wiring) -> Result<()> {
         wiring.offers.grpc.add_service(RecentServer::from_arc(Arc::clone(&recent)));
     }
     wiring.offers.recent = Some(recent);
-    wiring.spawn(&INGESTER, |shutdown| ingester.run(shutdown));
+
+    if wiring.embedded {
+        wiring.spawn(&INGESTER, |shutdown| run_without_successor(ingester, shutdown));
+    } else {
+        wiring.spawn(&INGESTER, |shutdown| ingester.run(shutdown));
+    }
+
     Ok(())
+}
+
+/// On Kafka, the next owner of a partition stores what a shutdown leaves. The embedded log has no other reader, so the
+/// operator must learn that the data folder is still needed.
+async fn run_without_successor(ingester: Ingester, shutdown: CancellationToken) -> Result<(), BoxError> {
+    let undrained = ingester.undrained();
+    ingester.run(shutdown).await?;
+
+    match undrained.count() {
+        0 => Ok(()),
+        partitions => Err(Box::new(PartlyDone(format!(
+            "stopped without storing the newest spans of {}. They are only in the log of the data folder, and the \
+             next start stores them",
+            counted(partitions, "partition")
+        )))),
+    }
 }

@@ -75,5 +75,5 @@ async fn the_comparison_shows_what_only_history_has() {
     assert!(code == Some(2) && shown.contains("Is Tempo running?") && !shown.contains("secret"), "{shown}");
     drop(old);
     let (code, shown) = run(&["query", "{ }", "--since", "1h"]);
-    assert!(code == Some(0) && shown.contains("is incomplete: Tempo cannot be reached"), "{shown}");
+    assert!(code == Some(3) && shown.contains("is incomplete: Tempo cannot be reached"), "{shown}");
 }

@@ -66,8 +66,8 @@ impl Shell {
 fn a_file_is_shown_without_a_server() {
     let shell =
         Shell::with_files(&[("input", &format!("oops\n{}", lines(1..4, 900))), ("notes.md", "# Notes")]);
-    assert_eq!(shell.run("trace input", 0, &["input: line 1: ", "3 traces: --id"]).lines().count(), 3);
-    shell.run("trace - --id 2a", 0, &["2aaaaaaaa", "SELECT"]);
+    assert_eq!(shell.run("trace input", 3, &["input: line 1: ", "3 traces: --id"]).lines().count(), 3);
+    shell.run("trace - --id 2a", 3, &["2aaaaaaaa", "SELECT"]);
     shell.run("trace input --id 7", 1, &["has no such trace"]);
     shell.run("trace notes.md", 1, &["notes.md has no spans"]);
     shell.run("trace missing.json", 1, &["cannot open missing.json"]);
