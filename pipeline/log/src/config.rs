@@ -252,10 +252,10 @@ settings! {
         /// Kafka replication factor. All replicas but one must acknowledge a record.
         #[unit = "replicas"]
         replication: u16 = 1,
-        /// How long Kafka keeps spans for replays. The embedded log keeps unstored spans, and drops consumer groups
-        /// that are empty this long.
+        /// How long Kafka keeps spans for replays. The embedded log keeps unstored spans, stored ones for at most an
+        /// eighth of it, and drops consumer groups that are empty this long.
         retention: Duration = Duration::from_secs(24 * 3600),
-        /// How long Kafka keeps rejected records.
+        /// How long the log keeps rejected records.
         rejected_retention: Duration = Duration::from_secs(7 * 24 * 3600),
     }
 }

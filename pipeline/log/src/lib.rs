@@ -8,7 +8,7 @@
 //! Several consumer groups may read a topic; each has its own commits. Kafka deletes records by age, whether they were
 //! read or not. The embedded log deletes a segment once every group has committed past it. A group without members for
 //! longer than the topic's retention is abandoned: no records are kept for it any more. Without groups, a fixed size is
-//! kept.
+//! kept. A segment is closed by size or age, so that a quiet topic loses its records, too.
 
 mod config;
 #[doc(hidden)]
@@ -293,7 +293,9 @@ impl LogConfig {
         if self.is_kafka() {
             Ok(KafkaLog::for_readers(self.kafka.clone(), self.topics.partitions, tokens)?)
         } else {
-            Ok(LocalLog::open(dir, self.local.clone(), metrics.clone())?)
+            let log = LocalLog::open(dir, self.local.clone(), metrics.clone())?;
+            log.expire_by_age(&self.topics.rejected);
+            Ok(log)
         }
     }
 }

@@ -30,8 +30,9 @@ mod writer;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use parking_lot::{Mutex, RwLock};
@@ -45,7 +46,7 @@ use self::member::LocalMembership;
 use self::queue::Queue;
 use self::reader::LocalReader;
 use self::recover::Recovered;
-use self::topic::{FatalError, Topic, Topics, housekeep};
+use self::topic::{FatalError, Topic, Topics, housekeep, segment_age_max};
 use self::writer::Writer;
 use crate::config::topic_name_valid;
 use crate::{LocalConfig, Log, LogError, Membership, Metrics, NewRecord, Reader, TopicSpec, TopicStatus};
@@ -65,6 +66,8 @@ struct Inner {
     clock: Arc<dyn Clock>,
     metrics: Metrics,
     topics: Arc<Topics>,
+    /// The topic whose records are deleted by age.
+    expiring: Arc<OnceLock<String>>,
     /// Locked while a topic is created.
     creating: Mutex<()>,
     fatal: Arc<FatalError>,
@@ -100,6 +103,18 @@ impl LocalLog {
         }
     }
 
+    /// Deletes the records of this topic after its retention, as Kafka does. Other topics lose no record by age, as
+    /// it may not be stored yet. Only the first call counts.
+    pub fn expire_by_age(&self, topic: &str) {
+        self.inner.expiring.get_or_init(|| topic.to_owned());
+    }
+
+    /// How long a segment takes records, in a topic with this retention. It can be deleted only afterwards.
+    #[must_use]
+    pub fn segment_age_max(retention: Duration) -> Duration {
+        segment_age_max(retention)
+    }
+
     fn open_with(
         dir: &Path,
         config: LocalConfig,
@@ -117,6 +132,7 @@ impl LocalLog {
             clock,
             metrics,
             topics: Arc::default(),
+            expiring: Arc::default(),
             creating: Mutex::new(()),
             fatal: Arc::default(),
             keeper: Arc::default(),
@@ -174,6 +190,8 @@ impl Inner {
             queue: Queue::new(self.config.queue_bytes_max.as_usize()),
             index: RwLock::new(index),
             groups,
+            clock: Arc::clone(&self.clock),
+            expiring: Arc::clone(&self.expiring),
             fatal: Arc::clone(&self.fatal),
             keeper: Arc::clone(&self.keeper),
             metrics: self.metrics.clone(),
@@ -183,12 +201,12 @@ impl Inner {
         let writer = Writer {
             topic: Arc::clone(&topic),
             disk: Arc::clone(&self.disk),
-            clock: Arc::clone(&self.clock),
             file,
             sequence,
             length,
             next,
             staging: Vec::new(),
+            is_roll_failing: false,
         };
         let ending = Ending(Arc::clone(&topic));
         let thread = spawn(&writer_name(name), move || {

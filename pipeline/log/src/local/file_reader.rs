@@ -1,4 +1,4 @@
-//! Reads a partition from the files of an embedded log that another process may have open, for backups.
+//! Reads a partition from the files of an embedded log that another process may have open, for operators' commands.
 //! Guarantee: nothing is written or locked. It returns every record that was acknowledged before it was opened, unless
 //! the segment is deleted first, and perhaps later ones. Every call blocks.
 
@@ -36,6 +36,40 @@ impl FileReader {
     /// [`LogError::TopicMissing`], [`LogError::Storage`], [`LogError::Corrupt`].
     pub fn partitions(dir: &Path, topic: &str) -> Result<u32, LogError> {
         recover::partitions(&dir.join(topic))?.ok_or_else(|| LogError::TopicMissing(topic.to_owned()))
+    }
+
+    /// The offset of the next record of each partition. It is above every record that was acknowledged before.
+    ///
+    /// # Errors
+    /// As [`Self::partitions`].
+    pub fn ends(dir: &Path, topic: &str) -> Result<Vec<Offset>, LogError> {
+        let partitions = Self::partitions(dir, topic)? as usize;
+        let dir = dir.join(topic);
+        let failed = || storage(format!("failed to read {}", dir.display()));
+
+        // The process may begin a segment and delete the previous one meanwhile.
+        let mut tried = None;
+        let (path, file) = loop {
+            let last = segment::sequences(&dir).map_err(failed())?.pop();
+            let Some(sequence) = last.filter(|_| last != tried) else {
+                return Err(LogError::Corrupt(format!("{} lacks its last segment", dir.display())));
+            };
+            let path = segment::path(&dir, sequence);
+            match File::open(&path) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => tried = last,
+                opened => break (path, opened.map_err(failed())?),
+            }
+        };
+
+        let mut ends = vec![0; partitions];
+        let scan = segment::scan(&file, partitions, false, |_, header| {
+            ends[header.partition as usize] = header.offset + 1;
+        });
+        let scan = scan.map_err(failed())?.ok_or_else(|| damaged(&path, 0))?;
+        if scan.damage.is_some() && !scan.is_cut_off() {
+            return Err(damaged(&path, scan.good_len));
+        }
+        Ok(ends.into_iter().zip(scan.bases).map(|(end, base)| Offset(end.max(base))).collect())
     }
 
     /// Opens a reader at an offset.

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use vivace_model::{Offset, OffsetRange, Partition};
+use vivace_model::{Offset, OffsetRange, Partition, UnixNanos};
 
 use super::frame::FrameHeader;
 
@@ -36,13 +36,17 @@ pub(super) struct Segment {
     pub(super) sequence: u64,
     /// Length of the file up to its last durable frame.
     pub(super) length: u64,
+    /// The earliest timestamp of its records.
+    pub(super) oldest: Option<UnixNanos>,
+    /// The latest timestamp of its records.
+    pub(super) newest: Option<UnixNanos>,
     partitions: Vec<Frames>,
 }
 
 impl Segment {
     pub(super) fn new(sequence: u64, length: u64, bases: &[u64]) -> Self {
         let partitions = bases.iter().map(|&base| Frames { base, at: Vec::new() }).collect();
-        Self { sequence, length, partitions }
+        Self { sequence, length, oldest: None, newest: None, partitions }
     }
 
     /// Adds the frame at a position; false if it is not the next of its partition.
@@ -54,6 +58,10 @@ impl Segment {
         let position = u32::try_from(position).expect("segment and queue sizes are limited to 1 GiB each");
         let length = u32::try_from(header.frame_len()).expect("records are smaller than a segment");
         frames.at.push(FrameAt { position, length });
+
+        let timestamp = UnixNanos(header.timestamp);
+        self.oldest = Some(self.oldest.map_or(timestamp, |oldest| oldest.min(timestamp)));
+        self.newest = self.newest.max(Some(timestamp));
         true
     }
 
@@ -119,6 +127,11 @@ impl Index {
         self.segments.back_mut().expect("never empty")
     }
 
+    /// Whether there are segments before the one that is written to.
+    pub(super) fn has_closed_segments(&self) -> bool {
+        self.segments.len() > 1
+    }
+
     pub(super) fn begin(&mut self, segment: Segment) {
         self.segments.push_back(segment);
     }
@@ -160,7 +173,7 @@ impl Index {
 
     /// Removes the oldest segment if `may_go` returns true and it is not the current one; returns its number.
     pub(super) fn drop_oldest(&mut self, may_go: impl FnOnce(&Self, &Segment) -> bool) -> Option<u64> {
-        if self.segments.len() < 2 || !may_go(self, &self.segments[0]) {
+        if !self.has_closed_segments() || !may_go(self, &self.segments[0]) {
             return None;
         }
         self.segments.pop_front().map(|segment| segment.sequence)

@@ -1,12 +1,15 @@
-//! The housekeeping thread of the embedded log: stores commits, gives up abandoned groups and deletes segments that are
-//! not needed.
-//! Owns: when that happens: soon after a change, at most about once a second. Does not own: what is deleted.
+//! The housekeeping thread of the embedded log: stores commits, gives up abandoned groups, has old segments closed, and
+//! deletes those that are not needed.
+//! Owns: when that happens: soon after a change, at most about once a second, and at least every few seconds.
+//! Does not own: what is deleted.
 
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 
 const PAUSE: Duration = Duration::from_secs(1);
+/// Segments age while nothing happens.
+const IDLE_PAUSE: Duration = Duration::from_secs(4);
 
 #[derive(Debug, Default)]
 struct State {
@@ -44,9 +47,7 @@ pub(super) fn run(signal: &Signal, housekeep: impl Fn(bool) -> bool) {
     loop {
         let stop = {
             let mut state = signal.state.lock();
-            while !state.work && !state.stop {
-                signal.changed.wait(&mut state);
-            }
+            signal.changed.wait_while_for(&mut state, |state| !state.work && !state.stop, IDLE_PAUSE);
             state.work = false;
             state.stop
         };

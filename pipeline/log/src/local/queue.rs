@@ -21,11 +21,21 @@ pub(super) struct Batch {
     pub(super) answer: oneshot::Sender<Result<Vec<Offset>, LogError>>,
 }
 
+/// What the writer does next.
+#[derive(Debug)]
+pub(super) enum Work {
+    /// Writes these batches as one group.
+    Commit(Vec<Batch>),
+    /// Begins a new segment.
+    Roll,
+}
+
 #[derive(Debug, Default)]
 struct State {
     waiting: VecDeque<Batch>,
     /// Bytes that wait or are being written.
     bytes: usize,
+    is_roll_requested: bool,
     closed: bool,
 }
 
@@ -66,15 +76,26 @@ impl Queue {
         Ok(())
     }
 
-    /// Waits for batches and returns up to about [`GROUP_BYTES_MAX`], at least one. `None` if closed and empty.
-    pub(super) fn take(&self) -> Option<Vec<Batch>> {
+    /// Asks the writer to begin a new segment.
+    pub(super) fn request_roll(&self) {
+        self.state.lock().is_roll_requested = true;
+        self.filled.notify_one();
+    }
+
+    /// Waits for work. A commit has at least one batch, and up to about [`GROUP_BYTES_MAX`]. `None` if closed and
+    /// empty.
+    pub(super) fn take(&self) -> Option<Work> {
         let mut state = self.state.lock();
-        while state.waiting.is_empty() {
+        while state.waiting.is_empty() && !state.is_roll_requested {
             if state.closed {
                 return None;
             }
             self.filled.wait(&mut state);
         }
+        if std::mem::take(&mut state.is_roll_requested) {
+            return Some(Work::Roll);
+        }
+
         let mut bytes = 0;
         let fits = |batch: &Batch| {
             let first = bytes == 0;
@@ -82,7 +103,7 @@ impl Queue {
             first || bytes <= GROUP_BYTES_MAX
         };
         let count = state.waiting.iter().map(fits).take_while(|fits| *fits).count();
-        Some(state.waiting.drain(..count).collect())
+        Some(Work::Commit(state.waiting.drain(..count).collect()))
     }
 
     /// Releases the bytes of written batches.
@@ -116,12 +137,18 @@ mod tests {
         queue.push(Batch { records: Vec::new(), bytes, answer })
     }
 
+    /// The number of batches in the next commit.
+    fn take(queue: &Queue) -> Option<usize> {
+        let Work::Commit(batches) = queue.take()? else { panic!("no roll was requested") };
+        Some(batches.len())
+    }
+
     #[test]
     fn what_is_being_written_counts_until_it_is_done() {
         let queue = Queue::new(100);
         push(&queue, 60).unwrap();
         assert!(matches!(push(&queue, 60), Err(LogError::Full)));
-        assert_eq!(queue.take().unwrap().len(), 1);
+        assert_eq!(take(&queue), Some(1));
         assert!(matches!(push(&queue, 60), Err(LogError::Full)));
         queue.done(60);
         push(&queue, 100).unwrap();
@@ -136,7 +163,7 @@ mod tests {
         }
         queue.close();
         assert!(push(&queue, 1).is_err());
-        let groups: Vec<_> = std::iter::from_fn(|| queue.take()).map(|group| group.len()).collect();
+        let groups: Vec<_> = std::iter::from_fn(|| take(&queue)).collect();
         assert_eq!(groups, [1, 2, 1]);
     }
 }

@@ -13,12 +13,12 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 use tracing::{debug, error, warn};
-use vivace_model::{Offset, OffsetRange, Partition};
+use vivace_model::{Clock, Offset, OffsetRange, Partition};
 
 use super::disk::{is_gone, storage, sync_dir};
 use super::frame::PendingFrame;
 use super::groups::Groups;
-use super::index::{Index, ReadPlan};
+use super::index::{Index, ReadPlan, Segment};
 use super::keeper::Signal;
 use super::queue::{Batch, Queue};
 use super::segment;
@@ -27,6 +27,9 @@ use crate::{LocalConfig, LogError, Metrics, NewRecord, Retention};
 /// A group is not abandoned before that, however short the retention is: consumers may wait for something else before
 /// they join.
 const GROUP_EMPTY_MIN: Duration = Duration::from_secs(3600);
+
+/// A segment takes records for one part in so many of the retention, like those of the topics on Kafka.
+const SEGMENTS_PER_RETENTION: u32 = 8;
 
 pub(super) type Topics = RwLock<BTreeMap<String, Arc<Topic>>>;
 
@@ -61,6 +64,9 @@ pub(super) struct Topic {
     pub(super) queue: Queue,
     pub(super) index: RwLock<Index>,
     pub(super) groups: Groups,
+    pub(super) clock: Arc<dyn Clock>,
+    /// The name of the log's topic whose records are deleted by age.
+    pub(super) expiring: Arc<OnceLock<String>>,
     pub(super) fatal: Arc<FatalError>,
     pub(super) keeper: Arc<Signal>,
     pub(super) metrics: Metrics,
@@ -182,9 +188,30 @@ impl Topic {
         }
     }
 
+    fn expires_by_age(&self) -> bool {
+        self.expiring.get() == Some(&self.name)
+    }
+
+    /// Whether the open segment should be closed because of its age.
+    pub(super) fn is_due_to_roll(&self) -> bool {
+        let Some(Retention::Time(retention)) = *self.retention.lock() else { return false };
+        let index = self.index.read();
+
+        // Segments are deleted in order. While an earlier one is still needed, a roll would only add a file.
+        let could_be_deleted = self.expires_by_age() || !index.has_closed_segments();
+        let age = index.last().oldest.map(|oldest| self.clock.now().since(oldest));
+        could_be_deleted && age.is_some_and(|age| age >= segment_age_max(retention))
+    }
+
+    fn is_expired(&self, segment: &Segment, retention: Retention) -> bool {
+        let Retention::Time(retention) = retention else { return false };
+        self.expires_by_age()
+            && segment.newest.is_none_or(|newest| self.clock.now().since(newest) >= retention)
+    }
+
     /// Deletes unneeded segments, oldest first and each durably before the next, so that a crash never leaves a gap. A
     /// segment is unneeded once every group has committed past it. Without groups, and if the topic is compacted, the
-    /// newest segments of a fixed size are kept.
+    /// newest segments of a fixed size are kept, unless they have expired.
     pub(super) fn truncate(&self) -> Result<(), LogError> {
         let Some(retention) = *self.retention.lock() else { return Ok(()) };
         let floors = match retention {
@@ -195,7 +222,7 @@ impl Topic {
         loop {
             let dropped = self.index.write().drop_oldest(|index, oldest| match &floors {
                 Some(floors) => oldest.is_below(floors),
-                None => index.length() > bytes_max,
+                None => index.length() > bytes_max || self.is_expired(oldest, retention),
             });
             let Some(sequence) = dropped else { return Ok(()) };
             let path = segment::path(&self.dir, sequence);
@@ -205,6 +232,10 @@ impl Topic {
             debug!(topic = self.name, sequence, "segment deleted");
         }
     }
+}
+
+pub(super) fn segment_age_max(retention: Duration) -> Duration {
+    retention / SEGMENTS_PER_RETENTION
 }
 
 /// Does the housekeeping; returns false if something must be retried. A retry that fails is not logged again.
@@ -221,6 +252,9 @@ pub(super) fn housekeep(topics: &Topics, now: Instant, is_retry: bool) -> bool {
         }
         if let Err(error) = topic.truncate() {
             warn!(topic = topic.name, error = &error as &dyn std::error::Error, "failed to truncate");
+        }
+        if topic.is_due_to_roll() {
+            topic.queue.request_roll();
         }
     }
     done

@@ -9,13 +9,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tracing::{debug, error};
-use vivace_model::{Clock, Offset, Partition, UnixNanos};
+use tracing::{debug, error, warn};
+use vivace_model::{Offset, Partition, UnixNanos};
 
 use super::disk::{Disk, is_gone, write_all};
 use super::frame::{FrameHeader, PendingFrame};
 use super::index::Segment;
-use super::queue::Batch;
+use super::queue::{Batch, Work};
 use super::segment::{self, CreateError};
 use super::topic::Topic;
 use crate::LogError;
@@ -29,7 +29,6 @@ const STAGING_BYTES_KEPT: usize = 1 << 20;
 pub(super) struct Writer {
     pub(super) topic: Arc<Topic>,
     pub(super) disk: Arc<dyn Disk>,
-    pub(super) clock: Arc<dyn Clock>,
     /// The last segment, open for appending.
     pub(super) file: File,
     pub(super) sequence: u64,
@@ -38,6 +37,8 @@ pub(super) struct Writer {
     /// The next offset of each partition.
     pub(super) next: Vec<u64>,
     pub(super) staging: Vec<u8>,
+    /// Whether the last attempt to close an old segment failed. Only the first failure is logged.
+    pub(super) is_roll_failing: bool,
 }
 
 /// The frames of one group commit, ready to be written.
@@ -78,24 +79,49 @@ impl CommitError {
 impl Writer {
     /// The thread's loop; ends when the queue is closed and empty.
     pub(super) fn run(mut self) {
-        while let Some(batches) = self.topic.queue.take() {
-            let bytes = batches.iter().map(|batch| batch.bytes).sum();
-            let result = self.commit(&batches);
-            // Release the bytes before the responses: producers may append again immediately.
-            self.topic.queue.done(bytes);
-            match result {
-                Ok(offsets) => {
-                    for (batch, offsets) in batches.into_iter().zip(offsets) {
-                        drop(batch.answer.send(Ok(offsets)));
-                    }
+        while let Some(work) = self.topic.queue.take() {
+            match work {
+                Work::Commit(batches) => self.commit_and_answer(batches),
+                Work::Roll => self.roll(),
+            }
+        }
+    }
+
+    fn commit_and_answer(&mut self, batches: Vec<Batch>) {
+        let bytes = batches.iter().map(|batch| batch.bytes).sum();
+        let result = self.commit(&batches);
+        // Release the bytes before the responses: producers may append again immediately.
+        self.topic.queue.done(bytes);
+        match result {
+            Ok(offsets) => {
+                for (batch, offsets) in batches.into_iter().zip(offsets) {
+                    drop(batch.answer.send(Ok(offsets)));
                 }
-                Err(refusal) => {
-                    for batch in batches {
-                        drop(batch.answer.send(Err(refusal.error())));
-                    }
+            }
+            Err(refusal) => {
+                for batch in batches {
+                    drop(batch.answer.send(Err(refusal.error())));
                 }
             }
         }
+    }
+
+    /// Closes the open segment if it is old, so that it can be deleted. After a failure, housekeeping asks again.
+    fn roll(&mut self) {
+        if !self.topic.is_due_to_roll() {
+            return;
+        }
+
+        let rolled = self.check_file().and_then(|()| self.begin_segment());
+        if let (Err(error), false) = (&rolled, self.is_roll_failing) {
+            let error = error.error();
+            warn!(
+                topic = self.topic.name,
+                error = &error as &dyn std::error::Error,
+                "failed to close an old segment"
+            );
+        }
+        self.is_roll_failing = rolled.is_err();
     }
 
     /// Writes a group and returns the offsets of each batch.
@@ -159,7 +185,7 @@ impl Writer {
         let offsets = batches.iter().map(|batch| vec![Offset::ZERO; batch.records.len()]).collect();
         let mut group = Group { offsets, next: self.next.clone(), ..Group::default() };
         self.staging.clear();
-        let now = self.clock.now();
+        let now = self.topic.clock.now();
         for (partition, batch_at, record_at) in order {
             let next = &mut group.next[partition.0 as usize];
             let offset = *next;

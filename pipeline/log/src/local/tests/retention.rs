@@ -185,3 +185,81 @@ async fn a_topic_is_left_alone_until_it_is_ensured() {
     log.keep();
     assert_eq!(start(&log, 0).await, 0);
 }
+
+async fn open_with_clock(dir: &Path, clock: &Arc<ManualClock>) -> Arc<LocalLog> {
+    let clock = Arc::<ManualClock>::clone(clock);
+    let log = LocalLog::open_with(dir, config(), Metrics::default(), clock, Arc::new(SystemDisk)).unwrap();
+    log.ensure_topic(&spec(1)).await.unwrap();
+    log
+}
+
+/// Runs the housekeeping until the topic has that many segments.
+async fn keep_until_segments(log: &LocalLog, dir: &Path, count: usize) {
+    while segment::sequences(&dir.join(TOPIC)).unwrap().len() != count {
+        log.keep();
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+#[tokio::test]
+async fn an_idle_topic_loses_its_committed_records_by_itself_also_after_a_restart() {
+    let dir = TempDir::new().unwrap();
+    let clock = Arc::new(ManualClock::new(UnixNanos::from_secs(1_780_000_000)));
+    let log = open_with_clock(dir.path(), &clock).await;
+    let mut member = log.join(TOPIC, "g").await.unwrap();
+    member.next().await.unwrap();
+    fill(&log, 0, 3).await;
+    member.commit(ZERO, Offset(3)).await.unwrap();
+    drop((log, member));
+
+    let log = open_with_clock(dir.path(), &clock).await;
+    assert!(!log.topic(TOPIC).unwrap().is_due_to_roll());
+    clock.advance(LocalLog::segment_age_max(RETENTION));
+    while start(&log, 0).await < 3 {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+
+    assert!(!log.topic(TOPIC).unwrap().is_due_to_roll(), "an empty segment stays open");
+    assert_eq!(FileReader::ends(dir.path(), TOPIC).unwrap(), [Offset(3)]);
+    assert_eq!(append(&log, record(0, 3, 10)).await.unwrap(), Offset(3));
+    assert_eq!(FileReader::ends(dir.path(), TOPIC).unwrap(), [Offset(4)]);
+}
+
+#[tokio::test]
+async fn age_deletes_no_record_that_may_be_unread() {
+    for has_group in [true, false] {
+        let dir = TempDir::new().unwrap();
+        let clock = Arc::new(ManualClock::new(UnixNanos::from_secs(1_780_000_000)));
+        let log = open_with_clock(dir.path(), &clock).await;
+        let _member = if has_group { Some(log.join(TOPIC, "g").await.unwrap()) } else { None };
+        fill(&log, 0, 3).await;
+
+        clock.advance(RETENTION * 9);
+        keep_until_segments(&log, dir.path(), 2).await;
+        fill(&log, 0, 1).await;
+        clock.advance(RETENTION * 9);
+        log.keep();
+
+        assert_eq!(start(&log, 0).await, 0);
+        assert!(!log.topic(TOPIC).unwrap().is_due_to_roll(), "no files pile up");
+    }
+}
+
+#[tokio::test]
+async fn the_expiring_topic_keeps_its_records_for_the_retention() {
+    let dir = TempDir::new().unwrap();
+    let clock = Arc::new(ManualClock::new(UnixNanos::from_secs(1_780_000_000)));
+    let log = open_with_clock(dir.path(), &clock).await;
+    log.expire_by_age(TOPIC);
+    fill(&log, 0, 3).await;
+
+    clock.advance(RETENTION - Duration::from_secs(1));
+    keep_until_segments(&log, dir.path(), 2).await;
+    fill(&log, 0, 1).await;
+    log.keep();
+    assert_eq!(start(&log, 0).await, 0);
+
+    clock.advance(Duration::from_secs(1));
+    log.keep();
+    assert_eq!(start(&log, 0).await, 3);
+}
