@@ -2,7 +2,8 @@
 //! subjobs takes the trace ids of the whole range, and each merge replaces some.
 //! Owns: when the result of a period is valid. That is while the number of spans is the same in the period, in the
 //! next one, and in each of the day before. Merges keep these numbers; late spans and deletions change them. They are
-//! cheap to count, as they are cached by block.
+//! cheap to count, as they are cached by block. A redaction ends the validity of all periods, because its traces may be
+//! sent again with other values.
 //! It serves callers for whom digests have no calls: those with a mask or several tenants, for example.
 
 use std::collections::BTreeMap;
@@ -117,6 +118,9 @@ impl Engine {
         // A span that arrives after this count is at worst in a result whose key no later request has.
         let spans = self.spans_by_period(caller, first - BEFORE..end + AFTER).await?;
         let mut name = format!("{:?}\n", aggregate.extrapolate.then(|| self.extrapolation(caller)));
+        for state in self.views.current().ok()?.partitions() {
+            name += &format!("{} ", state.last_redaction());
+        }
         for Grouping { spans, by, measures } in &aggregate.groupings {
             name += &format!("{spans} {by:?} {measures:?}\n");
         }
