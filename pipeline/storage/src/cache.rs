@@ -2,6 +2,7 @@
 //! Owns: which files are cached, the order of the tiers, and sharing identical reads.
 //! Does not own: caches in memory, which know what the bytes mean (`vivace_block`).
 //! Guarantee: a read returns what the store would return. Blocks and digests never change, so nothing is stale.
+//! The bytes of a deleted file leave the caches within [`UNUSED_CACHED_MAX`].
 
 mod breaker;
 mod config;
@@ -21,7 +22,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use futures::stream::BoxStream;
 use object_store::path::Path;
 use object_store::{
@@ -34,6 +35,7 @@ use vivace_runtime::FailPoint;
 
 pub use self::config::CacheConfig;
 use self::disk::DiskFolder;
+pub use self::disk::empty_disk_cache;
 use self::flights::Flights;
 use self::memcached::MemcachedServer;
 pub use self::metrics::CacheMetrics;
@@ -42,6 +44,9 @@ use self::tier::{EntryStore, Tier};
 
 /// Before a request for a block file is sent to the store.
 pub static STORE_READ: FailPoint = FailPoint::new("store.read");
+
+/// The longest time that a cache keeps bytes that are not read, such as those of a redacted block.
+pub const UNUSED_CACHED_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// Endings of blocks and digests. Everything else in the store may change, and is not cached.
 const IMMUTABLE_FILES: [&str; 2] = ["parquet", "digest"];
@@ -89,9 +94,11 @@ impl CachedStore {
         Self { inner, tiers, flights: Flights::default() }
     }
 
-    /// Writes to the caches in the background, as long as it is polled.
+    /// Writes to the caches in the background and deletes unused entries, as long as it is polled.
     pub async fn write(&self) {
-        join_all(self.tiers.iter().map(Tier::write)).await;
+        let writes = join_all(self.tiers.iter().map(Tier::write));
+        let expiries = join_all(self.tiers.iter().map(Tier::expire));
+        join(writes, expiries).await;
     }
 
     async fn read(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {

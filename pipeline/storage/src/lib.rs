@@ -42,7 +42,7 @@ mod variables;
 #[cfg(feature = "process")]
 pub use address::is_local;
 #[cfg(feature = "process")]
-pub use cache::{CacheConfig, CacheMetrics, CachedStore, STORE_READ};
+pub use cache::{CacheConfig, CacheMetrics, CachedStore, STORE_READ, UNUSED_CACHED_MAX, empty_disk_cache};
 #[cfg(feature = "process")]
 pub use conditional_writes::{CHECK_WRITERS, check_conditional_writes};
 #[cfg(feature = "process")]

@@ -1,5 +1,6 @@
 //! Entries in a folder on a local disk: a file for each, named after it.
-//! Owns: the files, and their total size. Does not own: whether their content is right.
+//! Owns: the files, their total size, and when unused ones are deleted.
+//! Does not own: whether their content is right.
 //! There is no index on disk that could get lost: the folder is listed at the first use. Files of others in it are left
 //! alone. If the folder is deleted, it is made again.
 
@@ -7,9 +8,9 @@ mod files;
 
 use std::fs;
 use std::io::{self, ErrorKind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -17,6 +18,8 @@ use parking_lot::Mutex;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+use tracing::warn;
 use vivace_runtime::BoxError;
 
 use self::files::Files;
@@ -24,6 +27,8 @@ use super::tier::EntryStore;
 
 /// Threads that read or write files at the same time. If the disk hangs, no more of them do.
 const THREADS_MAX: usize = 16;
+/// Interval of searches for expired files.
+const EXPIRE_EVERY: Duration = Duration::from_secs(30 * 60);
 /// Ending of a file that is not complete yet.
 const INCOMPLETE: &str = "incomplete";
 
@@ -76,6 +81,38 @@ impl EntryStore for DiskFolder {
     async fn put(&self, name: u128, entry: Bytes) -> Result<(), BoxError> {
         self.run(move |folder| folder.write(name, &entry)).await
     }
+
+    async fn expire(&self) {
+        loop {
+            let expire = |folder: &Folder| {
+                let expired = folder.files.lock().expire();
+                folder.delete(expired);
+                Ok(())
+            };
+            if let Err(error) = self.run(expire).await {
+                warn!(folder = %self.folder.path.display(), %error, "failed to delete unused entries of the cache");
+            }
+            sleep(EXPIRE_EVERY).await;
+        }
+    }
+}
+
+/// Deletes all entries of the disk cache in a folder, and no other file. A querier may use the folder meanwhile.
+///
+/// # Errors
+/// If an entry may remain.
+pub fn empty_disk_cache(folder: &Path) -> io::Result<()> {
+    for file in fs::read_dir(folder)? {
+        let file = file?;
+        if file.file_name().to_str().and_then(parsed).is_none() {
+            continue;
+        }
+        match fs::remove_file(file.path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            removed => removed?,
+        }
+    }
+    Ok(())
 }
 
 impl Folder {
@@ -111,8 +148,9 @@ impl Folder {
             }
         }
         found.sort_unstable();
-        for (_, name, bytes) in found {
-            self.add(name, bytes);
+        for (written, name, bytes) in found {
+            let evicted = self.files.lock().add_unused(name, bytes, written.elapsed().unwrap_or_default());
+            self.delete(evicted);
         }
         Ok(())
     }
@@ -185,12 +223,46 @@ fn parsed(name: &str) -> Option<u128> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use futures::FutureExt;
-    use tokio::time::{sleep, timeout};
+    use tokio::time::timeout;
 
     use super::*;
+    use crate::cache::UNUSED_CACHED_MAX;
+
+    #[tokio::test(start_paused = true)]
+    async fn entries_that_nobody_reads_are_deleted_also_those_of_an_earlier_process() {
+        let path = tempfile::tempdir().unwrap();
+        let folder = DiskFolder::new(path.path().into(), 1 << 20, Gauge::default());
+        let exists = |name| folder.folder.file(name).exists();
+        fs::File::create(folder.folder.file(1)).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+
+        let check = async {
+            folder.put(2, "unused".into()).await.unwrap();
+            folder.put(3, "used".into()).await.unwrap();
+            sleep(UNUSED_CACHED_MAX / 2).await;
+            assert_eq!([1, 2, 3].map(exists), [false, true, true]);
+
+            folder.get(vec![3]).await.unwrap();
+            sleep(UNUSED_CACHED_MAX / 2).await;
+            assert_eq!([2, 3].map(exists), [false, true]);
+        };
+        tokio::select! {
+            () = folder.expire() => panic!("it ends"),
+            () = check => {}
+        }
+    }
+
+    #[tokio::test]
+    async fn a_folder_can_be_emptied_while_it_is_used() {
+        let path = tempfile::tempdir().unwrap();
+        let folder = DiskFolder::new(path.path().into(), 1 << 20, Gauge::default());
+        folder.put(1, "entry".into()).await.unwrap();
+        fs::write(path.path().join("notes.txt"), "of someone else").unwrap();
+
+        empty_disk_cache(path.path()).unwrap();
+        assert_eq!(folder.get(vec![1]).await.unwrap(), [None]);
+        assert!(path.path().join("notes.txt").exists());
+    }
 
     #[tokio::test]
     async fn the_folder_is_listed_once_though_the_first_caller_gave_up() {

@@ -12,12 +12,13 @@ use tokio::sync::Semaphore;
 use vivace_runtime::BoxError;
 
 use self::connection::Connection;
+use super::UNUSED_CACHED_MAX;
 use super::tier::EntryStore;
 
 /// Connections to a server. It has 1,024 for all its clients.
 const CONNECTIONS_MAX: usize = 16;
-/// Seconds after which the server may forget an entry. Blocks are replaced by larger ones long before.
-const ENTRY_SECONDS_MAX: u32 = 7 * 24 * 3600;
+/// Seconds after which the server forgets an entry, whether it is read or not.
+const ENTRY_SECONDS_MAX: u32 = UNUSED_CACHED_MAX.as_secs() as u32;
 
 /// The server.
 pub(super) struct MemcachedServer {

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::future::join_all;
 use futures::{StreamExt, stream};
 use object_store::path::Path;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -48,6 +49,9 @@ pub(super) trait EntryStore: fmt::Debug + Send + Sync {
 
     /// Writes an entry, or replaces it.
     async fn put(&self, name: u128, entry: Bytes) -> Result<(), BoxError>;
+
+    /// Keeps deleting unused entries, unless the entry store does that itself.
+    async fn expire(&self) {}
 }
 
 /// The cache.
@@ -179,6 +183,11 @@ impl Tier {
         let mut waiting = self.waiting.lock().await;
         let writes = stream::poll_fn(|context| waiting.poll_recv(context));
         writes.for_each_concurrent(WRITES_AT_ONCE, |write| self.put(write)).await;
+    }
+
+    /// Keeps deleting unused entries.
+    pub(super) async fn expire(&self) {
+        join_all(self.members.iter().map(|member| member.entries.expire())).await;
     }
 
     async fn put(&self, write: Write) {

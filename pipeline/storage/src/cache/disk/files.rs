@@ -2,11 +2,19 @@
 //! Owns: their total size, and which to delete. Does not own: the files.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::cache::UNUSED_CACHED_MAX;
 
 /// A file takes at least a block of the file system.
 const BLOCK_BYTES: u64 = 4096;
 /// More files are not kept. Each takes about 100 bytes of memory.
 const FILES_MAX: usize = 100_000;
+
+/// A file expires if it is not used for this time. The rest of [`UNUSED_CACHED_MAX`] is for finding it.
+const UNUSED_MAX: Duration = UNUSED_CACHED_MAX.saturating_sub(Duration::from_secs(3600));
 
 /// The files.
 #[derive(Debug)]
@@ -23,6 +31,8 @@ pub(super) struct Files {
 struct File {
     bytes: u64,
     used: u64,
+    /// When it is deleted unless it is used again.
+    expires: Instant,
 }
 
 impl Files {
@@ -38,14 +48,28 @@ impl Files {
     /// Notes a use. False if there is no such file.
     pub(super) fn touch(&mut self, name: u128) -> bool {
         let Some(file) = self.files.get(&name).copied() else { return false };
-        self.put(name, file.bytes);
+        self.put(name, file.bytes, Duration::ZERO);
         true
     }
 
     /// Adds or replaces a file. Returns the least recently used files to evict for it.
     pub(super) fn add(&mut self, name: u128, bytes: u64) -> Vec<u128> {
-        self.put(name, bytes.next_multiple_of(BLOCK_BYTES));
+        self.add_unused(name, bytes, Duration::ZERO)
+    }
+
+    /// As [`Self::add`], for a file that has not been used for some time. Older files must be added first.
+    pub(super) fn add_unused(&mut self, name: u128, bytes: u64, unused: Duration) -> Vec<u128> {
+        self.put(name, bytes.next_multiple_of(BLOCK_BYTES), unused);
         self.evict()
+    }
+
+    /// Returns the files to delete because they were not used for too long.
+    pub(super) fn expire(&mut self) -> Vec<u128> {
+        let now = Instant::now();
+        let expired: Vec<u128> =
+            self.by_use.values().copied().take_while(|name| self.files[name].expires <= now).collect();
+        expired.iter().for_each(|name| self.remove(*name));
+        expired
     }
 
     pub(super) fn remove(&mut self, name: u128) {
@@ -69,10 +93,11 @@ impl Files {
         self.evict()
     }
 
-    fn put(&mut self, name: u128, bytes: u64) {
+    fn put(&mut self, name: u128, bytes: u64, unused: Duration) {
         self.remove(name);
         self.uses += 1;
-        self.files.insert(name, File { bytes, used: self.uses });
+        let expires = Instant::now() + UNUSED_MAX.saturating_sub(unused);
+        self.files.insert(name, File { bytes, used: self.uses, expires });
         self.by_use.insert(self.uses, name);
         self.bytes += bytes;
     }
