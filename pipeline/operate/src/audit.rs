@@ -164,7 +164,7 @@ impl Auditor {
         Ok(())
     }
 
-    /// Retired and superseded blocks whose files must still exist. A redaction deletes its own sooner, on purpose.
+    /// Retired and superseded blocks whose files must still exist. A redaction deletes earlier ones on purpose.
     async fn replaced(
         &self,
         chain: &Chain,
@@ -173,7 +173,7 @@ impl Auditor {
     ) -> Result<(), OperateError> {
         let now = self.bucket.clock.now();
         let retired = state.retired().iter().filter(|retired| now.since(retired.at) < self.options.grace);
-        let retired = retired.filter(|retired| !report.redacted.contains(&retired.block.id));
+        let retired = retired.filter(|retired| Some(retired.at) > report.last_redaction);
         let retired = retired.map(|retired| (retired.block, "which was replaced within the grace period,"));
         let superseded =
             state.superseded().iter().map(|block| (block, "which is kept of an earlier generation,"));
@@ -250,8 +250,8 @@ async fn walk(
         let Some(entry) = entry else { return Ok(()) };
         let Entry { sequence, .. } = entry;
         report.quarantined.note(&entry.body);
-        if let EntryBody::Redacted { inputs, .. } = &entry.body {
-            report.redacted.extend(inputs);
+        if let EntryBody::Redacted { .. } = &entry.body {
+            report.last_redaction = Some(entry.written);
         }
         if let EntryBody::Recreated { truncation: Some(Truncation { offsets, .. }), .. } = entry.body {
             report.warnings.add(format!(

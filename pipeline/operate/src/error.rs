@@ -28,6 +28,17 @@ pub enum OperateError {
         "the traces are removed from blocks, but their indexes under digests/ are not deleted; run the command again"
     )]
     Digests(#[from] DigestError),
+    /// Files with removed spans remain.
+    #[error("failed to delete {0} files that have the traces; run the command again")]
+    Undeleted(usize),
+    /// A file in the journal of redactions is damaged, or too new.
+    #[error("failed to read {file} of the journal of redactions: {problem}")]
+    Journal {
+        /// The file.
+        file: String,
+        /// What is wrong with it.
+        problem: String,
+    },
     /// The query is invalid or cannot be evaluated.
     #[error("failed to evaluate the query")]
     Query(#[from] EvalError),
@@ -41,7 +52,8 @@ impl OperateError {
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         match self {
-            Self::Store { .. } | Self::Digests(_) => ErrorKind::Unavailable,
+            Self::Store { .. } | Self::Digests(_) | Self::Undeleted(_) => ErrorKind::Unavailable,
+            Self::Journal { .. } => ErrorKind::Corrupt,
             Self::Ledger(source) => source.kind(),
             Self::Block(source) => source.kind(),
             Self::Query(source) => source.kind(),

@@ -1,43 +1,69 @@
-//! Removes whole traces from live blocks, for privacy requests.
-//! Owns: finding the traces and their blocks, rewriting the blocks, listing the result, deleting the old files.
-//! Does not own: rewriting a block (`vivace_merge`), telling readers about the entries. Recent data and the
-//! records in the topic are not affected.
+//! Removes whole traces from blocks, for privacy requests:
+//! `search -> journal -> locate -> rewrite -> list -> delete the old files -> journal`.
+//! Owns: the order of these steps, and repeating them while compactors replace blocks.
+//! Does not own: getting acknowledged spans into blocks first, telling readers about the entries, other copies.
 //! Guarantee: when [`Redactor::remove`] returns, no live block has a span of the redacted traces, and no other trace
-//! has lost a span. After an error each block is either unchanged or without these traces.
+//! has lost a span. After an error each block is either unchanged or without these traces, and the next redaction
+//! completes the work.
 
-mod find;
+mod full_traces;
+pub(crate) mod journal;
+mod locate;
 mod rewrite;
+mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::LocalBoxFuture;
 use tracing::info;
-use vivace_block::{BlockReader, Metrics, ReaderConfig};
-use vivace_ledger::{BlockMeta, LayoutKeeper, PartitionState, delete_files};
+use vivace_block::{BlockError, BlockReader, Metrics, ReaderConfig};
+use vivace_ledger::{BlockMeta, EntryBody, LayoutKeeper, PartitionState, delete_files};
 use vivace_merge::MergeLimits;
 use vivace_model::{Partition, TenantId, TraceId};
 use vivace_spans::BlockConfig;
 
+use self::journal::{Journal, RedactedTraces, RedactionName};
+use self::locate::Locator;
 use crate::{Bucket, OperateError, digests};
 
-/// Most passes over all blocks, as compaction may move the traces to other blocks meanwhile.
-const ROUNDS_MAX: u32 = 10;
+/// Most passes over the live blocks, as compaction may move the traces to other blocks meanwhile. A pass reads only
+/// the blocks that are new.
+const ROUNDS_MAX: u32 = 50;
 
 /// The traces to remove.
 #[derive(Clone, Debug)]
 pub enum Target {
     /// These traces, of any tenant that is selected.
     Traces(BTreeSet<TraceId>),
-    /// All traces with a span in a block that the TraceQL filter selects.
+    /// The traces that a search with this TraceQL query finds.
     Query(String),
+    /// The traces of all earlier redactions, which a replay or a restore may have brought back.
+    Journal,
+}
+
+impl Target {
+    /// Whether a span that is not in a block yet can change the verdict on the other spans of its trace.
+    ///
+    /// # Errors
+    /// If the query is invalid.
+    pub fn needs_full_traces(&self) -> Result<bool, OperateError> {
+        match self {
+            Self::Query(query) => Ok(search::plan(query)?.needs_full_trace()),
+            Self::Traces(_) | Self::Journal => Ok(false),
+        }
+    }
 }
 
 /// Limits of a redaction.
 #[derive(Clone, Debug)]
 pub struct RedactLimits {
-    /// Most traces to remove at once.
+    /// Most traces that a query may select.
     pub traces_max: usize,
+    /// Traces that may match and whose fragments are located in one pass. Each takes about 100 bytes.
+    pub candidates_max: usize,
+    /// Approximate memory for the full traces that are evaluated together.
+    pub batch_bytes_max: usize,
     /// Memory limits for rewriting a block.
     pub merge: MergeLimits,
 }
@@ -46,12 +72,9 @@ impl Default for RedactLimits {
     fn default() -> Self {
         let merge =
             MergeLimits { input_rows_max: 300_000, trace_rows_max: 100_000, file_bytes_max: u64::MAX };
-        Self { traces_max: 100_000, merge }
+        Self { traces_max: 100_000, candidates_max: 500_000, batch_bytes_max: 16 << 20, merge }
     }
 }
-
-/// The traces to remove, by tenant.
-pub(crate) type Ids = BTreeMap<TenantId, BTreeSet<[u8; 16]>>;
 
 /// A block with some of the traces.
 #[derive(Clone, Debug)]
@@ -59,7 +82,7 @@ pub struct Affected {
     /// The block.
     pub block: Arc<BlockMeta>,
     /// Traces to remove from the block.
-    pub traces: u64,
+    pub traces: BTreeSet<[u8; 16]>,
     /// Spans of these traces in the block.
     pub rows: u64,
 }
@@ -67,9 +90,15 @@ pub struct Affected {
 /// Result of a search or a redaction.
 #[derive(Clone, Debug, Default)]
 pub struct Redaction {
-    ids: Ids,
+    locator: Locator,
+    /// The redactions of the journal that this one finishes.
+    unfinished: Vec<RedactionName>,
+    /// Earlier redactions that were interrupted. Their traces are included.
+    pub interrupted: usize,
     /// The blocks.
     pub affected: Vec<Affected>,
+    /// After a redaction: the blocks that are no longer live and whose files may have the traces.
+    pub replaced: Vec<Arc<BlockMeta>>,
     /// The newest entry of each partition, changed or not: an earlier run may have ended before it notified readers.
     pub entries: BTreeMap<Partition, u64>,
     /// Why [`Redactor::remove`] would refuse, and what to do about it.
@@ -77,10 +106,20 @@ pub struct Redaction {
 }
 
 impl Redaction {
-    /// The traces.
+    /// The number of traces that blocks have.
     #[must_use]
     pub fn traces(&self) -> u64 {
-        self.ids.values().map(|ids| ids.len() as u64).sum()
+        self.trace_ids().len() as u64
+    }
+
+    /// These traces.
+    #[must_use]
+    pub fn trace_ids(&self) -> BTreeSet<(&TenantId, TraceId)> {
+        let mut traces = BTreeSet::new();
+        for Affected { block, traces: ids, .. } in &self.affected {
+            traces.extend(ids.iter().map(|id| (&block.tenant, TraceId::from_bytes(*id))));
+        }
+        traces
     }
 
     /// Their spans in blocks.
@@ -108,7 +147,8 @@ impl Redactor {
         Self { bucket, reader, layout: LayoutKeeper::default(), config, limits }
     }
 
-    /// Finds the traces and their blocks, of all tenants unless one is given. Nothing is changed.
+    /// Finds the traces and their blocks, of all tenants unless one is given. It adds the traces of interrupted
+    /// redactions, because a query may no longer match what these have left of a trace. Nothing is changed.
     ///
     /// # Errors
     /// [`OperateError::Query`], [`OperateError::Refused`] if there are too many; or what is live could not be read.
@@ -118,20 +158,32 @@ impl Redactor {
         tenant: Option<&'a TenantId>,
     ) -> LocalBoxFuture<'a, Result<Redaction, OperateError>> {
         Box::pin(async move {
-            let states = self.bucket.states(None).await?;
-            let of_tenant = |block: &Arc<BlockMeta>| tenant.is_none_or(|tenant| block.tenant == *tenant);
-            let blocks: Vec<_> =
-                states.iter().flat_map(|state| state.live().to_vec()).filter(of_tenant).collect();
-            let ids = match target {
-                Target::Query(query) => self.matching(query, &blocks).await?,
-                Target::Traces(traces) => {
-                    let ids: BTreeSet<[u8; 16]> = traces.iter().map(|id| *id.as_bytes()).collect();
-                    let tenants: BTreeSet<_> = blocks.iter().map(|block| block.tenant.clone()).collect();
-                    tenants.into_iter().map(|tenant| (tenant, ids.clone())).collect()
+            let journal = Journal::list(&self.bucket).await?;
+            let unfinished = journal.unfinished();
+            let mut traces = journal::read(&self.bucket, &unfinished).await?;
+            match target {
+                Target::Query(query) => traces.extend(Box::pin(self.search(query, tenant)).await?),
+                Target::Traces(ids) => ids.iter().for_each(|id| traces.insert(tenant, *id.as_bytes())),
+                Target::Journal => traces.extend(journal::read(&self.bucket, &journal.all()).await?),
+            }
+
+            let mut locator = Locator::new(traces);
+            for _ in 0..ROUNDS_MAX {
+                let states = self.bucket.states(None).await?;
+                let located = locator.affected(&self.reader, &live_blocks(&states)).await;
+                if let Some(affected) = self.unless_replaced(located).await? {
+                    return Ok(Redaction {
+                        locator,
+                        interrupted: unfinished.len(),
+                        unfinished,
+                        affected,
+                        replaced: Vec::new(),
+                        entries: newest_entries(&states),
+                        refusal: refusal(&states),
+                    });
                 }
-            };
-            let affected = self.affected(&ids, &blocks).await?;
-            Ok(Redaction { ids, affected, entries: newest_entries(&states), refusal: refusal(&states) })
+            }
+            Err(too_many_merges())
         })
     }
 
@@ -147,24 +199,20 @@ impl Redactor {
         reason: &'a str,
     ) -> LocalBoxFuture<'a, Result<Redaction, OperateError>> {
         Box::pin(async move {
-            let mut done = Redaction { ids: found.ids.clone(), ..Redaction::default() };
+            let mut done = Redaction { affected: Vec::new(), refusal: None, ..found.clone() };
+            let mut states = self.states_to_redact().await?;
+            if !done.locator.traces().is_empty() {
+                done.unfinished.push(journal::start(&self.bucket, done.locator.traces()).await?);
+            }
+
             for _ in 0..ROUNDS_MAX {
-                let states = self.bucket.states(None).await?;
-                if let Some(refusal) = refusal(&states) {
-                    return Err(OperateError::Refused(refusal));
+                let round = Box::pin(self.rewrite_live(&states, &mut done, reason)).await;
+                if self.unless_replaced(round).await? == Some(0) {
+                    done.replaced = done.locator.retired(&self.reader, &states).await?;
+                    done.entries = newest_entries(&states);
+                    return Ok(done);
                 }
-                let blocks: Vec<_> = states.iter().flat_map(|state| state.live().to_vec()).collect();
-                let affected = self.affected(&done.ids, &blocks).await?;
-                if affected.is_empty() {
-                    return Ok(Redaction { entries: newest_entries(&states), ..done });
-                }
-                for affected in affected {
-                    let Some(sequence) = self.rewrite(&affected.block, &done.ids, reason).await? else {
-                        continue;
-                    };
-                    info!(block = %affected.block.id, traces = affected.traces, rows = affected.rows, sequence, "traces removed");
-                    done.affected.push(affected);
-                }
+                states = self.states_to_redact().await?;
             }
             Err(OperateError::Refused(
                 "new blocks with these traces keep appearing; is something still sending them?".into(),
@@ -172,18 +220,90 @@ impl Redactor {
         })
     }
 
-    /// Deletes the files that [`Self::remove`] has replaced, and their digests. Compactors delete those that remain.
+    /// Deletes the files of replaced blocks that have the traces, and their digests. Then the redaction is finished.
     ///
     /// # Errors
-    /// If digests may remain.
+    /// If any may remain.
     pub async fn delete_replaced(&self, done: &Redaction) -> Result<(), OperateError> {
-        let files = done.affected.iter().map(|affected| affected.block.path()).collect();
-        delete_files(&self.bucket.store, files).await;
+        let files = done.replaced.iter().map(|block| block.path()).collect();
+        let undeleted = done.replaced.len() - delete_files(&self.bucket.store, files).await.len();
         for state in self.bucket.states(None).await? {
             Box::pin(digests::delete_stale(&self.bucket, &state)).await?;
         }
+        if undeleted > 0 {
+            return Err(OperateError::Undeleted(undeleted));
+        }
+
+        for name in &done.unfinished {
+            journal::finish(&self.bucket, name, done.locator.traces()).await?;
+        }
         Ok(())
     }
+
+    /// Writes a block without the traces into the redactor's store, and returns the entry that would list it. `None` if
+    /// the block has none of them. No ledger is read or changed.
+    pub(crate) async fn without(
+        &self,
+        block: &Arc<BlockMeta>,
+        traces: &RedactedTraces,
+        reason: &str,
+    ) -> Result<Option<EntryBody>, OperateError> {
+        match locate::in_block(&self.reader, block, traces).await? {
+            Some(affected) => Ok(Some(Box::pin(self.rewrite(&affected, reason)).await?)),
+            None => Ok(None),
+        }
+    }
+
+    /// Rewrites the live blocks that have the traces, and returns how many had them.
+    async fn rewrite_live(
+        &self,
+        states: &[PartitionState],
+        done: &mut Redaction,
+        reason: &str,
+    ) -> Result<usize, OperateError> {
+        let blocks = done.locator.affected(&self.reader, &live_blocks(states)).await?;
+        let count = blocks.len();
+
+        for affected in blocks {
+            let body = Box::pin(self.rewrite(&affected, reason)).await?;
+            if let Some(sequence) = Box::pin(self.list(&affected.block, body)).await? {
+                let Affected { block, traces, rows } = &affected;
+                info!(block = %block.id, traces = traces.len(), rows, sequence, "traces removed");
+                done.affected.push(affected);
+            }
+        }
+        Ok(count)
+    }
+
+    async fn states_to_redact(&self) -> Result<Vec<PartitionState>, OperateError> {
+        let states = self.bucket.states(None).await?;
+        match refusal(&states) {
+            Some(refusal) => Err(OperateError::Refused(refusal)),
+            None => Ok(states),
+        }
+    }
+
+    /// `None` if the work failed only because a compactor has replaced and deleted a block meanwhile.
+    async fn unless_replaced<T>(&self, result: Result<T, OperateError>) -> Result<Option<T>, OperateError> {
+        if let Err(OperateError::Block(BlockError::Missing { path })) = &result {
+            let states = self.bucket.states(None).await?;
+            if states.iter().all(|state| state.live().get_by_path(path.as_ref()).is_none()) {
+                return Ok(None);
+            }
+        }
+        result.map(Some)
+    }
+}
+
+fn live_blocks(states: &[PartitionState]) -> Vec<Arc<BlockMeta>> {
+    states.iter().flat_map(|state| state.live().iter()).collect()
+}
+
+fn too_many_merges() -> OperateError {
+    OperateError::Refused(
+        "blocks keep being deleted while they are searched; raise VIVACE_COMPACTOR_GRACE, or stop the compactors"
+            .into(),
+    )
 }
 
 fn newest_entries(states: &[PartitionState]) -> BTreeMap<Partition, u64> {

@@ -1,11 +1,11 @@
 //! The report of an audit, and its exit code.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 use vivace_block_builder::{BuildError, TopicMatch};
 use vivace_ledger::{EntryBody, PartitionState};
-use vivace_model::{BlockId, Offset, OffsetRange, Partition, causes};
+use vivace_model::{Offset, OffsetRange, Partition, UnixNanos, causes};
 
 /// Most findings of a kind that are listed; others are counted.
 const LISTED_MAX: usize = 50;
@@ -122,9 +122,9 @@ pub struct PartitionReport {
     pub unknown: Findings,
     /// Problems that break no rule.
     pub warnings: Findings,
-    /// Blocks that redactions have replaced.
+    /// When the last redaction was listed.
     #[serde(skip)]
-    pub(crate) redacted: HashSet<BlockId>,
+    pub(crate) last_redaction: Option<UnixNanos>,
 }
 
 impl PartitionReport {
@@ -143,7 +143,7 @@ impl PartitionReport {
             violations: Findings::default(),
             unknown: Findings::default(),
             warnings: Findings::default(),
-            redacted: HashSet::new(),
+            last_redaction: None,
         }
     }
 

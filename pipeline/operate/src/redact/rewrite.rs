@@ -1,4 +1,5 @@
 //! Rewrites one block without some of its traces, and lists the result in its place.
+//! Guarantee: the result has no column that only these traces had, as an attribute's key may be personal data.
 
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -11,12 +12,11 @@ use object_store::path::Path;
 use vivace_ledger::{
     Appended, BlockMeta, EntryBody, LedgerError, PartitionState, block_path, delete_files, retry_after,
 };
-use vivace_merge::{KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, merge};
+use vivace_merge::{KeepTraces, Merge, MergeInput, MergeOutcome, merge};
 use vivace_model::BlockId;
-use vivace_model::block::Description;
 use vivace_model::scan::TraceRuns;
 
-use super::{Ids, Redactor};
+use super::{Affected, Redactor};
 use crate::OperateError;
 
 /// How often an append is retried whose outcome is unknown.
@@ -38,19 +38,71 @@ impl KeepTraces for ExcludeTraces {
     }
 }
 
-/// Ids of the files of a rewritten block, in order.
+/// The files that a rewrite has begun, with the ids of their blocks.
 #[derive(Debug, Default)]
-struct Named(Vec<(BlockId, Path)>);
+struct NewFiles(Vec<(BlockId, Path)>);
+
+impl NewFiles {
+    fn paths(self) -> Vec<Path> {
+        self.0.into_iter().map(|(_, path)| path).collect()
+    }
+}
 
 impl Redactor {
-    /// The number of the entry that lists the rewritten block; `None` if others replaced the block meanwhile.
-    pub(super) async fn rewrite(
+    /// Writes the block without the traces, and returns the entry that lists the result.
+    pub(super) async fn rewrite(&self, affected: &Affected, reason: &str) -> Result<EntryBody, OperateError> {
+        let mut files = NewFiles::default();
+        let written = self.write(affected, reason, &mut files).await;
+        if written.is_err() {
+            // Files that remain are found as orphans.
+            delete_files(&self.bucket.store, files.paths()).await;
+        }
+        written
+    }
+
+    async fn write(
         &self,
-        block: &Arc<BlockMeta>,
-        ids: &Ids,
+        affected: &Affected,
         reason: &str,
-    ) -> Result<Option<u64>, OperateError> {
-        let without = ids.get(&block.tenant).cloned().unwrap_or_default();
+        files: &mut NewFiles,
+    ) -> Result<EntryBody, OperateError> {
+        let keep = Arc::new(ExcludeTraces(affected.traces.clone()));
+        let (drafts, outcome) = Box::pin(self.merge(&affected.block, Some(keep), files)).await?;
+
+        let mut outputs = Vec::new();
+        let mut duplicates = outcome.duplicates;
+        for draft in drafts {
+            if !self.has_empty_column(&draft).await? {
+                outputs.push(draft);
+                continue;
+            }
+
+            // A merge chooses its columns before it sees the rows. A second one drops the empty columns, and copies
+            // most row groups as they are.
+            let (blocks, outcome) = Box::pin(self.merge(&draft, None, files)).await?;
+            outputs.extend(blocks);
+            duplicates += outcome.duplicates;
+            if delete_files(&self.bucket.store, vec![draft.path()]).await.is_empty() {
+                return Err(OperateError::Undeleted(1));
+            }
+        }
+
+        Ok(EntryBody::Redacted {
+            inputs: vec![affected.block.id],
+            outputs,
+            removed: outcome.dropped,
+            duplicates,
+            reason: reason.to_owned(),
+        })
+    }
+
+    /// Merges a block alone, and returns the new blocks.
+    async fn merge(
+        &self,
+        block: &BlockMeta,
+        keep: Option<Arc<dyn KeepTraces>>,
+        files: &mut NewFiles,
+    ) -> Result<(Vec<BlockMeta>, MergeOutcome), OperateError> {
         let created = self.bucket.clock.now();
         let description = block.description(created);
         let job = Merge {
@@ -59,84 +111,52 @@ impl Redactor {
             description: description.clone(),
             config: self.config.clone(),
             limits: self.limits.merge.clone(),
-            keep: Some(Arc::new(ExcludeTraces(without))),
+            keep,
         };
-        let mut named = Named::default();
-        let merged = merge(&self.reader, &self.bucket.store, job, || {
+        let next_path = || {
             let id = BlockId::new(created, self.bucket.random.bytes());
             let path = block_path(&block.tenant, &block.date, id);
-            named.0.push((id, path.clone()));
+            files.0.push((id, path.clone()));
             path
-        });
-        let outcome = match merged.await {
-            Ok(outcome) => outcome,
-            Err(error) => {
-                self.drop_files(&named).await;
-                return Err(error.into());
-            }
         };
-        let body = body(block, &description, &named, &outcome, reason);
-        self.list(block, body, &named).await
+        let outcome = merge(&self.reader, &self.bucket.store, job, next_path).await?;
+
+        let mut blocks = Vec::new();
+        for output in &outcome.outputs {
+            let (id, _) =
+                files.0.iter().find(|(_, path)| *path == output.path).expect("the merge asked for its path");
+            let meta =
+                BlockMeta::new(*id, block.incarnation, description.clone(), output.stats, output.bytes);
+            blocks.push(BlockMeta { date: block.date.clone(), ..meta });
+        }
+        Ok((blocks, outcome))
     }
 
-    async fn list(
-        &self,
-        block: &BlockMeta,
-        body: EntryBody,
-        named: &Named,
-    ) -> Result<Option<u64>, OperateError> {
+    async fn has_empty_column(&self, block: &BlockMeta) -> Result<bool, OperateError> {
+        let scan = self.reader.open(&block.path(), block.bytes).await?;
+        Ok(scan.promoted().await?.iter().any(|(_, rows)| *rows == 0))
+    }
+
+    /// Appends the entry that replaces a block, and returns its number; `None` if others replaced the block meanwhile.
+    pub(super) async fn list(&self, block: &BlockMeta, body: EntryBody) -> Result<Option<u64>, OperateError> {
         let chain = self.bucket.chain(block.partition);
-        let replaces = |state: &PartitionState| is_live(state, block).then(|| body.clone());
+        let replaces = |state: &PartitionState| state.live().contains(block.id).then(|| body.clone());
         let mut pauses = repeat_n(PAUSE, RETRIES_MAX);
         let retry = |_: &LedgerError| retry_after(pauses.next());
         let appended = match chain.load().await {
             Ok(state) => chain.append_to_newest(&state, &self.bucket.random, replaces, retry).await,
             Err(error) => Err(error),
         };
-        match appended {
-            Ok(Appended::Listed(state)) => Ok(Some(state.sequence())),
-            Ok(Appended::Outdated(_)) => {
-                self.drop_files(named).await;
-                Ok(None)
-            }
+
+        let unlisted = match appended {
+            Ok(Appended::Listed(state)) => return Ok(Some(state.sequence())),
             // The entry may name the files, so they must stay.
-            Ok(Appended::Unknown(error)) => Err(error.into()),
-            Err(error) => {
-                self.drop_files(named).await;
-                Err(error.into())
-            }
-        }
-    }
-
-    /// Deletes files that no entry names; remaining ones are found as orphans.
-    async fn drop_files(&self, named: &Named) {
-        delete_files(&self.bucket.store, named.0.iter().map(|(_, path)| path.clone()).collect()).await;
-    }
-}
-
-fn is_live(state: &PartitionState, block: &BlockMeta) -> bool {
-    state.live().contains(block.id)
-}
-
-fn body(
-    block: &BlockMeta,
-    description: &Description,
-    named: &Named,
-    outcome: &MergeOutcome,
-    reason: &str,
-) -> EntryBody {
-    let output = |merged: &MergedBlock| {
-        let (id, _) = named.0.iter().find(|(_, path)| *path == merged.path)?;
-        Some(BlockMeta {
-            date: block.date.clone(),
-            ..BlockMeta::new(*id, block.incarnation, description.clone(), merged.stats, merged.bytes)
-        })
-    };
-    EntryBody::Redacted {
-        inputs: vec![block.id],
-        outputs: outcome.outputs.iter().filter_map(output).collect(),
-        removed: outcome.dropped,
-        duplicates: outcome.duplicates,
-        reason: reason.to_owned(),
+            Ok(Appended::Unknown(error)) => return Err(error.into()),
+            Ok(Appended::Outdated(_)) => Ok(None),
+            Err(error) => Err(error.into()),
+        };
+        // Files that remain are found as orphans.
+        delete_files(&self.bucket.store, body.added().iter().map(BlockMeta::path).collect()).await;
+        unlisted
     }
 }

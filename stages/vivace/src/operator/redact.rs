@@ -136,7 +136,7 @@ fn describe(redaction: &Redaction, what: &str) -> String {
             block.tenant,
             block.partition,
             bytes(block.bytes),
-            affected.traces,
+            affected.traces.len(),
             block.traces,
             affected.rows,
             block.rows
