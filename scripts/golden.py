@@ -4,8 +4,9 @@
 Usage: scripts/golden.py BINARY [RELEASE]
 
 Runs the binary with a few traces until its folder has each format in it: records, ledger entries and snapshots, blocks,
-merged and replayed ones too, and checkpoints of the metrics-generator. The newest traces are only in the log when it is
-killed. The tests in stages/vivace/tests/binary/releases then want the same answers and names of the current code.
+merged and replayed ones too, digests, and checkpoints of the metrics-generator. The newest traces are only in the log when
+it is killed. A backup of all this goes into the archive, too. The tests in stages/vivace/tests/binary/releases then want
+the same answers and names of the current code.
 
 RELEASE names the files; by default it is the commit. Run it in the checkout of the binary: metrics are those of its docs.
 """
@@ -33,6 +34,16 @@ GOLDEN = ROOT / "stages/vivace/tests/golden"
 STORED_TRACES = 72
 UNSTORED_TRACES = 5
 LIMIT_SECONDS = 120
+TRACE_AGE_SECONDS = 16 * 60 * 60
+# The calls of a small day are counted once it spans twelve hours, or is over. This trace is the one that ends it.
+LATE_TRACE = 9
+LATE_SECONDS = 14 * 60 * 60
+# The compactor takes the day as settled, and its one block as large enough for rollups.
+SETTLED = {
+    "VIVACE_COMPACTOR_SETTLE_AFTER": "1s",
+    "VIVACE_COMPACTOR_LOOK_EVERY": "200ms",
+    "VIVACE_COMPACTOR_BLOCK_BYTES_MAX": "1MiB",
+}
 
 
 class Receiver(BaseHTTPRequestHandler):
@@ -73,10 +84,11 @@ class Vivace:
         # Early releases lack some of them.
         known = defaults(binary)
         self.settings = {name: value for name, value in self.settings.items() if name in known}
+        self.builds_digests = "VIVACE_COMPACTOR_DIGESTS_ENABLED" in known
         self.generates_metrics = "VIVACE_METRICS_GENERATOR_REMOTE_WRITE_URL" in known
 
-    def start(self, block_age, log=None):
-        settings = self.settings | {"VIVACE_INGESTER_BLOCK_AGE_MAX": block_age}
+    def start(self, block_age, log=None, more_settings=None):
+        settings = self.settings | {"VIVACE_INGESTER_BLOCK_AGE_MAX": block_age} | (more_settings or {})
         self.process = subprocess.Popen([self.binary], env=settings, stderr=log)
         atexit.register(self.process.kill)
         self.until(lambda: self.get("/ready"))
@@ -132,6 +144,9 @@ def trace_id(number):
 def trace(number, started):
     """A trace of two services, with every kind of value."""
 
+    if number == LATE_TRACE:
+        started += LATE_SECONDS * 1_000_000_000
+
     def span(index, name, kind, parent=None, **more):
         start = started + number * 1_000_000_000 + index * 1_000_000
         span = {"traceId": trace_id(number), "spanId": f"{number * 8 + index:016x}", "name": name, "kind": kind}
@@ -170,6 +185,7 @@ def requests(started):
     return [
         *(f"/api/v2/traces/{trace_id(number)}" for number in traces),
         "/api/metrics/query_range?step=60&q=" + query("{} | count_over_time() by (name, .text)") + period,
+        "/api/metrics/query_range?step=60&q=" + query("{} | count_over_time() by (resource.service.name)") + period,
         "/api/search?limit=20&q=" + query("{ span.number >= 70 || span.number = 3 } >> { status = error }") + period,
         "/api/v2/search/tag/span.text/values?" + period[1:],
     ]
@@ -225,7 +241,7 @@ def write_data(binary: str, archive: pathlib.Path) -> None:
         data = pathlib.Path(folder) / "data"
         data.mkdir()
         vivace = Vivace(binary, data)
-        started = (int(time.time()) - 120) * 1_000_000_000
+        started = (int(time.time()) - TRACE_AGE_SECONDS) * 1_000_000_000
         vivace.start("50ms")
         for number in range(STORED_TRACES):
             entries = len(vivace.files("store/ledger/*/0/0*.json"))
@@ -236,6 +252,11 @@ def write_data(binary: str, archive: pathlib.Path) -> None:
         vivace.operate("replay", "--partition", "0", "--since", "1h", "--reason", "a golden file")
         vivace.operate("replay", "--partition", "0", "--discard-old")
         vivace.operate("redact", "--trace-id", trace_id(2), "--yes", "--grace", "0s")
+        if vivace.builds_digests:
+            vivace.start("1h", more_settings=SETTLED)
+            # One has indexes and rollups, and one the calls.
+            vivace.until(lambda: len(vivace.files("store/digests/**/*.digest")) >= 2)
+            vivace.stop(signal.SIGTERM)
         vivace.start("1h")
         for number in range(STORED_TRACES, STORED_TRACES + UNSTORED_TRACES):
             vivace.send(trace(number, started))
@@ -244,6 +265,10 @@ def write_data(binary: str, archive: pathlib.Path) -> None:
             # What the query cost.
             answer.pop("metrics", None)
         vivace.stop(signal.SIGKILL)
+        if "\n  backup " in output(binary, "--help"):
+            backup = pathlib.Path(folder) / "backup"
+            vivace.operate("backup", str(backup))
+            backup.rename(data / "backup")
         (data / "answers.json").write_text(json.dumps(answers, indent=1, ensure_ascii=False))
         # The name of this folder depends on the receiver's port.
         for checkpoints in vivace.files("store/metrics-generator/*/*"):
