@@ -69,6 +69,8 @@ pub struct TraceRows {
     pub stats: ReadStats,
     /// Whether filters and indexes ruled out the trace, so that no rows were read.
     pub skipped: bool,
+    /// Further row groups that may have the trace, and were left for another call.
+    pub unread: Vec<usize>,
 }
 
 /// What the filter of a block says about some traces.
@@ -128,13 +130,41 @@ impl BlockReader {
         excerpt: Excerpt,
         row_groups: Option<Vec<usize>>,
     ) -> Result<TraceRows, BlockError> {
+        self.first_of_excerpt(path, file_bytes, id, excerpt, row_groups, usize::MAX).await
+    }
+
+    /// As [`Self::excerpt`], but reads at most `row_groups_max` row groups: a trace may be larger than the memory.
+    ///
+    /// # Errors
+    /// As for [`Self::trace`].
+    pub async fn first_of_excerpt(
+        &self,
+        path: &Path,
+        file_bytes: u64,
+        id: &TraceId,
+        excerpt: Excerpt,
+        row_groups: Option<Vec<usize>>,
+        row_groups_max: usize,
+    ) -> Result<TraceRows, BlockError> {
         let counters = Counters::default();
         let source = self.source(path, file_bytes, &counters);
-        let batches = self.find(&source, Lookup::new(*id, excerpt), row_groups).await?;
+
+        let mut file = None;
+        let mut row_groups = match row_groups {
+            Some(known) => known,
+            None => {
+                let filter = self.metadata.filter(&source, &mut file).await?;
+                filter.candidates(&source, &[*id.as_bytes()]).await?
+            }
+        };
+        let unread = row_groups.split_off(row_groups_max.min(row_groups.len()));
+
+        let batches = self.find(&source, file, Lookup::new(*id, excerpt), row_groups).await?;
         let counter = if batches.is_some() { &self.metrics.searched } else { &self.metrics.skipped };
         counter.inc();
         Ok(TraceRows {
-            skipped: batches.is_none(),
+            skipped: batches.is_none() && unread.is_empty(),
+            unread,
             batches: batches.unwrap_or_default(),
             stats: counters.stats(),
         })
@@ -188,17 +218,10 @@ impl BlockReader {
     async fn find(
         &self,
         source: &FileSource<'_>,
+        file: Option<OpenFile>,
         lookup: Lookup,
-        row_groups: Option<Vec<usize>>,
+        row_groups: Vec<usize>,
     ) -> Result<Option<Vec<RecordBatch>>, BlockError> {
-        let mut file = None;
-        let row_groups = match row_groups {
-            Some(known) => known,
-            None => {
-                let filter = self.metadata.filter(source, &mut file).await?;
-                filter.candidates(source, &[*lookup.id.as_bytes()]).await?
-            }
-        };
         if row_groups.is_empty() {
             return Ok(None);
         }

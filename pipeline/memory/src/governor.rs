@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::warn;
 use vivace_model::causes;
 
@@ -25,6 +25,8 @@ use crate::{MemoryExhausted, Part, Share, Shares};
 
 /// When [`Governor::reserve_patiently`] logs that it waits.
 const LOG_AFTER: Duration = Duration::from_secs(10);
+/// How often a waiting reservation looks whether caches have its memory.
+const SHRINK_EVERY: Duration = Duration::from_millis(50);
 
 /// Accounts for all memory of a process. There is one per process, shared by reference.
 #[derive(Debug)]
@@ -88,12 +90,21 @@ impl Governor {
             return Err(self.refuse(part, bytes, fit));
         }
         let id = self.waiters.fetch_add(1, Ordering::Relaxed);
-        let (granted, receiver) = oneshot::channel();
+        let (granted, mut receiver) = oneshot::channel();
         self.state.lock().wait(Waiter { id, part, bytes, granted });
         let entry = QueueEntry { governor: self, id };
         // Memory may have been returned in the meantime.
         self.serve();
-        let received = timeout(wait_max, receiver).await;
+        let receive = async {
+            loop {
+                tokio::select! {
+                    biased;
+                    received = &mut receiver => return received,
+                    () = sleep(SHRINK_EVERY) => self.shrink_for(part, bytes),
+                }
+            }
+        };
+        let received = timeout(wait_max, receive).await;
         drop(entry);
         match received {
             Ok(Ok(permit)) => Ok(permit),
@@ -112,6 +123,15 @@ impl Governor {
                 Err(_) => {}
             }
             logged = true;
+        }
+    }
+
+    /// Shrinks caches if a waiting reservation lacks only their memory. Caches return nothing by themselves, and may
+    /// have grown since it began to wait.
+    fn shrink_for(&self, part: Part, bytes: usize) {
+        let fit = self.state.lock().fit(&self.shares, part, bytes);
+        if let Fit::Budget(lacking) = fit {
+            self.shrinkers.shrink(lacking);
         }
     }
 

@@ -21,6 +21,8 @@ pub struct SpanLimits {
     pub long_attributes: LongAttributes,
     /// Maximum bytes of a span, without its resource and scope.
     pub span_bytes_max: usize,
+    /// Maximum memory of a span once it is decoded.
+    pub decoded_bytes_max: usize,
     /// A span that is too large for a usual record gets one of its own, of up to this many bytes.
     pub own_record_bytes_max: usize,
     /// Spans that end before this time are accepted, and counted as expired.
@@ -36,6 +38,7 @@ impl Default for SpanLimits {
             attribute_bytes_max: usize::MAX,
             long_attributes,
             span_bytes_max: usize::MAX,
+            decoded_bytes_max: usize::MAX,
             own_record_bytes_max: 0,
             expired_before: UnixNanos(0),
             plan_bytes_max: usize::MAX,

@@ -12,6 +12,7 @@
 //! Does not own: how requests are received (the distributor), where records go, and how spans are stored.
 
 mod check;
+pub mod decoded;
 mod expired;
 pub mod foreign;
 pub mod json;

@@ -44,6 +44,14 @@ pub enum SpanError {
         /// Maximum size of a span.
         max: usize,
     },
+    /// The span has so many events, links, attributes or values that no reader could decode it.
+    #[error("its events, links and attributes take {bytes} bytes once they are decoded, more than {max}")]
+    TooManyItems {
+        /// Memory of the decoded span.
+        bytes: usize,
+        /// Maximum memory of a decoded span.
+        max: usize,
+    },
     /// An attribute of the span, its resource or its scope is longer than its tenant may send.
     #[error("the key or value of an attribute has {bytes} bytes, more than {max}")]
     LongAttribute {
@@ -114,7 +122,9 @@ impl SpanError {
                 }
             }
             Self::LongAttribute { .. } => RejectReason::AttributeTooLong,
-            Self::SpanTooLarge { .. } | Self::TooLarge { .. } => RejectReason::SpanTooLarge,
+            Self::SpanTooLarge { .. } | Self::TooLarge { .. } | Self::TooManyItems { .. } => {
+                RejectReason::SpanTooLarge
+            }
             Self::TraceTooLarge { .. } => RejectReason::TraceTooLarge,
         }
     }

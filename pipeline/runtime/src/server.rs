@@ -8,6 +8,7 @@
 mod activity;
 mod admission;
 mod body;
+mod buffers;
 mod connection;
 mod connections;
 mod cors;
@@ -29,21 +30,23 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
+pub use self::buffers::{BufferMemory, Reservation};
 pub use self::cors::{WebPages, is_origin};
 pub use self::guard::{Anonymous, ClientCertificate, Guard};
 pub use self::hosts::AllowedHosts;
 pub use self::metrics::ConnectionMetrics;
 pub use self::options::{ServerOptions, Timeouts, connections_per_listener};
 
+use self::buffers::{CONNECTION_BYTES, Uncounted};
 use self::connection::Settings;
-use self::connections::{Connections, network};
+use self::connections::{Connections, Room, network};
 use self::metrics::Refusal;
 
 /// Connections that are accepted only for `reserve` while the listener is full.
 const RESERVED_MAX: usize = 32;
 /// How long such a connection lives.
 const RESERVED_AGE: Duration = Duration::from_secs(10);
-/// Pause after a failed accept, which mostly means that file descriptors ran out.
+/// Pause while file descriptors or memory have run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// One listener with what it serves.
@@ -93,6 +96,7 @@ impl Server {
         let options = ServerOptions {
             age_max: Some(RESERVED_AGE),
             timeouts: Timeouts::all(RESERVED_AGE),
+            memory: Arc::new(Uncounted),
             ..self.options.clone()
         };
         let router = router.fallback(full);
@@ -116,6 +120,8 @@ impl Server {
                     () = stop.cancelled() => break,
                     () = connections.ended() => {}
                     () = became_idle.notified(), if accepted.is_some() => {}
+                    // Other listeners may have released memory.
+                    () = sleep(ACCEPT_PAUSE), if accepted.is_some() => {}
                     result = self.listener.accept(), if accepted.is_none() => match result {
                         Ok((stream, peer)) => {
                             accepted = Some(Accepted { stream, peer });
@@ -159,13 +165,19 @@ impl Server {
             && connections.open() >= self.options.connections_max
             && !self.evict(connections, |entry| !entry.is_reserved());
         if !refused && !full {
-            connections.spawn(&self.settings, accepted.stream, network, false, stop);
-            return None;
+            if let Some(memory) = self.options.memory.reserve(CONNECTION_BYTES) {
+                connections.spawn(&self.settings, accepted.stream, network, Room::Usual(memory), stop);
+                return None;
+            }
+            // The memory of an evicted connection is free once its task has ended.
+            if self.evict(connections, |entry| !entry.is_reserved()) {
+                return Some(accepted);
+            }
         }
         if let Some(settings) = &self.reserved
             && (connections.reserved() < RESERVED_MAX || self.evict(connections, |entry| entry.is_reserved()))
         {
-            connections.spawn(settings, accepted.stream, network, true, stop);
+            connections.spawn(settings, accepted.stream, network, Room::Reserved, stop);
             return None;
         }
         if refused {

@@ -20,12 +20,25 @@ use self::events::FirstEvents;
 pub(crate) use self::outline::SERVICE_COLUMN;
 pub use self::outline::{lacks_services, service_of};
 use crate::otlp::value_column::ids;
-use crate::{ColumnError, to_traces_data};
+use crate::{ColumnError, decoded_bytes, to_traces_data};
 
 /// Rows with all their columns that are encoded at once: limits what is in memory twice.
 const SLICE_ROWS: usize = 2048;
 /// The same for rows with few columns.
 const NARROW_SLICE_ROWS: usize = 16_384;
+/// Memory of a slice's messages, unless it is a single span.
+const SLICE_BYTES: usize = 16 << 20;
+/// Memory of a row of an outline, which is not converted to messages.
+const OUTLINE_ROW_BYTES: usize = 256;
+
+/// Rows that are encoded at once.
+#[derive(Debug)]
+pub struct Slice {
+    /// The rows.
+    pub rows: RecordBatch,
+    /// About the memory that encoding them takes.
+    pub decoded_bytes: usize,
+}
 
 /// What a lookup returns of a trace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -95,7 +108,7 @@ impl Excerpt {
     ///
     /// # Errors
     /// [`ColumnError::Value`] if the columns are not those of a block.
-    pub fn slices(self, batch: &RecordBatch) -> Result<Vec<RecordBatch>, ColumnError> {
+    pub fn slices(self, batch: &RecordBatch) -> Result<Vec<Slice>, ColumnError> {
         let (batch, rows_max) = match self {
             Self::Full => (batch.clone(), SLICE_ROWS),
             Self::Outline | Self::Events { .. } => (batch.clone(), NARROW_SLICE_ROWS),
@@ -104,8 +117,34 @@ impl Excerpt {
                 (rows_where(batch, |row| all.value(row) == id.as_bytes())?, SLICE_ROWS)
             }
         };
-        let starts = (0..batch.num_rows()).step_by(rows_max);
-        Ok(starts.map(|start| batch.slice(start, rows_max.min(batch.num_rows() - start))).collect())
+        let row_bytes = match self {
+            Self::Outline => vec![OUTLINE_ROW_BYTES; batch.num_rows()],
+            Self::Full | Self::Span(_) => decoded_bytes(&batch)?,
+            Self::Events { .. } => decoded_bytes(&self.narrowed(&batch)?)?,
+        };
+
+        let mut slices = Vec::new();
+        let mut start = 0;
+        let mut bytes = 0;
+        for (row, own) in row_bytes.iter().enumerate() {
+            bytes += own;
+            let end = row + 1;
+            let next_fits = row_bytes.get(end).is_some_and(|next| bytes + next <= SLICE_BYTES);
+            if !next_fits || end - start == rows_max {
+                slices.push(Slice { rows: batch.slice(start, end - start), decoded_bytes: bytes });
+                start = end;
+                bytes = 0;
+            }
+        }
+        Ok(slices)
+    }
+
+    /// The columns that it needs.
+    fn narrowed(self, batch: &RecordBatch) -> Result<RecordBatch, ColumnError> {
+        let fields = batch.schema_ref().fields().iter().enumerate();
+        let read = fields.filter(|(_, field)| self.reads(field.name(), ""));
+        let narrow = batch.project(&read.map(|(column, _)| column).collect::<Vec<_>>());
+        narrow.map_err(|error| ColumnError::value(schema::EVENTS, error.to_string()))
     }
 }
 
@@ -139,10 +178,7 @@ impl ExcerptEncoder {
             Excerpt::Full | Excerpt::Span(_) => to_traces_data(&[slice])?,
             Excerpt::Events { events_max } => {
                 let Some(events) = slice.column_by_name(schema::EVENTS) else { return Ok(Vec::new()) };
-                let fields = slice.schema_ref().fields().iter().enumerate();
-                let read = fields.filter(|(_, field)| self.excerpt.reads(field.name(), ""));
-                let narrow = slice.project(&read.map(|(column, _)| column).collect::<Vec<_>>());
-                let narrow = narrow.map_err(|error| ColumnError::value(schema::EVENTS, error.to_string()))?;
+                let narrow = self.excerpt.narrowed(&slice)?;
                 let mut traces = to_traces_data(&[rows_where(&narrow, |row| events.is_valid(row))?])?;
                 self.first_events.strip_later(&mut traces, events_max as usize);
                 traces

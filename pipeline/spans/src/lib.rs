@@ -29,11 +29,11 @@ pub use combine::{Combined, TraceCombiner};
 pub use config::BlockConfig;
 pub use duplicates::DuplicateFilter;
 pub use error::ColumnError;
-pub use excerpt::{EventKey, Excerpt, ExcerptEncoder, service_of};
+pub use excerpt::{EventKey, Excerpt, ExcerptEncoder, Slice, service_of};
 pub use extents::trace_extents;
 pub use footprint::Footprint;
 pub use ipc::{BatchStreams, decode_batches, encode_batch, trace_runs};
-pub use otlp::to_traces_data;
+pub use otlp::{decoded_bytes, to_traces_data};
 
 // For writing, reading and merging files.
 pub use assemble::{RowRef, type_conflicts::with_demoted};

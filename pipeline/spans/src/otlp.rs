@@ -4,6 +4,7 @@
 //! Guarantee: no value is lost or changed; spans keep the order of their rows within a group.
 
 pub(crate) mod list_columns;
+mod memory;
 mod origins;
 mod spans;
 #[cfg(test)]
@@ -14,6 +15,7 @@ use arrow::array::RecordBatch;
 use hashbrown::HashMap;
 use vivace_proto::otlp::trace::{Span, TracesData};
 
+pub use self::memory::decoded_bytes;
 use crate::ColumnError;
 use crate::span_groups::{ScopeIndex, SpanGroups};
 

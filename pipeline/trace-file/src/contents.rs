@@ -1,10 +1,12 @@
 //! What a viewer needs of a file: a list of its first traces, and the spans if there is only one.
 
 use indexmap::IndexMap;
+use prost::bytes::Bytes;
 use prost::{DecodeError, Message};
 use serde::Serialize;
 use vivace_model::TraceId;
 use vivace_model::span_time::is_timed;
+use vivace_otlp::decoded;
 use vivace_otlp::value::{AnyValue, entries};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::otlp::trace::status::StatusCode;
@@ -23,6 +25,29 @@ pub struct Contents {
     pub only: Batch,
     /// Whether the file has more traces than are listed.
     pub has_more: bool,
+}
+
+/// The only trace of a file. Decoding it may take a hundred times its size, so callers check that first.
+#[derive(Debug)]
+pub struct EncodedTrace {
+    /// Its id.
+    pub id: TraceId,
+    /// The number of its spans.
+    pub spans: usize,
+    /// `TracesData` in protobuf.
+    pub protobuf: Bytes,
+}
+
+impl EncodedTrace {
+    /// The memory of what [`Self::decode`] returns.
+    pub fn decoded_bytes(&self) -> usize {
+        decoded::of_traces(&self.protobuf)
+    }
+
+    /// Its spans as messages.
+    pub fn decode(self) -> Result<TracesData, DecodeError> {
+        TracesData::decode(self.protobuf)
+    }
 }
 
 /// A trace in a list. Service and name are those of its root, or else of its earliest span.
@@ -65,9 +90,10 @@ impl Contents {
     }
 
     /// Takes the trace, if there is exactly one.
-    pub fn take_only(&mut self) -> Result<Option<(TraceId, TracesData)>, DecodeError> {
-        let spans = TracesData::decode(std::mem::take(&mut self.only).finish())?;
-        Ok(self.traces.keys().next().filter(|_| self.traces.len() == 1).map(|id| (*id, spans)))
+    pub fn take_only(&mut self) -> Option<EncodedTrace> {
+        let id = *self.traces.keys().next().filter(|_| self.traces.len() == 1)?;
+        let only = std::mem::take(&mut self.only);
+        Some(EncodedTrace { id, spans: only.spans(), protobuf: only.finish() })
     }
 }
 

@@ -21,7 +21,7 @@ mod tests;
 mod window;
 
 pub use batch::{Batch, FileSpan};
-pub use contents::{Contents, TraceSummary};
+pub use contents::{Contents, EncodedTrace, TraceSummary};
 pub use layers::read;
 pub use limits::Limits;
 pub use lines::write_lines;

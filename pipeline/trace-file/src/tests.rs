@@ -184,7 +184,7 @@ fn a_data_frame_keeps_attributes_events_links_and_status() {
         row.as_object().unwrap().iter().map(|(name, value)| json!({"name": name, "values": [value]}));
     let (mut contents, _) = open(json!({"series": [{"fields": fields.collect::<Value>()}]}).to_string());
     let mut line = Vec::new();
-    write_lines(&mut line, &contents.take_only().unwrap().unwrap().1).unwrap();
+    write_lines(&mut line, &contents.take_only().unwrap().decode().unwrap()).unwrap();
     let values = json!({"arrayValue": {"values": [{"intValue": "1"}, {"doubleValue": 0.5}]}});
     assert_eq!(
         serde_json::from_slice::<Value>(&line).unwrap()["resourceSpans"][0]["scopeSpans"][0]["spans"][0],
@@ -289,6 +289,6 @@ proptest! {
     ) {
         changes.iter().for_each(|(at, byte)| *at.get_mut(&mut file) = *byte);
         let (mut contents, report) = open_within(&file, &divided_at(part_bytes, Limits::default()));
-        prop_assert!(report.spans <= 2 && contents.take_only().is_ok());
+        prop_assert!(report.spans <= 2 && contents.take_only().is_none_or(|trace| trace.decode().is_ok()));
     }
 }

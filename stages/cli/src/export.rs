@@ -24,10 +24,12 @@ use crate::api::{Api, Parameters, QUERY_API, gaps};
 use crate::period::{Period, parameters};
 use crate::progress::Progress;
 use crate::retry::Retry;
-use crate::{CODE_PARTIAL, Options, PartlyDone, query, times};
+use crate::{CODE_PARTIAL, Options, PartlyDone, memory, query, times};
 
 /// Traces that are fetched at the same time.
 const LOOKUPS_MAX: usize = 8;
+/// Fewer are fetched at once if there is not this much memory for each.
+const LOOKUP_BYTES: usize = 64 << 20;
 /// Different reasons that are printed for a partial export.
 const REASONS_MAX: usize = 20;
 
@@ -103,8 +105,7 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
 async fn named_trace(api: &Api, query: &[String]) -> Result<Option<TraceId>> {
     let Some(id) = query::trace_id_of(query) else { return Ok(None) };
 
-    let found: TraceByIdResponse =
-        lookup(api, id).send().await.map_err(|error| api.explain(error))?.protobuf()?;
+    let found = memory::decode_trace(&lookup(api, id).send().await.map_err(|error| api.explain(error))?)?;
     let exists = found.trace.is_some_and(|trace| !trace.resource_spans.is_empty());
     // The trace may be in a damaged block.
     let is_unknown = found.status != 0;
@@ -157,10 +158,12 @@ impl Export<'_> {
     async fn write_traces(&mut self, ids: Vec<TraceId>, out: &mut Destination) -> Result<()> {
         let (api, retry) = (self.api, self.retry);
         let fetch_trace = async |id: TraceId| (id, fetch(api, retry, lookup(api, id)).await);
-        let mut responses = stream::iter(ids).map(fetch_trace).buffered(LOOKUPS_MAX);
+        let lookups = (memory::budget() / LOOKUP_BYTES).clamp(1, LOOKUPS_MAX);
+        let mut responses = stream::iter(ids).map(fetch_trace).buffered(lookups);
         while let Some((id, response)) = responses.next().await {
             let response = response?;
-            let TraceByIdResponse { trace, status, message, .. } = response.protobuf()?;
+            let TraceByIdResponse { trace, status, message, .. } =
+                memory::decode_trace(&response).with_context(|| format!("trace {id} cannot be read"))?;
             let trace = TracesData { resource_spans: trace.unwrap_or_default().resource_spans };
             let scopes = trace.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
             let spans: usize = scopes.map(|scope| scope.spans.len()).sum();

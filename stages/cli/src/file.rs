@@ -1,5 +1,6 @@
 //! Reads a trace file or standard input, with progress.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read};
 use std::ops::ControlFlow;
@@ -9,6 +10,7 @@ use anyhow::{Context, Result};
 use vivace_model::{Clock, SystemClock};
 use vivace_trace_file::{FileSpan, Limits, Report};
 
+use crate::memory;
 use crate::progress::Progress;
 
 /// The path that means standard input.
@@ -33,12 +35,17 @@ pub(super) fn read(
     } else {
         Box::new(File::open(path).with_context(|| format!("cannot open {}", path.display()))?)
     };
-    Ok(vivace_trace_file::read(
-        &mut Counted { input, progress },
-        &Limits::default(),
-        SystemClock.now(),
-        visit,
-    ))
+
+    let peak = Cell::new(0);
+    let reserve = |bytes: usize| {
+        peak.set(peak.get().max(bytes));
+        bytes <= memory::budget()
+    };
+    let limits = Limits::new(u64::MAX, &reserve);
+    let report = vivace_trace_file::read(&mut Counted { input, progress }, &limits, SystemClock.now(), visit);
+
+    memory::check(&format!("a span, trace or data frame in {}", name(path)), peak.get())?;
+    Ok(report)
 }
 
 struct Counted<'a> {

@@ -1,6 +1,7 @@
 //! `vivace import`: checks the age of the spans in files, then sends them as OTLP.
 //! Owns: the order of these steps, and the summary. Does not own: reading (`sources`), requests (`sender`).
 
+mod cutoff;
 mod sender;
 mod skipped;
 mod sources;
@@ -8,14 +9,14 @@ mod sources;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::Args;
 use serde_json::json;
 use tokio::sync::mpsc;
-use vivace_model::{Clock, SystemClock, UnixNanos, counted, nanos};
+use vivace_model::{Clock, SystemClock, counted};
 
+use self::cutoff::Cutoff;
 use self::sender::{Sender, Target};
 use self::sources::{Found, Sources};
 use crate::api::{Api, QUERY_API};
@@ -25,8 +26,8 @@ use crate::terminal::Terminal;
 use crate::times::shown;
 use crate::{CODE_PARTIAL, Options, response};
 
-const ADVICE: &str = "Raise the retention (VIVACE_COMPACTOR_RETENTION), add --allow-expired, \
-                      or look at a file without storing it: vivace trace FILE";
+const MAY_REACH_LIMIT: &str = "these spans may take the server to its disk limit, which deletes the oldest traces, \
+                               imported ones too. Its status page says what was deleted";
 
 /// Arguments of `vivace import`.
 #[derive(Args, Clone, Debug)]
@@ -39,7 +40,8 @@ pub struct ImportOptions {
     /// URL of the port of OTLP over HTTP. Default: that of the server at --endpoint.
     #[arg(long, value_name = "URL")]
     to: Option<String>,
-    /// Import even if spans are older than the retention, which then deletes them. Files are read once, not twice.
+    /// Import even if spans are older than the retention or the disk limit allows, which then deletes them. Files are
+    /// read once, not twice.
     #[arg(long)]
     allow_expired: bool,
     #[command(flatten)]
@@ -56,13 +58,15 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
             "vivace: the server does not tell its retention, and may delete old spans at once",
         );
     }
-    let retention = target.retention.unwrap_or_default();
-    if !retention.is_zero() {
-        sources.expired_before = SystemClock.now().0.saturating_sub(nanos(retention));
-    }
-    if !retention.is_zero() && !allow_expired {
-        let found = sources.check()?;
-        ensure!(found.expired == 0, "nothing was imported: {}. {ADVICE}", expiry(&found, retention));
+
+    let now = SystemClock.now();
+    let cutoff = Cutoff::of(&target, sources.bytes(), now);
+    if let Some(cutoff) = cutoff {
+        sources.expired_before = cutoff.time(now).0;
+        if !allow_expired {
+            let found = sources.check()?;
+            ensure!(found.expired == 0, "nothing was imported: {}", cutoff.refusal(&found));
+        }
     }
 
     let progress = Arc::new(Progress::of_bytes("importing", sources.bytes()));
@@ -74,15 +78,20 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
     });
     let mut sender = Sender::new(&target, &progress);
     let stopped = |stored: usize| format!("the import stopped after {}", counted(stored, "span"));
+    let mut sent_bytes = 0;
     while let Some(batch) = received.recv().await {
+        sent_bytes += batch.bytes() as u64;
         sender.send(batch).await.inspect_err(|_| progress.clear()).with_context(|| stopped(sender.stored))?;
     }
     let Sender { stored, rejected, .. } = sender;
     let found =
         reader.join().map_err(|_| anyhow!("reading panicked")).flatten().with_context(|| stopped(stored))?;
-    if found.expired > 0 {
-        ensure!(allow_expired, "{}: {}. {ADVICE}", stopped(stored), expiry(&found, retention));
-        progress.warn(&expiry(&found, retention));
+
+    if let Some(cutoff) = cutoff.filter(|_| found.expired > 0) {
+        ensure!(allow_expired, "{}: {}", stopped(stored), cutoff.refusal(&found));
+        progress.warn(&cutoff.effect(&found));
+    } else if target.disk_room.is_some_and(|room| sent_bytes > room) {
+        progress.warn(MAY_REACH_LIMIT);
     }
     drop(progress);
     ensure!(stored > 0, "no spans were imported");
@@ -93,18 +102,6 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
         crate::print_error(Terminal::of_stderr().note(page.as_str()).trim_end());
     }
     Ok(if found.problems + rejected > 0 { CODE_PARTIAL.into() } else { ExitCode::SUCCESS })
-}
-
-fn expiry(found: &Found, retention: Duration) -> String {
-    let oldest = match found.oldest_end {
-        Some(end @ 1..) => format!("ended on {}", UnixNanos(end).date()),
-        _ => "has no time".into(),
-    };
-    let (retention, all) = (humantime::format_duration(retention), counted(found.spans, "span"));
-    format!(
-        "the retention of {retention} may delete {} of {all} within minutes (the oldest {oldest})",
-        found.expired
-    )
 }
 
 fn summary(found: &Found, stored: usize, rejected: usize, json: bool) -> String {

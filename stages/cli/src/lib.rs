@@ -13,6 +13,7 @@ mod filter;
 mod generator_status;
 mod import;
 mod measure;
+mod memory;
 mod output;
 mod period;
 mod progress;

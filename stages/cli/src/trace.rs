@@ -20,6 +20,7 @@ use vivace_proto::tempopb::TraceByIdResponse;
 use self::tree::{Tree, View};
 use super::Options;
 use super::api::{Api, QUERY_API};
+use super::memory;
 use super::output::Output;
 use super::period::{Period, parameters};
 use super::series::partial;
@@ -107,7 +108,7 @@ async fn complete_id(api: &Api, pasted: &PastedTrace) -> Result<(TraceId, Option
 }
 
 async fn fetch(api: &Api, id: TraceId) -> Result<TraceByIdResponse> {
-    Ok(api.get(&["api", "v2", "traces", &id.to_string()], &Vec::new(), PROTOBUF).await?.protobuf()?)
+    memory::decode_trace(&api.get(&["api", "v2", "traces", &id.to_string()], &Vec::new(), PROTOBUF).await?)
 }
 
 fn has_spans(answer: &TraceByIdResponse) -> bool {

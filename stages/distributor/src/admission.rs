@@ -10,6 +10,10 @@ use crate::error::RequestError;
 use crate::rates::{RateUnit, Rates};
 use crate::trace_sizes::{TraceKey, TraceSizes};
 
+/// Memory of one decoded span. Queries and merges cannot divide a span, so a larger one would endanger all of them.
+/// It allows half a million events or attributes.
+const DECODED_SPAN_BYTES_MAX: usize = 64 << 20;
+
 /// What all requests share.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Limiter {
@@ -91,6 +95,7 @@ impl Admission {
             attribute_bytes_max: or_none(self.limits.attribute_bytes_max.as_usize()),
             long_attributes: self.limits.long_attributes,
             span_bytes_max: or_none(self.limits.span_bytes_max.as_usize()),
+            decoded_bytes_max: DECODED_SPAN_BYTES_MAX,
             ..SpanLimits::default()
         }
     }

@@ -210,6 +210,7 @@ impl Config {
             grace: self.shutdown_grace,
             keepalive_interval: self.keepalive_interval,
             keepalive_timeout: self.keepalive_timeout,
+            routes_reserve_bodies: true,
             http2_window: HTTP2_WINDOW,
             http2_frame_max: Some(HTTP2_FRAME_MAX),
             ..process

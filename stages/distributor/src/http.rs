@@ -9,7 +9,7 @@ use ::http::{HeaderMap, HeaderValue, Method, StatusCode, Version, header};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::response::{IntoResponse, Response};
+use axum::response::{AppendHeaders, IntoResponse, Response};
 use axum::routing::{any, get};
 use tokio::time::timeout;
 use tracing::warn;
@@ -130,11 +130,18 @@ async fn answer(intake: &Intake, endpoint: &Endpoint, head: &Parts, body: &mut B
     }
 }
 
-/// The header with the tenant's retention, if the sender asks for it, as `vivace import` does.
-fn retention(intake: &Intake, headers: &HeaderMap) -> Option<[(&'static str, u64); 1]> {
+/// The headers that say which spans will be kept, if the sender asks for them, as `vivace import` does.
+fn retention(intake: &Intake, headers: &HeaderMap) -> Option<AppendHeaders<Vec<(&'static str, u64)>>> {
     headers.get(ExpiredSpans::RETENTION_HEADER)?;
     let tenant = intake.tenant(headers).ok()?.unwrap_or_default();
-    Some([(ExpiredSpans::RETENTION_HEADER, intake.limits.current().of(&tenant).retention.keep.as_secs())])
+    let keep = intake.limits.current().of(&tenant).retention.keep;
+
+    let mut answer = vec![(ExpiredSpans::RETENTION_HEADER, keep.as_secs())];
+    if let Some(room) = intake.room.for_blocks() {
+        answer.push(("x-vivace-disk-room", room.bytes));
+        answer.extend(room.horizon.map(|horizon| ("x-vivace-disk-horizon", horizon.as_secs())));
+    }
+    Some(AppendHeaders(answer))
 }
 
 /// Browsers send `text/plain` without asking the server first, so any web page could send spans in that way.

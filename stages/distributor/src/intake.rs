@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 use tracing::field::Empty;
 use tracing::{Instrument, Span, info_span, warn};
+use vivace_disk::Room;
 use vivace_log::{LogError, NewRecord, RecordLimit, SharedLog};
 use vivace_memory::Governor;
 use vivace_model::{Clock, ErrorKind, Limits, Sharding, SystemClock, TenantId};
@@ -53,6 +54,8 @@ pub(crate) struct Intake {
     pub(crate) partitions: watch::Receiver<u32>,
     /// Limits of tenants.
     pub(crate) limits: Watched<Limits>,
+    /// The room in the data folder. The log takes from it; here it is only reported.
+    pub(crate) room: Room,
     /// None without multi-tenancy or a usage topic.
     pub(crate) shards: Option<Arc<Shards>>,
     /// Whether each request must name its tenant.
@@ -119,6 +122,7 @@ impl Intake {
             topic,
             partitions: watch::channel(partitions).1,
             limits,
+            room: Room::default(),
             shards: None,
             multitenancy_enabled,
             record_limits,

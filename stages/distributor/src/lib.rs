@@ -44,6 +44,7 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use tonic_health::server::HealthReporter;
 use tracing::info;
+use vivace_disk::Room;
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::{Clock, Limits, Random};
@@ -55,6 +56,7 @@ pub use error::DistributorError;
 pub use fail_points::FAIL_POINTS;
 pub use listen::{AutoPorts, Listen, Receiver};
 pub use metrics::Metrics;
+pub use ports::try_ports;
 pub use usage::UsageMetrics;
 
 use crate::exchange::Exchange;
@@ -122,6 +124,13 @@ impl Distributor {
     #[must_use]
     pub fn limits(mut self, limits: Watched<Limits>) -> Self {
         self.intake.limits = limits;
+        self
+    }
+
+    /// Sets the room in the data folder, of which it tells `vivace import`. By default there is no limit.
+    #[must_use]
+    pub fn room(mut self, room: Room) -> Self {
+        self.intake.room = room;
         self
     }
 

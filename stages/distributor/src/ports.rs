@@ -25,14 +25,27 @@ pub(crate) enum Socket {
     Udp(UdpSocket),
 }
 
-/// Opens the configured ports first, so that a port of `auto` cannot take one of their addresses.
-pub(crate) async fn open(config: &Config, auto: AutoPorts) -> Result<Vec<Port>, DistributorError> {
+/// Opens and closes the ports that settings name, so that a start can fail before it has changed anything.
+///
+/// # Errors
+/// [`DistributorError::Listen`].
+pub async fn try_ports(config: &Config) -> Result<(), DistributorError> {
+    open_configured(config).await.map(drop)
+}
+
+async fn open_configured(config: &Config) -> Result<Vec<Port>, DistributorError> {
     let mut ports = Vec::new();
-    for (receiver, listen) in config.ports(auto) {
+    for (receiver, listen) in config.ports(AutoPorts::None) {
         let Listen::At(address) = listen else { continue };
         let failed = |source| DistributorError::Listen { address, setting: receiver.setting(), source };
         ports.push(bind(receiver, address).await.map_err(failed)?);
     }
+    Ok(ports)
+}
+
+/// Opens the configured ports first, so that a port of `auto` cannot take one of their addresses.
+pub(crate) async fn open(config: &Config, auto: AutoPorts) -> Result<Vec<Port>, DistributorError> {
+    let mut ports = open_configured(config).await?;
     let mut closed = Vec::new();
     for (receiver, _) in config.ports(auto).filter(|(_, listen)| *listen == Listen::Auto) {
         let mut address = config.http_listen;

@@ -64,6 +64,8 @@ pub(crate) struct Fetcher {
     memory: PartitionMemory,
     /// A segment that was opened before this time is sealed, to make room on the disk.
     seal_requests: watch::Receiver<Option<Instant>>,
+    /// The same for an operator's command.
+    flush_requests: watch::Receiver<Option<Instant>>,
     /// One permit per set that is being stored.
     slots: Arc<Semaphore>,
     sets: mpsc::Sender<WaitingSet>,
@@ -100,6 +102,7 @@ impl Fetcher {
             ahead: Vec::new(),
             memory: shared.budget.add_partition(),
             seal_requests: shared.dependencies.room.seal_requests(),
+            flush_requests: shared.flush_requests.subscribe(),
             slots: Arc::new(Semaphore::new(sealing_max)),
             backoff: Backoff::until_success(),
             retry_at: None,
@@ -172,6 +175,7 @@ impl Fetcher {
             () = sleep_until(deadline.unwrap_or_else(Instant::now)), if deadline.is_some() => Step::Look,
             () = self.memory.changed() => Step::Look,
             Ok(()) = self.seal_requests.changed() => Step::Look,
+            Ok(()) = self.flush_requests.changed() => Step::Look,
             () = self.buffer.stored() => Step::Look,
             records = next_records(self.reader.as_mut(), &mut self.ahead, self.retry_at, bytes_max), if fetching => {
                 Step::Ingest(records)
@@ -211,6 +215,8 @@ impl Fetcher {
             Some(SealCause::Tenants)
         } else if self.seal_requests.borrow().is_some_and(|requested| opened < requested) {
             Some(SealCause::Disk)
+        } else if self.flush_requests.borrow().is_some_and(|requested| opened < requested) {
+            Some(SealCause::Command)
         } else if opened.elapsed() >= self.shared.config.block_age_max {
             Some(SealCause::Age)
         } else {

@@ -30,6 +30,8 @@ mod upkeep;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 pub use vivace_block_builder::RecentData;
 use vivace_block_builder::{BlockBuilder, RecentBuffers, RecentCounters, RecentStore};
@@ -87,6 +89,7 @@ impl Ingester {
             ),
             buffers: RecentBuffers::default(),
             commits: Commits::default(),
+            flush_requests: watch::Sender::default(),
             status,
             undrained: Undrained::default(),
             config,
@@ -121,6 +124,14 @@ impl Ingester {
     #[must_use]
     pub fn undrained(&self) -> Undrained {
         self.shared.undrained.clone()
+    }
+
+    /// A function that makes the ingester store its open blocks now, however small they are.
+    pub fn flusher(&self) -> impl Fn() + Send + Sync + use<> {
+        let requests = self.shared.flush_requests.clone();
+        move || {
+            requests.send_replace(Some(Instant::now()));
+        }
     }
 
     /// Takes part in the consumer group until `shutdown`; then stores and lists the open segments and leaves.

@@ -19,6 +19,8 @@ named_enum! {
         Tenants = "tenants",
         /// The embedded log has used its part of the disk limit.
         Disk = "disk",
+        /// An operator's command waits for the spans to be in blocks.
+        Command = "command",
         /// The segment has as many records as allowed during a search for a poison record.
         Search = "search",
         /// The next records were deleted from the topic: earlier ones are stored before that is noted.
@@ -37,6 +39,7 @@ impl SealCause {
             Self::Age => "old enough",
             Self::Tenants => "enough tenants",
             Self::Disk => "the log needs room on the disk",
+            Self::Command => "a command waits for them",
             Self::Search => "searching for a record that cannot be stored",
             Self::Gap => "the next records were deleted from the topic",
             Self::Shutdown => "shutdown",

@@ -4,6 +4,8 @@ use std::error::Error;
 use std::sync::Arc;
 
 use object_store::ObjectStore;
+use tokio::sync::watch;
+use tokio::time::Instant;
 use tracing::{debug, warn};
 use vivace_block_builder::{BlockBuilder, RecentBuffers, RetryObserver};
 use vivace_ledger::LayoutKeeper;
@@ -74,6 +76,8 @@ pub(crate) struct Shared {
     pub(crate) budget: Arc<MemoryBudget>,
     pub(crate) buffers: RecentBuffers,
     pub(crate) commits: Commits,
+    /// When an operator's command last asked for the open blocks to be stored.
+    pub(crate) flush_requests: watch::Sender<Option<Instant>>,
     pub(crate) undrained: Undrained,
     pub(crate) status: Arc<Status>,
 }

@@ -81,6 +81,9 @@ pub enum JobError {
     /// Memory is short.
     #[error(transparent)]
     Memory(#[from] MemoryExhausted),
+    /// The job has to begin again with its next attempt. That happens in the querier, so no caller gets this error.
+    #[error("the trace ids of the job do not fit into its memory")]
+    TooManyIds,
     /// The job waited too long in the queue.
     #[error("job waited {} s for its turn: too many run at the same time (VIVACE_QUERIER_JOBS_MAX), try again later", .0.as_secs())]
     Waited(Duration),
@@ -150,9 +153,12 @@ impl JobError {
             Self::BlockGone { .. } | Self::NoBoundary { .. } => ErrorKind::Fenced,
             Self::Block { source, .. } => source.kind(),
             Self::Log { source, .. } => source.kind(),
-            Self::Busy | Self::Waited(_) | Self::NoEnd { .. } | Self::Injected(_) | Self::Stopped => {
-                ErrorKind::Unavailable
-            }
+            Self::Busy
+            | Self::TooManyIds
+            | Self::Waited(_)
+            | Self::NoEnd { .. }
+            | Self::Injected(_)
+            | Self::Stopped => ErrorKind::Unavailable,
         }
     }
 
@@ -171,6 +177,16 @@ impl JobError {
             self,
             Self::TooMuch { .. } | Self::Memory(_) | Self::Tail { code: Code::ResourceExhausted, .. }
         )
+    }
+
+    /// Whether the bucket asks for fewer requests. The client library has no type for what a server answered.
+    pub(crate) fn is_throttled(&self) -> bool {
+        // As S3, Azure and Google Cloud Storage say it.
+        const ANSWERS: [&str; 3] = ["SlowDown", "ServerBusy", "429 Too Many Requests"];
+
+        let Self::Block { source: BlockError::Read { source, .. }, .. } = self else { return false };
+        let text = causes(&**source);
+        ANSWERS.iter().any(|answer| text.contains(answer))
     }
 
     /// Whether this process is too old for the job or for a block. Another one may not be.

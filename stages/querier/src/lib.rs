@@ -34,6 +34,7 @@ mod config;
 mod costs;
 mod error;
 mod fail_points;
+mod id_budget;
 mod job_memory;
 mod jobs;
 mod metrics;
@@ -45,6 +46,7 @@ mod recent_rows;
 mod search;
 #[cfg(test)]
 mod tests;
+mod throttle;
 
 pub use config::Config;
 pub use error::JobError;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -199,7 +200,8 @@ impl Querier {
         fail_points::STARTED.pass().await?;
         let budget = WorkBudget::new(self.0.config.job_cpu_max);
         let _cancel = budget.cancel_on_drop();
-        let mut answer = self.0.trace_jobs.run(&self.0.recent, job, source, &budget).await?;
+        let run = || self.0.trace_jobs.run(&self.0.recent, job.clone(), source.clone(), &budget).boxed();
+        let mut answer = self.0.search_jobs.throttle().retry(run).await?;
         JobCosts::add(&mut answer.metrics.costs, costs::of_work(budget.used()));
         slot.permit.set_cost(answer.metrics.bytes_read);
         fail_points::ANSWERED.pass().await?;
@@ -212,7 +214,8 @@ impl Querier {
         fail_points::STARTED.pass().await?;
         let budget = WorkBudget::new(self.0.config.job_cpu_max);
         let _cancel = budget.cancel_on_drop();
-        let mut answer = Box::pin(self.0.search_jobs.run(&self.0.recent, job, &budget)).await?;
+        let run = || self.0.search_jobs.run(&self.0.recent, &job, &budget).boxed();
+        let mut answer = self.0.search_jobs.throttle().retry(run).await?;
         JobCosts::add(&mut answer.metrics.costs, costs::of_work(budget.used()));
         slot.permit.set_cost(answer.metrics.bytes_read);
         fail_points::ANSWERED.pass().await?;

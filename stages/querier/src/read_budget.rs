@@ -10,6 +10,7 @@ use vivace_compute::{FairPermit, FairSemaphore};
 use vivace_memory::{Governor, Part};
 use vivace_model::ByteSize;
 
+use crate::throttle::Throttle;
 use crate::{Config, JobError};
 
 /// The memory for each row group of `VIVACE_QUERIER_SEARCH_PIECES_MAX`.
@@ -28,6 +29,7 @@ pub(crate) struct ReadBudget {
     permit_bytes: usize,
     job_pieces_max: usize,
     is_remote: bool,
+    throttle: Throttle,
     /// The number of [`Scanning`] jobs.
     scanning: Arc<AtomicUsize>,
 }
@@ -48,6 +50,7 @@ impl ReadBudget {
             permit_bytes: (bytes / permits).max(1),
             job_pieces_max: config.search_job_pieces_max,
             is_remote,
+            throttle: Throttle::default(),
             scanning: Arc::default(),
         }
     }
@@ -55,6 +58,11 @@ impl ReadBudget {
     /// Whether each read waits for a round trip.
     pub(crate) const fn is_remote(&self) -> bool {
         self.is_remote
+    }
+
+    /// Narrows these reads.
+    pub(crate) const fn throttle(&self) -> &Throttle {
+        &self.throttle
     }
 
     /// The most row groups that one job reads at the same time.
@@ -65,6 +73,7 @@ impl ReadBudget {
     /// Waits until a read that takes `bytes` of memory may begin.
     pub(crate) async fn acquire(&self, bytes: usize) -> Result<FairPermit, JobError> {
         let permits = if self.is_remote { bytes.div_ceil(self.permit_bytes).min(READS_PER_PIECE) } else { 1 };
+        let permits = permits.max(self.throttle.narrowing()).min(self.permits);
         self.semaphore.acquire_many(permits, bytes as u64).await.map_err(|_| JobError::Busy)
     }
 
@@ -110,6 +119,13 @@ mod tests {
     fn reads_of_a_bucket_are_limited_by_bytes_and_those_of_a_folder_by_number() {
         let counts = |budget| [0, 2 << 20, 1 << 30].map(|bytes| begun(&budget, bytes).len());
         assert_eq!([budget(true), budget(false)].map(counts), [[256, 64, 8], [8, 8, 8]]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn fewer_reads_begin_after_the_bucket_has_throttled_one() {
+        let budget = budget(true);
+        budget.throttle().narrow();
+        assert_eq!(begun(&budget, 0).len(), 128);
     }
 
     #[tokio::test]

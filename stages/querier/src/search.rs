@@ -11,7 +11,8 @@
 //!                                    those in several units ────────────────────► evaluation ──► Search::results
 //! ```
 //!
-//! Before full traces are searched, `split` may leave most of them to other jobs, which `subjob` describes.
+//! Before full traces are searched, `split` may divide most of them into parts, which `subjob` describes. Other jobs
+//! search these, or this job one after the other.
 
 mod calls;
 mod candidates;
@@ -59,9 +60,11 @@ pub(crate) use self::rare_traces::RareTraces;
 pub(crate) use self::rollups::Counted;
 use self::scan_unit::sort_newest_first;
 pub(crate) use self::scan_unit::{Block, ScanUnit};
+use self::split::Split;
 pub(crate) use self::subjob::Subset;
 pub(crate) use self::trace_filters::path_of;
 pub(crate) use self::trace_index::TraceIndexes;
+use crate::id_budget::{Attempt, IdMemory};
 use crate::job_memory::JobMemory;
 use crate::read_budget::ReadBudget;
 use crate::{Config, JobError};
@@ -88,6 +91,7 @@ pub(crate) struct Search<'a> {
     pub(crate) may_split: bool,
     pub(crate) subjobs: Mutex<Vec<Subjob>>,
     pub(crate) memory: Arc<JobMemory>,
+    pub(crate) ids: Arc<IdMemory>,
 }
 
 /// The progress of a search.
@@ -174,40 +178,74 @@ impl Search<'_> {
                 window: self.window.clone(),
                 only,
             };
-            let row_groups = sources.units.iter().filter(|unit| !unit.is_recent()).count() as u64;
             let collector = match *self.plan.kind() {
-                PlanKind::Traces { order: TraceOrder::Newest, limit, .. } => {
+                PlanKind::Traces { order: TraceOrder::Newest, limit, .. } if !self.is_in_parts() => {
                     Box::pin(newest_traces::search(&evaluation, collector, sources, limit)).await?
                 }
-                _ => {
-                    let candidates = Box::pin(self.candidates(&evaluation, sources)).await?;
-                    // Row groups of out-of-range blocks may be among the used ones.
-                    let used = candidates.units.iter().filter(|it| !it.unit.is_recent()).count() as u64;
-                    evaluation.count(|metrics| metrics.row_groups_skipped += row_groups.saturating_sub(used));
-                    Box::pin(self.evaluate(&evaluation, collector, candidates, blocks)).await?
-                }
+                _ => Box::pin(self.all_candidates(&evaluation, collector, sources, blocks)).await?,
             };
             Ok(SearchState { evaluation, collector, recent: Vec::new() })
         })
     }
 
-    /// All full traces that may match, except those that are left to subjobs.
+    fn is_in_parts(&self) -> bool {
+        self.ids.attempt() == Attempt::InParts
+    }
+
+    /// Evaluates all full traces that may match, except those that are left to subjobs.
+    async fn all_candidates(
+        &self,
+        evaluation: &Arc<Evaluation>,
+        mut collector: Collector,
+        sources: Sources<'_>,
+        blocks: &[Arc<Block>],
+    ) -> Result<Collector, JobError> {
+        let row_groups = sources.units.iter().filter(|unit| !unit.is_recent()).count() as u64;
+        let Split { kept, parts } = Box::pin(self.candidates(evaluation, sources)).await?;
+
+        // Row groups of out-of-range blocks may be among the used ones.
+        let mut used = kept.row_groups();
+        collector = Box::pin(self.evaluate(evaluation, collector, kept, blocks)).await?;
+
+        for part in parts {
+            if evaluation.too_old(part.latest_start) {
+                continue;
+            }
+            let candidates = Box::pin(part.candidates(evaluation)).await?;
+            used += candidates.row_groups();
+            collector = Box::pin(self.evaluate(evaluation, collector, candidates, blocks)).await?;
+        }
+
+        evaluation.count(|metrics| metrics.row_groups_skipped += row_groups.saturating_sub(used));
+        Ok(collector)
+    }
+
+    /// The full traces that may match, and the parts with further ones that are not left to subjobs.
     async fn candidates(
         &self,
         evaluation: &Arc<Evaluation>,
         sources: Sources<'_>,
-    ) -> Result<Candidates, JobError> {
+    ) -> Result<Split, JobError> {
         if let Some(subset) = &self.subset {
-            return subset.candidates(evaluation, sources.units).await;
+            return Ok(Split {
+                kept: subset.candidates(evaluation, sources.units).await?,
+                parts: Vec::new(),
+            });
         }
-        if self.may_split
-            && sources.share == TraceShare::ALL
-            && let Some((kept, subjobs)) = split::split(evaluation, &sources).await?
+
+        // Subjobs know neither shares nor windows.
+        let is_for_newest = matches!(self.plan.kind(), PlanKind::Traces { order: TraceOrder::Newest, .. });
+        let may_leave = self.may_split && sources.share == TraceShare::ALL && !is_for_newest;
+        if (may_leave || self.is_in_parts())
+            && let Some(mut split) = split::split(evaluation, &sources).await?
         {
-            *self.subjobs.lock() = subjobs;
-            return Ok(kept);
+            if may_leave {
+                *self.subjobs.lock() = split.take_subjobs();
+            }
+            return Ok(split);
         }
-        candidates::find(evaluation, sources).await
+
+        Ok(Split { kept: candidates::find(evaluation, sources).await?, parts: Vec::new() })
     }
 
     /// Evaluates the candidates. A subjob for the slowest traces only ranks them, if it may be split.
@@ -231,7 +269,9 @@ impl Search<'_> {
                 *self.subjobs.lock() = subjobs;
                 Ok(collector)
             }
-            (PlanKind::Traces { limit, .. }, subset) if !subset.as_ref().is_some_and(Subset::is_list) => {
+            (PlanKind::Traces { order: TraceOrder::Slowest, limit, .. }, subset)
+                if !subset.as_ref().is_some_and(Subset::is_list) =>
+            {
                 slowest_traces::search(evaluation, collector, candidates, *limit).await
             }
             _ => {
@@ -279,7 +319,7 @@ impl Search<'_> {
     /// The evaluation of a plan, and the collector of its results.
     fn evaluation(&self, plan: &Arc<ScanPlan>) -> (Arc<Evaluation>, Collector) {
         let collector = Collector::new(plan).with_limit(self.group_limit());
-        (Evaluation::new(plan, self.reads, self.config, &self.memory), collector)
+        (Evaluation::new(plan, self.reads, self.config, &self.memory, &self.ids), collector)
     }
 
     fn group_limit(&self) -> GroupLimit {

@@ -71,6 +71,7 @@ impl From<RecentError> for Status {
             RecentError::Search(EvalError::Ended(WorkEnd::Cancelled)) => Code::Cancelled,
             // The same code as in queriers: the search is valid but exceeds a limit.
             RecentError::Search(EvalError::TooLarge(_))
+            | RecentError::AnswerMemory(MemoryExhausted { never: true, .. })
             | RecentError::FollowerMemory(MemoryExhausted { never: true, .. }) => Code::OutOfRange,
             RecentError::Search(source) if source.kind() == ErrorKind::Invalid => Code::InvalidArgument,
             RecentError::Invalid(_) | RecentError::Tenant(_) => Code::InvalidArgument,

@@ -74,6 +74,10 @@ impl Follower {
         }
     }
 
+    pub(super) fn governor(&self) -> &Arc<Governor> {
+        &self.limit.governor
+    }
+
     /// Stops following a partition, because its owner answers. Queries keep what they use until they are done.
     pub fn forget(&self, partition: Partition) {
         self.partitions.lock().retain(|(followed, _), _| *followed != partition);

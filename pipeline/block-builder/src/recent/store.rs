@@ -71,6 +71,14 @@ impl RecentStore {
         }
     }
 
+    /// Where answers reserve memory.
+    pub(super) fn memory(&self) -> &Arc<Governor> {
+        match self {
+            Self::Owned { memory, .. } => memory,
+            Self::Followed { follower, .. } => follower.governor(),
+        }
+    }
+
     /// The processor time of an answer. If that is the answer's own, also the guard that cancels its work.
     pub(super) fn budget(&self) -> (WorkBudget, Option<CancelOnDrop>) {
         match self {

@@ -2,15 +2,16 @@
 //! Does not own: the data (`store`), what an excerpt has (the block).
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
-use arrow::array::RecordBatch;
 use futures::stream::{self, Fuse};
 use futures::{StreamExt, TryStreamExt};
 use vivace_compute::{ANY_SIZE, WorkBudget};
+use vivace_memory::{Governor, Part, Permit};
 use vivace_model::{Offset, TenantId, TraceId};
 use vivace_proto::internal::{RecentTracePart, RecentTraceRequest};
 use vivace_proto::parts::PART_BYTES_MAX;
-use vivace_spans::{Excerpt, ExcerptEncoder};
+use vivace_spans::{Excerpt, ExcerptEncoder, Footprint, Slice};
 
 use super::error::{RecentError, RecentStream};
 use super::segment_range::SegmentRange;
@@ -23,13 +24,19 @@ struct Lookup {
     trace_id: TraceId,
     excerpt: Excerpt,
     budget: WorkBudget,
+    memory: Arc<Governor>,
+}
+
+/// Rows that are found, but not sent yet.
+struct Found {
+    slices: VecDeque<Slice>,
+    _columns: Permit,
 }
 
 /// The state of an answer.
 struct TraceAnswer {
     lookup: Lookup,
-    /// Rows that are found, but not sent yet.
-    slices: VecDeque<RecordBatch>,
+    found: Found,
     /// Records that are not searched yet.
     ranges: Fuse<RecentStream<SegmentRange>>,
     encoder: ExcerptEncoder,
@@ -51,16 +58,20 @@ pub(super) async fn answer(
         trace_id: TraceId::new(&request.trace_id).map_err(|error| RecentError::Invalid(error.to_string()))?,
         excerpt: Excerpt::of_message(request.excerpt),
         budget,
+        memory: Arc::clone(store.memory()),
     };
     let traces = Some([*lookup.trace_id.as_bytes()].into());
     let segments =
         store.segments(request.partition, request.from_offset, request.incarnation, traces).await?;
-    let ((slices, through), ranges) = match segments {
+    let ((found, through), ranges) = match segments {
         Segments::Owned { segments, .. } => (
             lookup.find(segments.into_iter().map(SegmentRange::all).collect()).await?,
             stream::empty().boxed(),
         ),
-        Segments::Followed { ranges, through } => ((VecDeque::new(), through), ranges),
+        Segments::Followed { ranges, through } => {
+            let found = Found { slices: VecDeque::new(), _columns: lookup.memory.empty(Part::Answers) };
+            ((found, through), ranges)
+        }
     };
     let answer = TraceAnswer {
         encoder: ExcerptEncoder::new(lookup.excerpt),
@@ -68,7 +79,7 @@ pub(super) async fn answer(
         ranges: ranges.fuse(),
         first: true,
         lookup,
-        slices,
+        found,
         through,
     };
     let parts = stream::try_unfold(answer, TraceAnswer::next_parts);
@@ -77,18 +88,21 @@ pub(super) async fn answer(
 
 impl Lookup {
     /// The rows of the trace in consecutive records, and the end of their last segment.
-    async fn find(&self, ranges: Vec<SegmentRange>) -> Result<(VecDeque<RecordBatch>, Offset), RecentError> {
-        let Self { tenant, trace_id, excerpt, budget } = self.clone();
+    async fn find(&self, ranges: Vec<SegmentRange>) -> Result<(Found, Offset), RecentError> {
+        let Self { tenant, trace_id, excerpt, budget, memory } = self.clone();
         let find = move || {
             let (mut slices, mut through) = (VecDeque::new(), Offset::ZERO);
+            let mut columns = memory.empty(Part::Answers);
             for range in ranges {
                 let batches;
                 (batches, through) = range.trace(&tenant, &trace_id, excerpt)?;
-                for batch in batches {
-                    slices.extend(excerpt.slices(&batch)?);
+                let mut footprint = Footprint::default();
+                for batch in &batches {
+                    columns.grow(footprint.add(batch)).map_err(RecentError::AnswerMemory)?;
+                    slices.extend(excerpt.slices(batch)?);
                 }
             }
-            Ok((slices, through))
+            Ok((Found { slices, _columns: columns }, through))
         };
         budget.run(ANY_SIZE, find).await
     }
@@ -97,20 +111,23 @@ impl Lookup {
 impl TraceAnswer {
     /// The parts of the next slice.
     async fn next_parts(mut self) -> Result<Option<(Vec<RecentTracePart>, Self)>, RecentError> {
-        while self.slices.is_empty()
+        while self.found.slices.is_empty()
             && let Some(range) = self.ranges.try_next().await?
         {
-            (self.slices, _) = self.lookup.find(vec![range]).await?;
+            (self.found, _) = self.lookup.find(vec![range]).await?;
         }
         let (through_offset, first) = (self.through.0, std::mem::take(&mut self.first));
-        let Some(slice) = self.slices.pop_front() else {
+        let Some(slice) = self.found.slices.pop_front() else {
             let empty = RecentTracePart { through_offset, ..RecentTracePart::default() };
             return Ok(first.then(|| (vec![empty], self)));
         };
         let budget = self.lookup.budget.clone();
         let encode = move || {
-            let mut spans = slice.num_rows() as u64;
-            let mut encoded = self.encoder.encode(slice, PART_BYTES_MAX.min(self.bytes_left))?;
+            let decoded = self.lookup.memory.reserve(Part::Answers, slice.decoded_bytes);
+            let _decoded = decoded.map_err(RecentError::AnswerMemory)?;
+
+            let mut spans = slice.rows.num_rows() as u64;
+            let mut encoded = self.encoder.encode(slice.rows, PART_BYTES_MAX.min(self.bytes_left))?;
             self.bytes_left =
                 encoded.iter().fold(self.bytes_left, |left, part| left.saturating_sub(part.len()));
             // The first part of a slice counts all its spans, also if the excerpt has nothing of them.

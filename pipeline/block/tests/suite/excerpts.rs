@@ -38,7 +38,7 @@ async fn reader_of(data: &TracesData, config: &BlockConfig, at_once: bool) -> (B
 
 fn encoded(excerpt: Excerpt, batches: &[RecordBatch]) -> Vec<Bytes> {
     let mut encoder = ExcerptEncoder::new(excerpt);
-    let slices = batches.iter().flat_map(|batch| excerpt.slices(batch).unwrap());
+    let slices = batches.iter().flat_map(|batch| excerpt.slices(batch).unwrap()).map(|slice| slice.rows);
     slices.flat_map(|slice| encoder.encode(slice, 100).unwrap()).collect()
 }
 

@@ -37,7 +37,12 @@ impl Permit {
     /// [`MemoryExhausted`] says what to do. The permit is unchanged.
     pub fn grow(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         let taken = self.governor.take_or_shrink(self.part, bytes, false);
-        taken.map_err(|fit| self.governor.refuse(self.part, bytes, fit))?;
+        if let Err(fit) = taken {
+            // What the permit has already counts, too: a retry would need it again.
+            let never = self.governor.is_never(self.part, self.bytes.saturating_add(bytes));
+            return Err(MemoryExhausted { never, ..self.governor.refuse(self.part, bytes, fit) });
+        }
+
         self.bytes += bytes;
         Ok(())
     }

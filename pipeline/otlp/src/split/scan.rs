@@ -5,6 +5,7 @@ use vivace_model::{IdError, Partition, SpanId, TenantShard, TraceId, UnixNanos};
 
 use super::SplitError;
 use crate::check::{Check, SpanLimits};
+use crate::decoded;
 use crate::expired::ExpiredSpans;
 use crate::rejected::{Rejected, RejectedSpan, SpanError};
 use crate::schema::{MessageKind, resource_spans, scope_spans, span, traces_data};
@@ -256,6 +257,8 @@ impl Scan {
         if bytes > max {
             return Err(SpanError::SpanTooLarge { bytes, max });
         }
+        self.check_decoded(message)?;
+
         let malformed = |source| MessageKind::Span.malformed(source);
         let (mut trace_id, mut span_id, mut parent): (&[u8], &[u8], &[u8]) = (&[], &[], &[]);
         let mut end = 0;
@@ -282,6 +285,18 @@ impl Scan {
             return Err(IdError::Length { what, expected: 8, actual: parent.len() }.into());
         }
         Ok((trace_id, UnixNanos(end)))
+    }
+
+    /// Only a large span is measured, so usual ones cost nothing.
+    #[inline]
+    fn check_decoded(&self, span: &[u8]) -> Result<(), SpanError> {
+        let max = self.check.limits.decoded_bytes_max;
+        if span.len() <= max / decoded::GROWTH_MAX {
+            return Ok(());
+        }
+
+        let bytes = decoded::of_span(span);
+        if bytes > max { Err(SpanError::TooManyItems { bytes, max }) } else { Ok(()) }
     }
 
     fn header(&mut self, fragments: &[ByteRange]) -> Header {

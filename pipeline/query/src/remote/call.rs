@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use vivace_api::{PROTOBUF, REMOTE_HEADER};
 use vivace_input::read_duration;
-use vivace_memory::Permit;
+use vivace_memory::{MemoryExhausted, Permit};
 use vivace_model::{ByteSize, TenantId, causes};
 
 use super::error::{Cause, RemoteError, clipped};
@@ -161,10 +161,19 @@ impl Call {
             let reason = format!("the answer of Tempo is larger than the limit of {}", self.bytes_max);
             return Err(RemoteError::new(Cause::Failed, reason));
         }
-        let short =
-            |error| RemoteError::new(Cause::Failed, format!("the answer of Tempo has no room: {error}"));
-        memory.grow(bytes * MEMORY_FACTOR).map_err(short)
+        memory.grow(bytes * MEMORY_FACTOR).map_err(no_room)
     }
+
+    /// Makes sure that the memory of the answers is enough for these decoded messages.
+    pub(super) fn reserve_decoded(&self, bytes: usize) -> Result<(), RemoteError> {
+        let memory = &mut self.received.lock().memory;
+        let encoded = memory.bytes() / MEMORY_FACTOR;
+        memory.resize(memory.bytes().max(encoded + bytes)).map_err(no_room)
+    }
+}
+
+fn no_room(error: MemoryExhausted) -> RemoteError {
+    RemoteError::new(Cause::Failed, format!("the answer of Tempo has no room: {error}"))
 }
 
 /// The answers of requests, a few at a time.

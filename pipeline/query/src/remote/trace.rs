@@ -7,6 +7,8 @@ use prost::Message;
 use reqwest::StatusCode;
 use vivace_memory::Part;
 use vivace_model::{ByteSize, TraceId};
+use vivace_otlp::decoded;
+use vivace_otlp::wire::Fields;
 use vivace_proto::internal::OutlineColumns;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::tempopb::{PartialStatus, TraceByIdResponse};
@@ -21,6 +23,8 @@ use crate::{Answer, Caller};
 
 /// Memory of a span in [`OwnSpans`], and while it is read.
 const SPAN_BYTES: usize = 128;
+/// The field of a `TraceByIdResponse` that has the trace.
+const TRACE_FIELD: u32 = 1;
 
 /// A fragment of a querier, as far as it tells which spans it has: `TracesData`, or `OutlineFragment`.
 #[derive(Message)]
@@ -116,8 +120,12 @@ async fn fetch(call: &Call, id: TraceId) -> Result<Option<Vec<u8>>, RemoteError>
 
 fn spans(call: &Call, body: &[u8]) -> Result<TracesData, RemoteError> {
     if !has_second_version(call) {
+        call.reserve_decoded(decoded::of_traces(body))?;
         return TracesData::decode(body).map_err(RemoteError::unreadable);
     }
+
+    let traces = Fields::new(body).map_while(Result::ok).filter(|field| field.number == TRACE_FIELD);
+    call.reserve_decoded(traces.filter_map(|field| field.bytes().ok()).map(decoded::of_traces).sum())?;
     let answer = TraceByIdResponse::decode(body).map_err(RemoteError::unreadable)?;
     if answer.status() == PartialStatus::Partial {
         call.partial(format!("Tempo says: {}", clipped(&answer.message)));

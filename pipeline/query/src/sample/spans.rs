@@ -8,10 +8,11 @@ use prost::Message;
 use vivace_memory::{Part, Permit};
 use vivace_model::scan::TraceRuns;
 use vivace_model::{Partition, Sharding, TraceId, WorkBudget};
+use vivace_otlp::decoded;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{DrawnTrace, Search};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, TracesData};
-use vivace_spans::{RecordBatch, assemble, decode_batches, to_traces_data};
+use vivace_spans::{RecordBatch, assemble, decode_batches, decoded_bytes, to_traces_data};
 use vivace_trace::shared_ids::id_number;
 use vivace_traceql::ast::Intrinsic;
 use vivace_traceql::{GroupLimit, ScanPlan, Spans, Value};
@@ -24,8 +25,6 @@ use crate::jobs::scope::Portion;
 use crate::trace::mask::stripped;
 use crate::{Answer, Caller, Engine, QueryError, compute};
 
-/// Spans as messages take about this many times the memory of their encoding.
-const DECODED_FACTOR: usize = 4;
 /// Converting costs much for each column and resource, however few the spans are.
 const TRACES_AT_ONCE: usize = 64;
 
@@ -130,9 +129,14 @@ impl Converter {
         };
         let ids = spans.values(&Intrinsic::SpanId.into()).map_err(QueryError::of_evaluation)?;
         let id_of = |row| if let Some(Value::Id(id)) = ids.first(row) { Some(id_number(id)) } else { None };
+        let row_bytes = decoded_bytes(batch).map_err(unreadable)?;
+
         let mut traces = Vec::with_capacity(runs.len());
         for chunk in runs.ids().iter().enumerate().collect::<Vec<_>>().chunks(TRACES_AT_ONCE) {
             let rows = chunk.iter().flat_map(|(number, _)| runs.rows_of(*number));
+            let mut of_chunk = self.memory.split(0);
+            of_chunk.grow(rows.clone().map(|row| row_bytes[row]).sum())?;
+
             let (seen, unseen): (Vec<_>, Vec<_>) = rows.partition(|row| visible[*row]);
             let mut seen = by_trace(converted(batch, &seen)?);
             let mut unseen = by_trace(converted(batch, &unseen)?.into_iter().map(stripped).collect());
@@ -143,7 +147,10 @@ impl Converter {
                 let Some(&weight) = self.weights.get(id).filter(|_| !matched.is_empty()) else { continue };
                 let [spans, hidden] =
                     [&mut seen, &mut unseen].map(|it| it.remove(id.as_slice()).unwrap_or_default());
-                self.memory.grow(DECODED_FACTOR * (spans.encoded_len() + hidden.encoded_len()))?;
+                // Each trace has its own copies of resources.
+                self.memory.grow(
+                    [&spans, &hidden].map(|part| decoded::of_traces(&part.encode_to_vec())).iter().sum(),
+                )?;
                 traces.push(SampledTrace { id: TraceId::from_bytes(*id), weight, matched, spans, hidden });
             }
             self.limit.check_traces(self.memory.bytes()).map_err(QueryError::of_evaluation)?;

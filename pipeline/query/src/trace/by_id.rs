@@ -12,6 +12,7 @@ use tokio::sync::Semaphore;
 use vivace_ledger::{PartitionState, View};
 use vivace_model::scan::ran_during;
 use vivace_model::{Offset, Partition, Sharding, SpanId, UnixNanos, WorkBudget};
+use vivace_otlp::decoded;
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{JobMetrics, TraceJob};
 use vivace_spans::{Combined, Excerpt, TraceCombiner};
@@ -24,11 +25,12 @@ use crate::jobs::trace_planner::TraceQuery;
 use crate::queriers::{JobFailure, TraceJobAnswer};
 use crate::view::PlannedPartition;
 use crate::{
-    Answer, Caller, Config, DamagedFile, Engine, ParsedQuery, QueryError, Totals, compute, compute_over,
+    Answer, Caller, Config, DamagedFile, Engine, MemoryPermit, ParsedQuery, QueryError, Totals, compute,
+    compute_over,
 };
 
-/// Decoded spans take this many times the memory of their encoded bytes.
-pub(super) const DECODED_FACTOR: usize = 3;
+/// A filter or mask has the trace in columns, and makes new messages of these.
+pub(super) const FILTERED_COPIES: usize = 2;
 
 impl Engine {
     /// All spans of a trace; none if there is no such trace.
@@ -54,7 +56,12 @@ impl Engine {
             let (_waits, of_filter) = (budget.cancel_on_drop(), budget.clone());
             let filter = compute(move || TraceFilter::new(filter.ast(), hierarchy, &of_filter)).await?;
             let mut found = self.trace(&caller, request).await?;
+            let copies = found.memory.bytes().saturating_mul(FILTERED_COPIES);
+            let mut of_copies = MemoryPermit::default();
+            self.dispatcher.budget.reserve_memory(&mut of_copies, copies)?;
+
             let apply = move || {
+                let _of_copies = of_copies;
                 let (_meter, before) = (budget.meter(), found.value.spans);
                 (found.value.data, found.value.spans) = filter.apply(&found.value.data, &id)?;
                 if let left_out @ 1.. = before.saturating_sub(found.value.spans) {
@@ -78,7 +85,9 @@ impl Engine {
             let parts = std::mem::take(&mut found.value.data);
             let (range, spans_max) = (request.cropped(), self.config.trace_spans_max);
             let bytes: usize = parts.iter().map(Bytes::len).sum();
-            self.dispatcher.budget.reserve_memory(&mut found.memory, bytes.saturating_mul(DECODED_FACTOR))?;
+            let decoded: usize = decoded_bytes(&parts).await?.into_iter().sum();
+            self.dispatcher.budget.reserve_memory(&mut found.memory, decoded)?;
+
             let work = move || assemble(parts, range.as_ref(), excerpt, spans_max);
             let Combined { traces_data: mut data, spans, truncated, .. } = compute_over(bytes, work).await?;
             if truncated {
@@ -87,7 +96,15 @@ impl Engine {
             if let Some(visible) = caller.mask {
                 let (budget, id) = (WorkBudget::new(self.config.query_timeout), request.trace_id);
                 let _waits = budget.cancel_on_drop();
-                data = compute(move || mask(&data, &id, &visible, &budget)).await?;
+                let mut of_copies = MemoryPermit::default();
+                self.dispatcher
+                    .budget
+                    .reserve_memory(&mut of_copies, decoded.saturating_mul(FILTERED_COPIES))?;
+                data = compute(move || {
+                    let _of_copies = of_copies;
+                    mask(&data, &id, &visible, &budget)
+                })
+                .await?;
             }
             Ok(found.map(|trace| Trace { spans, ..trace.with(data) }))
         })
@@ -257,6 +274,13 @@ struct PartitionAnswer {
     answers: Vec<TraceJobAnswer>,
     /// Blocks that were left out.
     damaged: Vec<DamagedFile>,
+}
+
+/// The memory that each part of a querier's answer takes once it is decoded.
+pub(super) async fn decoded_bytes(parts: &[Bytes]) -> Result<Vec<usize>, QueryError> {
+    let parts = parts.to_vec();
+    let bytes = parts.iter().map(Bytes::len).sum();
+    compute_over(bytes, move || Ok(parts.iter().map(|part| decoded::of_traces(part)).collect())).await
 }
 
 /// Decodes a part of a querier's answer.

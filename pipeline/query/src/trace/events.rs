@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use prost::Message;
+use vivace_otlp::decoded;
+use vivace_proto::otlp::common::KeyValueList;
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::otlp::trace::span::Event;
 use vivace_spans::{EventKey, Excerpt};
 
-use super::by_id::DECODED_FACTOR;
 use super::excerpts::{AnswerMemory, Fragment, Fragments};
 use super::{Trace, TraceRequest};
 use crate::answer::Reply;
@@ -49,7 +50,7 @@ impl Engine {
 struct Collected {
     events_max: usize,
     first: BTreeMap<EventKey, Event>,
-    /// Encoded bytes of the first events, and the most that they ever had.
+    /// Memory of the first events, and the most that they ever had.
     first_bytes: usize,
     reserved_bytes: usize,
     /// Of all events, with duplicates.
@@ -69,7 +70,7 @@ impl Collected {
         }
         let more = self.first_bytes.saturating_sub(self.reserved_bytes);
         self.reserved_bytes += more;
-        memory.reserve((self.keys.len() - before) * size_of::<EventKey>() + more * DECODED_FACTOR)
+        memory.reserve((self.keys.len() - before) * size_of::<EventKey>() + more)
     }
 
     fn offer(&mut self, key: EventKey, event: Event) {
@@ -77,11 +78,19 @@ impl Collected {
         if is_full && self.first.last_key_value().is_none_or(|(last, _)| key >= *last) {
             return;
         }
-        self.first_bytes += event.encoded_len();
+        self.first_bytes += memory_of(&event);
         let dropped = match self.first.insert(key, event) {
             None if is_full => self.first.pop_last().map(|(_, last)| last),
             duplicate => duplicate,
         };
-        self.first_bytes -= dropped.map_or(0, |event| event.encoded_len());
+        self.first_bytes -= dropped.map_or(0, |event| memory_of(&event));
     }
+}
+
+/// The memory of an event in a map, whose nodes are half empty.
+fn memory_of(event: &Event) -> usize {
+    let attributes = KeyValueList { values: event.attributes.clone() };
+    2 * size_of::<(EventKey, Event)>()
+        + decoded::of_string(event.name.len())
+        + decoded::of_map(&attributes.encode_to_vec())
 }

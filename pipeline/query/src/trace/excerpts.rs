@@ -11,11 +11,14 @@ use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::Excerpt;
 use vivace_traceql::{EvalError, VisibleSpans};
 
-use super::by_id::{DECODED_FACTOR, decoded};
+use super::by_id::{FILTERED_COPIES, decoded, decoded_bytes};
 use super::{Trace, TraceRequest, map_values, mask};
 use crate::answer::Reply;
 use crate::memory_budget::{MemoryBudget, MemoryPermit};
 use crate::{Caller, Engine, QueryError, compute_over};
+
+/// The columns of an outline take this many times the memory of their encoded bytes.
+const COLUMNS_FACTOR: usize = 3;
 
 /// Some spans of a trace.
 pub(super) enum Fragment {
@@ -62,8 +65,13 @@ impl Engine {
             let mut found = self.gather(&caller, request, excerpt).await?;
             let parts = std::mem::take(&mut found.value.data);
             let budget = self.dispatcher.budget.clone();
-            let largest = parts.iter().map(Bytes::len).max().unwrap_or(0);
-            budget.reserve_memory(&mut found.memory, largest.saturating_mul(DECODED_FACTOR))?;
+
+            // One fragment is decoded at a time.
+            let of_spans = decoded_bytes(&parts).await?.into_iter().max().unwrap_or(0);
+            let of_columns = parts.iter().map(Bytes::len).max().unwrap_or(0) * COLUMNS_FACTOR;
+            let copies = if caller.is_masked() { 1 + FILTERED_COPIES } else { 1 };
+            budget.reserve_memory(&mut found.memory, of_columns.max(of_spans * copies))?;
+
             let bytes = if caller.is_masked() { ANY_SIZE } else { parts.iter().map(Bytes::len).sum() };
             let work = WorkBudget::new(self.config.query_timeout);
             let _waits = work.cancel_on_drop();

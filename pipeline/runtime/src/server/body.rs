@@ -16,6 +16,7 @@ use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;
 
 use super::activity::{Activity, Rest, WaitsFor};
+use super::buffers::RequestMemory;
 use super::metrics::ConnectionMetrics;
 use crate::panics::is_grpc;
 
@@ -29,7 +30,7 @@ struct BodyStalled(Duration);
 #[error("the client has read nothing of the answer for too long")]
 struct AnswerStalled;
 
-/// The body of a request. It fails if nothing arrives for too long.
+/// The body of a request. It fails if nothing arrives for too long, or if memory is short.
 pub(super) struct RequestBody<B> {
     body: B,
     pause_max: Duration,
@@ -37,6 +38,8 @@ pub(super) struct RequestBody<B> {
     timer: Option<Pin<Box<Sleep>>>,
     listener: &'static str,
     metrics: ConnectionMetrics,
+    /// None if its route reserves the memory.
+    memory: Option<Arc<RequestMemory>>,
 }
 
 impl<B> RequestBody<B> {
@@ -45,8 +48,9 @@ impl<B> RequestBody<B> {
         pause_max: Duration,
         listener: &'static str,
         metrics: ConnectionMetrics,
+        memory: Option<Arc<RequestMemory>>,
     ) -> Self {
-        Self { body, pause_max, timer: None, listener, metrics }
+        Self { body, pause_max, timer: None, listener, metrics, memory }
     }
 }
 
@@ -61,6 +65,9 @@ impl<B: HttpBody<Data = Bytes, Error: Into<BoxError>> + Unpin> HttpBody for Requ
         let this = &mut *self;
         if let Poll::Ready(frame) = Pin::new(&mut this.body).poll_frame(cx) {
             this.timer = None;
+            if let (Some(memory), Some(Ok(frame))) = (&this.memory, &frame) {
+                memory.add_body(frame.data_ref().map_or(0, Bytes::len))?;
+            }
             return Poll::Ready(frame.map(|frame| frame.map_err(Into::into)));
         }
         let pause_max = this.pause_max;
@@ -108,11 +115,16 @@ pub(super) struct AnswerBody {
     /// The end of an answer that was given up has been sent.
     is_cut_off: bool,
     running: Running,
+    _memory: Option<Arc<RequestMemory>>,
 }
 
 impl AnswerBody {
     /// The response with this body.
-    pub(super) fn of(response: Response<Body>, running: Running) -> Response<Self> {
+    pub(super) fn of(
+        response: Response<Body>,
+        running: Running,
+        memory: Option<Arc<RequestMemory>>,
+    ) -> Response<Self> {
         let is_grpc = is_grpc(response.headers());
         response.map(|body| Self {
             rest: Arc::new(Mutex::new(Some(body))),
@@ -120,6 +132,7 @@ impl AnswerBody {
             is_grpc,
             is_cut_off: false,
             running,
+            _memory: memory,
         })
     }
 

@@ -12,7 +12,8 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::ConnectInfo;
-use axum::http::{Request, Response, Version};
+use axum::http::{Request, Response, StatusCode, Version};
+use axum::response::IntoResponse;
 use hyper::service::Service;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -26,10 +27,12 @@ use tracing::debug;
 use super::activity::{Activity, WaitsFor};
 use super::admission::admit_all;
 use super::body::{AnswerBody, RequestBody, Running};
+use super::buffers::{BufferMemory, RequestMemory, Reservation, Uncounted};
 use super::guard::ClientCertificate;
 use super::handshake::{Stream, certificate_problem, shake_hands};
 use super::metrics::{ConnectionMetrics, Refusal};
 use super::options::{ServerOptions, Timeouts};
+use crate::admin::is_health_probe;
 use crate::panics::catch_panics;
 use crate::{RefusalLog, Tls};
 
@@ -46,6 +49,8 @@ pub(super) struct Settings {
     age_max: Option<Duration>,
     grace: Duration,
     tls: Tls,
+    memory: Arc<dyn BufferMemory>,
+    routes_reserve_bodies: bool,
     metrics: ConnectionMetrics,
     /// Clients whose handshake failed for a certificate.
     refused_clients: RefusalLog,
@@ -78,9 +83,22 @@ impl Settings {
             None => router,
         };
         let router = TowerToHyperService::new(router);
-        let ServerOptions { timeouts, age_max, grace, .. } = *options;
+        let ServerOptions { timeouts, age_max, grace, routes_reserve_bodies, .. } = *options;
         let (tls, refused_clients) = (options.tls.clone(), RefusalLog::new("TLS handshakes failed"));
-        Self { name, router, builder, timeouts, age_max, grace, tls, metrics, refused_clients }
+        let memory = Arc::clone(&options.memory);
+        Self {
+            name,
+            router,
+            builder,
+            timeouts,
+            age_max,
+            grace,
+            tls,
+            memory,
+            routes_reserve_bodies,
+            metrics,
+            refused_clients,
+        }
     }
 }
 
@@ -99,7 +117,7 @@ pub(super) struct Connection {
 
 impl Connection {
     /// Serves until the client or the server ends it.
-    pub(super) async fn serve(self, stream: TcpStream) {
+    pub(super) async fn serve(self, stream: TcpStream, _memory: Option<Reservation>) {
         let _open = self.settings.metrics.opened(self.settings.name);
         if let Err(error) = stream.set_nodelay(true) {
             debug!(server = self.settings.name, %error, "connection without nodelay");
@@ -237,12 +255,27 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
 
     fn call(&self, request: Request<hyper::body::Incoming>) -> Self::Future {
-        let Settings { name, timeouts, metrics, router, tls, .. } = &*self.settings;
+        let Settings { name, timeouts, metrics, router, tls, memory, routes_reserve_bodies, .. } =
+            &*self.settings;
         let running = Running::new(Arc::clone(&self.activity), request.version() >= Version::HTTP_2);
-        let mut request = request.map(|body| match body.is_end_stream() {
+        let (head, body) = request.into_parts();
+
+        let memory = if is_health_probe(&head) { Arc::new(Uncounted) } else { Arc::clone(memory) };
+        let memory = match RequestMemory::new(&memory) {
+            Ok(memory) => memory,
+            Err(short) => {
+                // Clients of gRPC take this status for `UNAVAILABLE`, and retry.
+                let refusal = (StatusCode::SERVICE_UNAVAILABLE, format!("{short}\n")).into_response();
+                return Box::pin(async move { Ok(AnswerBody::of(refusal, running, None)) });
+            }
+        };
+
+        let of_body = (!routes_reserve_bodies).then(|| Arc::clone(&memory));
+        let body = match body.is_end_stream() {
             true => Body::empty(),
-            false => Body::new(RequestBody::new(body, timeouts.body, name, metrics.clone())),
-        });
+            false => Body::new(RequestBody::new(body, timeouts.body, name, metrics.clone(), of_body)),
+        };
+        let mut request = Request::from_parts(head, body);
         if let Some(client) = &self.client {
             request.extensions_mut().insert(client.clone());
         } else if tls.requires_certificate()
@@ -252,7 +285,7 @@ impl Service<Request<hyper::body::Incoming>> for Requests {
             request.extensions_mut().insert(ConnectInfo(peer));
         }
         let answer = router.call(request);
-        Box::pin(async move { Ok(AnswerBody::of(answer.await?, running)) })
+        Box::pin(async move { Ok(AnswerBody::of(answer.await?, running, Some(memory))) })
     }
 }
 

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::activity::Activity;
+use super::buffers::Reservation;
 use super::connection::{Connection, Settings};
 
 /// The connections, without those that are closing.
@@ -23,6 +24,15 @@ pub(super) struct Connections {
     reserved: usize,
     accepted: u64,
     became_idle: Arc<Notify>,
+}
+
+/// Why a connection is served.
+#[derive(Debug)]
+pub(super) enum Room {
+    /// The listener has room, and this memory for its buffers.
+    Usual(Reservation),
+    /// It is one of the few for health checks.
+    Reserved,
 }
 
 /// An open connection.
@@ -68,9 +78,15 @@ impl Connections {
         settings: &Arc<Settings>,
         stream: TcpStream,
         network: IpAddr,
-        reserved: bool,
+        room: Room,
         stop: &CancellationToken,
     ) {
+        let memory = match room {
+            Room::Usual(memory) => Some(memory),
+            Room::Reserved => None,
+        };
+        let reserved = memory.is_none();
+
         let (activity, evict) =
             (Arc::new(Activity::new(Arc::clone(&self.became_idle))), CancellationToken::new());
         let connection = Connection {
@@ -81,7 +97,7 @@ impl Connections {
             number: self.accepted,
         };
         self.accepted += 1;
-        let task = self.tasks.spawn(connection.serve(stream));
+        let task = self.tasks.spawn(connection.serve(stream, memory));
         *self.networks.entry(network).or_default() += 1;
         self.reserved += usize::from(reserved);
         self.entries.insert(task.id(), Entry { activity, network, reserved, evict });

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::{debug, warn};
 
+use super::buffers::{BufferMemory, Uncounted};
 use super::cors::WebPages;
 use super::guard::Guard;
 use super::hosts::AllowedHosts;
@@ -86,6 +87,10 @@ pub struct ServerOptions {
     pub http2_window: u32,
     /// Largest HTTP/2 frame that clients may send; none: 16 KiB.
     pub http2_frame_max: Option<u32>,
+    /// Where the buffers of connections and requests are reserved. Without memory, the listener counts as full.
+    pub memory: Arc<dyn BufferMemory>,
+    /// Whether all routes reserve memory for the bodies that they read.
+    pub routes_reserve_bodies: bool,
     /// How connections are encrypted.
     pub tls: Tls,
     /// The hosts that requests may name; none: any.
@@ -118,6 +123,8 @@ impl Default for ServerOptions {
             http1_buffer_max: HTTP1_BUFFER_MAX,
             http2_window: HTTP2_WINDOW,
             http2_frame_max: None,
+            memory: Arc::new(Uncounted),
+            routes_reserve_bodies: false,
             tls: Tls::default(),
             hosts: None,
             guard: None,

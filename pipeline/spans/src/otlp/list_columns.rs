@@ -9,8 +9,10 @@ use arrow::array::{
     TimestampNanosecondArray, UInt32Array,
 };
 use arrow::datatypes::UInt32Type;
+use hashbrown::HashSet;
 use prost::Message;
 use vivace_model::schema::{self, value_type};
+use vivace_otlp::decoded;
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{ArrayValue, KeyValue, KeyValueList};
 use vivace_proto::otlp::trace::Span;
@@ -126,6 +128,30 @@ impl<'a> AttributeLists<'a> {
         Ok(())
     }
 
+    /// The memory that [`Self::read`] takes for a row.
+    pub(super) fn decoded_bytes(&self, row: usize) -> usize {
+        self.lists.range(row).map(|item| self.item_bytes(item)).sum()
+    }
+
+    /// The same for those large values of a row that were not seen before.
+    pub(super) fn new_large_bytes(&self, row: usize, seen: &mut HashSet<u128>) -> usize {
+        let is_new =
+            |item: &usize| present(self.large, *item).is_some_and(|large| seen.insert(large.views()[*item]));
+        self.lists.range(row).filter(is_new).map(|item| self.item_bytes(item)).sum()
+    }
+
+    fn item_bytes(&self, item: usize) -> usize {
+        let string = present(self.strings, item).map(|strings| strings.value(item).as_bytes());
+        let stored =
+            string.or_else(|| binary(self.bytes, item)).or_else(|| self.large(item)).unwrap_or_default();
+        let value = match self.types.value(item) {
+            value_type::ARRAY => decoded::of_array(stored),
+            value_type::KVLIST | value_type::FOLDED => decoded::of_map(stored),
+            _ => decoded::of_string(stored.len()),
+        };
+        size_of::<KeyValue>() + decoded::of_string(self.keys.value(item).len()) + value
+    }
+
     /// An attribute of a row, if it is a number or a string that is not large.
     pub(crate) fn text(&self, row: usize, key: &str) -> Option<Cow<'a, str>> {
         let item = self.lists.range(row).find(|item| self.keys.value(*item) == key)?;
@@ -221,6 +247,27 @@ impl<'a> EventAttributes<'a> {
     pub(crate) fn last_text(&self, row: usize, key: &str) -> Option<Cow<'a, str>> {
         self.events.range(row).rev().find_map(|event| self.attributes.text(event, key))
     }
+}
+
+/// Adds the memory of each row's events or links, whose messages have `item_bytes` without strings and attributes.
+pub(super) fn add_item_bytes(
+    batch: &RecordBatch,
+    column: &str,
+    item_bytes: usize,
+    rows: &mut [usize],
+) -> Result<(), ColumnError> {
+    let Some(lists) = ListColumn::of(batch, column)? else { return Ok(()) };
+    let strings = lists.text("name")?.or(lists.text(schema::TRACE_STATE)?);
+    let attributes = lists.attributes()?;
+
+    for (row, bytes) in rows.iter_mut().enumerate() {
+        for item in lists.range(row) {
+            let string = present(strings, item).map_or(0, |strings| strings.value(item).len());
+            let attributes = attributes.as_ref().map_or(0, |attributes| attributes.decoded_bytes(item));
+            *bytes += item_bytes + decoded::of_string(string) + attributes;
+        }
+    }
+    Ok(())
 }
 
 /// Adds events to the spans of their rows.

@@ -16,7 +16,7 @@ pub(super) fn may_be_in(json: &[u8]) -> bool {
 
 /// About the memory that parsing and translating take.
 pub(super) fn memory(json: &[u8]) -> usize {
-    4 * json.len() + OBJECT_BYTES * memchr::memchr2_iter(b'{', b',', json).count()
+    4 * json.len() + OBJECT_BYTES * memchr::memchr3_iter(b'{', b'[', b',', json).count()
 }
 
 /// Calls `visit` with a request for each span, until it returns false. Returns the number of frames with spans, which

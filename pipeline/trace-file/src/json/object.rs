@@ -11,6 +11,9 @@ use super::text::line_ends;
 use crate::output::{Output, Place};
 
 const UNKNOWN: &str = "this JSON is in no known format of traces";
+/// The keys that tell Jaeger's and Zipkin's formats apart. An object may have millions of others.
+const TELLING_KEYS: [&str; 8] =
+    ["spans", "traceID", "processes", "traceId", "id", "localEndpoint", "tags", "binaryAnnotations"];
 
 /// What a key says about its object.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -121,7 +124,7 @@ fn convert(json: &[u8], foreign: Option<Foreign>, output: &Output<'_>) -> Result
 }
 
 fn format_of(object: &[u8]) -> Result<Format, JsonError> {
-    let (mut json, mut names, mut is_empty) = (Reader::new(object), Vec::new(), true);
+    let (mut json, mut names, mut is_empty) = (Reader::new(object), Vec::<&str>::new(), true);
     json.expect(b'{')?;
     while json.next_member(b'}')? {
         let name = json.name()?;
@@ -133,10 +136,10 @@ fn format_of(object: &[u8]) -> Result<Format, JsonError> {
                     key == Key::Origin || OTHER_SIGNALS.iter().any(|signal| *signal.as_bytes() == *name)
             }
         }
-        names.push(name);
+        names.extend(TELLING_KEYS.into_iter().find(|key| *key.as_bytes() == *name && !names.contains(key)));
         json.skip()?;
     }
-    let has = |name: &str| names.iter().any(|other| **other == *name.as_bytes());
+    let has = |name: &str| names.contains(&name);
     let mentions = |text: &str| memmem::find(object, text.as_bytes()).is_some();
     Ok(if is_empty {
         Format::NoSpans

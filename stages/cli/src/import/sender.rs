@@ -8,7 +8,7 @@ use bytes::Bytes;
 use reqwest::{StatusCode, Url};
 use serde_json::Value;
 use vivace_api::{Request, Response};
-use vivace_model::counted;
+use vivace_model::{UnixNanos, counted};
 use vivace_otlp::ExpiredSpans;
 use vivace_proto::otlp::collector::trace::ExportTraceServiceResponse;
 use vivace_trace_file::Batch;
@@ -29,6 +29,10 @@ pub(super) struct Target {
     request: Request,
     /// Zero is for ever. Collectors and earlier releases do not tell.
     pub(super) retention: Option<Duration>,
+    /// With a disk limit: the bytes that blocks may grow by.
+    pub(super) disk_room: Option<u64>,
+    /// At that limit: spans that end before this time are the first to go.
+    pub(super) disk_horizon: Option<UnixNanos>,
 }
 
 /// `google.rpc.Status`, the body of a refusal.
@@ -69,9 +73,15 @@ impl Target {
             .map(readable)
             .and_then(Response::error_for_status)
             .map_err(|error| api.explain(error))?;
-        let seconds =
-            response.header(ExpiredSpans::RETENTION_HEADER).and_then(|seconds| seconds.parse().ok());
-        Ok(Self { api, request, retention: seconds.map(Duration::from_secs) })
+
+        let number = |header| response.header(header).and_then(|number| number.parse().ok());
+        Ok(Self {
+            api,
+            request,
+            retention: number(ExpiredSpans::RETENTION_HEADER).map(Duration::from_secs),
+            disk_room: number("x-vivace-disk-room"),
+            disk_horizon: number("x-vivace-disk-horizon").map(UnixNanos::from_secs),
+        })
     }
 }
 

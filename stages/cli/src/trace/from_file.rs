@@ -9,18 +9,26 @@ use vivace_api::Number;
 use vivace_api::messages::{Stats, Trace};
 use vivace_input::PastedTrace;
 use vivace_model::{Clock, SystemClock, counted};
-use vivace_trace_file::{Contents, TraceSummary, write_lines};
+use vivace_trace_file::{Contents, EncodedTrace, TraceSummary, write_lines};
 
 use super::tree::{Tree, View};
 use crate::output::Output;
 use crate::progress::Progress;
 use crate::query::table::Table;
 use crate::terminal::{Terminal, printable};
-use crate::{file, response};
+use crate::{file, memory, response};
 
 /// Traces that are listed in a terminal, and with `--all` or in a pipe.
 const LISTED_DEFAULT: usize = 20;
 const LISTED_MAX: usize = 10_000;
+/// A trace is in a buffer that doubles, and then its strings are in its messages.
+const ENCODED_COPIES: usize = 3;
+/// Memory of a span in the tree, with its line.
+const DRAWN_SPAN_BYTES: usize = 512;
+/// Memory of an object of JSON that is parsed to be indented.
+const JSON_OBJECT_BYTES: usize = 768;
+/// Indented JSON takes this many times the memory of the protobuf, with the lines that it is made of.
+const JSON_FACTOR: usize = 12;
 
 /// Whether the argument names a file. A missing one counts if it looks like a file, and has no trace id in its name.
 pub(super) fn is_meant(input: &str) -> bool {
@@ -39,8 +47,10 @@ pub(super) fn show(path: &Path, id: Option<&PastedTrace>, view: View, json: bool
         if id.is_none_or(|id| id.matches(span.trace_id)) {
             contents.add(span);
         }
-        ControlFlow::Continue(())
+        let fits = contents.only.bytes() * ENCODED_COPIES <= memory::budget();
+        if fits { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
+    memory::check(&format!("the trace in {name}"), contents.only.bytes() * ENCODED_COPIES)?;
     ensure!(report.spans > 0, "{}", printable(&report.no_spans(&name)));
     report.problems().iter().for_each(|problem| progress.warn(&format!("{name}: {problem}")));
     drop(progress);
@@ -51,16 +61,9 @@ pub(super) fn show(path: &Path, id: Option<&PastedTrace>, view: View, json: bool
 }
 
 fn render(mut contents: Contents, name: &str, view: View, json: bool) -> Result<String> {
-    match contents.take_only()? {
-        Some((_, trace)) if json => {
-            let mut lines = Vec::new();
-            write_lines(&mut lines, &trace)?;
-            serde_json::Deserializer::from_slice(&lines)
-                .into_iter()
-                .map(|line| Ok(response::json(&line?)))
-                .collect()
-        }
-        Some((id, trace)) => Tree::new(&trace.resource_spans).draw(id, view),
+    match contents.take_only() {
+        Some(trace) if json => to_json(trace, name),
+        Some(trace) => draw(trace, name, view),
         None if contents.traces().is_empty() => {
             bail!("{name} has no such trace: leave out --id to list its traces")
         }
@@ -69,6 +72,32 @@ fn render(mut contents: Contents, name: &str, view: View, json: bool) -> Result<
         }
         None => Ok(list(&contents, view)),
     }
+}
+
+fn draw(trace: EncodedTrace, name: &str, view: View) -> Result<String> {
+    // With all attributes, the text is about as large as the messages.
+    let copies = if view.attributes { 2 } else { 1 };
+    let bytes = trace.protobuf.len() + trace.decoded_bytes() * copies + trace.spans * DRAWN_SPAN_BYTES;
+    memory::check(&format!("the trace in {name}"), bytes)?;
+
+    let id = trace.id;
+    Tree::new(&trace.decode()?.resource_spans).draw(id, view)
+}
+
+fn to_json(trace: EncodedTrace, name: &str) -> Result<String> {
+    let what = format!("the trace in {name}");
+    // Dividing it into lines decodes it again.
+    let bytes = 2 * trace.decoded_bytes() + trace.protobuf.len() * JSON_FACTOR;
+    memory::check(&what, bytes)?;
+
+    let mut lines = Vec::new();
+    write_lines(&mut lines, &trace.decode()?)?;
+
+    let objects = |line: &[u8]| line.iter().filter(|byte| **byte == b'{').count();
+    let objects_max = lines.split(|byte| *byte == b'\n').map(objects).max().unwrap_or(0);
+    memory::check(&what, lines.len() + objects_max * JSON_OBJECT_BYTES)?;
+
+    serde_json::Deserializer::from_slice(&lines).into_iter().map(|line| Ok(response::json(&line?))).collect()
 }
 
 fn list(contents: &Contents, view: View) -> String {

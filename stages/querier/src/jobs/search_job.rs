@@ -13,11 +13,13 @@ use vivace_traceql::ScanPlan;
 use super::lookup_job;
 use super::search_answer::SearchAnswer;
 use crate::compute::compute_over;
+use crate::id_budget::{Attempt, IdBudget, IdMemory};
 use crate::job_memory::JobMemory;
 use crate::read_budget::ReadBudget;
 use crate::recent::RecentSources;
 use crate::recent_rows::{self, RowsRequest};
 use crate::search::{OutOfRangeBlocks, RareTraces, Search, Subset};
+use crate::throttle::Throttle;
 use crate::{Config, JobError};
 
 /// Opening a block takes little memory, so a search of a bucket opens this many times more at once than a lookup reads.
@@ -29,6 +31,7 @@ pub(crate) struct SearchJobRunner {
     blocks: Arc<BlockReader>,
     config: Config,
     reads: ReadBudget,
+    ids: IdBudget,
     /// Half of the jobs may read recent data. Each reserves megabytes for messages, and rows need memory, too.
     recent_jobs: FairSemaphore,
     memory: Arc<Governor>,
@@ -45,19 +48,47 @@ impl SearchJobRunner {
         let config =
             Config { blocks_concurrent_max: config.blocks_concurrent_max.saturating_mul(widening), ..config };
         let recent_jobs = FairSemaphore::new(config.jobs_max.div_ceil(2), usize::MAX);
-        Self { blocks, recent_jobs, reads: ReadBudget::new(&config, &memory, is_remote), config, memory }
+        let reads = ReadBudget::new(&config, &memory, is_remote);
+        Self { blocks, recent_jobs, reads, ids: IdBudget::new(&memory), config, memory }
     }
 
+    pub(crate) const fn throttle(&self) -> &Throttle {
+        self.reads.throttle()
+    }
+
+    /// Runs a job, and again with the next attempt if its trace ids do not fit.
     pub(crate) async fn run(
         &self,
         recent: &RecentSources,
-        mut job: SearchJob,
+        job: &SearchJob,
         budget: &WorkBudget,
     ) -> Result<SearchAnswer, JobError> {
         let _permit = match job.calls.as_ref().map_or(job.recent, |calls| calls.recent) {
             Some(_) => Some(self.recent_jobs.acquire(1).await.map_err(|_| JobError::Busy)?),
             None => None,
         };
+
+        let mut attempt = Attempt::Shared;
+        loop {
+            let ids = self.ids.admit(attempt).await?;
+            let result = Box::pin(self.attempt(recent, job.clone(), budget, ids)).await;
+            match (result, attempt.next()) {
+                (Err(JobError::TooManyIds), Some(next)) => attempt = next,
+                (result, _) => return result,
+            }
+        }
+    }
+
+    async fn attempt(
+        &self,
+        recent: &RecentSources,
+        mut job: SearchJob,
+        budget: &WorkBudget,
+        ids: Arc<IdMemory>,
+    ) -> Result<SearchAnswer, JobError> {
+        let blocks_concurrent_max = self.config.blocks_concurrent_max.div_ceil(self.throttle().narrowing());
+        let config = &Config { blocks_concurrent_max, ..self.config.clone() };
+
         let of_subset = job.subset.as_mut().and_then(|subset| subset.search.take());
         let (request, tenants) = request(of_subset.or(job.search), job.joint)?;
         let (within, bytes) = (budget.clone(), ScanPlan::planning_bytes(&request));
@@ -67,7 +98,7 @@ impl SearchJobRunner {
         let near = (!any_time).then_some(UnixNanos(job.read_start)..UnixNanos(job.read_end));
         let search = Search {
             blocks: &self.blocks,
-            config: &self.config,
+            config,
             reads: &self.reads,
             plan: Arc::new(plan),
             near,
@@ -77,17 +108,13 @@ impl SearchJobRunner {
             may_split: job.may_split && job.rare.is_none(),
             rare: job
                 .rare
-                .map(|rare| RareTraces::new(rare, &mut job.blocks, &self.blocks, &self.memory, &self.config)),
+                .map(|rare| RareTraces::new(rare, &mut job.blocks, &self.blocks, &self.memory, config)),
             subjobs: Default::default(),
             out_of_range: job.out_of_range.map(|out_of_range| {
-                OutOfRangeBlocks::new(
-                    out_of_range,
-                    &self.blocks,
-                    &self.memory,
-                    self.config.blocks_concurrent_max,
-                )
+                OutOfRangeBlocks::new(out_of_range, &self.blocks, &self.memory, blocks_concurrent_max)
             }),
             memory: JobMemory::new(&self.memory),
+            ids,
         };
         if let Some(section) = &job.rollups {
             let (counted, metrics) = Box::pin(search.rollups(section)).await?;

@@ -45,12 +45,24 @@ impl TraceAnswer {
         self.encoder.excerpt()
     }
 
+    /// Whether it takes no more parts.
+    pub(crate) const fn has_ended(&self) -> bool {
+        self.metrics.truncated || self.short.is_some()
+    }
+
     /// Encodes rows of the trace, and adds them as [`Self::push`] does. CPU-bound.
     pub(crate) fn push_rows(&mut self, batch: &RecordBatch) -> Result<bool, BlockError> {
         for slice in self.excerpt().slices(batch)? {
-            self.metrics.spans += slice.num_rows() as u64;
+            let mut decoded = self.memory.split(0);
+            if let Err(short) = decoded.grow(slice.decoded_bytes) {
+                self.short = Some(short);
+                return Ok(false);
+            }
+
+            self.metrics.spans += slice.rows.num_rows() as u64;
             // Parts are no larger than the answer, so that it is truncated close to its limit.
-            let parts = self.encoder.encode(slice, PART_BYTES_MAX.min(self.bytes_left))?;
+            let parts = self.encoder.encode(slice.rows, PART_BYTES_MAX.min(self.bytes_left))?;
+            drop(decoded);
             if !parts.into_iter().all(|part| self.push(part)) {
                 return Ok(false);
             }
@@ -64,7 +76,7 @@ impl TraceAnswer {
         if part.len() > self.bytes_left {
             self.metrics.truncated = true;
         }
-        if self.metrics.truncated || self.short.is_some() {
+        if self.has_ended() {
             return false;
         }
         if let Err(short) = self.memory.grow(part.len()) {

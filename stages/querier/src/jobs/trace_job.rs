@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockReader, TraceRows};
-use vivace_memory::Governor;
+use vivace_memory::{Governor, Permit};
 use vivace_model::{TenantId, TraceId, WorkBudget};
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{BlockRef, BlocksSource, JobCosts, TraceJob};
@@ -23,6 +23,8 @@ use crate::{Config, JobError, costs};
 const ROW_BYTES: usize = 256;
 /// Memory reserved for a lookup in a block before the size of the trace is known: a page of each column.
 const TRACE_BYTES: usize = 2 << 20;
+/// Row groups of a block that a lookup reads before it encodes them. Only a huge trace is in more.
+const ROW_GROUPS_AT_ONCE: usize = 2;
 
 /// Runs the trace jobs of a querier.
 #[derive(Debug)]
@@ -92,30 +94,80 @@ impl TraceJobRunner {
         answer.metrics.blocks_inspected += skipped as u64;
         answer.metrics.blocks_skipped += skipped as u64;
         let excerpt = answer.excerpt();
-        let read = |block: BlockRef| async move {
-            let mut reserved = reserve_read(&self.memory, TRACE_BYTES).await?;
-            let (path, row_groups) = (path_of(&block)?, indexed.get(&block.path).cloned());
-            let rows = async {
-                let rows = self.blocks.excerpt(&path, block.bytes, trace_id, excerpt, row_groups).await;
-                rows.map_err(|error| JobError::of_block(&block.path, error))
-            };
-            let rows = catch_panics(|| block.path.clone(), Box::pin(rows)).await?;
-            let mut footprint = Footprint::default();
-            reserved.force_resize(rows.batches.iter().map(|batch| footprint.add(batch)).sum());
-            Ok::<_, JobError>((block.path, rows, reserved))
+        let read = |block: BlockRef| {
+            let row_groups = indexed.get(&block.path).cloned();
+            self.read(block, trace_id, excerpt, row_groups, TRACE_BYTES)
         };
+
+        let mut unfinished = Vec::new();
         let mut all = stream::iter(blocks).map(read).buffer_unordered(self.config.blocks_concurrent_max);
-        while let Some((path, rows, _reserved)) = all.try_next().await? {
+        while let Some(mut read) = all.try_next().await? {
             answer.metrics.blocks_inspected += 1;
-            answer.metrics.blocks_skipped += u64::from(rows.skipped);
-            answer.metrics.bytes_read += rows.stats.bytes;
-            JobCosts::add(&mut answer.metrics.costs, costs::of_block(rows.stats));
-            answer = catch_panics(|| path.clone(), encode(budget, path.clone(), rows, answer)).await?;
-            if answer.metrics.truncated || answer.short.is_some() {
-                break;
+            answer.metrics.blocks_skipped += u64::from(read.rows.skipped);
+            unfinished.push((read.block.clone(), std::mem::take(&mut read.rows.unread), read.memory.bytes()));
+            answer = read.add_to(answer, budget).await?;
+            if answer.has_ended() {
+                return Ok(answer);
+            }
+        }
+
+        // Further row groups of a trace are about as large as its first ones.
+        for (block, unread, bytes) in unfinished {
+            for row_groups in unread.chunks(ROW_GROUPS_AT_ONCE) {
+                let read =
+                    self.read(block.clone(), trace_id, excerpt, Some(row_groups.to_vec()), bytes).await?;
+                answer = read.add_to(answer, budget).await?;
+                if answer.has_ended() {
+                    return Ok(answer);
+                }
             }
         }
         Ok(answer)
+    }
+
+    /// Reads the rows of a trace in the first of a block's row groups that may have it. They take about `bytes`.
+    async fn read(
+        &self,
+        block: BlockRef,
+        trace_id: &TraceId,
+        excerpt: Excerpt,
+        row_groups: Option<Vec<usize>>,
+        bytes: usize,
+    ) -> Result<BlockRows, JobError> {
+        let mut memory = reserve_read(&self.memory, bytes).await?;
+        let path = path_of(&block)?;
+        let rows = async {
+            let rows = self.blocks.first_of_excerpt(
+                &path,
+                block.bytes,
+                trace_id,
+                excerpt,
+                row_groups,
+                ROW_GROUPS_AT_ONCE,
+            );
+            rows.await.map_err(|error| JobError::of_block(&block.path, error))
+        };
+        let rows = catch_panics(|| block.path.clone(), Box::pin(rows)).await?;
+
+        let mut footprint = Footprint::default();
+        memory.force_resize(rows.batches.iter().map(|batch| footprint.add(batch)).sum());
+        Ok(BlockRows { block, rows, memory })
+    }
+}
+
+/// Rows of a trace that were read from a block.
+struct BlockRows {
+    block: BlockRef,
+    rows: TraceRows,
+    memory: Permit,
+}
+
+impl BlockRows {
+    async fn add_to(self, mut answer: TraceAnswer, budget: &WorkBudget) -> Result<TraceAnswer, JobError> {
+        let Self { block, rows, memory: _memory } = self;
+        answer.metrics.bytes_read += rows.stats.bytes;
+        JobCosts::add(&mut answer.metrics.costs, costs::of_block(rows.stats));
+        catch_panics(|| block.path.clone(), encode(budget, block.path.clone(), rows, answer)).await
     }
 }
 

@@ -84,6 +84,8 @@ pub(super) struct CandidateFinder<'a> {
     is_selective: Option<bool>,
     /// Whether a unit was ruled out without reading its ids.
     has_skipped: bool,
+    /// The number of fragments that were not ruled out. Each may become a candidate.
+    fragments: usize,
     /// The candidates so far, ascending.
     chosen: Vec<u128>,
     /// Traces that reach far. They are handled last, because probing all blocks is expensive.
@@ -162,6 +164,11 @@ impl Candidates {
         let units = self.units.iter().filter(|indexed| indexed.members(&ids).next().is_some());
         Self { units: units.cloned().collect(), ids }
     }
+
+    /// The number of its row groups.
+    pub(super) fn row_groups(&self) -> u64 {
+        self.units.iter().filter(|indexed| !indexed.unit.is_recent()).count() as u64
+    }
 }
 
 impl<'a> CandidateFinder<'a> {
@@ -183,6 +190,7 @@ impl<'a> CandidateFinder<'a> {
             only,
             is_selective: None,
             has_skipped: false,
+            fragments: 0,
             chosen: Vec::new(),
             reaching: Vec::new(),
         }
@@ -236,7 +244,12 @@ impl<'a> CandidateFinder<'a> {
             }
             ClassifiedUnit { indexed, classes }
         };
-        compute(plan.budget(), move || Ok(units.map(classify).collect())).await
+        let units: Vec<ClassifiedUnit> =
+            compute(plan.budget(), move || Ok(units.map(classify).collect())).await?;
+
+        self.fragments += units.iter().map(|unit| unit.fragments().count()).sum::<usize>();
+        self.evaluation.ids.reserve_candidates(self.fragments)?;
+        Ok(units)
     }
 
     /// The units that have to be read, each with whether a row may meet the filter condition.

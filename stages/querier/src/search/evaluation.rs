@@ -25,6 +25,7 @@ use vivace_traceql::{Batch, Collector, EvalError, NeededRows, PlanKind, ScanPlan
 use super::filter_batch::{FilterBatch, runs_of_traces};
 use super::scan_unit::{PinnedUnit, ScanUnit};
 use crate::compute::{bytes_of, compute_over};
+use crate::id_budget::IdMemory;
 use crate::job_memory::{JobMemory, ScanPermit};
 use crate::read_budget::ReadBudget;
 use crate::{Config, JobError};
@@ -68,6 +69,7 @@ pub(super) struct Evaluation {
     /// The columns that are read for the selected spans of a row group; none if the filter columns include all.
     output_columns: Option<Projection>,
     memory: Arc<JobMemory>,
+    pub(super) ids: Arc<IdMemory>,
 }
 
 #[derive(Debug, Default)]
@@ -115,6 +117,7 @@ impl Evaluation {
         reads: &ReadBudget,
         config: &Config,
         memory: &Arc<JobMemory>,
+        ids: &Arc<IdMemory>,
     ) -> Arc<Self> {
         Arc::new(Self {
             plan: Arc::clone(plan),
@@ -124,6 +127,7 @@ impl Evaluation {
             rows_max: config.search_rows_max,
             output_columns: plan.output_columns_to_read(),
             memory: Arc::clone(memory),
+            ids: Arc::clone(ids),
         })
     }
 

@@ -4,7 +4,7 @@
 //! assembled (vivace-spans).
 //! Guarantee: a full trace has its spans in all units of the candidates, each once, whatever their times are.
 //! Memory:
-//! - the ids and times of all traces
+//! - the ids and times of the traces in the units of the candidates (`id_budget`)
 //! - the rows of a few units at a time
 //! - the fragments of as many traces as `rows_max` allows
 

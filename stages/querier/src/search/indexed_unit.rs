@@ -13,11 +13,14 @@ use vivace_model::scan::{Condition, TimeRange, TraceRuns};
 use super::evaluation::Evaluation;
 use super::scan_unit::ScanUnit;
 use crate::JobError;
+use crate::id_budget::IdLease;
 use crate::job_memory::ScanPermit;
 
 /// About the memory for each row while the ids of a unit or its dictionaries are read, and while its times are.
-const ID_BYTES: usize = 8;
+const ID_BYTES: usize = 16;
 const TIME_BYTES: usize = 32;
+/// Memory of each trace of an indexed unit: its id, its first row, its extent, and whether it matches.
+pub(super) const TRACE_BYTES: usize = 36;
 
 /// A unit and its traces.
 #[derive(Clone)]
@@ -25,6 +28,7 @@ pub(super) struct IndexedUnit {
     pub(super) unit: ScanUnit,
     pub(super) runs: Arc<TraceRuns>,
     times: Times,
+    _memory: Arc<IdLease>,
 }
 
 /// What is known of when the traces of a unit ran.
@@ -63,7 +67,19 @@ pub(super) fn concurrently<'a, I: Send + 'a, T: Send + 'a, F>(
 where
     F: Future<Output = Result<T, JobError>> + Send + 'a,
 {
-    Box::pin(stream::iter(items).map(read).buffered(evaluation.concurrent).try_collect())
+    at_once(evaluation.concurrent, items, read)
+}
+
+/// As [`concurrently`], for at most `count` items at the same time.
+pub(super) fn at_once<'a, I: Send + 'a, T: Send + 'a, F>(
+    count: usize,
+    items: Vec<I>,
+    read: impl FnMut(I) -> F + Send + 'a,
+) -> BoxFuture<'a, Result<Vec<T>, JobError>>
+where
+    F: Future<Output = Result<T, JobError>> + Send + 'a,
+{
+    Box::pin(stream::iter(items).map(read).buffered(count).try_collect())
 }
 
 /// Reads the ids of units.
@@ -110,9 +126,13 @@ pub(super) fn latest_start(extent: Extent) -> UnixNanos {
 }
 
 impl IndexedUnit {
-    async fn new(evaluation: &Evaluation, unit: ScanUnit) -> Result<Self, JobError> {
+    pub(super) async fn new(evaluation: &Evaluation, unit: ScanUnit) -> Result<Self, JobError> {
         let _permit = permit(evaluation, &unit, ID_BYTES).await?;
-        Ok(Self { runs: unit.runs().await?, unit, times: Times::Unknown })
+        let runs = unit.runs().await?;
+
+        // The cache counts the ids, too, but may evict them while the job has them.
+        let memory = evaluation.ids.lease(runs.memory_bytes().max(runs.len() * TRACE_BYTES))?;
+        Ok(Self { runs, unit, times: Times::Unknown, _memory: Arc::new(memory) })
     }
 
     /// Reads its times, unless they were read.
@@ -171,25 +191,27 @@ impl IndexedUnit {
 
     /// Those of the traces that the unit has. `ids` ascend.
     pub(super) fn members<'a>(&'a self, ids: &'a [u128]) -> impl Iterator<Item = Member> + 'a {
-        let own = self.runs.ids();
-        let (mut place, mut trace) = (0, 0);
-        std::iter::from_fn(move || {
-            loop {
-                let (given, id) = (*ids.get(place)?, u128::from_be_bytes(*own.get(trace)?));
-                match given.cmp(&id) {
-                    Ordering::Less => place += gallop(&ids[place..], |given| *given < id),
-                    Ordering::Greater => {
-                        trace += gallop(&own[trace..], |id| u128::from_be_bytes(*id) < given)
-                    }
-                    Ordering::Equal => {
-                        let member = Member { place, trace };
-                        (place, trace) = (place + 1, trace + 1);
-                        return Some(member);
-                    }
+        members(self.runs.ids(), ids)
+    }
+}
+
+/// Those of the traces that are among `own`. Both ascend.
+pub(super) fn members<'a>(own: &'a [[u8; 16]], ids: &'a [u128]) -> impl Iterator<Item = Member> + 'a {
+    let (mut place, mut trace) = (0, 0);
+    std::iter::from_fn(move || {
+        loop {
+            let (given, id) = (*ids.get(place)?, u128::from_be_bytes(*own.get(trace)?));
+            match given.cmp(&id) {
+                Ordering::Less => place += gallop(&ids[place..], |given| *given < id),
+                Ordering::Greater => trace += gallop(&own[trace..], |id| u128::from_be_bytes(*id) < given),
+                Ordering::Equal => {
+                    let member = Member { place, trace };
+                    (place, trace) = (place + 1, trace + 1);
+                    return Some(member);
                 }
             }
-        })
-    }
+        }
+    })
 }
 
 /// As `partition_point`, in a time that grows with the result and not with the slice.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use vivace_model::WorkBudget;
 
 use super::evaluation::Evaluation;
-use super::indexed_unit::{IndexedUnit, TimesNeeded, concurrently, index, sorted};
+use super::indexed_unit::{IndexedUnit, TimesNeeded, concurrently, index};
 use super::scan_unit::{ScanUnit, may_contain};
 use super::trace_filters::TraceIds;
 use crate::JobError;
@@ -15,7 +15,7 @@ use crate::compute::compute;
 
 /// Filters are probed for at most this many traces. For more, reading ids costs about the same, and false positives
 /// would cause many reads anyway.
-const PROBED_MAX: usize = 1024;
+pub(super) const PROBED_MAX: usize = 1024;
 
 /// Trace ids as numbers, ascending.
 pub(super) type Ids = Arc<Vec<u128>>;
@@ -53,18 +53,6 @@ impl<'a> NearUnits<'a> {
 
     pub(super) fn units(&self) -> &[ScanUnit] {
         &self.units
-    }
-
-    /// The units of the time range, and the others that may have any of their traces, with their ids.
-    pub(super) async fn index_range(mut self) -> Result<Vec<IndexedUnit>, JobError> {
-        let range = self.evaluation.plan().range();
-        let within =
-            (0..self.units.len()).filter(|number| self.units[*number].may_run_during(range)).collect();
-        let within = self.index(within).await?;
-        let lookups = self.lookups(|_| true);
-        let found = concurrently(self.evaluation, lookups, |lookup| lookup.run_for_all(&within)).await?;
-        self.read_ids(found.concat()).await?;
-        Ok(self.indexed.into_iter().flatten().collect())
     }
 
     /// These units with their ids.
@@ -177,24 +165,6 @@ impl Lookup {
         })
         .await?;
         if sought.len() > PROBED_MAX { Ok(self.numbers) } else { self.probe(sought).await }
-    }
-
-    /// The numbers of the units that may have any trace of these other units.
-    async fn run_for_all(self, others: &[IndexedUnit]) -> Result<Vec<usize>, JobError> {
-        let mut sought = Vec::new();
-        for indexed in others {
-            if indexed.unit.block_key() == self.units[0].block_key() {
-                // See `IndexedUnit::has_all_of_block`.
-                sought.extend(indexed.ids().take(1).chain(indexed.ids().next_back()));
-            } else {
-                sought.extend(indexed.ids().take(PROBED_MAX + 1));
-            }
-            if sought.len() > PROBED_MAX {
-                return Ok(self.numbers);
-            }
-        }
-        let sought = sorted(sought).into_iter().map(u128::to_be_bytes).collect();
-        self.probe(sought).await
     }
 
     async fn probe(self, sought: TraceIds) -> Result<Vec<usize>, JobError> {

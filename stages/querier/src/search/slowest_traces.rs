@@ -52,7 +52,6 @@ pub(super) async fn search(
 ) -> Result<Collector, JobError> {
     let budget = evaluation.plan().budget();
     let all = Arc::new(candidates);
-    evaluation.reserve(all.ids.len() * size_of::<Rank>())?;
     let bounded = Arc::clone(&all);
     for bounds in compute(budget, move || Ok(bounds_by_statistics(&bounded))).await? {
         let (all, last) = (Arc::clone(&all), collector.last_rank());
@@ -81,7 +80,6 @@ pub(super) async fn rank(
     units: Vec<ScanUnit>,
     limit: usize,
 ) -> Result<Vec<Subjob>, JobError> {
-    evaluation.reserve(candidates.ids.len() * size_of::<Rank>())?;
     let all = Arc::new(candidates);
     let mut ranks = Box::pin(durations(evaluation, &all)).await?;
     compute(evaluation.plan().budget(), move || {

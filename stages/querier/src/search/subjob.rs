@@ -12,6 +12,9 @@ use super::scan_unit::ScanUnit;
 use crate::JobError;
 use crate::compute::compute;
 
+/// This many traces of the row groups that only have further fragments take the memory of one candidate.
+const OTHER_TRACES_PER_CANDIDATE: usize = 4;
+
 /// The traces of a subjob.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Subset {
@@ -74,6 +77,12 @@ impl Subset {
             return Ok(Candidates::default());
         }
         let mut units = index(evaluation, units).await?;
+        let traces = units.iter().map(|indexed| match self.owns(&indexed.unit, &units[0].unit) {
+            true => indexed.runs.len(),
+            false => indexed.runs.len() / OTHER_TRACES_PER_CANDIDATE,
+        });
+        evaluation.ids.reserve_candidates(traces.sum())?;
+
         let pruned = units.iter().cloned().zip(may_match).collect();
         let matching = matching(evaluation, pruned, &mut None).await?;
         let (plan, subset) = (evaluation.plan(), self.clone());
@@ -96,12 +105,15 @@ impl Subset {
         .await
     }
 
+    /// Whether the unit is one of `row_groups`, which are in the block of the `first` unit.
+    fn owns(&self, unit: &ScanUnit, first: &ScanUnit) -> bool {
+        unit.block_key() == first.block_key()
+            && unit.place().is_some_and(|(_, group)| self.row_groups.contains(&(group as u32)))
+    }
+
     /// Its traces that have a matching fragment in any of the units, ascending.
     fn own_traces(&self, units: &[IndexedUnit], matching: Vec<Vec<bool>>) -> Vec<u128> {
-        let is_own = |unit: &ScanUnit| {
-            unit.block_key() == units[0].unit.block_key()
-                && unit.place().is_some_and(|(_, group)| self.row_groups.contains(&(group as u32)))
-        };
+        let is_own = |unit: &ScanUnit| self.owns(unit, &units[0].unit);
         let (mut ids, mut others) = (Vec::new(), Vec::new());
         for (indexed, mut matching) in units.iter().zip(matching) {
             indexed.members(&self.ids).for_each(|member| matching[member.trace] = false);

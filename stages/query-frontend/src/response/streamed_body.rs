@@ -13,7 +13,9 @@ use vivace_query::{MemoryPermit, QueryError};
 use vivace_runtime::caught_here;
 
 /// Spans that are encoded within a millisecond, so on the async thread.
-pub(crate) const SPANS_INLINE_MAX: usize = 256;
+const SPANS_INLINE_MAX: usize = 256;
+/// Unless they take more memory than this: one span may have a million events.
+const INLINE_BYTES_MAX: usize = 2 << 20;
 /// Size of a chunk of the body.
 const CHUNK_BYTES: usize = 64 << 10;
 /// Chunks that wait to be sent.
@@ -24,13 +26,18 @@ const WRITERS_MAX: usize = 128;
 
 static WRITERS: Semaphore = Semaphore::const_new(WRITERS_MAX);
 
+/// Whether an answer with this many spans and this memory is encoded at once.
+pub(crate) fn is_small(spans: usize, permit: &MemoryPermit) -> bool {
+    spans <= SPANS_INLINE_MAX && permit.bytes() <= INLINE_BYTES_MAX
+}
+
 /// Encodes a small answer at once, a large one while it is sent. Its type is JSON, unless the caller sets another.
 pub(crate) fn written(
     spans: usize,
     permit: MemoryPermit,
     write: impl FnOnce(&mut Out<'_>) -> io::Result<()> + Send + 'static,
 ) -> Result<Response, QueryError> {
-    if spans <= SPANS_INLINE_MAX {
+    if is_small(spans, &permit) {
         let mut bytes = Vec::new();
         if let Err(error) = write(&mut Out::Memory(&mut bytes)) {
             // Writing to memory does not fail.

@@ -3,7 +3,6 @@
 
 use std::borrow::Cow;
 
-use prost::Message;
 use vivace_analysis::plain::{attributes_of, status_of};
 use vivace_memory::Part;
 use vivace_model::UnixNanos;
@@ -30,8 +29,8 @@ const OFFSET: Parameter = Parameter::position("offset", "Where to go on, as the 
 const VALUE_BYTES: [usize; 3] = [3000, 800, 200];
 /// The marks around a piece, and its last escape.
 const MARKS_BYTES: usize = 16;
-/// Memory for each byte of the span: the entries of short attributes, or the JSON of a nested one.
-const MEMORY_FACTOR: usize = 8;
+/// Memory for each byte of the decoded span: the entries of short attributes, or the JSON of a nested one.
+const MEMORY_FACTOR: usize = 3;
 
 pub(super) const SPAN_DETAILS: Tool = Tool {
     name: "span_details",
@@ -60,7 +59,7 @@ async fn span_details(call: Call) -> Result<ToolOutput, QueryError> {
             format!("there is no span {id} in trace {}; trace_outline lists its spans", lookup.trace_id),
         ));
     }
-    let bytes = found.value.data.encoded_len();
+    let bytes = found.memory.bytes();
     let memory = call.api.memory.reserve(Part::Answers, bytes * MEMORY_FACTOR)?;
     compute_over(bytes, move || {
         let (found, _memory) = (found, memory);

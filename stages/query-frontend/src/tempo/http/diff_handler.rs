@@ -9,7 +9,6 @@ use axum::extract::DefaultBodyLimit;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, post};
-use prost::Message;
 use serde::Deserialize;
 use serde_json::{json, to_writer};
 use vivace_analysis::diff::{Patch, Summary, diff};
@@ -28,9 +27,8 @@ const USAGE: &str = r#"send POST with {"base": {"traceId": "…"}, "compare": {"
 const BODY_BYTES_MAX: usize = 16 << 10;
 /// Largest patch that comes with a summary.
 const ATTACHED_BYTES_MAX: usize = 64 << 10;
-/// Memory of a diff: for each span, and for each encoded byte, as any attribute may be a change.
+/// Memory of a diff for each span. It also takes as much as the decoded traces, as any attribute may be a change.
 const SPAN_BYTES: usize = 512;
-const MEMORY_FACTOR: usize = 2;
 
 #[derive(Deserialize)]
 struct Request {
@@ -84,8 +82,7 @@ async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Resu
         traces.push(found);
     }
     let body = compute(move || {
-        let bytes =
-            traces.iter().map(|it| it.value.spans * SPAN_BYTES + it.value.data.encoded_len() * MEMORY_FACTOR);
+        let bytes = traces.iter().map(|trace| trace.value.spans * SPAN_BYTES + trace.memory.bytes());
         let _memory = api.memory.reserve(Part::Answers, bytes.sum())?;
         let (summary, patch) = diff([&traces[0].value.data, &traces[1].value.data]);
         let mut encoded = Encoded::new(&api.memory, api.config.answer_bytes_max);

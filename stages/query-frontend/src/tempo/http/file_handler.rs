@@ -11,12 +11,12 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use futures::TryStreamExt;
 use vivace_input::PastedTrace;
-use vivace_memory::{Part, Permit};
+use vivace_memory::{MemoryExhausted, Part, Permit};
 use vivace_model::{ByteSize, TraceId, UnixNanos, WorkBudget};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_query::{QueryError, compute};
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
-use vivace_trace_file::{Contents, Limits, Report};
+use vivace_trace_file::{Contents, EncodedTrace, Limits, Report};
 
 use super::outline_handlers::outline_format::{Format, OutlineAnswer};
 use crate::error::ApiError;
@@ -32,9 +32,8 @@ const FILE_BYTES_MAX: ByteSize = ByteSize::mib(64);
 /// Spans in JSON are several times larger than in protobuf.
 const ANSWER_BYTES_MAX: ByteSize = ByteSize::mib(256);
 const LISTED_MAX: usize = 1000;
-/// Memory of a decoded trace and its outline: for each span, and for each encoded byte.
-const SPAN_BYTES: usize = 512;
-const MEMORY_FACTOR: usize = 5;
+/// Memory of a span in the outline.
+const OUTLINE_SPAN_BYTES: usize = 256;
 
 pub(super) fn routes() -> Vec<Route> {
     vec![("/api/trace-file", post(answer))]
@@ -54,8 +53,8 @@ async fn answer(
     let work = compute(move || {
         let (mut contents, report) = read(&file, id.as_ref(), now, &budget, &mut memory)?;
         drop(file);
-        memory.resize(contents.only.bytes() * MEMORY_FACTOR + contents.only.spans() * SPAN_BYTES)?;
-        let only = contents.take_only().map_err(|error| QueryError::Invalid(error.to_string()))?;
+
+        let only = contents.take_only().map(|trace| decode(trace, &mut memory)).transpose()?;
         match write(&mut encoded, &contents, &report, only).map_err(|_| encoded.failure()) {
             Err(QueryError::TooLarge(_)) => Err(too_large()),
             written => written.map(|()| encoded.into_body()),
@@ -101,7 +100,7 @@ fn read(
         if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
     match refusal.get() {
-        Some(short) => Err((*short).into()),
+        Some(short) => Err(refusal_of(*short)),
         None if budget.check().is_err() => Err(QueryError::Stopped),
         None if limits.is_too_large() => Err(too_large()),
         None if report.spans == 0 => Err(QueryError::Invalid(report.no_spans("the file"))),
@@ -110,6 +109,25 @@ fn read(
         }
         None => Ok((contents, report)),
     }
+}
+
+/// Decodes the trace of a file, if there is memory for its messages and its outline.
+fn decode(trace: EncodedTrace, memory: &mut Permit) -> Result<(TraceId, TracesData), QueryError> {
+    let bytes = trace.protobuf.len() + trace.decoded_bytes() + trace.spans * OUTLINE_SPAN_BYTES;
+    memory.resize(bytes).map_err(refusal_of)?;
+
+    let id = trace.id;
+    Ok((id, trace.decode().map_err(|error| QueryError::Invalid(error.to_string()))?))
+}
+
+fn refusal_of(short: MemoryExhausted) -> QueryError {
+    if !short.never {
+        return short.into();
+    }
+    QueryError::TooLarge(format!(
+        "the file needs more memory once it is decoded than the server has for it ({}): open it with `vivace trace FILE`",
+        short.setting
+    ))
 }
 
 fn too_large() -> QueryError {

@@ -13,8 +13,9 @@ use crate::error::ApiError;
 use crate::request::ApiRequest;
 use crate::request::lookup::{TRACE_NOT_FOUND, trace_request};
 use crate::request::params::Params;
+use crate::response::encoded_body::Encoded;
 use crate::response::headers::describe_trace;
-use crate::response::streamed_body::{SPANS_INLINE_MAX, written};
+use crate::response::streamed_body::{is_small, written};
 use crate::tempo::{json, simplified};
 
 /// The trace alone; 404 if there is none, 422 if it is too large.
@@ -32,7 +33,7 @@ pub(super) async fn v1(Path(id): Path<String>, request: ApiRequest) -> Result<Re
         let (format, spans, permit) = (Format::of(&headers), found.value.spans, found.memory);
         let trace = Trace { resource_spans: found.value.data.resource_spans };
         match format {
-            Format::Protobuf => protobuf(trace, spans, permit).await?,
+            Format::Protobuf => protobuf(&api, trace, spans, permit).await?,
             Format::Json => written(spans, permit, move |out| json::trace_v1(out, &trace.resource_spans))?,
         }
     };
@@ -70,7 +71,7 @@ pub(super) async fn v2_response(
         message: message.unwrap_or_else(|| if spans == 0 { TRACE_NOT_FOUND } else { "" }.to_owned()),
     };
     let response = match Format::of(headers) {
-        Format::Protobuf => protobuf(answer, spans, memory).await?,
+        Format::Protobuf => protobuf(api, answer, spans, memory).await?,
         Format::Json if accepts_simplified(headers) => {
             as_simplified(written(spans, memory, move |out| simplified::trace(out, &answer))?)
         }
@@ -91,16 +92,21 @@ fn hierarchy(params: &Params) -> Result<Hierarchy, QueryError> {
     Ok(Hierarchy { ancestors, descendants: generations("match_depth", 0)? })
 }
 
-/// `permit` is released when the answer has been encoded: from then on hyper owns the bytes.
+/// `permit` is released when the answer has been encoded. The memory of that is reserved until it was sent.
 async fn protobuf(
+    api: &Api,
     message: impl Message + 'static,
     spans: usize,
     permit: MemoryPermit,
 ) -> Result<Response, QueryError> {
+    let is_small = is_small(spans, &permit);
+    let mut encoded = Encoded::new(&api.memory, api.config.trace_bytes_max);
     let encode = move || {
         let _permit = permit;
-        Ok(message.encode_to_vec())
+        encoded.add(message.encoded_len(), || message.encode_to_vec()).map_err(|_| encoded.failure())?;
+        Ok(encoded.into_body())
     };
-    let bytes = if spans <= SPANS_INLINE_MAX { encode()? } else { compute(encode).await? };
-    Ok(([(header::CONTENT_TYPE, Format::Protobuf.content_type())], bytes).into_response())
+
+    let body = if is_small { encode()? } else { compute(encode).await? };
+    Ok(([(header::CONTENT_TYPE, Format::Protobuf.content_type())], body).into_response())
 }

@@ -1,0 +1,65 @@
+//! The age from which the server deletes imported spans at once, and what to say about it.
+
+use std::time::Duration;
+
+use vivace_model::{UnixNanos, counted};
+
+use super::sender::Target;
+use super::sources::Found;
+use crate::times::shown;
+
+/// Why the server would delete old spans.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Cutoff {
+    Retention(Duration),
+    /// The data folder is at its limit, and spans that end before this time go first.
+    DiskLimit(UnixNanos),
+}
+
+impl Cutoff {
+    /// The strictest one for an import of `bytes`, which a pipe does not tell.
+    pub(super) fn of(target: &Target, bytes: Option<u64>, now: UnixNanos) -> Option<Self> {
+        let retention = target.retention.filter(|retention| !retention.is_zero()).map(Self::Retention);
+        let fits = bytes.zip(target.disk_room).is_some_and(|(bytes, room)| bytes <= room);
+        let disk_limit = target.disk_horizon.filter(|_| !fits).map(Self::DiskLimit);
+        retention.into_iter().chain(disk_limit).max_by_key(|cutoff| cutoff.time(now))
+    }
+
+    /// Spans that end before this time are deleted.
+    pub(super) fn time(self, now: UnixNanos) -> UnixNanos {
+        match self {
+            Self::Retention(retention) => now.before(retention),
+            Self::DiskLimit(horizon) => horizon,
+        }
+    }
+
+    /// What happens to the spans that were found.
+    pub(super) fn effect(self, found: &Found) -> String {
+        let cause = match self {
+            Self::Retention(retention) => {
+                format!("the retention of {}", humantime::format_duration(retention))
+            }
+            Self::DiskLimit(horizon) => {
+                format!("the disk limit has no room for traces before {}, and", shown(horizon))
+            }
+        };
+        let oldest = match found.oldest_end {
+            Some(end @ 1..) => format!("ended on {}", UnixNanos(end).date()),
+            _ => "has no time".into(),
+        };
+        let all = counted(found.spans, "span");
+        format!("{cause} may delete {} of {all} within minutes (the oldest {oldest})", found.expired)
+    }
+
+    /// The same, with what to do instead.
+    pub(super) fn refusal(self, found: &Found) -> String {
+        let setting = match self {
+            Self::Retention(_) => "the retention (VIVACE_COMPACTOR_RETENTION)",
+            Self::DiskLimit(_) => "the limit (VIVACE_DISK_LIMIT)",
+        };
+        format!(
+            "{}. Raise {setting}, add --allow-expired, or look at a file without storing it: vivace trace FILE",
+            self.effect(found)
+        )
+    }
+}
