@@ -1,20 +1,18 @@
-//! Divides the limit among blocks, other files and headroom. Pure functions of a measurement.
+//! Divides the limit among blocks, Vivace's other files and headroom. Pure functions of a measurement.
 //!
 //! The headroom is a third of the limit, at most 4 GiB. Half of it is for the log, and a quarter for merges and
 //! replaced blocks. Spans and merges are refused before the last quarter, so that the log can still be stored.
+//! Guarantee: the volume's free space decides what writers may add, but never what blocks may keep.
 
-use std::sync::Arc;
-
-use vivace_ledger::BlockMeta;
-use vivace_model::{ByteSize, UnixNanos};
+use vivace_model::ByteSize;
 
 use crate::usage::Usage;
 
 const HEADROOM_MAX: u64 = 4 << 30;
-/// Blocks keep one part in this many of the limit, whatever else fills the volume or the folder.
+/// Blocks keep one part in this many of the limit, however large the log, the ledger or orphans are.
 const PROTECTED_ONE_IN: u64 = 4;
 
-fn headroom(limit: u64) -> u64 {
+pub(crate) fn headroom(limit: u64) -> u64 {
     (limit / 3).min(HEADROOM_MAX)
 }
 
@@ -40,14 +38,18 @@ impl Sizes {
     }
 }
 
-/// What the folder may hold now, in bytes.
+/// What Vivace's files may take now, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
     /// The limit, or less if other files fill the volume.
     pub(crate) capacity: u64,
+    /// What the capacity lacks of the limit.
+    pub(crate) shortfall: u64,
     pub(crate) headroom: u64,
-    /// For live blocks.
+    /// For live blocks, within the limit.
     pub(crate) blocks: u64,
+    /// For live blocks, within the capacity.
+    pub(crate) blocks_that_fit: u64,
     protected: u64,
 }
 
@@ -55,13 +57,23 @@ impl Budget {
     /// Without a limit, the budget is that of the volume. `digest_ratio` is the bytes of digests per byte of blocks.
     pub(crate) fn new(limit: Option<u64>, usage: &Usage, digest_ratio: f64) -> Self {
         let possible = (usage.total + usage.volume.available).saturating_sub(usage.volume.reserve());
-        let (capacity, headroom) =
-            (limit.unwrap_or(possible).min(possible), headroom(limit.unwrap_or(possible)));
+        let allowed = limit.unwrap_or(possible);
+        let capacity = allowed.min(possible);
+        let headroom = headroom(allowed);
+
         let others = usage.total - usage.live - usage.retired - usage.digests - usage.log.min(headroom / 2);
-        let traces = capacity.saturating_sub(headroom + others);
+        let blocks_within =
+            |bytes: u64| (bytes.saturating_sub(headroom + others) as f64 / (1.0 + digest_ratio)) as u64;
         let protected = limit.unwrap_or(0) / PROTECTED_ONE_IN;
-        let blocks = ((traces as f64 / (1.0 + digest_ratio)) as u64).max(protected);
-        Self { capacity, headroom, blocks, protected }
+
+        Self {
+            capacity,
+            shortfall: allowed - capacity,
+            headroom,
+            blocks: blocks_within(allowed).max(protected),
+            blocks_that_fit: blocks_within(capacity).max(protected.min(usage.live)),
+            protected,
+        }
     }
 
     /// What spans and merges may add to `used`.
@@ -74,26 +86,15 @@ impl Budget {
         self.room(used) < self.headroom / 2
     }
 
-    /// The oldest blocks, without which the others fit. `live` has each block with the size of its file.
-    pub(crate) fn excess(&self, mut live: Vec<(Arc<BlockMeta>, u64)>) -> Vec<Arc<BlockMeta>> {
-        let mut left: u64 = live.iter().map(|(_, bytes)| bytes).sum();
-        if left <= self.blocks {
-            return Vec::new();
-        }
-        // A little more goes, so that not every new block costs a ledger entry.
-        let target = self.blocks.saturating_sub(self.headroom / 32).max(self.protected);
-        live.sort_unstable_by_key(|(block, _)| (end_of(block), block.id));
-        let oldest = live.into_iter().take_while(|(_, bytes)| {
-            left -= bytes;
-            left + bytes > target
-        });
-        oldest.map(|(block, _)| block).collect()
+    /// Whether the volume is full before the limit is reached. A file system's own overhead does not count.
+    pub(crate) const fn is_volume_short(&self) -> bool {
+        self.shortfall > self.headroom / 8
     }
-}
 
-/// The end of a block's newest span; at most the block's creation, in case a sender's clock is ahead.
-pub(crate) fn end_of(block: &BlockMeta) -> UnixNanos {
-    block.end_max.min(block.created)
+    /// What stays of blocks that exceed their budget. A little more goes, so that not every new block costs an entry.
+    pub(crate) fn blocks_after_eviction(&self) -> u64 {
+        self.blocks.saturating_sub(self.headroom / 32).max(self.protected)
+    }
 }
 
 #[cfg(test)]
@@ -102,7 +103,7 @@ mod tests {
     use crate::usage::Volume;
 
     #[test]
-    fn blocks_get_what_other_files_leave_but_at_least_a_quarter() {
+    fn blocks_get_what_our_other_files_leave_but_at_least_a_quarter() {
         let usage = Usage {
             volume: Volume { size: 2000, available: 1200 },
             total: 800,
@@ -119,8 +120,10 @@ mod tests {
         assert_eq!(budget(Usage { total: 1000, log: 200, ..usage }, 0.0), (800, 100));
         assert_eq!(budget(Usage { total: 1050, log: 250, ..usage }, 0.0), (750, 50));
         assert_eq!(budget(Usage { total: 900, ledger: 100, ..usage }, 0.0), (700, 200));
+        assert_eq!(budget(Usage { total: 1800, ledger: 1000, ..usage }, 0.0), (300, 0));
+
         let beside_others = |available| Usage { volume: Volume { size: 2000, available }, ..usage };
-        assert_eq!(budget(beside_others(300), 0.0), (600, 100));
-        assert_eq!(budget(Usage { total: 300, live: 300, ..beside_others(0) }, 0.0), (300, 0));
+        assert_eq!(budget(beside_others(300), 0.0), (800, 100));
+        assert_eq!(budget(beside_others(0), 0.0), (800, 0));
     }
 }

@@ -1,40 +1,39 @@
 //! Measures the data folder in rounds, and acts on the result.
 //! Owns: the order and pace of the steps, and how often the log repeats a message.
-//! Does not own: what goes (`survey`), the ledger entries (`blocks`, `history`).
+//! Does not own: the limit in force (`limit_guard`), what goes (`survey`), the ledger entries (`blocks`, `history`).
 //! Guarantee: while a ledger cannot be read, no block is chosen, and the limit holds by refusing spans.
 
 mod blocks;
 mod history;
-mod survey;
 #[cfg(test)]
 mod tests;
 
 use std::collections::HashMap;
 use std::io;
 use std::mem::take;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use object_store::ObjectStore;
 use tokio::sync::watch;
-use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
-use vivace_ledger::{Chain, LedgerError, LedgerMemory, delete_files};
+use vivace_ledger::{Chain, LedgerError, LedgerMemory, PartitionState, delete_files};
 use vivace_log::{SharedLog, TopicsConfig};
-use vivace_model::{Clock, Limits, Partition, causes};
-use vivace_runtime::{ReadinessCheck, Watched};
+use vivace_model::{Clock, Limits, Partition, Random, causes};
+use vivace_runtime::{ReadinessCheck, Watched, caught};
 
 use self::blocks::Blocks;
 use self::history::{TrimError, trim};
-use self::survey::{Plan, Survey};
+use crate::deletions::Deletions;
 use crate::forecast::DAY_SECONDS;
 use crate::limit::DiskLimit;
+use crate::limit_guard::LimitGuard;
+use crate::meter::Meter;
 use crate::metrics::Metrics;
-use crate::report::{DiskReport, refusal};
+use crate::report::{DiskReport, Situation, held};
 use crate::room::{Grant, Room};
-use crate::usage::Meter;
+use crate::survey::{Plan, Survey};
 
 /// Pauses between rounds: while room is short, otherwise, and without a limit. Many new spans end a pause early.
 const PAUSE_TIGHT: Duration = Duration::from_secs(1);
@@ -44,18 +43,26 @@ const PAUSE_UNLIMITED: Duration = Duration::from_secs(60);
 const REPEAT_AFTER: Duration = Duration::from_secs(60 * 60);
 /// A volume with less free space may not take a ledger entry.
 const FULL_BELOW: u64 = 1 << 20;
+/// Without a limit, only retention can make room. It does not wait on a volume with less free space.
+const NEEDED_BELOW: u64 = 256 << 20;
 /// The ledger is trimmed when it takes more than one part in this many of the limit.
 const LEDGER_ONE_IN: u64 = 20;
 
-/// What the keeper gets from its process.
+/// What the keeper gets from its process. Tests can replace all of it.
 #[derive(Debug)]
 pub struct Dependencies {
+    /// Measures the data folder and its volume.
+    pub meter: Box<dyn Meter>,
+    /// The data folder itself, for the keeper's record and an operator's confirmation.
+    pub folder: Arc<dyn ObjectStore>,
     /// The store in the data folder; none if blocks are elsewhere.
     pub store: Option<Arc<dyn ObjectStore>>,
     /// The embedded log.
     pub log: SharedLog,
     /// The clock.
     pub clock: Arc<dyn Clock>,
+    /// Random numbers, for ledger entries.
+    pub random: Arc<Random>,
     /// The limits of tenants, for their retention.
     pub tenants: Watched<Limits>,
     /// The states of the ledger in this process.
@@ -73,21 +80,26 @@ pub struct Dependencies {
 /// Watches one data folder.
 #[derive(Debug)]
 pub struct DiskKeeper {
-    limit: Option<DiskLimit>,
     dependencies: Dependencies,
-    meter: Meter,
+    guard: LimitGuard,
     blocks: Option<Blocks>,
+    /// Those of the last round.
+    states: Vec<PartitionState>,
     digest_ratio: f64,
+    deletions: Deletions,
     /// When each kind of message was last logged.
     logged: HashMap<&'static str, Instant>,
 }
+
+/// What an operator should know, and its kind.
+type Problem = (&'static str, String);
 
 #[derive(Debug, thiserror::Error)]
 enum RoundError {
     #[error("failed to measure the data folder")]
     Measure(#[from] io::Error),
-    #[error("failed to measure the data folder")]
-    Panicked(#[from] JoinError),
+    #[error("failed to read the record of the disk limit")]
+    Record(#[from] object_store::Error),
     #[error("the oldest traces cannot be deleted")]
     Ledger(#[from] LedgerError),
     #[error("old ledger entries cannot be deleted")]
@@ -97,13 +109,8 @@ enum RoundError {
 impl DiskKeeper {
     /// A keeper. Nothing is read yet.
     #[must_use]
-    pub fn new(
-        folder: PathBuf,
-        limit: Option<DiskLimit>,
-        topics: &TopicsConfig,
-        dependencies: Dependencies,
-    ) -> Self {
-        let Dependencies { store, log, clock, ledger_memory, metrics, .. } = &dependencies;
+    pub fn new(limit: Option<DiskLimit>, topics: &TopicsConfig, dependencies: Dependencies) -> Self {
+        let Dependencies { folder, store, log, clock, random, ledger_memory, .. } = &dependencies;
         let blocks = store.as_ref().map(|store| {
             let chain = |number| {
                 Chain::new(Arc::clone(store), &topics.spans, Partition(number), Arc::clone(clock))
@@ -114,24 +121,36 @@ impl DiskKeeper {
                 chains: (0..topics.partitions).map(|number| (chain(number), None)).collect(),
                 log: Arc::clone(log),
                 ledger_topic: topics.ledger.clone(),
-                metrics: metrics.clone(),
+                random: Arc::clone(random),
                 expiring: Vec::new(),
             }
         });
-        let (meter, logged) = (Meter::new(folder), HashMap::new());
-        Self { limit, dependencies, meter, blocks, digest_ratio: f64::INFINITY, logged }
+
+        Self {
+            guard: LimitGuard::new(limit, Arc::clone(folder)),
+            dependencies,
+            blocks,
+            states: Vec::new(),
+            digest_ratio: f64::INFINITY,
+            deletions: Deletions::default(),
+            logged: HashMap::new(),
+        }
     }
 
     /// Waits until the next round is due. Cancel-safe.
     pub async fn pause(&self) {
         let room = &self.dependencies.room;
-        let pause = match self.limit {
-            Some(_) if room.is_tight() => PAUSE_TIGHT,
-            Some(_) => PAUSE,
-            None => PAUSE_UNLIMITED,
+        let pause = if room.is_tight() {
+            PAUSE_TIGHT
+        } else if self.guard.has_limit() || room.is_needed() {
+            PAUSE
+        } else {
+            PAUSE_UNLIMITED
         };
+
         let mut seal_requests = room.seal_requests();
         tokio::select! {
+            biased;
             () = sleep(pause) => {}
             Ok(()) = seal_requests.changed() => {}
         }
@@ -139,51 +158,137 @@ impl DiskKeeper {
 
     /// Measures, makes room and reports, once. The next round retries what has failed.
     pub async fn round(&mut self) {
-        let problem = Box::pin(self.try_round()).await.unwrap_or_else(|error| Some(causes(&error)));
-        let Some(problem) = problem else { return self.dependencies.readiness.ready() };
-        if self.is_due("problem") {
+        let problem = match Box::pin(caught(self.try_round())).await {
+            Ok(Ok(problem)) => problem,
+            Ok(Err(error)) => Some(("error", causes(&error))),
+            Err(panicked) => Some(("error", panicked.to_string())),
+        };
+
+        if let Err(error) = self.guard.save().await
+            && self.is_due("record")
+        {
+            warn!(error = causes(&error), "cannot write the record of the disk limit, retrying");
+        }
+
+        let Some((kind, problem)) = problem else { return self.dependencies.readiness.ready() };
+        if self.is_due(kind) {
             warn!("{problem}");
         }
         self.dependencies.readiness.not_ready(problem);
     }
 
-    /// Returns why spans are refused, if they are.
-    async fn try_round(&mut self) -> Result<Option<String>, RoundError> {
-        let (taken, mut meter) = (self.dependencies.room.taken(), self.meter.clone());
-        let ((usage, files), meter) =
-            spawn_blocking(|| meter.measure().map(|found| (found, meter))).await??;
-        self.meter = meter;
-        // The ledger is read after the files, so that it knows as many of them as possible.
-        let states = match &mut self.blocks {
-            Some(blocks) => blocks.refresh().await,
-            None => Ok(Vec::new()),
+    async fn try_round(&mut self) -> Result<Option<Problem>, RoundError> {
+        let taken = self.dependencies.room.taken();
+        let (survey, ledger_read) = self.survey().await?;
+        let limit = self.guard.in_force(&survey, ledger_read.is_ok()).await?;
+        let mut plan = survey.plan(limit).await;
+        self.digest_ratio = plan.digest_ratio;
+
+        let largest_volume_bytes = self.guard.record.largest_volume_bytes;
+        let situation = Situation { limit, usage: plan.usage, budget: plan.budget, largest_volume_bytes };
+        let (refusal, room_made) = match limit {
+            Some(limit) => {
+                let refusal = self.grant(limit, taken, &plan, &situation).await;
+                match ledger_read {
+                    Ok(()) => (refusal, self.make_room(limit, &mut plan).await),
+                    Err(error) => (refusal, Err(error.into())),
+                }
+            }
+            // The stages report a ledger that cannot be read. Only a limit makes it a problem of the disk.
+            None => (self.watch_volume(&situation), Ok(())),
         };
-        let limit = self.limit.map(|limit| limit.bytes(usage.volume));
+
+        self.publish(situation.report(plan.forecast, self.deletions.clone(), refusal.is_some()));
+        room_made?;
+        Ok(refusal.or_else(|| self.guard.record.hold.map(|hold| ("hold", held(&hold)))))
+    }
+
+    /// Measures, and reads the ledger. If that fails, the survey has no blocks.
+    async fn survey(&mut self) -> io::Result<(Arc<Survey>, Result<(), LedgerError>)> {
+        let measurement = self.dependencies.meter.measure().await?;
+
+        // The ledger is read after the files, so that it knows as many of them as possible.
+        let previous_states = take(&mut self.states);
+        let mut ledger_read = Ok(());
+        if let Some(blocks) = &mut self.blocks {
+            ledger_read = blocks.refresh().await.map(|states| self.states = states);
+        }
+
         let survey = Survey {
-            usage,
-            files,
-            states: states.as_ref().cloned().unwrap_or_default(),
-            limit,
+            measurement,
+            states: self.states.clone(),
+            previous_states,
             previous_digest_ratio: self.digest_ratio,
+            tenants: self.dependencies.tenants.current(),
             now: self.dependencies.clock.now(),
         };
-        let tenants = self.dependencies.tenants.current();
-        let mut plan = spawn_blocking(move || survey.plan(&tenants)).await?;
-        self.digest_ratio = plan.digest_ratio;
-        self.publish(DiskReport::new(limit, &plan.usage, &plan.budget, plan.forecast));
-        // The stages report a ledger that cannot be read. Only a limit makes it a problem of the disk.
-        let Some(limit) = limit else { return Ok(None) };
-        let is_refusing = self.grant(limit, taken, &plan).await;
-        states?;
-        let trimmed = if usage.ledger > limit / LEDGER_ONE_IN { self.trim_ledger().await } else { Ok(false) };
+        Ok((Arc::new(survey), ledger_read))
+    }
+
+    /// Deletes retired files, and gives writers the room that there is then. Returns why spans are refused, if they are.
+    async fn grant(&self, limit: u64, taken: u64, plan: &Plan, situation: &Situation) -> Option<Problem> {
+        let Dependencies { store, room, metrics, .. } = &self.dependencies;
+        let mut used = plan.usage.total;
+        if let Some(store) = store {
+            let gone = delete_files(store, plan.delete.keys().cloned().collect()).await;
+            used -= gone.iter().filter_map(|path| plan.delete.get(path)).sum::<u64>();
+        }
+
+        let is_volume_short = plan.budget.is_volume_short();
+        let is_refusing = room.grant(Grant {
+            limit,
+            taken_max: taken + plan.budget.room(used),
+            is_tight: plan.budget.is_tight(used),
+            is_volume_short,
+            lifetime: plan.lifetime,
+            block_room: store.is_some().then_some(plan.block_room),
+        });
+        metrics.refusing.set(is_refusing.into());
+        metrics.volume_full.set((is_refusing && is_volume_short).into());
+        if !is_refusing {
+            return None;
+        }
+
+        room.request_seal();
+        Some(match is_volume_short {
+            true => ("volume", situation.volume_full()),
+            false => ("limit", situation.limit_reached(limit)),
+        })
+    }
+
+    /// Without a limit, the log refuses spans when its writes fail. Returns a problem if they do.
+    fn watch_volume(&self, situation: &Situation) -> Option<Problem> {
+        let Dependencies { store, room, metrics, .. } = &self.dependencies;
+        let volume = situation.usage.volume;
+        room.set_needed(store.is_some() && volume.available < NEEDED_BELOW.min(volume.reserve()));
+
+        let is_full = volume.available < FULL_BELOW;
+        metrics.volume_full.set(is_full.into());
+        is_full.then(|| ("volume", situation.volume_full()))
+    }
+
+    /// Trims the ledger, or expires the blocks of the plan.
+    async fn make_room(&mut self, limit: u64, plan: &mut Plan) -> Result<(), RoundError> {
+        let is_ledger_large = plan.usage.ledger > limit / LEDGER_ONE_IN;
+        let trimmed = if is_ledger_large { self.trim_ledger().await } else { Ok(false) };
+
         // After a trim, the next round may find that fewer blocks have to go.
         if let Some(blocks) = &mut self.blocks
             && !matches!(trimmed, Ok(true))
         {
-            blocks.expire(take(&mut plan.expire), usage.volume.available < FULL_BELOW).await?;
+            let is_full = plan.usage.volume.available < FULL_BELOW;
+            let mut expired = Vec::new();
+            let result = blocks.expire(take(&mut plan.expire), is_full, &mut expired).await;
+
+            self.dependencies
+                .metrics
+                .deleted_spans
+                .inc_by(expired.iter().map(|stored| stored.block.rows).sum());
+            self.deletions.add(&expired, self.dependencies.clock.now());
+            result?;
         }
         trimmed?;
-        Ok(is_refusing.then(|| refusal(limit, &plan.usage, &plan.budget)))
+        Ok(())
     }
 
     /// Returns whether any entries were deleted.
@@ -194,28 +299,11 @@ impl DiskKeeper {
             if let Some(known) = known
                 && trim(&**store, chain, known.topic()).await?
             {
-                self.meter.forget_ledger();
+                self.dependencies.meter.forget_ledger();
                 trimmed = true;
             }
         }
         Ok(trimmed)
-    }
-
-    /// Deletes retired files, and gives writers the room that there is then. Returns whether spans are refused.
-    async fn grant(&self, limit: u64, taken: u64, plan: &Plan) -> bool {
-        let Dependencies { store, room, metrics, .. } = &self.dependencies;
-        let mut used = plan.usage.total;
-        if let Some(store) = store {
-            let gone = delete_files(store, plan.delete.keys().cloned().collect()).await;
-            used -= gone.iter().filter_map(|path| plan.delete.get(path)).sum::<u64>();
-        }
-        let (taken_max, is_tight) = (taken + plan.budget.room(used), plan.budget.is_tight(used));
-        let is_refusing = room.grant(Grant { limit, taken_max, is_tight, lifetime: plan.lifetime });
-        metrics.refusing.set(is_refusing.into());
-        if is_refusing {
-            room.request_seal();
-        }
-        is_refusing
     }
 
     fn publish(&mut self, report: DiskReport) {

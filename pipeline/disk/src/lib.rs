@@ -1,16 +1,24 @@
 //! Keeps the data folder of a single server within a limit:
-//! `measure -> budget -> expire the oldest blocks -> delete files -> grant room to writers -> report`.
+//! `measure -> limit in force -> budget -> expire blocks -> delete files -> grant room to writers -> report`.
 //! Owns: the limit, which blocks go for it, the estimate of how many days fit.
 //! Does not own: retention by age (the compactor), deleting segments (the log).
-//! Guarantee: without a limit nothing is deleted or refused. Blocks leave by the same ledger entry as for retention.
+//! Guarantee: blocks go only when Vivace's own files exceed the limit, by the same ledger entry as for retention.
+//! Other files, and a volume that shrinks, can only make it refuse spans. Without a limit nothing is deleted or refused.
 
 mod budget;
+mod deletions;
+mod eviction;
 mod forecast;
 mod keeper;
 mod limit;
+mod limit_guard;
+mod meter;
 mod metrics;
+mod preview;
+mod record;
 mod report;
 mod room;
+mod survey;
 #[cfg(test)]
 mod testing;
 mod usage;
@@ -18,7 +26,10 @@ mod usage;
 pub use budget::Sizes;
 pub use keeper::{Dependencies, DiskKeeper};
 pub use limit::DiskLimit;
+pub use meter::{FolderMeter, Meter};
 pub use metrics::Metrics;
+pub use preview::{LimitPreview, preview_limit};
+pub use record::{confirm_limit, largest_volume};
 pub use report::DiskReport;
-pub use room::Room;
-pub use usage::Volume;
+pub use room::{BlockRoom, Room};
+pub use usage::{Measurement, Volume};

@@ -5,7 +5,7 @@ use vivace_model::ByteSize;
 
 use crate::usage::Volume;
 
-/// The most that the data folder may take.
+/// The most that Vivace's files in the data folder may take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum DiskLimit {
@@ -19,7 +19,7 @@ impl DiskLimit {
     /// The smallest limit. It also keeps a forgotten unit, as in `50`, from deleting all traces.
     pub const MIN: ByteSize = ByteSize::mib(256);
 
-    /// The limit in bytes, at most what the volume can hold.
+    /// The limit in bytes, at most what the volume can hold. A keeper passes its [largest size](crate::largest_volume).
     #[must_use]
     pub fn bytes(self, volume: Volume) -> u64 {
         let bytes = match self {

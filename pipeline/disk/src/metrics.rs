@@ -7,7 +7,7 @@ use vivace_model::metrics;
 metrics! {
     /// Metrics of the data folder.
     pub struct Metrics: "vivace_disk_" {
-        /// Size of the data folder.
+        /// Size of Vivace's files in the data folder.
         pub(crate) used_bytes: Gauge,
         /// Limit of the data folder; 0: none.
         pub(crate) limit_bytes: Gauge,
@@ -17,6 +17,8 @@ metrics! {
         pub(crate) fits_seconds: Gauge,
         /// 1 while the disk limit refuses spans.
         pub(crate) refusing: Gauge,
+        /// 1 while spans are refused because the volume is full before the limit is reached, or without a limit.
+        pub(crate) volume_full: Gauge,
         /// Spans that the disk limit deleted.
         pub(crate) deleted_spans: Counter,
     }

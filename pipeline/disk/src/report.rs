@@ -1,11 +1,13 @@
 //! What the status and the log say about the disk. Pure functions of a measurement.
 
 use serde::Serialize;
-use vivace_model::ByteSize;
+use vivace_model::{ByteSize, counted};
 
 use crate::budget::Budget;
+use crate::deletions::Deletions;
 use crate::forecast::Forecast;
 use crate::limit::DiskLimit;
+use crate::record::Hold;
 use crate::usage::Usage;
 
 /// The state of the disk, as `/api/status/overview` has it.
@@ -13,6 +15,7 @@ use crate::usage::Usage;
 #[serde(rename_all = "camelCase")]
 pub struct DiskReport {
     pub(crate) used_bytes: u64,
+    pub(crate) foreign_bytes: u64,
     pub(crate) limit_bytes: Option<u64>,
     pub(crate) available_bytes: u64,
     pub(crate) estimated_days: Option<f64>,
@@ -20,30 +23,126 @@ pub struct DiskReport {
     pub(crate) estimate: Option<String>,
     /// What an operator should do before spans are refused.
     pub(crate) warning: Option<String>,
+    pub(crate) deleted: Deletions,
 }
 
-impl DiskReport {
-    pub(crate) fn new(
-        limit: Option<u64>,
-        usage: &Usage,
-        budget: &Budget,
+/// What the messages of one round are about.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Situation {
+    pub(crate) limit: Option<u64>,
+    pub(crate) usage: Usage,
+    pub(crate) budget: Budget,
+    pub(crate) largest_volume_bytes: u64,
+}
+
+impl Situation {
+    /// `is_refusing`: a problem already says what a warning would.
+    pub(crate) fn report(
+        &self,
         forecast: Option<Forecast>,
-    ) -> Self {
-        let warning = match limit {
-            Some(limit) => crowded(limit, usage, budget),
-            None => {
-                forecast.filter(|it| it.fits_days < it.retention_days).map(|_| suggestion(budget.capacity))
-            }
+        deleted: Deletions,
+        is_refusing: bool,
+    ) -> DiskReport {
+        let warning = match self.limit {
+            Some(_) if is_refusing => None,
+            Some(limit) => self.crowded(limit),
+            None => forecast
+                .filter(|forecast| forecast.fits_days < forecast.retention_days)
+                .map(|_| suggestion(self.budget.capacity)),
         };
-        Self {
-            used_bytes: usage.total,
-            limit_bytes: limit,
-            available_bytes: usage.volume.available,
+        DiskReport {
+            used_bytes: self.usage.total,
+            foreign_bytes: self.usage.foreign,
+            limit_bytes: self.limit,
+            available_bytes: self.usage.volume.available,
             estimated_days: forecast.map(|forecast| forecast.fits_days),
             estimate: forecast.map(estimate),
             warning,
+            deleted,
         }
     }
+
+    /// Why spans are refused although the volume has room.
+    pub(crate) fn limit_reached(&self, limit: u64) -> String {
+        format!("Spans are refused until the data folder has room. {}", self.contents(limit))
+    }
+
+    /// Why spans are refused on a full volume.
+    pub(crate) fn volume_full(&self) -> String {
+        let Some(limit) = self.limit else {
+            return "Spans are refused because the volume is full. Free some space, or set VIVACE_DISK_LIMIT to \
+                    delete the oldest traces."
+                .to_owned();
+        };
+        format!(
+            "Spans are refused because the volume is full: {}. Vivace takes {} of its limit of {}, and deletes no \
+             traces for this. Free some space, or set VIVACE_DISK_LIMIT to a smaller size.",
+            self.what_took_the_volume(),
+            size(self.usage.total),
+            size(limit)
+        )
+    }
+
+    /// Names what takes the room of traces, if anything does.
+    fn crowded(&self, limit: u64) -> Option<String> {
+        let Self { usage, budget, .. } = self;
+        // Up to here, the headroom makes up for it.
+        if budget.shortfall > budget.headroom / 2 {
+            return Some(format!(
+                "The volume has room for only {} of the limit of {}: {}. Spans will be refused when that is used. \
+                 Free some space, or lower VIVACE_DISK_LIMIT.",
+                size(budget.capacity),
+                size(limit),
+                self.what_took_the_volume()
+            ));
+        }
+        let traces = usage.live + usage.retired + usage.digests;
+        (usage.total - traces > budget.headroom + limit / 10).then(|| self.contents(limit))
+    }
+
+    fn what_took_the_volume(&self) -> String {
+        let Usage { volume, total, foreign, .. } = self.usage;
+        let lost = self.largest_volume_bytes.saturating_sub(volume.size);
+        let others = volume.size.saturating_sub(volume.available + total);
+
+        if lost > others {
+            format!("it has shrunk from {} to {}", size(self.largest_volume_bytes), size(volume.size))
+        } else if foreign > others / 10 {
+            format!(
+                "other files take {}, {} of it in the data folder",
+                size(others),
+                size(foreign.min(others))
+            )
+        } else {
+            format!("other files take {}", size(others))
+        }
+    }
+
+    fn contents(&self, limit: u64) -> String {
+        let usage = &self.usage;
+        let traces = usage.live + usage.retired + usage.digests;
+        let [limit, others, traces, log, ledger] =
+            [limit, usage.total - traces - usage.log - usage.ledger, traces, usage.log, usage.ledger]
+                .map(size);
+        format!(
+            "Of the limit of {limit}, blocks and digests take {traces}, the embedded log {log}, the ledger {ledger}, and \
+             the cache and orphans {others}. If this lasts, raise VIVACE_DISK_LIMIT, or see \
+             docs/guides/retention.md#limit-the-disk."
+        )
+    }
+}
+
+/// What waits, until when, and how to undo or confirm it.
+pub(crate) fn held(hold: &Hold) -> String {
+    let until =
+        jiff::Timestamp::from_second(hold.until.as_secs().cast_signed()).unwrap_or(jiff::Timestamp::MAX);
+    format!(
+        "VIVACE_DISK_LIMIT={} deletes most traces, {}. Their deletion is held until {until}, and the limit is {} \
+         meanwhile. To keep them, raise the setting. To delete them now, run `vivace retention --confirm`.",
+        String::from(hold.limit),
+        counted(hold.spans, "span"),
+        size(hold.interim_bytes)
+    )
 }
 
 fn estimate(Forecast { fits_days, retention_days }: Forecast) -> String {
@@ -66,35 +165,6 @@ fn suggestion(capacity: u64) -> String {
     format!(
         "The disk will be full before the retention ends, and spans will be refused. {remedy} to delete the oldest traces instead."
     )
-}
-
-/// Names what takes the room of traces, if anything does.
-fn crowded(limit: u64, usage: &Usage, budget: &Budget) -> Option<String> {
-    if budget.capacity < limit / 10 * 9 {
-        return Some(format!(
-            "Other files on the volume leave only {} of the limit of {}. Free some space, or lower VIVACE_DISK_LIMIT.",
-            size(budget.capacity),
-            size(limit)
-        ));
-    }
-    let traces = usage.live + usage.retired + usage.digests;
-    (usage.total - traces > budget.headroom + limit / 10).then(|| contents(limit, usage))
-}
-
-fn contents(limit: u64, usage: &Usage) -> String {
-    let traces = usage.live + usage.retired + usage.digests;
-    let [limit, others, traces, log, ledger] =
-        [limit, usage.total - traces - usage.log - usage.ledger, traces, usage.log, usage.ledger].map(size);
-    format!(
-        "Of the limit of {limit}, blocks and digests take {traces}, the embedded log {log}, the ledger {ledger} and \
-         other files {others}. If this lasts, raise VIVACE_DISK_LIMIT, or see docs/guides/one-server.md#limit-the-disk."
-    )
-}
-
-/// Why spans are refused.
-pub(crate) fn refusal(limit: u64, usage: &Usage, budget: &Budget) -> String {
-    let reason = crowded(limit, usage, budget).unwrap_or_else(|| contents(limit, usage));
-    format!("Spans are refused until the data folder has room. {reason}")
 }
 
 fn size(bytes: u64) -> String {
@@ -120,8 +190,9 @@ mod tests {
     fn a_warning_comes_only_when_there_is_something_to_do() {
         let usage = Usage { volume: Volume { size: 200 << 30, available: 101 << 30 }, ..Usage::default() };
         let report = |limit, fits_days| {
-            let forecast = Forecast { fits_days, retention_days: 14.0 };
-            DiskReport::new(limit, &usage, &Budget::new(limit, &usage, 0.0), Some(forecast))
+            let budget = Budget::new(limit, &usage, 0.0);
+            let situation = Situation { limit, usage, budget, largest_volume_bytes: usage.volume.size };
+            situation.report(Some(Forecast { fits_days, retention_days: 14.0 }), Deletions::default(), false)
         };
         assert!(
             report(None, 9.2)
@@ -132,11 +203,11 @@ mod tests {
         assert!(report(None, 9.2).warning.unwrap().contains("Set VIVACE_DISK_LIMIT=90GiB "));
         assert_eq!(report(None, 15.0).warning, None);
         assert_eq!(report(Some(90 << 30), 9.2).warning, None);
+
+        let warning = report(Some(160 << 30), 9.2).warning.unwrap();
         assert!(
-            report(Some(160 << 30), 9.2)
-                .warning
-                .unwrap()
-                .contains("only 100.0 GiB of the limit of 160.0 GiB")
+            warning.contains("only 100.0 GiB of the limit of 160.0 GiB: other files take 99.0 GiB"),
+            "{warning}"
         );
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use vivace_model::UnixNanos;
 
 use crate::budget::Sizes;
 
@@ -25,6 +26,16 @@ struct State {
     /// Bytes of spans since the last request to seal.
     unstored: u64,
     has_refused: bool,
+    is_needed: bool,
+}
+
+/// What new blocks can take before the limit deletes any.
+#[derive(Clone, Copy, Debug)]
+pub struct BlockRoom {
+    /// Their bytes.
+    pub bytes: u64,
+    /// Once blocks are at the limit: spans that end before this time are the first to go.
+    pub horizon: Option<UnixNanos>,
 }
 
 /// The result of a measurement.
@@ -33,7 +44,9 @@ pub(crate) struct Grant {
     pub(crate) limit: u64,
     pub(crate) taken_max: u64,
     pub(crate) is_tight: bool,
+    pub(crate) is_volume_short: bool,
     pub(crate) lifetime: Option<Duration>,
+    pub(crate) block_room: Option<BlockRoom>,
 }
 
 impl State {
@@ -101,6 +114,31 @@ impl Room {
     #[must_use]
     pub fn lifetime(&self) -> Option<Duration> {
         self.state.lock().grant?.lifetime
+    }
+
+    /// The room for blocks; none if no limit applies to them.
+    #[must_use]
+    pub fn for_blocks(&self) -> Option<BlockRoom> {
+        self.state.lock().grant?.block_room
+    }
+
+    /// Why there is no room for spans, for senders and the log.
+    #[must_use]
+    pub fn shortage(&self) -> &'static str {
+        match self.state.lock().grant.is_some_and(|grant| grant.is_volume_short) {
+            true => "the volume of the data folder is full",
+            false => "the data folder has no room within VIVACE_DISK_LIMIT",
+        }
+    }
+
+    /// Whether the volume of the blocks is almost full, and there is no limit that would make room.
+    #[must_use]
+    pub fn is_needed(&self) -> bool {
+        self.state.lock().is_needed
+    }
+
+    pub(crate) fn set_needed(&self, is_needed: bool) {
+        self.state.lock().is_needed = is_needed;
     }
 
     pub(crate) fn request_seal(&self) {

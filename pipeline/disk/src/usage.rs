@@ -1,22 +1,22 @@
-//! Measures the data folder and its volume. All functions block.
+//! What a measurement of the data folder and its volume finds.
+//! Owns: which files are Vivace's own. Does not own: walking the folder (`meter`).
 
 use std::collections::HashMap;
-use std::io::{self, ErrorKind};
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::io;
+use std::path::Path;
 
-use tokio::time::Instant;
 use vivace_model::BlockId;
-use walkdir::WalkDir;
 
-/// The ledger has most of the files, and grows slowly. Measuring it takes one part in this many of the time.
-const LEDGER_PAUSE_TIMES: u32 = 1000;
+/// Folders of the store with few and small files.
+const SMALL_FOLDERS: [&str; 5] = ["compactor", "metrics-generator", "overrides", "redactions", "store-check"];
 
 /// The file system of a folder, without the space that only root may use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Volume {
-    pub(crate) size: u64,
-    pub(crate) available: u64,
+    /// Its size in bytes.
+    pub size: u64,
+    /// The bytes that are free.
+    pub available: u64,
 }
 
 impl Volume {
@@ -42,12 +42,23 @@ impl Volume {
     }
 }
 
+/// The files of a data folder, and its volume.
+#[derive(Clone, Debug, Default)]
+pub struct Measurement {
+    /// Without `live` and `retired`.
+    pub(crate) usage: Usage,
+    /// The size of each block's file.
+    pub(crate) blocks: HashMap<BlockId, u64>,
+}
+
 /// Bytes in the data folder.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Usage {
     pub(crate) volume: Volume,
-    /// Everything, also what has no field of its own: caches, orphans, unfinished and foreign files.
+    /// All of Vivace's files, also those without a field of their own: caches, orphans and unfinished files.
     pub(crate) total: u64,
+    /// Other files in the folder. They count as those elsewhere on the volume do.
+    pub(crate) foreign: u64,
     pub(crate) log: u64,
     pub(crate) ledger: u64,
     pub(crate) digests: u64,
@@ -56,66 +67,93 @@ pub(crate) struct Usage {
     pub(crate) retired: u64,
 }
 
-/// Measures one data folder repeatedly.
-#[derive(Clone, Debug)]
-pub(crate) struct Meter {
-    folder: PathBuf,
-    ledger: u64,
-    ledger_due: Instant,
-}
-
-impl Meter {
-    pub(crate) fn new(folder: PathBuf) -> Self {
-        Self { folder, ledger: 0, ledger_due: Instant::now() }
+impl Measurement {
+    /// An empty folder on this volume.
+    #[must_use]
+    pub fn new(volume: Volume) -> Self {
+        Self { usage: Usage { volume, ..Usage::default() }, blocks: HashMap::new() }
     }
 
-    /// Makes the next measurement look at the ledger again.
-    pub(crate) fn forget_ledger(&mut self) {
-        self.ledger_due = Instant::now();
-    }
+    /// Counts a file by its path in the data folder, such as `store/ledger/layout.json`. A file is Vivace's own only if
+    /// it has both the place and the name of one.
+    pub fn add(&mut self, path: &str, bytes: u64) {
+        // The store writes a file under its name with `#` and a number, and then renames it.
+        let (path, is_finished) = match path.rsplit_once('#') {
+            Some((name, number)) if is_number(number) => (name, false),
+            _ => (path, true),
+        };
+        let usage = &mut self.usage;
 
-    /// The usage without `live` and `retired`, and the size of each block's file.
-    pub(crate) fn measure(&mut self) -> io::Result<(Usage, HashMap<BlockId, u64>)> {
-        let [log, ledger, digests, blocks] =
-            ["log", "store/ledger", "store/digests", "store/blocks"].map(|part| self.folder.join(part));
-        let started = Instant::now();
-        if started >= self.ledger_due {
-            self.ledger = walk(&ledger, None, |_, _| {})?;
-            self.ledger_due = started + started.elapsed() * LEDGER_PAUSE_TIMES;
-        }
-        let (mut usage, mut files) = (Usage { ledger: self.ledger, ..Usage::default() }, HashMap::new());
-        let rest = walk(&self.folder, Some(&ledger), |path, bytes| {
-            if path.starts_with(&blocks) {
-                files.extend(block_of(path).map(|id| (id, bytes)));
-            } else if path.starts_with(&digests) {
+        match path.split('/').collect::<Vec<_>>()[..] {
+            ["log", _, name] if is_of_log(name) => usage.log += bytes,
+            ["store", "ledger", .., name] if name.ends_with(".json") => usage.ledger += bytes,
+            ["store", "digests", .., name] if name.ends_with(".digest") || name == "catalog.json.zst" => {
                 usage.digests += bytes;
-            } else if path.starts_with(&log) {
-                usage.log += bytes;
             }
-        })?;
-        Ok((Usage { total: rest + self.ledger, volume: Volume::of(&self.folder)?, ..usage }, files))
+            ["store", "blocks", _, _, name] if block_of(name).is_some() => {
+                self.blocks.extend(block_of(name).filter(|_| is_finished).map(|id| (id, bytes)));
+            }
+            ["store", folder, _, ..] if SMALL_FOLDERS.contains(&folder) => {}
+            ["store", "blocks", "README.txt"] | ["disk.json" | "installation.json"] => {}
+            _ => {
+                usage.foreign += bytes;
+                return;
+            }
+        }
+        usage.total += bytes;
     }
 }
 
-fn block_of(file: &Path) -> Option<BlockId> {
-    file.file_name()?.to_str()?.strip_suffix(".parquet")?.parse().ok()
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Visits everything below a folder but `skipped`, and returns the sum of the sizes.
-fn walk(folder: &Path, skipped: Option<&Path>, mut visit: impl FnMut(&Path, u64)) -> io::Result<u64> {
-    let mut sum = 0;
-    for entry in WalkDir::new(folder).into_iter().filter_entry(|entry| Some(entry.path()) != skipped) {
-        match entry.and_then(|entry| Ok((entry.metadata()?, entry))).map_err(io::Error::from) {
-            Ok((metadata, entry)) => {
-                // A small file takes a whole page, and some file systems allocate late.
-                let bytes = metadata.len().max(metadata.blocks() * 512);
-                visit(entry.path(), bytes);
-                sum += bytes;
-            }
-            // Files are deleted meanwhile, and only root may read lost+found.
-            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied) => {}
-            Err(error) => return Err(error),
+/// Whether a file in the folder of a topic is a segment, or describes the topic or its consumer groups.
+fn is_of_log(name: &str) -> bool {
+    name.split_once('.').is_some_and(|(stem, _)| is_number(stem) || stem == "topic" || stem == "groups")
+}
+
+fn block_of(name: &str) -> Option<BlockId> {
+    name.strip_suffix(".parquet")?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::block;
+
+    #[test]
+    fn a_file_is_ours_by_its_place_and_its_name() {
+        let is_own = |path: &str| {
+            let mut measurement = Measurement::default();
+            measurement.add(path, 1);
+            measurement.usage.total == 1
+        };
+        let block = block(1, 1).path();
+
+        for own in [
+            &format!("store/{block}"),
+            &format!("store/{block}#1"),
+            "log/vivace.spans/00000000000000000003.log",
+            "store/ledger/vivace.spans/0/snapshot-00000000000000000064.json",
+            "store/ledger/backup.json",
+            "store/redactions/1.json",
+            "installation.json",
+        ] {
+            assert!(is_own(own), "{own}");
+        }
+        for foreign in [
+            &format!("store.old/{block}"),
+            &format!("store/backup/{block}"),
+            &format!("store/{block}.copy"),
+            "core",
+            "log/vivace.log",
+            "log/vivace.spans/core.17",
+            "store/blocks/export.parquet",
+            "store/digests/notes.tar",
+            "store/ledger/ledger.tar.gz",
+        ] {
+            assert!(!is_own(foreign), "{foreign}");
         }
     }
-    Ok(sum)
 }

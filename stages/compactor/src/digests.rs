@@ -130,7 +130,7 @@ impl DigestWork {
         let (shared, state) = (&*self.shared, &planned.state);
         let (now, config) = (shared.dependencies.clock.now(), &shared.config);
         let room = &shared.dependencies.room;
-        let retention = shortened(Retention::of(&shared.dependencies.limits, tenant), room.lifetime());
+        let retention = shortened(shared.retention.in_force(tenant), room.lifetime());
         let candidates = candidates(blocks, &planned.busy, now, config, &retention);
         let candidates_hash = hash(candidates.iter().map(|it| (it.block.id, it.stability)));
         let schedule = self.tenants.entry(tenant.clone()).or_default();

@@ -7,20 +7,26 @@ use vivace_ledger::BlockMeta;
 use vivace_model::{ByteSize, TenantId};
 
 use crate::error::CompactorError;
+use crate::hold::ReviewError;
 use crate::orphans::{ORPHANS_MAX, Orphans};
 use crate::plan::{Job, plan};
-use crate::retention::Retention;
 use crate::shared::Shared;
 
 /// One line for each job, by partition, and one for each partition without jobs.
 pub(crate) async fn dry_run(shared: &Arc<Shared>) -> Result<Vec<String>, CompactorError> {
+    shared.retention.update_for_dry_run().await.map_err(|error| match error {
+        ReviewError::Store(error) => CompactorError::Retentions(error),
+        ReviewError::Ledger(error) => CompactorError::Ledger(error),
+    })?;
+
     let mut lines = Vec::new();
     let now = shared.dependencies.clock.now();
     let chains = Orphans::new(Arc::clone(shared)).chains().await?;
     for (_, partition) in chains.into_iter().filter(|(topic, _)| *topic == shared.topics.spans) {
         let state = shared.chain(partition).load().await?;
-        let retention = |tenant: &TenantId| Retention::of(&shared.dependencies.limits, tenant);
-        let jobs = plan(&state, now, &shared.config, &retention, &HashSet::new());
+        let retention = |tenant: &TenantId| shared.retention.in_force(tenant);
+        let postponed = shared.retention.postponed(&state).into_iter().collect();
+        let jobs = plan(&state, now, &shared.config, &retention, &postponed);
         if jobs.is_empty() {
             lines.push(format!(
                 "partition {partition}: nothing to merge or expire, {} blocks",

@@ -27,6 +27,9 @@ pub enum CompactorError {
     /// The ledger cannot be read.
     #[error(transparent)]
     Ledger(#[from] LedgerError),
+    /// The record of retentions cannot be read.
+    #[error("failed to read the record of retentions")]
+    Retentions(#[source] object_store::Error),
     /// The store cannot be listed.
     #[error("failed to list {what}")]
     List {

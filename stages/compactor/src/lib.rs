@@ -1,7 +1,7 @@
 //! The compactor merges small blocks into large ones, and removes expired data:
 //! `look at the ledger -> plan -> merge -> store -> Compacted -> delete after a grace period`.
-//! Owns: membership of the consumer group of the ledger topic, which blocks are merged, retention, deleting files,
-//! when digests are made and deleted.
+//! Owns: membership of the consumer group of the ledger topic, which blocks are merged, retention and its holds,
+//! deleting files, when digests are made and deleted.
 //! Does not own: merging (the block), the chain of entries (the ledger), what a class of traces means (TraceQL).
 //! Guarantee: readers see each span once, as one entry replaces blocks and files stay for a grace period. If two
 //! compactors do the same work, one wins and the other drops its output. No file is deleted that a ledger names or may
@@ -16,6 +16,7 @@ mod error;
 mod fail_points;
 mod failed_blocks;
 mod group;
+mod hold;
 mod job;
 mod memory;
 mod merge_inputs;
@@ -46,6 +47,7 @@ pub use config::Config;
 pub use dependencies::{Dependencies, StoreClock};
 pub use error::CompactorError;
 pub use fail_points::FAIL_POINTS;
+pub use hold::{TenantExpiry, confirm_retention, describe_holds, forget_retention, preview_retention};
 pub use metrics::Metrics;
 pub use retention::{Retention, TraceFilter};
 
@@ -88,7 +90,7 @@ impl Compactor {
     /// What would be merged, expired and deleted now in all partitions, one line each. Changes nothing.
     ///
     /// # Errors
-    /// [`CompactorError::Ledger`] or [`CompactorError::List`] if the store does not answer, or a chain is damaged.
+    /// If the store does not answer, or a chain is damaged.
     pub async fn dry_run(&self) -> Result<Vec<String>, CompactorError> {
         dry_run::dry_run(&self.shared).await
     }

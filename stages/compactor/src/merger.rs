@@ -21,7 +21,7 @@ use crate::error::{JobError, causes};
 use crate::fail_points;
 use crate::memory::{self, Fitted};
 use crate::metrics::Metrics;
-use crate::retention::{Retention, RetentionFilter};
+use crate::retention::RetentionFilter;
 use crate::shared::Shared;
 use crate::split_traces::SplitTraces;
 
@@ -126,7 +126,7 @@ impl<'a> Merger<'a> {
         now: UnixNanos,
     ) -> Result<Option<Arc<dyn KeepTraces>>, BlockError> {
         let (shared, tenant) = (self.shared, &inputs[0].tenant);
-        let retention = Retention::of(&shared.dependencies.limits, tenant);
+        let retention = shared.retention.in_force(tenant);
         let Some(mut filter) = RetentionFilter::of(retention, inputs, now) else { return Ok(None) };
         if filter.retention.has_classes() {
             let _alone = self.classifying.lock().await;

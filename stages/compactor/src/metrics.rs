@@ -68,6 +68,8 @@ metrics! {
         pub(crate) expired_rows as "expired_spans": Counter,
         /// Blocks dropped by retention.
         pub(crate) expired_blocks: Counter,
+        /// Spans whose deletion waits for a day, because a retention suddenly expires most of a tenant's.
+        pub(crate) retention_held_spans: Gauge,
         /// Deleted files of replaced and expired blocks.
         pub(crate) deleted as "deleted_files": Counter,
         /// Deleted orphaned files.
@@ -113,6 +115,13 @@ impl Metrics {
         self.backlog_seconds.get_or_create(&label).set(seconds);
     }
 
+    /// Every compactor knows the spans of all partitions. Only the owner of the first reports them, so they add up.
+    pub(crate) fn set_held_spans(&self, partition: Partition, spans: u64) {
+        if partition == Partition(0) {
+            self.retention_held_spans.set(i64::try_from(spans).unwrap_or(i64::MAX));
+        }
+    }
+
     pub(crate) fn set_digest_backlog(&self, partition: Partition, digests: usize) {
         let label = PartitionLabel { partition: partition.0 };
         self.backlog_digests.get_or_create(&label).set(i64::try_from(digests).unwrap_or(i64::MAX));
@@ -140,5 +149,6 @@ impl Metrics {
         self.backlog_seconds.remove(&label);
         self.backlog_digests.remove(&label);
         self.refused.remove(&label);
+        self.set_held_spans(partition, 0);
     }
 }

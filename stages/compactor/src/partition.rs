@@ -19,10 +19,10 @@ use vivace_runtime::{ReadinessCheck, caught};
 use crate::digests::{DigestWork, PlannedState};
 use crate::error::{JobError, JobFailure, causes};
 use crate::failed_blocks::{FailedBlocks, FailureAction};
+use crate::hold::Reviewed;
 use crate::job::JobRunner;
 use crate::notifier::send_notifications;
 use crate::plan::{Job, backlog, batch, plan};
-use crate::retention::Retention;
 use crate::shared::{Backoff, Shared};
 use crate::{clock_guard, fail_points};
 
@@ -52,6 +52,8 @@ pub(crate) struct PartitionWork {
     readiness: ReadinessCheck,
     /// Since when compaction has been failing.
     failing: Option<Instant>,
+    /// The retentions that the last plan had.
+    reviewed: Reviewed,
     /// The number of the newest entry after the last job that changed the ledger.
     newest: watch::Sender<u64>,
     /// Digests follow this. It changes only while the ledger can be read and the clock can be trusted.
@@ -79,6 +81,7 @@ impl PartitionWork {
             readiness,
             failing: None,
             deletes_refused: None,
+            reviewed: Reviewed::default(),
             newest: watch::channel(0).0,
             planned: watch::channel(None).0,
         }
@@ -119,6 +122,7 @@ impl PartitionWork {
                         biased;
                         () = stop.cancelled() => {}
                         () = notifications.next(&self.shared, seen) => {}
+                        () = self.shared.retention.changed(&self.reviewed) => {}
                         () = sleep(pause) => {}
                     }
                 }
@@ -145,6 +149,8 @@ impl PartitionWork {
             if !self.shared.clock_agrees(Some(&state)).await {
                 return Ok(state);
             }
+            self.reviewed = self.shared.retention.update().await;
+            self.shared.metrics().set_held_spans(self.partition, self.shared.retention.held_spans());
             let mut jobs = self.plan(&state);
             let now = self.shared.dependencies.clock.now();
             let (blocks, age) = backlog(&jobs, now);
@@ -206,10 +212,10 @@ impl PartitionWork {
     }
 
     fn plan(&mut self, state: &PartitionState) -> Vec<Job> {
-        let avoid = self.failed_blocks.now(state.live().ids());
-        let dependencies = &self.shared.dependencies;
-        let retention = |tenant: &TenantId| Retention::of(&dependencies.limits, tenant);
-        plan(state, dependencies.clock.now(), &self.shared.config, &retention, &avoid)
+        let mut avoid = self.failed_blocks.now(state.live().ids());
+        avoid.extend(self.shared.retention.postponed(state));
+        let retention = |tenant: &TenantId| self.shared.retention.in_force(tenant);
+        plan(state, self.shared.dependencies.clock.now(), &self.shared.config, &retention, &avoid)
     }
 
     /// Deletes files of blocks whose grace period after retirement is over. Returns whether to continue: more are due,

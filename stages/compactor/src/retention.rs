@@ -17,9 +17,8 @@ use vivace_merge::KeepTraces;
 use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{DURATION_NANOS, START_TIME, STATUS_CODE};
 use vivace_model::span_time::timed_range;
-use vivace_model::{Limits, MatchingTraces, RetentionLimits, SlowTraces, TenantId, UnixNanos};
+use vivace_model::{MatchingTraces, RetentionLimits, SlowTraces, TenantId, UnixNanos};
 use vivace_proto::internal::{Search, TracesKind, search};
-use vivace_runtime::Watched;
 use vivace_spans::{ASSEMBLE_COLUMNS, unfolded};
 use vivace_traceql::{ScanPlan, Spans};
 
@@ -77,9 +76,9 @@ impl TraceFilter {
 }
 
 impl Retention {
-    /// The retention of a tenant now.
-    pub(crate) fn of(limits: &Watched<Limits>, tenant: &TenantId) -> Self {
-        Self::new(&limits.current().of(tenant).retention).unwrap_or_else(|problem| {
+    /// The retention that these limits of a tenant mean. `RetentionGuard` says which are in force.
+    pub(crate) fn of(limits: &RetentionLimits, tenant: &TenantId) -> Self {
+        Self::new(limits).unwrap_or_else(|problem| {
             // The query was validated with the limits. If it fails here after all, nothing is deleted.
             error!(%tenant, problem, "retention cannot be followed; nothing is deleted");
             Self::default()

@@ -12,6 +12,7 @@ use vivace_spans::BlockConfig;
 
 use crate::clock_guard::ClockGuard;
 use crate::failed_blocks::SetAsideBlocks;
+use crate::hold::RetentionGuard;
 use crate::merge_inputs::MergeInputs;
 use crate::{Config, Dependencies, Metrics, Random};
 
@@ -29,6 +30,7 @@ pub(crate) struct Shared {
     pub(crate) dependencies: Dependencies,
     pub(crate) reader: BlockReader,
     pub(crate) clock_guard: ClockGuard,
+    pub(crate) retention: RetentionGuard,
     /// Limits concurrent batches of merges.
     pub(crate) merges: Semaphore,
     /// Limits concurrent updates of digests.
@@ -65,7 +67,9 @@ impl Shared {
         let merges = Semaphore::new(config.merges_max);
         let set_aside = SetAsideBlocks::counted_by(dependencies.metrics.set_aside.clone());
         let clock_guard = ClockGuard::new(&config);
+        let chains = (0..topics.partitions).map(|number| chain(&dependencies, &topics, Partition(number)));
         Self {
+            retention: RetentionGuard::new(dependencies.clone(), chains.collect()),
             digest_updates: Semaphore::new(config.merges_max),
             merge_inputs: MergeInputs::default(),
             config,
@@ -94,11 +98,15 @@ impl Shared {
     }
 
     pub(crate) fn chain(&self, partition: Partition) -> Chain {
-        let Dependencies { store, clock, ledger_metrics, ledger_memory, .. } = &self.dependencies;
-        Chain::new(Arc::clone(store), &self.topics.spans, partition, Arc::clone(clock))
-            .with_metrics(ledger_metrics.clone())
-            .with_memory(ledger_memory.clone())
+        chain(&self.dependencies, &self.topics, partition)
     }
+}
+
+fn chain(dependencies: &Dependencies, topics: &TopicsConfig, partition: Partition) -> Chain {
+    let Dependencies { store, clock, ledger_metrics, ledger_memory, .. } = dependencies;
+    Chain::new(Arc::clone(store), &topics.spans, partition, Arc::clone(clock))
+        .with_metrics(ledger_metrics.clone())
+        .with_memory(ledger_memory.clone())
 }
 
 /// Delays with jitter, counted. Attempts are not limited.

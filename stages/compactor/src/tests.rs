@@ -2,6 +2,7 @@
 
 mod digests;
 mod fixture;
+mod holds;
 mod layouts;
 mod panics;
 mod races;

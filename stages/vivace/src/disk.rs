@@ -1,39 +1,54 @@
 //! The limit on the data folder in this process.
 //! Owns: where it applies, and the settings that shrink with it. Does not own: keeping it (vivace-disk).
 
-use std::path::absolute;
+use std::path::{PathBuf, absolute};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
+use object_store::ObjectStore;
+use object_store::local::LocalFileSystem;
 use tracing::{info, warn};
-use vivace_disk::{Dependencies, DiskKeeper, DiskLimit, Metrics, Sizes, Volume};
+use vivace_disk::{
+    Dependencies, DiskKeeper, DiskLimit, FolderMeter, LimitPreview, Metrics, Sizes, confirm_limit,
+    largest_volume, preview_limit,
+};
+use vivace_ledger::PartitionState;
+use vivace_model::{Random, UnixNanos};
 
 use crate::settings::Settings;
 use crate::stages::Wiring;
 
-/// Lowers the sizes of files to what works within the limit.
+/// Lowers the sizes of files to what works within the limit. It writes nothing.
 pub(crate) fn fit_settings(settings: &mut Settings) -> Result<()> {
     let Some(limit) = settings.process.disk_limit else { return Ok(()) };
     if settings.log().is_kafka() {
         warn!("VIVACE_DISK_LIMIT has no effect with VIVACE_KAFKA_BROKERS");
         return Ok(());
     }
+    let has_cache = cache_within(settings)?.is_some();
     let Settings { process, local, compactor, cache, .. } = settings;
-    let bytes = limit
-        .bytes(Volume::of(&process.data_dir).context("failed to measure the volume of VIVACE_DATA_DIR")?);
-    let (mib, least) = (bytes >> 20, DiskLimit::MIN);
+
+    let volume =
+        largest_volume(&process.data_dir).context("failed to measure the volume of VIVACE_DATA_DIR")?;
+    let bytes = limit.bytes(volume);
+    // A full volume may have shrunk before its size was recorded. That must not keep its traces from being read.
+    let may_have_shrunk = volume.available < DiskLimit::MIN.0 && process.data_dir.join("log").exists();
     ensure!(
-        bytes >= least.0,
-        "VIVACE_DISK_LIMIT comes to {mib}MiB on this volume, and must be at least {least}"
+        bytes >= DiskLimit::MIN.0 || may_have_shrunk,
+        "VIVACE_DISK_LIMIT comes to {}MiB on this volume, and must be at least {}",
+        bytes >> 20,
+        DiskLimit::MIN
     );
+    let bytes = bytes.max(DiskLimit::MIN.0);
+
     let sizes = Sizes::within(bytes);
     local.segment_bytes = local.segment_bytes.min(sizes.segment);
     local.unjoined_bytes_max = local.unjoined_bytes_max.min(sizes.segment);
-    if !cache.disk_folder.as_os_str().is_empty()
-        && absolute(&cache.disk_folder)?.starts_with(absolute(&process.data_dir)?)
-    {
+    if has_cache {
         cache.disk_bytes_max = cache.disk_bytes_max.min(sizes.cache);
     }
+
+    let mib = bytes >> 20;
     if process.storage_url.is_empty() {
         compactor.block_bytes_max = compactor.block_bytes_max.min(sizes.block);
         info!("the data folder is limited to {mib}MiB: the oldest traces are deleted first");
@@ -52,6 +67,8 @@ pub(crate) async fn start(wiring: &mut Wiring) -> Result<()> {
     }
     let Settings { process, topics, .. } = &wiring.settings;
     let dependencies = Dependencies {
+        meter: Box::new(meter(&wiring.settings)?),
+        folder: folder(&wiring.settings)?,
         store: process
             .storage_url
             .is_empty()
@@ -59,6 +76,7 @@ pub(crate) async fn start(wiring: &mut Wiring) -> Result<()> {
             .transpose()?,
         log: Arc::clone(&wiring.log),
         clock: Arc::clone(&wiring.clock),
+        random: Arc::new(Random::from_system()),
         tenants: wiring.limits.clone(),
         ledger_memory: wiring.ledger_memory.clone(),
         room: wiring.room.clone(),
@@ -66,7 +84,7 @@ pub(crate) async fn start(wiring: &mut Wiring) -> Result<()> {
         readiness: wiring.readiness.dependency("disk"),
         metrics: Metrics::new(&mut wiring.registry.lock()),
     };
-    let mut keeper = DiskKeeper::new(process.data_dir.clone(), process.disk_limit, topics, dependencies);
+    let mut keeper = DiskKeeper::new(process.disk_limit, topics, dependencies);
     if process.disk_limit.is_some() {
         keeper.round().await;
     }
@@ -78,4 +96,47 @@ pub(crate) async fn start(wiring: &mut Wiring) -> Result<()> {
         anyhow::Ok(())
     });
     Ok(())
+}
+
+/// What the limit would delete of these blocks; none if no limit applies to them.
+pub(crate) async fn preview(
+    settings: &Settings,
+    states: Vec<PartitionState>,
+    now: UnixNanos,
+) -> Result<Option<LimitPreview>> {
+    let Some(limit) = limit_of_blocks(settings) else { return Ok(None) };
+    let preview = preview_limit(limit, &mut meter(settings)?, folder(settings)?, states, now).await;
+    preview.map(Some).context("failed to measure the data folder")
+}
+
+/// Lets the keeper apply the limit without a day to undo it.
+pub(crate) async fn confirm(settings: &Settings, now: UnixNanos) -> Result<()> {
+    let Some(limit) = limit_of_blocks(settings) else { return Ok(()) };
+    confirm_limit(&*folder(settings)?, limit, now).await.context("failed to store the confirmation")
+}
+
+fn limit_of_blocks(settings: &Settings) -> Option<DiskLimit> {
+    let process = &settings.process;
+    process.disk_limit.filter(|_| process.storage_url.is_empty() && !settings.log().is_kafka())
+}
+
+fn meter(settings: &Settings) -> Result<FolderMeter> {
+    // A cache in the data folder itself would make all files there count as its own.
+    let cache = cache_within(settings)?.filter(|path| !path.as_os_str().is_empty());
+    Ok(FolderMeter::new(settings.process.data_dir.clone(), cache))
+}
+
+fn folder(settings: &Settings) -> Result<Arc<dyn ObjectStore>> {
+    let folder = LocalFileSystem::new_with_prefix(&settings.process.data_dir);
+    Ok(Arc::new(folder.context("failed to open VIVACE_DATA_DIR")?))
+}
+
+/// The path of the disk cache within the data folder, if it is there.
+fn cache_within(settings: &Settings) -> Result<Option<PathBuf>> {
+    let cache = &settings.cache.disk_folder;
+    if cache.as_os_str().is_empty() {
+        return Ok(None);
+    }
+    let data = absolute(&settings.process.data_dir)?;
+    Ok(absolute(cache)?.strip_prefix(data).ok().map(PathBuf::from))
 }

@@ -121,7 +121,7 @@ impl Log for MonitoredLog {
         let result = if of_spans.is_none() || self.room.take_for_spans(bytes + count * FRAME_BYTES) {
             self.inner.append(topic, records).await
         } else {
-            let action = "the data folder has no room within VIVACE_DISK_LIMIT".to_owned();
+            let action = self.room.shortage().to_owned();
             Err(LogError::Storage { action, source: io::ErrorKind::StorageFull.into() })
         };
         let label = TopicLabel { topic: topic.to_owned() };

@@ -18,11 +18,13 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use object_store::ObjectStore;
 use prometheus_client::encoding::text;
 use tokio::sync::{Mutex, watch};
 use tokio::task::spawn_blocking;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use vivace_access::{Need, Routes};
+use vivace_compactor::describe_holds;
 use vivace_disk::DiskReport;
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::Clock;
@@ -45,6 +47,8 @@ const SWITCHED_OFF: &str = "the overview tells about all tenants, and is switche
 pub(crate) struct Observed {
     pub(crate) frontend: QueryFrontend,
     pub(crate) disk: watch::Receiver<Option<DiskReport>>,
+    /// Has the holds of retention, which compactors in other processes may have begun.
+    pub(crate) store: Arc<dyn ObjectStore>,
     /// The names of the stages of this process.
     pub(crate) stages: Vec<&'static str>,
     /// The number of partitions of the spans topic.
@@ -115,14 +119,21 @@ impl Status {
         // Read the ledger first, so that the log's end is not before the ledger's.
         let (states, count) = (frontend.engine().partitions(), *partitions.borrow());
         let (now, deadline) = (clock.now(), Instant::now() + TIMEOUT);
-        let (log, (samples, missing)) = tokio::join!(
+        let (log, (samples, mut missing), holds) = tokio::join!(
             log_state::read(log.as_ref(), &self.topics, count, now, deadline),
             self.sources.read(deadline),
+            timeout_at(deadline, describe_holds(&*self.observed.store)),
         );
+        let holds = holds.ok().and_then(Result::ok).unwrap_or_else(|| {
+            missing
+                .push("Whether a deletion is held is unknown, because the store does not answer.".to_owned());
+            Vec::new()
+        });
         let disk = self.observed.disk.borrow().clone();
         Inputs {
             now,
             disk,
+            holds,
             stages: stages.clone(),
             readiness: readiness.report(),
             states,

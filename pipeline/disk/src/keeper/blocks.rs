@@ -5,12 +5,11 @@ use std::future::ready;
 use std::sync::Arc;
 
 use object_store::ObjectStore;
-use tracing::info;
-use vivace_ledger::{Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, delete_files};
+use vivace_ledger::{Appended, Chain, EntryBody, LedgerError, PartitionState, delete_files};
 use vivace_log::{Notification, SharedLog};
 use vivace_model::Random;
 
-use crate::metrics::Metrics;
+use crate::eviction::Stored;
 
 /// Most blocks that go in one round, which bounds the size of an entry.
 const EXPIRED_MAX: usize = 4096;
@@ -22,9 +21,9 @@ pub(super) struct Blocks {
     pub(super) chains: Vec<(Chain, Option<PartitionState>)>,
     pub(super) log: SharedLog,
     pub(super) ledger_topic: String,
-    pub(super) metrics: Metrics,
+    pub(super) random: Arc<Random>,
     /// Blocks whose entries are not written yet. They stay chosen, because their files may be gone.
-    pub(super) expiring: Vec<Arc<BlockMeta>>,
+    pub(super) expiring: Vec<Stored>,
 }
 
 impl Blocks {
@@ -40,34 +39,40 @@ impl Blocks {
         Ok(states)
     }
 
-    /// Takes blocks out of the ledger. A full volume has no room for the entries, so there the files go first.
+    /// Takes blocks out of the ledger, and adds them to `expired`, also if a later partition fails. A full volume has no
+    /// room for the entries, so there the files go first.
     pub(super) async fn expire(
         &mut self,
-        oldest: Vec<Arc<BlockMeta>>,
+        chosen: Vec<Stored>,
         is_full: bool,
+        expired: &mut Vec<Stored>,
     ) -> Result<(), LedgerError> {
         if self.expiring.is_empty() {
-            self.expiring.extend(oldest.into_iter().take(EXPIRED_MAX));
+            self.expiring.extend(chosen.into_iter().take(EXPIRED_MAX));
         }
         if is_full {
-            delete_files(&self.store, self.expiring.iter().map(|block| block.path()).collect()).await;
+            delete_files(&self.store, self.expiring.iter().map(|stored| stored.block.path()).collect()).await;
         }
-        let random = Random::from_system();
+
         for (chain, known) in &self.chains {
             let Some(known) = known else { continue };
-            let mut spans = 0;
+            let mut live = Vec::new();
             let body = |state: &PartitionState| {
-                let live = self.expiring.iter().filter(|block| state.live().contains(block.id));
-                spans = live.clone().map(|block| block.rows).sum();
-                let blocks: Vec<_> = live.map(|block| block.id).collect();
+                live = self
+                    .expiring
+                    .iter()
+                    .filter(|stored| state.live().contains(stored.block.id))
+                    .cloned()
+                    .collect();
+                let blocks: Vec<_> = live.iter().map(|stored| stored.block.id).collect();
                 (!blocks.is_empty()).then_some(EntryBody::Expired { blocks })
             };
-            match chain.append_to_newest(known, &random, body, |_| ready(false)).await? {
+            match chain.append_to_newest(known, &self.random, body, |_| ready(false)).await? {
                 Appended::Listed(state) => {
-                    let (partition, sequence) = (state.partition(), state.sequence());
-                    self.metrics.deleted_spans.inc_by(spans);
-                    info!(%partition, sequence, spans, "deleted the oldest traces, to stay within VIVACE_DISK_LIMIT");
-                    Notification { partition, sequence }.send(&*self.log, &self.ledger_topic).await;
+                    expired.append(&mut live);
+                    let notification =
+                        Notification { partition: state.partition(), sequence: state.sequence() };
+                    notification.send(&*self.log, &self.ledger_topic).await;
                 }
                 Appended::Outdated(_) => {}
                 Appended::Unknown(error) => return Err(error),

@@ -1,17 +1,20 @@
 //! Rounds on a real folder, whose blocks are sparse files.
 
 use std::fs::{self, File};
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use async_trait::async_trait;
 use object_store::local::LocalFileSystem;
 use parking_lot::Mutex;
 use tempfile::TempDir;
-use vivace_ledger::{EntryBody, PartitionState, Proposal};
+use vivace_ledger::{BlockMeta, EntryBody, Proposal};
 use vivace_log::MemoryLog;
-use vivace_model::{ByteSize, Offset, OffsetRange, Random, UnixNanos};
+use vivace_model::{BlockId, ByteSize, Offset, OffsetRange, UnixNanos};
 use vivace_runtime::Readiness;
 
 use super::*;
 use crate::testing::{NOW, block};
+use crate::{FolderMeter, Measurement, Volume, confirm_limit};
 
 const LIMIT: Option<DiskLimit> = Some(DiskLimit::Size(ByteSize::mib(300)));
 const BLOCK_BYTES: u64 = 30 << 20;
@@ -28,22 +31,71 @@ impl Clock for FastClock {
     }
 }
 
+/// The real folder on a volume that the test controls.
+#[derive(Debug)]
+struct FakeVolume {
+    meter: FolderMeter,
+    size: Arc<AtomicU64>,
+}
+
+#[async_trait]
+impl Meter for FakeVolume {
+    async fn measure(&mut self) -> io::Result<Measurement> {
+        let mut measurement = self.meter.measure().await?;
+        let size = self.size.load(Ordering::SeqCst);
+        let available = size.saturating_sub(measurement.usage.total + measurement.usage.foreign);
+        measurement.usage.volume = Volume { size, available };
+        Ok(measurement)
+    }
+
+    fn forget_ledger(&mut self) {
+        self.meter.forget_ledger();
+    }
+}
+
 struct Fixture {
     folder: TempDir,
+    volume_size: Arc<AtomicU64>,
+    clock: Arc<FastClock>,
     keeper: DiskKeeper,
     room: Room,
     readiness: Readiness,
 }
 
+fn limit(text: &str) -> Option<DiskLimit> {
+    Some(DiskLimit::try_from(text.to_owned()).unwrap())
+}
+
 impl Fixture {
-    /// A folder with blocks that are 1 to 12 hours old.
+    /// A folder on a volume of 2 GiB, with 360 MiB of blocks that are 1 to 12 hours old.
     async fn new(limit: Option<DiskLimit>) -> Self {
-        let (folder, room, readiness) = (TempDir::new().unwrap(), Room::default(), Readiness::default());
+        let folder = TempDir::new().unwrap();
         fs::create_dir(folder.path().join("store")).unwrap();
+        let volume_size = Arc::new(AtomicU64::new(2 << 30));
+        let clock = Arc::new(FastClock(Mutex::new(NOW)));
+        let (keeper, room, readiness) = Self::start(limit, &folder, &volume_size, &clock);
+
+        let fixture = Self { folder, volume_size, clock, keeper, room, readiness };
+        fixture.ingest((1..=12).map(|hours| block(hours, BLOCK_BYTES)).collect()).await;
+        fixture
+    }
+
+    fn start(
+        limit: Option<DiskLimit>,
+        folder: &TempDir,
+        volume_size: &Arc<AtomicU64>,
+        clock: &Arc<FastClock>,
+    ) -> (DiskKeeper, Room, Readiness) {
+        let room = Room::default();
+        let readiness = Readiness::default();
+        let meter = FolderMeter::new(folder.path().into(), None);
         let dependencies = Dependencies {
+            meter: Box::new(FakeVolume { meter, size: Arc::clone(volume_size) }),
+            folder: Arc::new(LocalFileSystem::new_with_prefix(folder.path()).unwrap()),
             store: Some(Arc::new(LocalFileSystem::new_with_prefix(folder.path().join("store")).unwrap())),
             log: MemoryLog::new(1),
-            clock: Arc::new(FastClock(Mutex::new(NOW))),
+            clock: Arc::<FastClock>::clone(clock),
+            random: Arc::new(Random::from_system()),
             tenants: Watched::fixed(Limits::default()),
             ledger_memory: LedgerMemory::default(),
             room: room.clone(),
@@ -52,18 +104,45 @@ impl Fixture {
             metrics: Metrics::default(),
         };
         let topics = TopicsConfig { partitions: 2, ..TopicsConfig::default() };
-        let keeper = DiskKeeper::new(folder.path().into(), limit, &topics, dependencies);
-        let fixture = Self { folder, keeper, room, readiness };
-        for (chain, _) in &fixture.keeper.blocks.as_ref().unwrap().chains {
-            let all = (1..=12).map(|hours| block(hours, BLOCK_BYTES));
-            let blocks: Vec<_> = all.filter(|block| block.partition == chain.partition()).collect();
-            blocks.iter().for_each(|block| fixture.write(&format!("store/{}", block.path()), block.bytes));
-            let body =
-                EntryBody::Ingested { offsets: blocks[0].offsets, blocks, rejected: vec![], last: None };
-            let proposal = Proposal::new(body, Random::from_system().bytes());
-            chain.append(&chain.load().await.unwrap(), &proposal).await.unwrap();
+        (DiskKeeper::new(limit, &topics, dependencies), room, readiness)
+    }
+
+    fn restart(&mut self, limit: Option<DiskLimit>) {
+        (self.keeper, self.room, self.readiness) =
+            Self::start(limit, &self.folder, &self.volume_size, &self.clock);
+    }
+
+    /// Stores and lists blocks.
+    async fn ingest(&self, all: Vec<BlockMeta>) {
+        for (chain, _) in &self.keeper.blocks.as_ref().unwrap().chains {
+            let state = chain.load().await.unwrap();
+            let offsets = OffsetRange::new(state.end(), Offset(state.end().0 + 1));
+            let own = all.iter().filter(|block| block.partition == chain.partition());
+            let blocks: Vec<_> = own.map(|block| BlockMeta { offsets, ..block.clone() }).collect();
+            blocks.iter().for_each(|block| self.write(&format!("store/{}", block.path()), block.bytes));
+
+            let body = EntryBody::Ingested { offsets, blocks, rejected: vec![], last: None };
+            chain.append(&state, &Proposal::new(body, Random::from_system().bytes())).await.unwrap();
         }
-        fixture
+    }
+
+    async fn confirm(&self, limit: Option<DiskLimit>) {
+        confirm_limit(&*self.keeper.dependencies.folder, limit.unwrap(), self.clock.now()).await.unwrap();
+    }
+
+    fn pass_hours(&self, hours: u64) {
+        let mut now = self.clock.0.lock();
+        *now = now.after(Duration::from_secs(hours * 3600));
+    }
+
+    /// Whether spans are refused, and whether the volume is the reason, by the metrics.
+    fn refusing_and_volume_full(&self) -> (i64, i64) {
+        let metrics = &self.keeper.dependencies.metrics;
+        (metrics.refusing.get(), metrics.volume_full.get())
+    }
+
+    fn report(&self) -> DiskReport {
+        self.keeper.dependencies.reports.borrow().clone().unwrap()
     }
 
     fn write(&self, path: &str, bytes: u64) {
@@ -87,7 +166,7 @@ impl Fixture {
         let states = self.keeper.blocks.as_mut().unwrap().refresh().await.unwrap();
         let is_live = |hours: &u32| states.iter().any(|state| state.live().contains(block(*hours, 0).id));
         let live: Vec<_> = (1..=12).filter(is_live).collect();
-        assert!(self.files().starts_with(&live));
+        assert!(live.iter().all(|hours| self.files().contains(hours)));
         live
     }
 
@@ -97,7 +176,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn the_oldest_blocks_of_all_tenants_and_partitions_go() {
+async fn the_oldest_blocks_of_equal_tenants_go_in_all_partitions() {
     let mut fixture = Fixture::new(LIMIT).await;
     fixture.keeper.round().await;
     assert_eq!(fixture.files().len(), 12, "running queries may still read them");
@@ -119,24 +198,125 @@ async fn without_a_limit_nothing_goes() {
     assert_eq!(fixture.settle().await.len(), 12);
     assert!(fixture.room.take_for_spans(1 << 50));
     assert!(fixture.keeper.dependencies.reports.borrow().as_ref().unwrap().estimate.is_some());
+    assert!(!fixture.room.is_needed());
+
+    fixture.write("core", 2 << 30);
+    assert_eq!(fixture.settle().await.len(), 12);
+    assert_eq!(fixture.refusing_and_volume_full(), (0, 1));
+    assert!(fixture.room.is_needed(), "only retention can make room");
 }
 
 #[tokio::test]
-async fn other_files_do_not_displace_the_newest_traces() {
-    let mut fixture = Fixture::new(LIMIT).await;
-    fixture.write("core", 1 << 30);
-    assert_eq!(fixture.settle().await, [1, 2]);
-    assert!(fixture.problem().contains("other files 1.0 GiB"), "{}", fixture.problem());
-    fixture.write("core", 0);
-    assert_eq!(fixture.settle().await, [1, 2]);
-    assert!(fixture.room.take_for_spans(1));
+async fn other_files_cost_no_traces_and_refuse_spans_only_while_they_fill_the_volume() {
+    for setting in ["600MiB", "30%"] {
+        let mut fixture = Fixture::new(limit(setting)).await;
+        fixture.write("core", 1 << 30);
+        assert_eq!(fixture.settle().await.len(), 12);
+        assert_eq!((fixture.problem(), fixture.report().foreign_bytes >> 30), (String::new(), 1));
+        assert!(fixture.room.take_for_spans(1));
+
+        fixture.write("store/blocks/backup.tar", 1 << 30);
+        assert_eq!(fixture.settle().await.len(), 12);
+        assert!(fixture.problem().contains("the volume is full: other files take"), "{}", fixture.problem());
+        assert_eq!(fixture.refusing_and_volume_full(), (1, 1));
+        assert!(!fixture.room.take_for_spans(1));
+
+        fixture.write("core", 0);
+        assert_eq!(fixture.settle().await.len(), 12);
+        assert_eq!((fixture.problem(), fixture.refusing_and_volume_full()), (String::new(), (0, 0)));
+        assert!(fixture.room.take_for_spans(1));
+    }
+}
+
+#[tokio::test]
+async fn a_volume_that_shrinks_costs_no_traces_also_after_a_restart() {
+    for setting in ["600MiB", "30%", "1TB"] {
+        let mut fixture = Fixture::new(limit(setting)).await;
+        fixture.settle().await;
+        fixture.volume_size.store(364 << 20, Ordering::SeqCst);
+        assert_eq!(fixture.settle().await.len(), 12);
+
+        fixture.restart(limit(setting));
+        assert_eq!(fixture.settle().await.len(), 12);
+        assert!(fixture.problem().contains("it has shrunk from 2.0 GiB to 364 MiB"), "{}", fixture.problem());
+    }
+}
+
+#[tokio::test]
+async fn a_flood_costs_only_its_own_tenant_traces() {
+    let mut fixture = Fixture::new(limit("900MiB")).await;
+    fixture.settle().await;
+    let flood = (0..20).map(|number| BlockMeta {
+        id: BlockId::new(NOW, [number; 10]),
+        tenant: "dev".parse().unwrap(),
+        ..block(0, BLOCK_BYTES)
+    });
+    fixture.ingest(flood.collect()).await;
+
+    assert_eq!(fixture.settle().await.len(), 12);
+    let deleted = fixture.report().deleted.0;
+    assert_eq!((deleted.len(), deleted[0].tenant.as_str(), deleted[0].spans), (1, "dev", 13));
+}
+
+#[tokio::test]
+async fn an_import_that_does_not_fit_goes_and_is_reported() {
+    let mut fixture = Fixture::new(limit("600MiB")).await;
+    fixture.settle().await;
+    assert_eq!(
+        fixture.room.for_blocks().unwrap().horizon.map(|end| NOW.since(end).as_secs() > 9 * 3600),
+        Some(true)
+    );
+
+    let old =
+        BlockMeta { tenant: "lab".parse().unwrap(), created: NOW, date: NOW.date(), ..block(100, 60 << 20) };
+    fixture.ingest(vec![old]).await;
+    assert_eq!(fixture.settle().await.len(), 12);
+    let deleted = fixture.report().deleted.0;
+    assert_eq!((deleted.len(), deleted[0].tenant.as_str(), deleted[0].imported_spans), (1, "lab", 1));
+}
+
+#[tokio::test]
+async fn a_limit_that_deletes_most_traces_waits_a_day_across_restarts() {
+    let mut fixture = Fixture::new(limit("1GiB")).await;
+    fixture.settle().await;
+    fixture.restart(limit("256MiB"));
+    assert_eq!(fixture.settle().await.len(), 12);
+    assert!(fixture.problem().contains("held until 2026-05-24T00:0"), "{}", fixture.problem());
+    assert_eq!(fixture.report().limit_bytes, Some(1 << 30));
+    assert!(fixture.room.take_for_spans(100 << 20));
+
+    fixture.restart(limit("1GiB"));
+    fixture.pass_hours(48);
+    assert_eq!((fixture.settle().await.len(), fixture.problem()), (12, String::new()));
+
+    fixture.restart(limit("256MiB"));
+    fixture.settle().await;
+    fixture.pass_hours(23);
+    fixture.restart(limit("256MiB"));
+    assert_eq!(fixture.settle().await.len(), 12);
+    fixture.pass_hours(1);
+    assert_eq!(fixture.settle().await.len(), 5);
+}
+
+#[tokio::test]
+async fn a_limit_does_not_wait_if_it_is_confirmed_or_the_volume_is_full() {
+    let mut fixture = Fixture::new(limit("256MiB")).await;
+    fixture.confirm(limit("1GiB")).await;
+    assert_eq!(fixture.settle().await.len(), 12);
+    fixture.confirm(limit("256MiB")).await;
+    assert_eq!(fixture.settle().await.len(), 5);
+
+    let mut fixture = Fixture::new(limit("256MiB")).await;
+    fixture.write("core", 2 << 30);
+    assert_eq!(fixture.settle().await.len(), 5);
 }
 
 #[tokio::test]
 async fn digests_that_outlast_their_blocks_displace_no_more() {
     let mut fixture = Fixture::new(LIMIT).await;
-    fixture.write("store/digests/day", 3 * BLOCK_BYTES);
-    assert_eq!(fixture.settle().await, [1, 2, 3, 4, 5]);
+    fixture.write("store/digests/day.digest", 3 * BLOCK_BYTES);
+    fixture.confirm(LIMIT).await;
+    assert_eq!(fixture.settle().await.len(), 5);
 }
 
 #[tokio::test]
@@ -169,9 +349,9 @@ async fn a_large_ledger_loses_only_entries_that_no_reader_needs() {
     let live = fixture.settle().await;
     assert_eq!(chain().listed().await.unwrap().0[0], 1, "a small ledger stays whole");
 
-    fixture.write("store/ledger/filler", 15 << 20);
-    fixture.keeper.meter.forget_ledger();
-    assert_eq!(fixture.settle().await[..5], live[..5]);
+    fixture.write("store/ledger/filler.json", 15 << 20);
+    fixture.keeper.dependencies.meter.forget_ledger();
+    assert!(fixture.settle().await.len() >= live.len() - 1);
     let (entries, snapshots) = chain().listed().await.unwrap();
     assert_eq!((entries[0], snapshots[0]), (129, 192));
     assert_eq!(chain().load().await.unwrap().end(), state.end());

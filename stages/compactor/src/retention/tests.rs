@@ -143,10 +143,10 @@ fn a_tenant_has_its_own_times_in_place_of_the_settings() {
     let settings = TenantLimits { retention: config.retention_limits(), ..TenantLimits::default() };
     let tenants = [(TenantId::default(), TenantOverrides { retention: own, ..TenantOverrides::default() })];
     let overrides = Overrides { tenants: tenants.into(), ..Overrides::default() };
-    let limits = Watched::fixed(Limits::new(&settings, overrides));
-    let other = Retention::of(&limits, &"other".parse().unwrap());
+    let limits = vivace_model::Limits::new(&settings, overrides);
+    let other = Retention::new(&limits.others().retention).unwrap();
     assert_eq!(other.times(), classes().times());
-    let retention = Retention::of(&limits, &TenantId::default());
+    let retention = Retention::new(&limits.of(&TenantId::default()).retention).unwrap();
     assert_eq!(retention.keep, Some(days(1)));
     assert_eq!(retention.errors, None, "no longer than the others");
     assert_eq!(retention.slow, Some((Duration::from_secs(2), days(7))));

@@ -58,6 +58,8 @@ pub(super) struct Fixture {
     pub(super) store: FaultyStore,
     pub(super) metrics: Metrics,
     pub(super) store_clock: StoreClock,
+    /// What compactors have. They get `retention` when one starts.
+    limits: Watched<Limits>,
     log: Arc<MemoryLog>,
     clock: Arc<SimulatedClock>,
     random: Random,
@@ -97,6 +99,7 @@ impl Fixture {
             store: FaultyStore::new(seed, Faults::NONE),
             metrics: Metrics::default(),
             store_clock: StoreClock::Ours,
+            limits: Watched::fixed(Limits::default()),
             log,
             clock,
             random: Random::seeded(seed),
@@ -112,7 +115,7 @@ impl Fixture {
 
     /// A compactor; of several groups each has the whole partition, as if a zombie had not heard of its loss.
     pub(super) fn compactor(&self, group: &str) -> Compactor {
-        let limits = TenantLimits { retention: self.retention.clone(), ..TenantLimits::default() };
+        self.limits.update(|_| self.configured_limits());
         let dependencies = Dependencies {
             log: Arc::<MemoryLog>::clone(&self.log),
             store: Arc::new(self.store.clone()),
@@ -122,7 +125,7 @@ impl Fixture {
             // A new name each time: two proposals with the same name would count as one.
             random: Arc::new(Random::seeded(u64::from_le_bytes(self.random.bytes()))),
             memory: vivace_memory::Governor::unlimited(),
-            limits: Watched::fixed(Limits::new(&limits, Overrides::default())),
+            limits: self.limits.clone(),
             metrics: self.metrics.clone(),
             room: vivace_disk::Room::default(),
             ledger_metrics: vivace_ledger::Metrics::default(),
@@ -130,6 +133,22 @@ impl Fixture {
         };
         let config = Config { group: group.into(), ..self.config.clone() };
         Compactor::new(config, self.block.clone(), self.topics.clone(), dependencies).unwrap()
+    }
+
+    fn configured_limits(&self) -> Limits {
+        let limits = TenantLimits { retention: self.retention.clone(), ..TenantLimits::default() };
+        Limits::new(&limits, Overrides::default())
+    }
+
+    /// Changes the retention of running compactors, as the overrides file does.
+    pub(super) fn change_retention(&mut self, retention: RetentionLimits) {
+        self.retention = retention;
+        self.limits.update(|_| self.configured_limits());
+    }
+
+    /// Confirms `retention`. Returns the tenants that stay on hold.
+    pub(super) async fn confirm(&self) -> Vec<TenantId> {
+        crate::confirm_retention(self.store.inner(), &self.configured_limits(), self.now()).await.unwrap()
     }
 
     /// Runs a compactor; gives what it reports of itself.

@@ -199,6 +199,7 @@ fn a_clock_ahead_of_the_stores_waits_for_an_operator() {
         assert_eq!((fixture.spans().await.len(), fixture.metrics.clock_suspect.get()), (4, 1));
         fixture.stop().await;
         fixture.config.clock_trusted = true;
+        fixture.confirm().await;
         fixture.start("b");
         tokio::time::sleep(Duration::from_secs(1800)).await;
         assert_eq!((fixture.spans().await.len(), fixture.metrics.clock_suspect.get()), (0, 0));
@@ -216,6 +217,7 @@ fn nothing_is_deleted_while_the_store_does_not_tell_the_time() {
         fixture.retention = RetentionLimits { keep: days(3), ..RetentionLimits::default() };
         fixture.ingest(2).await;
         fixture.pass_days(5).await;
+        fixture.confirm().await;
         fixture.store.set_faults(Faults { error_before: 1.0, ..Faults::NONE });
         fixture.start("a");
         tokio::time::sleep(Duration::from_secs(600)).await;

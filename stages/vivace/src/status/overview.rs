@@ -24,6 +24,8 @@ const CLASS_BYTES_MAX: [u64; 5] = [1 << 20, 4 << 20, 16 << 20, 64 << 20, 256 << 
 pub(super) struct Inputs {
     pub(super) now: UnixNanos,
     pub(super) disk: Option<DiskReport>,
+    /// A message for each tenant whose deletion is held.
+    pub(super) holds: Vec<String>,
     pub(super) stages: Vec<&'static str>,
     pub(super) readiness: ReadinessReport,
     /// Of the partitions whose ledger is known.
@@ -100,13 +102,13 @@ struct TenantRow {
 
 impl Overview {
     pub(super) fn new(inputs: Inputs) -> Self {
-        let Inputs { now, disk, stages, readiness, states, log, samples, missing } = inputs;
+        let Inputs { now, disk, holds, stages, readiness, states, log, samples, missing } = inputs;
         let blocks = || states.iter().flat_map(|state| state.live().iter());
         let mut overview = Self {
             version: BUILD.version,
             at_unix_ms: now.as_millis(),
             stages,
-            problems: problems(readiness),
+            problems: problems(readiness, holds),
             partitions: partitions(&states, &log, &samples),
             queryable_seconds: counts::queryable(&samples),
             blocks: (!states.is_empty()).then(|| size_classes(blocks())),
@@ -158,7 +160,7 @@ impl Stored {
     }
 }
 
-fn problems(report: ReadinessReport) -> Vec<Problem> {
+fn problems(report: ReadinessReport, holds: Vec<String>) -> Vec<Problem> {
     let problem = |name: &str, message: String| Problem { name: name.to_owned(), message };
     let mut problems: Vec<_> =
         report.detail.iter().map(|detail| problem("process", (*detail).to_owned())).collect();
@@ -169,6 +171,7 @@ fn problems(report: ReadinessReport) -> Vec<Problem> {
             problems.extend(part.detail.as_ref().map(|detail| problem(&check.name, message(detail))));
         }
     }
+    problems.extend(holds.into_iter().map(|message| problem("retention", message)));
     problems
 }
 
@@ -255,6 +258,7 @@ mod tests {
         json!(Overview::new(Inputs {
             now: UnixNanos(0),
             disk: None,
+            holds: Vec::new(),
             stages,
             readiness,
             states,

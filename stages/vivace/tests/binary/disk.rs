@@ -1,6 +1,6 @@
 //! Sends more to a process than its disk limit holds.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::time::UNIX_EPOCH;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -34,9 +34,11 @@ async fn send(process: &mut Running, id: u64) {
 #[tokio::test]
 async fn the_oldest_traces_make_room_and_the_audit_passes() {
     let data = tempfile::tempdir().unwrap();
-    // A sparse file takes a part of the limit, so that less has to be sent.
-    File::create(data.path().join("other")).unwrap().set_len(105 << 20).unwrap();
     let mut process = Running::start(vivace(data.path()).env("VIVACE_DISK_LIMIT", "256 Mi")).await;
+    // A sparse file that counts as Vivace's takes a part of the limit, so that less has to be sent.
+    fs::create_dir_all(data.path().join("store/compactor")).unwrap();
+    File::create(data.path().join("store/compactor/filler")).unwrap().set_len(105 << 20).unwrap();
+    File::create(data.path().join("core")).unwrap().set_len(1 << 30).unwrap();
     for id in 1..=TRACES {
         send(&mut process, id).await;
     }
@@ -52,6 +54,8 @@ async fn the_oldest_traces_make_room_and_the_audit_passes() {
     assert_eq!(disk["limitBytes"], 256 << 20);
     assert!(disk["usedBytes"].as_u64().unwrap() <= 256 << 20, "{disk}");
     assert!(disk["estimatedDays"].as_f64().unwrap() < 1.0, "{disk}");
+    assert_eq!(disk["foreignBytes"].as_u64().unwrap() >> 30, 1, "{disk}");
+    assert_eq!(disk["deleted"][0]["tenant"], "single-tenant", "{disk}");
     assert!(process.log().contains("there is room for about"));
     assert!(process.get("/metrics").await.unwrap().text().await.unwrap().contains("=\"disk\"}"));
     process.stop().await;

@@ -7,7 +7,16 @@ import { bytes, count, counted, duration, percent } from "../format";
 import { createLoad, poll } from "../load";
 import { Failed, Time, useTitle } from "../ui/parts";
 import { Empty, Loaded, Partial } from "../ui/states";
-import { type Disk, gaps, type Overview, overview, type Partition, type Tenant, verdict } from "./overview";
+import {
+  type Deletion,
+  type Disk,
+  gaps,
+  type Overview,
+  overview,
+  type Partition,
+  type Tenant,
+  verdict,
+} from "./overview";
 import { type Column, Table } from "./Table";
 import "./status.css";
 
@@ -47,6 +56,14 @@ const TENANTS: Column<Tenant>[] = [
   { name: "Blocks", cell: (row) => count(row.blocks) },
   { name: "Size", cell: (row) => bytes(row.bytes) },
   { name: "Oldest span", cell: (row) => known(row.oldestUnixMs, moment) },
+];
+
+const DELETIONS: Column<Deletion>[] = [
+  { name: "Tenant", text: true, cell: (row) => row.tenant },
+  { name: "Spans deleted", cell: (row) => count(row.spans) },
+  { name: "On arrival", hint: "Imported spans that were too old to fit", cell: (row) => count(row.importedSpans) },
+  { name: "Newest deleted span", cell: (row) => moment(row.newestUnixMs) },
+  { name: "Last deletion", cell: (row) => moment(row.atUnixMs) },
 ];
 
 export default function Status(): JSX.Element {
@@ -106,9 +123,12 @@ function Report(props: { overview: Overview }): JSX.Element {
       <Partial message={gaps(props.overview).others.join(" ")} />
       <Facts overview={props.overview} />
       <Table title="Tenants" rows={props.overview.tenants} columns={TENANTS} none="None has sent spans yet." />
+      <Show when={props.overview.disk?.deleted?.length}>
+        <Table title="Deleted for the disk limit" rows={props.overview.disk?.deleted ?? []} columns={DELETIONS} none="" />
+      </Show>
       <Counts overview={props.overview} />
       <Table title="Partitions" rows={props.overview.partitions} columns={PARTITIONS} none="None is known yet." />
-      <p class="soft">Refusals, repairs, hits and what was received count from the start of each process.</p>
+      <p class="soft">Refusals, repairs, hits, deletions and what was received count from the start of each process.</p>
     </>
   );
 }

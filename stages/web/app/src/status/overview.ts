@@ -33,6 +33,16 @@ export interface Disk {
   availableBytes: number;
   estimate: string | null;
   warning: string | null;
+  /** The tenants that have lost traces to the limit, the most recent first. */
+  deleted?: Deletion[];
+}
+
+export interface Deletion {
+  tenant: string;
+  spans: number;
+  importedSpans: number;
+  newestUnixMs: number;
+  atUnixMs: number;
 }
 
 export interface Overview {

@@ -1,0 +1,151 @@
+//! The two files of holds in the store. Compactors write the record, and operators the confirmation.
+//! Both are in `compactor/`, where earlier versions read only the clock's file.
+//! Guarantee: a damaged file counts as missing, which can begin a hold but never ends one early.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use humantime::format_duration;
+use object_store::path::Path;
+use object_store::{Error, ObjectStore, ObjectStoreExt, Result};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+use vivace_model::{Limits, RetentionLimits, TenantId, UnixNanos, counted};
+
+const RECORD: &str = "compactor/retention.json";
+const CONFIRMATION: &str = "compactor/retention-confirmed.json";
+
+/// How long a hold lasts, and how long a confirmation counts.
+pub(super) const HOLD_TIME: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// The retentions that compactors have last seen, and those of them that they do not apply yet.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Record {
+    pub(super) retentions: Retentions,
+    pub(super) holds: BTreeMap<TenantId, Hold>,
+}
+
+/// The retentions of all tenants.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Retentions {
+    others: RetentionLimits,
+    tenants: BTreeMap<TenantId, RetentionLimits>,
+}
+
+/// The wait of one tenant.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Hold {
+    /// The retention that stays in force. If none is known, as after a restore, nothing expires.
+    pub(super) previous: Option<RetentionLimits>,
+    pub(super) until: UnixNanos,
+    /// The spans that waited when it began.
+    pub(super) spans: u64,
+}
+
+/// The retentions that an operator has confirmed.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Confirmation {
+    pub(super) at: UnixNanos,
+    pub(super) retentions: Retentions,
+}
+
+impl Record {
+    pub(super) async fn read(store: &dyn ObjectStore) -> Result<Option<Self>> {
+        read(store, RECORD).await
+    }
+
+    pub(super) async fn write(&self, store: &dyn ObjectStore) -> Result<()> {
+        store.put(&Path::from(RECORD), encode(self).into()).await.map(drop)
+    }
+
+    pub(super) async fn delete(store: &dyn ObjectStore) -> Result<()> {
+        delete(store, RECORD).await
+    }
+
+    /// The retention that a tenant's blocks have been under so far, if that is known.
+    pub(super) fn applied(&self, tenant: &TenantId) -> Option<&RetentionLimits> {
+        match self.holds.get(tenant) {
+            Some(hold) => hold.previous.as_ref(),
+            None => Some(self.retentions.of(tenant)),
+        }
+    }
+}
+
+impl Retentions {
+    pub(super) fn new(limits: &Limits) -> Self {
+        let others = limits.others().retention.clone();
+        let differing = limits.tenants().iter().filter(|(_, own)| own.retention != others);
+        let tenants = differing.map(|(tenant, own)| (tenant.clone(), own.retention.clone())).collect();
+        Self { others, tenants }
+    }
+
+    pub(super) fn of(&self, tenant: &TenantId) -> &RetentionLimits {
+        self.tenants.get(tenant).unwrap_or(&self.others)
+    }
+}
+
+impl Hold {
+    /// The message of the log and the status.
+    pub(super) fn describe(&self, tenant: &TenantId, retention: &RetentionLimits) -> String {
+        let keep = format_duration(retention.keep);
+        let (cause, undo) = match &self.previous {
+            None => (format!("The retention of {keep}"), "raise the retention".to_owned()),
+            Some(previous) if previous.keep == retention.keep => {
+                ("The new retention of errors, slow or matching traces".to_owned(), "set it back".to_owned())
+            }
+            Some(previous) => (
+                format!("The new retention of {keep}"),
+                format!("set it back to {}", format_duration(previous.keep)),
+            ),
+        };
+
+        let spans = counted(self.spans, "span");
+        let seconds = self.until.as_secs().cast_signed();
+        let until = jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::MAX);
+        format!(
+            "{cause} expires most traces of tenant {tenant}, up to {spans}. Their deletion is held until {until}. \
+             To keep them, {undo}. To delete them now, run `vivace retention --confirm`."
+        )
+    }
+}
+
+impl Confirmation {
+    pub(super) async fn read(store: &dyn ObjectStore) -> Result<Option<Self>> {
+        read(store, CONFIRMATION).await
+    }
+
+    pub(super) async fn write(&self, store: &dyn ObjectStore) -> Result<()> {
+        store.put(&Path::from(CONFIRMATION), encode(self).into()).await.map(drop)
+    }
+
+    pub(super) async fn delete(store: &dyn ObjectStore) -> Result<()> {
+        delete(store, CONFIRMATION).await
+    }
+
+    /// Whether it is recent, and names the tenant's retention in `retentions`.
+    pub(super) fn covers(&self, tenant: &TenantId, retentions: &Retentions, now: UnixNanos) -> bool {
+        now.since(self.at) < HOLD_TIME && self.retentions.of(tenant) == retentions.of(tenant)
+    }
+}
+
+async fn read<T: DeserializeOwned>(store: &dyn ObjectStore, path: &str) -> Result<Option<T>> {
+    let json = match store.get(&Path::from(path)).await {
+        Ok(found) => found.bytes().await?,
+        Err(Error::NotFound { .. }) => return Ok(None),
+        Err(error) => return Err(error),
+    };
+    let content = serde_json::from_slice(&json);
+    Ok(content.inspect_err(|error| warn!(path, %error, "a damaged file is ignored")).ok())
+}
+
+async fn delete(store: &dyn ObjectStore, path: &str) -> Result<()> {
+    match store.delete(&Path::from(path)).await {
+        Err(Error::NotFound { .. }) => Ok(()),
+        deleted => deleted,
+    }
+}
+
+fn encode(content: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(content).expect("it has only plain values")
+}
