@@ -11,6 +11,7 @@ source packaging/architecture.sh
 
 version="$(scripts/version.sh)"
 name="vivace-$version-linux-$architecture"
+units=(packaging/vivace.service packaging/vivace-backup.{service,timer})
 work="$(mktemp -d)"
 trap 'rm -rf "$work"' EXIT
 umask 022
@@ -55,13 +56,16 @@ common_files() {
     put "$1/share/fish/vendor_completions.d/vivace.fish" "${vivace[@]}" completions fish
     manual "$1/share/man/man1"
     gzip -9n "$1"/share/man/man1/*
-    install -D -m 644 -t "$1/share/doc/vivace" LICENSE CHANGELOG.md packaging/vivace.env
+    install -D -m 644 -t "$1/share/doc/vivace" LICENSE CHANGELOG.md packaging/vivace.env k8s/charts/vivace/files/rules.yaml
     put "$1/share/doc/vivace/THIRD-PARTY-LICENSES" packaging/contents.py licences "$binary"
     put "$1/share/doc/vivace/vivace.cdx.json" packaging/contents.py sbom "$binary"
 }
 
 archive() {
-    put "$work/$name/lib/systemd/system/vivace.service" sed 's|=/usr/bin/|=/usr/local/bin/|' packaging/vivace.service
+    local unit
+    for unit in "${units[@]}"; do
+        put "$work/$name/lib/systemd/system/${unit##*/}" sed 's|=/usr/bin/|=/usr/local/bin/|' "$unit"
+    done
     # Files only: unpacking must not change who owns /usr/local/bin.
     (cd "$work" && find "$name" -type f | LC_ALL=C sort) |
         tar --create --directory "$work" --files-from - --owner 0 --group 0 --numeric-owner --mtime "@$SOURCE_DATE_EPOCH" |
@@ -72,7 +76,7 @@ debian_package() {
     local root="$work/root" libraries
     mv "$root/usr/share/zsh/site-functions" "$root/usr/share/zsh/vendor-completions"
     mv "$root/usr/share/doc/vivace/LICENSE" "$root/usr/share/doc/vivace/copyright"
-    install -D -m 644 -t "$root/lib/systemd/system" packaging/vivace.service
+    install -D -m 644 -t "$root/lib/systemd/system" "${units[@]}"
     # It may come to have passwords, and systemd reads it as root.
     install -D -m 600 -t "$root/etc/vivace" packaging/vivace.env
     install -D -t "$root/DEBIAN" packaging/debian/{postinst,prerm,postrm}

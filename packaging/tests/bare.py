@@ -46,8 +46,9 @@ class Machine:
     """A container in which systemd runs. It has a loopback of its own and no other network."""
 
     def __init__(self, image: str) -> None:
-        # Without the capability, systemd would silently start services outside of their sandbox.
-        options = ["--detach", "--network=none", "--systemd=always", "--cap-add=SYS_ADMIN"]
+        # Without the first capability, systemd would silently start services outside of their sandbox. Without the second,
+        # root could not read their variables.
+        options = ["--detach", "--network=none", "--systemd=always", "--cap-add=SYS_ADMIN,SYS_PTRACE"]
         options += ["--security-opt=apparmor=unconfined", f"--volume={PACKAGES}:/packages:ro"]
         run = [word for word in RUN if not word.startswith(("--read-only", "--network"))]
         self.id = output(*run, *options, image, "/lib/systemd/systemd").strip()
@@ -58,6 +59,11 @@ class Machine:
 
     def close(self) -> None:
         try:
-            print(self("journalctl --unit vivace --lines 40"))
+            print(self("journalctl --unit 'vivace*' --lines 40"))
         finally:
             output("podman", "rm", "--force", "--time=0", self.id)
+
+
+def refused(machine: Machine, command: str, code: int = 1) -> str:
+    """What a command prints in /root. It has to exit with this code."""
+    return machine(f'cd /root; code=0; {command.strip()} 2>&1 || code=$?; [ "$code" = {code} ]')

@@ -21,7 +21,7 @@ IMAGE = "registry.example.com/team/vivace"
 def test_each_command_has_a_page_and_is_completed(unpacked: Path) -> None:
     commands = set(re.findall(r"^  ([a-z][a-z-]*) ", output(unpacked / "bin/vivace", "--help"), re.MULTILINE)) - {"help"}
     assert {"trace", "query-frontend"} <= commands
-    for command in [*commands, "access-new"]:
+    for command in [*commands, "access-new", "service-backup"]:
         page = gzip.decompress((unpacked / f"share/man/man1/vivace-{command}.1.gz").read_bytes()).decode()
         assert f".TH vivace-{command} 1" in page
     for script in ("bash-completion/completions/vivace", "zsh/site-functions/_vivace", "fish/vendor_completions.d/vivace.fish"):

@@ -51,3 +51,4 @@ def test_the_archive_as_a_service(machine: Machine) -> None:
     machine(documented("reference/packages.md", "As a service"))
     send(machine)
     find(machine)
+    assert "Backups are scheduled" in machine(documented("guides/one-server.md", "Schedule backups"))

@@ -1,66 +1,23 @@
-//! The credentials file: who may do what.
-//! Guarantee: no secret is in it, only hashes of random ones.
+//! The callers of the credentials file, and what each may do.
+//! Guarantee: no secret is in the file, only hashes of random ones. A mistake refuses the callers that it concerns, and
+//! no others.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::rand::{SecureRandom, SystemRandom};
-use serde::Deserialize;
 use serde_json::json;
 use vivace_model::TenantId;
-use vivace_runtime::from_yaml;
 use vivace_traceql::VisibleSpans;
 
+use crate::entries::{self, Entries, Entry, WrittenTenants};
 use crate::permissions::{ALL, Mask, Permissions, Tenants, Verb};
 use crate::secret_hash::SecretHash;
 
 /// Random bytes of a secret.
 const SECRET_BYTES: usize = 32;
-
-/// The file:
-///
-/// ```yaml
-/// collectors:
-///   secrets: [sha256:5f0c…]
-///   tenants: [shop, bank]
-///   verbs: [write]
-/// grafana-shop:
-///   secrets: [sha256:93ab…]
-///   tenants: [shop]
-///   verbs: [read]
-///   mask: '{ resource.k8s.namespace.name = "checkout" }'
-/// prometheus:
-///   certificates: [prometheus.example]
-///   tenants: all
-///   verbs: [admin]
-/// ```
-type CredentialsFile = BTreeMap<String, Entry>;
-
-/// One caller.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Entry {
-    /// Hashes. Any of them will do, so that a secret can be replaced without an interruption. They are read later,
-    /// because errors of YAML repeat wrong values, and this may be a secret.
-    #[serde(default)]
-    secrets: Vec<String>,
-    /// Subjects or alternative names of certificates.
-    #[serde(default)]
-    certificates: Vec<String>,
-    tenants: WrittenTenants,
-    verbs: BTreeSet<Verb>,
-    mask: Option<String>,
-}
-
-/// `all`, or a list.
-#[derive(Debug, Deserialize)]
-#[serde(untagged)]
-enum WrittenTenants {
-    Word(String),
-    Names(Vec<String>),
-}
 
 /// All callers of the file.
 #[derive(Debug, Default, PartialEq)]
@@ -68,24 +25,52 @@ pub(crate) struct Credentials {
     /// Names, for basic authentication, and what they permit.
     by_secret: HashMap<SecretHash, (String, Arc<Permissions>)>,
     by_certificate: HashMap<String, Arc<Permissions>>,
+    /// The entries that count.
+    pub(crate) entries: Entries,
+    /// Why the others do not.
+    pub(crate) mistakes: Vec<String>,
 }
 
 impl Credentials {
     /// Reads the text of the file.
-    pub(crate) fn read(text: &str) -> Result<Self, String> {
-        let file: CredentialsFile = from_yaml(text)?;
-        if file.is_empty() {
-            // An empty file is most likely half written. Accepting it would make senders drop their spans.
-            return Err("it names no caller".into());
+    pub(crate) fn read(text: &str) -> Self {
+        let (entries, mistakes) = entries::read(text);
+        let mut credentials = Self { mistakes, ..Self::default() };
+
+        let mut uses = HashMap::<Proof, usize>::new();
+        for proof in entries.values().flat_map(proofs) {
+            *uses.entry(proof).or_default() += 1;
         }
-        let mut credentials = Self::default();
-        for (name, entry) in file {
-            credentials.add(&name, entry).map_err(|problem| format!("{name}: {problem}"))?;
+
+        for (name, entry) in entries {
+            let added = match proofs(&entry).find(|proof| uses[proof] > 1) {
+                Some(Proof::Secret(_)) => Err("another entry has the same secret".into()),
+                Some(Proof::Certificate(_)) => Err("another entry has the same certificate".into()),
+                None => credentials.add(&name, &entry),
+            };
+            match added {
+                Ok(()) => drop(credentials.entries.insert(name, entry)),
+                Err(mistake) => credentials.mistakes.push(format!("{name}: {mistake}")),
+            }
         }
-        Ok(credentials)
+        credentials
     }
 
-    fn add(&mut self, name: &str, entry: Entry) -> Result<(), String> {
+    /// No callers, because the file cannot be read.
+    pub(crate) fn unreadable(reason: String) -> Self {
+        Self { mistakes: vec![reason], ..Self::default() }
+    }
+
+    /// All that is wrong with the file, in one line.
+    pub(crate) fn problem(&self) -> Option<String> {
+        if !self.mistakes.is_empty() {
+            return Some(self.mistakes.join("; "));
+        }
+        self.entries.is_empty().then(|| "it names no caller".to_owned())
+    }
+
+    /// Adds all secrets and certificates of an entry, or none.
+    fn add(&mut self, name: &str, entry: &Entry) -> Result<(), String> {
         let Entry { secrets, certificates, tenants, verbs, mask } = entry;
         if secrets.is_empty() && certificates.is_empty() {
             return Err("it needs secrets or certificates".into());
@@ -96,21 +81,18 @@ impl Credentials {
         if mask.is_some() && verbs.contains(&Verb::Admin) {
             return Err("whoever has the verb admin sees everything, so a mask has no effect".into());
         }
-        let mask = mask.map(|mask| match VisibleSpans::parse(&mask) {
-            Ok(visible) => Ok(Mask(Arc::new(visible))),
-            Err(error) => Err(format!("mask: {error}")),
-        });
-        let permissions = Arc::new(Permissions { tenants: tenants.read()?, verbs, mask: mask.transpose()? });
-        for secret in secrets {
-            let secret: SecretHash = secret.parse()?;
-            if self.by_secret.insert(secret, (name.to_owned(), Arc::clone(&permissions))).is_some() {
-                return Err("another entry has the same secret".into());
-            }
+
+        let visible = mask.as_deref().map(VisibleSpans::parse).transpose();
+        let mask = visible.map_err(|error| format!("mask: {error}"))?.map(|visible| Mask(Arc::new(visible)));
+        let permissions =
+            Arc::new(Permissions { tenants: read_tenants(tenants)?, verbs: verbs.clone(), mask });
+        let hashes = secrets.iter().map(|secret| secret.parse()).collect::<Result<Vec<SecretHash>, _>>()?;
+
+        for hash in hashes {
+            self.by_secret.insert(hash, (name.to_owned(), Arc::clone(&permissions)));
         }
         for certificate in certificates {
-            if self.by_certificate.insert(certificate, Arc::clone(&permissions)).is_some() {
-                return Err("another entry has the same certificate".into());
-            }
+            self.by_certificate.insert(certificate.clone(), Arc::clone(&permissions));
         }
         Ok(())
     }
@@ -133,17 +115,33 @@ impl Credentials {
     }
 }
 
-impl WrittenTenants {
-    fn read(self) -> Result<Tenants, String> {
-        let names = match self {
-            Self::Word(word) if word == ALL => return Ok(Tenants::All),
-            Self::Word(word) => return Err(format!("tenants must be a list or {ALL}, not {word:?}")),
-            Self::Names(names) => names,
-        };
-        let tenant =
-            |name: String| name.parse::<TenantId>().map_err(|error| format!("tenant {name:?}: {error}"));
-        Ok(Tenants::Named(names.into_iter().map(tenant).collect::<Result<_, _>>()?))
-    }
+/// What a caller authenticates with. Only one entry may have it.
+#[derive(PartialEq, Eq, Hash)]
+enum Proof {
+    Secret(SecretHash),
+    Certificate(String),
+}
+
+fn proofs(entry: &Entry) -> impl Iterator<Item = Proof> {
+    let hashes = entry.secrets.iter().filter_map(|secret| secret.parse().ok());
+    hashes.map(Proof::Secret).chain(entry.certificates.iter().cloned().map(Proof::Certificate))
+}
+
+fn read_tenants(tenants: &WrittenTenants) -> Result<Tenants, String> {
+    let names = match tenants {
+        WrittenTenants::Word(word) if word == ALL => return Ok(Tenants::All),
+        WrittenTenants::Word(word) => return Err(format!("tenants must be a list or {ALL}, not {word:?}")),
+        WrittenTenants::Names(names) => names,
+    };
+    let tenant =
+        |name: &String| name.parse::<TenantId>().map_err(|error| format!("tenant {name:?}: {error}"));
+    Ok(Tenants::Named(names.iter().map(tenant).collect::<Result<_, _>>()?))
+}
+
+pub(crate) fn new_secret() -> Result<String, String> {
+    let mut bytes = [0; SECRET_BYTES];
+    SystemRandom::new().fill(&mut bytes).map_err(|_| "the system has no random numbers")?;
+    Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 
 /// Makes a random secret, and the entry of the credentials file with its hash. Without tenants, or with `all` in
@@ -165,9 +163,7 @@ pub fn new_entry(
     if says_all && tenants.len() > 1 {
         return Err(format!("{ALL} means every tenant, so name no others"));
     }
-    let mut bytes = [0; SECRET_BYTES];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| "the system has no random numbers")?;
-    let secret = URL_SAFE_NO_PAD.encode(bytes);
+    let secret = new_secret()?;
     // Arrays and strings of JSON are valid YAML.
     let tenants = if tenants.is_empty() || says_all { ALL.to_owned() } else { json!(tenants).to_string() };
     let hash = json!([SecretHash::of(&secret).to_string()]);
@@ -175,12 +171,13 @@ pub fn new_entry(
     if let Some(mask) = mask {
         entry.push_str(&format!("  mask: {}\n", json!(mask)));
     }
-    Credentials::read(&entry)?;
-    Ok((secret, entry))
+    Credentials::read(&entry).problem().map_or(Ok((secret, entry)), Err)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -189,7 +186,7 @@ mod tests {
         let mask = r#"{ resource.team = "it's" }"#;
         let (secret, entry) = new_entry("grafana", &tenants, &[Verb::Read], Some(mask)).unwrap();
         assert!(secret.len() >= 43 && !entry.contains(&secret));
-        let credentials = Credentials::read(&entry).unwrap();
+        let credentials = Credentials::read(&entry);
         let permissions = credentials.of_token(&secret).unwrap();
         assert_eq!(permissions.tenants, Tenants::Named(tenants.into()));
         assert_eq!(permissions.verbs, BTreeSet::from([Verb::Read]));
@@ -198,7 +195,7 @@ mod tests {
         assert_eq!(credentials.of_name("other", &secret), None);
         assert_eq!(credentials.of_token("other"), None);
         let (other, entry) = new_entry("admin", &[], &Verb::ALL, None).unwrap();
-        assert_eq!(Credentials::read(&entry).unwrap().of_token(&other).unwrap().tenants, Tenants::All);
+        assert_eq!(Credentials::read(&entry).of_token(&other).unwrap().tenants, Tenants::All);
         assert_ne!(secret, other);
     }
 
@@ -210,7 +207,7 @@ mod tests {
         assert!(new_entry("ops", &[all.clone(), "shop".parse().unwrap()], &[Verb::Read], None).is_err());
         let tenants = |written: &str| {
             let file = format!("ops: {{ certificates: [ops], tenants: {written}, verbs: [read] }}");
-            let credentials = Credentials::read(&file).unwrap();
+            let credentials = Credentials::read(&file);
             credentials.of_certificate(["ops"].into_iter()).unwrap().tenants.clone()
         };
         assert_eq!(tenants("all"), Tenants::All);
@@ -220,7 +217,7 @@ mod tests {
     #[test]
     fn certificates_are_found_by_any_of_their_names() {
         let file = "a: { certificates: [a.example, 'CN=a,O=Shop'], tenants: all, verbs: [admin] }";
-        let credentials = Credentials::read(file).unwrap();
+        let credentials = Credentials::read(file);
         assert!(credentials.of_certificate(["x", "CN=a,O=Shop"].into_iter()).is_some());
         assert!(credentials.of_certificate(["x", "CN=a"].into_iter()).is_none());
     }
@@ -248,8 +245,44 @@ mod tests {
             ),
             (format!("a: {{ secrets: ['{hash}', '{hash}'], tenants: all, verbs: [read] }}"), "same secret"),
         ] {
-            let error = Credentials::read(&file).unwrap_err();
+            let error = Credentials::read(&file).problem().unwrap();
             assert!(error.contains(problem) && !error.contains("hunter2"), "{file}: {error}");
+        }
+    }
+
+    fn entry(name: &str) -> String {
+        format!("{name}:\n  secrets: ['{}']\n  tenants: all\n  verbs: [read]\n", SecretHash::of(name))
+    }
+
+    #[test]
+    fn a_mistake_refuses_only_the_callers_that_it_concerns() {
+        let [ann, bob, cy] = ["ann", "bob", "cy"].map(entry);
+        let mask = "mask: '{ name = \"x\" }'\n";
+        let one_bad_secret = bob.replace("']", "', hunter2]");
+
+        for (middle, expected, mistake) in [
+            (format!("{bob}{bob}"), "ann cy", "bob: duplicate key, in lines 5 and 9"),
+            (format!("{bob}bob: revoked\n"), "ann cy", "bob: duplicate key"),
+            (format!("{bob}  disabled: true\n"), "ann cy", "line 9"),
+            (bob.replace("[read]", "[read"), "ann cy", "bob: "),
+            (bob.replace("[read]", "[raed]"), "ann cy", "raed"),
+            (bob.replace("bob:", "bob") + "  " + mask, "ann cy", "line 5 belongs to no entry"),
+            (one_bad_secret, "ann cy", "bob: a secret is written as"),
+            (format!("{bob}The secret: hunter2\n"), "ann bob cy", "line 9 belongs to no entry"),
+            (format!("{bob}{}", bob.replace("bob:", "other:")), "ann cy", "same secret"),
+            (format!("{bob}{mask}"), "ann cy", "bob: "),
+            (format!("{bob}junk\n  {mask}"), "ann cy", "bob: "),
+            (format!("disabled:\n  {}\n", bob.replace('\n', "\n  ")), "ann cy", "disabled: "),
+            (format!("#{bob}"), "cy", "ann: duplicate key"),
+        ] {
+            let credentials = Credentials::read(&format!("{ann}{middle}{cy}"));
+
+            let mut admitted = vec!["ann", "bob", "cy"];
+            admitted.retain(|secret| credentials.of_token(secret).is_some());
+            assert_eq!(admitted.join(" "), expected, "{middle}");
+
+            let problem = credentials.problem().unwrap();
+            assert!(problem.contains(mistake) && !problem.contains("hunter2"), "{middle}: {problem}");
         }
     }
 }

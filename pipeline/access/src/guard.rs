@@ -17,12 +17,12 @@ use base64::engine::general_purpose::STANDARD;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 use vivace_model::ErrorCode;
-use vivace_runtime::{Anonymous, ClientCertificate, Guard, ReadinessCheck, Watched, WatchedError};
+use vivace_runtime::{Anonymous, ClientCertificate, Guard, ReadinessCheck, WatchedError};
 
-use crate::credentials::Credentials;
 use crate::jwt::{KeysError, Tokens};
-use crate::permissions::{Permissions, Reason, Refusal, Tenants};
+use crate::permissions::{Permissions, Reason, Refusal, Tenants, Verb};
 use crate::refusal::Refusals;
+use crate::reload::CurrentCredentials;
 use crate::routes::Routes;
 use crate::rules::{Need, Port};
 use crate::secret_hash::SecretHash;
@@ -62,7 +62,7 @@ pub struct Access(Arc<Inner>);
 struct Inner {
     config: Config,
     surroundings: Surroundings,
-    credentials: Watched<Credentials>,
+    credentials: CurrentCredentials,
     tokens: Option<Tokens>,
     /// Hash of the secret that stages share.
     internal: Option<SecretHash>,
@@ -82,9 +82,9 @@ impl Access {
     /// [`AccessError`] names the setting whose file is wrong.
     pub async fn open(config: Config, surroundings: Surroundings) -> Result<Self, AccessError> {
         let credentials = if config.needs_file() {
-            Watched::open_text(config.credentials_file.clone(), Credentials::read)?
+            CurrentCredentials::open(config.credentials_file.clone())?
         } else {
-            Watched::fixed(Credentials::default())
+            CurrentCredentials::default()
         };
         let tokens = if config.has(Mode::Jwt) { Some(Tokens::open(&config).await?) } else { None };
         Ok(Self::new(config, surroundings, credentials, tokens))
@@ -93,7 +93,7 @@ impl Access {
     fn new(
         config: Config,
         surroundings: Surroundings,
-        credentials: Watched<Credentials>,
+        credentials: CurrentCredentials,
         tokens: Option<Tokens>,
     ) -> Self {
         let secret = &config.internal_token;
@@ -113,10 +113,10 @@ impl Access {
     /// Registers the metrics.
     pub fn register(&self, registry: &mut Registry) {
         self.0.refusals.metrics.register(registry);
-        self.0.credentials.register(registry, "vivace_access_credentials");
+        self.0.credentials.register(registry);
     }
 
-    /// Shows in the report of readiness why the newest credentials file cannot be used.
+    /// Shows in the report of readiness what is wrong with the credentials file.
     pub fn report_to(&self, check: ReadinessCheck) {
         self.0.credentials.report_to(check);
     }
@@ -124,9 +124,8 @@ impl Access {
     /// Reloads the credentials file and the keys of tokens, until shutdown.
     ///
     /// # Errors
-    /// None: what cannot be read is logged and tried again; until then the version before counts.
+    /// None: what cannot be read is logged and tried again.
     pub async fn follow(self, shutdown: CancellationToken) -> Result<(), Infallible> {
-        let file = self.0.credentials.clone().follow(self.0.config.reload, shutdown.clone());
         let keys = async {
             match &self.0.tokens {
                 Some(tokens) => tokens.keys.follow().await,
@@ -135,7 +134,8 @@ impl Access {
         };
         tokio::select! {
             biased;
-            ended = file => ended,
+            () = shutdown.cancelled() => Ok(()),
+            never = self.0.credentials.follow(self.0.config.reload) => match never {},
             () = keys => Ok(()),
         }
     }
@@ -165,8 +165,7 @@ impl Access {
 impl Default for Access {
     /// Everybody may do everything.
     fn default() -> Self {
-        let credentials = Watched::fixed(Credentials::default());
-        Self::new(Config::default(), Surroundings::default(), credentials, None)
+        Self::new(Config::default(), Surroundings::default(), CurrentCredentials::default(), None)
     }
 }
 
@@ -267,7 +266,11 @@ impl PortGuard {
             request.extensions.insert(Anonymous);
             return Ok(());
         };
-        let permissions = access.identify(request).await?;
+        let permissions = access.identify(request).await.map_err(|refusal| {
+            // The mistake may be in this sender's entry.
+            let may_be_listed = refusal.reason == Reason::Unknown && access.credentials.has_problem();
+            if may_be_listed && verb == Verb::Write { Reason::CredentialsFile.into() } else { refusal }
+        })?;
         if !permissions.verbs.contains(&verb) {
             return Err(Reason::Verb.into());
         }
@@ -307,7 +310,7 @@ mod tests {
     use vivace_model::{Secret, TenantId};
 
     use super::*;
-    use crate::{Mask, Verb, new_entry};
+    use crate::{Mask, new_entry};
 
     const INTERNAL: &str = "0123456789abcdef0123456789abcdef";
 

@@ -6,16 +6,22 @@
 
 mod config;
 mod credentials;
+mod credentials_file;
+mod entries;
 mod guard;
 mod jwt;
 mod permissions;
 mod refusal;
+mod reload;
 mod routes;
 mod rules;
 mod secret_hash;
+mod sections;
 
 pub use config::{Config, Mode};
 pub use credentials::new_entry;
+pub use credentials_file::CredentialsFile;
+pub use entries::{Entry, WrittenTenants};
 pub use guard::{Access, AccessError, STARTING, Surroundings};
 pub use permissions::{Mask, Verb};
 pub use routes::Routes;

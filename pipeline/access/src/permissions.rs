@@ -66,6 +66,8 @@ pub(crate) enum Reason {
     Stage,
     /// The keys of tokens cannot be read.
     Keys,
+    /// A sender is unknown while the credentials file has a mistake.
+    CredentialsFile,
 }
 
 /// A refused request.

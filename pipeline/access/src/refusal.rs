@@ -68,6 +68,9 @@ impl Reason {
             Self::NoTenant => return format!("the token names no tenant (claim {tenants_claim})"),
             Self::Stage => "only stages of this installation may call this (VIVACE_ACCESS_INTERNAL_TOKEN)",
             Self::Keys => "the keys of tokens cannot be read now (VIVACE_ACCESS_JWT_KEYS), try again later",
+            Self::CredentialsFile => {
+                "these credentials cannot be checked now (VIVACE_ACCESS_CREDENTIALS_FILE), try again later"
+            }
         };
         text.to_owned()
     }
@@ -98,7 +101,9 @@ impl Refusals {
                 (StatusCode::FORBIDDEN, Code::PermissionDenied, ErrorCode::Forbidden)
             }
             // Senders retry after 503. After 401 they would drop their spans.
-            Reason::Keys => (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, ErrorCode::Unavailable),
+            Reason::Keys | Reason::CredentialsFile => {
+                (StatusCode::SERVICE_UNAVAILABLE, Code::Unavailable, ErrorCode::Unavailable)
+            }
         };
         let text = reason.text(need, &self.tenants_claim);
         let detail = detail.map(|detail| format!(": {detail}")).unwrap_or_default();

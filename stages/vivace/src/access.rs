@@ -1,45 +1,10 @@
-//! Access control of the process, and the command that makes credentials for it.
-//! Owns: which other settings it needs. Does not own: who may do what (vivace-access).
+//! Access control of the process.
+//! Owns: which other settings it needs. Does not own: who may do what (vivace-access), its commands (`logins`).
 
-use anyhow::{Context, Result, anyhow};
-use clap::Subcommand;
-use vivace_access::{Access, Config, Mode, Surroundings, Verb, new_entry};
-use vivace_model::TenantId;
+use anyhow::{Context, Result};
+use vivace_access::{Access, Config, Mode, Surroundings};
 
 use crate::tls::TlsConfig;
-use crate::{print, print_error};
-
-/// Commands for credentials.
-#[derive(Clone, Debug, Subcommand)]
-pub(crate) enum AccessCommand {
-    /// Creates a token for a caller. Prints it once on stderr, and on stdout the entry for the credentials file,
-    /// which has only its hash.
-    New {
-        /// Name of the caller, also the user name of basic authentication.
-        name: String,
-        /// Tenants that the caller may use, or `all`. Default: all.
-        #[arg(long, value_delimiter = ',')]
-        tenants: Vec<TenantId>,
-        /// What the caller may do: `write` spans, `read` them, or `admin` for metrics, settings and limits.
-        #[arg(long, value_delimiter = ',', required = true)]
-        verbs: Vec<Verb>,
-        /// TraceQL filter, such as `{ resource.k8s.namespace.name = "shop" }`: of all other spans, the caller sees only
-        /// ids, times, service and structure.
-        #[arg(long)]
-        mask: Option<String>,
-    },
-}
-
-/// Runs a command.
-pub(crate) fn run(command: AccessCommand) -> Result<()> {
-    let AccessCommand::New { name, tenants, verbs, mask } = command;
-    let (secret, entry) =
-        new_entry(&name, &tenants, &verbs, mask.as_deref()).map_err(|problem| anyhow!(problem))?;
-    // The secret goes to stderr, so that `>>` does not write it into the file.
-    print_error(&format!("The secret, which is shown only now: {secret}"));
-    print_error("The entry for the file that VIVACE_ACCESS_CREDENTIALS_FILE names:");
-    print(&entry)
-}
 
 /// Reads credentials and keys.
 pub(crate) async fn open(

@@ -1,32 +1,50 @@
 //! `vivace service`: administers the systemd service of the packages without an editor.
-//! Owns: its commands. Does not own: the unit and its files (`unit`), TLS and credentials (`setup`).
+//! Owns: its commands. Does not own: the unit and its files (`unit`), rollbacks (`change`).
 
+mod backup_timer;
 mod certificates;
+mod change;
+mod check;
 mod environment_file;
+mod loss;
+mod name_constraints;
+mod private_ca;
+mod set;
 mod setup;
+mod systemd;
 mod unit;
+mod variable_names;
 
 use std::ffi::OsString;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use clap::Subcommand;
 
-use self::unit::Unit;
-use crate::print;
+use self::unit::{FOLDER, SETTINGS_FILE, Unit};
+use crate::atomic_file;
 
 /// Commands for the service. All need root.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ServiceCommand {
     /// Opens the service to other machines, with TLS, a login and a token for senders.
     ///
-    /// Run it again to renew the certificate, or to change its names. The credentials and the CA stay.
+    /// Run it again to renew the certificate, or to change its names. The credentials, the CA and your own certificate
+    /// stay. Exit code 3: a host is added to the CA, and clients need the new CA file before the server uses it.
     Setup(setup::Arguments),
     /// Checks settings, writes them to /etc/vivace/vivace.env, and restarts the service unless it is stopped.
-    Set {
-        /// Such as `VIVACE_DISK_LIMIT=50GB`. An empty value removes the setting.
-        #[arg(required = true, value_name = "NAME=VALUE", value_parser = environment_file::assignment)]
-        settings: Vec<(String, String)>,
-    },
+    ///
+    /// It asks before a shorter retention or a lower disk limit deletes traces. If the service does not become ready,
+    /// the previous settings come back.
+    Set(set::Arguments),
+    /// Makes a backup now, and schedules further ones with a systemd timer. Without arguments, it shows the schedule.
+    ///
+    /// Exit code 3: backups are scheduled, but the first one left out damaged blocks.
+    Backup(backup_timer::Arguments),
+    /// Checks the service's settings, certificates and credentials. Exit code 1: something needs your attention.
+    Check,
     /// Runs a command as the user of the service, with its settings and data folder: `vivace service run audit`.
     Run {
         /// A command of vivace, and its arguments.
@@ -35,22 +53,35 @@ pub(crate) enum ServiceCommand {
     },
 }
 
-/// Runs a command.
-pub(crate) async fn run(command: ServiceCommand) -> Result<()> {
-    let mut unit = Unit::open()?;
+/// Runs a command and returns the exit code.
+pub(crate) async fn run(command: ServiceCommand) -> Result<ExitCode> {
+    let unit = Unit::open()?;
+    let lock = || {
+        fs::create_dir_all(FOLDER).with_context(|| format!("failed to create {FOLDER}"))?;
+        atomic_file::lock_folder_of(Path::new(SETTINGS_FILE))
+    };
+
     match command {
-        ServiceCommand::Setup(arguments) => setup::run(unit, &arguments).await,
-        ServiceCommand::Set { settings } => {
-            settings.iter().for_each(|(name, value)| unit.file.set(name, value));
-            unit.save()?;
-            if Unit::is_stopped()? {
-                return print(
-                    "The settings are saved. The service is stopped: `systemctl start vivace` starts it.\n",
-                );
-            }
-            unit.restart().await?;
-            print("The service runs with the new settings.\n")
+        ServiceCommand::Setup(arguments) => {
+            let _lock = lock()?;
+            setup::run(&unit, &arguments).await
         }
-        ServiceCommand::Run { command } => unit.execute(&command),
+        ServiceCommand::Set(arguments) => {
+            let _lock = lock()?;
+            set::run(&unit, &arguments).await.map(|()| ExitCode::SUCCESS)
+        }
+        ServiceCommand::Backup(arguments) => backup_timer::run(&unit, &arguments),
+        ServiceCommand::Check => check::run(&unit).map(|()| ExitCode::SUCCESS),
+        ServiceCommand::Run { command } => Err(unit.execute(&command)?),
     }
+}
+
+/// The credentials file of the service. Its other settings may be wrong: that must not prevent a revocation.
+pub(crate) fn credentials_file() -> Result<PathBuf> {
+    let unit = Unit::open()?;
+    let variables = unit.variables(&unit::read_settings_file()?)?;
+
+    let file = variables.get("VIVACE_ACCESS_CREDENTIALS_FILE").map_or("", |file| file.trim());
+    ensure!(!file.is_empty(), "the service has no logins yet: `vivace service setup HOST` creates the first");
+    Ok(unit.home.join(file))
 }

@@ -1,14 +1,22 @@
-//! Reads and edits an `EnvironmentFile` of systemd. Comments and other lines stay as they are.
+//! Reads and edits an `EnvironmentFile` as systemd does. Comments and other lines stay as they are.
+//! Owns: finding the lines that systemd skips without a word, or that do not set what they seem to.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
+
+use super::variable_names::{SettingNames, is_read};
+
+/// What systemd trims. A no-break space, as web pages have them, is part of a name.
+const BLANKS: [char; 2] = [' ', '\t'];
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// The lines of the file.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct EnvironmentFile(Vec<String>);
 
 impl EnvironmentFile {
     pub(super) fn new(text: &str) -> Self {
-        Self(text.lines().map(str::to_owned).collect())
+        // For systemd, a carriage return alone ends a line, too.
+        Self(text.lines().flat_map(|line| line.split('\r')).map(str::to_owned).collect())
     }
 
     pub(super) fn text(&self) -> String {
@@ -17,6 +25,8 @@ impl EnvironmentFile {
 
     /// Names and values, in the order of the file.
     pub(super) fn variables(&self) -> Result<Vec<(String, String)>> {
+        ensure!(!self.text().contains('\0'), "it has NUL bytes, so systemd ignores it: save it as UTF-8");
+
         let read = |(name, value): (&str, &str)| {
             let value = unquoted(value)
                 .with_context(|| format!("write the value of {name} on one line, in one pair of quotes"))?;
@@ -25,16 +35,64 @@ impl EnvironmentFile {
         self.0.iter().filter_map(|line| split(line)).map(read).collect()
     }
 
-    /// Replaces or adds a variable. An empty value removes it.
+    /// Replaces or adds a variable, also where a line only tries to set it. An empty value removes it.
     pub(super) fn set(&mut self, name: &str, value: &str) {
-        let sets_it = |line: &String| split(line).is_some_and(|(other, _)| other == name);
-        let place = self.0.iter().position(sets_it).unwrap_or(self.0.len());
-        self.0.retain(|line| !sets_it(line));
+        let is_replaced = |line: &String| match split(line) {
+            Some((other, _)) if is_read(other) => other == name,
+            _ => intended_name(line).is_some_and(|other| other.eq_ignore_ascii_case(name)),
+        };
+        let place = self.0.iter().position(is_replaced).unwrap_or(self.0.len());
+        self.0.retain(|line| !is_replaced(line));
+
         if value.contains([' ', '"', '\'', '\\']) {
             self.0.insert(place, format!("{name}=\"{}\"", value.replace('\\', r"\\").replace('"', "\\\"")));
         } else if !value.is_empty() {
             self.0.insert(place, format!("{name}={value}"));
         }
+        if self.continues_comment(place) {
+            self.0.insert(place, String::new());
+        }
+    }
+
+    /// A sentence for each line that does not set what it seems to. None has a value, which may be a secret.
+    pub(super) fn mistakes(&self, settings: &SettingNames) -> Vec<String> {
+        let describe = |index: usize| Some(format!("line {} {}", index + 1, self.mistake(index, settings)?));
+        (0..self.0.len()).filter_map(describe).collect()
+    }
+
+    fn mistake(&self, index: usize, settings: &SettingNames) -> Option<String> {
+        let line = &self.0[index];
+        if is_comment(line) {
+            return None;
+        }
+        let Some((name, value)) = split(line) else {
+            return Some(format!("sets nothing: {}", why_skipped(line, settings)));
+        };
+
+        if !is_read(name) {
+            let advice = settings.meant_by(name).map(|setting| format!(". Did you mean {setting}?"));
+            return Some(format!("sets nothing: {name} is no setting{}", advice.unwrap_or_default()));
+        }
+
+        let last = self.0.iter().rposition(|later| split(later).is_some_and(|(other, _)| other == name))?;
+        if split(&self.0[last]) != Some((name, value)) {
+            return Some(format!("sets nothing: line {} sets {name} again", last + 1));
+        }
+
+        if self.continues_comment(index) {
+            return Some(format!(
+                "may not set {name}: before systemd 254, a backslash continues the comment above it"
+            ));
+        }
+
+        let has_more = value.contains(" #") || value.contains("\t#") || value.contains(" VIVACE_");
+        let is_quoted = value.starts_with(['"', '\'']) && value.ends_with(['"', '\'']);
+        (has_more && !is_quoted)
+            .then(|| format!("has more than a value: all the rest of the line is part of {name}"))
+    }
+
+    fn continues_comment(&self, index: usize) -> bool {
+        self.0[..index].last().is_some_and(|line| is_comment(line) && line.ends_with('\\'))
     }
 }
 
@@ -45,27 +103,91 @@ pub(super) fn assignment(text: &str) -> Result<(String, String), &'static str> {
         .ok_or("expected NAME=VALUE on one line, such as VIVACE_DISK_LIMIT=50GB")
 }
 
-fn split(line: &str) -> Option<(&str, &str)> {
-    let (name, value) = line.split_once('=').map(|(name, value)| (name.trim(), value.trim()))?;
-    (!name.is_empty() && name.chars().all(|it| it.is_ascii_alphanumeric() || it == '_'))
-        .then_some((name, value))
+fn is_comment(line: &str) -> bool {
+    let line = line.trim_start_matches(BYTE_ORDER_MARK).trim();
+    line.is_empty() || line.starts_with(['#', ';'])
 }
 
-/// Unlike a shell, systemd keeps spaces and quotes within a value that does not begin with a quote.
-fn unquoted(value: &str) -> Option<String> {
-    if value.starts_with(['"', '\'']) {
-        return shlex::split(value).filter(|words| words.len() == 1)?.pop();
+/// The name and the written value of a line that systemd accepts.
+fn split(line: &str) -> Option<(&str, &str)> {
+    let (name, value) = line.split_once('=')?;
+    let name = name.trim_matches(BLANKS);
+
+    let is_valid = name.starts_with(|first: char| !first.is_ascii_digit())
+        && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_');
+    is_valid.then(|| (name, value.trim_matches(BLANKS)))
+}
+
+/// The name that a person would read in a line, whatever systemd makes of it.
+fn intended_name(line: &str) -> Option<&str> {
+    if is_comment(line) {
+        return None;
     }
-    let (mut letters, mut plain) = (value.chars(), String::new());
+    let mut words = line.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_-.".contains(letter));
+    words.find(|word| !["", "-", "export", "set", "Environment"].contains(word))
+}
+
+fn why_skipped(line: &str, settings: &SettingNames) -> String {
+    let reason = if line.starts_with(BYTE_ORDER_MARK) {
+        "it begins with an invisible byte order mark"
+    } else if line.split_whitespace().next() == Some("export") {
+        "systemd does not know `export`"
+    } else if line.split('=').next().is_some_and(|name| !name.is_ascii()) {
+        "its name has a character outside of ASCII, which may be invisible"
+    } else {
+        "it is no assignment"
+    };
+
+    let name = intended_name(line)
+        .and_then(|name| if is_read(name) { Some(name.to_owned()) } else { settings.meant_by(name) });
+    format!("{reason}. Write {}=VALUE", name.as_deref().unwrap_or("NAME"))
+}
+
+/// The value that systemd reads; `None` if it goes on in the next line. Unlike a shell, systemd keeps the spaces and
+/// quotes within unquoted text.
+fn unquoted(written: &str) -> Option<String> {
+    let mut value = String::new();
+    let mut letters = written.chars();
+    let mut is_plain = false;
+
     while let Some(letter) = letters.next() {
-        plain.push(if letter == '\\' { letters.next()? } else { letter });
+        match letter {
+            ' ' | '\t' if !is_plain => {}
+            '"' | '\'' if !is_plain => read_quoted(&mut letters, letter, &mut value)?,
+            _ => {
+                is_plain = true;
+                value.push(if letter == '\\' { letters.next()? } else { letter });
+            }
+        }
     }
-    Some(plain)
+    Some(value)
+}
+
+fn read_quoted(letters: &mut impl Iterator<Item = char>, quote: char, value: &mut String) -> Option<()> {
+    loop {
+        match letters.next()? {
+            letter if letter == quote => return Some(()),
+            '\\' if quote == '"' => {
+                let escaped = letters.next()?;
+                if !"\"\\`$".contains(escaped) {
+                    value.push('\\');
+                }
+                value.push(escaped);
+            }
+            letter => value.push(letter),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const NAME: &str = "VIVACE_COMPACTOR_RETENTION";
+
+    fn mistakes(file: &EnvironmentFile) -> String {
+        file.mistakes(&SettingNames::load().unwrap()).join("\n")
+    }
 
     #[test]
     fn an_edit_changes_only_its_variable() {
@@ -84,5 +206,49 @@ mod tests {
         for text in ["A=\"1\n2\"", "A=1\\\n2"] {
             assert!(EnvironmentFile::new(text).variables().is_err() && assignment(text).is_err());
         }
+    }
+
+    #[test]
+    fn a_line_that_sets_nothing_is_named_and_setting_its_variable_replaces_it() {
+        for (line, reason) in [
+            (format!("export {NAME}=90d"), "`export`"),
+            (format!("{NAME}: 90d"), "no assignment"),
+            (format!("{NAME} 90d"), "no assignment"),
+            (format!("- {NAME}=90d"), "no assignment"),
+            (format!("\"{NAME}=90d\""), "no assignment"),
+            (format!("{}=90d", NAME.to_lowercase()), "is no setting"),
+            (format!("\u{feff}{NAME}=90d"), "byte order mark"),
+            (format!("{NAME}\u{a0}=90d"), "outside of ASCII"),
+            (format!("Environment={NAME}=90d"), "is no setting"),
+            (format!("{NAME}=90d\n{NAME}=7d"), "line 2 sets"),
+        ] {
+            let mut file = EnvironmentFile::new(&line);
+            assert!(
+                !file.variables().unwrap().last().is_some_and(|(name, value)| name == NAME && value == "90d")
+            );
+
+            let named = mistakes(&file);
+            assert!(named.starts_with("line 1 sets nothing") && named.contains(reason), "{line}: {named}");
+            assert!(!named.contains("90d"), "{named}");
+
+            file.set(NAME, "30d");
+            assert_eq!(file.text(), format!("{NAME}=30d\n"), "{line}");
+        }
+    }
+
+    #[test]
+    fn comments_are_only_whole_lines() {
+        let sound =
+            format!("\u{feff}# a\n; b\n\n  {NAME} = '9d'\r\nBACKUP_AWS_REGION=\"a #1\"\nVIVACE_LOG_LEVEL=\n");
+        assert_eq!(mistakes(&EnvironmentFile::new(&sound)), "");
+
+        let file = EnvironmentFile::new("AWS_REGION='north' # ours");
+        assert_eq!(file.variables().unwrap(), [("AWS_REGION".into(), "north# ours".into())]);
+        assert!(mistakes(&file).starts_with("line 1 has more than a value"));
+
+        let mut file = EnvironmentFile::new(&format!("# C:\\\n{NAME}=9d"));
+        assert!(mistakes(&file).starts_with("line 2 may not set"));
+        file.set(NAME, "9d");
+        assert_eq!(mistakes(&file), "");
     }
 }

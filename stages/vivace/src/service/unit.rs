@@ -1,43 +1,45 @@
-//! The unit `vivace.service`: its variables, the files in /etc/vivace, and restarts.
-//! Guarantee: wrong settings are not saved, and a file is replaced whole.
+//! The unit `vivace.service`: its variables, its user, and restarts.
+//! Does not own: changing its files (`change`).
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::{self, File, Permissions};
-use std::io::{self, Write};
 use std::net::Ipv4Addr;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt, fchown};
 use std::os::unix::process::CommandExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::process::Command;
 use std::time::Duration;
+use std::{env, fs, io};
 
-use anyhow::{Context, Result, bail, ensure};
-use tokio::time::{Instant, sleep};
-use vivace_runtime::Environment;
+use anyhow::{Context, Error, Result, bail, ensure};
+use tokio::time::{sleep, timeout};
+use vivace_model::{Clock, SystemClock};
+use vivace_runtime::{Environment, shutdown_signal};
 
 use super::environment_file::EnvironmentFile;
+use super::systemd::{self, output, systemctl};
+use crate::print_error;
 use crate::settings::Settings;
 
-const SETTINGS_FILE: &str = "/etc/vivace/vivace.env";
+pub(super) const FOLDER: &str = "/etc/vivace";
+pub(super) const SETTINGS_FILE: &str = "/etc/vivace/vivace.env";
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(250);
+/// Lines of the log that are shown after a failed start.
+const LOG_LINES: usize = 5;
 
-/// Who may read a file besides root, as its mode.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Readers {
-    Nobody = 0o600,
-    Service = 0o640,
-    All = 0o644,
-}
+/// An environment, by name.
+pub(super) type Variables = BTreeMap<String, String>;
 
 /// The installed service.
 #[derive(Debug)]
 pub(super) struct Unit {
-    /// The settings file, with changes that are not saved yet.
-    pub(super) file: EnvironmentFile,
-    user: String,
-    group: u32,
+    pub(super) user: String,
+    pub(super) group: u32,
+    /// The working folder, where relative paths among the settings begin.
+    pub(super) home: PathBuf,
+    /// The variables that the unit itself sets.
+    pub(super) environment: Variables,
 }
 
 impl Unit {
@@ -47,115 +49,138 @@ impl Unit {
             "found no systemd service `vivace`: install the package first, see docs/guides/one-server.md";
         let user = property("User").context(missing)?;
         ensure!(!user.is_empty(), missing);
-        let text = match fs::read_to_string(SETTINGS_FILE) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-            read => read.with_context(|| format!("failed to read {SETTINGS_FILE}"))?,
-        };
-        Ok(Self { file: EnvironmentFile::new(&text), group: output("id", &["-g", &user])?.parse()?, user })
+
+        let words =
+            shlex::split(&property("Environment")?).context("failed to read the variables of the unit")?;
+        Ok(Self {
+            group: output("id", &["-g", &user])?.parse()?,
+            user,
+            home: Path::new("/").join(property("WorkingDirectory")?),
+            environment: parse_variables(words.iter().map(String::as_str)),
+        })
     }
 
     /// The variables of the unit, overridden by those of the file.
-    pub(super) fn variables(&self) -> Result<BTreeMap<String, String>> {
-        let words =
-            shlex::split(&property("Environment")?).context("failed to read the variables of the unit")?;
-        let of_unit = words.iter().filter_map(|word| word.split_once('='));
-        let of_file = self.file.variables().context(SETTINGS_FILE)?;
-        Ok(of_unit.map(|(name, value)| (name.into(), value.into())).chain(of_file).collect())
+    pub(super) fn variables(&self, file: &EnvironmentFile) -> Result<Variables> {
+        let mut variables = self.environment.clone();
+        variables.extend(file.variables().context(SETTINGS_FILE)?);
+        Ok(variables)
     }
 
-    pub(super) fn settings(&self) -> Result<Settings> {
-        let variables = self.variables()?;
-        let (mut settings, known) = Settings::load(Environment::new(variables.clone()))?;
-        let mut names = known.iter().filter_map(|setting| setting.variable.strip_prefix("VIVACE_"));
-        if let Some(name) = names.find(|name| variables.contains_key(*name)) {
-            bail!("{name} is no setting: did you mean VIVACE_{name}?");
-        }
-        crate::disk::fit_settings(&mut settings)?;
-        Ok(settings)
+    /// Runs a command of vivace with only these variables, and returns what it prints.
+    pub(super) fn output_of(&self, arguments: &[&str], variables: &Variables) -> Result<String> {
+        let mut command = self.vivace()?;
+        command.env_clear().envs(env::var_os("PATH").map(|path| ("PATH", path)));
+        command.env("HOME", &self.home).envs(variables).current_dir(&self.home);
+
+        let ended = command.args(arguments).output().context("failed to run setpriv")?;
+        let complaint = String::from_utf8_lossy(&ended.stderr);
+        let last_line = complaint.lines().last().unwrap_or("it was killed");
+        ensure!(ended.status.success(), "{}", last_line.trim_start_matches("vivace: "));
+        Ok(String::from_utf8_lossy(&ended.stdout).into_owned())
     }
 
-    pub(super) fn save(&self) -> Result<()> {
-        self.settings().context("the settings are not changed")?;
-        self.write(SETTINGS_FILE, self.file.text().as_bytes(), Readers::Nobody)
-    }
-
-    pub(super) fn write(&self, path: &str, content: &[u8], readers: Readers) -> Result<()> {
-        let new = format!("{path}.new");
-        let write = || {
-            Path::new(path).parent().map(fs::create_dir_all).transpose()?;
-            let mut file = File::options().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
-            file.write_all(content)?;
-            fchown(&file, None, Some(self.group))?;
-            file.set_permissions(Permissions::from_mode(readers as u32))?;
-            file.sync_all()?;
-            fs::rename(&new, path)
-        };
-        write().with_context(|| format!("failed to write {path}"))
-    }
-
-    pub(super) fn is_stopped() -> Result<bool> {
-        Ok(property("ActiveState")? == "inactive")
-    }
-
-    /// Restarts the service, and waits until it is ready.
-    pub(super) async fn restart(&self) -> Result<()> {
-        let Settings { process, tls, .. } = self.settings()?;
-        let mut address = process.http_listen;
-        if address.ip().is_unspecified() {
-            address.set_ip(Ipv4Addr::LOCALHOST.into());
-        }
-        let url =
-            format!("{}://{address}/ready", if tls.certificate_file.is_some() { "https" } else { "http" });
-        // The certificate need not name this address. The request has no secret, and stays on this machine.
-        let client = reqwest::Client::builder()
-            .danger_accept_invalid_certs(true)
-            .no_proxy()
-            .timeout(8 * POLL)
-            .build()?;
-        // systemd refuses a sixth start within ten seconds. A stopped unit may not be loaded.
-        if !Self::is_stopped()? {
-            output("systemctl", &["reset-failed", "vivace"])?;
-        }
-        output("systemctl", &["restart", "vivace"])?;
-        let deadline = Instant::now() + START_TIMEOUT;
-        loop {
-            sleep(POLL).await;
-            if property("SubState")? != "running" || Instant::now() > deadline {
-                let log = output("journalctl", &["--unit=vivace", "--lines=5", "--output=cat"])?;
-                crate::print_error(&log);
-                bail!(
-                    "the settings are saved, but the service is not ready: see its log above, or `journalctl -u vivace`"
-                );
-            }
-            if client.get(&url).send().await.is_ok_and(|answer| answer.status().is_success()) {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Replaces this process by a command of vivace. As root, that would create files which the service cannot change.
-    pub(super) fn execute(&self, command: &[OsString]) -> Result<()> {
-        let (mut variables, home) = (self.variables()?, property("WorkingDirectory")?);
+    /// Replaces this process by a command of vivace, so it returns only why that failed.
+    pub(super) fn execute(&self, arguments: &[OsString]) -> Result<Error> {
+        let mut variables = self.variables(&read_settings_file()?)?;
         // The working folder stays the caller's, for the paths among the arguments.
         if let Some(folder) = variables.get_mut("VIVACE_DATA_DIR") {
-            *folder = Path::new(&home).join(&folder).display().to_string();
+            *folder = self.home.join(&folder).display().to_string();
         }
-        variables.retain(|name, _| std::env::var_os(name).is_none());
+        variables.retain(|name, _| env::var_os(name).is_none());
+
+        let error = self.vivace()?.args(arguments).env("HOME", &self.home).envs(variables).exec();
+        Ok(Error::new(error).context("failed to run setpriv"))
+    }
+
+    /// This program, as the service's user. As root, it would create files which the service cannot change.
+    fn vivace(&self) -> Result<Command> {
         rustix::process::umask(0o027.into());
         let mut setpriv = Command::new("setpriv");
         setpriv.args(["--reuid", &self.user, "--regid", &self.group.to_string(), "--init-groups"]);
-        setpriv.arg(std::env::current_exe()?).args(command).env("HOME", home).envs(variables);
-        Err(setpriv.exec()).context("failed to run setpriv")
+        setpriv.arg(env::current_exe()?);
+        Ok(setpriv)
     }
 }
 
-fn property(name: &str) -> Result<String> {
-    output("systemctl", &["show", "--value", "--property", name, "vivace"])
+pub(super) fn read_settings_file() -> Result<EnvironmentFile> {
+    match fs::read_to_string(SETTINGS_FILE) {
+        Ok(text) => Ok(EnvironmentFile::new(&text)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(EnvironmentFile::new("")),
+        Err(error) => Err(error).with_context(|| format!("failed to read {SETTINGS_FILE}")),
+    }
 }
 
-fn output(program: &str, arguments: &[&str]) -> Result<String> {
-    let ended =
-        Command::new(program).args(arguments).output().with_context(|| format!("failed to run {program}"))?;
-    ensure!(ended.status.success(), "{program} failed: {}", String::from_utf8_lossy(&ended.stderr).trim());
-    Ok(String::from_utf8_lossy(&ended.stdout).trim().to_owned())
+/// Reads and checks settings as the service does.
+pub(super) fn settings(variables: &Variables) -> Result<Settings> {
+    let (mut settings, _) = Settings::load(Environment::new(variables.clone()))?;
+    crate::disk::fit_settings(&mut settings)?;
+    Ok(settings)
+}
+
+/// The variables of the running service, if the system shows them. The file may have been edited since its start.
+pub(super) fn running_variables() -> Result<Option<Variables>> {
+    let environment = fs::read(format!("/proc/{}/environ", property("MainPID")?)).unwrap_or_default();
+    let variables = parse_variables(String::from_utf8_lossy(&environment).split('\0'));
+    Ok(Some(variables).filter(|variables| !variables.is_empty()))
+}
+
+fn parse_variables<'a>(assignments: impl Iterator<Item = &'a str>) -> Variables {
+    let pairs = assignments.filter_map(|assignment| assignment.split_once('='));
+    pairs.map(|(name, value)| (name.into(), value.into())).collect()
+}
+
+pub(super) fn property(name: &str) -> Result<String> {
+    systemd::property("vivace", name)
+}
+
+pub(super) fn is_stopped() -> Result<bool> {
+    Ok(property("ActiveState")? == "inactive")
+}
+
+/// Restarts the service, and waits until it is ready. Otherwise it prints the end of its log.
+pub(super) async fn restart(settings: &Settings) -> Result<()> {
+    // systemd refuses a sixth start within ten seconds. A stopped unit may not be loaded.
+    if !is_stopped()? {
+        systemctl(&["reset-failed", "vivace"])?;
+    }
+    let start = SystemClock.now();
+    systemctl(&["restart", "vivace"])?;
+
+    let waiting = pin!(timeout(START_TIMEOUT, wait_until_ready(settings)));
+    let error = tokio::select! {
+        () = shutdown_signal() => bail!("the command was interrupted before the service was ready"),
+        waited = waiting => match waited {
+            Ok(Ok(())) => return Ok(()),
+            Ok(Err(error)) => error,
+            Err(_) => Error::msg(format!("the service was not ready within {} seconds", START_TIMEOUT.as_secs())),
+        },
+    };
+
+    print_error(&systemd::log_since("vivace", start, LOG_LINES));
+    Err(error)
+}
+
+async fn wait_until_ready(settings: &Settings) -> Result<()> {
+    let mut address = settings.process.http_listen;
+    if address.ip().is_unspecified() {
+        address.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    let scheme = if settings.tls.certificate_file.is_some() { "https" } else { "http" };
+    let url = format!("{scheme}://{address}/ready");
+
+    // The certificate need not name this address. The request has no secret, and stays on this machine.
+    let client =
+        reqwest::Client::builder().danger_accept_invalid_certs(true).no_proxy().timeout(8 * POLL).build()?;
+
+    let mut is_ready = false;
+    loop {
+        // Also after the answer: it may be from another program, whose port the service then fails to open.
+        sleep(POLL).await;
+        ensure!(property("SubState")? == "running", "the service did not start, see its log above");
+        if is_ready {
+            return Ok(());
+        }
+        is_ready = client.get(&url).send().await.is_ok_and(|answer| answer.status().is_success());
+    }
 }

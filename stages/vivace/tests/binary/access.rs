@@ -2,6 +2,7 @@
 //! Without a credential, only [`OPEN`] answers. A tenant gets the same answers, byte for byte, whether there is another
 //! one or not. All that the other one says is random: rerun a failure with `SEED=<seed>`.
 
+mod logins;
 mod process;
 mod requests;
 

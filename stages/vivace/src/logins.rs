@@ -1,0 +1,218 @@
+//! `vivace access`: adds, resets, revokes and lists the logins of a credentials file.
+//! Owns: which file, replacing it, and the output. Does not own: editing its text (vivace-access).
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Error, Result, ensure};
+use clap::Subcommand;
+use vivace_access::{CredentialsFile, Entry, Verb, WrittenTenants, new_entry};
+use vivace_cli::CODE_PARTIAL;
+use vivace_model::TenantId;
+use vivace_runtime::read_file;
+
+use crate::atomic_file::{self, Ownership};
+use crate::{print, print_error, service};
+
+/// The mode of a new file. It has only hashes, and the server may run as another user.
+const NEW_FILE_MODE: u32 = 0o644;
+
+/// Commands for credentials.
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum AccessCommand {
+    /// Adds a login to the credentials file, and prints its secret once: a password, and also a token.
+    Add {
+        #[command(flatten)]
+        login: Login,
+        #[command(flatten)]
+        location: Location,
+    },
+    /// Replaces the secrets of a login by a new one, and prints it once. Its permissions stay.
+    Reset {
+        /// Name of the login.
+        name: String,
+        #[command(flatten)]
+        location: Location,
+    },
+    /// Removes a login. A running server refuses it within ten seconds.
+    Revoke {
+        /// Name of the login.
+        name: String,
+        #[command(flatten)]
+        location: Location,
+    },
+    /// Lists the valid logins. Exit code 3: the file has mistakes, too.
+    List(Location),
+    /// Checks the credentials file. Exit code 1: it has mistakes, or no login.
+    Check(Location),
+    /// Creates a token for a caller, without changing a file. Prints it once on stderr, and on stdout the entry for the
+    /// credentials file, which has only its hash.
+    New(Login),
+}
+
+/// A new login.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Login {
+    /// Name of the caller, also the user name of basic authentication.
+    name: String,
+    /// Tenants that the caller may use, or `all`. Default: all.
+    #[arg(long, value_delimiter = ',')]
+    tenants: Vec<TenantId>,
+    /// What the caller may do: `write` spans, `read` them, or `admin` for metrics, settings and limits.
+    #[arg(long, value_delimiter = ',', required = true)]
+    verbs: Vec<Verb>,
+    /// TraceQL filter, such as `{ resource.k8s.namespace.name = "shop" }`: of all other spans, the caller sees only
+    /// ids, times, service and structure.
+    #[arg(long)]
+    mask: Option<String>,
+}
+
+/// Where the credentials file is.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct Location {
+    /// The credentials file. Default: that of the systemd service, which needs root.
+    #[arg(long, env = "VIVACE_ACCESS_CREDENTIALS_FILE", value_name = "FILE")]
+    file: Option<PathBuf>,
+}
+
+impl Location {
+    fn path(self) -> Result<PathBuf> {
+        let of_service = || {
+            service::credentials_file().context(
+                "no --file or VIVACE_ACCESS_CREDENTIALS_FILE is given, so the service's file is meant",
+            )
+        };
+        self.file.map_or_else(of_service, Ok)
+    }
+}
+
+/// Runs a command and returns the exit code.
+pub(crate) fn run(command: AccessCommand) -> Result<ExitCode> {
+    match command {
+        AccessCommand::Add { login, location } => add(&login, &location.path()?)?,
+        AccessCommand::Reset { name, location } => reset(&name, &location.path()?)?,
+        AccessCommand::Revoke { name, location } => revoke(&name, &location.path()?)?,
+        AccessCommand::List(location) => return list(&location.path()?),
+        AccessCommand::Check(location) => check(&location.path()?)?,
+        AccessCommand::New(login) => new(&login)?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn add(login: &Login, path: &Path) -> Result<()> {
+    let Login { name, tenants, verbs, mask } = login;
+    let secret = edit(path, |file| file.add(name, tenants, verbs, mask.as_deref()))?;
+
+    print_error(&format!("Added {name} to {}. Its secret is shown only now:", path.display()));
+    print(&format!("{secret}\n"))
+}
+
+fn reset(name: &str, path: &Path) -> Result<()> {
+    let secret = edit(path, |file| file.reset(name))?;
+
+    print_error(&format!("Reset {name} in {}. Its new secret is shown only now:", path.display()));
+    print(&format!("{secret}\n"))
+}
+
+fn revoke(name: &str, path: &Path) -> Result<()> {
+    let was_last = edit(path, |file| file.revoke(name).map(|()| file.logins().is_empty()))?;
+
+    print(&format!("Revoked {name} in {}.\n", path.display()))?;
+    if was_last {
+        print_error("No login is left. Vivace does not start again until you add one.");
+    }
+    Ok(())
+}
+
+fn new(login: &Login) -> Result<()> {
+    let Login { name, tenants, verbs, mask } = login;
+    let (secret, entry) = new_entry(name, tenants, verbs, mask.as_deref()).map_err(Error::msg)?;
+
+    // The secret goes to stderr, so that `>>` does not write it into the file.
+    print_error(&format!("The secret, which is shown only now: {secret}"));
+    print_error("The entry for the file that VIVACE_ACCESS_CREDENTIALS_FILE names:");
+    print(&entry)
+}
+
+/// Applies an edit to the file. A missing file is like an empty one.
+fn edit<T>(path: &Path, apply: impl FnOnce(&mut CredentialsFile) -> Result<T, String>) -> Result<T> {
+    // A server may read the target of a link by another name.
+    let target = if path.is_symlink() {
+        fs::canonicalize(path).with_context(|| format!("failed to follow the link {}", path.display()))?
+    } else {
+        path.to_owned()
+    };
+    let _lock = atomic_file::lock_folder_of(&target)?;
+
+    let (content, ownership) =
+        atomic_file::read(&target)?.unwrap_or_else(|| (Vec::new(), Ownership::new(None, NEW_FILE_MODE)));
+    let text = String::from_utf8(content).with_context(|| format!("{} is not UTF-8", path.display()))?;
+
+    let mut file = CredentialsFile::new(text);
+    let result = apply(&mut file);
+    warn_of_mistakes(path, &file);
+    let result = result.map_err(Error::msg).with_context(|| format!("{} is not changed", path.display()))?;
+
+    atomic_file::write(&target, file.text().as_bytes(), &ownership)?;
+    Ok(result)
+}
+
+fn warn_of_mistakes(path: &Path, file: &CredentialsFile) {
+    for mistake in file.mistakes() {
+        print_error(&format!("Warning: {}: {mistake}", path.display()));
+    }
+}
+
+fn check(path: &Path) -> Result<()> {
+    let file = CredentialsFile::new(read_file(path)?);
+    warn_of_mistakes(path, &file);
+
+    ensure!(file.mistakes().is_empty(), "{} has mistakes, so only its valid entries count", path.display());
+    ensure!(!file.logins().is_empty(), "{} has no login: `vivace access add` adds one", path.display());
+    print(&format!("{} is valid.\n", path.display()))
+}
+
+fn list(path: &Path) -> Result<ExitCode> {
+    let file = CredentialsFile::new(read_file(path)?);
+
+    let mut rows = vec![["NAME", "VERBS", "TENANTS", "CREDENTIALS", "MASK"].map(str::to_owned)];
+    rows.extend(file.logins().iter().map(|(name, entry)| row(name, entry)));
+    print(&table(&rows))?;
+
+    warn_of_mistakes(path, &file);
+    Ok(if file.mistakes().is_empty() { ExitCode::SUCCESS } else { ExitCode::from(CODE_PARTIAL) })
+}
+
+fn row(name: &str, entry: &Entry) -> [String; 5] {
+    let verbs: Vec<_> = entry.verbs.iter().map(|verb| verb.name()).collect();
+    let tenants = match &entry.tenants {
+        WrittenTenants::Word(all) => all.clone(),
+        WrittenTenants::Names(names) => format!("[{}]", names.join(",")),
+    };
+
+    let mut credentials = Vec::new();
+    for (count, kind) in [(entry.secrets.len(), "secret"), (entry.certificates.len(), "certificate")] {
+        match count {
+            0 => {}
+            1 => credentials.push(kind.to_owned()),
+            _ => credentials.push(format!("{count} {kind}s")),
+        }
+    }
+
+    let mask = entry.mask.clone().unwrap_or_else(|| "-".to_owned());
+    [name.to_owned(), verbs.join(","), tenants, credentials.join(", "), mask]
+}
+
+fn table(rows: &[[String; 5]]) -> String {
+    let width_of = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let widths: [usize; 5] = std::array::from_fn(width_of);
+
+    let mut text = String::new();
+    for row in rows {
+        let cells: Vec<_> = row.iter().zip(widths).map(|(cell, width)| format!("{cell:width$}")).collect();
+        text.push_str(cells.join("  ").trim_end());
+        text.push('\n');
+    }
+    text
+}

@@ -1,0 +1,103 @@
+//! A change of the service's files that can be rolled back.
+//! Guarantee: after a failure, each replaced file has its previous content, and the service runs with it again. New
+//! files stay: the previous settings do not name them, and they may have secrets that were already shown.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, anyhow};
+
+use super::environment_file::EnvironmentFile;
+use super::systemd::systemctl;
+use super::unit::{self, SETTINGS_FILE, Unit};
+use crate::atomic_file::{self, Ownership};
+
+/// Who may read a file besides root, as its mode.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Readers {
+    Nobody = 0o600,
+    Service = 0o640,
+    All = 0o644,
+}
+
+/// The steps so far.
+pub(super) struct Change<'a> {
+    unit: &'a Unit,
+    replaced: Vec<ReplacedFile>,
+    was_stopped: bool,
+    has_restarted: bool,
+}
+
+struct ReplacedFile {
+    path: PathBuf,
+    content: Vec<u8>,
+    ownership: Ownership,
+}
+
+impl<'a> Change<'a> {
+    pub(super) fn begin(unit: &'a Unit) -> Result<Self> {
+        Ok(Self { unit, replaced: Vec::new(), was_stopped: unit::is_stopped()?, has_restarted: false })
+    }
+
+    pub(super) fn write(&mut self, path: &str, content: &[u8], readers: Readers) -> Result<()> {
+        let previous = atomic_file::read(Path::new(path))?;
+        atomic_file::write(Path::new(path), content, &Ownership::new(Some(self.unit.group), readers as u32))?;
+
+        self.replaced.extend(previous.map(|(content, ownership)| ReplacedFile {
+            path: path.into(),
+            content,
+            ownership,
+        }));
+        Ok(())
+    }
+
+    pub(super) fn save(&mut self, file: &EnvironmentFile) -> Result<()> {
+        // Without a previous file, a rollback would leave the new one.
+        if !Path::new(SETTINGS_FILE).exists() {
+            self.write(SETTINGS_FILE, b"", Readers::Nobody)?;
+        }
+        self.write(SETTINGS_FILE, file.text().as_bytes(), Readers::Nobody)
+    }
+
+    /// Saves the settings, restarts the service, and waits until it is ready.
+    pub(super) async fn restart_with(&mut self, file: &EnvironmentFile) -> Result<()> {
+        let settings = unit::settings(&self.unit.variables(file)?)?;
+        self.save(file)?;
+        self.has_restarted = true;
+        unit::restart(&settings).await
+    }
+
+    /// Keeps the change if its steps have succeeded. Otherwise it rolls back, and the error says how that went.
+    pub(super) async fn finish<T>(self, steps: Result<T>) -> Result<T> {
+        let error = match steps {
+            Err(error) if !self.replaced.is_empty() => error,
+            ended => return ended,
+        };
+
+        match self.roll_back().await {
+            Ok(()) if self.has_restarted && !self.was_stopped => {
+                Err(anyhow!("{error:#}. The change is rolled back, and the service runs as before"))
+            }
+            Ok(()) => Err(anyhow!("{error:#}. The change is rolled back")),
+            Err(failure) => Err(anyhow!("{error:#}. {failure:#}")),
+        }
+    }
+
+    async fn roll_back(&self) -> Result<()> {
+        for file in self.replaced.iter().rev() {
+            atomic_file::write(&file.path, &file.content, &file.ownership)
+                .context("The rollback failed, too")?;
+        }
+        if !self.has_restarted {
+            return Ok(());
+        }
+
+        let resumed = async {
+            if self.was_stopped {
+                return systemctl(&["stop", "vivace"]).map(drop);
+            }
+            let variables = self.unit.variables(&unit::read_settings_file()?)?;
+            unit::restart(&unit::settings(&variables)?).await
+        };
+        resumed.await.context("The change is rolled back, but the previous settings do not work either")
+    }
+}

@@ -1,0 +1,51 @@
+//! `vivace service check`: finds what is wrong with the service's files, and changes nothing. An upgrade runs it, too.
+
+use anyhow::{Result, ensure};
+use vivace_access::CredentialsFile;
+use vivace_runtime::read_file;
+
+use super::certificates::Chain;
+use super::environment_file::EnvironmentFile;
+use super::private_ca;
+use super::unit::{self, SETTINGS_FILE, Unit};
+use super::variable_names::SettingNames;
+use crate::{print, print_error};
+
+pub(super) fn run(unit: &Unit) -> Result<()> {
+    let file = unit::read_settings_file()?;
+    let mut has_warnings = warn_of_lines(&file)?;
+    let settings = unit::settings(&unit.variables(&file)?)?;
+
+    let mut warnings = Vec::new();
+    let served = settings.tls.certificate_file.map(|path| Chain::read(&unit.home.join(path))).transpose()?;
+    if let Some(Err(error)) = served.as_ref().map(Chain::require_usable) {
+        warnings.push(format!("the server's certificate is not valid: {error}"));
+    }
+    warnings.extend(private_ca::warning(served.as_ref())?);
+
+    if !settings.access.credentials_file.as_os_str().is_empty() {
+        let path = unit.home.join(settings.access.credentials_file);
+        let credentials = CredentialsFile::new(read_file(&path)?);
+        warnings
+            .extend(credentials.mistakes().iter().map(|mistake| format!("{}: {mistake}", path.display())));
+        if credentials.logins().is_empty() {
+            warnings.push(format!("{} has no valid login", path.display()));
+        }
+    }
+
+    for warning in warnings {
+        print_error(&format!("Warning: {warning}"));
+        has_warnings = true;
+    }
+    ensure!(!has_warnings, "the service needs your attention: see the warnings above");
+    print("The settings, certificates and credentials are valid.\n")
+}
+
+/// Names the lines of the settings file that do not set what they seem to. Returns whether there are any.
+pub(super) fn warn_of_lines(file: &EnvironmentFile) -> Result<bool> {
+    let mistakes = file.mistakes(&SettingNames::load()?);
+    for mistake in &mistakes {
+        print_error(&format!("Warning: {SETTINGS_FILE}: {mistake}"));
+    }
+    Ok(!mistakes.is_empty())
+}

@@ -1,0 +1,181 @@
+//! Finds out whether new settings delete traces that the old ones keep.
+//! Does not own: what retention and disk limit delete. `vivace retention` counts that.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use serde::Deserialize;
+
+use super::unit::{self, Unit, Variables};
+use crate::settings::Settings;
+
+pub(super) const RETENTION: &str = "VIVACE_COMPACTOR_RETENTION";
+const DISK_LIMIT: &str = "VIVACE_DISK_LIMIT";
+
+/// The settings that decide which traces are deleted.
+pub(super) const DELETING_SETTINGS: [&str; 8] = [
+    RETENTION,
+    "VIVACE_COMPACTOR_RETENTION_ERRORS",
+    "VIVACE_COMPACTOR_RETENTION_SLOW",
+    "VIVACE_COMPACTOR_RETENTION_MATCHING",
+    "VIVACE_COMPACTOR_SLOW_MIN",
+    "VIVACE_COMPACTOR_MATCHING",
+    "VIVACE_OVERRIDES_FILE",
+    DISK_LIMIT,
+];
+
+/// What some settings delete of the stored spans, as `vivace retention --json` prints it.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Count {
+    spans: u64,
+    expired_spans: u64,
+    over_limit_spans: u64,
+    /// Those of both kinds whose deletion waits a day.
+    held_spans: u64,
+}
+
+/// What new settings delete, by the rules that delete more than before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Loss {
+    pub(super) stored_spans: u64,
+    pub(super) expired_spans: u64,
+    pub(super) over_limit_spans: u64,
+    /// The restart deletes spans before anybody could undo the change.
+    pub(super) is_immediate: bool,
+    /// A deletion waits a day.
+    pub(super) is_held: bool,
+    /// So does that of an earlier change, which a confirmation would end, too.
+    pub(super) has_earlier_hold: bool,
+}
+
+impl Loss {
+    /// What the new variables delete and the old ones keep. The `confirmed` settings count as new although they may not
+    /// have changed: their deletion may still be held.
+    pub(super) fn find(
+        unit: &Unit,
+        old: &Variables,
+        new: &Variables,
+        confirmed: &[&str],
+    ) -> Result<Option<Self>> {
+        let confirms_limit = confirmed.contains(&DISK_LIMIT);
+        let confirms_retention =
+            confirmed.iter().any(|name| *name != DISK_LIMIT && DELETING_SETTINGS.contains(name));
+
+        let new_settings = unit::settings(new)?;
+        let is_harmless =
+            unit::settings(old).is_ok_and(|old_settings| keeps_as_much(&old_settings, &new_settings));
+        if is_harmless && !confirms_limit && !confirms_retention {
+            return Ok(None);
+        }
+
+        // In this order, a block that expires between the two counts is not taken for a loss.
+        let after = Count::of(unit, new)?;
+        // Old settings that do not work delete nothing.
+        let mut before = Count::of(unit, old).unwrap_or_default();
+
+        if confirms_retention {
+            before.expired_spans = 0;
+        }
+        if confirms_limit {
+            before.over_limit_spans = 0;
+        }
+        Ok(Self::between(before, after))
+    }
+
+    fn between(before: Count, after: Count) -> Option<Self> {
+        let if_more = |new: u64, old: u64| if new > old { new } else { 0 };
+        let expired_spans = if_more(after.expired_spans, before.expired_spans);
+        let over_limit_spans = if_more(after.over_limit_spans, before.over_limit_spans);
+
+        let lost_spans = expired_spans + over_limit_spans;
+        let deleted_spans = after.expired_spans + after.over_limit_spans;
+        (lost_spans > 0).then_some(Self {
+            stored_spans: after.spans,
+            expired_spans,
+            over_limit_spans,
+            is_immediate: deleted_spans > after.held_spans,
+            is_held: after.held_spans > 0,
+            has_earlier_hold: before.held_spans > 0 && deleted_spans > lost_spans,
+        })
+    }
+}
+
+impl Count {
+    fn of(unit: &Unit, variables: &Variables) -> Result<Self> {
+        // The service has never run, and the command would lack its working folder.
+        if !unit.home.exists() {
+            return Ok(Self::default());
+        }
+
+        let json = unit.output_of(&["retention", "--json"], variables)?;
+        serde_json::from_str(&json).context("failed to read the output of `vivace retention`")
+    }
+}
+
+/// Whether the settings alone prove that nothing is lost. Then the store need not be reachable.
+fn keeps_as_much(old: &Settings, new: &Settings) -> bool {
+    let or_for_ever = |retention: Duration| if retention.is_zero() { Duration::MAX } else { retention };
+    let before = &old.compactor;
+    let after = &new.compactor;
+
+    let keeps_as_long = or_for_ever(after.retention) >= or_for_ever(before.retention)
+        && after.retention_errors >= before.retention_errors
+        && after.retention_slow >= before.retention_slow
+        && after.retention_matching >= before.retention_matching;
+    let selects_the_same = after.slow_min <= before.slow_min && after.matching == before.matching;
+    let has_as_much_room =
+        new.process.disk_limit.is_none() || new.process.disk_limit == old.process.disk_limit;
+
+    keeps_as_long
+        && selects_the_same
+        && has_as_much_room
+        && new.process.overrides_file == old.process.overrides_file
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_runtime::Environment;
+
+    use super::*;
+
+    fn settings(name: &str, value: &str) -> Settings {
+        Settings::load(Environment::new([(name.to_owned(), value.to_owned())])).unwrap().0
+    }
+
+    #[test]
+    fn only_settings_that_may_delete_more_need_a_count() {
+        for (name, old, new, expected) in [
+            (RETENTION, "14d", "30d", true),
+            (RETENTION, "14d", "0s", true),
+            (RETENTION, "14d", "3m", false),
+            (RETENTION, "0s", "10y", false),
+            ("VIVACE_COMPACTOR_RETENTION_ERRORS", "90d", "", false),
+            ("VIVACE_COMPACTOR_SLOW_MIN", "1s", "1m", false),
+            ("VIVACE_OVERRIDES_FILE", "overrides.yaml", "", false),
+            ("VIVACE_DISK_LIMIT", "", "50GB", false),
+            ("VIVACE_DISK_LIMIT", "50GB", "", true),
+            ("VIVACE_LOG_LEVEL", "info", "warn", true),
+        ] {
+            assert_eq!(keeps_as_much(&settings(name, old), &settings(name, new)), expected, "{name}={new}");
+        }
+    }
+
+    #[test]
+    fn undoing_one_loss_does_not_hide_another() {
+        let mistyped = Count { spans: 1000, expired_spans: 900, over_limit_spans: 0, held_spans: 900 };
+        assert!(!Loss::between(Count::default(), mistyped).unwrap().is_immediate);
+        assert_eq!(Loss::between(mistyped, mistyped), None);
+
+        let limited = Count { spans: 1000, over_limit_spans: 50, ..Count::default() };
+        let loss = Loss::between(mistyped, limited).unwrap();
+        assert!(loss.is_immediate && !loss.has_earlier_hold);
+
+        let loss = Loss::between(mistyped, Count { over_limit_spans: 50, ..mistyped }).unwrap();
+        assert_eq!((loss.expired_spans, loss.over_limit_spans), (0, 50));
+        assert!(
+            loss.is_immediate && loss.has_earlier_hold,
+            "confirming the limit must not confirm the retention"
+        );
+    }
+}

@@ -1,0 +1,38 @@
+//! Runs systemd's programs.
+
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use vivace_model::UnixNanos;
+
+/// A property of a unit.
+pub(super) fn property(unit: &str, name: &str) -> Result<String> {
+    systemctl(&["show", "--value", "--property", name, unit])
+}
+
+pub(super) fn systemctl(arguments: &[&str]) -> Result<String> {
+    output("systemctl", arguments)
+}
+
+/// The last lines that a unit's program has written since a time, or why they cannot be read.
+pub(super) fn log_since(identifier: &str, start: UnixNanos, lines_max: usize) -> String {
+    let millis = start.as_millis();
+    let since = format!("--since=@{}.{:03}", millis / 1000, millis % 1000);
+    let identifier = format!("--identifier={identifier}");
+
+    // The last lines may still be on their way to the journal.
+    let read = output("journalctl", &["--sync"])
+        .and_then(|_| output("journalctl", &[&identifier, &since, "--quiet", "--output=cat"]));
+    let log = read.unwrap_or_else(|error| format!("The log cannot be read: {error:#}"));
+
+    let lines: Vec<_> = log.lines().collect();
+    lines[lines.len().saturating_sub(lines_max)..].join("\n")
+}
+
+/// What a program prints. It must succeed.
+pub(super) fn output(program: &str, arguments: &[&str]) -> Result<String> {
+    let ended =
+        Command::new(program).args(arguments).output().with_context(|| format!("failed to run {program}"))?;
+    ensure!(ended.status.success(), "{program} failed: {}", String::from_utf8_lossy(&ended.stderr).trim());
+    Ok(String::from_utf8_lossy(&ended.stdout).trim().to_owned())
+}
