@@ -122,6 +122,30 @@ compaction:
         queries:
           of blocks: sum(rate(vivace_compactor_deleted_files_total[$__rate_interval]))
           orphans: sum(rate(vivace_compactor_orphan_files_total[$__rate_interval]))
+      - title: Spans that a shorter retention is about to delete
+        unit: short
+        about: They wait for a day. `vivace retention` says whose they are.
+        queries: {spans: sum(vivace_compactor_retention_held_spans)}
+      - title: Age of the last good backup
+        unit: s
+        about: Empty if there never was one.
+        queries: {"{{job}}": "time() - max by (job) (vivace_backup_last_success_timestamp_seconds > 0)"}
+    Disk of a single server:
+      - title: Data folder
+        unit: bytes
+        queries:
+          used: sum(vivace_disk_used_bytes)
+          limit: sum(vivace_disk_limit_bytes > 0)
+          free on the volume: sum(vivace_disk_available_bytes)
+      - title: Period of traces that fits
+        unit: s
+        about: At the recent rate. Older traces are deleted, even within their retention.
+        queries: {"{{instance}}": vivace_disk_fits_seconds > 0}
+      - title: Spans are refused
+        unit: bool_yes_no
+        queries:
+          for any reason: max(vivace_disk_refusing)
+          as the volume is full: max(vivace_disk_volume_full)
 
 metrics-generator:
   title: Vivace / Metrics-generator

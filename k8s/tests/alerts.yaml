@@ -107,6 +107,23 @@ VivaceCompactionTooManyOutstandingBlocks:
   series: {'vivace_compactor_backlog_blocks{partition="0"}': 200+1x3400}
 VivaceBlocksSetAside: {at: 15, series: {vivace_compactor_blocks_aside: 2x80}}
 VivaceClockSuspect: {at: 10, series: {vivace_compactor_clock_suspect: 1x80}}
+VivaceBackupTooOld: {at: 2260, series: {vivace_backup_last_success_timestamp_seconds: 60x9100}}
+nothing while a daily backup is some hours late: {at: 2000, series: {vivace_backup_last_success_timestamp_seconds: 60x9100}}
+VivaceBackupMissing:
+  at: 140
+  series: {vivace_backup_last_success_timestamp_seconds: 0+0x600, 'namespace:vivace_backup_interval_seconds:expected': 86400x600}
+nothing without any backup: {at: 140, series: {vivace_backup_last_success_timestamp_seconds: 0+0x600}}
+VivaceVolumeFull: {at: 9, series: {vivace_disk_volume_full: 1x40, vivace_disk_refusing: 1x40}}
+VivaceDiskRefusing: {at: 9, series: {vivace_disk_volume_full: 0+0x40, vivace_disk_refusing: 1x8 0 0 1x8 0 0 1x8 0 0 1x8}}
+nothing for a moment at the disk limit: {at: 9, series: {vivace_disk_volume_full: 0+0x40, vivace_disk_refusing: 0+0x20 1x4 0+0x20}}
+VivaceDiskTooSmall: {at: 40, series: {vivace_disk_fits_seconds: 7200x200, vivace_disk_deleted_spans_total: 0+9x200}}
+nothing while the retention is shorter than what fits:
+  at: 40
+  series: {vivace_disk_fits_seconds: 7200x200, vivace_disk_deleted_spans_total: 0+0x200}
+nothing while the disk limit keeps days, or has no estimate:
+  at: 40
+  series: {vivace_disk_fits_seconds: 0+0x150 400000x50, vivace_disk_deleted_spans_total: 0+9x200}
+VivaceRetentionHeld: {at: 20, series: {vivace_compactor_retention_held_spans: 1000x100}}
 VivaceMetricsGeneratorCollectionsFailing:
   at: 15
   series: {'vivace_metrics_generator_tick_timestamp_seconds{slot="0",target="other"}': 10x80}

@@ -69,7 +69,10 @@ def check(tmp_path, test, rules=RULES):
     # What takes hours need not be evaluated each minute.
     minutes = int(test["promql_expr_test"][0]["eval_time"].removesuffix("m"))
     interval = "20m" if minutes > 120 else "1m"
-    file.write_text(json.dumps({"rule_files": [str(rules)], "evaluation_interval": interval, "tests": [test]}))
+    # After such an interval, what a later group recorded the time before would be stale.
+    order = [group["name"] for group in GROUPS]
+    settings = {"rule_files": [str(rules)], "evaluation_interval": interval, "group_eval_order": order}
+    file.write_text(json.dumps(settings | {"tests": [test]}))
     promtool("test", "rules", file)
 
 
@@ -125,6 +128,38 @@ def test_the_chart_misses_only_what_it_deploys(tmp_path: Path) -> None:
     deployed = ["distributor", "ingester", "query-frontend", "prober"]
     check(tmp_path, stages_down({"other": "1x9"}, "tracing", deployed), rules)
     check(tmp_path, stages_down({"tracing": "1x9"}, "tracing", []), rules)
+
+
+@pytest.mark.parametrize(
+    "backup, last_success, minute, firing",
+    [
+        ({"enabled": True, "every": "1h"}, 0, 140, ["VivaceBackupMissing"]),
+        ({"enabled": True, "every": "1h"}, 60, 140, []),
+        ({"enabled": True, "every": "1h"}, 60, 180, ["VivaceBackupTooOld"]),
+        ({"enabled": True, "every": "7d"}, 60, 2260, []),
+        ({"enabled": False}, 0, 2260, []),
+        ({"enabled": False}, 60, 2260, ["VivaceBackupTooOld"]),
+    ],
+)
+def test_the_chart_expects_backups_by_its_schedule(
+    backup: dict, last_success: int, minute: int, firing: list[str], tmp_path: Path
+) -> None:
+    objects = render(minimal(prometheusRule={"enabled": True}, backup=backup | {"url": "s3://backups"}))
+    rules = tmp_path / "rules.yaml"
+    rules.write_text(json.dumps(objects["PrometheusRule", ""]["spec"]))
+
+    # Another installation makes its backups in time.
+    metric = "vivace_backup_last_success_timestamp_seconds"
+    series = [
+        {"series": f'{metric}{{namespace="tracing"}}', "values": f"{last_success}+0x{minute}"},
+        {"series": f'{metric}{{namespace="other"}}', "values": f"1+60x{minute}"},
+    ]
+    query = {
+        "expr": "group by (alertname, namespace) (ALERTS{alertname=~'VivaceBackup.*', alertstate='firing'})",
+        "eval_time": f"{minute}m",
+        "exp_samples": [{"labels": f'{{alertname="{name}",namespace="tracing"}}', "value": 1} for name in firing],
+    }
+    check(tmp_path, {"interval": "1m", "input_series": series, "promql_expr_test": [query]}, rules)
 
 
 def test_each_alert_has_its_section_with_a_command() -> None:

@@ -53,7 +53,7 @@ def test_clients_and_prometheus_reach_the_pod() -> None:
     [skipped] = objects["ServiceMonitor", ""]["spec"]["selector"]["matchExpressions"]
     assert [name for name in services if 3200 in ports[name] and name not in skipped["values"]] == ["standalone"]
     expected = objects["PrometheusRule", ""]["spec"]["groups"][0]["rules"]
-    assert [rule["labels"]["stage"] for rule in expected] == ["prober", *STAGES]
+    assert [rule["labels"]["stage"] for rule in expected if "stage" in rule["labels"]] == ["prober", *STAGES]
 
 
 def test_settings_of_stages_apply_and_their_pod_values_get_a_note() -> None:

@@ -28,7 +28,8 @@ SECTIONS = [
 SWITCHES = {key: True for key, value in walk(DEFAULTS) if key.endswith(".enabled") and value is False}
 # It replaces the pods of the stages.
 del SWITCHES["standalone.enabled"]
-EVERYTHING = having(minimal(), SWITCHES | {"remoteWrite.url": "http://prometheus", "route.parentRefs": [{"name": "a"}]})
+REQUIRED = {"remoteWrite.url": "http://prometheus", "route.parentRefs": [{"name": "a"}], "backup.url": "s3://backups"}
+EVERYTHING = having(minimal(), SWITCHES | REQUIRED)
 
 
 def resources(name: str, **values: Any) -> Values:
@@ -178,7 +179,7 @@ OTHER_VALUES = {
     "digest": "sha256:" + "0" * 64,
     "until": "2026-03-01T12:00:00Z",
     **dict.fromkeys(["url", "endpoint", "serverAddress"], "https://other.example.com"),
-    **dict.fromkeys(["retention", "timeout", "searchRangeMax", "metricsRangeMax", "duration"], "9h"),
+    **dict.fromkeys(["retention", "timeout", "searchRangeMax", "metricsRangeMax", "duration", "every", "keep"], "9h"),
     **dict.fromkeys(["config", "secretConfig"], {"VIVACE_A": {"name": "a", "key": "a"}}),
     **dict.fromkeys(["extraEnv", "parentRefs", "extraObjects"], [{"name": "other"}]),
     **dict.fromkeys(["authenticationRef", "issuerRef"], {"name": "other"}),
@@ -190,6 +191,7 @@ OTHER_VALUES = {
     "credentials": {"a": {"verbs": ["read"]}},
     "timeouts": {"request": "1m"},
     "modes": ["tokens"],
+    "restorePoint": 7,
     "ipFamilies": ["IPv6"],
 }
 

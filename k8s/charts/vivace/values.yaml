@@ -49,8 +49,13 @@ persistence:
   annotations: {}
   # Existing PersistentVolumeClaim, in place of the three above.
   existingClaim: ""
-  # URL of a backup that fills a new volume: `s3://backups/vivace`.
+  # Backup that fills a new volume: `s3://backups/vivace`, or `/backup/vivace` for `backup.existingClaim`. It is read
+  # with the keys of `backup`.
   restoreFrom: ""
+  # Number of its restore point, as `vivace restore --list` prints it. Default: the newest.
+  restorePoint: ""
+  # Leave out damaged files of the backup, and lose their spans.
+  restoreSkipDamaged: false
 
 # -- Kafka --
 
@@ -135,6 +140,47 @@ storage:
     caKey: ca.crt
     # Do not check the certificate of the store.
     insecureSkipVerify: false
+
+# -- Backups --
+
+backup:
+  # Back up regularly: in a second container of the one pod, or else in the Deployment `backup`.
+  enabled: false
+  # Destination in a bucket: `s3://backups/vivace`.
+  url: ""
+  # Existing PersistentVolumeClaim, in place of `url`. The destination is `/backup/vivace`.
+  existingClaim: ""
+  # Time between backups: `30m`, `6h` or `2d`. The alert on old backups follows it.
+  every: 24h
+  # How long restore points are kept.
+  keep: 7d
+  # Existing Secret with the keys of the backup's bucket, named as in `storage.existingSecret`. With this or any of the
+  # bucket's values below, none of `storage` apply to the backup.
+  existingSecret: ""
+  # Region of an S3 bucket.
+  region: ""
+  # Endpoint of an S3-compatible store.
+  endpoint: ""
+  # As in `storage`.
+  virtualHostedStyle: false
+  sse:
+    # As in `storage`.
+    type: ""
+    # As in `storage`.
+    kmsKeyId: ""
+  # Storage account of Azure, if the Secret does not have it.
+  accountName: ""
+  tls:
+    # Existing Secret with the CA of a store of your own.
+    existingSecret: ""
+    # Key of the CA in the Secret.
+    caKey: ca.crt
+    # Do not check the certificate of the store.
+    insecureSkipVerify: false
+  # More environment variables of backups and restores, such as `BACKUP_AWS_SESSION_TOKEN`.
+  extraEnv: []
+  # Default: requests 100m and 200Mi, limits 512Mi.
+  resources: {}
 
 # -- Settings --
 

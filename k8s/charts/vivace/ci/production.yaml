@@ -17,6 +17,12 @@ topics:
 storage:
   url: s3://traces/vivace
   region: eu-central-1
+backup:
+  enabled: true
+  url: s3://backups/vivace
+  every: 6h
+  existingSecret: backup-keys
+  endpoint: https://s3.example.com
 retention: 30d
 queries:
   timeout: 60s

@@ -1,7 +1,8 @@
-# One pod for a team: a volume and a bucket, no Kafka; with TLS, logins, span metrics and monitoring.
+# One pod for a team: a volume and a bucket, no Kafka; with backups, TLS, logins, span metrics and monitoring.
 standalone: {enabled: true}
 persistence: {size: 10Gi, storageClass: ssd}
 storage: {url: "s3://traces/vivace", existingSecret: bucket}
+backup: {enabled: true, existingClaim: backups}
 retention: 30d
 tls:
   issuerRef: {name: traces, kind: ClusterIssuer}

@@ -4,10 +4,11 @@ fullnameOverride: ""
 global: {}
 image: {"registry": "", "repository": "vivace", "tag": "", "digest": "", "pullPolicy": "IfNotPresent", "pullSecrets": []}
 standalone: {"enabled": false, "replicas": 1, "podSecurityContext": {"fsGroupChangePolicy": "OnRootMismatch"}, "resources": {}}
-persistence: {"size": "20Gi", "storageClass": "", "annotations": {}, "existingClaim": "", "restoreFrom": ""}
+persistence: {"size": "20Gi", "storageClass": "", "annotations": {}, "existingClaim": "", "restoreFrom": "", "restorePoint": "", "restoreSkipDamaged": false}
 kafka: {"brokers": "", "securityProtocol": "", "sasl": {"mechanism": "", "username": "", "existingSecret": "", "usernameKey": "username", "passwordKey": "password", "tokenUrl": "", "scope": "", "tokenFile": ""}, "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}
 topics: {"create": "start", "partitions": 16, "grow": true, "replication": 3, "retention": "24h", "strimzi": {"cluster": "", "namespace": ""}}
 storage: {"url": "", "region": "", "endpoint": "", "existingSecret": "", "virtualHostedStyle": false, "sse": {"type": "", "kmsKeyId": ""}, "accountName": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "insecureSkipVerify": false}}
+backup: {"enabled": false, "url": "", "existingClaim": "", "every": "24h", "keep": "7d", "existingSecret": "", "region": "", "endpoint": "", "virtualHostedStyle": false, "sse": {"type": "", "kmsKeyId": ""}, "accountName": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "insecureSkipVerify": false}, "extraEnv": [], "resources": {}}
 retention: ""
 queries: {"timeout": "", "searchRangeMax": "", "metricsRangeMax": "", "multiTenant": false}
 history: {"url": "", "until": "", "tenants": [], "username": "", "existingSecret": "", "tls": {"existingSecret": "", "caKey": "ca.crt", "certificateKey": "", "privateKeyKey": ""}}

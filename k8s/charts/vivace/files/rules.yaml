@@ -4,7 +4,7 @@
 # The label `namespace` tells installations apart. A Prometheus with only one does not need it.
 groups:
   # The stages that must run: five always, and any other that ran within the last day. The chart replaces this group by
-  # the stages that it deploys.
+  # the stages that it deploys, and by its schedule of backups.
   - name: vivace.expected
     rules:
       - record: namespace_stage:vivace_processes:expected
@@ -15,6 +15,10 @@ groups:
           or on (stage) label_replace(vector(1), "stage", "querier", "", "")
           or on (stage) label_replace(vector(1), "stage", "query-frontend", "", "")
           or on (stage) label_replace(vector(1), "stage", "compactor", "", "")
+      # Daily backups are expected once there has been one. For another schedule, write its seconds here; with
+      # `vector(SECONDS)`, the first backup is expected, too.
+      - record: namespace:vivace_backup_interval_seconds:expected
+        expr: 86400 * group by (namespace) (vivace_backup_last_success_timestamp_seconds > 0)
 
   # A process that is gone reports nothing, so these rules do not depend on its metrics.
   - name: vivace.absent
@@ -412,6 +416,68 @@ groups:
           runbook_url: docs/reference/alerts.md#vivaceclocksuspect
           summary: The clock of {{ $labels.instance }} may be wrong, so nothing is merged or deleted.
           description: Check the time synchronisation of the machine. Work goes on by itself when the clock is right.
+
+  - name: vivace.data
+    rules:
+      - alert: VivaceBackupTooOld
+        # Half an interval and the `for` leave time for a slow backup, and for its retries.
+        expr: |
+          time() - max by (namespace) (vivace_backup_last_success_timestamp_seconds > 0)
+          > on (namespace) 1.5 * max by (namespace) (namespace:vivace_backup_interval_seconds:expected)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivacebackuptooold
+          summary: The last good backup is {{ $value | humanizeDuration }} old.
+          description: Backups fail or no longer run, so newer traces have no copy. The log of `vivace backup` says why.
+      - alert: VivaceBackupMissing
+        expr: |
+          max by (namespace) (vivace_backup_last_success_timestamp_seconds) == 0
+          and on (namespace) namespace:vivace_backup_interval_seconds:expected
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivacebackupmissing
+          summary: Backups are scheduled, but none has succeeded.
+          description: Check the destination and its keys. The log of `vivace backup` has the error, or its progress.
+      - alert: VivaceVolumeFull
+        expr: vivace_disk_volume_full == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivacevolumefull
+          summary: "{{ $labels.instance }} refuses spans, as something else has filled or shrunk its volume."
+          description: No trace is deleted for that, but senders drop spans once their queues are full. Free space, or grow the volume.
+      - alert: VivaceDiskRefusing
+        # It may refuse and accept in turns.
+        expr: |
+          avg_over_time(vivace_disk_refusing[5m]) > 0.5
+          unless on (job, instance) max_over_time(vivace_disk_volume_full[5m]) == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivacediskrefusing
+          summary: "{{ $labels.instance }} refuses spans at its disk limit."
+          description: Old traces cannot be deleted as fast as new ones come, or the log cannot be stored. The page `/status` says which.
+      - alert: VivaceDiskTooSmall
+        # A short estimate alone does no harm if the retention is shorter still.
+        expr: |
+          vivace_disk_fits_seconds > 0 < 86400
+          and on (job, instance) increase(vivace_disk_deleted_spans_total[6h]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivacedisktoosmall
+          summary: The disk of {{ $labels.instance }} has room for only {{ $value | humanizeDuration }} of traces.
+          description: Older ones are deleted before their retention ends. Give Vivace more room, or send less.
+      - alert: VivaceRetentionHeld
+        expr: sum by (namespace) (vivace_compactor_retention_held_spans) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivaceretentionheld
+          summary: A shorter retention will delete {{ $value | humanize }} spans within a day.
+          description: They are most of a tenant's data. `vivace retention` says whose, and when. Set the retention back, or confirm it.
 
   - name: vivace.metrics-generator
     rules:

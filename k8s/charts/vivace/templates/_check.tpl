@@ -5,7 +5,7 @@
 {{- fail (printf "\n\n- %s\n\nk8s/migrate.py turns values of tempo-distributed into values of this chart.\n" (join "\n- " .)) }}
 {{- end }}
 {{- $problems := list }}
-{{- range list "moveProblems" "missingSettings" "standaloneProblems" "securityProblems" "receiverProblems" "routeProblems" }}
+{{- range list "moveProblems" "missingSettings" "standaloneProblems" "backupProblems" "securityProblems" "receiverProblems" "routeProblems" }}
 {{- $problems = concat $problems (include (print "vivace." .) $ | fromYamlArray) }}
 {{- end }}
 {{- range (include "vivace.deployed" . | fromYaml).names }}

@@ -52,7 +52,7 @@ kafka.tls: it needs kafka.securityProtocol ssl or sasl_ssl
 {{- end }}
 {{- $files := list "caKey" "certificateKey" "privateKeyKey" }}
 {{- $keysOfSecrets := dict "kafka.sasl" (list "usernameKey" "passwordKey") "remoteWrite" (list "authentication") }}
-{{- range list "kafka.tls" "remoteWrite.tls" "history.tls" "storage.tls" }}
+{{- range list "kafka.tls" "remoteWrite.tls" "history.tls" "storage.tls" "backup.tls" }}
 {{- $_ := set $keysOfSecrets . $files }}
 {{- end }}
 {{- range $section, $keys := $keysOfSecrets }}

@@ -31,6 +31,10 @@ Agents, by MCP:                {{ $api }}/api/mcp
 
 {{ include "vivace.standaloneNotes" . }}
 {{- end }}
+{{- if .Values.backup.enabled }}
+
+{{ include "vivace.backupNotes" . }}
+{{- end }}
 {{- with include "vivace.tlsSecret" . }}
 
 All ports speak TLS{{ if eq $.Values.tls.clientCertificate "required" }}, and want a client certificate{{ end }}. Clients need the CA:
@@ -127,6 +131,11 @@ NOTE: {{ . }}
 {{- end }}
 {{- if and (not .multitenancyEnabled) (without (keys .per_tenant_overrides) "single-tenant") }}
 - per_tenant_overrides have no effect without multitenancyEnabled, but for the tenant single-tenant.
+{{- end }}
+{{- if and .backup.url (not (or .backup.enabled .persistence.restoreFrom)) }}
+- no backups are made to backup.url without backup.enabled.
+{{- else if and .backup.existingClaim (not (or .backup.enabled .persistence.restoreFrom)) }}
+- no backups are made to backup.existingClaim without backup.enabled.
 {{- end }}
 {{- if and .metaMonitoring.serviceMonitor.enabled .metaMonitoring.podMonitor.enabled }}
 - with both a serviceMonitor and a podMonitor, every pod is scraped twice, and sums are twice as high.

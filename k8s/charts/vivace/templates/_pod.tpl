@@ -6,6 +6,9 @@ Usage: include "vivace.pod" (list $ COMPONENT)
 {{- $root := index . 0 }}
 {{- $global := $root.Values.global }}
 {{- $component := index . 1 }}
+{{- if eq $component.name "standalone" }}
+{{- $component = include "vivace.withDataContainers" . | fromYaml }}
+{{- end }}
 {{- with $component -}}
 metadata:
   {{- $selector := include "vivace.selector" (list $root .name) | fromYaml }}
@@ -46,9 +49,6 @@ spec:
   {{- with .podSecurityContext }}
   securityContext:
     {{- toYaml . | nindent 4 }}
-  {{- end }}
-  {{- if eq .name "standalone" }}
-  {{- $_ := set . "initContainers" (concat .initContainers (include "vivace.dataContainers" $ | fromYamlArray)) }}
   {{- end }}
   {{- range $key := list "nodeSelector" "tolerations" "hostAliases" "dnsConfig" "initContainers" }}
   {{- with get $component $key }}

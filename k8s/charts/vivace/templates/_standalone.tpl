@@ -41,24 +41,62 @@ nothing changes for senders and readers when the stages get pods of their own.
 {{- end }}
 
 {{- /*
-Init containers that bring the data to where the settings expect it, as a YAML list. They do nothing if it is there. A
-StatefulSet starts them only after the old pod has ended, so no span is acknowledged meanwhile.
-Usage: include "vivace.dataContainers" (list $ COMPONENT) | fromYamlArray
+The one pod with the containers that share its volume. Init containers bring the data to where the settings expect it,
+and do nothing if it is there. A StatefulSet starts them only after the old pod has ended, so no span is acknowledged
+meanwhile.
+Usage: include "vivace.withDataContainers" (list $ COMPONENT) | fromYaml
 */}}
-{{- define "vivace.dataContainers" -}}
+{{- define "vivace.withDataContainers" -}}
 {{- $root := index . 0 }}
-{{- $commands := list }}
+{{- $pod := deepCopy (index . 1) }}
+{{- $withBackup := include "vivace.withBackupAccess" . | fromYaml }}
 {{- if (include "vivace.settings" . | fromYaml).VIVACE_STORAGE_URL }}
-{{- $commands = append $commands (list "move" "--delete") }}
+{{- $move := include "vivace.commandContainer" (list $root $pod (dict "args" (list "move" "--delete"))) | fromYaml }}
+{{- $_ := set $pod "initContainers" (append $pod.initContainers $move) }}
 {{- end }}
 {{- /* This comes second, or an old backup would fill the bucket that the volume is to move to. */}}
-{{- with $root.Values.persistence.restoreFrom }}
-{{- $commands = append $commands (list "restore" "--if-empty" .) }}
+{{- if $root.Values.persistence.restoreFrom }}
+{{- $command := dict "args" (include "vivace.restoreArgs" $root | fromYamlArray) }}
+{{- $restore := include "vivace.commandContainer" (list $root $withBackup $command) | fromYaml }}
+{{- $_ := set $pod "initContainers" (append $pod.initContainers $restore) }}
 {{- end }}
+{{- if $root.Values.backup.enabled }}
+{{- $command := include "vivace.backupCommand" $root | fromYaml }}
+{{- $backup := include "vivace.commandContainer" (list $root $withBackup $command) | fromYaml }}
+{{- $_ := set $pod "extraContainers" (prepend $pod.extraContainers $backup) }}
+{{- end }}
+{{- if or $root.Values.persistence.restoreFrom $root.Values.backup.enabled }}
+{{- $_ := set $pod "extraVolumes" $withBackup.extraVolumes }}
+{{- end }}
+{{- toJson $pod }}
+{{- end }}
+
+{{- /*
+A container that runs a command with the settings and folders of a component. KEYS replace the component's, and have `args`.
+Usage: include "vivace.commandContainer" (list $ COMPONENT KEYS) | fromYaml
+*/}}
+{{- define "vivace.commandContainer" -}}
 {{- $main := include "vivace.container" . | fromYaml }}
-{{- $shared := omit $main "args" "ports" "lifecycle" "startupProbe" "livenessProbe" "readinessProbe" }}
-{{- range $commands }}
-- {{ merge (dict "name" (first .) "args" .) $shared | toJson }}
+{{- $container := omit $main "ports" "lifecycle" "startupProbe" "livenessProbe" "readinessProbe" }}
+{{- range $key, $value := index . 2 }}
+{{- $_ := set $container $key $value }}
+{{- end }}
+{{- set $container "name" (first $container.args) | toJson }}
+{{- end }}
+
+{{- define "vivace.restoreArgs" -}}
+{{- with .Values.persistence }}
+- restore
+- --if-empty
+{{- with .restorePoint }}
+- --point
+- {{ include "vivace.text" . | quote }}
+{{- end }}
+{{- /* After a loss it exits with 3, and its next run finds the data. So the loss shows as one restart. */}}
+{{- if .restoreSkipDamaged }}
+- --skip-damaged
+{{- end }}
+- {{ quote .restoreFrom }}
 {{- end }}
 {{- end }}
 
@@ -143,6 +181,10 @@ Usage: include "vivace.dataContainers" (list $ COMPONENT) | fromYamlArray
 {{- range and .Values.persistence.existingClaim (list "size" "storageClass" "annotations") | default list }}
 persistence.{{ . }}: persistence.existingClaim replaces it
 {{- end }}
+{{- if not .Values.persistence.restoreFrom }}
+persistence.restorePoint: it needs persistence.restoreFrom
+persistence.restoreSkipDamaged: it needs persistence.restoreFrom
+{{- end }}
 {{- else }}
 persistence: it needs standalone.enabled
 {{- end }}
@@ -163,6 +205,8 @@ The volume has the newest spans until they are stored in the bucket.
 {{- with $settings.VIVACE_DISK_LIMIT }}
 The oldest traces are deleted to keep the data below {{ . }}.
 {{- end }}
+{{- if not .Values.backup.enabled }}
 The volume has the only copy: see docs/guides/kubernetes.md#backup-and-restore.
+{{- end }}
 {{- end }}
 {{- end }}

@@ -69,6 +69,13 @@ spec:
         {{- end }}
         {{- end }}
         {{- end }}
+        - record: namespace:vivace_backup_interval_seconds:expected
+          {{- if $.Values.backup.enabled }}
+          expr: vector({{ div (include "vivace.milliseconds" $.Values.backup.every) 1000 }})
+          {{- else }}
+          expr: 86400 * group(vivace_backup_last_success_timestamp_seconds{namespace="{{ $.Release.Namespace }}"} > 0)
+          {{- end }}
+          labels: {namespace: {{ quote $.Release.Namespace }}}
     {{- $rules := $.Files.Get "files/rules.yaml" | replace "docs/reference/alerts.md" (.runbookUrl | default "docs/reference/alerts.md") }}
     {{- concat (rest ($rules | fromYaml).groups) .groups | toYaml | nindent 4 }}
 {{- end }}

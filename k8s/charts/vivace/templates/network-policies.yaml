@@ -1,7 +1,13 @@
 {{- include "vivace.prepare" . }}
 {{- if .Values.networkPolicy.enabled }}
+{{- $components := list }}
 {{- range (include "vivace.deployed" . | fromYaml).names }}
-{{- with include "vivace.component" (list $ .) | fromYaml }}
+{{- $components = append $components (include "vivace.component" (list $ .) | fromYaml) }}
+{{- end }}
+{{- if include "vivace.hasBackupPod" . }}
+{{- $components = append $components (include "vivace.backupPod" . | fromYaml) }}
+{{- end }}
+{{- range $components }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -56,7 +62,6 @@ spec:
     {{- end }}
     {{- toYaml . | nindent 4 }}
   {{- end }}
-{{- end }}
 {{- end }}
 {{- end }}
 
