@@ -41,6 +41,8 @@ pub(crate) struct Operator {
     commands: u64,
     /// The trace that is being removed.
     redacting: Option<TraceKey>,
+    /// The traces of redactions that failed or were killed. The next redaction may remove them, too.
+    unfinished: BTreeSet<TraceKey>,
 }
 
 impl Operator {
@@ -50,6 +52,7 @@ impl Operator {
             dice: dice(world.plan.seed, "operator"),
             commands: 0,
             redacting: None,
+            unfinished: BTreeSet::new(),
         }
     }
 
@@ -213,7 +216,8 @@ impl Operator {
             _ => BTreeSet::from([trace.id]),
         };
         world.journal.note(format_args!("{trace:?} shall be removed"));
-        world.model.redaction_begins(trace);
+        let has_failed_before = !self.unfinished.insert(trace.clone());
+        self.unfinished.iter().for_each(|trace| world.model.redaction_begins(trace));
         self.redacting = Some(trace.clone());
         let end = world.true_end(trace.partition(world.plan.partitions)).await;
         let found = redactor.find(&Target::Traces(requested), Some(&trace.tenant)).await;
@@ -222,20 +226,28 @@ impl Operator {
             Err(error) => Err(error),
         };
         let mut deleted = Ok(());
-        if let Some(done) = done.as_ref().ok().filter(|done| !done.affected.is_empty()) {
-            sleep(REDACTION_GRACE).await;
+        if let Ok(done) = &done {
+            if !done.replaced.is_empty() {
+                sleep(REDACTION_GRACE).await;
+            }
             deleted = redactor.delete_replaced(done).await;
         }
         self.redaction_ends(done.is_ok().then_some(end)).await;
         let done = deleted.and(done)?;
+        // A stale listing may have hidden an earlier attempt from this one.
+        if !has_failed_before {
+            self.unfinished.remove(trace);
+        }
         world.journal.note(format_args!("{trace:?}: {} spans removed, {:?}", done.rows(), done.entries));
         Ok(())
     }
 
     async fn redaction_ends(&mut self, removed: Option<Offset>) {
-        let Some(trace) = self.redacting.take() else { return };
-        let end = self.world.true_end(trace.partition(self.world.plan.partitions)).await;
-        self.world.model.redaction_ends(&trace, removed, end);
+        let Some(requested) = self.redacting.take() else { return };
+        for trace in &self.unfinished {
+            let end = self.world.true_end(trace.partition(self.world.plan.partitions)).await;
+            self.world.model.redaction_ends(trace, removed.filter(|_| *trace == requested), end);
+        }
     }
 
     fn record_failure(&self, what: &str, error: &OperateError) {

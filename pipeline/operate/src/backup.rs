@@ -10,24 +10,48 @@
 //! of the ledger. What was deleted meanwhile is in the blocks of a later state, or has expired. A restore skips the
 //! records below the end of that state, so each span is there once.
 //!
+//! Each run adds a restore point. Points share the blocks that they have in common.
+//!
 //! A restore builds blocks instead of appending the records to the new log, whose partitions, record size and retention
 //! may differ. A move is a restore that reads the old data folder in place of a backup.
 
 mod archive;
 mod create;
+mod destination;
 mod error;
 mod files;
 mod ingest;
+mod last_backup;
+mod lineage;
+mod manifest;
 mod moves;
+mod point_writer;
+mod points;
+mod purge;
 mod records;
 mod restore;
+mod room;
+mod run;
+mod saved_ledger;
+mod scrub;
 mod target;
+mod verify;
+mod window;
 
-pub use archive::{Backup, Contents};
+pub use archive::Backup;
 pub use create::{Created, create};
+pub(crate) use destination::LABEL;
+pub use destination::{BACKUP_FOLDERS, Destination};
 pub use error::BackupError;
+pub(crate) use error::{Result, failed};
 pub use files::Copier;
-pub use moves::{copy_blocks, copy_ledger, store_log};
+pub(crate) use files::{create_once, read_if_present};
+pub use last_backup::LastBackup;
+pub(crate) use lineage::continues_ledger;
+pub use moves::{StoreMove, move_store, prove_moved, store_log};
+pub use points::{Keep, Rescue, RestorePoint, before_loss};
 pub use records::LogSource;
 pub use restore::{continue_on_topic, restore};
-pub use target::{Unfinished, has_data};
+pub use target::{Unfinished, has_data, has_ledger};
+#[cfg(test)]
+pub(crate) use verify::verify_block;

@@ -159,7 +159,7 @@ impl Redactor {
     ) -> LocalBoxFuture<'a, Result<Redaction, OperateError>> {
         Box::pin(async move {
             let journal = Journal::list(&self.bucket).await?;
-            let unfinished = journal.unfinished();
+            let unfinished = journal.unfinished(&self.bucket).await?;
             let mut traces = journal::read(&self.bucket, &unfinished).await?;
             match target {
                 Target::Query(query) => traces.extend(Box::pin(self.search(query, tenant)).await?),

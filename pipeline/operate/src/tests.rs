@@ -5,6 +5,7 @@
 mod backups;
 mod digests;
 mod layouts;
+mod redaction;
 
 use std::collections::BTreeSet;
 use std::future::ready;

@@ -97,7 +97,7 @@ impl ExplainedStore {
     }
 }
 
-fn explained(url: &str, error: Error) -> Error {
+pub(crate) fn explained(url: &str, error: Error) -> Error {
     // "Not found" and "already exists" are expected answers.
     if !matches!(error, Error::NotFound { .. } | Error::AlreadyExists { .. } | Error::Precondition { .. }) {
         debug!(error = causes(&error), "request to the store failed");

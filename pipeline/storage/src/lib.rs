@@ -37,6 +37,8 @@ mod requests;
 #[cfg(feature = "process")]
 mod tagged;
 #[cfg(feature = "process")]
+mod transfer;
+#[cfg(feature = "process")]
 mod variables;
 
 #[cfg(feature = "process")]
@@ -56,3 +58,5 @@ pub use monitored::MonitoredStore;
 pub use open::{StorageError, aws_credentials, base, check_url, open, open_counted, open_existing};
 #[cfg(feature = "process")]
 pub use requests::StoreRequests;
+#[cfg(feature = "process")]
+pub use transfer::{BACKUP_PREFIX, Keys, open_for_transfer};

@@ -20,7 +20,7 @@ use crate::explained::ExplainedStore;
 use crate::remote::RemoteStore;
 use crate::requests::{CountingConnector, StoreRequests};
 use crate::tagged::TaggedStore;
-use crate::variables::{AWS, AZURE, Cloud, GOOGLE, check_aws_credentials, has_any, of_process};
+use crate::variables::{AWS, AZURE, Cloud, GOOGLE, Variable, check_aws_credentials, has_any, of_process};
 
 /// How often a request is repeated before its error comes out, and for how long. Stages try again by themselves, for
 /// ever; a request that took minutes to fail would keep them from noticing that the store is down, and from stopping.
@@ -56,6 +56,23 @@ impl StorageError {
     }
 }
 
+/// How the client of a bucket is set up.
+pub(crate) struct Client {
+    pub(crate) variables: Vec<Variable>,
+    pub(crate) requests: StoreRequests,
+    pub(crate) retry: RetryConfig,
+    /// The timeout of a request unless a variable sets one. `None` is the library's 30 s.
+    pub(crate) timeout: Option<&'static str>,
+}
+
+impl Default for Client {
+    fn default() -> Self {
+        let retry =
+            RetryConfig { max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
+        Self { variables: of_process(), requests: StoreRequests::default(), retry, timeout: None }
+    }
+}
+
 /// Opens the store at `url`, or a folder below `data_dir` if it is empty.
 ///
 /// # Errors
@@ -69,11 +86,11 @@ pub fn open(url: &str, data_dir: &Path) -> Result<Arc<dyn ObjectStore>> {
 /// # Errors
 /// As [`open`].
 pub fn open_counted(url: &str, data_dir: &Path, requests: &StoreRequests) -> Result<Arc<dyn ObjectStore>> {
-    let store = open_plain(url, data_dir, requests)?;
+    let store = open_plain(url, data_dir, &Client { requests: requests.clone(), ..Client::default() })?;
     Ok(Arc::new(ExplainedStore::new(store, url)))
 }
 
-fn open_plain(url: &str, data_dir: &Path, requests: &StoreRequests) -> Result<Arc<dyn ObjectStore>> {
+pub(crate) fn open_plain(url: &str, data_dir: &Path, client: &Client) -> Result<Arc<dyn ObjectStore>> {
     if url.is_empty() {
         return folder(&data_dir.join(LOCAL_FOLDER));
     }
@@ -90,22 +107,19 @@ fn open_plain(url: &str, data_dir: &Path, requests: &StoreRequests) -> Result<Ar
     }
     let parsed = Url::parse(url).map_err(StorageError::failed(opening(url)))?;
     let (scheme, prefix) = ObjectStoreScheme::parse(&parsed).map_err(StorageError::failed(opening(url)))?;
-    let store = shared(RemoteStore::new(cloud(&scheme, url, &of_process(), requests)?, requests.hedges()));
+    let store = shared(RemoteStore::new(cloud(&scheme, url, client)?, client.requests.hedges()));
     Ok(if prefix.as_ref().is_empty() { store } else { Arc::new(PrefixStore::new(store, prefix)) })
 }
 
 /// Sets a builder of the library up by the variables that it knows.
 macro_rules! built {
-    ($builder:expr, $url:expr, $variables:expr, $requests:expr) => {{
+    ($builder:expr, $url:expr, $variables:expr, $client:expr) => {{
         let builder = $builder
             .with_url($url)
-            .with_http_connector(CountingConnector($requests.clone()))
-            .with_retry(RetryConfig {
-                max_retries: RETRIES_MAX,
-                retry_timeout: RETRY_TIMEOUT,
-                ..RetryConfig::default()
-            });
-        let builder = $variables.iter().fold(builder, |builder, (name, value)| {
+            .with_http_connector(CountingConnector($client.requests.clone()))
+            .with_retry($client.retry.clone());
+        let timeout = $client.timeout.map(|timeout| ("timeout".to_owned(), timeout.to_owned()));
+        let builder = timeout.iter().chain($variables.iter()).fold(builder, |builder, (name, value)| {
             match name.to_ascii_lowercase().parse() {
                 Ok(key) => builder.with_config(key, value),
                 Err(_) => builder,
@@ -115,13 +129,8 @@ macro_rules! built {
     }};
 }
 
-fn cloud(
-    scheme: &ObjectStoreScheme,
-    url: &str,
-    variables: &[(String, String)],
-    requests: &StoreRequests,
-) -> Result<Arc<dyn ObjectStore>> {
-    let of = |cloud: Cloud| cloud.select(variables).map_err(StorageError::Settings);
+fn cloud(scheme: &ObjectStoreScheme, url: &str, client: &Client) -> Result<Arc<dyn ObjectStore>> {
+    let of = |cloud: Cloud| cloud.select(&client.variables).map_err(StorageError::Settings);
     let built = match scheme {
         ObjectStoreScheme::AmazonS3 => {
             let variables = of(AWS)?;
@@ -132,13 +141,13 @@ fn cloud(
                     "VIVACE_STORAGE_URL is in S3, but {problem}; for a bucket that is open to all AWS_SKIP_SIGNATURE=true"
                 )));
             }
-            match built!(AmazonS3Builder::new(), url, variables, requests).map(shared) {
+            match built!(AmazonS3Builder::new(), url, variables, client).map(shared) {
                 Ok(store) => Ok(TaggedStore::around(store, &variables).map_err(StorageError::Settings)?),
                 failed => failed,
             }
         }
         ObjectStoreScheme::GoogleCloudStorage => {
-            match built!(GoogleCloudStorageBuilder::new(), url, of(GOOGLE)?, requests) {
+            match built!(GoogleCloudStorageBuilder::new(), url, of(GOOGLE)?, client) {
                 Err(error) if error.to_string().contains("unknown variant") => {
                     return Err(StorageError::failed(GOOGLE_CREDENTIAL_TYPES)(error));
                 }
@@ -146,7 +155,7 @@ fn cloud(
             }
         }
         ObjectStoreScheme::MicrosoftAzure => {
-            built!(MicrosoftAzureBuilder::new(), url, of(AZURE)?, requests).map(shared)
+            built!(MicrosoftAzureBuilder::new(), url, of(AZURE)?, client).map(shared)
         }
         _ => return Err(StorageError::Settings(unknown(url))),
     };
@@ -167,18 +176,13 @@ fn opening(url: &str) -> String {
 /// # Errors
 /// Says what is wrong with the variables `AWS_*`.
 pub fn aws_credentials(region: &str) -> Result<AwsCredentialProvider> {
-    let all = of_process();
-    let mut variables = AWS.select(&all).map_err(StorageError::Settings)?;
+    let client = Client::default();
+    let mut variables = AWS.select(&client.variables).map_err(StorageError::Settings)?;
     check_aws_credentials(&variables).map_err(|problem| StorageError::Settings(problem.to_owned()))?;
     // With S3 Express, the library requires the name of a real bucket.
     variables.retain(|(name, _)| !name.eq_ignore_ascii_case("AWS_S3_EXPRESS"));
     // The library has credentials only as a part of a store. This one gets no request.
-    let store = built!(
-        AmazonS3Builder::new().with_region(region),
-        "s3://unused",
-        variables,
-        StoreRequests::default()
-    );
+    let store = built!(AmazonS3Builder::new().with_region(region), "s3://unused", variables, client);
     Ok(Arc::clone(store.map_err(StorageError::failed("failed to use the variables AWS_*"))?.credentials()))
 }
 
@@ -236,12 +240,17 @@ fn unknown(url: &str) -> String {
 /// # Errors
 /// As [`open`], and if there is no such folder.
 pub fn open_existing(url: &str, data_dir: &Path) -> Result<Arc<dyn ObjectStore>> {
+    require_folder(url, data_dir)?;
+    open(url, data_dir)
+}
+
+pub(crate) fn require_folder(url: &str, data_dir: &Path) -> Result<()> {
     if let Some(folder) = local(url, data_dir)
         && !folder.is_dir()
     {
         return Err(StorageError::Settings(format!("there is no folder {}", folder.display())));
     }
-    open(url, data_dir)
+    Ok(())
 }
 
 /// The prefix of the paths of blocks, for other programs.
@@ -271,6 +280,10 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
+
+    fn client(variables: &[Variable]) -> Client {
+        Client { variables: variables.to_vec(), ..Client::default() }
+    }
 
     #[test]
     fn secrets_in_the_url_are_refused_and_not_repeated() {
@@ -318,7 +331,7 @@ mod tests {
 
     #[test]
     fn a_missing_account_is_one_of_the_variables() {
-        let opened = cloud(&ObjectStoreScheme::MicrosoftAzure, "az://traces", &[], &StoreRequests::default());
+        let opened = cloud(&ObjectStoreScheme::MicrosoftAzure, "az://traces", &client(&[]));
         let error = opened.unwrap_err().to_string();
         assert!(error.ends_with("\"az://traces\" with the variables AZURE_*"), "{error}");
     }
@@ -328,8 +341,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, r#"{"type": "external_account"}"#).unwrap();
         let variables = [("GOOGLE_APPLICATION_CREDENTIALS".into(), file.path().display().to_string())];
-        let opened =
-            cloud(&ObjectStoreScheme::GoogleCloudStorage, "gs://a", &variables, &StoreRequests::default());
+        let opened = cloud(&ObjectStoreScheme::GoogleCloudStorage, "gs://a", &client(&variables));
         assert_eq!(opened.unwrap_err().to_string(), GOOGLE_CREDENTIAL_TYPES);
     }
 
@@ -355,9 +367,7 @@ mod tests {
             ("AZURE_STORAGE_ENDPOINT".into(), format!("https://{address}")),
             ("IDENTITY_ENDPOINT".into(), service.clone()),
         ];
-        let store =
-            cloud(&ObjectStoreScheme::MicrosoftAzure, "az://a", &variables, &StoreRequests::default())
-                .unwrap();
+        let store = cloud(&ObjectStoreScheme::MicrosoftAzure, "az://a", &client(&variables)).unwrap();
         // Before any request, which would otherwise go to the metadata service of the machine.
         assert!(format!("{store:?}").contains(&service));
         let head = tokio::join!(store.list_with_delimiter(None), refuse(&listener)).1;
@@ -389,7 +399,7 @@ mod tests {
             ("AWS_SSE_KMS_KEY_ID", "mine"),
         ]
         .map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let store = cloud(&ObjectStoreScheme::AmazonS3, "s3://bucket", &variables, &StoreRequests::default());
+        let store = cloud(&ObjectStoreScheme::AmazonS3, "s3://bucket", &client(&variables));
         let (store, path) = (store.unwrap(), "a".into());
         let small = tokio::join!(store.put(&path, "".into()), refuse(&listener)).1;
         let large = tokio::join!(store.put_multipart(&path), refuse(&listener)).1;
@@ -408,7 +418,7 @@ mod tests {
         let open = |variables: &[(&str, &str)]| {
             let variables: Vec<_> =
                 variables.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-            cloud(&ObjectStoreScheme::AmazonS3, "s3://bucket", &variables, &StoreRequests::default())
+            cloud(&ObjectStoreScheme::AmazonS3, "s3://bucket", &client(&variables))
                 .map_err(|error| format!("{error:#}"))
         };
         let error = open(&[("AWS_REGION", "x"), ("AWS_ACCESS_KEY_ID", "")]).unwrap_err();

@@ -27,6 +27,7 @@ const OPERATE: Commands<'_> = &[
     ("backup", "copies all traces to a folder or bucket, while running"),
     ("restore", "restores a backup into an empty folder or bucket"),
     ("move", "moves the data folder to a bucket or to Kafka"),
+    ("retention", "says what retention and the disk limit would delete"),
     ("topics", "prepares the topics on Kafka"),
     ("probe", "writes traces at a low rate, and reads them back"),
     ("audit", "checks the ledger and the blocks"),

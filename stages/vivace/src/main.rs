@@ -4,12 +4,16 @@
 //! Does not own: what any stage does.
 
 mod access;
+mod atomic_file;
 mod demo;
 mod disk;
 mod early_ports;
 mod freed_pages;
 mod help;
+mod installation;
 mod kafka_tokens;
+mod last_backup;
+mod logins;
 mod memory;
 mod monitored_log;
 mod moved;
@@ -27,6 +31,8 @@ mod settings;
 mod shell;
 mod stages;
 mod start;
+mod start_checks;
+mod start_gates;
 mod status;
 mod store_check;
 mod tls;
@@ -47,7 +53,7 @@ use vivace_model::causes;
 use vivace_runtime::{Environment, LogWriter, OwnTraces, init_telemetry};
 use vivace_storage::lasting_problem;
 
-use crate::access::AccessCommand;
+use crate::logins::AccessCommand;
 use crate::operator::OperatorCommand;
 use crate::process::Process;
 use crate::settings::Settings;
@@ -81,7 +87,7 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         check_overrides: Option<PathBuf>,
     },
-    /// Creates credentials for access control.
+    /// Adds, resets, revokes and lists the logins of access control.
     #[command(subcommand)]
     Access(AccessCommand),
     /// Sets up and administers the systemd service of the packages.
@@ -161,8 +167,8 @@ fn start(command: Command, log: &LogWriter) -> Result<ExitCode> {
         Command::Config { check_overrides: Some(file) } => {
             print(&overrides::check_file(&file)?).map(|()| ExitCode::SUCCESS)
         }
-        Command::Access(command) => access::run(command).map(|()| ExitCode::SUCCESS),
-        Command::Service(command) => block_on(service::run(command)).map(|()| ExitCode::SUCCESS),
+        Command::Access(command) => logins::run(command),
+        Command::Service(command) => block_on(Box::pin(service::run(command))),
         Command::Completions { shell } => print(&shell::completions(shell)).map(|()| ExitCode::SUCCESS),
         Command::Man { command } => print(&shell::manual(command.as_deref())?).map(|()| ExitCode::SUCCESS),
         command => start_with_settings(command, log),

@@ -5,28 +5,32 @@
 
 mod audit;
 mod backup;
+mod backup_folder;
 mod blocks;
 mod layout;
+mod location;
 mod moving;
 mod readers;
 mod redact;
 mod replay;
 mod restore;
+mod retention;
 mod topics;
 mod transfer;
 
 use std::process::ExitCode;
-use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use clap::Subcommand;
-use object_store::ObjectStore;
 use vivace_cli::times::shown;
 use vivace_log::SharedLog;
-use vivace_model::{Clock, Random, SystemClock, TenantId, UnixNanos};
+use vivace_model::{Clock, SystemClock, TenantId, UnixNanos};
 use vivace_operate::Bucket;
+use vivace_operate::backup::Unfinished;
+use vivace_operate::installation::Conflict;
 
 pub(crate) use self::audit::CODE_UNKNOWN;
+use crate::installation::{self, bucket_of};
 use crate::settings::Settings;
 use crate::{kafka_tokens, moved, print};
 
@@ -35,8 +39,9 @@ use crate::{kafka_tokens, moved, print};
 pub(crate) enum OperatorCommand {
     /// Checks the invariants of ledger and blocks. Exit code 0: clean, 1: a rule is broken, 2: the check failed.
     Audit(audit::Arguments),
-    /// Copies every acknowledged span to a folder or bucket, while Vivace runs or not. A repeated backup copies only
-    /// what is new. Settings, credentials and certificates are not in it.
+    /// Copies every acknowledged span to a folder or bucket, while Vivace runs or not. Each run adds a restore point,
+    /// and copies only what is new. Settings, credentials and certificates are not in it. Exit code 3: damaged data
+    /// was left out.
     Backup(backup::Arguments),
     /// Restores a backup into the data folder or bucket of the settings, which must have no traces. Stop Vivace first.
     /// After an interruption, run it again.
@@ -54,6 +59,9 @@ pub(crate) enum OperatorCommand {
     Replay(replay::Arguments),
     /// Removes traces from blocks, for privacy requests. Without --yes it is a dry run.
     Redact(redact::Arguments),
+    /// Says what retention and the disk limit of these settings would delete, while Vivace runs or not. Without
+    /// --confirm it changes nothing.
+    Retention(retention::Arguments),
     /// Prepares the topics on Kafka.
     #[command(subcommand)]
     Topics(topics::TopicsCommand),
@@ -82,6 +90,9 @@ pub(crate) async fn run(task: OperatorCommand, settings: &Settings) -> Result<Ex
         OperatorCommand::Redact(arguments) => {
             redact::run(&arguments, settings).await.map(|()| ExitCode::SUCCESS)
         }
+        OperatorCommand::Retention(arguments) => {
+            Box::pin(retention::run(&arguments, settings)).await.map(|()| ExitCode::SUCCESS)
+        }
         OperatorCommand::Topics(task) => topics::run(task, settings).await.map(|()| ExitCode::SUCCESS),
     }
 }
@@ -93,9 +104,14 @@ fn bucket(settings: &Settings) -> Result<Bucket> {
     Ok(bucket_of(vivace_storage::open_existing(&process.storage_url, &process.data_dir)?, settings))
 }
 
-fn bucket_of(store: Arc<dyn ObjectStore>, settings: &Settings) -> Bucket {
-    let random = Arc::new(Random::from_system());
-    Bucket { store, topic: settings.topics.spans.clone(), clock: Arc::new(SystemClock), random }
+/// As [`bucket`], for a command whose success would mislead if the traces are somewhere else.
+async fn bucket_in_use(settings: &Settings) -> Result<Bucket> {
+    let site = installation::site(settings, bucket(settings)?.store)?;
+    Unfinished::refuse(&*site.bucket.store).await?;
+    match site.conflict().await? {
+        Some(Conflict::EmptyBucket(problem)) => bail!(problem),
+        Some(Conflict::OtherData(_)) | None => Ok(site.bucket),
+    }
 }
 
 /// The log of the settings. Only one process can open the embedded log, so Vivace must be stopped.

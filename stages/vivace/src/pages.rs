@@ -147,6 +147,7 @@ fn all_metrics() -> BTreeMap<String, Registered> {
         vivace_log::Metrics::new(&mut registry),
         crate::monitored_log::TrafficMetrics::new(&mut registry),
         crate::topics::TopicMetrics::new(&mut registry),
+        crate::last_backup::BackupMetrics::new(&mut registry),
         vivace_ledger::Metrics::new(&mut registry),
         vivace_block::Metrics::new(&mut registry),
         vivace_disk::Metrics::new(&mut registry),

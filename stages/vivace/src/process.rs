@@ -33,9 +33,10 @@ use crate::servers::Ports;
 use crate::settings::{ProcessConfig, Settings};
 use crate::stages::{Offers, Phase, STAGES, Stages, Wiring, names};
 use crate::start::OpenLog;
-use crate::store_check::{check_store, open_stores, refuse_unusable};
+use crate::start_gates::StartGates;
+use crate::store_check::open_stores;
 use crate::version::BUILD;
-use crate::{access, demo, disk, memory, servers, start};
+use crate::{access, demo, disk, memory, servers, start, start_checks};
 
 /// Arguments of a process.
 #[derive(Debug)]
@@ -70,10 +71,11 @@ impl Process {
         // Open the ports first: if one is in use, the start should fail before anything else happens.
         let early = EarlyPorts::open(&settings.process).await?;
         let grpc = listen_grpc(&settings, stages).await?;
+        preflight(&settings, stages).await?;
         let tls = settings.tls.open(!embedded && grpc.is_some())?;
         let access = open_access(&settings, &readiness).await?;
         let client = GrpcClient::new(tls.clone()).with_token(settings.access.internal_token.reveal())?;
-        let ports = common(&settings, stages, &tls, &access, &registry);
+        let ports = common(&settings, stages, &tls, &access, &registry, &memory);
         // Until all ports are closed: requests wait for the keys of tokens that it reads.
         supervisor.spawn_ordered(Phase::Report as u8, "access", |shutdown| access.follow(shutdown));
         supervisor.spawn("certificates", |shutdown| tls.follow(shutdown));
@@ -90,13 +92,19 @@ impl Process {
         let [store, queries_store] = open_stores(&settings, &answers, &registry, &mut supervisor)?;
         let limit_sources = Arc::new(LimitSources::open(&settings, Arc::clone(&store))?);
         let mut signal = pin!(shutdown_signal());
-        let OpenLog { log, room, partitions, written_partitions } = tokio::select! {
+        let opening = async {
+            let has_answered = start_checks::before_log(&mut settings, stages, &store).await?;
+            let log =
+                start::open_log(&mut settings, stages, &registry, &readiness, &starting, &mut supervisor);
+            anyhow::Ok((has_answered, log.await?))
+        };
+        let (has_answered, OpenLog { log, room, partitions, written_partitions }) = tokio::select! {
             biased;
             () = &mut signal => return Ok(()),
-            log = start::open_log(&mut settings, stages, &registry, &readiness, &starting, &mut supervisor) => log?,
+            opened = Box::pin(opening) => opened?,
         };
         let address = if embedded { LOCAL_ADDRESS.to_owned() } else { settings.process.advertised() };
-        let wiring = Wiring {
+        let mut wiring = Wiring {
             settings,
             stages,
             supervisor,
@@ -119,9 +127,11 @@ impl Process {
             embedded,
             address,
             queries,
+            gates: StartGates::default(),
             offers: Offers::default(),
         };
-        let supervisor = start_stages(wiring, http, grpc, demo.then_some(log_writer), &routes).await?;
+        start_stages(&mut wiring, has_answered).await?;
+        let supervisor = serve_offers(wiring, http, grpc, demo.then_some(log_writer), &routes).await;
         starting.ready();
         supervisor.run_until(signal).await?;
         info!("stopped");
@@ -143,6 +153,13 @@ fn check(settings: &Settings, stages: Stages, demo: bool) -> Result<()> {
         bail!(
             "the demo's shop sends in plain text and without credentials: unset VIVACE_TLS_CERTIFICATE_FILE and VIVACE_ACCESS_MODES"
         );
+    }
+    Ok(())
+}
+
+async fn preflight(settings: &Settings, stages: Stages) -> Result<()> {
+    for preflight in stages.iter().filter_map(|stage| stage.preflight) {
+        preflight(settings).await?;
     }
     Ok(())
 }
@@ -188,15 +205,23 @@ fn common(
     tls: &Tls,
     access: &Access,
     registry: &SharedRegistry,
+    memory: &Arc<Governor>,
 ) -> Ports {
     let mut registry = registry.lock();
     tls.register(&mut registry);
     access.register(&mut registry);
     let connections_max = connections_per_listener(listeners(settings, stages));
     let hosts = settings.allowed_hosts();
+    let memory = Arc::new(memory::PortMemory(Arc::clone(memory)));
     Ports {
         metrics: ConnectionMetrics::new(&mut registry),
-        options: ServerOptions { connections_max, hosts, tls: tls.clone(), ..ServerOptions::default() },
+        options: ServerOptions {
+            connections_max,
+            memory,
+            hosts,
+            tls: tls.clone(),
+            ..ServerOptions::default()
+        },
         access: access.clone(),
         pages: web_pages(&settings.query_frontend),
     }
@@ -241,26 +266,28 @@ fn send_own_traces(
     supervisor.spawn_ordered(Phase::Report as u8, "self-traces", send);
 }
 
-/// Starts the stages, and serves what they offer. A demo also prints what to look at.
-async fn start_stages(
-    mut wiring: Wiring,
-    http: SocketAddr,
-    grpc: Option<TcpListener>,
-    demo: Option<LogWriter>,
-    routes: &StageRoutes,
-) -> Result<Supervisor> {
-    refuse_unusable(wiring.stages, wiring.store.as_ref()).await?;
+/// Builds the stages, and lets them begin after the last step that can fail.
+async fn start_stages(wiring: &mut Wiring, has_store_answered: bool) -> Result<()> {
     let (sources, every) = (Arc::clone(&wiring.limit_sources), wiring.settings.process.overrides_reload);
     sources.register(&mut wiring.registry.lock(), &wiring.readiness);
     sources.look().await;
     wiring.supervisor.spawn("overrides", move |shutdown| sources.follow(every, shutdown));
-    disk::start(&mut wiring).await?;
+
     wiring.start().await?;
-    if wiring.stages.iter().any(|stage| stage.writes_ledger) {
-        let (store, layout) = (Arc::clone(&wiring.store), wiring.layout.clone());
-        let check = |shutdown| check_store(store, layout, shutdown);
-        wiring.supervisor.spawn_ordered(Phase::Intake as u8, "store-check", check);
-    }
+    Box::pin(start_checks::before_gates(wiring, has_store_answered)).await?;
+    disk::start(wiring).await?;
+    wiring.gates.started.open();
+    Ok(())
+}
+
+/// Serves what the stages offer. A demo also prints what to look at.
+async fn serve_offers(
+    wiring: Wiring,
+    http: SocketAddr,
+    grpc: Option<TcpListener>,
+    demo: Option<LogWriter>,
+    routes: &StageRoutes,
+) -> Supervisor {
     let page = page_address(&wiring, http);
     log_endpoints(&wiring, http, &page);
     let Wiring { settings, mut supervisor, clock, ports, queries, offers, limits, .. } = wiring;
@@ -289,7 +316,7 @@ async fn start_stages(
     let all = api.unwrap_or_default().layered(traced).merge(offers.pages);
     routes.http.set(servers::with_advice_for_senders(ports.access.serve(all).fallback(elsewhere), otlp));
     routes.admin.set(offers.admin.merge(status_pages(limits)));
-    Ok(supervisor)
+    supervisor
 }
 
 /// What the HTTP port says about a path that it does not have.

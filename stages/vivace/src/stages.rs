@@ -77,13 +77,18 @@ pub(crate) struct StageSpec {
     /// Registers its metrics, for the page that lists them.
     #[cfg_attr(not(test), expect(dead_code, reason = "a stage that starts registers them by itself"))]
     pub(crate) register_metrics: fn(&mut Registry),
-    /// Starts its tasks. It finds there what it works with, and leaves there what it offers to others.
+    /// Tries what is likely to make [`Self::start`] fail, such as a port or a file, before log and store are opened.
+    pub(crate) preflight: Option<Preflight>,
+    /// Builds its tasks, which wait for the gates. It finds there what it works with, and leaves there what it offers.
     pub(crate) start: for<'a> fn(&'a mut Wiring) -> LocalBoxFuture<'a, Result<()>>,
     /// What `--dry-run` does, if its command knows that.
     pub(crate) dry_run: Option<DryRun>,
     /// What `status` below its command does, if a running process answers that.
     pub(crate) status: Option<&'static str>,
 }
+
+/// A check of a stage's settings that changes nothing.
+type Preflight = for<'a> fn(&'a Settings) -> LocalBoxFuture<'a, Result<()>>;
 
 /// Phases of a shutdown, in the order in which data flows. The next begins when all tasks of the one before have ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use vivace_ledger::{LayoutKeeper, ledger_folder, write_blocks_readme};
 use vivace_model::{Backoff, Random, causes};
-use vivace_operate::backup::Unfinished;
 use vivace_runtime::{Dependency, SharedRegistry, Supervisor};
 use vivace_storage::{MonitoredStore, StoreHealth, StoreRequests, check_conditional_writes, lasting_problem};
 
@@ -21,7 +20,7 @@ use crate::settings::{ProcessConfig, Settings};
 use crate::stages::StageSpec;
 
 /// How long a start waits for a store. One that refuses this process answers at once.
-const ANSWER_WAIT: Duration = Duration::from_secs(5);
+pub(crate) const ANSWER_WAIT: Duration = Duration::from_secs(5);
 
 /// Clients of the store with connections of their own: one for ingest, and one for queries and merges. Both report to
 /// `answers`.
@@ -56,44 +55,53 @@ pub(crate) fn open_for_dry_run(process: &ProcessConfig) -> Result<Arc<dyn Object
     Ok(vivace_storage::open(storage_url, data_dir)?)
 }
 
-/// Asks the store for a listing, before any stage does, if one of `stages` needs the store.
+/// Asks the store for a listing, before any stage does, if one of `stages` needs the store. Returns whether it answers.
 ///
 /// # Errors
 /// When the store can never work, such as without a bucket or with wrong keys. Says what to change. Anything else may
-/// pass, and the stages wait for that. Also when a restore or move into the store has not finished.
-pub(crate) async fn refuse_unusable(stages: &[&StageSpec], store: &dyn ObjectStore) -> Result<()> {
+/// pass, and the stages wait for that.
+pub(crate) async fn refuse_unusable(stages: &[&StageSpec], store: &dyn ObjectStore) -> Result<bool> {
     if !stages.iter().any(|stage| stage.needs_store) {
-        return Ok(());
+        return Ok(false);
     }
     // One folder per topic: a short listing of what must be allowed anyway.
     let listed = timeout(ANSWER_WAIT, store.list_with_delimiter(Some(&ledger_folder()))).await;
-    if let Ok(Ok(listed)) = &listed
-        && listed.objects.iter().any(|file| file.location == Unfinished::path())
-    {
-        Unfinished::refuse(store).await?;
-    }
-    if let Ok(Err(error)) = listed
-        && let Some(problem) = lasting_problem(&error)
+    if let Ok(Err(error)) = &listed
+        && let Some(problem) = lasting_problem(error)
     {
         bail!(problem.to_owned());
     }
-    Ok(())
+    Ok(matches!(listed, Ok(Ok(_))))
 }
 
-/// Checks that the store can store a ledger, gives a new bucket its layout, writes blocks/README.txt, and waits
-/// for `shutdown`.
+/// Checks that the store can store a ledger. Returns whether it has answered in time.
 ///
 /// # Errors
 /// When the store lets several writers create one file: they would overwrite each other's ledger entries. Also when
 /// it does not know the condition.
+pub(crate) async fn refuse_unfit(store: &dyn ObjectStore) -> Result<bool> {
+    match timeout(ANSWER_WAIT, check_conditional_writes(store, &Random::from_system())).await {
+        Ok(checked) => checked.map(|()| true).map_err(anyhow::Error::msg),
+        Err(_) => Ok(false),
+    }
+}
+
+/// Makes up for [`refuse_unfit`] unless the store `is_fit`, gives a new bucket its layout, writes blocks/README.txt, and
+/// waits for `shutdown`.
+///
+/// # Errors
+/// As [`refuse_unfit`].
 pub(crate) async fn check_store(
     store: Arc<dyn ObjectStore>,
     layout: LayoutKeeper,
+    is_fit: bool,
     shutdown: CancellationToken,
 ) -> Result<()> {
     let check = async {
         let random = Random::from_system();
-        check_conditional_writes(store.as_ref(), &random).await.map_err(anyhow::Error::msg)?;
+        if !is_fit {
+            check_conditional_writes(store.as_ref(), &random).await.map_err(anyhow::Error::msg)?;
+        }
         // The README marks a bucket as used, so it comes last.
         let mut pauses = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
         while !layout.initialize(&store).await {
@@ -152,7 +160,7 @@ mod tests {
             }
             shutdown.cancel();
         };
-        tokio::join!(check_store(Arc::clone(store), LayoutKeeper::default(), shutdown.clone()), stop).0
+        tokio::join!(check_store(Arc::clone(store), LayoutKeeper::default(), false, shutdown.clone()), stop).0
     }
 
     #[tokio::test]
@@ -185,7 +193,7 @@ mod tests {
         let starts = async {
             for _ in 0..2 {
                 let check =
-                    check_store(Arc::clone(&store), LayoutKeeper::default(), CancellationToken::new());
+                    check_store(Arc::clone(&store), LayoutKeeper::default(), false, CancellationToken::new());
                 let refused = check.await.unwrap_err();
                 assert!(refused.to_string().contains("If-None-Match"), "{refused}");
             }
@@ -239,7 +247,7 @@ mod tests {
             }
         });
         let check = async {
-            let error = check_store(store, LayoutKeeper::default(), CancellationToken::new())
+            let error = check_store(store, LayoutKeeper::default(), false, CancellationToken::new())
                 .await
                 .unwrap_err()
                 .to_string();
@@ -260,7 +268,7 @@ mod tests {
             let server = Router::new().fallback(async move || refusal(status, code));
             let error = tokio::select! {
                 served = async { axum::serve(listener, server).await } => panic!("no store: {served:?}"),
-                checked = check_store(store, LayoutKeeper::default(), CancellationToken::new()) => checked.unwrap_err().to_string(),
+                checked = check_store(store, LayoutKeeper::default(), false, CancellationToken::new()) => checked.unwrap_err().to_string(),
             };
             assert!(error.contains("If-None-Match") && error.contains(status.as_str()), "{error}");
         }

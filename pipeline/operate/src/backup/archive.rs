@@ -1,161 +1,210 @@
-//! The folder of a backup, and its manifest.
-//! Guarantee: a backup exists once its manifest does, and that names every file with its checksum.
+//! Reads a backup: finds its restore points, and the files of one.
+//! Guarantee: a point exists once its manifest does, and that names every file with its checksum. One damaged copy of
+//! a manifest or of the ledger costs nothing.
 
-use std::collections::BTreeMap;
-use std::io::Write;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use object_store::ObjectStore;
 use object_store::path::Path;
-use serde::{Deserialize, Serialize};
-use vivace_model::{Partition, TooNew, UnixNanos};
+use vivace_ledger::ledger_folder;
+use vivace_model::Partition;
 
-use super::error::{BackupError, Result};
-use super::files::{Checksum, Copier, SourceFile, read, sizes};
+use super::error::{BackupError, Result, failed};
+use super::files::{Copier, SourceFile, read, sizes};
+use super::manifest::{MANIFESTS, Manifest, RUNS, bucket_folders};
+use super::points::RestorePoint;
+use crate::redact::journal;
 
-pub(super) const VERSION: u32 = 1;
-pub(super) const MANIFESTS: &str = "manifests";
-pub(super) const RUNS: &str = "runs";
-
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Manifest {
-    pub(super) version: u32,
-    /// Names the folder below `runs/`.
-    pub(super) id: String,
-    pub(super) begun: UnixNanos,
-    pub(super) topic: String,
-    /// From partition 0 on.
-    pub(super) partitions: Vec<PartitionEnd>,
-    pub(super) files: BTreeMap<String, Checksum>,
-}
-
-/// How far a partition is in a backup.
-#[derive(Debug, Serialize, Deserialize)]
-pub(super) struct PartitionEnd {
-    /// The number and the `writer` of the last ledger entry.
-    pub(super) sequence: u64,
-    pub(super) head: Option<String>,
-    /// The incarnation of the topic that the offsets of the records belong to.
-    pub(super) incarnation: u32,
-    /// Spans in its blocks.
-    pub(super) spans: u64,
-    /// Records that were copied from the log.
-    pub(super) records: u64,
-}
-
-impl Manifest {
-    pub(super) fn path(number: u64) -> Path {
-        Path::from(format!("{MANIFESTS}/{number:020}.json.zst"))
-    }
-
-    pub(super) fn encode(&self) -> Bytes {
-        let encode = || {
-            let mut encoder = zstd::Encoder::new(Vec::new(), 0)?;
-            encoder.include_checksum(true)?;
-            encoder.write_all(&serde_json::to_vec(self)?)?;
-            encoder.finish()
-        };
-        encode().expect("plain values are written to memory").into()
-    }
-
-    fn decode(path: &Path, content: &[u8]) -> Result<Self> {
-        #[derive(Deserialize)]
-        struct Versioned {
-            version: u32,
-        }
-        let damaged = |error: &dyn ToString| BackupError::Damaged(path.clone(), error.to_string());
-        let json = zstd::decode_all(content).map_err(|error| damaged(&error))?;
-        let Versioned { version } = serde_json::from_slice(&json).map_err(|error| damaged(&error))?;
-        TooNew::check(version, VERSION)?;
-        let manifest: Self = serde_json::from_slice(&json).map_err(|error| damaged(&error))?;
-        manifest
-            .files
-            .keys()
-            .try_for_each(|name| Path::parse(name).map(drop))
-            .map_err(|error| damaged(&error))?;
-        Ok(manifest)
-    }
-}
-
-/// The folder of the files that go into the bucket as they are, apart from blocks.
-pub(super) fn bucket_folder(id: &str) -> Path {
-    Path::from_iter([RUNS, id, "bucket"])
-}
-
-pub(super) fn records_folder(id: &str, partition: Partition) -> Path {
-    Path::from_iter([RUNS, id, "records", &partition.to_string()])
-}
-
-/// A complete backup.
+/// A backup, at one of its restore points.
 #[derive(Debug)]
 pub struct Backup {
     pub(super) store: Arc<dyn ObjectStore>,
-    pub(super) number: u64,
+    /// The highest number in `manifests/`.
+    pub(super) commit: u64,
     pub(super) manifest: Manifest,
-}
-
-/// What a backup has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Contents {
-    /// It has every span that was acknowledged before this time.
-    pub begun: UnixNanos,
-    /// Partitions of the topic.
-    pub partitions: u32,
-    /// Spans in blocks.
-    pub spans: u64,
-    /// Records of the log, whose spans were not in blocks yet.
-    pub records: u64,
-    /// The size of all files.
-    pub bytes: u64,
+    /// All points, oldest first.
+    pub(super) points: Vec<RestorePoint>,
 }
 
 impl Backup {
-    /// Reads the manifest of the backup in a store; `None` if none was completed there.
+    /// Reads the newest point of the backup in a store; `None` if none was completed there.
     ///
     /// # Errors
-    /// If the manifest cannot be read, is damaged, or has a newer format.
+    /// If no copy of the manifest can be read, or it has a newer format.
     pub async fn open(store: Arc<dyn ObjectStore>) -> Result<Option<Self>> {
         let number = |path: &Path| path.filename()?.strip_suffix(".json.zst")?.parse::<u64>().ok();
-        let Some(number) = sizes(&*store, MANIFESTS).await?.keys().filter_map(number).max() else {
-            return Ok(None);
+        let commit = sizes(&*store, MANIFESTS).await?.keys().filter_map(number).max();
+
+        let manifest = match commit {
+            None => newest_copy(&*store).await?,
+            Some(commit) => match read_manifest(&*store, &Manifest::path(commit)).await {
+                Err(error) if error.unusable_file().is_some() => {
+                    Some(newest_copy(&*store).await?.ok_or(error)?)
+                }
+                read => Some(read?),
+            },
         };
-        let path = Manifest::path(number);
-        let manifest = Manifest::decode(&path, &read(&*store, &path).await?)?;
-        Ok(Some(Self { store, number, manifest }))
-    }
+        let Some(mut manifest) = manifest else { return Ok(None) };
 
-    /// What it has, by its manifest.
-    #[must_use]
-    pub fn contents(&self) -> Contents {
-        let Manifest { begun, partitions, files, .. } = &self.manifest;
-        Contents {
-            begun: *begun,
-            partitions: partitions.len() as u32,
-            spans: partitions.iter().map(|partition| partition.spans).sum(),
-            records: partitions.iter().map(|partition| partition.records).sum(),
-            bytes: files.values().map(|file| file.bytes).sum(),
+        let commit = commit.unwrap_or(0).max(manifest.number);
+        // Version 0.4 does not number its points.
+        if manifest.number == 0 {
+            manifest.number = commit;
         }
+        Ok(Some(Self::new(store, commit, manifest)))
     }
 
-    /// Reads every file, and returns an error for each that is missing or damaged.
+    pub(super) fn new(store: Arc<dyn ObjectStore>, commit: u64, newest: Manifest) -> Self {
+        let mut points = newest.earlier.clone();
+        points.push(newest.point());
+        Self { store, commit, manifest: newest, points }
+    }
+
+    /// The same backup at another point.
+    ///
+    /// # Errors
+    /// [`BackupError::Refused`] if there is no such point; or no copy of its manifest can be read.
+    pub async fn at(&self, number: u64) -> Result<Self> {
+        let Some(point) = self.points.iter().find(|point| point.number == number) else {
+            let numbers: Vec<_> = self.points.iter().map(|point| point.number.to_string()).collect();
+            return Err(BackupError::Refused(format!(
+                "the backup has no restore point {number}, only {}",
+                numbers.join(", ")
+            )));
+        };
+        let mut manifest = match point.id == self.manifest.id {
+            true => self.manifest.clone(),
+            false => read_either_copy(&*self.store, &point.id).await?,
+        };
+
+        // Identity and redactions belong to the whole backup.
+        manifest.installation.clone_from(&self.manifest.installation);
+        let journal = self.manifest.files.iter().filter(|(name, _)| name.starts_with(journal::FOLDER));
+        manifest.files.extend(journal.map(|(name, checksum)| (name.clone(), *checksum)));
+
+        Ok(Self {
+            store: Arc::clone(&self.store),
+            commit: self.commit,
+            manifest,
+            points: self.points.clone(),
+        })
+    }
+
+    /// The point that is opened.
+    #[must_use]
+    pub fn point(&self) -> RestorePoint {
+        self.manifest.point()
+    }
+
+    /// All points, oldest first.
+    #[must_use]
+    pub fn points(&self) -> &[RestorePoint] {
+        &self.points
+    }
+
+    /// The number of partitions of the topic.
+    #[must_use]
+    pub fn partitions(&self) -> u32 {
+        self.manifest.partitions.len() as u32
+    }
+
+    /// What the point lacks because it was damaged when the point was made.
+    #[must_use]
+    pub fn omissions(&self) -> &[String] {
+        &self.manifest.omissions
+    }
+
+    /// Reads every file of the point, and returns an error for each that is missing or damaged.
     ///
     /// # Errors
     /// If the store does not answer.
     pub async fn check(&self, copier: &Copier) -> Result<Vec<BackupError>> {
-        copier.copy_all(self.files(Path::default()), &*self.store, None).await
+        let mut problems =
+            copier.copy_all(self.manifest.files_in(&Path::default()), &self.store, None).await?;
+
+        let mut manifests = vec![Manifest::path(self.commit)];
+        // Version 0.4 writes no copies.
+        if self.manifest.spans_by_day.is_some() {
+            manifests.extend(Manifest::copies(&self.manifest.id));
+        }
+        for path in manifests {
+            match read_manifest(&*self.store, &path).await {
+                Err(error) if error.unusable_file().is_some() => problems.push(error),
+                read => drop(read?),
+            }
+        }
+        Ok(problems)
     }
 
-    /// The files below a folder, ordered by name.
-    pub(super) fn files(&self, folder: Path) -> impl Iterator<Item = SourceFile> {
-        let prefix = if folder.as_ref().is_empty() { String::new() } else { format!("{folder}/") };
-        let from_prefix = self.manifest.files.range(prefix.clone()..);
-        from_prefix.take_while(move |(name, _)| name.starts_with(&prefix)).map(|(name, checksum)| {
-            SourceFile {
-                path: Path::parse(name).expect("names are checked when the manifest is read"),
-                bytes: checksum.bytes,
-                crc32c: Some(checksum.crc32c),
-            }
-        })
+    /// The files of a partition's ledger, with their paths in a bucket.
+    pub(super) async fn ledger_files(&self, partition: Partition) -> Result<Vec<(Path, Bytes)>> {
+        let chain = ledger_folder().join(self.manifest.topic.as_str()).join(partition.to_string());
+        let mut files = Vec::new();
+        for path in self.bucket_paths(&chain) {
+            let content = self.bucket_file(&path).await?;
+            files.push((path, content));
+        }
+        Ok(files)
     }
+
+    /// The paths in a bucket of the layout file, the identity and the overrides.
+    pub(super) fn settings_paths(&self) -> Vec<Path> {
+        let chains = ledger_folder().join(self.manifest.topic.as_str());
+        let mut paths = self.bucket_paths(&Path::default());
+        paths.retain(|path| !path.prefix_matches(&chains));
+        paths
+    }
+
+    fn bucket_paths(&self, below: &Path) -> Vec<Path> {
+        let [folder, _] = bucket_folders(&self.manifest.id);
+        let files = self.manifest.files_in(&folder.parts().chain(below.parts()).collect());
+        files.iter().map(|file| file.path.parts().skip(folder.parts().count()).collect()).collect()
+    }
+
+    /// Reads a file of the ledger or of the settings, or else its spare copy.
+    pub(super) async fn bucket_file(&self, path: &Path) -> Result<Bytes> {
+        let mut first_error = None;
+        for folder in bucket_folders(&self.manifest.id) {
+            let saved: Path = folder.parts().chain(path.parts()).collect();
+            let Some(checksum) = self.manifest.files.get(saved.as_ref()) else { continue };
+
+            match SourceFile::of_backup(saved, *checksum).read(&*self.store).await {
+                Err(error) if error.unusable_file().is_some() => first_error = first_error.or(Some(error)),
+                read => return read,
+            }
+        }
+        Err(first_error.unwrap_or_else(|| BackupError::Missing(path.clone())))
+    }
+}
+
+async fn read_manifest(store: &dyn ObjectStore, path: &Path) -> Result<Manifest> {
+    Manifest::decode(path, &read(store, path).await?)
+}
+
+async fn read_either_copy(store: &dyn ObjectStore, id: &str) -> Result<Manifest> {
+    let [first, spare] = Manifest::copies(id);
+    match read_manifest(store, &first).await {
+        Err(error) if error.unusable_file().is_some() => read_manifest(store, &spare).await,
+        read => read,
+    }
+}
+
+/// The manifest of the newest run that has a sound copy of it.
+async fn newest_copy(store: &dyn ObjectStore) -> Result<Option<Manifest>> {
+    let runs = Path::from(RUNS);
+    let listed = store.list_with_delimiter(Some(&runs)).await.map_err(failed("list", &runs))?;
+
+    let mut newest: Option<Manifest> = None;
+    for id in listed.common_prefixes.iter().filter_map(Path::filename) {
+        let manifest = match read_either_copy(store, id).await {
+            // The run was interrupted.
+            Err(error) if error.unusable_file().is_some() => continue,
+            read => read?,
+        };
+        if newest.as_ref().is_none_or(|other| (other.number, &other.id) < (manifest.number, &manifest.id)) {
+            newest = Some(manifest);
+        }
+    }
+    Ok(newest)
 }

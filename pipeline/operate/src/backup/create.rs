@@ -1,246 +1,197 @@
-//! Makes a backup, beside processes that go on writing and deleting.
-//! Guarantee: the previous backup stays complete until the manifest of the new one exists. Of two backups that run at
-//! the same time, one fails.
+//! Adds a restore point to a backup, beside processes that go on writing and deleting.
+//!
+//! ```text
+//! prove that it is ours ─► make room ─► read some blocks back ─► copy ─► purge earlier points ─► commit ─► delete
+//! ```
+//!
+//! Guarantee: the points stay complete until the manifest that replaces them exists.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt};
-use vivace_ledger::{BlockMeta, Chain, PartitionState};
-use vivace_model::{BlockId, Partition};
+use tracing::warn;
+use vivace_model::causes;
 
-use super::archive::{
-    Backup, MANIFESTS, Manifest, PartitionEnd, RUNS, VERSION, bucket_folder, records_folder,
-};
-use super::error::{BackupError, Result, failed};
-use super::files::{Checksum, Copier, FILES_AT_ONCE, SourceFile, create_once, sizes};
-use super::records::{self, LogSource};
-use super::target::{Unfinished, settings_files};
+use super::archive::Backup;
+use super::destination::{Destination, Needed, delete};
+use super::error::{BackupError, Result};
+use super::files::Copier;
+use super::lineage::{require_same_installation, was_redacted_since};
+use super::manifest::Manifest;
+use super::point_writer::PointWriter;
+use super::points::{self, Keep};
+use super::purge::Purge;
+use super::records::LogSource;
+use super::room::make_room;
+use super::run::Run;
+use super::scrub::scrub;
+use super::target::Unfinished;
 use crate::Bucket;
-
-/// Partitions that are copied concurrently. Each holds a batch of records.
-const PARTITIONS_AT_ONCE: usize = 4;
-/// How often the ledger is read again because blocks were deleted. Each round copies only their replacements.
-const ROUNDS_MAX: usize = 100;
-/// Marks a folder in which backups may delete files.
-const LABEL: &str = "vivace-backup.txt";
-const LABEL_TEXT: &str = "This is a backup of Vivace. `vivace restore` restores it, and `vivace restore --check` verifies it.\n\
-                          Keep nothing else here: `vivace backup` deletes the files that it no longer needs.\n";
-
-type Files = BTreeMap<String, Checksum>;
+use crate::installation::InstallationId;
 
 /// A backup that was just made.
 #[derive(Debug)]
 pub struct Created {
-    /// The backup.
+    /// The backup, at its new point.
     pub backup: Backup,
-    /// The size of the files that only earlier backups needed.
+    /// The size of the files that no point needs any more.
     pub deleted_bytes: u64,
+    /// What the operator should know, although the new point lacks nothing because of it.
+    pub warnings: Vec<String>,
 }
 
-/// Makes a backup of a bucket and its log in `to`, which replaces the one that is there.
+/// Adds a point with the spans of a bucket and its log to the backup in `to`. It leaves out what is damaged, and
+/// names that in [`Backup::omissions`].
 ///
 /// # Errors
-/// [`BackupError::Refused`] if `to` has other files, or the backup of other data; or something cannot be copied.
+/// [`BackupError::Refused`] if `to` has other files, the backup of another installation, or too little room; or
+/// something cannot be copied.
 pub async fn create(
     from: &Bucket,
     log: &LogSource,
-    to: Arc<dyn ObjectStore>,
+    to: &Destination,
+    keep: Keep,
     copier: &Copier,
 ) -> Result<Created> {
     let begun = from.clock.now();
     Unfinished::refuse(&*from.store).await?;
-    let count = log.partitions(&from.topic).await?;
-    if let Some(last) = from.partitions().await?.pop().filter(|last| last.0 >= count) {
+    let partitions = log.partitions(&from.topic).await?;
+    if let Some(last) = from.partitions().await?.pop().filter(|last| last.0 >= partitions) {
         return Err(BackupError::Refused(format!("the ledger has partition {last}, but the topic does not")));
     }
-    label(&*to).await?;
+
+    to.label().await?;
     // The manifest comes before the listing. If that has files of a later backup, this one fails and deletes nothing.
-    let previous = Backup::open(Arc::clone(&to)).await?;
+    let mut previous = open_previous(to).await?;
+    let installation = identify(from, log, previous.as_ref()).await?;
+    let mut present = to.list().await?;
+    let mut warnings = Vec::new();
+    let freed_bytes = make_room(from, to, &mut previous, &mut present, keep, &mut warnings).await?;
+
+    let scrubbed = scrub(previous.as_ref(), &present, begun, copier).await?;
+    let writer = PointWriter::new(from, &*to.store, copier);
+    let run = Run { from, log, writer: &writer, present: &present, scrubbed: &scrubbed };
+    let (mut manifest, replaced) = Box::pin(run.copy(partitions, begun)).await?;
+    warnings.extend(scrubbed.damage.iter().map(|damage| describe_repair(damage, &manifest)));
+    manifest.number = previous.as_ref().map_or(0, |backup| backup.commit) + 1;
+    manifest.installation = installation;
+
+    let mut needed = Needed::default();
     if let Some(previous) = &previous {
-        require_continuation(from, &previous.manifest).await?;
+        let earlier = Earlier { from, to, previous, copier };
+        Box::pin(earlier.carry_over(&mut manifest, keep, &mut needed, &mut warnings)).await?;
     }
-    let mut present = HashMap::new();
-    for folder in [MANIFESTS, RUNS, "blocks"] {
-        present.extend(sizes(&*to, folder).await?);
-    }
-    let (number, known) = previous.map_or((1, Files::new()), |last| (last.number + 1, last.manifest.files));
-    let id = BlockId::new(begun, from.random.bytes()).to_string();
-    let run = Run { from, log, to: &*to, copier, id: &id, present: &present, known };
-    let copies = stream::iter(0..count).map(|number| Box::pin(run.partition(Partition(number))));
-    let copies: Vec<_> = copies.buffered(PARTITIONS_AT_ONCE).try_collect().await?;
-    let mut files = run.put_bucket_files(settings_files(&*from.store).await?).await?;
-    let (mut partitions, mut unneeded) = (Vec::new(), HashMap::new());
-    for copy in copies {
-        partitions.push(copy.end);
-        files.extend(copy.files);
-        unneeded.extend(copy.replaced.into_iter().map(|(path, checksum)| (path, checksum.bytes)));
-    }
-    let manifest = Manifest { version: VERSION, id, begun, topic: from.topic.clone(), partitions, files };
-    // A number is free again once its manifest was deleted.
-    let path = Manifest::path(number);
-    if !create_once(&*to, &path, manifest.encode()).await?
-        || sizes(&*to, MANIFESTS).await?.keys().any(|other| *other > path)
-    {
-        return Err(BackupError::Refused("another backup to this destination has finished first".into()));
-    }
-    unneeded.extend(present.into_iter().filter(|(path, _)| !manifest.files.contains_key(path.as_ref())));
-    let deleted_bytes = unneeded.values().sum();
-    delete(&*to, unneeded.into_keys()).await?;
-    Ok(Created { backup: Backup { store: to, number, manifest }, deleted_bytes })
+    needed.add(&manifest);
+    to.write_copies(&manifest).await?;
+    to.commit(manifest.number, &manifest).await?;
+
+    let mut unneeded: HashMap<Path, u64> = present.into_iter().chain(replaced).collect();
+    unneeded.retain(|path, _| !needed.contains(path));
+    delete(&*to.store, unneeded.keys()).await.map_err(|error| BackupError::CleanUp(Box::new(error)))?;
+
+    let deleted_bytes = freed_bytes + unneeded.values().sum::<u64>();
+    let backup = Backup::new(Arc::clone(&to.store), manifest.number, manifest);
+    Ok(Created { backup, deleted_bytes, warnings })
 }
 
-/// Labels an empty destination, and refuses one that has other files.
-async fn label(to: &dyn ObjectStore) -> Result<()> {
-    let (root, label) = (Path::default(), Path::from(LABEL));
-    let listed = to.list_with_delimiter(None).await.map_err(failed("list", &root))?;
-    let names: Vec<_> =
-        listed.objects.into_iter().map(|file| file.location).chain(listed.common_prefixes).collect();
-    if names.contains(&label) {
-        return Ok(());
+async fn open_previous(to: &Destination) -> Result<Option<Backup>> {
+    match Backup::open(Arc::clone(&to.store)).await {
+        Err(error) if error.unusable_file().is_some() => Err(BackupError::Refused(format!(
+            "{error}, and it has no sound copy. So nothing says whose backup this is: delete it, or use another \
+             destination"
+        ))),
+        opened => opened,
     }
-    if let Some(other) = names.iter().find(|name| !["", "lost+found"].contains(&name.as_ref())) {
-        return Err(BackupError::Refused(format!(
-            "the destination is neither empty nor a backup: it has {other}. Use a folder or prefix of its own"
-        )));
-    }
-    to.put(&label, LABEL_TEXT.into()).await.map(drop).map_err(failed("write", &label))
 }
 
-/// Keeps a scheduled backup of a server that has lost its data from replacing the backup that has them.
-async fn require_continuation(from: &Bucket, previous: &Manifest) -> Result<()> {
-    for (end, number) in previous.partitions.iter().zip(0..).filter(|(end, _)| end.sequence > 0) {
-        let chain = from.chain(Partition(number));
-        let continues = match chain.entry(end.sequence).await?.filter(|entry| !entry.marks_copy()) {
-            Some(entry) => Some(entry.writer) == end.head,
-            // A move leaves the old entries behind.
-            None => chain.load().await?.sequence() > end.sequence,
-        };
-        if !continues {
-            return Err(BackupError::Refused(
-                "the destination has a backup of other data, or of data that this installation has lost. Restore it, \
-                 delete it, or use another destination"
-                    .into(),
-            ));
-        }
+/// The identity of the installation, once it is proven that the backup is its own.
+async fn identify(
+    from: &Bucket,
+    log: &LogSource,
+    previous: Option<&Backup>,
+) -> Result<Option<InstallationId>> {
+    let id = InstallationId::read(&*from.store).await?;
+    if let Some(previous) = previous {
+        Box::pin(require_same_installation(from, log, id.as_ref(), previous)).await?;
     }
-    Ok(())
-}
+    if id.is_some() {
+        return Ok(id);
+    }
 
-async fn delete(store: &dyn ObjectStore, paths: impl Iterator<Item = Path>) -> Result<()> {
-    let deletions = stream::iter(paths).map(async |path| match store.delete(&path).await {
-        Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+    let of_backup = previous.and_then(|backup| backup.manifest.installation.clone());
+    match InstallationId::ensure(from, of_backup.clone()).await {
+        Ok(id) => Ok(Some(id)),
+        // The keys of a backup may only allow reading. The ledger then proves whose backup it is.
         Err(error) => {
-            Err(failed("clean up after the backup, which is complete: cannot delete", &path)(error))
+            warn!(
+                error = causes(&error),
+                "the installation has no identity yet, and gets one at its next start"
+            );
+            Ok(of_backup)
         }
-    });
-    deletions.buffer_unordered(FILES_AT_ONCE).try_collect().await
+    }
 }
 
-struct Run<'a> {
+fn describe_repair(damage: &BackupError, manifest: &Manifest) -> String {
+    match damage.unusable_file().is_some_and(|path| manifest.files.contains_key(path.as_ref())) {
+        true => format!("in the backup, {damage}. It was copied again; check the destination's disk"),
+        false => format!("in the backup, {damage}. Earlier restore points lack its spans"),
+    }
+}
+
+/// The points that a backup had before this run.
+struct Earlier<'a> {
     from: &'a Bucket,
-    log: &'a LogSource,
-    to: &'a dyn ObjectStore,
+    to: &'a Destination,
+    previous: &'a Backup,
     copier: &'a Copier,
-    id: &'a str,
-    /// The sizes of the files that the destination had at the start.
-    present: &'a HashMap<Path, u64>,
-    /// The files of the previous backup.
-    known: Files,
 }
 
-struct PartitionCopy {
-    end: PartitionEnd,
-    files: Files,
-    /// Blocks that were copied, and then merged or expired.
-    replaced: HashMap<Path, Checksum>,
-}
-
-impl Run<'_> {
-    async fn partition(&self, partition: Partition) -> Result<PartitionCopy> {
-        let chain = self.from.chain(partition);
-        let first = chain.load().await?;
-        let mut tail = self.log.after(&chain, &first).await?;
-        let (mut files, mut records) = (Files::new(), 0);
-        while let Some(batch) = tail.next_batch().await? {
-            records += batch.len() as u64;
-            let path = records_folder(self.id, partition).join(format!("{:020}.pb.zst", batch[0].offset.0));
-            let content = vivace_compute::run(move || records::encode(batch)).await;
-            files.insert(path.to_string(), self.copier.put(self.to, &path, content).await?);
-        }
-        let complete_from = tail.complete_from();
-        drop(tail);
-        let (state, mut copied) = self.blocks(&chain, chain.refresh(&first).await?).await?;
-        if state.end() < complete_from || state.incarnation() != first.incarnation() {
-            return Err(BackupError::Refused(format!(
-                "the log has lost records of partition {partition}. Try again once an ingester has noted that"
-            )));
-        }
-        let live = state.live().iter().filter_map(|block| copied.remove_entry(&block.path()));
-        files.extend(live.map(|(path, checksum)| (path.to_string(), checksum)));
-        files.extend(self.put_bucket_files(chain.files_of_copy(&state).await?).await?);
-        let (spans, head) =
-            (state.live().iter().map(|block| block.rows).sum(), state.head().map(str::to_owned));
-        let end = PartitionEnd {
-            sequence: state.sequence(),
-            head,
-            incarnation: state.incarnation(),
-            spans,
-            records,
-        };
-        Ok(PartitionCopy { end, files, replaced: copied })
-    }
-
-    /// Copies all live blocks of `state`, or of a later state if some are deleted first. Returns that state.
-    async fn blocks(
+impl Earlier<'_> {
+    /// Lists the points that stay in the new manifest, without the traces that were redacted since the last run.
+    async fn carry_over(
         &self,
-        chain: &Chain,
-        mut state: PartitionState,
-    ) -> Result<(PartitionState, HashMap<Path, Checksum>)> {
-        let mut copied = HashMap::new();
-        for _ in 0..ROUNDS_MAX {
-            let lacking = state.live().iter().filter(|block| !copied.contains_key(&block.path()));
-            let copies = stream::iter(lacking).map(async |block| match self.block(&block).await {
-                Err(BackupError::Missing(_)) => Ok((block, None)),
-                done => done.map(|checksum| (block, Some(checksum))),
-            });
-            let mut gone = Vec::new();
-            for (block, checksum) in copies.buffer_unordered(FILES_AT_ONCE).try_collect::<Vec<_>>().await? {
-                match checksum {
-                    Some(checksum) => drop(copied.insert(block.path(), checksum)),
-                    None => gone.push(block),
+        newest: &mut Manifest,
+        keep: Keep,
+        needed: &mut Needed,
+        warnings: &mut Vec<String>,
+    ) -> Result<()> {
+        let last = &self.previous.manifest;
+        let mut kept = points::kept(self.previous.points.clone(), newest.point(), keep);
+
+        // Version 0.4 does not note which traces it redacts, so they can only leave with the whole point.
+        if last.spans_by_day.is_none() && was_redacted_since(self.from, last).await? {
+            let all: Vec<_> = kept.iter().cloned().chain([newest.point()]).collect();
+            if points::protected(&all).contains(&last.number) {
+                warnings
+                    .push(format!("restore point {} may have traces that version 0.4 redacted", last.number));
+            } else {
+                kept.retain(|point| point.number != last.number);
+            }
+        }
+
+        let mut purge = Purge::of_new_redactions(self.from, self.to, last, newest, self.copier).await?;
+        for point in kept {
+            let backup = match self.previous.at(point.number).await {
+                Err(error) if error.unusable_file().is_some() => {
+                    warnings.push(format!("restore point {} is lost: {error}", point.number));
+                    continue;
                 }
+                opened => opened?,
+            };
+            let manifest = match &mut purge {
+                Some(purge) => Box::pin(purge.rewrite(&backup)).await?,
+                None => backup.manifest,
+            };
+            // The copies of the last point may be damaged, or missing because version 0.4 made it.
+            if manifest.id != point.id || manifest.id == last.id {
+                self.to.write_copies(&manifest).await?;
             }
-            if gone.is_empty() {
-                return Ok((state, copied));
-            }
-            state = chain.refresh(&state).await?;
-            if let Some(lost) = gone.iter().find(|block| state.live().contains(block.id)) {
-                return Err(BackupError::Missing(lost.path()));
-            }
-        }
-        Err(BackupError::Refused("blocks are replaced faster than the destination takes them".into()))
-    }
 
-    async fn block(&self, block: &BlockMeta) -> Result<Checksum> {
-        let file = SourceFile { path: block.path(), bytes: block.bytes, crc32c: None };
-        let is_present = self.present.get(&file.path) == Some(&file.bytes);
-        match self.known.get(file.path.as_ref()) {
-            Some(checksum) if is_present => Ok(*checksum),
-            // What an interrupted backup has copied lacks only its checksum.
-            _ => self.copier.copy(&file, &*self.from.store, (!is_present).then_some(self.to)).await,
+            needed.add(&manifest);
+            newest.earlier.push(points::RestorePoint { superseded: point.superseded, ..manifest.point() });
         }
-    }
-
-    async fn put_bucket_files(&self, contents: Vec<(Path, Bytes)>) -> Result<Files> {
-        let (folder, mut files) = (bucket_folder(self.id), Files::new());
-        for (path, content) in contents {
-            let path: Path = folder.parts().chain(path.parts()).collect();
-            files.insert(path.to_string(), self.copier.put(self.to, &path, content).await?);
-        }
-        Ok(files)
+        Ok(())
     }
 }

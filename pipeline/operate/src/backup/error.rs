@@ -1,14 +1,15 @@
-//! Errors of backups, restores and moves.
+//! Errors of backups, restores and moves, and of the checks of an installation's identity.
 
 use object_store::path::Path;
+use vivace_block::BlockError;
 use vivace_block_builder::BuildError;
 use vivace_ledger::LedgerError;
 use vivace_log::LogError;
-use vivace_model::TooNew;
+use vivace_model::{Partition, TooNew, causes};
 
 use crate::{OperateError, ReplayError};
 
-pub(super) type Result<T> = std::result::Result<T, BackupError>;
+pub(crate) type Result<T> = std::result::Result<T, BackupError>;
 
 /// Why a backup, restore or move has stopped. The command may always be repeated.
 #[derive(Debug, thiserror::Error)]
@@ -22,6 +23,12 @@ pub enum BackupError {
     /// A file has another size or checksum than it should, or cannot be decoded.
     #[error("{0} is damaged: {1}")]
     Damaged(Path, String),
+    /// The log has other records than those that the ledger has ingested.
+    #[error("partition {0} of the topic does not continue the ledger; `vivace audit` says more")]
+    OtherLog(Partition),
+    /// Files that no restore point needs are left.
+    #[error("the backup is complete, but earlier files are not cleaned up")]
+    CleanUp(#[source] Box<Self>),
     /// A store did not answer, or refused.
     #[error("failed to {action}")]
     Store {
@@ -51,8 +58,25 @@ pub enum BackupError {
 }
 
 impl BackupError {
+    /// Whether only an operator can help, so that waiting is of no use.
+    #[must_use]
+    pub const fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_) | Self::TooNew(_))
+    }
+
+    /// Tells damage from a store that does not answer.
+    pub(super) fn of_block(path: &Path, error: BlockError) -> Self {
+        match error {
+            BlockError::Missing { .. } => Self::Missing(path.clone()),
+            BlockError::Read { .. } | BlockError::TooNew { .. } => Self::Bucket(error.into()),
+            BlockError::Corrupt { source, .. } => Self::Damaged(path.clone(), causes(&*source)),
+            other => Self::Damaged(path.clone(), causes(&other)),
+        }
+    }
+
     /// The file, if the error is that it is missing or damaged.
-    pub(super) const fn unusable_file(&self) -> Option<&Path> {
+    #[must_use]
+    pub const fn unusable_file(&self) -> Option<&Path> {
         match self {
             Self::Missing(path) | Self::Damaged(path, _) => Some(path),
             _ => None,
@@ -61,7 +85,7 @@ impl BackupError {
 }
 
 /// Adds the action and the file to an error of a store.
-pub(super) fn failed(verb: &str, path: &Path) -> impl FnOnce(object_store::Error) -> BackupError {
+pub(crate) fn failed(verb: &str, path: &Path) -> impl FnOnce(object_store::Error) -> BackupError {
     move |source| BackupError::Store { action: format!("{verb} /{path}"), source }
 }
 

@@ -1,7 +1,9 @@
 //! Copies files between stores, with checksums and in bounded memory.
-//! Guarantee: a copy appears complete or not at all, and not before its checksum was compared.
+//! Guarantee: a copy appears complete or not at all, and not before its checksums were compared.
 
 use std::collections::HashMap;
+use std::future::ready;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
@@ -10,28 +12,29 @@ use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 use tracing::warn;
+use vivace_ledger::BlockMeta;
 
 use super::error::{BackupError, Result, failed, unread};
+use super::verify::{verify_block, verify_content};
+use super::window::{self, Window};
 
 /// Larger files are copied in parts of this size. S3 needs at least 5 MiB.
-const PART_BYTES: u64 = 8 << 20;
-/// MiB of all parts in flight. Each file counts as at least one.
-const IN_FLIGHT_MIB: usize = 48;
+const PART_BYTES: u64 = (window::MIB_MIN as u64) << 20;
 /// Files that a caller offers at once.
-pub(super) const FILES_AT_ONCE: usize = IN_FLIGHT_MIB;
+pub(super) const FILES_AT_ONCE: usize = window::MIB_MAX;
+/// Blocks that are verified at once. Each has a row group in memory.
+const VERIFIED_AT_ONCE: usize = 2;
 
 /// What a file must contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Checksum {
     pub(super) bytes: u64,
     pub(super) crc32c: u32,
-}
-
-impl Checksum {
-    pub(super) fn of(content: &[u8]) -> Self {
-        Self { bytes: content.len() as u64, crc32c: crc32c::crc32c(content) }
-    }
+    /// Whether that content is known to be sound. Version 0.4 copies blocks without looking into them.
+    #[serde(default, rename = "verified")]
+    pub(super) is_verified: bool,
 }
 
 /// A file to read. Its checksum is unknown unless it is in a backup.
@@ -39,30 +42,49 @@ impl Checksum {
 pub(super) struct SourceFile {
     pub(super) path: Path,
     pub(super) bytes: u64,
-    pub(super) crc32c: Option<u32>,
+    crc32c: Option<u32>,
+    /// Whether it is a block whose own checksums have to be compared.
+    needs_verifying: bool,
 }
 
 impl SourceFile {
+    pub(super) fn of_block(block: &BlockMeta) -> Self {
+        Self { path: block.path(), bytes: block.bytes, crc32c: None, needs_verifying: true }
+    }
+
+    pub(super) fn of_backup(path: Path, checksum: Checksum) -> Self {
+        let needs_verifying = !checksum.is_verified && path.extension() == Some("parquet");
+        Self { path, bytes: checksum.bytes, crc32c: Some(checksum.crc32c), needs_verifying }
+    }
+
     /// Reads all of a small file.
     pub(super) async fn read(&self, store: &dyn ObjectStore) -> Result<Bytes> {
         let content = read(store, &self.path).await?;
-        self.compare(crc32c::crc32c(&content)).map(|()| content)
+        self.compare_size(content.len() as u64)?;
+        self.compare(crc32c::crc32c(&content)).map(|_| content)
     }
 
     async fn part(&self, store: &dyn ObjectStore, start: u64) -> Result<Bytes> {
-        let range = (self.bytes > PART_BYTES).then(|| (start..self.bytes.min(start + PART_BYTES)).into());
+        let range = Some((start..self.bytes.min(start + PART_BYTES)).into());
         let found = store.get_opts(&self.path, GetOptions { range, ..GetOptions::default() }).await;
         let found = found.map_err(unread(&self.path))?;
-        if found.meta.size != self.bytes {
-            let problem = format!("it has {} bytes instead of {}", found.meta.size, self.bytes);
-            return Err(BackupError::Damaged(self.path.clone(), problem));
-        }
+        self.compare_size(found.meta.size)?;
         found.bytes().await.map_err(unread(&self.path))
     }
 
-    fn compare(&self, crc32c: u32) -> Result<()> {
-        if self.crc32c.is_none_or(|expected| expected == crc32c) {
+    fn compare_size(&self, bytes: u64) -> Result<()> {
+        if bytes == self.bytes {
             return Ok(());
+        }
+        Err(BackupError::Damaged(
+            self.path.clone(),
+            format!("it has {bytes} bytes instead of {}", self.bytes),
+        ))
+    }
+
+    fn compare(&self, crc32c: u32) -> Result<Checksum> {
+        if self.crc32c.is_none_or(|expected| expected == crc32c) {
+            return Ok(Checksum { bytes: self.bytes, crc32c, is_verified: true });
         }
         Err(BackupError::Damaged(self.path.clone(), "its checksum is wrong".into()))
     }
@@ -71,91 +93,144 @@ impl SourceFile {
 /// Limits the memory of one command's copies, and counts them.
 #[derive(Debug)]
 pub struct Copier {
-    memory: Semaphore,
-    bytes: AtomicU64,
+    window: Window,
+    verifying: Semaphore,
+    written_bytes: AtomicU64,
+    checked_bytes: AtomicU64,
 }
 
 impl Default for Copier {
     fn default() -> Self {
-        Self { memory: Semaphore::new(IN_FLIGHT_MIB), bytes: AtomicU64::new(0) }
+        Self {
+            window: Window::default(),
+            verifying: Semaphore::new(VERIFIED_AT_ONCE),
+            written_bytes: AtomicU64::new(0),
+            checked_bytes: AtomicU64::new(0),
+        }
     }
 }
 
 impl Copier {
-    /// The bytes that were copied or checked so far.
+    /// The bytes that their target has confirmed so far.
     #[must_use]
-    pub fn bytes(&self) -> u64 {
-        self.bytes.load(Ordering::Relaxed)
+    pub fn written_bytes(&self) -> u64 {
+        self.written_bytes.load(Ordering::Relaxed)
+    }
+
+    /// The bytes that were only read, to check them.
+    #[must_use]
+    pub fn checked_bytes(&self) -> u64 {
+        self.checked_bytes.load(Ordering::Relaxed)
     }
 
     pub(super) async fn put(&self, to: &dyn ObjectStore, path: &Path, content: Bytes) -> Result<Checksum> {
-        let checksum = Checksum::of(&content);
+        let checksum =
+            Checksum { bytes: content.len() as u64, crc32c: crc32c::crc32c(&content), is_verified: true };
         to.put(path, content.into()).await.map_err(failed("write", path))?;
-        self.bytes.fetch_add(checksum.bytes, Ordering::Relaxed);
+        self.written_bytes.fetch_add(checksum.bytes, Ordering::Relaxed);
         Ok(checksum)
     }
 
     /// Copies files, or only checks them. Returns an error for each that is missing or damaged.
     pub(super) async fn copy_all(
         &self,
-        files: impl Iterator<Item = SourceFile>,
-        from: &dyn ObjectStore,
+        files: Vec<SourceFile>,
+        from: &Arc<dyn ObjectStore>,
         to: Option<&dyn ObjectStore>,
     ) -> Result<Vec<BackupError>> {
         let copies = stream::iter(files).map(async |file| match self.copy(&file, from, to).await {
             Err(error) if error.unusable_file().is_some() => Ok(Some(error)),
             copied => copied.map(|_| None),
         });
-        copies
-            .buffer_unordered(FILES_AT_ONCE)
-            .try_filter_map(|found| std::future::ready(Ok(found)))
-            .try_collect()
-            .await
+        copies.buffer_unordered(FILES_AT_ONCE).try_filter_map(|found| ready(Ok(found))).try_collect().await
     }
 
     /// As [`Self::copy_all`], for the blocks that an earlier attempt has not copied.
     pub(super) async fn copy_blocks(
         &self,
-        blocks: impl Iterator<Item = SourceFile>,
-        from: &dyn ObjectStore,
+        mut blocks: Vec<SourceFile>,
+        from: &Arc<dyn ObjectStore>,
         to: &dyn ObjectStore,
     ) -> Result<Vec<BackupError>> {
         let present = sizes(to, "blocks").await?;
-        self.copy_all(blocks.filter(|file| present.get(&file.path) != Some(&file.bytes)), from, Some(to))
-            .await
+        blocks.retain(|file| present.get(&file.path) != Some(&file.bytes));
+        self.copy_all(blocks, from, Some(to)).await
     }
 
-    /// Copies a file to the same path of another store. Without one, it only computes and compares the checksum.
+    /// Copies a file to the same path of another store. Without one, it only computes and compares the checksums.
     pub(super) async fn copy(
+        &self,
+        file: &SourceFile,
+        from: &Arc<dyn ObjectStore>,
+        to: Option<&dyn ObjectStore>,
+    ) -> Result<Checksum> {
+        let permit = self.window.enter(file.bytes).await;
+        let begun = Instant::now();
+
+        let checksum = match file.bytes {
+            ..=PART_BYTES => self.copy_whole(file, &**from, to).await?,
+            _ => self.copy_in_parts(file, from, to).await?,
+        };
+
+        // Reading says nothing about the uplink, so only a copy changes the window.
+        if to.is_some() {
+            self.window.leave(permit, begun.elapsed() / file.bytes.div_ceil(PART_BYTES).max(1) as u32);
+        } else {
+            self.checked_bytes.fetch_add(file.bytes, Ordering::Relaxed);
+        }
+        Ok(checksum)
+    }
+
+    async fn copy_whole(
         &self,
         file: &SourceFile,
         from: &dyn ObjectStore,
         to: Option<&dyn ObjectStore>,
     ) -> Result<Checksum> {
-        let (path, mib) = (&file.path, file.bytes.clamp(1, PART_BYTES).div_ceil(1 << 20) as u32);
-        let _memory = self.memory.acquire_many(mib).await.expect("the semaphore is never closed");
+        let content = file.read(from).await?;
+        if file.needs_verifying {
+            let _verifying = self.verifying.acquire().await.expect("the semaphore is never closed");
+            verify_content(&file.path, &content).await?;
+        }
+        match to {
+            Some(to) => self.put(to, &file.path, content).await,
+            None => file.compare(crc32c::crc32c(&content)),
+        }
+    }
+
+    async fn copy_in_parts(
+        &self,
+        file: &SourceFile,
+        from: &Arc<dyn ObjectStore>,
+        to: Option<&dyn ObjectStore>,
+    ) -> Result<Checksum> {
+        let path = &file.path;
+        // Stores refuse a range beyond the end of a truncated file, with an error that does not tell of damage.
+        file.compare_size(from.head(path).await.map_err(unread(path))?.size)?;
+        if file.needs_verifying {
+            let _verifying = self.verifying.acquire().await.expect("the semaphore is never closed");
+            verify_block(Arc::clone(from), path, file.bytes).await?;
+        }
+
         let mut upload = match to {
-            Some(to) if file.bytes <= PART_BYTES => {
-                let content = file.part(from, 0).await?;
-                file.compare(crc32c::crc32c(&content))?;
-                return self.put(to, path, content).await;
-            }
             Some(to) => Some(to.put_multipart(path).await.map_err(failed("write", path))?),
             None => None,
         };
         let parts = async {
             let mut crc32c = 0;
             for start in (0..file.bytes).step_by(PART_BYTES as usize) {
-                let part = file.part(from, start).await?;
+                let part = file.part(&**from, start).await?;
+                let part_bytes = part.len() as u64;
                 crc32c = crc32c::crc32c_append(crc32c, &part);
-                self.bytes.fetch_add(part.len() as u64, Ordering::Relaxed);
                 if let Some(upload) = &mut upload {
                     upload.put_part(part.into()).await.map_err(failed("write", path))?;
+                    self.written_bytes.fetch_add(part_bytes, Ordering::Relaxed);
                 }
             }
-            file.compare(crc32c).map(|()| Checksum { bytes: file.bytes, crc32c })
+            file.compare(crc32c)
         };
         let copied = parts.await;
+
         if let Some(mut upload) = upload {
             if copied.is_ok() {
                 upload.complete().await.map_err(failed("write", path))?;
@@ -171,7 +246,7 @@ pub(super) async fn read(store: &dyn ObjectStore, path: &Path) -> Result<Bytes> 
     store.get(path).await.map_err(unread(path))?.bytes().await.map_err(unread(path))
 }
 
-pub(super) async fn read_if_present(store: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>> {
+pub(crate) async fn read_if_present(store: &dyn ObjectStore, path: &Path) -> Result<Option<Bytes>> {
     match read(store, path).await {
         Err(BackupError::Missing(_)) => Ok(None),
         found => found.map(Some),
@@ -179,7 +254,7 @@ pub(super) async fn read_if_present(store: &dyn ObjectStore, path: &Path) -> Res
 }
 
 /// Creates a file unless it exists. Returns whether it has this content now, so it may be repeated.
-pub(super) async fn create_once(store: &dyn ObjectStore, path: &Path, content: Bytes) -> Result<bool> {
+pub(crate) async fn create_once(store: &dyn ObjectStore, path: &Path, content: Bytes) -> Result<bool> {
     match store.put_opts(path, content.clone().into(), object_store::PutMode::Create.into()).await {
         Ok(_) => Ok(true),
         Err(error) => match read_if_present(store, path).await? {
@@ -204,10 +279,14 @@ mod tests {
 
     #[tokio::test]
     async fn a_large_file_is_copied_in_parts_unless_it_is_damaged() {
-        let (from, to, copier) = (InMemory::new(), InMemory::new(), Copier::default());
-        let (path, content) = (Path::from("a"), Bytes::from(b"abc".repeat(PART_BYTES as usize / 2)));
-        let checksum = copier.put(&from, &path, content.clone()).await.unwrap();
-        let file = SourceFile { path, bytes: checksum.bytes, crc32c: Some(checksum.crc32c) };
+        let from: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+        let to = InMemory::new();
+        let copier = Copier::default();
+        let path = Path::from("a");
+        let content = Bytes::from(b"abc".repeat(PART_BYTES as usize / 2));
+        let checksum = copier.put(&*from, &path, content.clone()).await.unwrap();
+        let file = SourceFile::of_backup(path, checksum);
+
         let longer = SourceFile { bytes: file.bytes + 1, crc32c: None, ..file.clone() };
         for wrong in [SourceFile { crc32c: Some(1), ..file.clone() }, longer] {
             assert!(matches!(copier.copy(&wrong, &from, Some(&to)).await, Err(BackupError::Damaged(..))));
@@ -215,5 +294,8 @@ mod tests {
         }
         assert_eq!(copier.copy(&file, &from, Some(&to)).await.unwrap(), checksum);
         assert!(read(&to, &file.path).await.unwrap() == content);
+
+        from.put(&file.path, Bytes::new().into()).await.unwrap();
+        assert!(matches!(copier.copy(&file, &from, None).await, Err(BackupError::Damaged(..))));
     }
 }

@@ -1,51 +1,233 @@
-//! The steps that move the data of a stopped process: from its folder to a bucket, and from its log into blocks.
-//! Does not own: their order, and the marks that keep processes away meanwhile (`vivace move`).
-//! Guarantee: each step may be repeated.
+//! Moves the data of a stopped process: from its folder to a bucket, and from its log into blocks.
+//!
+//! ```text
+//! mark the bucket ─► copy blocks ─► mark the folder ─► write the ledger ─► unmark the bucket ─► note it in the folder
+//! ```
+//!
+//! Guarantee: the data has one place at a time. The folder's mark ends the old settings, and the bucket's keeps the new
+//! ones away until all is there. Until a process has run on a bucket, the move may be repeated, also to another one.
 
+use std::collections::HashSet;
+use std::fmt::Display;
 use std::sync::Arc;
 
-use object_store::ObjectStore;
+use object_store::path::Path;
 use vivace_block_builder::find_start;
+use vivace_ledger::PartitionState;
 
-use super::error::Result;
-use super::files::{Copier, SourceFile};
+use super::error::{BackupError, Result};
+use super::files::{Copier, SourceFile, read, sizes};
 use super::ingest::Ingest;
+use super::lineage::continues_ledger;
+use super::manifest::BLOCKS;
 use super::records::LogSource;
-use super::target::{install, settings_files};
+use super::saved_ledger::SavedLedger;
+use super::target::{Unfinished, clear_ledger, has_ledger, install, settings_files};
+use crate::installation::{FolderRecord, InstallationId, Moved, Site};
+use crate::redact::journal;
 use crate::{Bucket, Replayer};
 
-/// Copies the live blocks of all topics.
-///
-/// # Errors
-/// If a file cannot be copied.
-pub async fn copy_blocks(from: &Bucket, to: &dyn ObjectStore, copier: &Copier) -> Result<()> {
-    for topic in from.all_topics().await? {
-        let states = topic.states(None).await?;
-        let blocks = states.iter().flat_map(|state| state.live().iter());
-        let files = blocks.map(|block| SourceFile { path: block.path(), bytes: block.bytes, crc32c: None });
-        if let Some(damage) = copier.copy_blocks(files, &*from.store, to).await?.pop() {
-            return Err(damage);
-        }
-    }
-    Ok(())
+/// How the marks of all moves of blocks end.
+const TO_THIS_BUCKET: &str = "to this bucket";
+
+/// What a move of blocks has done.
+#[derive(Debug)]
+pub enum StoreMove {
+    /// The bucket has taken over earlier.
+    AlreadyDone,
+    /// The bucket has taken over now.
+    Done {
+        /// The spans in its blocks.
+        spans: u64,
+        /// The blocks that were left out.
+        skipped: Vec<BackupError>,
+    },
 }
 
-/// Copies the ledger without its history, the layout and the overrides.
+/// Moves blocks and ledger from the data folder to the bucket of `site`. `is_log_ahead` says that the embedded log was
+/// stored beyond the folder's ledger, or has gone to Kafka: then a process has run on an earlier target.
 ///
 /// # Errors
-/// If a file cannot be copied, or the target has another ledger.
-pub async fn copy_ledger(from: &Bucket, to: &dyn ObjectStore) -> Result<()> {
-    for topic in from.all_topics().await? {
-        for state in topic.states(None).await? {
-            for (path, content) in topic.chain(state.partition()).files_of_copy(&state).await? {
-                install(to, &path, content).await?;
-            }
+/// [`BackupError::Refused`] if the bucket has other data, or another bucket has taken over; or a file is damaged
+/// without `skip_damaged`, or cannot be copied.
+pub async fn move_store(
+    site: &Site,
+    is_log_ahead: bool,
+    skip_damaged: bool,
+    copier: &Copier,
+) -> Result<StoreMove> {
+    let from = site.own_bucket();
+    let to = &*site.bucket.store;
+    let record = site.folder.record().await?;
+    let destination = site.folder.destination(Moved::Store).await?;
+    Unfinished::refuse(&*from.store).await?;
+
+    let has_traces = has_ledger(&*from.store).await?;
+    let is_left = match &record {
+        Some(record) => !record.store.is_empty() || (is_log_ahead && destination.is_some()),
+        None => is_log_ahead,
+    };
+    if is_left && !has_traces {
+        return Ok(StoreMove::AlreadyDone);
+    }
+    let is_unfinished = Unfinished::find(to).await?.is_some_and(|mark| mark.0.ends_with(TO_THIS_BUCKET));
+    if has_traces && !is_unfinished && continues_ledger(&site.bucket, &from).await? {
+        site.folder.mark(Moved::Store, &site.store_url).await?;
+        finish(site, record).await?;
+        return Ok(StoreMove::AlreadyDone);
+    }
+    let is_resumed = is_unfinished && destination.as_ref() == Some(&site.store_url);
+    if is_left && !is_resumed {
+        return Err(not_taken_over(site, destination));
+    }
+
+    let unfinished = claim(site, &from, destination.as_deref()).await?;
+    let states = states_of_all_topics(&from).await?;
+    let blocks =
+        states.iter().flat_map(|state| state.live().iter()).map(|block| SourceFile::of_block(&block));
+    let mut skipped = copier.copy_blocks(blocks.collect(), &from.store, to).await?;
+    if !skip_damaged && let Some(damage) = skipped.pop() {
+        return Err(damage);
+    }
+
+    site.folder.mark(Moved::Store, &site.store_url).await?;
+    let spans = copy_ledger(site, &from, &states, &skipped).await?;
+    unfinished.finish(to).await?;
+    finish(site, record).await?;
+    Ok(StoreMove::Done { spans, skipped })
+}
+
+fn not_taken_over(site: &Site, destination: Option<String>) -> BackupError {
+    let folder = &site.folder.name;
+    let url = &site.store_url;
+    BackupError::Refused(match destination {
+        Some(destination) => format!(
+            "{url} lacks the traces of {folder}/store, which were moved to {destination}, so nothing is moved or \
+             deleted. Check VIVACE_STORAGE_URL, and the bucket's endpoint or mount. If that bucket is lost, restore a \
+             backup; or delete {folder}/store.moved and {}, and unset VIVACE_STORAGE_URL, to go back to the folder",
+            site.folder.record_name()
+        ),
+        None => format!(
+            "{folder}/store has traces that were left behind when the installation began to use a bucket. They cannot \
+             join those of {url}, so nothing is moved or deleted"
+        ),
+    })
+}
+
+/// Marks a bucket that is empty, or that a move of this folder has left unfinished.
+async fn claim(site: &Site, from: &Bucket, destination: Option<&str>) -> Result<Unfinished> {
+    let to = &*site.bucket.store;
+    let id = InstallationId::ensure(from, None).await?;
+    let unfinished = Unfinished(format!("`vivace move` of installation {id} {TO_THIS_BUCKET}"));
+
+    let is_repeated = match Unfinished::find(to).await? {
+        // Version 0.4 does not name the installation.
+        Some(mark) if mark.0 == format!("`vivace move` {TO_THIS_BUCKET}") => {
+            destination == Some(&site.store_url)
+        }
+        mark => mark.as_ref() == Some(&unfinished),
+    };
+    if is_repeated {
+        clear_ledger(to).await?;
+    } else {
+        unfinished.claim(to).await?;
+    }
+    Ok(unfinished)
+}
+
+async fn states_of_all_topics(bucket: &Bucket) -> Result<Vec<PartitionState>> {
+    let mut states = Vec::new();
+    for topic in bucket.all_topics().await? {
+        states.extend(topic.states(None).await?);
+    }
+    Ok(states)
+}
+
+/// Copies the ledger without its history and the skipped blocks, the settings, and the journal of redactions. Returns
+/// the number of spans.
+async fn copy_ledger(
+    site: &Site,
+    from: &Bucket,
+    states: &[PartitionState],
+    skipped: &[BackupError],
+) -> Result<u64> {
+    let to = &*site.bucket.store;
+    let mut spans = 0;
+    for state in states {
+        let topic = Bucket { topic: state.topic().to_owned(), ..from.clone() };
+        let mut ledger = SavedLedger::copy_of(&topic, state).await?;
+        ledger.leave_out(ledger.blocks_with(skipped)).await?;
+
+        spans += ledger.state().live().iter().map(|block| block.rows).sum::<u64>();
+        for (path, content) in ledger.files().await? {
+            install(to, &path, content).await?;
         }
     }
+
     for (path, content) in settings_files(&*from.store).await? {
         install(to, &path, content).await?;
     }
-    Ok(())
+    for path in sizes(&*from.store, journal::FOLDER).await?.keys() {
+        install(to, path, read(&*from.store, path).await?).await?;
+    }
+    Ok(spans)
+}
+
+/// Notes in the folder that its bucket has taken over. The log has not moved yet.
+async fn finish(site: &Site, previous: Option<FolderRecord>) -> Result<()> {
+    let proposed = InstallationId::read(&*site.folder.own_store()).await?;
+    let id = InstallationId::ensure(&site.bucket, proposed).await?;
+    let record = site.record(id, has_ledger(&*site.bucket.store).await?);
+
+    let record = match previous {
+        Some(FolderRecord { uses_embedded_log, incarnations, .. }) => {
+            FolderRecord { uses_embedded_log, incarnations, ..record }
+        }
+        None => record,
+    };
+    site.folder.remember(&record).await
+}
+
+/// Proves that the old store and log of a data folder may be deleted: the bucket has taken over their ledger, and has
+/// all its blocks. With `read_back`, it also reads those that the folder has, too.
+///
+/// # Errors
+/// [`BackupError::Refused`] says what the bucket lacks; or it does not answer.
+pub async fn prove_moved(site: &Site, read_back: bool, copier: &Copier) -> Result<()> {
+    let own = site.own_bucket();
+    let bucket = &site.bucket;
+    let lacks = |what: &dyn Display| {
+        BackupError::Refused(format!("nothing is deleted, because in {}, {what}", site.store_name()))
+    };
+    Unfinished::refuse(&*bucket.store).await?;
+
+    let id = InstallationId::read(&*bucket.store).await?;
+    let is_other = site.folder.record().await?.is_some_and(|record| id.as_ref() != Some(&record.id));
+    let lacks_log = site.log_has_records && site.is_on_kafka && !has_ledger(&*bucket.store).await?;
+    let has_own = !site.store_url.is_empty();
+    if is_other || lacks_log || (has_own && !continues_ledger(bucket, &own).await?) {
+        return Err(lacks(&"the ledger of this data folder is missing"));
+    }
+
+    let before = states_of_all_topics(bucket).await?;
+    let present = sizes(&*bucket.store, BLOCKS).await?;
+    let old: HashSet<Path> = sizes(&*own.store, BLOCKS).await?.into_keys().collect();
+    let mut suspects = Vec::new();
+    for block in before.iter().flat_map(|state| state.live().iter()) {
+        let is_shared = has_own && old.contains(&block.path());
+        if present.get(&block.path()) != Some(&block.bytes) || (read_back && is_shared) {
+            suspects.push(SourceFile::of_block(&block));
+        }
+    }
+
+    // Compactors may be at work: a block that is gone counts only if it is still live.
+    let damage = copier.copy_all(suspects, &bucket.store, None).await?;
+    let after = states_of_all_topics(bucket).await?;
+    let is_live = |path: &Path| after.iter().any(|state| state.live().get_by_path(path.as_ref()).is_some());
+    match damage.iter().find(|damage| damage.unusable_file().is_some_and(is_live)) {
+        Some(damage) => Err(lacks(damage)),
+        None => Ok(()),
+    }
 }
 
 /// Stores the records that are only in the log in blocks.

@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use object_store::path::Path;
 use prost::Message;
-use vivace_block_builder::{RangeReader, TopicMatch, compare_topic};
+use vivace_block_builder::{RangeReader, TopicMatch, compare_topic, fingerprint};
 use vivace_ledger::{Chain, PartitionState};
 use vivace_log::local::FileReader;
-use vivace_log::{Record, SharedLog};
-use vivace_model::{Offset, OffsetRange, UnixNanos};
+use vivace_log::{LogError, Record, SharedLog};
+use vivace_model::{Offset, OffsetRange, TraceId, UnixNanos};
+use vivace_otlp::view::{Group, Span, resource_spans, skip};
+use vivace_otlp::wire::{Parts, WireError};
 
 use super::error::{BackupError, Result};
 
@@ -41,17 +43,46 @@ impl LogSource {
         let (topic, partition, end) = (state.topic(), state.partition(), state.end());
         let log = match self {
             Self::Open(log) => &**log,
-            Self::Folder(dir) => return Ok(Tail::Files(FileReader::open(dir, topic, partition, end)?)),
+            Self::Folder(dir) => {
+                let ingested = self.record_at(state, Offset(end.0.saturating_sub(1))).await?;
+                if let (Some(record), Some(last)) = (ingested, state.last())
+                    && fingerprint(&record) != last
+                {
+                    return Err(BackupError::OtherLog(partition));
+                }
+                return Ok(Tail::Files(FileReader::open(dir, topic, partition, end)?));
+            }
         };
         let watermarks = log.watermarks(topic, partition).await?;
         let compared = Box::pin(compare_topic(log, chain, state, watermarks)).await?;
         if !matches!(compared, TopicMatch::Same | TopicMatch::Unknown) || watermarks.end < end {
-            return Err(BackupError::Refused(format!(
-                "partition {partition} of the topic does not continue the ledger; `vivace audit` says more"
-            )));
+            return Err(BackupError::OtherLog(partition));
         }
         let offsets = OffsetRange::new(end.max(watermarks.start), watermarks.end);
         Ok(Tail::Log(RangeReader::open(log, topic, partition, offsets).await?, offsets.start))
+    }
+
+    /// Whether the partition of `state` has this very record.
+    pub(super) async fn has(&self, state: &PartitionState, record: &Record) -> Result<bool> {
+        match self.record_at(state, record.offset).await {
+            // The log ends before it.
+            Err(BackupError::Log(LogError::Corrupt(_))) => Ok(false),
+            found => Ok(found?.is_some_and(|found| fingerprint(&found) == fingerprint(record))),
+        }
+    }
+
+    async fn record_at(&self, state: &PartitionState, offset: Offset) -> Result<Option<Record>> {
+        let topic = state.topic();
+        let records = match self {
+            Self::Folder(dir) => FileReader::open(dir, topic, state.partition(), offset)?.read(1)?,
+            Self::Open(log) if log.watermarks(topic, state.partition()).await?.contains(offset) => {
+                let offsets = OffsetRange::new(offset, offset.next());
+                let mut reader = RangeReader::open(&**log, topic, state.partition(), offsets).await?;
+                reader.next(FETCH_BYTES).await?.unwrap_or_default()
+            }
+            Self::Open(_) => Vec::new(),
+        };
+        Ok(records.into_iter().next().filter(|record| record.offset == offset))
     }
 }
 
@@ -86,6 +117,19 @@ impl Tail {
             Self::Files(reader) => reader.skipped_to(),
         }
     }
+}
+
+/// The encoded spans of a record, as far as it is valid OTLP.
+pub(super) fn spans(record: &Record) -> impl Iterator<Item = &[u8]> {
+    fn members(message: &[u8]) -> impl Iterator<Item = &[u8]> {
+        Group::read(message, Parts::Refuse).into_iter().flat_map(Group::members)
+    }
+    resource_spans(&record.value).map_while(std::result::Result::ok).flat_map(members).flat_map(members)
+}
+
+pub(super) fn trace_id(span: &[u8]) -> Option<TraceId> {
+    let span = Span::read(span, skip::<WireError>, skip, skip).ok()?;
+    Some(TraceId::from_bytes(span.trace_id.try_into().ok()?))
 }
 
 #[derive(Message)]

@@ -1,72 +1,183 @@
-//! Restores a backup into an empty bucket, and continues its ledger on the topic that is there.
-//! Guarantee: each step may be repeated, so a restore that was interrupted goes on when it is run again.
+//! Restores a point of a backup into an empty bucket, and continues its ledger on the topic that is there.
+//! Guarantee: a restore that was interrupted keeps its blocks when it is run again, and writes the rest once more.
+
+use std::collections::HashSet;
 
 use object_store::path::Path;
 use vivace_block_builder::{TopicMatch, compare_topic};
 use vivace_ledger::{EntryBody, Proposal};
 use vivace_model::{Offset, Partition};
 
-use super::archive::{Backup, Manifest, bucket_folder, records_folder};
+use super::archive::Backup;
+use super::destination::delete;
 use super::error::{BackupError, Result};
-use super::files::Copier;
+use super::files::{Copier, sizes};
 use super::ingest::Ingest;
+use super::manifest::{BLOCKS, records_folder};
 use super::records;
-use super::target::{Unfinished, install};
+use super::saved_ledger::SavedLedger;
+use super::target::{Unfinished, clear_ledger, install};
 use crate::Replayer;
+use crate::installation::{InstallationId, Site};
+use crate::redact::journal;
 
-/// Restores a backup into the bucket of `target`, whose topic must have all partitions of the backup. With
-/// `skip_damaged`, it leaves out unusable files of blocks and records, and returns what is wrong with them.
+/// How the marks of all restores begin.
+const WORK: &str = "`vivace restore` of backup ";
+
+/// Restores a point into the bucket of `site`, which is also that of `target`. The topic must have all partitions of
+/// the backup. With `skip_damaged`, it leaves out what cannot be read, and returns what is wrong with those files.
 ///
 /// # Errors
-/// [`BackupError::Refused`] if the bucket has data; or a file is damaged, or cannot be copied.
+/// [`BackupError::Refused`] if the site has data; or a file is damaged, or cannot be copied.
 pub async fn restore(
     backup: &Backup,
+    site: &Site,
     target: &Replayer,
     copier: &Copier,
     skip_damaged: bool,
 ) -> Result<Vec<BackupError>> {
-    let (builder, Manifest { id, topic, .. }) = (&target.builder, &backup.manifest);
-    let (from, to) = (&*backup.store, &*builder.dependencies.store);
-    if *topic != builder.topics.spans {
+    let topic = &backup.manifest.topic;
+    if *topic != site.bucket.topic {
         return Err(BackupError::Refused(format!(
             "the backup is of another topic: set VIVACE_TOPICS_SPANS={topic}"
         )));
     }
-    let unfinished = Unfinished(format!("`vivace restore` of backup {id}"));
-    unfinished.claim(to).await?;
-    let mut skipped = copier.copy_blocks(backup.files(Path::from("blocks")), from, to).await?;
-    if !skip_damaged && let Some(damage) = skipped.pop() {
-        return Err(damage);
+    let (unfinished, id) = claim(backup, site).await?;
+
+    let mut restore = Restore { backup, site, skip_damaged, skipped: Vec::new() };
+    let ledgers = restore.ledgers().await?;
+    restore.blocks(&ledgers, copier).await?;
+    restore.settings().await?;
+    for ledger in ledgers {
+        Box::pin(restore.partition(ledger, target)).await?;
     }
-    let folder = bucket_folder(id);
-    for file in backup.files(folder.clone()) {
-        let path: Path = file.path.parts().skip(folder.parts().count()).collect();
-        install(to, &path, file.read(from).await?).await?;
+
+    if !site.is_on_kafka {
+        site.folder.remember(&site.record(id, true)).await?;
     }
-    for partition in (0..backup.contents().partitions).map(Partition) {
-        let chain = builder.chain(partition);
-        let mut state = chain.load().await?;
-        let paths = skipped.iter().filter_map(BackupError::unusable_file);
-        let blocks: Vec<_> =
-            paths.filter_map(|path| Some(state.live().get_by_path(path.as_ref())?.id)).collect();
-        if !blocks.is_empty() {
-            let proposal = Proposal::new(EntryBody::Expired { blocks }, builder.random().bytes());
-            state = chain.append(&state, &proposal).await?;
+    unfinished.finish(&*site.bucket.store).await?;
+    Ok(restore.skipped)
+}
+
+/// Marks a target that is empty, or that a restore of the same installation has left unfinished.
+async fn claim(backup: &Backup, site: &Site) -> Result<(Unfinished, InstallationId)> {
+    let to = &*site.bucket.store;
+    let of_backup = backup.manifest.installation.as_ref();
+    let of_folder = site.folder.record().await?.map(|record| record.id);
+    let unfinished = Unfinished(format!("{WORK}{}", backup.manifest.id));
+
+    let has_log = !site.is_on_kafka && site.log_has_records;
+    if has_log && of_backup.zip(of_folder.as_ref()).is_some_and(|(backup, folder)| backup != folder) {
+        return Err(BackupError::Refused(format!(
+            "{}/log has spans of another installation, and nothing is overwritten: use an empty data folder \
+             (VIVACE_DATA_DIR)",
+            site.folder.name
+        )));
+    }
+
+    let earlier = Unfinished::find(to).await?;
+    let is_repeated = match earlier.as_ref().and_then(|mark| mark.0.strip_prefix(WORK)) {
+        Some(id) if backup.points.iter().any(|point| point.id == id) => true,
+        Some(_) => of_backup.is_some() && InstallationId::read(to).await?.as_ref() == of_backup,
+        None => false,
+    };
+    if is_repeated {
+        unfinished.mark(to).await?;
+        clear_ledger(to).await?;
+    } else {
+        unfinished.claim(to).await?;
+    }
+
+    let id = of_backup.cloned().or(of_folder.filter(|_| has_log));
+    let id = id.unwrap_or_else(|| InstallationId::new(&site.bucket));
+    id.write(to).await?;
+    Ok((unfinished, id))
+}
+
+struct Restore<'a> {
+    backup: &'a Backup,
+    site: &'a Site,
+    skip_damaged: bool,
+    skipped: Vec<BackupError>,
+}
+
+impl Restore<'_> {
+    /// `None` if the file is damaged and may be left out.
+    fn unless_skipped<T>(&mut self, read: Result<T>) -> Result<Option<T>> {
+        match read {
+            Err(error) if self.skip_damaged && error.unusable_file().is_some() => {
+                self.skipped.push(error);
+                Ok(None)
+            }
+            read => read.map(Some),
         }
-        // An earlier attempt may have begun a new incarnation, in which the records' offsets mean something else.
-        if state.incarnation() != backup.manifest.partitions[partition.0 as usize].incarnation {
-            continue;
-        }
-        let mut ingest = Ingest::new(builder, state);
-        for file in backup.files(records_folder(id, partition)) {
-            match file.read(from).await {
-                Err(error) if skip_damaged && error.unusable_file().is_some() => skipped.push(error),
-                content => ingest.store(records::decode(&file.path, &content?)?).await?,
+    }
+
+    async fn ledgers(&mut self) -> Result<Vec<SavedLedger>> {
+        let mut ledgers = Vec::new();
+        for partition in (0..self.backup.partitions()).map(Partition) {
+            if let Some(files) = self.unless_skipped(self.backup.ledger_files(partition).await)? {
+                ledgers.push(SavedLedger::open(&self.site.bucket, partition, files).await?);
             }
         }
-        continue_on_topic(target, partition, "restored from a backup").await?;
+        Ok(ledgers)
     }
-    unfinished.finish(to).await.map(|()| skipped)
+
+    async fn blocks(&mut self, ledgers: &[SavedLedger], copier: &Copier) -> Result<()> {
+        let Backup { store: from, manifest, .. } = self.backup;
+        let to = &*self.site.bucket.store;
+        let live: HashSet<Path> = ledgers
+            .iter()
+            .flat_map(|ledger| ledger.state().live().iter())
+            .map(|block| block.path())
+            .collect();
+
+        // The target is marked, so other blocks are those of an earlier attempt. They may have redacted traces.
+        let present = sizes(to, BLOCKS).await?;
+        let is_left_over = |path: &&Path| path.extension() == Some("parquet") && !live.contains(path);
+        delete(to, present.keys().filter(is_left_over)).await?;
+
+        let mut blocks = manifest.files_in(&Path::from(BLOCKS));
+        blocks.retain(|file| live.contains(&file.path));
+        let mut damage = copier.copy_blocks(blocks, from, to).await?;
+        damage
+            .extend(copier.copy_all(manifest.files_in(&Path::from(journal::FOLDER)), from, Some(to)).await?);
+        damage.into_iter().try_for_each(|error| self.unless_skipped::<()>(Err(error)).map(drop))
+    }
+
+    async fn settings(&mut self) -> Result<()> {
+        for path in self.backup.settings_paths().iter().filter(|path| **path != InstallationId::path()) {
+            if let Some(content) = self.unless_skipped(self.backup.bucket_file(path).await)? {
+                install(&*self.site.bucket.store, path, content).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn partition(&mut self, ledger: SavedLedger, target: &Replayer) -> Result<()> {
+        let Backup { store: from, manifest, .. } = self.backup;
+        let partition = ledger.state().partition();
+        for (path, content) in ledger.files().await? {
+            install(&*self.site.bucket.store, &path, content).await?;
+        }
+
+        // The entry of the backup stays in the ledger, as it proves where the data comes from.
+        let chain = target.builder.chain(partition);
+        let mut state = chain.load().await?;
+        let blocks = ledger.blocks_with(&self.skipped);
+        if !blocks.is_empty() {
+            let proposal = Proposal::new(EntryBody::Expired { blocks }, target.builder.random().bytes());
+            state = chain.append(&state, &proposal).await?;
+        }
+
+        let mut ingest = Ingest::new(&target.builder, state);
+        for file in manifest.files_in(&records_folder(&manifest.id, partition)) {
+            if let Some(content) = self.unless_skipped(file.read(&**from).await)? {
+                ingest.store(records::decode(&file.path, &content)?).await?;
+            }
+        }
+        continue_on_topic(target, partition, "restored from a backup").await
+    }
 }
 
 /// Begins a new incarnation if the topic is not the one that the chain has ingested. If it is, as after losing only

@@ -6,8 +6,10 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_ledger::{LayoutFile, ledger_folder};
 
+use super::destination::delete;
 use super::error::{BackupError, Result, failed};
-use super::files::{create_once, read_if_present, sizes};
+use super::files::{create_once, read, read_if_present, sizes};
+use crate::installation::InstallationId;
 
 /// The overrides that were set by the API. Only the newest file counts.
 const OVERRIDES: &str = "overrides";
@@ -43,16 +45,17 @@ impl Unfinished {
         )))
     }
 
-    /// Marks a bucket that is empty, or that the same work has left unfinished.
+    /// Marks a bucket that is empty, or that other work has left before it wrote a ledger.
     ///
     /// # Errors
     /// [`BackupError::Refused`] if it has other data.
     pub async fn claim(&self, store: &dyn ObjectStore) -> Result<()> {
         match Self::find(store).await? {
             // Without a ledger, the blocks of other work are only orphans.
-            Some(other) if other != *self && has_folders(store, &ledger_folder()).await? => {
-                Self::refuse(store).await
-            }
+            Some(Self(work)) if has_ledger(store).await? => Err(BackupError::Refused(format!(
+                "the target has part of other data: {work} has not finished. Finish that, or use an empty data folder \
+                 (VIVACE_DATA_DIR), or an empty bucket or prefix (VIVACE_STORAGE_URL)"
+            ))),
             None if has_data(store).await? => Err(BackupError::Refused(
                 "the target has traces or overrides already, and nothing is overwritten: use an empty data folder \
                  (VIVACE_DATA_DIR), or an empty bucket or prefix (VIVACE_STORAGE_URL)"
@@ -86,9 +89,25 @@ impl Unfinished {
 /// # Errors
 /// If the store does not answer.
 pub async fn has_data(store: &dyn ObjectStore) -> Result<bool> {
-    Ok(has_folders(store, &ledger_folder()).await?
+    Ok(has_ledger(store).await?
         || has_folders(store, &Path::from("blocks")).await?
         || !sizes(store, OVERRIDES).await?.is_empty())
+}
+
+/// Whether a bucket has ever stored a span.
+///
+/// # Errors
+/// If the store does not answer.
+pub async fn has_ledger(store: &dyn ObjectStore) -> Result<bool> {
+    has_folders(store, &ledger_folder()).await
+}
+
+/// Deletes the chains and overrides that unfinished work has written. No process has run on them.
+pub(super) async fn clear_ledger(store: &dyn ObjectStore) -> Result<()> {
+    let mut files = sizes(store, ledger_folder().as_ref()).await?;
+    files.retain(|path, _| path.parts().count() > 2);
+    files.extend(sizes(store, OVERRIDES).await?);
+    delete(store, files.keys()).await
 }
 
 async fn has_folders(store: &dyn ObjectStore, folder: &Path) -> Result<bool> {
@@ -96,13 +115,14 @@ async fn has_folders(store: &dyn ObjectStore, folder: &Path) -> Result<bool> {
     Ok(!listed.common_prefixes.is_empty())
 }
 
-/// What operators have set in a bucket: the layout of blocks, and overrides.
+/// The identity of a bucket, and what operators have set in it: the layout of blocks, and overrides.
 pub(super) async fn settings_files(store: &dyn ObjectStore) -> Result<Vec<(Path, Bytes)>> {
     let layout = read_if_present(store, &LayoutFile::path()).await?;
     let mut files = Vec::from_iter(layout.map(|content| (LayoutFile::path(), content)));
+    files.extend(InstallationId::read(store).await?.map(|id| (InstallationId::path(), id.encode())));
     let versions = sizes(store, OVERRIDES).await?.into_keys();
     if let Some(newest) = versions.filter(|path| path.extension() == Some("json")).max() {
-        let content = super::files::read(store, &newest).await?;
+        let content = read(store, &newest).await?;
         files.push((newest, content));
     }
     Ok(files)
@@ -110,8 +130,8 @@ pub(super) async fn settings_files(store: &dyn ObjectStore) -> Result<Vec<(Path,
 
 /// Writes a file of the ledger or of the settings.
 pub(super) async fn install(store: &dyn ObjectStore, path: &Path, content: Bytes) -> Result<()> {
-    // A process that ran on the empty bucket has given it a layout.
-    if *path == LayoutFile::path() {
+    // A process that ran on the empty bucket has given it a layout and an identity.
+    if [LayoutFile::path(), InstallationId::path()].contains(path) {
         store.put(path, content.into()).await.map_err(failed("write", path))?;
     } else if !create_once(store, path, content).await? {
         return Err(BackupError::Refused(format!(

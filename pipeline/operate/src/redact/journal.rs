@@ -153,8 +153,19 @@ impl Journal {
     }
 
     /// The redactions that were interrupted, or are running.
-    pub(super) fn unfinished(&self) -> Vec<RedactionName> {
-        self.started.difference(&self.finished).cloned().collect()
+    pub(super) async fn unfinished(&self, bucket: &Bucket) -> Result<Vec<RedactionName>, OperateError> {
+        let mut unfinished = Vec::new();
+        for name in self.started.difference(&self.finished) {
+            // A listing may be stale. Repeating a finished redaction would remove spans that were sent again.
+            match bucket.store.head(&name.path(FINISHED)).await {
+                Ok(_) => {}
+                Err(object_store::Error::NotFound { .. }) => unfinished.push(name.clone()),
+                Err(source) => {
+                    return Err(OperateError::Store { action: "read the journal of redactions", source });
+                }
+            }
+        }
+        Ok(unfinished)
     }
 
     pub(super) fn all(&self) -> Vec<RedactionName> {

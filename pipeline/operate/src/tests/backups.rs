@@ -1,5 +1,8 @@
 //! Backups of a bucket in memory and an embedded log, and their restores.
 
+mod damage;
+mod points;
+
 use futures::TryStreamExt;
 use object_store::path::Path;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
@@ -9,9 +12,14 @@ use vivace_log::{LocalConfig, LocalLog, MemoryLog, NewRecord, SharedLog, TopicsC
 use vivace_model::ByteSize;
 
 use super::*;
-use crate::backup::{self, Backup, BackupError, Copier, LogSource, Unfinished};
+use crate::backup::{self, Backup, BackupError, Copier, Created, Destination, Keep, LogSource, Unfinished};
+use crate::installation::{DataFolder, InstallationId, Site};
 
 type Store = Arc<dyn ObjectStore>;
+
+const DAY: Duration = Duration::from_secs(24 * 60 * 60);
+const WEEK: Keep = Keep { period: DAY.saturating_mul(7), rescues: true };
+const ONLY_NEWEST: Keep = Keep { period: Duration::ZERO, rescues: false };
 
 struct Server {
     rig: Rig,
@@ -25,6 +33,10 @@ fn topics() -> TopicsConfig {
 
 fn memory() -> Store {
     Arc::new(InMemory::new())
+}
+
+fn bucket_destination(store: &Store) -> Destination {
+    Destination { store: Arc::clone(store), free_bytes: None }
 }
 
 async fn files(store: &Store, folder: &str) -> Vec<Path> {
@@ -92,13 +104,32 @@ impl Server {
     }
 
     async fn back_up(&self, to: &Store) -> Result<Backup, BackupError> {
+        Ok(self.back_up_keeping(&bucket_destination(to), WEEK).await?.backup)
+    }
+
+    async fn back_up_keeping(&self, to: &Destination, keep: Keep) -> Result<Created, BackupError> {
         let log = LogSource::Folder(self.folder.path().into());
-        Ok(Box::pin(backup::create(&self.rig.bucket, &log, Arc::clone(to), &Copier::default())).await?.backup)
+        Box::pin(backup::create(&self.rig.bucket, &log, to, keep, &Copier::default())).await
     }
 
     async fn restore(&self, from: &Store) -> Result<(), BackupError> {
         let backup = Backup::open(Arc::clone(from)).await?.unwrap();
-        Box::pin(backup::restore(&backup, &self.replayer(), &Copier::default(), false)).await.map(drop)
+        self.restore_point(&backup, false).await.map(drop)
+    }
+
+    async fn restore_point(
+        &self,
+        point: &Backup,
+        skip_damaged: bool,
+    ) -> Result<Vec<BackupError>, BackupError> {
+        let site = Site {
+            folder: DataFolder { files: memory(), name: "data".into() },
+            bucket: self.rig.bucket.clone(),
+            store_url: "s3://traces".into(),
+            is_on_kafka: false,
+            log_has_records: false,
+        };
+        Box::pin(backup::restore(point, &site, &self.replayer(), &Copier::default(), skip_damaged)).await
     }
 
     /// Its blocks have exactly these traces, and the audit has no finding.
@@ -132,8 +163,8 @@ async fn a_restore_has_blocks_log_and_settings_and_goes_on() {
     let second = old.rig.state().await.live().iter().max_by_key(|block| block.offsets.start).unwrap();
     let (inputs, reason) = (vec![second.id], String::new());
     old.rig.append(EntryBody::Redacted { inputs, outputs: vec![], removed: 2, duplicates: 0, reason }).await;
-    let contents = old.back_up(&to).await.unwrap().contents();
-    assert_eq!((contents.spans, contents.records), (2, 1));
+    let point = old.back_up(&to).await.unwrap().point();
+    assert_eq!((point.block_spans, point.records, point.spans()), (2, 1, 4));
 
     let new = restored(&to).await;
     new.has(&[1, 3]).await;
@@ -158,14 +189,14 @@ async fn a_log_that_outlives_its_bucket_adds_what_came_after_the_backup() {
 }
 
 #[tokio::test]
-async fn a_repeated_backup_copies_only_new_blocks_and_does_not_grow() {
+async fn a_repeated_backup_copies_only_new_blocks_and_grows_only_by_earlier_points() {
     let (server, to) = (Server::empty().await.filled().await, memory());
     server.back_up(&to).await.unwrap();
     let before: Vec<_> = to.list(None).try_collect().await.unwrap();
     server.store_log().await;
     server.expire().await;
     server.send(4).await;
-    server.back_up(&to).await.unwrap();
+    server.back_up_keeping(&bucket_destination(&to), ONLY_NEWEST).await.unwrap();
     let after: Vec<_> = to.list(None).try_collect().await.unwrap();
     assert_eq!(after.len(), before.len());
     assert_eq!(after.iter().filter(|file| before.contains(file)).count(), 2, "the label and one block");
@@ -175,7 +206,7 @@ async fn a_repeated_backup_copies_only_new_blocks_and_does_not_grow() {
 #[tokio::test(start_paused = true)]
 async fn the_ledger_may_move_on_at_any_step_of_a_backup() {
     let (step, mut outcomes) = (Duration::from_secs(1), BTreeSet::new());
-    for steps in 0..20 {
+    for steps in 0..30 {
         let server = Server::on(MemoryLog::new(0), tempfile::tempdir().unwrap()).await.filled().await;
         let config = ThrottleConfig { wait_get_per_call: step, ..ThrottleConfig::default() };
         let store = Arc::new(ThrottledStore::new(Arc::clone(&server.rig.bucket.store), config));
@@ -186,7 +217,11 @@ async fn the_ledger_may_move_on_at_any_step_of_a_backup() {
             server.store_log().await;
             server.expire().await;
         });
-        tokio::join!(Box::pin(backup::create(&slow, &log, Arc::clone(&to), &copier)), changes).0.unwrap();
+        let destination = bucket_destination(&to);
+        let (created, ()) =
+            tokio::join!(Box::pin(backup::create(&slow, &log, &destination, WEEK, &copier)), changes);
+        assert!(created.unwrap().backup.point().is_complete);
+
         let new = Server::on(MemoryLog::new(0), tempfile::tempdir().unwrap()).await;
         new.restore(&to).await.unwrap();
         let has_expired = new.rig.spans(1).await == 0;
@@ -197,71 +232,46 @@ async fn the_ledger_may_move_on_at_any_step_of_a_backup() {
 }
 
 #[tokio::test]
-async fn a_backup_that_fails_or_is_of_other_data_leaves_the_previous_one() {
-    let (server, to) = (Server::empty().await.filled().await, memory());
+async fn only_its_own_installation_adds_to_a_backup() {
+    let server = Server::empty().await.filled().await;
+    let to = memory();
     server.back_up(&to).await.unwrap();
-    fails(Server::empty().await.back_up(&to).await, "a backup of other data");
-    fails(Server::empty().await.filled().await.back_up(&to).await, "a backup of other data");
-    fails(server.back_up(&server.rig.bucket.store).await, "neither empty nor a backup");
-    server.expire().await;
-    server.store_log().await;
-    for block in files(&server.rig.bucket.store, "blocks").await {
-        server.rig.bucket.store.delete(&block).await.unwrap();
+
+    // A restored ledger has no history to compare, and this one is longer than that of the backup.
+    let elsewhere = memory();
+    Server::empty().await.filled().await.filled().await.back_up(&elsewhere).await.unwrap();
+    let others = [Server::empty().await, Server::empty().await.filled().await, restored(&elsewhere).await];
+    for other in others {
+        fails(other.back_up(&to).await, "a backup of other data");
     }
-    fails(server.back_up(&to).await, "parquet is missing");
+    fails(server.back_up(&server.rig.bucket.store).await, "neither empty nor a backup");
+
     restored(&to).await.has(&[1, 2, 3]).await;
 }
 
 #[tokio::test]
-async fn damage_to_any_file_stops_a_restore_which_can_go_on_later() {
-    let (server, to) = (Server::empty().await.filled().await, memory());
-    let backup = server.back_up(&to).await.unwrap();
-    for path in [files(&to, "blocks").await, files(&to, "runs").await].concat() {
-        let (new, good) = (Server::empty().await, to.get(&path).await.unwrap().bytes().await.unwrap());
-        let mut bad = good.to_vec();
-        bad[good.len() / 2] ^= 1;
-        to.put(&path, bad.into()).await.unwrap();
-        assert_eq!(backup.check(&Copier::default()).await.unwrap().len(), 1);
-        fails(new.restore(&to).await, &format!("{path} is damaged"));
-        fails(new.back_up(&memory()).await, "has not finished");
-        let mark = Unfinished::find(&*new.rig.bucket.store).await.unwrap().unwrap();
-        to.put(&path, good.into()).await.unwrap();
-        new.restore(&to).await.unwrap();
-        // As if it had been killed before its last step.
-        mark.mark(&*new.rig.bucket.store).await.unwrap();
-        new.restore(&to).await.unwrap();
-        new.has(&[1, 2, 3]).await;
-    }
-    let manifest = &files(&to, "manifests").await[0];
-    to.put(manifest, zstd::encode_all(&br#"{"version":2}"#[..], 1).unwrap().into()).await.unwrap();
-    fails(Backup::open(to).await, "a newer version");
+async fn a_backup_whose_spans_are_all_in_records_is_not_taken_for_empty() {
+    let server = Server::empty().await;
+    let to = memory();
+    server.send(1).await;
+    server.back_up(&to).await.unwrap();
+
+    fails(Server::empty().await.back_up(&to).await, "a backup of other data");
 }
 
 #[tokio::test]
-async fn damaged_files_can_be_left_out() {
-    let (server, to) = (Server::empty().await.filled().await, memory());
-    let (backup, new) = (server.back_up(&to).await.unwrap(), Server::empty().await);
-    to.delete(&files(&to, "blocks").await[0]).await.unwrap();
-    to.put(files(&to, "runs").await.last().unwrap(), "no records".into()).await.unwrap();
-    let skipped =
-        Box::pin(backup::restore(&backup, &new.replayer(), &Copier::default(), true)).await.unwrap();
-    let report = new.rig.audit().await;
-    assert_eq!((skipped.len(), report.verdict(), report.rows), (2, Verdict::Clean, 2));
-}
-
-#[tokio::test]
-async fn a_frame_that_is_being_written_is_left_out_and_other_damage_is_refused() {
+async fn the_ledger_proves_an_installation_that_has_lost_its_identity() {
     let server = Server::empty().await.filled().await;
-    server.send(4).await;
-    let segment = server.folder.path().join(format!("vivace.spans/{:020}.log", 0));
-    let mut content = std::fs::read(&segment).unwrap();
-    std::fs::write(&segment, &content[..content.len() - 1]).unwrap();
-    assert_eq!(server.back_up(&memory()).await.unwrap().contents().records, 1);
-    *content.last_mut().unwrap() ^= 1;
-    std::fs::write(&segment, &content).unwrap();
-    fails(server.back_up(&memory()).await, "is damaged at position");
-    std::fs::write(&segment, &content[..30]).unwrap();
-    fails(server.back_up(&memory()).await, "before offset 2");
+    let store = &*server.rig.bucket.store;
+    let to = memory();
+    server.back_up(&to).await.unwrap();
+    let id = InstallationId::read(store).await.unwrap().unwrap();
+
+    store.put(&InstallationId::path(), "damaged".into()).await.unwrap();
+    server.back_up(&to).await.unwrap();
+
+    assert_eq!(InstallationId::read(store).await.unwrap().as_ref(), Some(&id));
+    assert_eq!(InstallationId::read(&*restored(&to).await.rig.bucket.store).await.unwrap(), Some(id));
 }
 
 #[tokio::test]

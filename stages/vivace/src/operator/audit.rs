@@ -11,7 +11,7 @@ use vivace_log::SharedLog;
 use vivace_model::{OffsetRange, Partition, causes};
 use vivace_operate::{AuditOptions, Auditor, Findings, Orphans, PartitionReport, Quarantined, Verdict};
 
-use super::{bucket, bytes, log, print};
+use super::{bucket_in_use, bytes, log, print};
 use crate::settings::Settings;
 
 const CODE_VIOLATED: u8 = 1;
@@ -62,7 +62,7 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> ExitCode 
 }
 
 async fn look(arguments: &Arguments, settings: &Settings) -> Result<Verdict> {
-    let mut bucket = bucket(settings)?;
+    let mut bucket = bucket_in_use(settings).await?;
     if let Some(topic) = &arguments.topic {
         bucket.topic.clone_from(topic);
     }
@@ -70,7 +70,6 @@ async fn look(arguments: &Arguments, settings: &Settings) -> Result<Verdict> {
         Some(partition) => vec![Partition(partition)],
         None => bucket.partitions().await?,
     };
-    vivace_operate::backup::Unfinished::refuse(&*bucket.store).await?;
     let log = match arguments.log.unwrap_or_else(|| settings.log().is_kafka()) {
         true => Some(log(settings)?),
         false => None,

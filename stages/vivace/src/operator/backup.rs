@@ -1,79 +1,169 @@
-//! `vivace backup`.
+//! `vivace backup`, once or on a schedule.
 
-use std::fs::{self, DirBuilder};
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
-use std::path::{self, Path};
+use std::os::unix::fs::{MetadataExt, chown};
+use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use vivace_operate::backup::{Copier, Created, LogSource, create};
+use tokio::time::sleep;
+use vivace_cli::PartlyDone;
+use vivace_model::{Backoff, Clock, Random, SystemClock, counted};
+use vivace_operate::backup::{Backup, Copier, Created, Destination, Keep, LastBackup, LogSource, create};
+use vivace_operate::installation::{InstallationId, Moved, Site};
+use vivace_runtime::shutdown_signal;
 
-use super::transfer::{describe, folder, open, with_progress};
-use super::{bucket, bytes, log, print};
+use super::backup_folder::BackupFolder;
+use super::location::Location;
+use super::transfer::{describe, describe_loss, open_site, warn_of, with_progress};
+use super::{bytes, log, print};
+use crate::installation::refuse_conflict;
+use crate::moved::folder_of;
 use crate::settings::Settings;
+use crate::{explain, print_error};
+
+/// Pauses of a schedule after failed backups.
+const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(60 * 60));
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// A folder, or a URL such as s3://bucket/prefix. It must be empty, or have an earlier backup, which is replaced.
+    /// A folder, or a URL such as s3://bucket/prefix. It must be empty, or have a backup of this installation.
     destination: String,
+    /// How long an earlier restore point stays. Of frequent backups, one a day is kept.
+    #[arg(long, value_name = "DURATION", default_value = "7d", value_parser = vivace_cli::times::period)]
+    keep: Duration,
+    /// Delete all earlier restore points, also those with traces that the installation has lost.
+    #[arg(long, conflicts_with_all = ["keep", "every"])]
+    forget_earlier: bool,
+    /// Keep running, and make a backup whenever the newest restore point is this old.
+    #[arg(long, value_name = "DURATION", value_parser = vivace_cli::times::duration)]
+    every: Option<Duration>,
 }
 
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()> {
-    let (from, data) = (bucket(settings)?, &settings.process.data_dir);
-    let log = if settings.log().is_kafka() {
-        LogSource::Open(log(settings)?)
-    } else {
-        let dir = data.join("log");
-        ensure!(
-            dir.exists(),
-            "there is no embedded log in {}, and VIVACE_KAFKA_BROKERS is not set",
-            dir.display()
-        );
-        LogSource::Folder(dir)
+    let location = Location::parse(&arguments.destination)?;
+    let keep = match arguments.forget_earlier {
+        true => Keep { period: Duration::ZERO, rescues: false },
+        false => Keep { period: arguments.keep, rescues: true },
     };
-    let folder = folder(&arguments.destination)?;
-    if let Some(folder) = &folder {
-        ensure!(
-            !is_within(folder, data)?,
-            "{} is in the data folder, where it would count against the disk limit and be lost with the data",
-            folder.display()
-        );
-        // Traces may have personal data.
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        created.with_context(|| format!("failed to create {}", folder.display()))?;
+    let Some(every) = arguments.every else { return back_up(&location, keep, settings).await };
+
+    ensure!(!every.is_zero(), "--every must be longer than 0s");
+    tokio::select! {
+        // An interrupted backup leaves the earlier points as they are.
+        () = shutdown_signal() => Ok(()),
+        never = Box::pin(repeat(&location, keep, every, settings)) => never,
     }
-    let (to, copier) = (open(&arguments.destination).await?, Copier::default());
-    let Created { backup, deleted_bytes } =
-        with_progress(&copier, Box::pin(create(&from, &log, to, &copier))).await?;
-    let own = folder.iter().flat_map(|folder| ["blocks", "runs"].map(|name| folder.join(name)));
-    for own in own.filter(|own| own.exists()) {
-        let cleaned = remove_leftovers(&own);
-        cleaned
-            .with_context(|| format!("the backup is complete, but {} was not cleaned up", own.display()))?;
-    }
-    let (copied, deleted) = (bytes(copier.bytes()), bytes(deleted_bytes));
-    print(&format!(
-        "{}\nCopied {copied}, and deleted {deleted} of earlier backups.\n",
-        describe(backup.contents())
-    ))
 }
 
-/// Whether a folder, which may not exist yet, is in another.
-fn is_within(folder: &Path, other: &Path) -> io::Result<bool> {
-    let existing = folder.ancestors().find_map(|ancestor| ancestor.canonicalize().ok());
-    let other = other.canonicalize().or_else(|_| path::absolute(other))?;
-    Ok(existing.is_some_and(|existing| existing.starts_with(other)))
-}
+async fn repeat(location: &Location, keep: Keep, every: Duration, settings: &Settings) -> Result<()> {
+    // A restart does not make a backup of its own. If the destination fails, the first backup says why.
+    let newest = async { Backup::open(location.open().await.ok()?).await.ok()? };
+    if let Some(backup) = newest.await {
+        sleep(every.saturating_sub(SystemClock.now().since(backup.point().begun))).await;
+    }
 
-/// Removes what the store of a folder does not list: empty folders, and partial files (`name#1`) of a killed backup.
-fn remove_leftovers(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            remove_leftovers(&entry.path())?;
-        } else if entry.file_name().to_string_lossy().contains('#') {
-            fs::remove_file(entry.path())?;
+    let random = Random::from_system();
+    let mut pauses = Backoff::new(RETRY_PAUSES.0, RETRY_PAUSES.1);
+    loop {
+        let next = sleep(every);
+        let outcome = Box::pin(back_up(location, keep, settings)).await;
+        if let Err(error) = &outcome {
+            print_error(&format!("vivace: {}", explain(error)));
+        }
+
+        // Damage is still there a moment later.
+        if outcome.is_err_and(|error| !error.is::<PartlyDone>()) {
+            sleep(pauses.next_with_jitter(&random).min(every)).await;
+        } else {
+            pauses = Backoff::new(RETRY_PAUSES.0, RETRY_PAUSES.1);
+            next.await;
         }
     }
-    if fs::read_dir(folder)?.next().is_none() { fs::remove_dir(folder) } else { Ok(()) }
+}
+
+async fn back_up(location: &Location, keep: Keep, settings: &Settings) -> Result<()> {
+    let site = open_site(settings).await?;
+    let log = log_source(settings)?;
+    refuse_conflict(&site).await?;
+
+    let folder = location.folder().map(|path| BackupFolder::open(path, settings)).transpose()?;
+    let free_bytes = folder.as_ref().map(BackupFolder::free_bytes).transpose()?;
+    let to = Destination { store: location.open().await?, free_bytes };
+    to.label().await?;
+    folder.iter().try_for_each(BackupFolder::protect)?;
+
+    let copier = Copier::default();
+    let created = with_progress(&copier, Box::pin(create(&site.bucket, &log, &to, keep, &copier))).await;
+    let noted = match &created {
+        Ok(created) if created.backup.point().is_complete => note_success(&site, &created.backup).await,
+        Ok(_) | Err(_) => Ok(()),
+    };
+    hand_over(settings)?;
+    let Created { backup, deleted_bytes, mut warnings } = created?;
+
+    warnings.extend(noted.err().map(|error| explain(&error)));
+    if let Some(folder) = &folder {
+        folder.clean_up()?;
+        warnings.extend(folder.crowding(settings)?);
+    }
+    warnings.extend(describe_loss(&backup));
+    print(&format!(
+        "{}\nCopied {} to {location}, and deleted {} of earlier backups. It keeps {}.\n",
+        describe(&backup.point()),
+        bytes(copier.written_bytes()),
+        bytes(deleted_bytes),
+        counted(backup.points().len(), "restore point")
+    ))?;
+    warn_of(&warnings);
+    require_complete(&backup)
+}
+
+fn log_source(settings: &Settings) -> Result<LogSource> {
+    if settings.log().is_kafka() {
+        return Ok(LogSource::Open(log(settings)?));
+    }
+    let dir = folder_of(Moved::Log, settings);
+    ensure!(
+        dir.exists(),
+        "there is no embedded log in {}, and VIVACE_KAFKA_BROKERS is not set",
+        dir.display()
+    );
+    Ok(LogSource::Folder(dir))
+}
+
+async fn note_success(site: &Site, backup: &Backup) -> Result<()> {
+    let written = LastBackup { begun: backup.point().begun }.write(&*site.bucket.store).await;
+    written.context("the metric of the last backup does not know of this one")
+}
+
+/// Gives the files that root has written into a store's folder to its owner, who must be able to read them.
+fn hand_over(settings: &Settings) -> Result<()> {
+    let process = &settings.process;
+    if !rustix::process::geteuid().is_root() || !vivace_storage::is_local(&process.storage_url) {
+        return Ok(());
+    }
+    let store = vivace_storage::base(&process.storage_url, &process.data_dir)?;
+    let owner = Path::new(&store).metadata()?;
+
+    for file in [InstallationId::path(), LastBackup::path()] {
+        let file = Path::new(&store).join(file.as_ref());
+        if file.metadata().is_ok_and(|found| found.uid() != owner.uid()) {
+            let changed = chown(&file, Some(owner.uid()), Some(owner.gid()));
+            changed
+                .with_context(|| format!("failed to give {} to the owner of its folder", file.display()))?;
+        }
+    }
+    Ok(())
+}
+
+fn require_complete(backup: &Backup) -> Result<()> {
+    if backup.omissions().is_empty() {
+        return Ok(());
+    }
+    for omission in backup.omissions() {
+        print_error(&format!("left out: {omission}"));
+    }
+    let text =
+        "the backup has all that is sound, but not the damaged data above. `vivace audit --deep` says more";
+    Err(PartlyDone(text.into()).into())
 }

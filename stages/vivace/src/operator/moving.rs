@@ -1,123 +1,209 @@
 //! `vivace move`: takes what a data folder has to the bucket and the Kafka of the settings.
-//!
-//! ```text
-//! copy blocks, or store the log ─► mark the data folder ─► write the ledger ─► remove the bucket's mark
-//! ```
-//!
-//! Guarantee: the data has one place at a time. The folder's mark ends the old settings, and the bucket's keeps the
-//! new ones away until all is there. With both marks, an interrupted move goes on; with only the folder's, it is done.
+//! Owns: the order of the two moves, the move to Kafka, and deleting the old folders.
+//! Does not own: the move of blocks, and the proof that the bucket has them (`vivace_operate`).
+//! Guarantee: it succeeds only if a start with these settings has all traces of the folder.
 
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
+use vivace_cli::PartlyDone;
 use vivace_log::{LocalLog, LogError, SharedLog};
-use vivace_model::{Offset, Partition};
-use vivace_operate::Bucket;
-use vivace_operate::backup::{Copier, Unfinished, continue_on_topic, copy_blocks, copy_ledger, store_log};
+use vivace_model::{Partition, counted};
+use vivace_operate::backup::{
+    BackupError, Copier, StoreMove, Unfinished, continue_on_topic, has_ledger, move_store, prove_moved,
+    store_log,
+};
+use vivace_operate::installation::{InstallationId, Moved, Site, join_embedded_log};
 
+use super::print;
 use super::replay::replayer;
-use super::transfer::{require_owner, target_log, with_progress};
-use super::{bucket, bucket_of, print};
-use crate::moved::Moved;
+use super::transfer::{clean_up_store, open_site, require_owner, target_log, with_progress};
+use crate::installation::{has_had_records, refuse_conflict};
+use crate::moved::{folder_of, setting_of};
+use crate::print_error;
 use crate::settings::Settings;
+
+const TO_KAFKA: &str = "`vivace move` to Kafka";
+/// The ending of a folder that is being deleted.
+const DELETED: &str = "deleted";
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
-    /// Delete from the data folder what was moved, now or earlier.
+    /// Delete from the data folder what was moved, now or earlier, once it is proven that the bucket has it.
     #[arg(long)]
     delete: bool,
+    /// Leave out damaged or missing blocks, and name them. Their spans are lost, and the exit code is 3.
+    #[arg(long)]
+    skip_damaged: bool,
 }
 
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()> {
-    let [store, log] = [is_left_behind(Moved::Store, settings)?, is_left_behind(Moved::Log, settings)?];
-    if !store && !log {
-        return print("The data folder has nothing to move to VIVACE_STORAGE_URL or VIVACE_KAFKA_BROKERS.\n");
+    let mut parts = Vec::new();
+    for moved in [Moved::Store, Moved::Log] {
+        if is_left_behind(moved, settings)? {
+            parts.push(moved);
+        }
     }
+    if parts.is_empty() {
+        return nothing_to_move(arguments, settings).await;
+    }
+
     require_owner(settings)?;
     // Its lock keeps a process with the old settings from running meanwhile.
     let embedded = open_embedded(settings)?;
-    let to = bucket(settings)?;
+    let site = open_site(settings).await?;
     // Kafka is checked first, so that nothing has changed if it cannot be used.
     let logs = match &embedded {
-        Some(old) if log && is_due(Moved::Log, settings, &to).await? => {
-            Some((Arc::clone(old), unused_kafka(settings, old).await?))
+        Some(old) if parts.contains(&Moved::Log) && is_log_due(&site).await? => {
+            Some((Arc::clone(old), unused_kafka(settings, &site, old).await?))
         }
         _ => None,
     };
-    if store && is_due(Moved::Store, settings, &to).await? {
-        Box::pin(to_bucket(settings, &to)).await?;
+
+    let copier = Copier::default();
+    let mut store_move = StoreMove::AlreadyDone;
+    if parts.contains(&Moved::Store) {
+        store_move = to_bucket(arguments, settings, &site, embedded.as_ref(), &copier).await?;
     }
     if let Some((old, kafka)) = logs {
-        Box::pin(to_kafka(settings, &to, old, kafka)).await?;
+        Box::pin(to_kafka(settings, &site, old, kafka)).await?;
+    }
+    refuse_conflict(&site).await?;
+
+    let (is_fresh, skipped) = match store_move {
+        StoreMove::AlreadyDone => (false, Vec::new()),
+        StoreMove::Done { skipped, .. } => (true, skipped),
+    };
+    // The folder has the only copy of the blocks that were left out.
+    let deletes = arguments.delete && skipped.is_empty();
+    if deletes {
+        with_progress(&copier, Box::pin(prove_moved(&site, !is_fresh, &copier))).await?;
     }
     drop(embedded);
-    for moved in [store.then_some(Moved::Store), log.then_some(Moved::Log)].into_iter().flatten() {
-        let (folder, (_, destination)) = (moved.folder(settings), moved.setting(settings));
-        if arguments.delete {
-            delete(&folder).with_context(|| format!("failed to delete {}", folder.display()))?;
-        }
-        let rest = if arguments.delete {
-            "The folder is deleted"
-        } else {
-            "`vivace move --delete` deletes that old folder"
-        };
-        print(&format!("{destination} has taken over from {}. {rest}.\n", folder.display()))?;
+    parts.into_iter().try_for_each(|moved| conclude(moved, deletes, settings))?;
+    require_nothing_skipped(&skipped)
+}
+
+/// A start with these settings may still hide traces: those of another bucket.
+async fn nothing_to_move(arguments: &Arguments, settings: &Settings) -> Result<()> {
+    if settings.process.data_dir.join(Moved::Log.folder()).exists()
+        && !settings.process.storage_url.is_empty()
+    {
+        let conflict = open_site(settings).await?.conflict().await?;
+        conflict.map_or(Ok(()), |conflict| Err(BackupError::from(conflict)))?;
     }
-    Ok(())
+    if arguments.delete {
+        for moved in [Moved::Store, Moved::Log] {
+            finish_deletion(&folder_of(moved, settings))?;
+        }
+    }
+    print("The data folder has nothing to move to VIVACE_STORAGE_URL or VIVACE_KAFKA_BROKERS.\n")
 }
 
-/// Renames the folder first, as a log that is half deleted could not be opened by the next run.
-fn delete(folder: &Path) -> std::io::Result<()> {
-    let renamed = folder.with_extension("deleted");
-    fs::rename(folder, &renamed)?;
-    fs::remove_dir_all(renamed)
+fn conclude(moved: Moved, deletes: bool, settings: &Settings) -> Result<()> {
+    let folder = folder_of(moved, settings);
+    let (_, destination) = setting_of(moved, settings);
+    if deletes {
+        // A log that is half deleted could not be opened by the next run.
+        finish_deletion(&folder)?;
+        let renamed = fs::rename(&folder, folder.with_extension(DELETED));
+        renamed.with_context(|| format!("failed to delete {}", folder.display()))?;
+        finish_deletion(&folder)?;
+    }
+
+    let rest =
+        if deletes { "The folder is deleted" } else { "`vivace move --delete` deletes that old folder" };
+    print(&format!("{destination} has taken over from {}. {rest}.\n", folder.display()))
 }
 
-/// Whether the data folder has this part although the settings name another place, and it has not gone to a third.
+fn finish_deletion(folder: &Path) -> Result<()> {
+    let renamed = folder.with_extension(DELETED);
+    if !renamed.exists() {
+        return Ok(());
+    }
+    fs::remove_dir_all(&renamed).with_context(|| format!("failed to delete {}", renamed.display()))
+}
+
+fn require_nothing_skipped(skipped: &[BackupError]) -> Result<()> {
+    for damage in skipped {
+        print_error(&format!("warning: {damage}; its spans are not moved"));
+    }
+    match skipped.len() {
+        0 => Ok(()),
+        blocks => {
+            Err(PartlyDone(format!("the move has left out {}", counted(blocks, "damaged block"))).into())
+        }
+    }
+}
+
+/// Whether the data folder has this part although the settings name another place.
 fn is_left_behind(moved: Moved, settings: &Settings) -> Result<bool> {
-    let (folder, (_, place)) = (moved.folder(settings), moved.setting(settings));
+    let folder = folder_of(moved, settings);
+    let (_, place) = setting_of(moved, settings);
     if place.is_empty() || !folder.try_exists()? {
         return Ok(false);
     }
     let store = vivace_storage::base(&settings.process.storage_url, &settings.process.data_dir)?;
-    let is_in_use = Path::new(&store).starts_with(folder.canonicalize()?);
-    Ok(!is_in_use && moved.destination(settings)?.is_none_or(|destination| destination == place))
-}
-
-fn mark_of(moved: Moved) -> Unfinished {
-    Unfinished(match moved {
-        Moved::Store => "`vivace move` to this bucket".into(),
-        Moved::Log => "`vivace move` to Kafka".into(),
-    })
-}
-
-async fn is_due(moved: Moved, settings: &Settings, to: &Bucket) -> Result<bool> {
-    Ok(moved.destination(settings)?.is_none() || Unfinished::find(&*to.store).await? == Some(mark_of(moved)))
+    Ok(!Path::new(&store).starts_with(folder.canonicalize()?))
 }
 
 fn open_embedded(settings: &Settings) -> Result<Option<SharedLog>> {
-    let dir = Moved::Log.folder(settings);
+    let dir = folder_of(Moved::Log, settings);
     if !dir.exists() {
         return Ok(None);
     }
     Ok(Some(LocalLog::open(dir, settings.log().local, vivace_log::Metrics::default())?))
 }
 
-async fn to_bucket(settings: &Settings, to: &Bucket) -> Result<()> {
-    let from = bucket_of(vivace_storage::open_existing("", &settings.process.data_dir)?, settings);
-    let (unfinished, copier) = (mark_of(Moved::Store), Copier::default());
-    Unfinished::refuse(&*from.store).await?;
-    unfinished.claim(&*to.store).await?;
-    with_progress(&copier, copy_blocks(&from, &*to.store, &copier)).await?;
-    Moved::Store.mark(settings)?;
-    copy_ledger(&from, &*to.store).await?;
-    Ok(unfinished.finish(&*to.store).await?)
+async fn to_bucket(
+    arguments: &Arguments,
+    settings: &Settings,
+    site: &Site,
+    embedded: Option<&SharedLog>,
+    copier: &Copier,
+) -> Result<StoreMove> {
+    let is_log_ahead = is_log_ahead(settings, site, embedded).await?;
+    let work = Box::pin(move_store(site, is_log_ahead, arguments.skip_damaged, copier));
+    let moved = with_progress(copier, work).await.map_err(|error| match error.unusable_file() {
+        Some(_) => anyhow!("{error}. Nothing has moved; --skip-damaged moves all other blocks"),
+        None => error.into(),
+    })?;
+
+    if let StoreMove::Done { spans, .. } = &moved {
+        clean_up_store(settings)?;
+        print(&format!("Moved {} in blocks.\n", counted(spans, "span")))?;
+    }
+    Ok(moved)
+}
+
+/// Whether records of the embedded log were stored somewhere else than in the folder.
+async fn is_log_ahead(settings: &Settings, site: &Site, embedded: Option<&SharedLog>) -> Result<bool> {
+    if site.folder.destination(Moved::Log).await?.is_some() {
+        // Kafka does not tell where its records were stored. A folder of version 0.4 has only its marks to go by.
+        let is_marked = site.folder.destination(Moved::Store).await?.is_some();
+        return Ok(is_marked && site.folder.record().await?.is_none());
+    }
+    let Some(log) = embedded.filter(|_| site.log_has_records) else { return Ok(false) };
+
+    let own = site.own_bucket();
+    for partition in (0..log.describe(&own.topic).await?.partitions).map(Partition) {
+        let committed = log.committed(&own.topic, &settings.ingester.group, partition).await?;
+        if committed > Some(own.chain(partition).load().await?.end()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+async fn is_log_due(site: &Site) -> Result<bool> {
+    let is_unfinished = Unfinished::find(&*site.bucket.store).await?.is_some_and(|mark| mark.0 == TO_KAFKA);
+    Ok(is_unfinished || site.folder.destination(Moved::Log).await?.is_none())
 }
 
 /// Opens Kafka. A topic that has had records may belong to another installation.
-async fn unused_kafka(settings: &Settings, embedded: &SharedLog) -> Result<SharedLog> {
+async fn unused_kafka(settings: &Settings, site: &Site, embedded: &SharedLog) -> Result<SharedLog> {
     let topic = &settings.topics.spans;
     let old = match embedded.describe(topic).await {
         Err(error @ LogError::TopicMissing(_)) => {
@@ -126,32 +212,39 @@ async fn unused_kafka(settings: &Settings, embedded: &SharedLog) -> Result<Share
         described => described?,
     };
     let kafka = target_log(settings, old.partitions).await?;
+
     // Distributors do not wait for an interrupted move.
-    if Moved::Log.destination(settings)?.is_some() {
-        return Ok(kafka);
-    }
-    for partition in (0..kafka.describe(topic).await?.partitions).map(Partition) {
-        ensure!(
-            kafka.watermarks(topic, partition).await?.end == Offset::ZERO,
-            "topic {topic} on Kafka has had records already, and a move needs a new one"
-        );
-    }
+    let (_, brokers) = setting_of(Moved::Log, settings);
+    let is_continued = site.folder.destination(Moved::Log).await?.as_deref() == Some(brokers);
+    ensure!(
+        is_continued || !has_had_records(&*kafka, topic).await?,
+        "topic {topic} on Kafka has had records already, and a move needs a new one"
+    );
     Ok(kafka)
 }
 
-async fn to_kafka(settings: &Settings, to: &Bucket, embedded: SharedLog, kafka: SharedLog) -> Result<()> {
-    let unfinished = mark_of(Moved::Log);
-    if Moved::Log.destination(settings)?.is_none() {
+async fn to_kafka(settings: &Settings, site: &Site, embedded: SharedLog, kafka: SharedLog) -> Result<()> {
+    let to = &site.bucket;
+    let unfinished = Unfinished(TO_KAFKA.into());
+    if site.folder.destination(Moved::Log).await?.is_none() {
         if Unfinished::find(&*to.store).await?.is_some_and(|other| other != unfinished) {
             Unfinished::refuse(&*to.store).await?;
         }
+        // The rest of the log must go into the bucket that has its beginning.
+        let old_site = Site { is_on_kafka: false, ..site.clone() };
+        old_site.conflict().await?.map_or(Ok(()), |conflict| Err(BackupError::from(conflict)))?;
+        join_embedded_log(&old_site, &*embedded, &settings.ingester.group).await?;
+
         store_log(&replayer(settings, to, embedded)).await?;
         unfinished.mark(&*to.store).await?;
-        Moved::Log.mark(settings)?;
     }
+    site.folder.mark(Moved::Log, setting_of(Moved::Log, settings).1).await?;
+
     let target = replayer(settings, to, kafka);
     for partition in target.partitions().await? {
         continue_on_topic(&target, partition, "moved to Kafka").await?;
     }
+    let id = InstallationId::ensure(to, None).await?;
+    site.folder.remember(&site.record(id, has_ledger(&*to.store).await?)).await?;
     Ok(unfinished.finish(&*to.store).await?)
 }

@@ -1,65 +1,163 @@
 //! `vivace restore`.
 
+use std::fmt::Write as _;
 use std::sync::Arc;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, bail};
+use vivace_cli::PartlyDone;
 use vivace_disk::Volume;
+use vivace_model::counted;
 use vivace_operate::Bucket;
-use vivace_operate::backup::{Backup, Copier, Unfinished, has_data, restore};
+use vivace_operate::backup::{Backup, Copier, Unfinished, before_loss, has_data, restore};
 
+use super::location::Location;
 use super::replay::replayer;
-use super::transfer::{describe, open, require_owner, target_log, with_progress};
-use super::{bucket_of, bytes, print};
+use super::transfer::{
+    clean_up_store, describe, describe_loss, open_site, require_owner, target_log, warn_of, with_progress,
+};
+use super::{bucket_of, bytes, print, shown};
+use crate::moved::refuse_old_settings;
 use crate::settings::Settings;
-use crate::{moved, overrides, print_error};
+use crate::{overrides, print_error};
+
+/// The newest point is not taken unasked if an earlier one has this many times its spans.
+const LOSS_FACTOR: u64 = 10;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
     /// The folder or URL that `vivace backup` has written.
     source: String,
-    /// Only read the backup, and compare the checksums of all its files.
+    /// Only list the restore points.
+    #[arg(long, conflicts_with_all = ["check", "if_empty", "skip_damaged", "point"])]
+    list: bool,
+    /// The restore point, by its number in the list; by default the newest.
+    #[arg(long, value_name = "NUMBER")]
+    point: Option<u64>,
+    /// Only read the restore point, and compare the checksums of all its files.
     #[arg(long)]
     check: bool,
     /// Succeed without a change if there is data already, as an init container needs.
     #[arg(long, conflicts_with = "check")]
     if_empty: bool,
-    /// Leave out damaged or missing files of blocks and records, and name them. Their spans are lost.
+    /// Leave out damaged or missing files, and name them. Their spans are lost, and the exit code is 3.
     #[arg(long, conflicts_with = "check")]
     skip_damaged: bool,
 }
 
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()> {
-    let copier = Copier::default();
-    if arguments.check {
-        let backup = find(&arguments.source).await?;
-        let problems = with_progress(&copier, backup.check(&copier)).await?;
-        problems.iter().for_each(|problem| print_error(&problem.to_string()));
-        ensure!(
-            problems.is_empty(),
-            "the backup is damaged: delete these files and make it again, or restore with --skip-damaged"
-        );
-        return print("All its files are intact.\n");
+    let location = Location::parse(&arguments.source)?;
+    if arguments.list {
+        let backup = open(&location, None).await?;
+        print(&list(&backup))?;
+        warn_of(describe_loss(&backup).as_slice());
+        return Ok(());
     }
+    if arguments.check {
+        return check(&open(&location, arguments.point).await?).await;
+    }
+
     require_owner(settings)?;
-    moved::refuse_old_settings(settings)?;
+    refuse_old_settings(settings)?;
     let store = vivace_storage::open(&settings.process.storage_url, &settings.process.data_dir)?;
     if arguments.if_empty && Unfinished::find(&*store).await?.is_none() && has_data(&*store).await? {
         return print("There is data already, so nothing is restored.\n");
     }
-    let (backup, bucket) = (find(&arguments.source).await?, bucket_of(store, settings));
-    let target = replayer(settings, &bucket, target_log(settings, backup.contents().partitions).await?);
-    let work = Box::pin(restore(&backup, &target, &copier, arguments.skip_damaged));
-    for damage in with_progress(&copier, work).await? {
+    let backup = open(&location, arguments.point).await?;
+    if arguments.point.is_none() {
+        refuse_loss(&backup)?;
+    }
+    announce(&backup)?;
+
+    let log = target_log(settings, backup.partitions()).await?;
+    let site = open_site(settings).await?;
+    let target = replayer(settings, &site.bucket, log);
+    let copier = Copier::default();
+    let work = Box::pin(restore(&backup, &site, &target, &copier, arguments.skip_damaged));
+    let skipped = with_progress(&copier, work).await.map_err(|error| match error.unusable_file() {
+        Some(_) => anyhow!("{error}. Take another restore point, or leave it out with --skip-damaged"),
+        None => error.into(),
+    })?;
+
+    clean_up_store(settings)?;
+    let bucket = bucket_of(store, settings);
+    report(&bucket, settings).await.context("the restore is complete, but its summary failed")?;
+    for damage in &skipped {
         print_error(&format!("warning: {damage}; its spans are not restored"));
     }
-    report(&bucket, settings).await.context("the restore is complete, but its summary failed")
+    match skipped.len() {
+        0 => Ok(()),
+        files => {
+            Err(PartlyDone(format!("the restore has left out {}", counted(files, "damaged file"))).into())
+        }
+    }
 }
 
-async fn find(source: &str) -> Result<Backup> {
-    let backup = Backup::open(open(source).await?).await?;
-    let backup = backup.with_context(|| format!("there is no complete backup in {source}"))?;
-    print(&format!("{}\n", describe(backup.contents())))?;
-    Ok(backup)
+async fn open(location: &Location, point: Option<u64>) -> Result<Backup> {
+    let backup = Backup::open(location.open().await?).await?;
+    let backup = backup.with_context(|| format!("there is no complete backup in {location}"))?;
+    Ok(match point {
+        Some(number) => backup.at(number).await?,
+        None => backup,
+    })
+}
+
+/// Says what the point has, and what it lacks.
+fn announce(backup: &Backup) -> Result<()> {
+    print(&format!("{}\n", describe(&backup.point())))?;
+    for omission in backup.omissions() {
+        print_error(&format!("warning: it was made without {omission}"));
+    }
+    if backup.points().last().is_some_and(|newest| newest.number == backup.point().number) {
+        warn_of(describe_loss(backup).as_slice());
+    }
+    Ok(())
+}
+
+fn list(backup: &Backup) -> String {
+    let times: Vec<_> = backup.points().iter().map(|point| shown(point.begun)).collect();
+    let width = times.iter().map(String::len).max().unwrap_or(0);
+    let mut table = format!("point  {:width$}  {:>13}  {:>10}\n", "time", "spans", "size");
+
+    for (point, time) in backup.points().iter().zip(times) {
+        let note = if point.is_complete { "" } else { "  without damaged data" };
+        let size = bytes(point.bytes);
+        // Writing to a string does not fail.
+        let _written =
+            writeln!(table, "{:>5}  {time:width$}  {:>13}  {size:>10}{note}", point.number, point.spans());
+    }
+    table
+}
+
+async fn check(backup: &Backup) -> Result<()> {
+    announce(backup)?;
+    let copier = Copier::default();
+    let problems = with_progress(&copier, Box::pin(backup.check(&copier))).await?;
+    problems.iter().for_each(|problem| print_error(&problem.to_string()));
+    if !problems.is_empty() {
+        bail!("the backup is damaged: delete these files and make it again, or restore with --skip-damaged");
+    }
+
+    print("All its files are intact.\n")?;
+    match backup.omissions() {
+        [] => Ok(()),
+        _ => Err(PartlyDone("the restore point lacks data that was damaged when it was made".into()).into()),
+    }
+}
+
+/// After a mistake, the newest point is the one without the traces.
+fn refuse_loss(backup: &Backup) -> Result<()> {
+    let newest = backup.point();
+    match before_loss(backup.points()) {
+        Some(earlier) if earlier.point.spans() > LOSS_FACTOR * newest.spans() => bail!(
+            "the newest restore point has only {}, and an earlier one {}. Choose with `--point {}` or `--point {}`; \
+             `--list` shows all",
+            counted(newest.spans(), "span"),
+            earlier.point.spans(),
+            earlier.point.number,
+            newest.number
+        ),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Says what the bucket has now, and what of it a start would delete.

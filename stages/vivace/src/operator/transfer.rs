@@ -1,39 +1,39 @@
-//! What `vivace backup`, `restore` and `move` share: the location of a backup, the target, and progress.
+//! What `vivace backup`, `restore` and `move` share: the site that they work on, progress, and their words.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::{self, Path, PathBuf};
-use std::sync::Arc;
+use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
-use anyhow::{Result, anyhow, ensure};
-use object_store::ObjectStore;
+use anyhow::{Context, Result, ensure};
 use tokio::time::timeout;
+use vivace_ledger::ledger_folder;
 use vivace_log::SharedLog;
-use vivace_operate::backup::{Contents, Copier};
+use vivace_model::counted;
+use vivace_operate::backup::{Backup, Copier, RestorePoint, before_loss};
+use vivace_operate::installation::Site;
+use vivace_storage::Keys;
 
 use super::{bytes, shown};
+use crate::installation::site;
+use crate::moved::refuse_old_settings;
 use crate::settings::Settings;
-use crate::{explain, kafka_tokens, print_error, topics};
+use crate::{kafka_tokens, print_error, topics};
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(10);
 
-/// The folder that the location of a backup names, unless it is in a bucket.
-pub(super) fn folder(location: &str) -> Result<Option<PathBuf>> {
-    let path = location.strip_prefix("file://").filter(|path| path.starts_with('/')).unwrap_or(location);
-    Ok(if path.contains("://") { None } else { Some(path::absolute(path)?) })
-}
-
-/// Opens the location of a backup, and makes sure that it answers.
-pub(super) async fn open(location: &str) -> Result<Arc<dyn ObjectStore>> {
-    let url =
-        folder(location)?.map_or_else(|| location.to_owned(), |path| format!("file://{}", path.display()));
-    let opened = async {
-        let store = vivace_storage::open_existing(&url, Path::new(""))?;
-        store.list_with_delimiter(None).await?;
-        anyhow::Ok(store)
-    };
-    // The errors of a store name the setting that its URL usually comes from.
-    opened.await.map_err(|error| anyhow!(explain(&error).replace("VIVACE_STORAGE_URL", "the backup's URL")))
+/// The data folder and the bucket of the settings. The client waits for a bucket that is slow or busy.
+pub(super) async fn open_site(settings: &Settings) -> Result<Site> {
+    refuse_old_settings(settings)?;
+    let process = &settings.process;
+    let store = vivace_storage::open_for_transfer(
+        &process.storage_url,
+        &process.data_dir,
+        Keys::Store,
+        &ledger_folder(),
+    )
+    .await?;
+    site(settings, store)
 }
 
 /// Refuses to let root create files that the owner of the data folder could not change.
@@ -70,15 +70,75 @@ pub(super) async fn target_log(settings: &Settings, partitions: u32) -> Result<S
 pub(super) async fn with_progress<T>(copier: &Copier, work: impl Future<Output = T>) -> T {
     let mut work = Box::pin(work);
     loop {
-        match timeout(PROGRESS_EVERY, &mut work).await {
-            Ok(done) => return done,
-            Err(_) => print_error(&format!("{} so far", bytes(copier.bytes()))),
+        if let Ok(done) = timeout(PROGRESS_EVERY, &mut work).await {
+            return done;
         }
+        print_error(&match (copier.written_bytes(), copier.checked_bytes()) {
+            (written, 0) => format!("{} so far", bytes(written)),
+            (0, checked) => format!("{} so far, checked", bytes(checked)),
+            (written, checked) => format!("{} so far, and {} checked", bytes(written), bytes(checked)),
+        });
     }
 }
 
-pub(super) fn describe(contents: Contents) -> String {
-    let Contents { begun, spans, records, .. } = contents;
-    let (begun, size) = (shown(begun), bytes(contents.bytes));
-    format!("The backup of {begun} has {size}: {spans} spans in blocks, and {records} records of the log.")
+/// Removes what interrupted attempts have left in a store that is a folder. No process may run on it.
+pub(super) fn clean_up_store(settings: &Settings) -> Result<()> {
+    let process = &settings.process;
+    if !vivace_storage::is_local(&process.storage_url) {
+        return Ok(());
+    }
+    let store = vivace_storage::base(&process.storage_url, &process.data_dir)?;
+    let cleaned =
+        ["blocks", "ledger"].iter().try_for_each(|name| remove_leftovers(&Path::new(&store).join(name)));
+    cleaned.with_context(|| format!("all data is there, but {store} was not cleaned up"))
+}
+
+/// Removes what the store of a folder does not list: empty folders, and partial files (`name#1`) of a killed command.
+pub(super) fn remove_leftovers(folder: &Path) -> io::Result<()> {
+    if !folder.exists() {
+        return Ok(());
+    }
+    let is_partial =
+        |name: &str| name.rsplit_once('#').is_some_and(|(_, number)| number.parse::<u32>().is_ok());
+
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            remove_leftovers(&entry.path())?;
+        } else if is_partial(&entry.file_name().to_string_lossy()) {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    if fs::read_dir(folder)?.next().is_none() { fs::remove_dir(folder) } else { Ok(()) }
+}
+
+pub(super) fn describe(point: &RestorePoint) -> String {
+    format!(
+        "The backup of {} has {}: {} spans in blocks, and {} records of the log. It is restore point {}.",
+        shown(point.begun),
+        bytes(point.bytes),
+        point.block_spans,
+        point.records,
+        point.number
+    )
+}
+
+/// A warning if the newest point lacks most spans of an earlier one.
+pub(super) fn describe_loss(backup: &Backup) -> Option<String> {
+    let earlier = before_loss(backup.points())?;
+    let number = earlier.point.number;
+    Some(format!(
+        "the newest restore point has {}, but point {number} of {} has {}. If that loss is a mistake, restore with \
+         `--point {number}`: it stays until {}. If not, `vivace backup --forget-earlier` deletes it",
+        counted(backup.points().last()?.spans(), "span"),
+        shown(earlier.point.begun),
+        earlier.point.spans(),
+        shown(earlier.until)
+    ))
+}
+
+pub(super) fn warn_of(warnings: &[String]) {
+    for warning in warnings {
+        print_error(&format!("warning: {warning}."));
+    }
 }

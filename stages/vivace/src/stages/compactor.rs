@@ -14,6 +14,7 @@ use vivace_model::{ByteSize, Limits, SystemClock};
 use vivace_runtime::Watched;
 
 use super::{DryRun, LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand};
+use crate::last_backup::{self, BackupMetrics};
 use crate::overrides;
 use crate::settings::Settings;
 use crate::store_check::open_for_dry_run;
@@ -37,6 +38,7 @@ pub(super) static COMPACTOR: StageSpec = StageSpec {
     demands: |settings, _| demands(settings),
     scale: |_, _| {},
     register_metrics: |registry| drop(Metrics::new(registry)),
+    preflight: None,
     start: |wiring| ready(start(wiring)).boxed_local(),
     dry_run: Some(DryRun {
         help: "Only print what would be merged, expired and deleted now. Changes nothing, needs no Kafka",
@@ -66,6 +68,14 @@ fn start(wiring: &mut Wiring) -> Result<()> {
     let compactor = compactor(&wiring.settings, dependencies)?;
     let ready = wiring.readiness.check(COMPACTOR.name);
     wiring.spawn(&COMPACTOR, |shutdown| compactor.run(ready, shutdown));
+
+    let is_local = vivace_storage::is_local(&wiring.settings.process.storage_url);
+    let metrics = BackupMetrics::new(&mut wiring.registry.lock());
+    let follow = last_backup::follow(Arc::clone(&wiring.store), is_local, metrics);
+    wiring.supervisor.spawn("last-backup", |shutdown| async move {
+        shutdown.run_until_cancelled(follow).await;
+        anyhow::Ok(())
+    });
     Ok(())
 }
 

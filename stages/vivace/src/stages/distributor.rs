@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use futures::FutureExt;
 use vivace_access::{Need, Port};
-use vivace_distributor::{AutoPorts, Distributor, FAIL_POINTS, Metrics, UsageMetrics};
+use vivace_distributor::{AutoPorts, Distributor, FAIL_POINTS, Metrics, UsageMetrics, try_ports};
 use vivace_log::{KafkaConfig, KafkaLog, SharedLog};
 use vivace_memory::{Claim, Demand, Part};
 use vivace_model::{ByteSize, Random};
@@ -38,6 +38,7 @@ pub(super) static DISTRIBUTOR: StageSpec = StageSpec {
         *bytes = ByteSize(bytes.0.min(shares.of(Part::InFlight).ceiling as u64));
     },
     register_metrics: |registry| drop(Metrics::new(registry)),
+    preflight: Some(|settings| async { Ok(try_ports(&settings.distributor).await?) }.boxed_local()),
     start: |wiring| start(wiring).boxed_local(),
     dry_run: None,
     status: None,
@@ -103,6 +104,7 @@ async fn start(wiring: &mut Wiring) -> Result<()> {
         .multitenancy(process.multitenancy_enabled)
         .clock(Arc::clone(&wiring.clock))
         .memory(Arc::clone(&wiring.memory))
+        .room(wiring.room.clone())
         .connections(wiring.ports.metrics.clone(), wiring.ports.guarded(Port::Otlp));
     let usage = SharedRegistry::default();
     let mut distributor =

@@ -43,6 +43,7 @@ pub(crate) static INGESTER: StageSpec = StageSpec {
         config.fetch_bytes_max = config.fetch_bytes_max.min(fetch_max);
     },
     register_metrics: |registry| drop(Metrics::new(registry)),
+    preflight: None,
     start: |wiring| ready(start(wiring)).boxed_local(),
     dry_run: None,
     status: None,

@@ -35,6 +35,7 @@ pub(super) static METRICS_GENERATOR: StageSpec = StageSpec {
     demands: |settings, _| demands(settings),
     scale: |_, _| {},
     register_metrics: |registry| drop(Metrics::new(registry)),
+    preflight: None,
     start: |wiring| ready(start(wiring)).boxed_local(),
     dry_run: Some(DryRun {
         help: "Only print the metrics that the newest spans would produce. Changes nothing",

@@ -46,6 +46,7 @@ pub(super) static QUERIER: StageSpec = StageSpec {
         scale_all(sizes, shares, Claim::Elastic);
     },
     register_metrics: |registry| drop((Metrics::new(registry), CacheMetrics::new(registry))),
+    preflight: None,
     start: |wiring| {
         start(wiring);
         ready(Ok(())).boxed_local()

@@ -41,6 +41,7 @@ pub(super) static QUERY_FRONTEND: StageSpec = StageSpec {
         scale_all(sizes, shares, Claim::Elastic);
     },
     register_metrics: |registry| drop((vivace_query::Metrics::new(registry), Metrics::new(registry))),
+    preflight: Some(|settings| ready(try_files(settings)).boxed_local()),
     start: |wiring| ready(start(wiring)).boxed_local(),
     dry_run: None,
     status: None,
@@ -57,9 +58,14 @@ fn demands(settings: &Settings) -> Vec<Demand> {
     ]
 }
 
+fn try_files(settings: &Settings) -> anyhow::Result<()> {
+    let config = &settings.query_frontend;
+    vivace_query::check_history_files(config).map_err(anyhow::Error::msg)?;
+    vivace_query_frontend::LlmMapping::load(&config.llm_file).map(drop).map_err(anyhow::Error::msg)
+}
+
 fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     let Settings { query_frontend, topics, process, .. } = wiring.settings.clone();
-    vivace_query::check_history_files(&query_frontend).map_err(anyhow::Error::msg)?;
     let stages = wiring.stages;
     let store = Arc::clone(&wiring.queries_store);
     let views = ViewKeeper::new(store, &topics.spans, topics.partitions, Arc::clone(&wiring.clock))
@@ -90,6 +96,7 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     let observed = Observed {
         frontend: frontend.clone(),
         disk: wiring.offers.disk.subscribe(),
+        store: Arc::clone(&wiring.queries_store),
         stages: stages.iter().map(|stage| stage.name).filter(runs).collect(),
         partitions: wiring.partitions.clone(),
         log: Arc::clone(&wiring.log),

@@ -25,6 +25,7 @@ use super::{Phase, RunsOn, StageSpec, Stages};
 use crate::overrides::LimitSources;
 use crate::servers::Ports;
 use crate::settings::Settings;
+use crate::start_gates::StartGates;
 
 /// What a process gives its stages. Its tasks are run by the supervisor.
 pub(crate) struct Wiring {
@@ -58,6 +59,7 @@ pub(crate) struct Wiring {
     pub(crate) address: String,
     /// See [`RunsOn::Queries`].
     pub(crate) queries: Handle,
+    pub(crate) gates: StartGates,
     pub(crate) offers: Offers,
 }
 
@@ -92,7 +94,7 @@ pub(crate) struct OtlpPorts {
 }
 
 impl Wiring {
-    /// Starts all stages of the process. Those that accept data start last, after all others.
+    /// Builds all stages of the process, those that accept data last. None works before its gate opens.
     pub(crate) async fn start(&mut self) -> Result<()> {
         let (intake, others): (Vec<&StageSpec>, Vec<&StageSpec>) =
             self.stages.iter().copied().partition(|stage| stage.phase == Phase::Intake);
@@ -102,7 +104,7 @@ impl Wiring {
         Ok(())
     }
 
-    /// Runs the task of a stage until the shutdown reaches its phase.
+    /// Runs the task of a stage, from the opening of its gate until the shutdown reaches its phase.
     pub(super) fn spawn<M, F, E>(&mut self, stage: &StageSpec, run: M)
     where
         M: FnOnce(CancellationToken) -> F + Send + 'static,
@@ -113,6 +115,10 @@ impl Wiring {
             RunsOn::Ingest => Handle::current(),
             RunsOn::Queries => self.queries.clone(),
         };
-        self.supervisor.spawn_on(&runtime, stage.phase as u8, stage.name, run);
+        let gate = if stage.writes_ledger { &self.gates.ledger_checked } else { &self.gates.started }.clone();
+
+        self.supervisor.spawn_on(&runtime, stage.phase as u8, stage.name, |shutdown| async move {
+            if gate.pass(&shutdown).await { run(shutdown).await } else { Ok(()) }
+        });
     }
 }

@@ -6,6 +6,7 @@ mod access;
 mod advice;
 mod backup;
 mod disk;
+mod exit_codes;
 mod exports;
 mod history;
 mod large_spans;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::{Child, Command, ExitStatus};
 use std::sync::LazyLock;
 use std::time::Duration;
 
@@ -120,16 +120,21 @@ impl Running {
 
     /// Stops it as an operator does.
     pub(crate) async fn stop(&mut self) {
+        let ended = self.terminate().await;
+        assert!(ended.success(), "{ended}");
+    }
+
+    /// Sends SIGTERM, and waits for its exit.
+    pub(crate) async fn terminate(&mut self) -> ExitStatus {
         kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
         self.deadline = Instant::now() + WAIT_MAX;
-        let ended = loop {
+        loop {
             assert!(Instant::now() < self.deadline, "the process does not exit after SIGTERM");
             match self.child.try_wait().unwrap() {
                 Some(ended) => break ended,
                 None => sleep(Duration::from_millis(20)).await,
             }
-        };
-        assert!(ended.success(), "{ended}");
+        }
     }
 
     pub(crate) fn log(&self) -> String {

@@ -1,0 +1,183 @@
+//! Proves that a backup is of the installation that wants to add to it.
+//! Guarantee: what cannot be proven is refused, so the points of two installations never mix.
+
+use std::sync::Arc;
+
+use vivace_block::{BlockError, BlockReader, Metrics, ReaderConfig};
+use vivace_ledger::{Chain, EntryBody, LedgerError, PartitionState};
+use vivace_log::Record;
+use vivace_model::{Offset, Partition, TraceId};
+
+use super::archive::Backup;
+use super::error::{BackupError, Result};
+use super::manifest::{Manifest, records_folder};
+use super::records::{self, LogSource};
+use super::saved_ledger::SavedLedger;
+use crate::installation::InstallationId;
+use crate::{Bucket, OperateError};
+
+/// Whether a chain goes on from an entry of some chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Continues {
+    /// It has that entry.
+    Yes,
+    /// It has another entry in its place, or ends before.
+    No,
+    /// It is longer, but a move, a restore or the disk limit has left the entry behind.
+    Perhaps,
+}
+
+async fn continues(chain: &Chain, sequence: u64, head: Option<&str>) -> Result<Continues> {
+    Ok(match chain.entry(sequence).await?.filter(|entry| !entry.marks_copy()) {
+        Some(entry) if Some(entry.writer.as_str()) == head => Continues::Yes,
+        None if chain.load().await?.sequence() > sequence => Continues::Perhaps,
+        Some(_) | None => Continues::No,
+    })
+}
+
+/// Whether the ledger of a bucket goes on from the end of another's, in all topics and partitions.
+pub(crate) async fn continues_ledger(later: &Bucket, earlier: &Bucket) -> Result<bool> {
+    let id = InstallationId::read(&*earlier.store).await?;
+    let is_same_id = id.is_some() && id == InstallationId::read(&*later.store).await?;
+
+    for earlier in earlier.all_topics().await? {
+        let later = Bucket { topic: earlier.topic.clone(), ..later.clone() };
+        for state in earlier.states(None).await?.iter().filter(|state| state.sequence() > 0) {
+            match continues(&later.chain(state.partition()), state.sequence(), state.head()).await? {
+                Continues::Yes => {}
+                Continues::Perhaps if is_same_id => {}
+                Continues::Perhaps | Continues::No => return Ok(false),
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Keeps a server that has lost its data, or another server, from replacing the points that have them.
+pub(super) async fn require_same_installation(
+    from: &Bucket,
+    log: &LogSource,
+    id: Option<&InstallationId>,
+    backup: &Backup,
+) -> Result<()> {
+    let manifest = &backup.manifest;
+    if manifest.topic != from.topic {
+        let topic = &manifest.topic;
+        return Err(BackupError::Refused(format!(
+            "the destination has a backup of other data: set VIVACE_TOPICS_SPANS={topic}, or use another destination"
+        )));
+    }
+
+    let is_same_id = id.is_some() && id == manifest.installation.as_ref();
+    let is_empty = backup.points.iter().all(|point| point.spans() == 0);
+    if is_same_id || is_empty || has_same_history(from, log, backup).await? {
+        return Ok(());
+    }
+    Err(BackupError::Refused(
+        "the destination has a backup of other data, or of data that this installation has lost. Restore it, \
+         delete it, or use another destination"
+            .into(),
+    ))
+}
+
+/// The proof for backups of version 0.4, and for installations that have lost the file with their identity.
+async fn has_same_history(from: &Bucket, log: &LogSource, backup: &Backup) -> Result<bool> {
+    let mut has_entry = false;
+    for (partition, end) in backup.manifest.partitions().filter(|(_, end)| end.sequence > 0) {
+        match continues(&from.chain(partition), end.sequence, end.head.as_deref()).await? {
+            Continues::Yes => has_entry = true,
+            Continues::No => return Ok(false),
+            Continues::Perhaps => {}
+        }
+    }
+    // Two servers have the same traces if a collector sends to both. So traces count only where no identity exists.
+    if has_entry || backup.manifest.installation.is_some() {
+        return Ok(has_entry);
+    }
+
+    for (partition, _) in backup.manifest.partitions() {
+        match Box::pin(has_same_spans(from, log, backup, partition)).await {
+            Err(error) if error.unusable_file().is_some() => {}
+            Ok(false) => {}
+            proven => return proven,
+        }
+    }
+    Ok(false)
+}
+
+/// Whether the installation has the backup's first record, or a trace of its newest block.
+async fn has_same_spans(
+    from: &Bucket,
+    log: &LogSource,
+    backup: &Backup,
+    partition: Partition,
+) -> Result<bool> {
+    let chain = from.chain(partition);
+    let state = chain.load().await?;
+
+    if let Some(record) = first_record(backup, partition).await? {
+        let trace = records::spans(&record).find_map(records::trace_id);
+        if has_trace(from, &state, record.offset, trace).await? {
+            return Ok(true);
+        }
+        if record.offset >= state.end() && log.has(&state, &record).await? {
+            return Ok(true);
+        }
+    }
+
+    let saved = SavedLedger::open(from, partition, backup.ledger_files(partition).await?).await?;
+    let Some(block) = saved.state().live().iter().max_by_key(|block| block.created) else { return Ok(false) };
+    let reader = BlockReader::new(Arc::clone(&backup.store), ReaderConfig::default(), Metrics::default());
+    let first_trace = async {
+        let runs = reader.open(&block.path(), block.bytes).await?.runs(0).await?;
+        Ok::<_, BlockError>(runs.ids().first().copied().map(TraceId::from_bytes))
+    };
+    let trace = first_trace.await.map_err(|error| BackupError::of_block(&block.path(), error))?;
+    has_trace(from, &state, block.offsets.start, trace).await
+}
+
+async fn first_record(backup: &Backup, partition: Partition) -> Result<Option<Record>> {
+    let files = backup.manifest.files_in(&records_folder(&backup.manifest.id, partition));
+    let Some(file) = files.first() else { return Ok(None) };
+    Ok(records::decode(&file.path, &file.read(&*backup.store).await?)?.into_iter().next())
+}
+
+/// Whether a live block with this offset has the trace.
+async fn has_trace(
+    from: &Bucket,
+    state: &PartitionState,
+    offset: Offset,
+    trace: Option<TraceId>,
+) -> Result<bool> {
+    let Some(trace) = trace else { return Ok(false) };
+    let reader = BlockReader::new(Arc::clone(&from.store), ReaderConfig::default(), Metrics::default());
+
+    for block in state.live().to_vec().iter().filter(|block| block.offsets.contains(offset)) {
+        let found = reader.trace(&block.path(), block.bytes, &trace).await.map_err(OperateError::from)?;
+        if found.batches.iter().any(|batch| batch.num_rows() > 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Whether traces may have been redacted after a point was made.
+pub(super) async fn was_redacted_since(from: &Bucket, point: &Manifest) -> Result<bool> {
+    for (partition, end) in point.partitions() {
+        let chain = from.chain(partition);
+        let state = match chain.load().await {
+            Err(LedgerError::Corrupt { .. }) => return Ok(true),
+            loaded => loaded?,
+        };
+        if state.redacted().is_none() {
+            continue;
+        }
+        for sequence in end.sequence + 1..=state.sequence() {
+            let entry = chain.entry(sequence).await?;
+            if entry.is_none_or(|entry| matches!(entry.body, EntryBody::Redacted { .. })) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,177 @@
+//! Removes redacted traces from earlier restore points.
+//! Guarantee: a point is written again under a new id, so it stays whole until the run commits. What cannot be read
+//! is left out, as it may have the traces.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use object_store::path::Path;
+use vivace_block::BlockError;
+use vivace_ledger::{BlockMeta, EntryBody};
+use vivace_model::{BlockId, ErrorKind, Partition, causes, counted};
+use vivace_spans::BlockConfig;
+
+use super::archive::Backup;
+use super::destination::Destination;
+use super::error::Result;
+use super::files::{Copier, SourceFile};
+use super::manifest::{Files, Manifest, PartitionEnd, records_folder};
+use super::point_writer::{PointWriter, Saved};
+use super::records;
+use super::saved_ledger::SavedLedger;
+use crate::redact::journal::{self, RedactedTraces};
+use crate::{Bucket, OperateError, RedactLimits, Redactor};
+
+/// What becomes of a block, in all points that share it.
+#[derive(Clone)]
+enum Fate {
+    Unchanged,
+    Replaced(EntryBody),
+    Unreadable(String),
+}
+
+pub(super) struct Purge<'a> {
+    /// The backup, as a bucket with blocks.
+    bucket: Bucket,
+    copier: &'a Copier,
+    traces: RedactedTraces,
+    redactor: Redactor,
+    fates: HashMap<BlockId, Fate>,
+    /// The blocks that replace others.
+    written: Files,
+}
+
+impl<'a> Purge<'a> {
+    /// The purge for the redactions that `newest` knows and `previous` does not; `None` if there are none.
+    pub(super) async fn of_new_redactions(
+        from: &Bucket,
+        to: &Destination,
+        previous: &Manifest,
+        newest: &Manifest,
+        copier: &'a Copier,
+    ) -> Result<Option<Self>> {
+        let mut new_files = newest.files_in(&Path::from(journal::FOLDER));
+        new_files.retain(|file| !previous.files.contains_key(file.path.as_ref()));
+        if new_files.is_empty() {
+            return Ok(None);
+        }
+
+        let mut traces = RedactedTraces::default();
+        for file in new_files {
+            traces.extend(RedactedTraces::decode(&file.read(&*to.store).await?)?);
+        }
+        let bucket = Bucket { store: Arc::clone(&to.store), ..from.clone() };
+        let redactor = Redactor::new(bucket.clone(), BlockConfig::default(), RedactLimits::default());
+        Ok(Some(Self { bucket, copier, traces, redactor, fates: HashMap::new(), written: Files::new() }))
+    }
+
+    /// Writes a point again without the traces, and returns its manifest.
+    pub(super) async fn rewrite(&mut self, point: &Backup) -> Result<Manifest> {
+        let old = &point.manifest;
+        let bucket = self.bucket.clone();
+        let writer = PointWriter::new(&bucket, &*bucket.store, self.copier);
+
+        let mut settings = Saved::default();
+        settings.omissions.clone_from(&old.omissions);
+        for path in point.settings_paths() {
+            match point.bucket_file(&path).await {
+                Err(error) if error.unusable_file().is_some() => settings.omissions.push(error.to_string()),
+                content => writer.put_bucket_files(vec![(path, content?)], &mut settings).await?,
+            }
+        }
+
+        let mut partitions = Vec::new();
+        for (partition, end) in old.partitions() {
+            let mut saved = Saved::default();
+            match point.ledger_files(partition).await {
+                Err(error) if error.unusable_file().is_some() => {
+                    saved.omissions.push(format!("all of partition {partition}: {error}"));
+                }
+                files => {
+                    saved.end = PartitionEnd { spans: 0, records: 0, ..end.clone() };
+                    let mut ledger = SavedLedger::open(&bucket, partition, files?).await?;
+                    self.blocks(&mut ledger, old, &mut saved).await?;
+                    writer.put_bucket_files(ledger.files().await?, &mut saved).await?;
+                    self.records(&writer, old, partition, &mut saved).await?;
+                }
+            }
+            partitions.push(saved);
+        }
+
+        let manifest = writer.manifest(old.begun, settings, partitions);
+        Ok(Manifest { number: old.number, installation: old.installation.clone(), ..manifest })
+    }
+
+    async fn blocks(&mut self, ledger: &mut SavedLedger, old: &Manifest, saved: &mut Saved) -> Result<()> {
+        for block in ledger.state().live().to_vec() {
+            match self.fate(&block).await? {
+                Fate::Unchanged => {}
+                Fate::Replaced(body) => ledger.append(body).await?,
+                Fate::Unreadable(problem) => {
+                    saved.omissions.push(format!("{}: {problem}", counted(block.rows, "span")));
+                    ledger.leave_out(vec![block.id]).await?;
+                }
+            }
+        }
+
+        for name in ledger.state().live().iter().map(|block| block.path().to_string()) {
+            if let Some(checksum) = old.files.get(&name).or(self.written.get(&name)) {
+                saved.files.insert(name, *checksum);
+            }
+        }
+        saved.count_blocks(ledger.state());
+        Ok(())
+    }
+
+    async fn fate(&mut self, block: &Arc<BlockMeta>) -> Result<Fate> {
+        if let Some(fate) = self.fates.get(&block.id) {
+            return Ok(fate.clone());
+        }
+
+        let fate =
+            match Box::pin(self.redactor.without(block, &self.traces, "redacted after this backup")).await {
+                Ok(None) => Fate::Unchanged,
+                Ok(Some(body)) => {
+                    for output in body.added() {
+                        let file = SourceFile::of_block(output);
+                        let checksum = self.copier.copy(&file, &self.bucket.store, None).await?;
+                        self.written.insert(file.path.to_string(), checksum);
+                    }
+                    Fate::Replaced(body)
+                }
+                Err(OperateError::Block(error)) if is_damage(&error) => Fate::Unreadable(causes(&error)),
+                Err(error) => return Err(error.into()),
+            };
+        self.fates.insert(block.id, fate.clone());
+        Ok(fate)
+    }
+
+    async fn records(
+        &self,
+        writer: &PointWriter<'_>,
+        old: &Manifest,
+        partition: Partition,
+        saved: &mut Saved,
+    ) -> Result<()> {
+        for file in old.files_in(&records_folder(&old.id, partition)) {
+            let batch = match file.read(writer.to).await {
+                Err(error) if error.unusable_file().is_some() => {
+                    saved.omissions.push(error.to_string());
+                    continue;
+                }
+                content => records::decode(&file.path, &content?)?,
+            };
+            let purged = batch.into_iter().map(|record| self.traces.remove_from(&record).unwrap_or(record));
+            writer.put_records(partition, purged.collect(), saved).await?;
+        }
+        Ok(())
+    }
+}
+
+fn is_damage(error: &BlockError) -> bool {
+    match error {
+        BlockError::Missing { .. } => true,
+        BlockError::TooNew { .. } => false,
+        other => other.kind() == ErrorKind::Corrupt,
+    }
+}

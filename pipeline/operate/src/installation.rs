@@ -1,0 +1,107 @@
+//! The identity of an installation, and the checks that keep two installations apart.
+//!
+//! ```text
+//! bucket        ledger/installation.json   the id
+//! data folder   installation.json          the id, and where the bucket was at the last start
+//! backup        manifest                   the id
+//! ```
+//!
+//! A restore or move takes the id along. Guarantee: no check writes anything, and data without an id gets one.
+
+mod conflict;
+mod folder;
+mod new_log;
+
+use std::fmt;
+
+use bytes::Bytes;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
+use serde::{Deserialize, Serialize};
+use tracing::warn;
+use vivace_ledger::ledger_folder;
+use vivace_model::{BlockId, TooNew};
+
+pub use self::conflict::{Conflict, Site};
+pub use self::folder::{DataFolder, FolderRecord, Moved};
+pub use self::new_log::join_embedded_log;
+use crate::Bucket;
+use crate::backup::{Result, create_once, failed, read_if_present};
+
+const VERSION: u32 = 1;
+
+/// Names an installation for as long as its data exists.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct InstallationId(String);
+
+#[derive(Serialize, Deserialize)]
+struct IdFile {
+    version: u32,
+    id: InstallationId,
+}
+
+impl InstallationId {
+    /// The file is beside the chains, where earlier versions look only at folders.
+    #[must_use]
+    pub fn path() -> Path {
+        ledger_folder().join("installation.json")
+    }
+
+    /// The id of a bucket. `None` if it has none yet, or a damaged one: the ledger then has to prove whose it is.
+    ///
+    /// # Errors
+    /// If the store does not answer, or the file has a newer format.
+    pub async fn read(store: &dyn ObjectStore) -> Result<Option<Self>> {
+        let Some(content) = read_if_present(store, &Self::path()).await? else { return Ok(None) };
+        match serde_json::from_slice::<IdFile>(&content) {
+            Ok(file) => Ok(TooNew::check(file.version, VERSION).map(|()| Some(file.id))?),
+            Err(error) => {
+                warn!(path = %Self::path(), %error, "the identity of the installation is damaged");
+                Ok(None)
+            }
+        }
+    }
+
+    /// The id of a bucket. One that has none gets `proposed`, or else a new one.
+    ///
+    /// # Errors
+    /// As [`Self::read`]; or the store does not take the file.
+    pub async fn ensure(bucket: &Bucket, proposed: Option<Self>) -> Result<Self> {
+        let store = &*bucket.store;
+        if let Some(id) = Self::read(store).await? {
+            return Ok(id);
+        }
+
+        let id = proposed.unwrap_or_else(|| Self::new(bucket));
+        if create_once(store, &Self::path(), id.encode()).await? {
+            return Ok(id);
+        }
+        // Another process was faster, or the file is damaged.
+        match Self::read(store).await? {
+            Some(other) => Ok(other),
+            None => id.write(store).await.map(|()| id),
+        }
+    }
+
+    pub(crate) fn new(bucket: &Bucket) -> Self {
+        Self(BlockId::new(bucket.clock.now(), bucket.random.bytes()).to_string())
+    }
+
+    /// Replaces the id of a bucket that has no traces yet.
+    pub(crate) async fn write(&self, store: &dyn ObjectStore) -> Result<()> {
+        let path = Self::path();
+        store.put(&path, self.encode().into()).await.map(drop).map_err(failed("write", &path))
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        let file = IdFile { version: VERSION, id: self.clone() };
+        serde_json::to_vec(&file).expect("it has only plain values").into()
+    }
+}
+
+impl fmt::Display for InstallationId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}

@@ -1,0 +1,197 @@
+//! Compares a data folder with the bucket and the log that the settings name.
+//! Guarantee: it finds a start that would hide traces, or store those of one installation in another. It only reads.
+
+use object_store::ObjectStoreExt;
+use object_store::path::Path;
+use tracing::warn;
+
+use super::{DataFolder, FolderRecord, InstallationId, Moved};
+use crate::Bucket;
+use crate::backup::{BackupError, LABEL, Result, continues_ledger, failed, has_ledger};
+
+/// A data folder, and what its settings name.
+#[derive(Clone, Debug)]
+pub struct Site {
+    /// The data folder.
+    pub folder: DataFolder,
+    /// The bucket of the settings.
+    pub bucket: Bucket,
+    /// Its URL; empty if it is the folder's own store.
+    pub store_url: String,
+    /// Whether the settings name Kafka in place of the embedded log.
+    pub is_on_kafka: bool,
+    /// Whether the folder has an embedded log that has ever had a record.
+    pub log_has_records: bool,
+}
+
+/// Why a process must not start. The text says what to do.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Conflict {
+    /// The bucket has no traces, and the installation's are elsewhere.
+    EmptyBucket(String),
+    /// The folder has traces that do not belong to this bucket or log.
+    OtherData(String),
+}
+
+impl From<Conflict> for BackupError {
+    fn from(conflict: Conflict) -> Self {
+        let (Conflict::EmptyBucket(text) | Conflict::OtherData(text)) = conflict;
+        Self::Refused(text)
+    }
+}
+
+impl Site {
+    /// What speaks against using the bucket with this folder.
+    ///
+    /// # Errors
+    /// If the bucket or the folder cannot be read.
+    pub async fn conflict(&self) -> Result<Option<Conflict>> {
+        let is_used = has_ledger(&*self.bucket.store).await?;
+        if !is_used && self.is_backup().await? {
+            return Ok(Some(Conflict::EmptyBucket(format!(
+                "{} is a backup, on which Vivace cannot run: restore it with `vivace restore` into an empty data \
+                 folder or bucket",
+                self.store_name()
+            ))));
+        }
+
+        let record = self.folder.record().await?;
+        if let Some(conflict) = self.unmoved_blocks(is_used, record.as_ref()).await? {
+            return Ok(Some(conflict));
+        }
+        match &record {
+            Some(record) if self.is_on_kafka && record.uses_embedded_log => self.unmoved_log().await,
+            Some(record) if is_used && record.topic != self.bucket.topic && !self.is_on_kafka => {
+                Ok(Some(Conflict::OtherData(format!(
+                    "the traces of this installation are in another topic: set VIVACE_TOPICS_SPANS={}. To leave them \
+                     behind, delete {}",
+                    record.topic,
+                    self.folder.record_name()
+                ))))
+            }
+            Some(record) if !self.is_on_kafka => self.other_bucket(is_used, record).await,
+            Some(_) | None => Ok(None),
+        }
+    }
+
+    /// The conflict of an embedded log that was in use until the settings named Kafka.
+    ///
+    /// # Errors
+    /// If the folder cannot be read.
+    pub async fn unmoved_log(&self) -> Result<Option<Conflict>> {
+        let is_unmoved = self.log_has_records && self.folder.destination(Moved::Log).await?.is_none();
+        Ok(is_unmoved.then(|| {
+            Conflict::OtherData(format!(
+                "{}/log has spans that VIVACE_KAFKA_BROKERS has not taken over: run `vivace move` with these settings \
+                 first. To leave them behind, set another VIVACE_DATA_DIR",
+                self.folder.name
+            ))
+        }))
+    }
+
+    /// What the folder should remember after a start, a restore or a move.
+    #[must_use]
+    pub fn record(&self, id: InstallationId, has_ledger: bool) -> FolderRecord {
+        FolderRecord {
+            id,
+            store: self.store_url.clone(),
+            topic: self.bucket.topic.clone(),
+            has_ledger,
+            uses_embedded_log: !self.is_on_kafka,
+            incarnations: Vec::new(),
+        }
+    }
+
+    /// The folder's own store, as a bucket.
+    #[must_use]
+    pub fn own_bucket(&self) -> Bucket {
+        Bucket { store: self.folder.own_store(), ..self.bucket.clone() }
+    }
+
+    pub(crate) fn store_name(&self) -> String {
+        match self.store_url.as_str() {
+            "" => format!("{}/store", self.folder.name),
+            url => url.to_owned(),
+        }
+    }
+
+    async fn is_backup(&self) -> Result<bool> {
+        let label = Path::from(LABEL);
+        match self.bucket.store.head(&label).await {
+            // Keys that are limited to Vivace's own folders get a refusal for any other name.
+            Err(object_store::Error::NotFound { .. } | object_store::Error::PermissionDenied { .. }) => {
+                Ok(false)
+            }
+            found => found.map(|_| true).map_err(failed("read", &label)),
+        }
+    }
+
+    /// The conflict of blocks that are in the folder while the settings name a bucket.
+    async fn unmoved_blocks(&self, is_used: bool, record: Option<&FolderRecord>) -> Result<Option<Conflict>> {
+        let own = self.own_bucket();
+        if self.store_url.is_empty() || !has_ledger(&*own.store).await? {
+            return Ok(None);
+        }
+        let folder = &self.folder.name;
+        let url = &self.store_url;
+        let destination = self.folder.destination(Moved::Store).await?;
+
+        if !is_used {
+            return Ok(match destination {
+                // After a move to both, Kafka fills a lost bucket again.
+                Some(_) if self.is_on_kafka => None,
+                Some(destination) => Some(Conflict::EmptyBucket(format!(
+                    "{url} has no traces, but `vivace move` has taken those of {folder}/store to {destination}. \
+                     `vivace move` with these settings says more"
+                ))),
+                None => Some(Conflict::EmptyBucket(format!(
+                    "{folder}/store has traces, and {url} has none: run `vivace move` with these settings first, or \
+                     unset VIVACE_STORAGE_URL. To leave the traces behind, set another VIVACE_DATA_DIR"
+                ))),
+            });
+        }
+
+        let was_in_use = record.is_some_and(|record| record.store.is_empty());
+        if destination.is_some() || continues_ledger(&self.bucket, &own).await? {
+            return Ok(None);
+        }
+        if was_in_use {
+            return Ok(Some(Conflict::OtherData(format!(
+                "{folder}/store has traces that {url} lacks: unset VIVACE_STORAGE_URL, or run `vivace move` to an \
+                 empty bucket or prefix. To leave the traces behind, set another VIVACE_DATA_DIR"
+            ))));
+        }
+        // Earlier versions let an installation leave its folder behind, and it has run like that since.
+        warn!("{folder}/store has traces that are not in {url}, so queries do not find them");
+        Ok(None)
+    }
+
+    /// The conflict of an embedded log with a bucket that is not the one that it was stored in.
+    async fn other_bucket(&self, is_used: bool, record: &FolderRecord) -> Result<Option<Conflict>> {
+        let was_remote = !record.store.is_empty();
+        let has_traces = self.log_has_records || (was_remote && record.has_ledger);
+        if !has_traces {
+            return Ok(None);
+        }
+
+        let id = InstallationId::read(&*self.bucket.store).await?;
+        let is_same = id.as_ref() == Some(&record.id);
+        let folder = &self.folder.name;
+        let store = self.store_name();
+        if is_used && id.is_some() && !is_same {
+            return Ok(Some(Conflict::OtherData(format!(
+                "{store} belongs to another installation than the data folder {folder}: correct VIVACE_STORAGE_URL, or \
+                 set an empty VIVACE_DATA_DIR"
+            ))));
+        }
+        if !is_used && was_remote && !(is_same && record.store == self.store_url) {
+            return Ok(Some(Conflict::EmptyBucket(format!(
+                "{store} has no traces, but this installation has stored its own in {}: check VIVACE_STORAGE_URL, and \
+                 the bucket's endpoint or mount. If they are lost, restore a backup, or delete {} to go on without them",
+                record.store,
+                self.folder.record_name()
+            ))));
+        }
+        Ok(None)
+    }
+}

@@ -1,0 +1,143 @@
+//! Joins the embedded log to the ledger at a start. After a lost volume, the ledger continues on the new log.
+//! Guarantee: it does so only for a log that belongs to this installation or was never stored anywhere, and it changes
+//! nothing if it refuses.
+
+use tracing::warn;
+use vivace_block_builder::{TopicMatch, compare_topic};
+use vivace_ledger::{EntryBody, LedgerError, PartitionState, Proposal};
+use vivace_log::Log;
+use vivace_model::{ErrorKind, Offset, causes};
+
+use super::{FolderRecord, InstallationId, Site};
+use crate::backup::{BackupError, Result};
+
+/// A partition whose ledger was written from another log.
+struct Diverged {
+    state: PartitionState,
+    /// Where ingest goes on: the records before are stored.
+    resume_at: Offset,
+    was_ingested: bool,
+}
+
+/// Makes bucket and folder agree on an identity, and lets the ledger continue on the log. `group` is the consumer group
+/// of the ingester, which must not run yet. [`Site::conflict`] must have found none.
+///
+/// # Errors
+/// [`BackupError::Refused`] if log and ledger do not belong together; or either does not answer.
+pub async fn join_embedded_log(site: &Site, log: &dyn Log, group: &str) -> Result<()> {
+    let bucket = &site.bucket;
+    let id = InstallationId::read(&*bucket.store).await?;
+    let record = site.folder.record().await?;
+    let own_record = record.as_ref().filter(|record| Some(&record.id) == id.as_ref());
+
+    let count = log.describe(&bucket.topic).await?.partitions;
+    let partitions = bucket.partitions().await?;
+    if let Some(last) = partitions.last().filter(|last| last.0 >= count) {
+        let needed = last.0 + 1;
+        return Err(BackupError::Refused(format!(
+            "the ledger has {needed} partitions, but the log only {count}: start again, and the log gets as many"
+        )));
+    }
+
+    let mut incarnations = vec![0; count as usize];
+    let mut diverged = Vec::new();
+    for partition in &partitions {
+        let state = match bucket.chain(*partition).load().await {
+            Err(error @ LedgerError::Unavailable { .. }) => return Err(error.into()),
+            // The ingester reports it, and the other partitions go on.
+            Err(_) => continue,
+            Ok(state) => state,
+        };
+        incarnations[partition.0 as usize] = state.incarnation();
+        match Box::pin(compare(site, log, group, state, own_record)).await {
+            Err(BackupError::Build(error)) if error.kind() == ErrorKind::Corrupt => {}
+            compared => diverged.extend(compared?),
+        }
+    }
+
+    refuse_foreign(site, &diverged, own_record.is_some())?;
+    for Diverged { state, resume_at, .. } in diverged {
+        let partition = state.partition();
+        let reason = "the data folder has another log".to_owned();
+        let generation = state.generation() + 1;
+        let body = EntryBody::Recreated { generation, end: resume_at, reason, truncation: None };
+        let state =
+            bucket.chain(partition).append(&state, &Proposal::new(body, bucket.random.bytes())).await?;
+
+        incarnations[partition.0 as usize] = state.incarnation();
+        warn!(%partition, "the ledger continues on this data folder's log; spans that were only in the previous one are not here");
+    }
+
+    // On a full disk, queries should still work. The next start tries again.
+    if let Err(error) = remember(site, record, !partitions.is_empty(), incarnations).await {
+        warn!(error = causes(&error), "the identity of the installation is not saved");
+    }
+    Ok(())
+}
+
+async fn compare(
+    site: &Site,
+    log: &dyn Log,
+    group: &str,
+    state: PartitionState,
+    record: Option<&FolderRecord>,
+) -> Result<Option<Diverged>> {
+    let partition = state.partition();
+    let watermarks = log.watermarks(state.topic(), partition).await?;
+    let committed = log.committed(state.topic(), group, partition).await?.unwrap_or(Offset::ZERO);
+
+    // The volume was away, and another log stood in for it. That one's offsets may be too low to be compared.
+    let known_incarnation = record.and_then(|record| record.incarnations.get(partition.0 as usize));
+    let has_returned =
+        known_incarnation.is_some_and(|known| *known < state.incarnation()) && committed > state.end();
+
+    let is_other = match watermarks.end {
+        Offset::ZERO => state.end() > Offset::ZERO,
+        _ if has_returned => true,
+        _ => {
+            compare_topic(log, &site.bucket.chain(partition), &state, watermarks).await? == TopicMatch::Other
+        }
+    };
+    let resume_at = committed.clamp(watermarks.start, watermarks.end);
+    Ok(is_other.then_some(Diverged { state, resume_at, was_ingested: committed > Offset::ZERO }))
+}
+
+fn refuse_foreign(site: &Site, diverged: &[Diverged], is_own_log: bool) -> Result<()> {
+    let store = site.store_name();
+    let folder = &site.folder.name;
+
+    // Kafka's timestamps are whole milliseconds, and those of an embedded log are nanoseconds.
+    let timestamps: Vec<_> =
+        diverged.iter().filter_map(|found| Some(found.state.last()?.timestamp.0)).collect();
+    if !timestamps.is_empty() && timestamps.iter().all(|nanos| nanos % 1_000_000 == 0) {
+        return Err(BackupError::Refused(format!(
+            "{store} belongs to an installation on Kafka: set VIVACE_KAFKA_BROKERS. If that installation has ended for \
+             good, go on without Kafka by `vivace replay --new-topic --partition all`"
+        )));
+    }
+
+    if !is_own_log && diverged.iter().any(|found| found.was_ingested) {
+        return Err(BackupError::Refused(format!(
+            "the spans of {folder}/log were stored somewhere else than in {store}: correct VIVACE_STORAGE_URL, or set \
+             an empty VIVACE_DATA_DIR"
+        )));
+    }
+    Ok(())
+}
+
+async fn remember(
+    site: &Site,
+    previous: Option<FolderRecord>,
+    has_ledger: bool,
+    incarnations: Vec<u32>,
+) -> Result<()> {
+    // A store that was emptied is a new installation, which must not add to the backup of the old one.
+    let is_continued = |record: &FolderRecord| match has_ledger {
+        true => site.log_has_records,
+        false => record.store.is_empty() && !site.store_url.is_empty(),
+    };
+    let proposed = previous.filter(is_continued).map(|record| record.id);
+
+    let id = InstallationId::ensure(&site.bucket, proposed).await?;
+    site.folder.remember(&FolderRecord { incarnations, ..site.record(id, has_ledger) }).await
+}

@@ -1,0 +1,167 @@
+//! Damage to the installation, and to its backup.
+
+use bytes::Bytes;
+
+use super::*;
+
+/// Flips a bit in the middle of a file, and returns what it had before.
+async fn flip(store: &Store, path: &Path) -> Bytes {
+    let sound = store.get(path).await.unwrap().bytes().await.unwrap();
+    let mut damaged = sound.to_vec();
+    damaged[sound.len() / 2] ^= 1;
+    store.put(path, damaged.into()).await.unwrap();
+    sound
+}
+
+async fn only_copies(backup: &Store) -> Vec<Path> {
+    let mut records = files(backup, "runs").await;
+    records.retain(|path| path.as_ref().contains("/records/"));
+    [files(backup, "blocks").await, records].concat()
+}
+
+#[tokio::test]
+async fn damage_to_spans_stops_a_restore_which_can_go_on_later() {
+    let to = memory();
+    let backup = Server::empty().await.filled().await.back_up(&to).await.unwrap();
+
+    for path in only_copies(&to).await {
+        let new = Server::empty().await;
+        let sound = flip(&to, &path).await;
+        assert_eq!(backup.check(&Copier::default()).await.unwrap().len(), 1);
+        fails(new.restore(&to).await, &format!("{path} is damaged"));
+        fails(new.back_up(&memory()).await, "has not finished");
+
+        let mark = Unfinished::find(&*new.rig.bucket.store).await.unwrap().unwrap();
+        to.put(&path, sound.into()).await.unwrap();
+        new.restore(&to).await.unwrap();
+
+        // As if it had been killed before its last step.
+        mark.mark(&*new.rig.bucket.store).await.unwrap();
+        new.restore(&to).await.unwrap();
+        new.has(&[1, 2, 3]).await;
+    }
+}
+
+#[tokio::test]
+async fn damage_to_any_other_file_is_reported_and_costs_nothing() {
+    let to = memory();
+    Server::empty().await.filled().await.back_up(&to).await.unwrap();
+    let with_spans = only_copies(&to).await;
+    let mut others = [files(&to, "manifests").await, files(&to, "runs").await].concat();
+    others.retain(|path| !with_spans.contains(path));
+    assert!(others.len() > 6, "{others:?}");
+
+    for path in others {
+        let sound = flip(&to, &path).await;
+        let backup = Backup::open(Arc::clone(&to)).await.unwrap().unwrap();
+        assert_eq!(backup.check(&Copier::default()).await.unwrap().len(), 1, "{path}");
+        restored(&to).await.has(&[1, 2, 3]).await;
+        to.put(&path, sound.into()).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_newer_format_is_not_taken_for_damage() {
+    let to = memory();
+    Server::empty().await.filled().await.back_up(&to).await.unwrap();
+
+    let manifest = &files(&to, "manifests").await[0];
+    to.put(manifest, zstd::encode_all(&br#"{"version":2}"#[..], 1).unwrap().into()).await.unwrap();
+    fails(Backup::open(to).await, "a newer version");
+}
+
+#[tokio::test]
+async fn damaged_files_can_be_left_out() {
+    let to = memory();
+    let backup = Server::empty().await.filled().await.back_up(&to).await.unwrap();
+    let with_spans = only_copies(&to).await;
+    to.delete(&with_spans[0]).await.unwrap();
+    to.put(with_spans.last().unwrap(), "no records".into()).await.unwrap();
+
+    let new = Server::empty().await;
+    let skipped = new.restore_point(&backup, true).await.unwrap();
+
+    let report = new.rig.audit().await;
+    assert_eq!((skipped.len(), report.verdict(), report.rows), (2, Verdict::Clean, 2));
+}
+
+#[tokio::test]
+async fn the_next_backup_repairs_a_damaged_block_and_manifest() {
+    let server = Server::empty().await.filled().await;
+    let to = memory();
+    server.back_up(&to).await.unwrap();
+    flip(&to, &files(&to, "blocks").await[0]).await;
+    flip(&to, &files(&to, "manifests").await[0]).await;
+
+    let Created { backup, warnings, .. } =
+        server.back_up_keeping(&bucket_destination(&to), WEEK).await.unwrap();
+
+    assert!(matches!(&warnings[..], [warning] if warning.contains("It was copied again")), "{warnings:?}");
+    for point in [backup.at(1).await.unwrap(), backup] {
+        assert!(point.check(&Copier::default()).await.unwrap().is_empty());
+    }
+}
+
+#[tokio::test]
+async fn a_backup_names_a_damaged_or_missing_block_and_saves_the_rest() {
+    for is_missing in [false, true] {
+        let server = Server::empty().await.filled().await;
+        let store = &server.rig.bucket.store;
+        let state = server.rig.state().await;
+        let oldest = state.live().iter().min_by_key(|block| block.offsets.start).unwrap().path();
+        match is_missing {
+            true => store.delete(&oldest).await.unwrap(),
+            false => drop(store.put(&oldest, "short".into()).await.unwrap()),
+        }
+
+        let to = memory();
+        let backup = server.back_up(&to).await.unwrap();
+
+        assert!(matches!(backup.omissions(), [omission] if omission.contains(oldest.as_ref())), "{backup:?}");
+        restored(&to).await.has(&[2, 3]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_block_that_a_backup_takes_for_sound_is_sound() {
+    let rig = Rig::new();
+    let block = rig.ingest(&[1, 2, 3]).await;
+    let store = &rig.bucket.store;
+    let sound = store.get(&block.path()).await.unwrap().bytes().await.unwrap();
+
+    let mut found = 0;
+    for position in (0..sound.len()).step_by(37) {
+        let mut damaged = sound.to_vec();
+        damaged[position] ^= 1;
+        store.put(&block.path(), damaged.into()).await.unwrap();
+
+        if backup::verify_block(Arc::clone(store), &block.path(), block.bytes).await.is_err() {
+            found += 1;
+        } else {
+            assert_eq!(Box::pin(rig.audit()).await.verdict(), Verdict::Clean, "byte {position}");
+        }
+    }
+    assert!(found > 0);
+}
+
+#[tokio::test]
+async fn a_frame_that_is_being_written_is_left_out_and_other_damage_is_named() {
+    let server = Server::empty().await.filled().await;
+    server.send(4).await;
+    let segment = server.folder.path().join(format!("vivace.spans/{:020}.log", 0));
+    let mut content = std::fs::read(&segment).unwrap();
+
+    std::fs::write(&segment, &content[..content.len() - 1]).unwrap();
+    let point = server.back_up(&memory()).await.unwrap().point();
+    assert_eq!((point.records, point.is_complete), (1, true));
+
+    *content.last_mut().unwrap() ^= 1;
+    for (segment_content, problem) in
+        [(&content[..], "is damaged at position"), (&content[..30], "before offset 2")]
+    {
+        std::fs::write(&segment, segment_content).unwrap();
+        let backup = server.back_up(&memory()).await.unwrap();
+        assert!(matches!(backup.omissions(), [omission] if omission.contains(problem)), "{backup:?}");
+        assert_eq!(backup.point().block_spans, 4);
+    }
+}
