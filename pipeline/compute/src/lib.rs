@@ -9,6 +9,7 @@ mod fair_queue;
 mod fair_semaphore;
 mod query_threads;
 mod read_costs;
+mod scratch;
 mod tenant_context;
 mod untyped;
 mod work_budget;
@@ -25,6 +26,7 @@ use untyped::{AnyOutput, AnyWork, typed, untyped};
 pub use fair_semaphore::{FairPermit, FairSemaphore, QueueFull};
 pub use query_threads::{ANY_SIZE, ComputeStopped, ComputeThreads, run_for_query, thread_nanos};
 pub use read_costs::ReadCosts;
+pub use scratch::{NoScratch, ScratchMemory, reserve_scratch};
 pub use tenant_context::TenantContext;
 pub use work_budget::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
 

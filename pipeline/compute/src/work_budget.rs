@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use crate::ScratchMemory;
 use crate::query_threads::{ComputeStopped, run_for_query, thread_nanos};
 
 /// Units of work between two checks of the clock: some ten microseconds of the cheapest ones.
@@ -41,6 +42,7 @@ struct State {
     used_nanos: AtomicU64,
     cancelled: AtomicBool,
     samples: AtomicU64,
+    scratch: Option<ScratchMemory>,
 }
 
 thread_local! {
@@ -52,11 +54,18 @@ impl WorkBudget {
     /// Creates a budget of CPU time.
     #[must_use]
     pub fn new(cpu_max: Duration) -> Self {
+        Self::with_scratch(cpu_max, None)
+    }
+
+    /// Creates a budget whose steps also reserve memory, by [`reserve_scratch`](crate::reserve_scratch).
+    #[must_use]
+    pub fn with_scratch(cpu_max: Duration, scratch: Option<ScratchMemory>) -> Self {
         Self(Arc::new(State {
             cpu_max,
             used_nanos: AtomicU64::new(0),
             cancelled: AtomicBool::new(false),
             samples: AtomicU64::new(0),
+            scratch,
         }))
     }
 
@@ -82,6 +91,8 @@ impl WorkBudget {
         let metered = move || {
             let meter = budget.meter();
             meter.check()?;
+
+            let _scratch = budget.0.scratch.as_ref().map(ScratchMemory::begin_step);
             step()
         };
         run_for_query(bytes, metered).await.map_err(|ComputeStopped| WorkEnd::Cancelled)?

@@ -12,21 +12,24 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
-use vivace_model::causes;
+use vivace_model::{NoScratch, ScratchMemory, WorkBudget, causes};
 
 use self::cache::Shrinkers;
 pub use self::cache::{CacheAccount, Registration};
 pub use self::permit::Permit;
-use self::state::{Fit, State, Waiter};
+use self::state::{Fit, Place, State, Waiter};
 use crate::shares::LIMIT_SETTING;
 use crate::{MemoryExhausted, Part, Share, Shares};
 
 /// When [`Governor::reserve_patiently`] logs that it waits.
 const LOG_AFTER: Duration = Duration::from_secs(10);
-/// How often a waiting reservation looks whether caches have its memory.
-const SHRINK_EVERY: Duration = Duration::from_millis(50);
+/// How often a waiting reservation looks whether caches have its memory, and whether it has to give way.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// In each [`LOG_AFTER`], a patient reservation holds back those with a timeout for this long. Short reads end in this
+/// time. Longer, it would stall the queries whose memory it waits for.
+const GIVE_WAY_AFTER: Duration = Duration::from_secs(1);
 
 /// Accounts for all memory of a process. There is one per process, shared by reference.
 #[derive(Debug)]
@@ -68,7 +71,7 @@ impl Governor {
     /// # Errors
     /// [`MemoryExhausted`] says what to do.
     pub fn reserve(self: &Arc<Self>, part: Part, bytes: usize) -> Result<Permit, MemoryExhausted> {
-        self.take_or_shrink(part, bytes, true).map_err(|fit| self.refuse(part, bytes, fit))?;
+        self.take_or_shrink(part, bytes, Some(Place::Urgent)).map_err(|fit| self.refuse(part, bytes, fit))?;
         Ok(Permit::new(Arc::clone(self), part, bytes))
     }
 
@@ -83,7 +86,17 @@ impl Governor {
         bytes: usize,
         wait_max: Duration,
     ) -> Result<Permit, MemoryExhausted> {
-        let Err(fit) = self.take_or_shrink(part, bytes, true) else {
+        self.wait(part, bytes, wait_max, Place::Urgent).await
+    }
+
+    async fn wait(
+        self: &Arc<Self>,
+        part: Part,
+        bytes: usize,
+        wait_max: Duration,
+        place: Place,
+    ) -> Result<Permit, MemoryExhausted> {
+        let Err(fit) = self.take_or_shrink(part, bytes, Some(place)) else {
             return Ok(Permit::new(Arc::clone(self), part, bytes));
         };
         if self.is_never(part, bytes) {
@@ -91,17 +104,25 @@ impl Governor {
         }
         let id = self.waiters.fetch_add(1, Ordering::Relaxed);
         let (granted, mut receiver) = oneshot::channel();
-        self.state.lock().wait(Waiter { id, part, bytes, granted });
+        self.state.lock().wait(Waiter { id, part, bytes, place, granted });
         let entry = QueueEntry { governor: self, id };
         // Memory may have been returned in the meantime.
         self.serve();
+
+        let began = Instant::now();
         let receive = async {
             loop {
                 tokio::select! {
                     biased;
                     received = &mut receiver => return received,
-                    () = sleep(SHRINK_EVERY) => self.shrink_for(part, bytes),
+                    () = sleep(LOOK_EVERY) => {}
                 }
+
+                if place == Place::Patient && began.elapsed() >= GIVE_WAY_AFTER {
+                    self.state.lock().give_way(id);
+                    self.serve();
+                }
+                self.shrink_for(part, bytes);
             }
         };
         let received = timeout(wait_max, receive).await;
@@ -112,18 +133,35 @@ impl Governor {
         }
     }
 
-    /// Reserves memory, and waits for it as long as needed. A request above the part's limit gets the whole limit, once
-    /// nothing else uses it. A long wait is logged once: `what` is waiting for memory. Cancel-safe.
+    /// Reserves memory, and waits for it as long as needed. It leaves the part's headroom free. A larger request gets
+    /// [`Self::most_patiently`], once nothing else uses it. A long wait is logged once: `what` is waiting for memory.
+    /// Cancel-safe.
     pub async fn reserve_patiently(self: &Arc<Self>, part: Part, bytes: usize, what: &str) -> Permit {
         let mut logged = false;
         loop {
-            match self.reserve_waiting(part, bytes.min(self.most(part)), LOG_AFTER).await {
-                Ok(permit) => return permit,
+            let bytes = bytes.min(self.most_patiently(part));
+            match self.wait(part, bytes + self.headroom(part), LOG_AFTER, Place::Patient).await {
+                Ok(mut permit) => {
+                    permit.shrink_to(bytes);
+                    return permit;
+                }
                 Err(short) if !logged => warn!(error = causes(&short), "{what} is waiting for memory"),
                 Err(_) => {}
             }
             logged = true;
         }
+    }
+
+    /// The budget of a job, whose steps reserve the values that they evaluate here.
+    #[must_use]
+    pub fn work_budget(self: &Arc<Self>, cpu_max: Duration) -> WorkBudget {
+        let governor = Arc::clone(self);
+        let scratch = ScratchMemory::new(move |bytes| match governor.reserve(Part::Values, bytes) {
+            Ok(permit) => Ok(Box::new(permit)),
+            Err(short) if short.never => Err(NoScratch::TooLarge),
+            Err(_) => Err(NoScratch::Busy),
+        });
+        WorkBudget::with_scratch(cpu_max, Some(scratch))
     }
 
     /// Shrinks caches if a waiting reservation lacks only their memory. Caches return nothing by themselves, and may
@@ -135,24 +173,26 @@ impl Governor {
         }
     }
 
-    /// Takes the bytes, and shrinks caches if necessary.
-    fn take_or_shrink(&self, part: Part, bytes: usize, queue: bool) -> Result<(), Fit> {
-        let mut fit = self.try_take(part, bytes, queue);
+    /// Takes the bytes, and shrinks caches if necessary. Without a place, it overtakes waiting reservations.
+    fn take_or_shrink(&self, part: Part, bytes: usize, place: Option<Place>) -> Result<(), Fit> {
+        let mut fit = self.try_take(part, bytes, place);
         if let Err(Fit::Budget(lacking)) = fit
             && part != Part::Caches
             && self.shrinkers.shrink(lacking)
         {
-            fit = self.try_take(part, bytes, queue);
+            fit = self.try_take(part, bytes, place);
         }
         fit
     }
 
-    fn try_take(&self, part: Part, bytes: usize, queue: bool) -> Result<(), Fit> {
+    fn try_take(&self, part: Part, bytes: usize, place: Option<Place>) -> Result<(), Fit> {
         let mut state = self.state.lock();
         // Caches never overtake waiting reservations.
-        let queue = queue || part == Part::Caches;
+        let place = if part == Part::Caches { Some(Place::Patient) } else { place };
+        let must_queue =
+            bytes > 0 && place.is_some_and(|place| state.must_queue(&self.shares, part, bytes, place));
         match state.fit(&self.shares, part, bytes) {
-            Fit::Fits if queue && bytes > 0 && state.must_queue(&self.shares, part, bytes) => Err(Fit::Part),
+            Fit::Fits if must_queue => Err(Fit::Part),
             Fit::Fits => {
                 state.take(part, bytes);
                 Ok(())
@@ -195,6 +235,16 @@ impl Governor {
         let ledger = if part == Part::Ledger { 0 } else { self.used(Part::Ledger) };
         let share = self.shares.of(part);
         share.ceiling.min((self.shares.budget() - guaranteed).saturating_sub(ledger).max(share.guaranteed))
+    }
+
+    /// The most that one patient reservation gets.
+    #[must_use]
+    pub fn most_patiently(&self, part: Part) -> usize {
+        self.most(part).saturating_sub(self.headroom(part))
+    }
+
+    fn headroom(&self, part: Part) -> usize {
+        if self.shares.has_headroom(part) { self.most(part) / Shares::HEADROOM_ONE_IN } else { 0 }
     }
 
     fn refuse(&self, part: Part, bytes: usize, fit: Fit) -> MemoryExhausted {

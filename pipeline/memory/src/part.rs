@@ -24,6 +24,8 @@ named_enum! {
         Series = "series",
         /// The lists of blocks in the states of the ledger, such as the View.
         Ledger = "ledger",
+        /// The values of events, links and lists while a query is evaluated on them.
+        Values = "values",
         /// Buffers of connections, and of requests that no other part counts.
         Connections = "connections",
         /// Caches. They shrink before any other part is refused memory.

@@ -63,6 +63,8 @@ pub struct Shares {
     guaranteed: Pool,
     elastic: Pool,
     parts: [Share; Part::COUNT],
+    /// The part of which patient reservations leave some free.
+    headroom: Option<Part>,
 }
 
 /// The sum of all demands with one kind of claim, in bytes.
@@ -74,6 +76,9 @@ struct Pool {
 }
 
 impl Shares {
+    /// The headroom is one N-th of what its part can have.
+    pub const HEADROOM_ONE_IN: usize = 3;
+
     /// Shares the limit among the demands. Demands of several stages for one part add up.
     #[must_use]
     pub fn new(limit: Limit, demands: &[Demand]) -> Self {
@@ -93,7 +98,7 @@ impl Shares {
             let setting = if scaled { LIMIT_SETTING } else { setting_of(part, demands) };
             Share { ceiling: 0, guaranteed: 0, setting }
         });
-        let mut shares = Self { limit, budget, guaranteed, elastic, parts };
+        let mut shares = Self { limit, budget, guaranteed, elastic, parts, headroom: None };
         shares.hand_out(demands);
         shares
     }
@@ -104,7 +109,7 @@ impl Shares {
         let limit = Limit { bytes: ByteSize(u64::MAX), source: LimitSource::Assumed };
         let share = Share { ceiling: usize::MAX, guaranteed: 0, setting: LIMIT_SETTING };
         let (guaranteed, elastic) = (Pool::default(), Pool::default());
-        Self { limit, budget: usize::MAX, guaranteed, elastic, parts: [share; Part::COUNT] }
+        Self { limit, budget: usize::MAX, guaranteed, elastic, parts: [share; Part::COUNT], headroom: None }
     }
 
     /// A budget with these ceilings and guarantees. Parts that are not named get nothing. For stages that run alone,
@@ -130,6 +135,18 @@ impl Shares {
     pub fn with_setting(mut self, part: Part, setting: &'static str) -> Self {
         self.parts[part.index()].setting = setting;
         self
+    }
+
+    /// Keeps some of a part free of patient reservations, because queries use it, too. A merge has its memory for
+    /// minutes.
+    #[must_use]
+    pub const fn with_headroom(mut self, part: Part) -> Self {
+        self.headroom = Some(part);
+        self
+    }
+
+    pub(crate) fn has_headroom(&self, part: Part) -> bool {
+        self.headroom == Some(part)
     }
 
     fn hand_out(&mut self, demands: &[Demand]) {

@@ -77,6 +77,71 @@ async fn a_patient_reservation_outlasts_any_timeout_and_gets_the_limit_at_most()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_merge_does_not_stall_the_query_whose_memory_it_waits_for() {
+    let governor = Governor::new(Shares::exact(100, &[(Part::Decode, 80, 0), (Part::Groups, 80, 0)]));
+    let ids = governor.reserve(Part::Groups, 40).unwrap();
+    let merge = governor.reserve_patiently(Part::Decode, 80, "a merge");
+    let query = async {
+        let began = tokio::time::Instant::now();
+        for _ in 0..100 {
+            let _read = governor.reserve_waiting(Part::Decode, 10, WAIT).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        drop(ids);
+        began.elapsed()
+    };
+
+    let (merge, took) = tokio::join!(merge, query);
+    assert_eq!(merge.bytes(), 80);
+    assert!(took < Duration::from_secs(25), "reads of 20 s took {took:?} of paused time");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_merge_gets_its_turn_between_reads_and_before_later_merges() {
+    let governor = governor();
+    let read = governor.reserve(Part::Groups, 10).unwrap();
+    let mut large = Box::pin(governor.reserve_patiently(Part::Groups, 50, "a merge"));
+    assert!(poll!(&mut large).is_pending());
+    assert!(governor.reserve(Part::Groups, 10).is_err(), "at first it holds back reads");
+
+    assert!(tokio::time::timeout(WAIT / 2, &mut large).await.is_err());
+    assert!(governor.reserve(Part::Groups, 10).is_ok(), "then it gives way");
+    let mut small = Box::pin(governor.reserve_patiently(Part::Groups, 10, "a merge"));
+    assert!(poll!(&mut small).is_pending());
+
+    drop(read);
+    assert_eq!(large.await.bytes(), 50);
+}
+
+#[tokio::test(start_paused = true)]
+async fn merges_leave_the_headroom_to_queries() {
+    let governor = Governor::new(Shares::exact(90, &[(Part::Decode, 90, 0)]).with_headroom(Part::Decode));
+    let merge = governor.reserve_patiently(Part::Decode, 1000, "a merge").await;
+    assert_eq!((merge.bytes(), governor.most_patiently(Part::Decode)), (60, 60));
+
+    assert!(governor.reserve_patiently(Part::Decode, 1, "a digest").now_or_never().is_none());
+    assert!(governor.reserve(Part::Decode, 30).is_ok());
+}
+
+#[tokio::test]
+async fn a_step_has_its_scratch_memory_until_it_ends() {
+    use vivace_model::{NoScratch, WorkEnd, reserve_scratch};
+
+    const MIB: usize = 1 << 20;
+    let governor = Governor::new(Shares::exact(64 * MIB, &[(Part::Values, 32 * MIB, 0)]));
+    let _other = governor.reserve(Part::Values, 8 * MIB).unwrap();
+    let counter = Arc::clone(&governor);
+    let step = move || {
+        let reserve = |mib: usize| reserve_scratch(mib * MIB).map(|()| counter.used(Part::Values) / MIB);
+        Ok::<_, WorkEnd>([7, 24, 1, 25, 33].map(reserve))
+    };
+
+    let results = governor.work_budget(WAIT).run(0, step).await.unwrap();
+    assert_eq!(results, [Ok(16), Ok(32), Ok(32), Err(NoScratch::Busy), Err(NoScratch::TooLarge)]);
+    assert_eq!(governor.used(Part::Values), 8 * MIB);
+}
+
+#[tokio::test(start_paused = true)]
 async fn waiting_reservations_are_granted_in_order() {
     let governor = governor();
     let mut first = governor.reserve(Part::Groups, 50).unwrap();

@@ -58,7 +58,9 @@ pub use tenant_limits::{
     SlowTraces, TenantLimits,
 };
 pub use text::{counted, decimal, go_duration};
-pub use vivace_compute::{CancelOnDrop, WorkBudget, WorkEnd, WorkMeter};
+pub use vivace_compute::{
+    CancelOnDrop, NoScratch, ScratchMemory, WorkBudget, WorkEnd, WorkMeter, reserve_scratch,
+};
 pub use weight::Weight;
 
 /// Used by the expansion of [`settings!`] in other crates.

@@ -113,6 +113,7 @@ impl QueryError {
         match error {
             EvalError::Query(text) => Self::Invalid(text),
             EvalError::TooLarge(_) => Self::TooLarge(error.to_string()),
+            EvalError::Busy => Self::Job(Status::resource_exhausted(error.to_string())),
             EvalError::Batch(_) => Self::Job(Status::data_loss(error.to_string())),
             EvalError::Ended(WorkEnd::Cancelled) => Self::Stopped,
             EvalError::Ended(WorkEnd::OutOfTime { .. }) => {

@@ -14,6 +14,11 @@ pub enum EvalError {
     /// The query needs more memory than it may use. Names the limit and what to do.
     #[error("{0}")]
     TooLarge(String),
+    /// Other queries have the memory that it needs.
+    #[error(
+        "no memory is free for the values of events, links or lists, try again later or raise VIVACE_MEMORY_LIMIT"
+    )]
+    Busy,
     /// A batch has other columns than its schema says.
     #[error("spans are of another form than expected: {0}")]
     Batch(String),
@@ -28,7 +33,7 @@ impl EvalError {
     pub const fn kind(&self) -> ErrorKind {
         match self {
             Self::Query(_) | Self::TooLarge(_) | Self::Ended(WorkEnd::OutOfTime { .. }) => ErrorKind::Invalid,
-            Self::Ended(WorkEnd::Cancelled) => ErrorKind::Unavailable,
+            Self::Busy | Self::Ended(WorkEnd::Cancelled) => ErrorKind::Unavailable,
             Self::Batch(_) => ErrorKind::Corrupt,
         }
     }

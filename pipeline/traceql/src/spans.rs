@@ -7,6 +7,7 @@ mod attributes;
 mod columns;
 mod elements;
 mod lists;
+mod memory;
 mod outline_times;
 mod records;
 mod resolve;

@@ -55,7 +55,8 @@ pub(crate) fn fit(
     group_rows: usize,
     ahead_rows: usize,
 ) -> Fitted {
-    let (decode_max, encode_max) = (memory.most(Part::Decode), memory.most(Part::Encode));
+    let decode_max = memory.most_patiently(Part::Decode);
+    let encode_max = memory.most(Part::Encode);
     let mut fitted = need(inputs, group_rows, ahead_rows);
     while fitted.decode > decode_max && fitted.inputs > 2 {
         fitted = need(&inputs[..fitted.inputs - 1], group_rows, ahead_rows);

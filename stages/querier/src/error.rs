@@ -215,9 +215,8 @@ impl JobError {
         }
         match (self, self.kind()) {
             (Self::Owner { code, .. } | Self::Tail { code, .. }, _) => *code,
-            (Self::Busy | Self::Waited(_), _) | (Self::Memory(_), ErrorKind::Unavailable) => {
-                Code::ResourceExhausted
-            }
+            (Self::Busy | Self::Waited(_) | Self::Search(EvalError::Busy), _)
+            | (Self::Memory(_), ErrorKind::Unavailable) => Code::ResourceExhausted,
             (Self::TooMuch { .. } | Self::Memory(_) | Self::Search(EvalError::TooLarge(_)), _)
             | (Self::OutOfTime { .. } | Self::OwnerOutOfTime(_), _) => Code::OutOfRange,
             (Self::Panicked { .. }, _) => Code::Internal,
@@ -242,7 +241,8 @@ impl From<EvalError> for JobError {
     fn from(error: EvalError) -> Self {
         match error {
             EvalError::Ended(end) => end.into(),
-            error @ (EvalError::Query(_) | EvalError::TooLarge(_) | EvalError::Batch(_)) => {
+            error
+            @ (EvalError::Query(_) | EvalError::TooLarge(_) | EvalError::Busy | EvalError::Batch(_)) => {
                 Self::Search(error)
             }
         }

@@ -3,13 +3,14 @@
 //! (vivace-memory).
 //! Shared with the work of the job: it is released when the last running step ends, even if the job was cancelled.
 
+use std::ops::Add;
 use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use vivace_compute::FairPermit;
-use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
+use vivace_memory::{Governor, MemoryExhausted, Part, Permit, Shares};
 use vivace_spans::Footprint;
 
 use crate::JobError;
@@ -19,8 +20,9 @@ use crate::read_budget::ReadBudget;
 const COPIES: usize = 2;
 /// The smallest reservation for a read.
 const READ_BYTES_MIN: usize = 128 << 10;
-/// One read reserves at most one N-th of the memory for all reads, however wide its columns are.
-const READ_ONE_IN: usize = 3;
+/// One read reserves at most one N-th of the memory for all reads, however wide its columns are. Merges leave
+/// that much.
+const READ_ONE_IN: usize = Shares::HEADROOM_ONE_IN;
 /// How long a read waits for memory.
 const READ_WAIT_MAX: Duration = Duration::from_secs(10);
 
@@ -30,6 +32,32 @@ pub(crate) struct JobMemory {
     /// Recent data that the job keeps.
     recent: Mutex<Permit>,
     groups: Mutex<Permit>,
+}
+
+/// The memory of a read.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ReadBytes {
+    /// It may be far too high, so no read is refused for it.
+    pub(crate) estimated: usize,
+    /// That of decoded lists. A read for which the process lacks it is refused.
+    pub(crate) certain: usize,
+}
+
+impl From<usize> for ReadBytes {
+    fn from(estimated: usize) -> Self {
+        Self { estimated, certain: 0 }
+    }
+}
+
+impl Add for ReadBytes {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            estimated: self.estimated.saturating_add(other.estimated),
+            certain: self.certain.saturating_add(other.certain),
+        }
+    }
 }
 
 /// The permit to read a scan unit, and the memory of what was read.
@@ -50,8 +78,11 @@ pub(crate) async fn reserve_small_read(
     governor: &Arc<Governor>,
     bytes: usize,
 ) -> Result<Permit, MemoryExhausted> {
-    let bytes = bytes.min(READ_BYTES_MIN.max(governor.most(Part::Decode) / READ_ONE_IN));
-    governor.reserve_waiting(Part::Decode, bytes, READ_WAIT_MAX).await
+    governor.reserve_waiting(Part::Decode, capped(governor, bytes), READ_WAIT_MAX).await
+}
+
+fn capped(governor: &Governor, estimated: usize) -> usize {
+    estimated.min(READ_BYTES_MIN.max(governor.most(Part::Decode) / READ_ONE_IN))
 }
 
 impl JobMemory {
@@ -67,9 +98,16 @@ impl JobMemory {
     }
 
     /// Waits for the permit to scan a unit, then for memory to read about `bytes` of it.
-    pub(crate) async fn scan_permit(&self, reads: &ReadBudget, bytes: usize) -> Result<ScanPermit, JobError> {
-        let permit = reads.acquire(bytes).await?;
-        let memory = reserve_read(&self.governor, bytes).await?;
+    pub(crate) async fn scan_permit(
+        &self,
+        reads: &ReadBudget,
+        bytes: impl Into<ReadBytes>,
+    ) -> Result<ScanPermit, JobError> {
+        let bytes = bytes.into();
+        let permit = reads.acquire(bytes.estimated.max(bytes.certain)).await?;
+
+        let bytes = capped(&self.governor, bytes.estimated.max(READ_BYTES_MIN)).max(bytes.certain);
+        let memory = self.governor.reserve_waiting(Part::Decode, bytes, READ_WAIT_MAX).await?;
         Ok(ScanPermit { _permit: Some(permit), read: Mutex::new((memory, Footprint::default())) })
     }
 

@@ -212,7 +212,7 @@ impl Querier {
         let blocks = job.blocks.iter().filter_map(|block| block.block.as_ref());
         let mut slot = self.admit(blocks.map(|block| block.bytes).sum()).await?;
         fail_points::STARTED.pass().await?;
-        let budget = WorkBudget::new(self.0.config.job_cpu_max);
+        let budget = self.0.search_jobs.work_budget();
         let _cancel = budget.cancel_on_drop();
         let run = || self.0.search_jobs.run(&self.0.recent, &job, &budget).boxed();
         let mut answer = self.0.search_jobs.throttle().retry(run).await?;

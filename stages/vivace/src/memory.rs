@@ -22,6 +22,9 @@ const FETCH_MIN: ByteSize = ByteSize::kib(256);
 /// A reader of Kafka holds two fetches, and one that has just arrived.
 const FETCHES: u64 = 3;
 
+/// Only a query of very many events, links or list values needs this, so nothing is set aside.
+const VALUES: Demand =
+    Demand { part: Part::Values, bytes: u64::MAX, setting: "VIVACE_MEMORY_LIMIT", claim: Claim::Spare };
 /// Connections take what is not set aside for others.
 const CONNECTIONS: Demand =
     Demand { part: Part::Connections, bytes: u64::MAX, setting: "VIVACE_MEMORY_LIMIT", claim: Claim::Spare };
@@ -49,7 +52,13 @@ impl BufferMemory for PortMemory {
 /// The governor of a process that runs these stages, and the settings that fit into its limit.
 pub(crate) fn share_out(mut settings: Settings, stages: &[&StageSpec]) -> (Settings, Arc<Governor>) {
     let limit = Limit::detect(settings.memory.limit, Path::new("/"));
-    let shares = Shares::new(limit, &demands(&settings, stages, limit));
+    let demands = demands(&settings, stages, limit);
+    let mut shares = Shares::new(limit, &demands);
+    // Both merges and queries decode.
+    if demands.iter().filter(|demand| demand.part == Part::Decode).count() > 1 {
+        shares = shares.with_headroom(Part::Decode);
+    }
+
     scale(&mut settings, stages, &shares);
     (settings, Governor::new(shares))
 }
@@ -79,7 +88,7 @@ pub(crate) fn allocator_stats() -> Option<AllocatorStats> {
 
 fn demands(settings: &Settings, stages: &[&StageSpec], limit: Limit) -> Vec<Demand> {
     let mut demands: Vec<_> = stages.iter().flat_map(|stage| (stage.demands)(settings, limit)).collect();
-    demands.push(CONNECTIONS);
+    demands.extend([CONNECTIONS, VALUES]);
     if settings.log().is_kafka() && read_spans(stages) {
         let (bytes, setting) = (readers(settings).0, "VIVACE_KAFKA_FETCH_BYTES_MAX");
         demands.push(Demand { part: Part::InFlight, bytes, setting, claim: Claim::Guaranteed });

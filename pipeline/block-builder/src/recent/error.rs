@@ -79,7 +79,9 @@ impl From<RecentError> for Status {
             RecentError::NotHeld(_) => Code::NotFound,
             RecentError::NotBuffered(_) | RecentError::Truncated { .. } => Code::FailedPrecondition,
             RecentError::HalfChanged | RecentError::LogSilent { .. } => Code::Unavailable,
-            RecentError::AnswerMemory(_) | RecentError::FollowerMemory(_) => Code::ResourceExhausted,
+            RecentError::AnswerMemory(_)
+            | RecentError::FollowerMemory(_)
+            | RecentError::Search(EvalError::Busy) => Code::ResourceExhausted,
             RecentError::Log { source, .. } => match source.kind() {
                 ErrorKind::Invalid => Code::InvalidArgument,
                 ErrorKind::Unavailable => Code::Unavailable,

@@ -82,8 +82,8 @@ impl RecentStore {
     /// The processor time of an answer. If that is the answer's own, also the guard that cancels its work.
     pub(super) fn budget(&self) -> (WorkBudget, Option<CancelOnDrop>) {
         match self {
-            Self::Owned { cpu_max, .. } => {
-                let budget = WorkBudget::new(*cpu_max);
+            Self::Owned { cpu_max, memory, .. } => {
+                let budget = memory.work_budget(*cpu_max);
                 (budget.clone(), Some(budget.cancel_on_drop()))
             }
             Self::Followed { budget, .. } => (budget.clone(), None),

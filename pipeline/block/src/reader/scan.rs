@@ -10,6 +10,7 @@ mod condition;
 mod elements;
 mod encoded;
 mod group;
+mod list_memory;
 mod loaded_row_group;
 mod page_bounds;
 mod pinned;
@@ -288,6 +289,18 @@ impl BlockScan {
     pub async fn columns_bytes(&self, group: usize, projection: &Projection) -> Result<usize, BlockError> {
         let group = Group::load(&self.block, group).await?;
         group.checked(|| projection::bytes(&group, projection, projection::VALUE_BYTES))
+    }
+
+    /// The memory that [`Self::columns`] certainly takes for the items of lists in all rows; 0 if that is little.
+    ///
+    /// # Errors
+    /// See [`Self::may_contain`].
+    pub fn item_bytes<'a>(
+        &'a self,
+        group: usize,
+        projection: &'a Projection,
+    ) -> BoxFuture<'a, Result<usize, BlockError>> {
+        Box::pin(async move { list_memory::bytes(&Group::load(&self.block, group).await?, projection).await })
     }
 
     /// Reads the projected columns of all rows, or of ascending, non-overlapping ranges, as one batch of the block's

@@ -36,7 +36,7 @@ impl Permit {
     /// # Errors
     /// [`MemoryExhausted`] says what to do. The permit is unchanged.
     pub fn grow(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
-        let taken = self.governor.take_or_shrink(self.part, bytes, false);
+        let taken = self.governor.take_or_shrink(self.part, bytes, None);
         if let Err(fit) = taken {
             // What the permit has already counts, too: a retry would need it again.
             let never = self.governor.is_never(self.part, self.bytes.saturating_add(bytes));

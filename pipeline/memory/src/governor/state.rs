@@ -3,7 +3,8 @@
 //! Guarantee: guaranteed memory counts as used, so the sum of `max(used, guaranteed)` over all parts stays within the
 //! budget.
 //! Reservations of one part are served in order. A reservation that waits for the budget goes before later ones of
-//! other parts, but not before those that stay within their part's guarantee.
+//! other parts, but not before those that stay within their part's guarantee. A patient reservation that
+//! gives way goes only before other patient ones.
 
 use std::collections::VecDeque;
 
@@ -21,12 +22,30 @@ pub(crate) enum Fit {
     Budget(usize),
 }
 
+/// Whom a reservation waits behind, and whom it holds back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Place {
+    /// Its work has a deadline, as a query has.
+    Urgent,
+    /// It waits as long as needed, as a merge does.
+    Patient,
+    /// It is patient, and lets urgent ones pass.
+    GivesWay,
+}
+
+impl Place {
+    fn holds_back(self, later: Self) -> bool {
+        !(self == Self::GivesWay && later == Self::Urgent)
+    }
+}
+
 /// A waiting reservation. The message says that it was granted.
 #[derive(Debug)]
 pub(crate) struct Waiter {
     pub(crate) id: u64,
     pub(crate) part: Part,
     pub(crate) bytes: usize,
+    pub(crate) place: Place,
     pub(crate) granted: oneshot::Sender<Permit>,
 }
 
@@ -73,9 +92,9 @@ impl State {
     }
 
     /// Whether a new reservation would overtake a waiting one.
-    pub(crate) fn must_queue(&self, shares: &Shares, part: Part, bytes: usize) -> bool {
+    pub(crate) fn must_queue(&self, shares: &Shares, part: Part, bytes: usize, place: Place) -> bool {
         let within = self.used(part).saturating_add(bytes) <= shares.of(part).guaranteed;
-        self.waiters.iter().any(|waiter| {
+        self.waiters.iter().filter(|waiter| waiter.place.holds_back(place)).any(|waiter| {
             let for_budget = matches!(self.fit(shares, waiter.part, waiter.bytes), Fit::Budget(_));
             waiter.part == part || (for_budget && !within)
         })
@@ -97,6 +116,13 @@ impl State {
         self.waiters.push_back(waiter);
     }
 
+    /// Lets urgent reservations pass this one.
+    pub(crate) fn give_way(&mut self, id: u64) {
+        if let Some(waiter) = self.waiters.iter_mut().find(|waiter| waiter.id == id) {
+            waiter.place = Place::GivesWay;
+        }
+    }
+
     /// Removes a reservation from the queue.
     pub(crate) fn leave(&mut self, id: u64) {
         self.waiters.retain(|waiter| waiter.id != id);
@@ -104,22 +130,41 @@ impl State {
 
     /// Takes the memory for all waiting reservations that fit now, and returns them in order.
     pub(crate) fn grant(&mut self, shares: &Shares) -> Vec<Waiter> {
-        let (mut granted, mut waiting) = (Vec::new(), VecDeque::with_capacity(self.waiters.len()));
-        let (mut parts_wait, mut budget_short) = ([false; Part::COUNT], false);
+        let mut granted = Vec::new();
+        let mut before_urgent = Waiting::default();
+        let mut before_patient = Waiting::default();
+
         for waiter in std::mem::take(&mut self.waiters) {
-            let Waiter { part, bytes, .. } = waiter;
+            let Waiter { part, bytes, place, .. } = waiter;
+            let before = if place == Place::Urgent { &before_urgent } else { &before_patient };
             let within = self.used(part).saturating_add(bytes) <= shares.of(part).guaranteed;
             let fit = self.fit(shares, part, bytes);
-            if fit == Fit::Fits && !parts_wait[part.index()] && (within || !budget_short) {
+            if fit == Fit::Fits && !before.parts[part.index()] && (within || !before.for_budget) {
                 self.take(part, bytes);
                 granted.push(waiter);
-            } else {
-                parts_wait[part.index()] = true;
-                budget_short |= matches!(fit, Fit::Budget(_));
-                waiting.push_back(waiter);
+                continue;
             }
+
+            before_patient.add(part, fit);
+            if place.holds_back(Place::Urgent) {
+                before_urgent.add(part, fit);
+            }
+            self.waiters.push_back(waiter);
         }
-        self.waiters = waiting;
         granted
+    }
+}
+
+/// What earlier reservations of the queue wait for.
+#[derive(Default)]
+struct Waiting {
+    parts: [bool; Part::COUNT],
+    for_budget: bool,
+}
+
+impl Waiting {
+    fn add(&mut self, part: Part, fit: Fit) {
+        self.parts[part.index()] = true;
+        self.for_budget |= matches!(fit, Fit::Budget(_));
     }
 }

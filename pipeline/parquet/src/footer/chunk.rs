@@ -14,6 +14,8 @@ pub struct Chunk {
     pub range: Range<u64>,
     /// Their size when they are decompressed.
     pub uncompressed_bytes: u64,
+    /// Number of values and nulls. A list may have more than the row group has rows.
+    pub values: u64,
     /// No value is less than this one, which is encoded plainly and without a length.
     pub min: Option<Bytes>,
     /// No value is greater than this one.
@@ -72,7 +74,7 @@ impl Chunk {
     fn of_metadata(thrift: &mut Thrift<'_>, kind: Kind, footer: &Bytes) -> Option<Self> {
         let (mut chunk, mut integers) = (Self::default(), Integers::default());
         thrift.fields(kind, |thrift, id, kind| match id {
-            4 | 6 | 7 | 9 | 11 | 15 => integers.read(thrift, id, kind),
+            4..=7 | 9 | 11 | 15 => integers.read(thrift, id, kind),
             12 => chunk.read_statistics(thrift, kind, footer),
             13 => all_in_dictionary(thrift, kind).map(|all| chunk.all_in_dictionary = all),
             14 => {
@@ -85,6 +87,7 @@ impl Chunk {
             // A chunk begins with its dictionary, or else with its first page.
             range: integers.range(11, 7).or_else(|| integers.range(9, 7))?,
             uncompressed_bytes: integers.0[6]?,
+            values: integers.0[5].unwrap_or(0),
             filter: integers.range(14, 15).unwrap_or_default(),
             codec: integers.0[4]?,
             ..chunk

@@ -14,6 +14,7 @@ use vivace_otlp::value::{AnyValue, ValueError};
 
 use super::columns::Elements;
 use super::lists::whole;
+use super::memory::reserve_values;
 use super::{Lists, Value};
 use crate::EvalError;
 
@@ -71,6 +72,7 @@ impl<'a> Items<'a> {
                     Some(nested) => lists.each(nested, &mut |value| values.push((row, key, value)))?,
                     None => values.extend(items.scalar(item)?.map(|value| (row, key, value))),
                 }
+                reserve_values(values.len())?;
             }
         }
         Ok(values)
@@ -131,6 +133,7 @@ impl<'a> Items<'a> {
 
     /// Values of the items `found`, with the row of each.
     pub(super) fn values(&self, found: &[u32], lists: Lists) -> Result<Vec<(u32, Value<'a>)>, EvalError> {
+        reserve_values(found.len())?;
         let mut rows = self.elements.rows();
         let mut values = Vec::with_capacity(found.len());
         // Spans of one resource have the same lists and maps: they are read once, not once for each span.
@@ -149,6 +152,7 @@ impl<'a> Items<'a> {
                 lists.each(nested, &mut |value| values.push((row, value)))?;
                 last = Some((nested, start..values.len()));
             }
+            reserve_values(values.len())?;
         }
         Ok(values)
     }

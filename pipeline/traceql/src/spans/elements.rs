@@ -7,6 +7,7 @@ use vivace_model::{indexed_keys, schema};
 
 use super::attributes::Items;
 use super::columns::Elements;
+use super::memory::reserve_values;
 use super::wildcards::by_index;
 use super::{ColumnVector, Lists, Spans, Value, Values};
 use crate::EvalError;
@@ -86,6 +87,8 @@ impl<'a> Spans<'a> {
         let Some(field) = self.element_field(&elements, intrinsic)? else {
             return Ok(Values::none());
         };
+
+        reserve_values(elements.range().len())?;
         let mut rows = elements.rows();
         let value = |element: usize| {
             let row = rows.of(element)?;

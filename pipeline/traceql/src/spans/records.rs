@@ -8,6 +8,7 @@ use std::ops::Range;
 use vivace_model::schema;
 
 use super::columns::Elements;
+use super::memory::reserve_values;
 use super::{Lists, Spans, Value, Values};
 use crate::EvalError;
 use crate::ast::{Attribute, IntrinsicScope, Target};
@@ -86,6 +87,7 @@ impl<'a> Spans<'a> {
                 let message = "a condition pairs too many events with links: ask for either alone";
                 return Err(EvalError::TooLarge(message.into()));
             }
+            reserve_values(records.numbers.len() + numbers.len())?;
             records.rows.extend(numbers.clone().map(|_| row));
             records.numbers.extend(numbers);
         }
@@ -134,6 +136,7 @@ impl<'a> Records<'a> {
         let mut values = Vec::new();
         for (record, row) in (0..).zip(&self.rows) {
             outer.each(*row as usize, |value| values.push((record, value)));
+            reserve_values(values.len())?;
         }
         Ok(Values::sparse(values))
     }

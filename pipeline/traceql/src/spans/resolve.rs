@@ -7,6 +7,7 @@ use vivace_model::indexed_keys;
 use vivace_model::schema::{self, AttributeScope};
 
 use super::attributes::Items;
+use super::memory::reserve_values;
 use super::{ColumnVector, Spans, Value, Values};
 use crate::EvalError;
 use crate::ast::{Attribute, Intrinsic, IntrinsicScope, IntrinsicType, Target};
@@ -118,6 +119,7 @@ impl<'a> Spans<'a> {
         for (row, parent) in self.parent_rows()?.into_iter().enumerate() {
             if let Some(parent) = parent {
                 of_all.each(parent as usize, |value| values.push((row as u32, value)));
+                reserve_values(values.len())?;
             }
         }
         Ok(Values::sparse(values))

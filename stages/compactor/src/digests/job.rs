@@ -69,7 +69,7 @@ pub(super) async fn count_calls(
     let (now, memory) = (shared.dependencies.clock.now(), &shared.dependencies.memory);
     let large_bytes = shared.config.block_bytes_max.0 / LARGE_DAY_PARTS;
     let Some(update) = calls::Update::next(blocks, catalog, large_bytes, now) else { return Ok(false) };
-    let bytes = update.memory_bytes().min(memory.most(Part::Decode));
+    let bytes = update.memory_bytes().min(memory.most_patiently(Part::Decode));
     let _memory = memory.reserve_patiently(Part::Decode, bytes, "a digest").await;
     update.run(folder, &shared.reader, catalog, DigestId::new(now, shared.random().bytes()), bytes).await?;
     Ok(true)

@@ -52,6 +52,11 @@ impl SearchJobRunner {
         Self { blocks, recent_jobs, reads, ids: IdBudget::new(&memory), config, memory }
     }
 
+    /// The processor time of one job, and the memory of its steps.
+    pub(crate) fn work_budget(&self) -> WorkBudget {
+        self.memory.work_budget(self.config.job_cpu_max)
+    }
+
     pub(crate) const fn throttle(&self) -> &Throttle {
         self.reads.throttle()
     }

@@ -26,7 +26,7 @@ use super::filter_batch::{FilterBatch, runs_of_traces};
 use super::scan_unit::{PinnedUnit, ScanUnit};
 use crate::compute::{bytes_of, compute_over};
 use crate::id_budget::IdMemory;
-use crate::job_memory::{JobMemory, ScanPermit};
+use crate::job_memory::{JobMemory, ReadBytes, ScanPermit};
 use crate::read_budget::ReadBudget;
 use crate::{Config, JobError};
 
@@ -136,7 +136,7 @@ impl Evaluation {
     }
 
     /// Waits for the permit to read about `bytes` of a unit.
-    pub(super) async fn permit(&self, bytes: usize) -> Result<Arc<ScanPermit>, JobError> {
+    pub(super) async fn permit(&self, bytes: impl Into<ReadBytes>) -> Result<Arc<ScanPermit>, JobError> {
         Ok(Arc::new(self.memory.scan_permit(&self.reads, bytes).await?))
     }
 

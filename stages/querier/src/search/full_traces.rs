@@ -25,7 +25,7 @@ use super::indexed_unit::concurrently;
 use super::scan_unit::ScanUnit;
 use crate::JobError;
 use crate::compute::compute;
-use crate::job_memory::ScanPermit;
+use crate::job_memory::{ReadBytes, ScanPermit};
 
 /// A unit and the rows to read of it.
 type Read = (ScanUnit, Vec<Range<usize>>);
@@ -85,9 +85,10 @@ pub(super) fn evaluate<'a>(
                 let rows = ranges.iter().map(ExactSizeIterator::len).sum();
                 unit.read_bytes(projection, Some(rows)).await
             };
-            let bytes: usize = concurrently(evaluation, reads.clone(), bytes).await?.into_iter().sum();
+            let bytes = concurrently(evaluation, reads.clone(), bytes).await?;
+            let bytes = bytes.into_iter().fold(ReadBytes::default(), |sum, unit| sum + unit);
             // For the fragments and for the assembled traces.
-            let permit = evaluation.permit(bytes.saturating_mul(2)).await?;
+            let permit = evaluation.permit(bytes + bytes).await?;
             let (batch, runs) = assemble_fragments(evaluation, reads, &columns, &permit).await?;
             collector = evaluation.run_assembled(collector, batch, runs, permit).await?;
         }

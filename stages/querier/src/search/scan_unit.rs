@@ -22,7 +22,7 @@ use vivace_traceql::EvalError;
 use super::tag_names;
 use super::trace_filters::{TraceFilters, TraceIds, path_of};
 use crate::compute::compute_over;
-use crate::job_memory::ScanPermit;
+use crate::job_memory::{ReadBytes, ScanPermit};
 use crate::panics::catch_panics;
 use crate::{JobError, costs};
 
@@ -262,11 +262,16 @@ impl ScanUnit {
         &self,
         projection: &Projection,
         rows: Option<usize>,
-    ) -> Result<usize, JobError> {
-        let Self::RowGroup(block, group) = self else { return Ok(0) };
-        let bytes =
-            block.scan.columns_bytes(*group, projection).await.map_err(|error| block.failed(error))?;
-        Ok(rows.map_or(bytes, |rows| (bytes as u128 * rows as u128 / self.rows().max(1) as u128) as usize))
+    ) -> Result<ReadBytes, JobError> {
+        let Self::RowGroup(block, group) = self else { return Ok(ReadBytes::default()) };
+        let failed = |error| block.failed(error);
+        let estimated = block.scan.columns_bytes(*group, projection).await.map_err(failed)?;
+        let certain = block.scan.item_bytes(*group, projection).await.map_err(failed)?;
+
+        let of_rows = |bytes: usize| {
+            rows.map_or(bytes, |rows| (bytes as u128 * rows as u128 / self.rows().max(1) as u128) as usize)
+        };
+        Ok(ReadBytes { estimated: of_rows(estimated), certain: of_rows(certain) })
     }
 
     /// As [`Self::columns`], and charges their memory to the permit. That of recent data is reserved already.

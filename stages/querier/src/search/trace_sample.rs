@@ -86,7 +86,7 @@ async fn streams(evaluation: &Evaluation, Task { unit, traces, .. }: Task) -> Re
     let rows = merge_ranges(traces.unwrap_or_default().into_iter().map(|trace| runs.rows_of(trace as usize)));
     let (columns, count) = (plan.output_columns(), rows.iter().map(ExactSizeIterator::len).sum());
     // The traces lie in most pages.
-    let bytes = pinned.stored_bytes(columns)? + unit.read_bytes(columns, Some(count)).await?;
+    let bytes = unit.read_bytes(columns, Some(count)).await? + pinned.stored_bytes(columns)?.into();
     let permit = evaluation.permit(bytes).await?;
     let batch = unit.read(columns, Some(&rows), &permit).await?;
     compute(plan.budget(), move || {

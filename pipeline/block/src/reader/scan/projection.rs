@@ -66,9 +66,8 @@ pub(super) async fn needed_columns(
     Ok(needed)
 }
 
-/// Approximate memory for reading the columns: fetched bytes, decompressed pages, and arrays with `value_bytes` for
-/// each row. Lists of attributes count with all of their keys.
-pub(super) fn bytes(group: &Group, projection: &Projection, value_bytes: usize) -> Decoded<usize> {
+/// Numbers of the columns that may be needed, by their names alone.
+pub(super) fn possible_columns(group: &Group, projection: &Projection) -> Vec<usize> {
     let is_needed = |name: &str| {
         projection.fixed.contains(name)
             || AttributeScope::parse_column(name).is_some_and(|(scope, key)| projection.includes(scope, key))
@@ -77,8 +76,15 @@ pub(super) fn bytes(group: &Group, projection: &Projection, value_bytes: usize) 
                 .any(|scope| scope.overflow() == name && needs_overflow(projection, scope))
     };
     let needed = group.block.fields().iter().enumerate().filter(|(_, field)| is_needed(field.name()));
+    needed.map(|(column, _)| column).collect()
+}
+
+/// Approximate memory for reading the columns: fetched bytes, decompressed pages, and arrays with `value_bytes` for
+/// each row. Lists of attributes count with all of their keys.
+pub(super) fn bytes(group: &Group, projection: &Projection, value_bytes: usize) -> Decoded<usize> {
     let mut bytes = 0_usize;
-    for leaf in needed.flat_map(|(column, _)| group.block.leaves(column)) {
+    for leaf in possible_columns(group, projection).into_iter().flat_map(|column| group.block.leaves(column))
+    {
         if group.has_value(leaf)? {
             let chunk = &group.index.leaf(leaf)?.chunk;
             let stored = usize::try_from(chunk.range.end - chunk.range.start + chunk.uncompressed_bytes)?;

@@ -43,7 +43,7 @@ impl Evaluation {
 
     async fn read_ids(&self, batch: &ExemplarBatch, rows: &[u32]) -> Result<RecordBatch, JobError> {
         let (ExemplarBatch { unit, read }, columns) = (batch, self.plan.exemplar_columns());
-        let permit = self.permit(unit.read_bytes(columns, None).await?).await?;
+        let permit = self.permit(unit.read_bytes(columns, None).await?.estimated).await?;
         unit.read(columns, Some(&rows_in_unit(rows, read.as_deref())), &permit).await
     }
 }

@@ -163,8 +163,12 @@ impl Evaluation {
         let rows = task.sparse.then(|| task.unit.rows() / SPARSE_ONE_IN);
         let bytes = |projection| task.unit.read_bytes(projection, rows);
         // Output columns that are not read again are copied from the filter columns.
-        let output_bytes = bytes(self.plan.output_columns()).await?;
-        self.permit(bytes(self.filter_columns(&task.unit)).await?.saturating_add(output_bytes)).await
+        let mut output_bytes = bytes(self.plan.output_columns()).await?;
+        if matches!(self.plan.kind(), PlanKind::Traces { .. } | PlanKind::TagNames { .. }) {
+            // They are read for a few rows, or the metadata tells enough.
+            output_bytes.certain = 0;
+        }
+        self.permit(bytes(self.filter_columns(&task.unit)).await? + output_bytes).await
     }
 }
 
