@@ -1,6 +1,6 @@
 //! Tells query-frontends about entries that a command has appended.
 //! Owns: how they are notified, and the time from which queries see the entries.
-//! Does not own: notifications (`vivace_log`), requests in the data folder (`refresh_requests`).
+//! Does not own: notifications (`vivace_log`), requests in the data folder (`folder_requests`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use vivace_model::{Partition, Random};
 
 use super::log;
 use crate::explain;
-use crate::refresh_requests::RefreshRequests;
+use crate::folder_requests::FolderRequests;
 use crate::settings::Settings;
 
 /// Time for a query-frontend to read the ledger, once that is due.
@@ -69,7 +69,7 @@ impl Readers {
     async fn ask_embedded(settings: &Settings) -> Result<Self> {
         let process = &settings.process;
         let is_up_to_date = match LocalLog::is_in_use(&process.data_dir.join("log"))? {
-            Some(true) => RefreshRequests::new(settings).ask(&Random::from_system()).await?,
+            Some(true) => FolderRequests::refresh(settings).ask(&Random::from_system()).await?,
             // A bucket outside the data folder may have readers elsewhere.
             Some(false) => process.storage_url.is_empty(),
             None => false,

@@ -1,31 +1,44 @@
-//! `vivace redact`.
+//! `vivace redact`: `store the backlog -> find -> remove -> tell readers -> wait -> delete the old files`.
+//! Guarantee: with `--yes`, exit code 0 means that every span that was acknowledged before the command was judged.
+
+mod backlog;
+mod copies;
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::io;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use tokio::time::sleep;
+use vivace_cli::PartlyDone;
 use vivace_input::PastedTrace;
-use vivace_model::{Clock, SystemClock, TraceId, UnixNanos};
-use vivace_operate::{RedactLimits, Redaction, Redactor, Target};
+use vivace_model::{Clock, SystemClock, TenantId, TraceId, UnixNanos, counted};
+use vivace_operate::{Bucket, RedactLimits, Redaction, Redactor, Target};
 
+use self::backlog::Backlog;
 use super::readers::Readers;
-use super::{bucket, bytes, print, shown, tenant};
+use super::{bucket_in_use, bytes, print, shown, tenant};
+use crate::explain;
 use crate::settings::Settings;
 
 /// The shortest wait before the old files are deleted, unless the operator chooses one.
 const GRACE: Duration = Duration::from_secs(60);
+/// Most traces whose ids are printed.
+const NAMED_MAX: usize = 100;
 
 /// Arguments of a redaction.
 #[derive(clap::Args, Clone, Debug)]
 pub(crate) struct Arguments {
     /// A full trace id, a `traceparent` or the URL of a trace; can be repeated.
-    #[arg(long, required_unless_present = "query", conflicts_with = "query")]
+    #[arg(long, required_unless_present_any = ["query", "again"], conflicts_with = "query")]
     trace_id: Vec<String>,
-    /// All traces with a span in a block that this TraceQL filter selects, such as `{ span.user.id = "17" }`.
+    /// All traces that a search with this TraceQL query finds at any time, such as `{ span.user.id = "17" }`.
     #[arg(long)]
     query: Option<String>,
+    /// The traces of all earlier redactions, after a replay or a restore has brought them back.
+    #[arg(long, conflicts_with_all = ["trace_id", "query", "tenant"])]
+    again: bool,
     /// Only traces of this tenant; by default of all tenants.
     #[arg(long)]
     tenant: Option<String>,
@@ -50,41 +63,125 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()> {
     let target = match &arguments.query {
         Some(query) => Target::Query(query.clone()),
+        None if arguments.again => Target::Journal,
         None => Target::Traces(ids(&arguments.trace_id)?),
     };
+    let needs_full_traces = target.needs_full_traces()?;
+    let tenant = tenant(arguments.tenant.as_ref())?;
+
+    let bucket = Box::pin(bucket_in_use(settings)).await?;
     let limits = RedactLimits { traces_max: arguments.traces_max, ..RedactLimits::default() };
-    let redactor = Redactor::new(bucket(settings)?, settings.block.clone(), limits);
-    let found = redactor.find(&target, tenant(arguments.tenant.as_ref())?.as_ref()).await?;
-    if found.entries.is_empty() {
-        let base = vivace_storage::base(&settings.process.storage_url, &settings.process.data_dir)?;
-        let topic = &settings.topics.spans;
-        print(&format!("{base} has no ledger of topic {topic}: is it the right place?\n"))?;
-    }
+    let redactor = Redactor::new(bucket.clone(), settings.block.clone(), limits);
     if !arguments.yes {
-        print(&describe(&found, "would be removed"))?;
-        match &found.refusal {
-            _ if found.affected.is_empty() => {}
-            Some(refusal) => print(&format!("nothing was changed; --yes would be refused: {refusal}\n"))?,
-            None => print("nothing was changed; --yes removes them\n")?,
-        }
-        return print(&outside(settings));
+        return Box::pin(dry_run(&redactor, &target, tenant.as_ref(), &bucket, settings)).await;
     }
+
+    let stored = Box::pin(async { Backlog::measure(settings, &bucket).await?.store().await }).await;
+    if let Err(error) = &stored {
+        let cause = explain(error);
+        if let Some(problem) = missing_ledger(&bucket, settings).await? {
+            bail!("nothing was removed: {problem}, and {cause}");
+        }
+        ensure!(
+            !needs_full_traces,
+            "nothing was removed, because the query needs all spans of a trace: {cause}"
+        );
+    }
+
+    let found = redactor.find(&target, tenant.as_ref()).await?;
     let done = redactor.remove(&found, &arguments.reason).await?;
     print(&describe(&done, "removed"))?;
+    Box::pin(delete_old_files(&redactor, &done, arguments.grace, settings)).await?;
+    print(&copies::describe(settings))?;
+
+    if let Err(error) = stored {
+        bail!(PartlyDone(format!("spans that are not in blocks yet may remain: {}", explain(&error))));
+    }
+    Ok(())
+}
+
+async fn dry_run(
+    redactor: &Redactor,
+    target: &Target,
+    tenant: Option<&TenantId>,
+    bucket: &Bucket,
+    settings: &Settings,
+) -> Result<()> {
+    let unstored = async { Backlog::measure(settings, bucket).await?.flush().await }.await;
+    if let Some(problem) = missing_ledger(bucket, settings).await? {
+        print(&format!("{problem}: is it the right place?\n"))?;
+    }
+
+    let found = redactor.find(target, tenant).await?;
+    print(&describe(&found, "would be removed"))?;
+
+    match unstored {
+        Ok(0) => {}
+        Ok(records) => print(&format!(
+            "not in blocks yet, and searched only with --yes: {}\n",
+            counted(records, "record")
+        ))?,
+        Err(error) => {
+            print(&format!("spans that are not in blocks yet cannot be searched: {}\n", explain(&error)))?
+        }
+    }
+    match &found.refusal {
+        _ if found.affected.is_empty() => {}
+        Some(refusal) => print(&format!("nothing was changed; --yes would be refused: {refusal}\n"))?,
+        None => print("nothing was changed; --yes removes them\n")?,
+    }
+    print(&copies::describe(settings))
+}
+
+/// Names the bucket if nothing was ever stored there, as after a typo in its URL.
+async fn missing_ledger(bucket: &Bucket, settings: &Settings) -> Result<Option<String>> {
+    if !bucket.partitions().await?.is_empty() {
+        return Ok(None);
+    }
+    let base = vivace_storage::base(&settings.process.storage_url, &settings.process.data_dir)?;
+    Ok(Some(format!("{base} has no ledger of topic {}", bucket.topic)))
+}
+
+/// Tells readers about the new blocks, waits for running queries, and deletes what has the traces still.
+async fn delete_old_files(
+    redactor: &Redactor,
+    done: &Redaction,
+    grace: Option<Duration>,
+    settings: &Settings,
+) -> Result<()> {
     let readers = Readers::tell(settings, &done.entries).await;
     let lag = readers.lag_max(settings);
-    let grace =
-        if done.affected.is_empty() { Duration::ZERO } else { arguments.grace.unwrap_or(GRACE.max(lag)) };
+
+    // Until ingesters forget the spans, they would drop them as duplicates if they were sent again.
+    let remembered = settings.ingester.recent_retention;
+    let default_grace = GRACE.max(lag).max(remembered);
+    let grace = if done.replaced.is_empty() { Duration::ZERO } else { grace.unwrap_or(default_grace) };
     if !grace.is_zero() {
-        print(&format!(
-            "waiting {} for queries, then deleting the old files\n",
-            humantime::format_duration(grace)
-        ))?;
+        let grace_text = humantime::format_duration(grace);
+        print(&format!("waiting {grace_text} for queries, then deleting the old files\n"))?;
         sleep(grace).await;
     }
-    redactor.delete_replaced(&done).await?;
+
+    redactor.delete_replaced(done).await?;
+    if !done.replaced.is_empty() {
+        let cache = &settings.cache.disk_folder;
+        match vivace_storage::empty_disk_cache(cache) {
+            // There is no cache, or it is on another machine.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            emptied => emptied.with_context(|| {
+                format!("the traces are removed, but the cache in {} was not emptied", cache.display())
+            })?,
+        }
+    }
     print(&visibility(readers, lag.saturating_sub(grace), SystemClock.now()))?;
-    print(&outside(settings))
+
+    if !done.affected.is_empty() && grace < remembered {
+        let wait = humantime::format_duration(remembered - grace);
+        print(&format!(
+            "wait {wait} before you send these traces again, or unchanged spans count as duplicates\n"
+        ))?;
+    }
+    Ok(())
 }
 
 /// Says from when on no query returns the removed spans. `lag` is the time that query-frontends may still need.
@@ -126,6 +223,19 @@ fn ids(given: &[String]) -> Result<BTreeSet<TraceId>> {
 
 fn describe(redaction: &Redaction, what: &str) -> String {
     let mut out = String::new();
+    if redaction.interrupted > 0 {
+        out +=
+            &format!("including the traces of {}\n", counted(redaction.interrupted, "unfinished redaction"));
+    }
+
+    let traces = redaction.trace_ids();
+    for (tenant, id) in traces.iter().take(NAMED_MAX) {
+        out += &format!("trace {id} of tenant {tenant}\n");
+    }
+    if traces.len() > NAMED_MAX {
+        out += &format!("and {} more traces\n", traces.len() - NAMED_MAX);
+    }
+
     for affected in &redaction.affected {
         let block = &affected.block;
         // Writing to a string does not fail.
@@ -145,32 +255,6 @@ fn describe(redaction: &Redaction, what: &str) -> String {
     let (blocks, rows) = (redaction.affected.len(), redaction.rows());
     let _written = writeln!(out, "{rows} spans in {blocks} blocks {what}");
     out
-}
-
-/// Lists the places that a redaction does not change.
-fn outside(settings: &Settings) -> String {
-    let kept = humantime::format_duration(settings.topics.retention);
-    let rejected = humantime::format_duration(settings.topics.rejected_retention);
-    let age = humantime::format_duration(settings.ingester.block_age_max);
-    let history = match settings.query_frontend.history_url.as_str() {
-        "" => String::new(),
-        url => format!(
-            "- the old Tempo at {url}: remove the traces there, too. After a redaction, queries ask it only with \
-             VIVACE_QUERY_FRONTEND_HISTORY_DESPITE_REDACTIONS=true\n"
-        ),
-    };
-    format!(
-        "not reached:\n\
-         - spans of the last minutes, which are not in blocks yet: queries return them until you run it again, \
-         after more than {age} (VIVACE_INGESTER_BLOCK_AGE_MAX)\n\
-         - records in the topic {}, for about {kept} (VIVACE_TOPICS_RETENTION); longer if the topic has other settings, \
-         which `vivace topics ensure` shows\n\
-         - rejected records in {}, for about {rejected}\n\
-         - replaced blocks, until a compactor deletes their files\n\
-         - deleted files that the bucket keeps by versioning, soft delete, object lock or replication: see docs/reference/buckets.md\n\
-         - parts of blocks in caches on disk and in memcached, until they are evicted\n{history}",
-        settings.topics.spans, settings.topics.rejected
-    )
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use vivace_proto::internal::recent_server::RecentServer;
 use vivace_runtime::BoxError;
 
 use super::{LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, scale_all};
+use crate::folder_requests::FolderRequests;
 use crate::settings::Settings;
 
 /// Sealing and encoding of a set of blocks of 150,000 common spans: two at a time, or one for each processor as long as
@@ -91,7 +92,8 @@ fn start(wiring: &mut Wiring) -> Result<()> {
     wiring.offers.recent = Some(recent);
 
     if wiring.embedded {
-        wiring.spawn(&INGESTER, |shutdown| run_without_successor(ingester, shutdown));
+        let requests = FolderRequests::flush(&wiring.settings);
+        wiring.spawn(&INGESTER, |shutdown| run_without_successor(ingester, requests, shutdown));
     } else {
         wiring.spawn(&INGESTER, |shutdown| ingester.run(shutdown));
     }
@@ -101,9 +103,22 @@ fn start(wiring: &mut Wiring) -> Result<()> {
 
 /// On Kafka, the next owner of a partition stores what a shutdown leaves. The embedded log has no other reader, so the
 /// operator must learn that the data folder is still needed.
-async fn run_without_successor(ingester: Ingester, shutdown: CancellationToken) -> Result<(), BoxError> {
+async fn run_without_successor(
+    ingester: Ingester,
+    requests: FolderRequests,
+    shutdown: CancellationToken,
+) -> Result<(), BoxError> {
     let undrained = ingester.undrained();
-    ingester.run(shutdown).await?;
+    let flush = ingester.flusher();
+    let answer = requests.answer(|| {
+        flush();
+        ready(Ok(()))
+    });
+    tokio::select! {
+        biased;
+        ended = ingester.run(shutdown) => ended?,
+        () = Box::pin(answer) => unreachable!("it answers until it is dropped"),
+    }
 
     match undrained.count() {
         0 => Ok(()),

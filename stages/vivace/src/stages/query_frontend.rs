@@ -12,8 +12,8 @@ use vivace_runtime::serve_on_runtime;
 
 use super::metrics_generator::METRICS_GENERATOR;
 use super::{GROUPS, LEDGER, LIMIT, Phase, RunsOn, StageSpec, Wiring, demand, names, scale_all};
+use crate::folder_requests::FolderRequests;
 use crate::overrides;
-use crate::refresh_requests::RefreshRequests;
 use crate::settings::Settings;
 use crate::status::{self, Observed};
 use crate::version::BUILD;
@@ -113,11 +113,12 @@ fn start(wiring: &mut Wiring) -> anyhow::Result<()> {
     wiring.offers.grpc.add_service(frontend.streaming_server());
     wiring.offers.grpc.add_service(frontend.jaeger_server());
     let ready = wiring.readiness.check(QUERY_FRONTEND.name);
-    let requests = (!wiring.settings.log().is_kafka()).then(|| RefreshRequests::new(&wiring.settings));
+    let requests = (!wiring.settings.log().is_kafka()).then(|| FolderRequests::refresh(&wiring.settings));
     wiring.spawn(&QUERY_FRONTEND, |shutdown| async move {
         let answer = async {
             if let Some(requests) = &requests {
-                shutdown.run_until_cancelled(requests.answer(&views)).await;
+                let refresh = || async { views.refresh_all().await.map(drop).map_err(Into::into) };
+                shutdown.run_until_cancelled(requests.answer(refresh)).await;
             }
         };
         tokio::join!(frontend.engine().run(ready, shutdown.clone()), Box::pin(answer)).0

@@ -1,5 +1,7 @@
 //! `vivace redact` beside a running process.
 
+mod exact;
+
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;

@@ -1,0 +1,92 @@
+//! Says where redacted spans remain outside of blocks, and for how long.
+
+use std::time::Duration;
+
+use humantime::format_duration;
+use vivace_log::LocalLog;
+use vivace_storage::UNUSED_CACHED_MAX;
+
+use crate::settings::Settings;
+
+/// Time for a commit to reach the embedded log, and for its housekeeping.
+const HOUSEKEEPING_TIME: Duration = Duration::from_secs(60);
+
+/// One line for each place.
+pub(super) fn describe(settings: &Settings) -> String {
+    let mut copies = if settings.log().is_kafka() { on_kafka(settings) } else { in_embedded_log(settings) };
+    copies.push(
+        "backups: until the next `vivace backup` to each destination, which purges all its restore points"
+            .into(),
+    );
+    copies.push(format!(
+        "disk caches of other queriers, and memcached: at most {}; memory: until it is reused",
+        format_duration(UNUSED_CACHED_MAX)
+    ));
+    copies.push(orphans(settings));
+    copies
+        .push("labels and exemplars of span metrics: while their series is active, and in Prometheus".into());
+
+    if !settings.process.storage_url.is_empty() {
+        copies.push(
+            "versions, replicas and soft-deleted files of the bucket: until its lifecycle rules delete them"
+                .into(),
+        );
+    }
+    let history_url = &settings.query_frontend.history_url;
+    if !history_url.is_empty() {
+        copies.push(format!(
+            "the old Tempo at {history_url}: remove the traces there, too. After a redaction, queries ask it only with \
+             VIVACE_QUERY_FRONTEND_HISTORY_DESPITE_REDACTIONS=true"
+        ));
+    }
+    format!("\ncopies that a redaction does not delete at once:\n- {}\n", copies.join("\n- "))
+}
+
+fn in_embedded_log(settings: &Settings) -> Vec<String> {
+    let topics = &settings.topics;
+    let lifetime = |retention: Duration, more: Duration| {
+        let lifetime =
+            LocalLog::segment_age_max(retention).saturating_add(more).saturating_add(HOUSEKEEPING_TIME);
+        format_duration(Duration::from_secs(lifetime.as_secs()))
+    };
+    // The last record of a segment must be stored, too.
+    let spans = lifetime(topics.retention, settings.ingester.block_age_max);
+    let rejected = lifetime(topics.rejected_retention, topics.rejected_retention);
+
+    vec![
+        format!(
+            "records in the topic {}: at most {spans} (by VIVACE_TOPICS_RETENTION), if Vivace runs and keeps up",
+            topics.spans
+        ),
+        format!(
+            "rejected records in {}: at most {rejected} (by VIVACE_TOPICS_REJECTED_RETENTION), if Vivace runs",
+            topics.rejected
+        ),
+    ]
+}
+
+fn on_kafka(settings: &Settings) -> Vec<String> {
+    let topics = &settings.topics;
+    vec![
+        format!(
+            "records in the topic {}: {} (VIVACE_TOPICS_RETENTION) plus a segment; `vivace topics ensure` shows if \
+             the topic has other settings",
+            topics.spans,
+            format_duration(topics.retention)
+        ),
+        format!(
+            "rejected records in {}: {} (VIVACE_TOPICS_REJECTED_RETENTION) plus a segment",
+            topics.rejected,
+            format_duration(topics.rejected_retention)
+        ),
+    ]
+}
+
+fn orphans(settings: &Settings) -> String {
+    let compactor = &settings.compactor;
+    if compactor.orphans_every.is_zero() {
+        return "files that a crash has left: until you delete them; `vivace audit` lists them".into();
+    }
+    let lifetime = format_duration(compactor.orphan_age_min.saturating_add(compactor.orphans_every));
+    format!("files that a crash has left: at most {lifetime} (by VIVACE_COMPACTOR_ORPHAN_AGE_MIN)")
+}
