@@ -95,6 +95,7 @@ async fn life_cycle(vivace: &mut Vivace, bucket: &Bucket) -> Result<()> {
     ensure!(vivace.operate(&["audit", "--deep"]).await?.status.success());
 
     start_with(vivace, &[("VIVACE_COMPACTOR_RETENTION", "1s")]).await?;
+    ensure!(vivace.operate(&["retention", "--confirm"]).await?.status.success());
     wait_for_blocks(bucket, <[u64]>::is_empty).await?;
     vivace.sigterm().await
 }

@@ -94,6 +94,14 @@ pub async fn confirm_limit(folder: &dyn ObjectStore, limit: DiskLimit, now: Unix
     folder.put(&Path::from(CONFIRMATION), encode(&Confirmation { limit, at: now }).into()).await.map(drop)
 }
 
+/// The limit that the keeper of a data folder does not apply yet, if there is one.
+///
+/// # Errors
+/// If the record cannot be read.
+pub async fn held_limit(folder: &dyn ObjectStore) -> Result<Option<DiskLimit>, Error> {
+    Ok(Record::read(folder).await?.hold.map(|hold| hold.limit))
+}
+
 /// The volume of a data folder, with the largest size that a keeper has seen. It blocks, and writes nothing.
 ///
 /// # Errors

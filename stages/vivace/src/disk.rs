@@ -10,7 +10,7 @@ use object_store::local::LocalFileSystem;
 use tracing::{info, warn};
 use vivace_disk::{
     Dependencies, DiskKeeper, DiskLimit, FolderMeter, LimitPreview, Metrics, Sizes, confirm_limit,
-    largest_volume, preview_limit,
+    held_limit, largest_volume, preview_limit,
 };
 use vivace_ledger::PartitionState;
 use vivace_model::{Random, UnixNanos};
@@ -104,20 +104,32 @@ pub(crate) async fn preview(
     states: Vec<PartitionState>,
     now: UnixNanos,
 ) -> Result<Option<LimitPreview>> {
-    let Some(limit) = limit_of_blocks(settings) else { return Ok(None) };
+    let Some(limit) = settings.process.disk_limit.filter(|_| has_own_blocks(settings)) else {
+        return Ok(None);
+    };
     let preview = preview_limit(limit, &mut meter(settings)?, folder(settings)?, states, now).await;
     preview.map(Some).context("failed to measure the data folder")
 }
 
-/// Lets the keeper apply the limit without a day to undo it.
-pub(crate) async fn confirm(settings: &Settings, now: UnixNanos) -> Result<()> {
-    let Some(limit) = limit_of_blocks(settings) else { return Ok(()) };
-    confirm_limit(&*folder(settings)?, limit, now).await.context("failed to store the confirmation")
+/// Lets the keeper apply the limit without a day to undo it. Returns the limit that stays on hold, if it has another.
+pub(crate) async fn confirm(settings: &Settings, now: UnixNanos) -> Result<Option<DiskLimit>> {
+    if !has_own_blocks(settings) {
+        return Ok(None);
+    }
+
+    let folder = folder(settings)?;
+    let limit = settings.process.disk_limit;
+    if let Some(limit) = limit {
+        confirm_limit(&*folder, limit, now).await.context("failed to store the confirmation")?;
+    }
+
+    let held = held_limit(&*folder).await.context("failed to read the record of the disk limit")?;
+    Ok(held.filter(|held| Some(*held) != limit))
 }
 
-fn limit_of_blocks(settings: &Settings) -> Option<DiskLimit> {
-    let process = &settings.process;
-    process.disk_limit.filter(|_| process.storage_url.is_empty() && !settings.log().is_kafka())
+/// Whether a limit on the data folder applies to blocks.
+fn has_own_blocks(settings: &Settings) -> bool {
+    settings.process.storage_url.is_empty() && !settings.log().is_kafka()
 }
 
 fn meter(settings: &Settings) -> Result<FolderMeter> {

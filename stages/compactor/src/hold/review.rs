@@ -12,6 +12,8 @@ use crate::retention::{Retention, end_of};
 
 /// A merge keeps a long trace by its end, so a block may begin this long before the retention does.
 const TRACE_TIME_MAX: Duration = Duration::from_secs(60 * 60);
+/// The newest spans may be ahead of the compactor's clock.
+const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
 /// Compares the configured retentions with the recorded ones.
 #[derive(Debug)]
@@ -57,7 +59,7 @@ impl Review {
                 previous.map(|previous| Retention::of(previous, tenant)).unwrap_or_default();
             let cut = previous.map(|previous| cut_ages(previous, configured)).unwrap_or_default();
             // A retention of minutes may expire nothing yet, and everything before anybody looks.
-            let soon = self.now.after(configured.keep.min(HOLD_TIME));
+            let soon = self.now.after(configured.keep.saturating_add(CLOCK_SKEW).min(HOLD_TIME));
 
             let tally = self.tallies.entry(tenant.clone()).or_default();
             for block in &blocks {
@@ -198,7 +200,7 @@ mod tests {
         let fortnight = [history(14, days(1))];
         let after_fortnight = |next| held(Some(keep(days(14))), keep(next), &fortnight);
 
-        assert_eq!(after_fortnight(3 * MINUTE), 130);
+        assert_eq!(after_fortnight(3 * MINUTE), 140);
         assert_eq!(after_fortnight(days(3)), 110);
         assert_eq!([days(10), days(14), days(30), Duration::ZERO].map(after_fortnight), [0; 4]);
         assert_eq!(held(Some(keep(Duration::ZERO)), keep(days(3)), &fortnight), 110);
@@ -207,7 +209,7 @@ mod tests {
 
     #[test]
     fn spans_that_would_expire_within_the_day_count() {
-        assert_eq!(held(Some(keep(days(14))), keep(60 * MINUTE), &[history(10, MINUTE)]), 90);
+        assert_eq!(held(Some(keep(days(14))), keep(60 * MINUTE), &[history(10, MINUTE)]), 100);
         assert_eq!(held(Some(keep(60 * MINUTE)), keep(55 * MINUTE), &[history(60, MINUTE)]), 0);
     }
 

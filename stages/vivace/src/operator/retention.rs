@@ -1,20 +1,23 @@
 //! `vivace retention`: what retention and the disk limit of these settings would delete, and confirming that.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail, ensure};
 use humantime::format_duration;
-use object_store::ObjectStore;
 use serde_json::json;
+use vivace_cli::PartlyDone;
 use vivace_cli::times::shown;
 use vivace_compactor::{TenantExpiry, confirm_retention, preview_retention};
 use vivace_disk::LimitPreview;
-use vivace_model::{Limits, RetentionLimits, TenantId, UnixNanos, counted};
+use vivace_model::{Limits, RetentionLimits, UnixNanos, counted};
+use vivace_operate::Bucket;
 
-use super::{bucket_of, bytes, print, transfer};
+use super::{bucket_in_use, bytes, print, transfer};
 use crate::settings::Settings;
 use crate::{disk, moved, overrides, print_error};
+
+const USE_SERVER_SETTINGS: &str =
+    "run this command with the server's settings, for the package with `sudo vivace service run`";
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -38,18 +41,48 @@ struct Deletions {
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()> {
     moved::refuse_old_settings(settings)?;
     let process = &settings.process;
-    let has_no_folder = process.storage_url.is_empty() && !process.data_dir.join("store").try_exists()?;
-
-    let mut deletions = Deletions::default();
-    if !has_no_folder {
-        let store = vivace_storage::open_existing(&process.storage_url, &process.data_dir)?;
-        deletions = find(settings, store, arguments.confirm).await?;
+    let store_folder = process.data_dir.join("store");
+    if process.storage_url.is_empty() && !store_folder.try_exists()? {
+        ensure!(!arguments.confirm, "{} does not exist: {USE_SERVER_SETTINGS}", store_folder.display());
+        return show(&Deletions::default(), arguments, settings);
     }
 
+    let bucket = Box::pin(bucket_in_use(settings)).await?;
+    let limits = overrides::in_force(settings, Arc::clone(&bucket.store)).await?.current();
+    let mut deletions = Deletions::find(settings, &bucket, &limits).await?;
+
+    if arguments.confirm {
+        if let Some(setting) = confirm(settings, &bucket, &limits).await? {
+            let problem = format!("a deletion stays held, because the server has another {setting}");
+            // If these settings need no confirmation, the operator has meant that deletion.
+            if deletions.held_until().is_none() {
+                bail!(PartlyDone(format!("{problem}: {USE_SERVER_SETTINGS}")));
+            }
+            print_error(&format!("warning: {problem}."));
+        }
+        deletions = Deletions::find(settings, &bucket, &limits).await?;
+    }
+    show(&deletions, arguments, settings)
+}
+
+/// Confirms retentions and limit. Returns a setting of the server that differs, and whose deletion stays held.
+async fn confirm(settings: &Settings, bucket: &Bucket, limits: &Limits) -> Result<Option<String>> {
+    transfer::require_owner(settings)?;
+    let now = bucket.clock.now();
+    let held_tenants =
+        confirm_retention(&*bucket.store, limits, now).await.context("failed to store the confirmation")?;
+    let held_limit = disk::confirm(settings, now).await?;
+
+    let retention = held_tenants.first().map(|tenant| format!("retention for tenant {tenant}"));
+    Ok(retention.or_else(|| held_limit.map(|limit| format!("disk limit, {}", String::from(limit)))))
+}
+
+fn show(deletions: &Deletions, arguments: &Arguments, settings: &Settings) -> Result<()> {
     if arguments.json {
         return print(&format!("{}\n", deletions.sums()));
     }
     if deletions.tenants.is_empty() {
+        let process = &settings.process;
         let folder = process.data_dir.display().to_string();
         let place = if process.storage_url.is_empty() { &folder } else { &process.storage_url };
         return print(&format!("There are no blocks in {place}, so nothing would be deleted.\n"));
@@ -57,44 +90,17 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
     print(&format!("{}\n{}", deletions.table(), deletions.conclusion(arguments.confirm)))
 }
 
-async fn find(settings: &Settings, store: Arc<dyn ObjectStore>, confirms: bool) -> Result<Deletions> {
-    let limits = overrides::in_force(settings, Arc::clone(&store)).await?.current();
-    let bucket = bucket_of(store, settings);
-    let states = bucket.states(None).await?;
-    let now = bucket.clock.now();
-
-    if confirms {
-        confirm(settings, &*bucket.store, &limits, now).await?;
-    }
-
-    let tenants = preview_retention(&*bucket.store, &states, &limits, now).await;
-    let tenants = tenants.context("failed to read the record of retentions")?;
-    let limit = disk::preview(settings, states, now).await?;
-    Ok(Deletions { tenants, limit })
-}
-
-async fn confirm(
-    settings: &Settings,
-    store: &dyn ObjectStore,
-    limits: &Limits,
-    now: UnixNanos,
-) -> Result<()> {
-    transfer::require_owner(settings)?;
-    let still_held =
-        confirm_retention(store, limits, now).await.context("failed to store the confirmation")?;
-    disk::confirm(settings, now).await?;
-
-    if let Some(first) = still_held.first() {
-        print_error(&format!(
-            "warning: the server has another retention than this command for {}, such as {first}. That deletion \
-             stays held: to confirm it, run the command with the server's settings.",
-            counted(still_held.len(), "tenant")
-        ));
-    }
-    Ok(())
-}
-
 impl Deletions {
+    async fn find(settings: &Settings, bucket: &Bucket, limits: &Limits) -> Result<Self> {
+        let states = bucket.states(None).await?;
+        let now = bucket.clock.now();
+
+        let tenants = preview_retention(&*bucket.store, &states, limits, now).await;
+        let tenants = tenants.context("failed to read the record of retentions")?;
+        let limit = disk::preview(settings, states, now).await?;
+        Ok(Self { tenants, limit })
+    }
+
     fn spans(&self) -> u64 {
         self.tenants.iter().map(|tenant| tenant.spans).sum()
     }
@@ -103,9 +109,16 @@ impl Deletions {
         self.tenants.iter().map(|tenant| tenant.expired_spans).sum()
     }
 
-    fn over_limit(&self) -> &BTreeMap<TenantId, u64> {
-        static NONE: BTreeMap<TenantId, u64> = BTreeMap::new();
-        self.limit.as_ref().map_or(&NONE, |limit| &limit.spans)
+    fn over_limit_spans(&self) -> u64 {
+        self.limit.iter().flat_map(|limit| limit.spans.values()).sum()
+    }
+
+    /// The expired spans, and those over the limit, whose deletion waits.
+    fn held_spans(&self) -> u64 {
+        let held_tenants = self.tenants.iter().filter(|tenant| tenant.held_until.is_some());
+        let expired: u64 = held_tenants.map(|tenant| tenant.expired_spans).sum();
+        let is_limit_held = self.limit.as_ref().is_some_and(|limit| limit.held_until.is_some());
+        expired + if is_limit_held { self.over_limit_spans() } else { 0 }
     }
 
     /// The end of the first hold.
@@ -118,8 +131,9 @@ impl Deletions {
         json!({
             "spans": self.spans(),
             "expiredSpans": self.expired_spans(),
-            "overLimitSpans": self.over_limit().values().sum::<u64>(),
+            "overLimitSpans": self.over_limit_spans(),
             "held": self.held_until().is_some(),
+            "heldSpans": self.held_spans(),
         })
     }
 
@@ -155,7 +169,7 @@ impl Deletions {
 
     fn conclusion(&self, is_confirmed: bool) -> String {
         let spans = counted(self.spans(), "span");
-        let over_limit: u64 = self.over_limit().values().sum();
+        let over_limit = self.over_limit_spans();
 
         let mut lines = vec![match self.expired_spans() {
             0 => format!("Retention deletes none of {spans} now."),
@@ -167,8 +181,8 @@ impl Deletions {
         }
 
         if let Some(until) = self.held_until() {
-            lines.push(format!("Deletion is held until {}. To undo it, raise the setting.", shown(until)));
-            lines.push("To delete now, run this command with --confirm.".to_owned());
+            lines.push(format!("A server with these settings holds the deletion until {}.", shown(until)));
+            lines.push("To keep the spans, raise the setting. To delete them now, add --confirm.".to_owned());
         } else if is_confirmed {
             lines.push("Confirmed: a server with these settings does not wait.".to_owned());
         }

@@ -16,6 +16,7 @@ mod real_traces;
 mod receivers;
 mod redact;
 mod releases;
+mod retention;
 mod running;
 mod start;
 mod status;

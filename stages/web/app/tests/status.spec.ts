@@ -54,6 +54,20 @@ test("loading, error, and problems with what is not known", async ({ page, plain
   await expectAccessible(page);
 });
 
+test("it names held deletions, and the tenants that lost traces to the disk limit", async ({ page, plain }) => {
+  const overview = await plain.api<Overview>(ROUTE);
+  const problems = [{ name: "retention", message: "To delete them now, run `vivace retention --confirm`." }];
+  const deleted = [{ tenant: "shop", spans: 1570, importedSpans: 20, newestUnixMs: 1000, atUnixMs: 2000 }];
+  const disk = { usedBytes: 200, limitBytes: 256, availableBytes: 900, estimate: null, warning: null, deleted };
+  await page.route(`**/api/${ROUTE}`, (route) => route.fulfill({ json: { ...overview, problems, disk } }));
+
+  await page.goto(`${plain.url}/status`);
+  await expect(page.locator(".problem code")).toHaveText("vivace retention --confirm");
+  const table = page.getByRole("table", { name: "Deleted for the disk limit" });
+  await expect(table.locator("td:nth-child(-n + 3)")).toHaveText(["shop", "1,570", "20"]);
+  await expectAccessible(page);
+});
+
 test("others are told that it is for operators", async ({ page, start }) => {
   const server = await start([], { QUERY_FRONTEND_STATUS_ENABLED: "false" });
   await page.goto(`${server.url}/status`);

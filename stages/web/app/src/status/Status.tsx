@@ -6,6 +6,7 @@ import { ApiError } from "../api/http";
 import { bytes, count, counted, duration, percent } from "../format";
 import { createLoad, poll } from "../load";
 import { Failed, Time, useTitle } from "../ui/parts";
+import { withCode } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
 import {
   type Deletion,
@@ -116,7 +117,7 @@ function Report(props: { overview: Overview }): JSX.Element {
         {(problem) => (
           <p class="problem">
             <Failed />
-            <b>{problem().name}</b> {problem().message}
+            <b>{problem().name}</b> {withCode(problem().message)}
           </p>
         )}
       </Index>
@@ -124,7 +125,12 @@ function Report(props: { overview: Overview }): JSX.Element {
       <Facts overview={props.overview} />
       <Table title="Tenants" rows={props.overview.tenants} columns={TENANTS} none="None has sent spans yet." />
       <Show when={props.overview.disk?.deleted?.length}>
-        <Table title="Deleted for the disk limit" rows={props.overview.disk?.deleted ?? []} columns={DELETIONS} none="" />
+        <Table
+          title="Deleted for the disk limit"
+          rows={props.overview.disk?.deleted ?? []}
+          columns={DELETIONS}
+          none=""
+        />
       </Show>
       <Counts overview={props.overview} />
       <Table title="Partitions" rows={props.overview.partitions} columns={PARTITIONS} none="None is known yet." />
