@@ -8,9 +8,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use anyhow::{Context, Result, anyhow, bail};
 use reqwest::{StatusCode, Url};
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use vivace_api::messages::SearchResponse;
 use vivace_api::{ApiError, Client, Response};
-use vivace_model::ErrorCode;
+use vivace_model::{ErrorCode, TraceId};
 
 use super::certificates::TOKEN_VARIABLE;
 use super::output::Output;
@@ -109,6 +110,24 @@ impl Api {
     /// The server's response as `--json` prints it, with the fields that no type has.
     pub(super) async fn raw_json(&self, path: &[&str], parameters: &Parameters) -> Result<String> {
         Ok(response::json(&self.json(path, parameters).await?))
+    }
+
+    /// A trace as `--json` prints it. Without any span, it prints the response, which says why, and fails.
+    pub(super) async fn trace_json(&self, id: TraceId) -> Result<String> {
+        let answer: Value = self.json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?;
+        let text = response::json(&answer);
+
+        if answer["trace"]["resourceSpans"].as_array().is_none_or(Vec::is_empty) {
+            crate::print(&text)?;
+            bail!("there is no trace {id}");
+        }
+
+        // Tempo says only here that it has cut a trace.
+        if answer["status"] == "PARTIAL" {
+            self.note_partial();
+        }
+
+        Ok(text)
     }
 
     /// The final result of a streamed search, the only kind that has exact durations.

@@ -5,15 +5,16 @@ mod pages;
 
 use std::collections::HashSet;
 use std::io;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use futures::{StreamExt, stream};
 use vivace_api::messages::SearchResponse;
 use vivace_api::{PROTOBUF, Request, Response};
-use vivace_model::{TraceId, counted};
+use vivace_model::{TraceId, UnixNanos, counted};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::tempopb::TraceByIdResponse;
 use vivace_trace_file::write_lines;
@@ -37,7 +38,7 @@ const REASONS_MAX: usize = 20;
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("json", |json| json.hide(true)))]
 pub struct ExportOptions {
-    /// Words such as `checkout errors`, TraceQL such as `{ status = error }`, or a trace id. By default all traces
+    /// Words such as `checkout errors`, TraceQL such as `{ status = error }`, or trace ids. By default all traces
     /// match.
     query: Vec<String>,
     /// The file to write; compressed if it ends in `.gz` or `.zst`. Default: standard output.
@@ -50,6 +51,12 @@ pub struct ExportOptions {
     limit: Option<u32>,
     #[command(flatten)]
     options: Options,
+}
+
+/// The traces to export.
+enum Selection {
+    Ids(Vec<TraceId>),
+    Search { search: Parameters, range: Range<UnixNanos> },
 }
 
 struct Export<'a> {
@@ -66,19 +73,19 @@ struct Export<'a> {
 
 pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
     let api = &Api::new(QUERY_API, &asked.options)?;
-    let named = named_trace(api, &asked.query).await?;
-    let (search, range) = query::search_of(api, asked.query, asked.period).await?;
-    // A wrong address, token or query is not retried, and does not overwrite the file.
-    let trial = Page { range: range.clone(), limit: 1 };
-    request(api, &search, &trial).send().await.map_err(|error| api.explain(error))?;
+    // This is not retried, so that a wrong address, token, query or id fails at once and does not overwrite the file.
+    let selection = select(api, asked.query, asked.period).await?;
     let mut out = Destination::create(asked.output.as_deref())?;
+
     let progress = &Progress::of_traces("exporting");
     let (retry, seen, reasons) = (&Retry::new(progress), HashSet::new(), HashSet::new());
     let mut export = Export { api, retry, progress, seen, traces: 0, spans: 0, reasons };
-    let first = Page::first(range.clone(), asked.limit);
-    let written = match named {
-        Some(id) => export.write_traces(vec![id], &mut out).await,
-        None => export.write_pages(&search, first, asked.limit.is_none(), &mut out).await,
+    let written = match &selection {
+        Selection::Ids(ids) => export.write_traces(ids.clone(), &mut out).await,
+        Selection::Search { search, range } => {
+            let first = Page::first(range.clone(), asked.limit);
+            export.write_pages(search, first, asked.limit.is_none(), &mut out).await
+        }
     };
 
     let traces = counted(export.traces, "trace");
@@ -88,28 +95,55 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
         }
         written => written.with_context(|| format!("the export stopped after {traces}"))?,
     }
+
+    let period = match &selection {
+        Selection::Ids(_) => String::new(),
+        Selection::Search { range, .. } => format!(" {}", times::during(range)),
+    };
     let remark = match asked.limit {
         _ if !export.reasons.is_empty() => "; the export is partial",
+        _ if matches!(selection, Selection::Ids(_)) => "",
         Some(limit) if export.traces >= limit as usize => "; more may match without --limit",
         _ if export.traces == 0 => "; --since sets a longer period",
         _ => "",
     };
-    let period = if named.is_some() { String::new() } else { format!(" {}", times::during(&range)) };
 
     progress.clear();
     crate::print_error(&format!("exported {traces} with {}{period}{remark}", counted(export.spans, "span")));
     Ok(if export.reasons.is_empty() { ExitCode::SUCCESS } else { CODE_PARTIAL.into() })
 }
 
-/// The trace that the query names by its id, if there is one. The same digits may also be a word in a message.
-async fn named_trace(api: &Api, query: &[String]) -> Result<Option<TraceId>> {
-    let Some(id) = query::trace_id_of(query) else { return Ok(None) };
+/// Words are ids if one of them names a trace. Otherwise they are searched, as a message may have the same digits.
+async fn select(api: &Api, query: Vec<String>, period: Period) -> Result<Selection> {
+    let ids = query::trace_ids_of(&query);
+    for id in &ids {
+        if may_exist(api, *id).await? {
+            return Ok(Selection::Ids(ids));
+        }
+    }
 
+    let (search, range) = query::search_of(api, query, period).await?;
+    let trial = Page { range: range.clone(), limit: 1 };
+    let response = request(api, &search, &trial).send().await.map_err(|error| api.explain(error))?;
+
+    if let Some(id) = ids.first() {
+        let SearchResponse { traces, .. } = response.json()?;
+        ensure!(
+            !traces.is_empty(),
+            "there is no trace {id}, and no name or message {} has this text: check the id and the tenant",
+            times::during(&range)
+        );
+    }
+
+    Ok(Selection::Search { search, range })
+}
+
+async fn may_exist(api: &Api, id: TraceId) -> Result<bool> {
     let found = memory::decode_trace(&lookup(api, id).send().await.map_err(|error| api.explain(error))?)?;
     let exists = found.trace.is_some_and(|trace| !trace.resource_spans.is_empty());
     // The trace may be in a damaged block.
     let is_unknown = found.status != 0;
-    Ok((exists || is_unknown).then_some(id))
+    Ok(exists || is_unknown)
 }
 
 fn lookup(api: &Api, id: TraceId) -> Request {

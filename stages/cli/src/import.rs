@@ -34,7 +34,7 @@ const MAY_REACH_LIMIT: &str = "these spans may take the server to its disk limit
 #[command(mut_arg("json", |json| json.help("Print the summary as JSON")))]
 #[command(mut_arg("tenant", |tenant| tenant.help("Tenant, if multi-tenancy is on")))]
 pub struct ImportOptions {
-    /// Files, and folders with all that is below them; `-` is standard input.
+    /// Files, and folders with all below them that is not hidden; `-` is standard input.
     #[arg(required = true, value_name = "PATH")]
     paths: Vec<PathBuf>,
     /// URL of the port of OTLP over HTTP. Default: that of the server at --endpoint.
@@ -53,14 +53,14 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
     let (mut sources, api) = (Sources::list(&paths)?, Api::new(QUERY_API, &options)?);
     let knows_page = to.is_none() || options.endpoint.is_some();
     let target = Target::connect(&api, to, options).await?;
-    if target.retention.is_none() {
+    if target.limits.retention.is_none() {
         crate::print_error(
             "vivace: the server does not tell its retention, and may delete old spans at once",
         );
     }
 
     let now = SystemClock.now();
-    let cutoff = Cutoff::of(&target, sources.bytes(), now);
+    let cutoff = Cutoff::of(target.limits, sources.bytes(), now);
     if let Some(cutoff) = cutoff {
         sources.expired_before = cutoff.time(now).0;
         if !allow_expired {
@@ -90,7 +90,7 @@ pub(super) async fn run(asked: ImportOptions) -> Result<ExitCode> {
     if let Some(cutoff) = cutoff.filter(|_| found.expired > 0) {
         ensure!(allow_expired, "{}: {}", stopped(stored), cutoff.refusal(&found));
         progress.warn(&cutoff.effect(&found));
-    } else if target.disk_room.is_some_and(|room| sent_bytes > room) {
+    } else if target.limits.disk_room.is_some_and(|room| sent_bytes > room) {
         progress.warn(MAY_REACH_LIMIT);
     }
     drop(progress);

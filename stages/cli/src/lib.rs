@@ -131,7 +131,7 @@ pub enum ClientCommand {
     /// Writes all traces of a query as OTLP JSON lines, by default those of the last hour.
     ///
     /// Each trace has all its spans, not only the matching ones. `vivace import` and the OpenTelemetry Collector read
-    /// the result. A trace id in place of the query exports that trace, at any age.
+    /// the result. Trace ids in place of the query export those traces, at any age.
     ///
     /// Exit code 0: it is complete; 3: spans may be missing; 1: the export failed.
     Export(export::ExportOptions),

@@ -11,7 +11,7 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use reqwest::Url;
 use vivace_api::messages::SearchResponse;
-use vivace_input::{SimpleSearch, narrow};
+use vivace_input::{PastedTrace, SimpleSearch, narrow};
 use vivace_model::{Clock, SystemClock, TraceId, UnixNanos};
 use vivace_traceql::ast::{Body, Pipeline};
 
@@ -25,7 +25,6 @@ use crate::{filter, times};
 
 /// Spans of each trace that a query in TraceQL shows.
 const SPANS_DEFAULT: u32 = 3;
-const TRACE_ID_DIGITS: usize = 32;
 
 /// The query without arguments.
 const ALL: &str = "{ }";
@@ -107,7 +106,7 @@ pub(super) async fn run(
     parameters.extend((!has_words).then(suggestions::parameter));
     let mut answer = api.search(&parameters).await?;
     if has_words && answer.traces.is_empty() {
-        answer.suggestions.push(match trace_id_of(&options.query) {
+        answer.suggestions.push(match trace_ids_of(&options.query).first() {
             Some(id) => format!("Words do not match ids. `vivace trace {id}` shows that trace."),
             None => "One span must match all words. `vivace services` lists the services.".into(),
         });
@@ -163,12 +162,22 @@ pub(super) async fn search_of(
     Ok(([("q", traceql)].into_iter().chain(order(&options)).collect(), options.period.range_or_hour(now)?))
 }
 
-/// The trace id, if the query is only one, with all its digits.
-pub(super) fn trace_id_of(query: &[String]) -> Option<TraceId> {
-    match query {
-        [word] if word.len() == TRACE_ID_DIGITS => word.parse().ok(),
-        _ => None,
+/// The traces that the words name, each once; none unless every word is a full id, or a URL or header with one.
+pub(super) fn trace_ids_of(query: &[String]) -> Vec<TraceId> {
+    let mut ids = Vec::new();
+
+    for word in query {
+        // TraceQL may name a trace beside other conditions.
+        let is_one_word = !word.contains(|character: char| character == '{' || character.is_whitespace());
+        let pasted = PastedTrace::read(word).ok().filter(|pasted| is_one_word && pasted.is_certain());
+        let Some(pasted) = pasted else { return Vec::new() };
+
+        if !ids.contains(&pasted.id()) {
+            ids.push(pasted.id());
+        }
     }
+
+    ids
 }
 
 fn order(options: &QueryOptions) -> Option<(&'static str, String)> {

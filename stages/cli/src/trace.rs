@@ -60,7 +60,7 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<Outpu
     let api = Api::new(QUERY_API, &Options { endpoint: server_of(&input).or(options.endpoint), ..options })?;
     let (id, fetched) = complete_id(&api, &pasted).await?;
     if api.json {
-        let text = api.raw_json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?;
+        let text = api.trace_json(id).await?;
         return Ok(api.output(text, None));
     }
     let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };

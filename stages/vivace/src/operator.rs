@@ -20,11 +20,11 @@ mod transfer;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
 use vivace_cli::times::shown;
 use vivace_log::SharedLog;
-use vivace_model::{Clock, SystemClock, TenantId, UnixNanos};
+use vivace_model::{Clock, Partition, SystemClock, TenantId, UnixNanos};
 use vivace_operate::Bucket;
 use vivace_operate::backup::Unfinished;
 use vivace_operate::installation::Conflict;
@@ -112,6 +112,15 @@ async fn bucket_in_use(settings: &Settings) -> Result<Bucket> {
         Some(Conflict::EmptyBucket(problem)) => bail!(problem),
         Some(Conflict::OtherData(_)) | None => Ok(site.bucket),
     }
+}
+
+/// Refuses a mistyped partition, in which a command would find nothing to do.
+async fn require_partition(bucket: &Bucket, partition: Partition, settings: &Settings) -> Result<()> {
+    let stored = bucket.partitions().await?.last().map_or(0, |last| last.0.saturating_add(1));
+    let count = stored.max(settings.topics.partitions);
+
+    ensure!(partition.0 < count, "there is no partition {partition}: the last one is {}", count - 1);
+    Ok(())
 }
 
 /// The log of the settings. Only one process can open the embedded log, so Vivace must be stopped.

@@ -13,6 +13,7 @@ use vivace_otlp::ExpiredSpans;
 use vivace_proto::otlp::collector::trace::ExportTraceServiceResponse;
 use vivace_trace_file::Batch;
 
+use super::cutoff::Limits;
 use crate::Options;
 use crate::api::{Api, OTLP_PORT};
 use crate::progress::Progress;
@@ -27,12 +28,7 @@ const REASONS_MAX: usize = 5;
 pub(super) struct Target {
     api: Api,
     request: Request,
-    /// Zero is for ever. Collectors and earlier releases do not tell.
-    pub(super) retention: Option<Duration>,
-    /// With a disk limit: the bytes that blocks may grow by.
-    pub(super) disk_room: Option<u64>,
-    /// At that limit: spans that end before this time are the first to go.
-    pub(super) disk_horizon: Option<UnixNanos>,
+    pub(super) limits: Limits,
 }
 
 /// `google.rpc.Status`, the body of a refusal.
@@ -75,13 +71,12 @@ impl Target {
             .map_err(|error| api.explain(error))?;
 
         let number = |header| response.header(header).and_then(|number| number.parse().ok());
-        Ok(Self {
-            api,
-            request,
+        let limits = Limits {
             retention: number(ExpiredSpans::RETENTION_HEADER).map(Duration::from_secs),
             disk_room: number("x-vivace-disk-room"),
             disk_horizon: number("x-vivace-disk-horizon").map(UnixNanos::from_secs),
-        })
+        };
+        Ok(Self { api, request, limits })
     }
 }
 

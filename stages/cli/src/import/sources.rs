@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::mem::take;
 use std::ops::{ControlFlow, Range};
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -21,9 +22,9 @@ const BATCH_BYTES: usize = 2 << 20;
 pub(super) struct Sources {
     /// Each with whether it was named. Only others may be of another kind.
     files: Vec<(PathBuf, bool)>,
-    /// Entries of folders that cannot be examined, such as broken links, each with its error.
-    unreadable: Vec<(PathBuf, io::Error)>,
-    /// Retention deletes spans that end before this time.
+    /// Entries of folders that may have traces but are not read, such as broken links, each with the reason.
+    unreadable: Vec<(PathBuf, String)>,
+    /// The server deletes spans that end before this time.
     pub(super) expired_before: u64,
 }
 
@@ -66,8 +67,11 @@ impl Sources {
             match path.metadata() {
                 Ok(entry) if entry.is_file() || entry.is_dir() => self.add(&path, false, seen)?,
                 // Reading a pipe or a device might never end.
+                Ok(entry) if entry.file_type().is_fifo() => {
+                    self.unreadable.push((path, "a pipe is read only if it is named".into()));
+                }
                 Ok(_) => {}
-                Err(error) => self.unreadable.push((path, error)),
+                Err(error) => self.unreadable.push((path, error.to_string())),
             }
         }
 
@@ -99,8 +103,8 @@ impl Sources {
     ) -> Result<Found> {
         let (mut found, mut batch, mut goes_on) = (Found::default(), Batch::default(), true);
 
-        for (path, error) in &self.unreadable {
-            progress.warn(&format!("skipped {}: {error}", path.display()));
+        for (path, reason) in &self.unreadable {
+            progress.warn(&format!("skipped {}: {reason}", path.display()));
             found.problems += 1;
         }
 

@@ -3,12 +3,12 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, bail};
 use vivace_cli::times;
 use vivace_model::{Partition, UnixNanos};
-use vivace_operate::{BlockFilter, duckdb, files, live_blocks};
+use vivace_operate::{BlockFilter, Bucket, duckdb, files, live_blocks};
 
-use super::{ago, bucket, bytes, print, shown, tenant};
+use super::{ago, bucket, bucket_in_use, bytes, print, require_partition, shown, tenant};
 use crate::print_error;
 use crate::settings::Settings;
 
@@ -46,18 +46,20 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
     let range = (start.is_some() || end.is_some())
         .then(|| start.unwrap_or(UnixNanos(0))..end.unwrap_or(UnixNanos(u64::MAX)));
     let filter = BlockFilter { tenant: tenant(arguments.tenant.as_ref())?, range };
-    let bucket = bucket(settings).map_err(|error| match settings.process.storage_url.is_empty() {
-        true => anyhow!(
-            "{error:#}: run this where Vivace runs, or with its VIVACE_DATA_DIR or VIVACE_STORAGE_URL"
-        ),
-        false => error,
-    })?;
-    let states = bucket.states(arguments.partition.map(Partition)).await?;
+    let bucket = open(settings).await?;
+
+    let only = arguments.partition.map(Partition);
+    if let Some(partition) = only {
+        require_partition(&bucket, partition, settings).await?;
+    }
+
+    let states = bucket.states(only).await?;
     let blocks = live_blocks(&states, &filter);
     let base = vivace_storage::base(&settings.process.storage_url, &settings.process.data_dir)?;
     if blocks.is_empty() {
         let age = humantime::format_duration(settings.ingester.block_age_max);
         print_error(&match live_blocks(&states, &BlockFilter::default()).len() {
+            0 if only.is_some() => "vivace: this partition has no block".to_owned(),
             0 => format!(
                 "vivace: there is no block yet: the first comes {age} after the first span, or at shutdown"
             ),
@@ -100,4 +102,15 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
         bytes(size)
     );
     print(&out)
+}
+
+async fn open(settings: &Settings) -> Result<Bucket> {
+    if settings.process.storage_url.is_empty()
+        && let Err(error) = bucket(settings)
+    {
+        bail!("{error:#}: run this where Vivace runs, or with its VIVACE_DATA_DIR or VIVACE_STORAGE_URL");
+    }
+
+    // An empty list would pass for an installation without traces.
+    bucket_in_use(settings).await
 }

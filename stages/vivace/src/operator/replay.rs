@@ -8,9 +8,10 @@ use anyhow::{Context, Result, bail};
 use vivace_block_builder::{Dependencies, Metrics};
 use vivace_cli::{CODE_PARTIAL, PartlyDone, times};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Random, UnixNanos, counted};
+use vivace_operate::backup::Unfinished;
 use vivace_operate::{Bucket, Discarded, ReplayLimits, ReplayPlan, ReplayRequest, Replayer, Salvaged};
 
-use super::{ago, bucket, bytes, log, print};
+use super::{ago, bucket, bucket_in_use, bytes, log, print, require_partition};
 use crate::memory;
 use crate::settings::Settings;
 use crate::stages::INGESTER;
@@ -74,16 +75,22 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<ExitCode> {
-    let bucket = bucket(settings)?;
     let only = match arguments.partition.as_str() {
         "all" => None,
         number => Some(Partition(number.parse().context("--partition is a number, or `all`")?)),
     };
 
     if arguments.discard_old {
-        let partitions = if let Some(only) = only { vec![only] } else { bucket.partitions().await? };
-        return for_each(&partitions, async |partition| discard(&bucket, partition, arguments.dry_run).await)
-            .await;
+        return discard_all(only, arguments.dry_run, settings).await;
+    }
+
+    let bucket = bucket(settings)?;
+    // The restore still has to write the rest of the ledger.
+    Unfinished::refuse(&*bucket.store).await?;
+
+    // The other repairs ask the topic for the partition.
+    if let Some(partition) = only.filter(|_| arguments.rejected || arguments.salvage) {
+        require_partition(&bucket, partition, settings).await?;
     }
 
     let replayer = replayer(settings, &bucket, log(settings)?);
@@ -148,6 +155,21 @@ pub(super) fn replayer(settings: &Settings, bucket: &Bucket, log: vivace_log::Sh
         fetch_bytes_max: ingester.fetch_bytes_max,
     };
     Replayer::new(limits, block, topics, dependencies)
+}
+
+async fn discard_all(only: Option<Partition>, dry_run: bool, settings: &Settings) -> Result<ExitCode> {
+    let bucket = bucket_in_use(settings).await?;
+    let partitions = match only {
+        Some(partition) => require_partition(&bucket, partition, settings).await.map(|()| vec![partition])?,
+        None => bucket.partitions().await?,
+    };
+
+    if partitions.is_empty() {
+        let place = vivace_storage::base(&settings.process.storage_url, &settings.process.data_dir)?;
+        print(&format!("nothing is stored in {place}, so nothing was deleted\n"))?;
+    }
+
+    for_each(&partitions, async |partition| discard(&bucket, partition, dry_run).await).await
 }
 
 async fn discard(bucket: &Bucket, partition: Partition, dry_run: bool) -> Result<()> {

@@ -11,6 +11,9 @@ use vivace_model::{Clock, SystemClock};
 use crate::running::{Running, vivace};
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
+const MISSING: &str = "1af7651916cd43dd8448eb211c80319c";
+/// It looks like a trace id, but is a part of a span's name.
+const ORDER: &str = "2af7651916cd43dd8448eb211c80319c";
 
 /// A trace with a span of each name, which began so many seconds ago.
 fn trace(names: &[&str], age_seconds: u64) -> Value {
@@ -131,6 +134,31 @@ async fn an_export_takes_a_trace_id_and_needs_all_of_its_output() {
 }
 
 #[tokio::test]
+async fn a_trace_that_is_not_there_is_no_success() {
+    let data = tempfile::tempdir().unwrap();
+    let saved = tempfile::NamedTempFile::new().unwrap();
+    let server = Running::start(&mut vivace(data.path())).await;
+    server.send_spans(&trace(&["pay", &format!("order-{ORDER}")], 120)).await;
+
+    ends(&mut ask(&server, &format!("trace {MISSING}")), 1, "there is no trace");
+    ends(&mut ask(&server, &format!("trace {MISSING} --json")), 1, r#""message": "trace not found"#);
+
+    fs::write(&saved, "an earlier export").unwrap();
+    ends(ask(&server, &format!("export {MISSING} -o")).arg(saved.path()), 1, "there is no trace");
+    assert_eq!(fs::read_to_string(&saved).unwrap(), "an earlier export");
+    ends(&mut ask(&server, &format!("export {MISSING} {TRACE}")), 3, "exported 1 trace with 2 spans;");
+
+    let url = format!("http://localhost/trace/{TRACE}");
+    ends(&mut ask(&server, &format!("export {url} {TRACE}")), 0, "exported 1 trace with 2 spans\n");
+    ends(&mut ask(&server, &format!("export {ORDER}")), 0, "exported 1 trace with 2 spans from");
+    ends(
+        &mut ask(&server, &format!("export {{trace:id=\"{TRACE}\"&&status=error}}")),
+        0,
+        "exported 0 traces",
+    );
+}
+
+#[tokio::test]
 async fn an_import_is_partial_if_a_skipped_file_may_have_traces() {
     let data = tempfile::tempdir().unwrap();
     let saved = tempfile::tempdir().unwrap();
@@ -150,6 +178,10 @@ async fn an_import_is_partial_if_a_skipped_file_may_have_traces() {
     fs::remove_file(&other).unwrap();
     std::os::unix::fs::symlink("nowhere", &other).unwrap();
     ends(ask(&server, "import").arg(saved.path()), 3, "b: No such file");
+
+    fs::remove_file(&other).unwrap();
+    assert!(Command::new("mkfifo").arg(&other).status().unwrap().success());
+    ends(ask(&server, "import").arg(saved.path()), 3, "b: a pipe is read only if it is named");
 }
 
 #[tokio::test]
@@ -164,6 +196,24 @@ async fn a_replay_says_what_it_could_not_do() {
     let discard = format!("replay --partition {partition} --discard-old");
     ends(&mut command(data.path(), &discard), 3, "1 of 1 file could not be deleted");
     ends(&mut command(data.path(), &discard), 0, "0 blocks");
+}
+
+#[tokio::test]
+async fn a_wrong_partition_or_bucket_does_not_pass_for_an_empty_one() {
+    let data = tempfile::tempdir().unwrap();
+    let other = tempfile::tempdir().unwrap();
+    let (_, partition) = store_block(data.path()).await;
+    let unused = (partition + 1) % 4;
+
+    for task in ["blocks", "replay --discard-old", "replay --salvage", "replay --rejected"] {
+        ends(&mut command(data.path(), &format!("{task} --partition 4")), 1, "there is no partition 4");
+        ends(&mut command(data.path(), &format!("{task} --partition {unused}")), 0, "");
+    }
+
+    let url = format!("file://{}", other.path().display());
+    for task in ["blocks", "replay --discard-old --partition all"] {
+        ends(command(data.path(), task).env("VIVACE_STORAGE_URL", &url), 1, "vivace move");
+    }
 }
 
 #[tokio::test]
