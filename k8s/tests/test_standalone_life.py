@@ -1,5 +1,9 @@
 """One pod on the cluster, as docs/guides/kubernetes.md has it. Each answer has each acknowledged span exactly once."""
 
+import contextlib
+import http.client
+import re
+import time
 from pathlib import Path
 
 import pytest
@@ -44,11 +48,35 @@ def wait_for_failed_start(release: Release) -> None:
     eventually("the pod fails", lambda: any("exit code 1" in text for text in release.warnings()[before:]))
 
 
+def wait_for_backup(release: Release, component: str) -> None:
+    """Waits for a scheduled backup that begins from now on. The next one to end may have begun earlier."""
+    name = release.pods(component)[0]["metadata"]["name"]
+
+    def backups() -> int:
+        return release.kubectl("logs", name, "-c", "backup").count("It is restore point")
+
+    wanted = backups() + 2
+    eventually("a backup is made", lambda: backups() >= wanted)
+
+
+def last_good_backup(release: Release) -> int:
+    """The metric that the alerts read."""
+    with contextlib.closing(http.client.HTTPConnection(release.address("query-frontend"), 3200)) as connection:
+        connection.request("GET", "/metrics")
+        metrics = connection.getresponse().read().decode()
+    return int(re.findall(r"^vivace_backup_last_success_timestamp_seconds (\d+)", metrics, re.MULTILINE)[0])
+
+
 def test_from_one_pod_to_the_stages_apart(release: Release, authority: Authority, tmp_path: Path) -> None:
     secured = installations.tenants_tls(release, authority, tmp_path)
     access = {"modes": ["tokens"], "existingSecret": "vivace-access", "proberToken": {"name": "vivace-access"}}
     security = {"tls": {"existingSecret": "vivace-tls"}, "access": access, "multitenancyEnabled": True}
-    on_volume, _, on_kafka = steps(release, **security)
+    destination = f"s3://{services.BUCKET}/{release.namespace}-backup"
+    release.set_secret("backup-keys", services.S3_KEYS)
+    backup = {"enabled": True, "url": destination, "endpoint": services.S3, "existingSecret": "backup-keys", "every": "5s"}
+    on_volume, _, on_kafka = steps(release, backup=backup, **security)
+    # At first, the backup's keys are the only ones.
+    on_volume = merged(on_volume, {"storage": {"endpoint": "", "existingSecret": ""}})
     on_kafka = merged(on_kafka, {"access": {"internalToken": {"name": "vivace-access"}}})
     release.install(on_volume)
     # The load keeps the addresses of the Services to the end.
@@ -61,6 +89,7 @@ def test_from_one_pod_to_the_stages_apart(release: Release, authority: Authority
         eventually("it is dead", release.warnings)
         load.check()
 
+        wait_for_backup(release, "standalone")
         assert "cannot shrink" in refusal(release, merged(on_volume, {"persistence": {"size": "1Gi"}}))
         assert "have not moved to Kafka" in refusal(release, merged(on_kafka, APART))
         release.upgrade(on_kafka)
@@ -69,11 +98,13 @@ def test_from_one_pod_to_the_stages_apart(release: Release, authority: Authority
         assert "stay behind" in refusal(release, merged(on_kafka, {"storage": {"url": "s3://other"}}))
 
         release.upgrade(merged(on_kafka, APART))
+        wait_for_backup(release, "backup")
+        release.cluster.execute(release.pods("backup")[0], "vivace", "restore", "--check", destination)
         release.kubectl("delete", "pvc", "x-vivace-data")
         load.check()
         assert "do not move back" in refusal(release, on_volume)
         release.cluster.execute(release.pods("compactor")[0], "vivace", "audit", "--deep")
-    assert release.warnings() == ["standalone ended with exit code 137"]
+    assert sorted(release.warnings()) == ["backup ended with exit code 137", "standalone ended with exit code 137"]
 
 
 def test_the_volume_outlasts_the_release_and_a_backup_outlasts_the_volume(release: Release) -> None:
@@ -90,6 +121,28 @@ def test_the_volume_outlasts_the_release_and_a_backup_outlasts_the_volume(releas
     release.kubectl("delete", "pvc", "x-vivace-data")
     release.install(merged(values, {"persistence": {"restoreFrom": backup}}))
     load.check_again(release)
+    assert release.warnings() == []
+
+
+def test_scheduled_backups_to_a_claim_fill_a_new_volume_and_go_on(release: Release) -> None:
+    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    claim = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "backups"}, "spec": spec}
+    release.cluster.apply(release.namespace, claim)
+    values = steps(release, backup={"enabled": True, "existingClaim": "backups", "every": "2s"})[0]
+
+    release.install(values)
+    with Load(release) as load:
+        load.check()
+    acknowledged = time.time()
+    eventually("a backup has all spans", lambda: last_good_backup(release) > acknowledged)
+
+    uninstall(release)
+    release.kubectl("delete", "pvc", "x-vivace-data")
+    release.install(merged(values, {"persistence": {"restoreFrom": "/backup/vivace"}}))
+    load.check_again(release)
+
+    restored = time.time()
+    eventually("backups go on", lambda: last_good_backup(release) > restored)
     assert release.warnings() == []
 
 

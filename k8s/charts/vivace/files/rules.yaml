@@ -15,8 +15,8 @@ groups:
           or on (stage) label_replace(vector(1), "stage", "querier", "", "")
           or on (stage) label_replace(vector(1), "stage", "query-frontend", "", "")
           or on (stage) label_replace(vector(1), "stage", "compactor", "", "")
-      # Daily backups are expected once there has been one. For another schedule, write its seconds here; with
-      # `vector(SECONDS)`, the first backup is expected, too.
+      # Daily backups are expected once there has been one. For another schedule, write its seconds here. Without
+      # `> 0`, the first backup is expected, too.
       - record: namespace:vivace_backup_interval_seconds:expected
         expr: 86400 * group by (namespace) (vivace_backup_last_success_timestamp_seconds > 0)
 
