@@ -4,7 +4,7 @@
 //! Guarantee: nothing is written; a partition is reported as clean only if all of it was checked. Blocks that are
 //! replaced during the check are no violation.
 
-mod block;
+pub(crate) mod block;
 mod orphans;
 mod report;
 mod rows;

@@ -6,11 +6,12 @@
 //! backup        manifest                   the id
 //! ```
 //!
-//! A restore or move takes the id along. Guarantee: no check writes anything, and data without an id gets one.
+//! A restore or move takes the id along. Guarantee: no check changes any data, and data without an id gets one.
 
 mod conflict;
 mod folder;
 mod new_log;
+mod roll_call;
 
 use std::fmt;
 
@@ -25,6 +26,7 @@ use vivace_model::{BlockId, TooNew};
 pub use self::conflict::{Conflict, Site};
 pub use self::folder::{DataFolder, FolderRecord, Moved};
 pub use self::new_log::join_embedded_log;
+pub use self::roll_call::{ROLL_CALL_WAIT_MAX, answer_roll_calls};
 use crate::Bucket;
 use crate::backup::{Result, create_once, failed, read_if_present};
 

@@ -27,7 +27,7 @@ pub(crate) async fn follow(store: Arc<dyn ObjectStore>, is_local: bool, metrics:
     loop {
         match LastBackup::read(&*store).await {
             Ok(last) => {
-                drop(metrics.last_success.set(last.map_or(0, |last| last.begun.as_secs().cast_signed())))
+                metrics.last_success.set(last.map_or(0, |last| last.begun.as_secs().cast_signed()));
             }
             // The metric keeps its value, so an alert on its age still fires.
             Err(error) => debug!(error = causes(&error), "the time of the last backup is not known"),

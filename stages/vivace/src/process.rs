@@ -59,26 +59,17 @@ impl Process {
     pub(crate) async fn run(self) -> Result<()> {
         let Self { settings, list, stages, demo, queries, log_writer, own_traces } = self;
         check(&settings, stages, demo)?;
-        announce(&settings);
         let (mut settings, memory) = fit_to_limits(settings, stages)?;
-        let embedded = !settings.log().is_kafka();
-        arm_fail_points(&settings.process.fail_points, &fail_points())?;
         let mut supervisor = Supervisor::new(settings.process.shutdown_grace);
         let readiness = Readiness::new(supervisor.draining());
-        let registry = registry(&memory, &log_writer);
-        FreedPages::new(&memory, &registry).spawn(&mut supervisor);
+        let registry = registry(&memory, &log_writer, &mut supervisor);
         send_own_traces(own_traces, &readiness, &registry, &mut supervisor);
         // Open the ports first: if one is in use, the start should fail before anything else happens.
         let early = EarlyPorts::open(&settings.process).await?;
         let grpc = listen_grpc(&settings, stages).await?;
         preflight(&settings, stages).await?;
-        let tls = settings.tls.open(!embedded && grpc.is_some())?;
-        let access = open_access(&settings, &readiness).await?;
-        let client = GrpcClient::new(tls.clone()).with_token(settings.access.internal_token.reveal())?;
-        let ports = common(&settings, stages, &tls, &access, &registry, &memory);
-        // Until all ports are closed: requests wait for the keys of tokens that it reads.
-        supervisor.spawn_ordered(Phase::Report as u8, "access", |shutdown| access.follow(shutdown));
-        supervisor.spawn("certificates", |shutdown| tls.follow(shutdown));
+        let (ports, client) =
+            secure(&settings, stages, &readiness, &registry, &memory, &mut supervisor).await?;
         let (http, starting) = (early.http.local_addr()?, readiness.check("start"));
         let state = AdminState {
             registry: Arc::clone(&registry),
@@ -87,9 +78,7 @@ impl Process {
             settings: list.into(),
         };
         let routes = early.serve(&settings.process, &ports, state, &mut supervisor);
-        let answers =
-            Dependency::new("object store", "store", readiness.dependency("store"), &mut registry.lock());
-        let [store, queries_store] = open_stores(&settings, &answers, &registry, &mut supervisor)?;
+        let [store, queries_store] = open_stores(&settings, &readiness, &registry, &mut supervisor)?;
         let limit_sources = Arc::new(LimitSources::open(&settings, Arc::clone(&store))?);
         let mut signal = pin!(shutdown_signal());
         let opening = async {
@@ -103,6 +92,7 @@ impl Process {
             () = &mut signal => return Ok(()),
             opened = Box::pin(opening) => opened?,
         };
+        let embedded = !settings.log().is_kafka();
         let address = if embedded { LOCAL_ADDRESS.to_owned() } else { settings.process.advertised() };
         let mut wiring = Wiring {
             settings,
@@ -139,7 +129,7 @@ impl Process {
     }
 }
 
-/// Checks the settings against what runs.
+/// Checks the settings against what runs, and arms the fail points that they name.
 fn check(settings: &Settings, stages: Stages, demo: bool) -> Result<()> {
     if !settings.log().is_kafka() && stages.len() < STAGES.len() {
         bail!("VIVACE_KAFKA_BROKERS must be set to run a stage as a process of its own");
@@ -154,7 +144,28 @@ fn check(settings: &Settings, stages: Stages, demo: bool) -> Result<()> {
             "the demo's shop sends in plain text and without credentials: unset VIVACE_TLS_CERTIFICATE_FILE and VIVACE_ACCESS_MODES"
         );
     }
-    Ok(())
+    Ok(arm_fail_points(&settings.process.fail_points, &fail_points())?)
+}
+
+/// Reads certificates and credentials, and keeps them up to date. Returns what servers and clients need of them.
+async fn secure(
+    settings: &Settings,
+    stages: Stages,
+    readiness: &Readiness,
+    registry: &SharedRegistry,
+    memory: &Arc<Governor>,
+    supervisor: &mut Supervisor,
+) -> Result<(Ports, GrpcClient)> {
+    let has_peers = settings.log().is_kafka() && stages.iter().any(|stage| stage.serves_grpc);
+    let tls = settings.tls.open(has_peers)?;
+    let access = open_access(settings, readiness).await?;
+    let client = GrpcClient::new(tls.clone()).with_token(settings.access.internal_token.reveal())?;
+    let ports = common(settings, stages, &tls, &access, registry, memory);
+
+    // Until all ports are closed: requests wait for the keys of tokens that it reads.
+    supervisor.spawn_ordered(Phase::Report as u8, "access", |shutdown| access.follow(shutdown));
+    supervisor.spawn("certificates", |shutdown| tls.follow(shutdown));
+    Ok((ports, client))
 }
 
 async fn preflight(settings: &Settings, stages: Stages) -> Result<()> {
@@ -164,8 +175,9 @@ async fn preflight(settings: &Settings, stages: Stages) -> Result<()> {
     Ok(())
 }
 
-/// Fits the settings to the limits of memory and disk.
+/// Logs what starts, and fits its settings to the limits of memory and disk.
 fn fit_to_limits(settings: Settings, stages: Stages) -> Result<(Settings, Arc<Governor>)> {
+    announce(&settings);
     let (mut settings, memory) = memory::share_out(settings, stages);
     memory::announce(&memory);
     disk::fit_settings(&mut settings)?;
@@ -242,11 +254,12 @@ async fn listen_grpc(settings: &Settings, stages: Stages) -> Result<Option<TcpLi
 }
 
 /// Metrics of the process as a whole.
-fn registry(memory: &Arc<Governor>, log_writer: &LogWriter) -> SharedRegistry {
+fn registry(memory: &Arc<Governor>, log_writer: &LogWriter, supervisor: &mut Supervisor) -> SharedRegistry {
     let registry = new_registry(&BUILD);
     let collector = MemoryCollector::new(Arc::clone(memory), memory::allocator_stats);
     registry.lock().register_collector(Box::new(collector));
     log_writer.register(&mut registry.lock());
+    FreedPages::new(memory, &registry).spawn(supervisor);
     registry
 }
 

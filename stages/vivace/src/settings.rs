@@ -300,7 +300,7 @@ impl ProcessConfig {
     }
 }
 
-fn host_name() -> String {
+pub(crate) fn host_name() -> String {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
     if name.trim().is_empty() { "localhost" } else { name.trim() }.to_owned()
 }

@@ -15,13 +15,13 @@ use object_store::ObjectStore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use vivace_operate::backup::BackupError;
-use vivace_operate::installation::Moved;
+use vivace_operate::installation::{Moved, ROLL_CALL_WAIT_MAX, answer_roll_calls};
 
 use crate::installation::{
     fit_partitions, refuse_conflict, refuse_unmoved_log, settle, settle_patiently, site,
 };
 use crate::moved::folder_of;
-use crate::settings::Settings;
+use crate::settings::{Settings, host_name};
 use crate::stages::{Phase, Stages, Wiring};
 use crate::store_check::{ANSWER_WAIT, check_store, refuse_unfit, refuse_unusable};
 
@@ -62,14 +62,17 @@ pub(crate) async fn before_gates(wiring: &mut Wiring, has_answered: bool) -> Res
     let log = Arc::clone(&wiring.log);
     let group = wiring.settings.ingester.group.clone();
     let is_fit = has_answered && refuse_unfit(&*wiring.store).await?;
-    let is_settled =
-        has_answered && passed(timeout(ANSWER_WAIT, Box::pin(settle(&site, &*log, &group))).await.ok())?;
+    let is_settled = has_answered
+        && passed(
+            timeout(ANSWER_WAIT + ROLL_CALL_WAIT_MAX, Box::pin(settle(&site, &*log, &group))).await.ok(),
+        )?;
     // A stage without a data folder has nothing that could mix with the bucket.
     let has_folder =
         [Moved::Store, Moved::Log].iter().any(|part| folder_of(*part, &wiring.settings).exists());
 
     let gates = wiring.gates.clone();
     let layout = wiring.layout.clone();
+    let host = host_name();
     let check = move |shutdown: CancellationToken| async move {
         if !gates.started.pass(&shutdown).await {
             return Ok(());
@@ -84,7 +87,12 @@ pub(crate) async fn before_gates(wiring: &mut Wiring, has_answered: bool) -> Res
         }
 
         gates.ledger_checked.open();
-        check_store(site.bucket.store, layout, is_fit, shutdown).await
+        let checks = check_store(Arc::clone(&site.bucket.store), layout, is_fit, shutdown);
+        let may_be_shared = !site.is_on_kafka && !site.store_url.is_empty();
+        tokio::select! {
+            checked = Box::pin(checks) => checked,
+            () = Box::pin(answer_roll_calls(&site, &host)), if may_be_shared => Ok(()),
+        }
     };
     wiring.supervisor.spawn_ordered(Phase::Intake as u8, "store-check", check);
     Ok(())

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use vivace_ledger::{LayoutKeeper, ledger_folder, write_blocks_readme};
 use vivace_model::{Backoff, Random, causes};
-use vivace_runtime::{Dependency, SharedRegistry, Supervisor};
+use vivace_runtime::{Dependency, Readiness, SharedRegistry, Supervisor};
 use vivace_storage::{MonitoredStore, StoreHealth, StoreRequests, check_conditional_writes, lasting_problem};
 
 use crate::moved;
@@ -23,17 +23,19 @@ use crate::stages::StageSpec;
 pub(crate) const ANSWER_WAIT: Duration = Duration::from_secs(5);
 
 /// Clients of the store with connections of their own: one for ingest, and one for queries and merges. Both report to
-/// `answers`.
+/// `readiness`.
 pub(crate) fn open_stores(
     settings: &Settings,
-    answers: &Dependency,
+    readiness: &Readiness,
     registry: &SharedRegistry,
     supervisor: &mut Supervisor,
 ) -> Result<[Arc<dyn ObjectStore>; 2]> {
     let ProcessConfig { storage_url, data_dir, .. } = &settings.process;
     moved::refuse_old_settings(settings)?;
     let requests = StoreRequests::new(&mut registry.lock());
-    let health = StoreHealth::new(answers, &mut registry.lock());
+    let answers =
+        Dependency::new("object store", "store", readiness.dependency("store"), &mut registry.lock());
+    let health = StoreHealth::new(&answers, &mut registry.lock());
     let open = || vivace_storage::open_counted(storage_url, data_dir, &requests);
     let probed = open()?;
     let stores =

@@ -26,7 +26,8 @@ pub(super) async fn look(
         Err(Error::NotFound { .. }) => return Ok(vec!["its file is missing".into()]),
         Err(source) => return Err(OperateError::Store { action: "look at a block's file", source }),
     }
-    match read(reader, block, deep).await {
+    let read = async { problems(&reader.open(&block.path(), block.bytes).await?, block, deep).await };
+    match read.await {
         Ok(problems) => Ok(problems),
         Err(error @ (BlockError::Read { .. } | BlockError::Write { .. } | BlockError::TooNew { .. })) => {
             Err(error.into())
@@ -35,9 +36,13 @@ pub(super) async fn look(
     }
 }
 
-async fn read(reader: &BlockReader, block: &BlockMeta, deep: bool) -> Result<Vec<String>, BlockError> {
-    let scan = reader.open(&block.path(), block.bytes).await?;
-    let mut problems = describe(&scan, block)?;
+/// Compares an open file with what is known of its block.
+pub(crate) async fn problems(
+    scan: &BlockScan,
+    block: &BlockMeta,
+    deep: bool,
+) -> Result<Vec<String>, BlockError> {
+    let mut problems = describe(scan, block)?;
     let rows: u64 = (0..scan.row_groups()).map(|group| scan.rows(group) as u64).sum();
     if rows != block.rows {
         problems.push(format!("its file has {rows} rows instead of {}", block.rows));
@@ -49,7 +54,7 @@ async fn read(reader: &BlockReader, block: &BlockMeta, deep: bool) -> Result<Vec
         problems.push(format!("its earliest span starts at {} ns instead of {}", first.0, block.start_min.0));
     }
     if deep && problems.is_empty() {
-        problems = read_rows(&scan, block).await?;
+        problems = read_rows(scan, block).await?;
     }
     Ok(problems)
 }

@@ -43,18 +43,21 @@ pub(super) struct SourceFile {
     pub(super) path: Path,
     pub(super) bytes: u64,
     crc32c: Option<u32>,
-    /// Whether it is a block whose own checksums have to be compared.
+    /// Whether it is a block that has to be decoded.
     needs_verifying: bool,
+    /// What a ledger says of that block.
+    listed: Option<Arc<BlockMeta>>,
 }
 
 impl SourceFile {
     pub(super) fn of_block(block: &BlockMeta) -> Self {
-        Self { path: block.path(), bytes: block.bytes, crc32c: None, needs_verifying: true }
+        let listed = Some(Arc::new(block.clone()));
+        Self { path: block.path(), bytes: block.bytes, crc32c: None, needs_verifying: true, listed }
     }
 
     pub(super) fn of_backup(path: Path, checksum: Checksum) -> Self {
         let needs_verifying = !checksum.is_verified && path.extension() == Some("parquet");
-        Self { path, bytes: checksum.bytes, crc32c: Some(checksum.crc32c), needs_verifying }
+        Self { path, bytes: checksum.bytes, crc32c: Some(checksum.crc32c), needs_verifying, listed: None }
     }
 
     /// Reads all of a small file.
@@ -190,7 +193,7 @@ impl Copier {
         let content = file.read(from).await?;
         if file.needs_verifying {
             let _verifying = self.verifying.acquire().await.expect("the semaphore is never closed");
-            verify_content(&file.path, &content).await?;
+            verify_content(&file.path, &content, file.listed.as_deref()).await?;
         }
         match to {
             Some(to) => self.put(to, &file.path, content).await,
@@ -209,7 +212,7 @@ impl Copier {
         file.compare_size(from.head(path).await.map_err(unread(path))?.size)?;
         if file.needs_verifying {
             let _verifying = self.verifying.acquire().await.expect("the semaphore is never closed");
-            verify_block(Arc::clone(from), path, file.bytes).await?;
+            verify_block(Arc::clone(from), path, file.bytes, file.listed.as_deref()).await?;
         }
 
         let mut upload = match to {

@@ -1,5 +1,5 @@
-//! Checks the file of a block by the checksums that it was written with. The ledger has no checksum of a file, so this
-//! is the only proof that a block is sound before it is copied.
+//! Checks the file of a block as the deep audit does. The ledger has no checksum of a file, and those of pages cover
+//! neither their headers nor statistics and Bloom filters. So only decoding proves that a block is sound.
 
 use std::sync::Arc;
 
@@ -7,47 +7,45 @@ use bytes::Bytes;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
-use vivace_block::{BlockError, BlockReader, Metrics, ReaderConfig};
-use vivace_model::block::BlockLayout;
+use vivace_block::{BlockError, BlockReader, BlockScan, Metrics, ReaderConfig};
+use vivace_ledger::BlockMeta;
+use vivace_model::BlockId;
 
 use super::error::{BackupError, Result, failed};
+use crate::audit;
 
-/// Reads the block one row group at a time.
-pub(crate) async fn verify_block(store: Arc<dyn ObjectStore>, path: &Path, bytes: u64) -> Result<()> {
+/// Reads the block one row group at a time, and compares it with what a ledger has `listed`.
+pub(crate) async fn verify_block(
+    store: Arc<dyn ObjectStore>,
+    path: &Path,
+    bytes: u64,
+    listed: Option<&BlockMeta>,
+) -> Result<()> {
     // A reader of its own, so that its caches end with the block.
     let reader = BlockReader::new(store, ReaderConfig::default(), Metrics::default());
-    match Box::pin(missed_trace(&reader, path, bytes)).await {
-        Ok(false) => Ok(()),
-        Ok(true) => Err(BackupError::Damaged(path.clone(), "its Bloom filter lacks a trace".into())),
-        Err(error) => Err(BackupError::of_block(path, error)),
+    let problems = async {
+        let scan = reader.open(path, bytes).await?;
+        let block = listed.cloned().map_or_else(|| as_described(&scan, bytes), Ok)?;
+        audit::block::problems(&scan, &block, true).await
+    };
+    let problems = Box::pin(problems).await.map_err(|error| BackupError::of_block(path, error))?;
+
+    match problems.into_iter().next() {
+        Some(problem) => Err(BackupError::Damaged(path.clone(), problem)),
+        None => Ok(()),
     }
 }
 
 /// As [`verify_block`], for a file that is in memory.
-pub(super) async fn verify_content(path: &Path, content: &Bytes) -> Result<()> {
+pub(super) async fn verify_content(path: &Path, content: &Bytes, listed: Option<&BlockMeta>) -> Result<()> {
     let store = InMemory::new();
     store.put(path, content.clone().into()).await.map_err(failed("write", path))?;
-    verify_block(Arc::new(store), path, content.len() as u64).await
+    verify_block(Arc::new(store), path, content.len() as u64, listed).await
 }
 
-/// Reads all pages, and says whether a lookup would miss a trace.
-async fn missed_trace(
-    reader: &BlockReader,
-    path: &Path,
-    bytes: u64,
-) -> std::result::Result<bool, BlockError> {
-    let scan = reader.open(path, bytes).await?;
-    for group in 0..scan.row_groups() {
-        match scan.layout() {
-            // This compares the checksums without decompressing, as a merge does.
-            BlockLayout::ByTime => drop(scan.stored(group).await?),
-            BlockLayout::ById => drop(scan.all_columns(group, 0..scan.rows(group)).await?),
-        }
-        scan.check_unread(group).await?;
-
-        if scan.missed_trace(group, &scan.runs(group).await?).await?.is_some() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+/// What the file says of itself, for a block that is read without its ledger.
+fn as_described(scan: &BlockScan, bytes: u64) -> std::result::Result<BlockMeta, BlockError> {
+    let (description, stats) = scan.describe()?;
+    let id = BlockId::new(description.created, Default::default());
+    Ok(BlockMeta::new(id, 0, description, stats, bytes))
 }

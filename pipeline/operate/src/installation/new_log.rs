@@ -8,6 +8,7 @@ use vivace_ledger::{EntryBody, LedgerError, PartitionState, Proposal};
 use vivace_log::Log;
 use vivace_model::{ErrorKind, Offset, causes};
 
+use super::roll_call::refuse_running_server;
 use super::{FolderRecord, InstallationId, Site};
 use crate::backup::{BackupError, Result};
 
@@ -23,7 +24,8 @@ struct Diverged {
 /// of the ingester, which must not run yet. [`Site::conflict`] must have found none.
 ///
 /// # Errors
-/// [`BackupError::Refused`] if log and ledger do not belong together; or either does not answer.
+/// [`BackupError::Refused`] if log and ledger do not belong together, or another server runs on the bucket; or
+/// either does not answer.
 pub async fn join_embedded_log(site: &Site, log: &dyn Log, group: &str) -> Result<()> {
     let bucket = &site.bucket;
     let id = InstallationId::read(&*bucket.store).await?;
@@ -56,6 +58,11 @@ pub async fn join_embedded_log(site: &Site, log: &dyn Log, group: &str) -> Resul
     }
 
     refuse_foreign(site, &diverged, own_record.is_some())?;
+    let is_new_here = id.is_some() && own_record.is_none();
+    if !site.store_url.is_empty() && (is_new_here || !diverged.is_empty()) {
+        refuse_running_server(site).await?;
+    }
+
     for Diverged { state, resume_at, .. } in diverged {
         let partition = state.partition();
         let reason = "the data folder has another log".to_owned();

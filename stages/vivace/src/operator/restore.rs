@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, bail};
 use vivace_cli::PartlyDone;
+use vivace_compactor::forget_retention;
 use vivace_disk::Volume;
 use vivace_model::counted;
 use vivace_operate::Bucket;
@@ -70,6 +71,11 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
 
     let log = target_log(settings, backup.partitions()).await?;
     let site = open_site(settings).await?;
+    // An empty server that ran here has recorded its retention, which would then apply without a hold.
+    if !has_data(&*store).await? {
+        forget_retention(&*store).await?;
+    }
+
     let target = replayer(settings, &site.bucket, log);
     let copier = Copier::default();
     let work = Box::pin(restore(&backup, &site, &target, &copier, arguments.skip_damaged));
@@ -176,8 +182,8 @@ async fn report(bucket: &Bucket, settings: &Settings) -> Result<()> {
     print(&format!("Restored {spans} spans ({}) to {place}.\n", bytes(size)))?;
     if expired > 0 {
         print_error(&format!(
-            "warning: up to {expired} of them are older than their retention, and Vivace deletes them when it starts. To \
-             keep them, first raise VIVACE_COMPACTOR_RETENTION or the tenant's override."
+            "warning: up to {expired} of them are older than their retention, and Vivace deletes them when it starts, or a \
+             day later if they are most of a tenant's. To keep them, first raise VIVACE_COMPACTOR_RETENTION or the tenant's override."
         ));
     }
     let process = &settings.process;

@@ -117,7 +117,11 @@ async fn a_backup_names_a_damaged_or_missing_block_and_saves_the_rest() {
         let to = memory();
         let backup = server.back_up(&to).await.unwrap();
 
-        assert!(matches!(backup.omissions(), [omission] if omission.contains(oldest.as_ref())), "{backup:?}");
+        assert!(
+            matches!(backup.omissions(), [omission] if omission.contains(oldest.as_ref())),
+            "{:?}",
+            backup.omissions()
+        );
         restored(&to).await.has(&[2, 3]).await;
     }
 }
@@ -130,15 +134,16 @@ async fn a_block_that_a_backup_takes_for_sound_is_sound() {
     let sound = store.get(&block.path()).await.unwrap().bytes().await.unwrap();
 
     let mut found = 0;
-    for position in (0..sound.len()).step_by(37) {
+    for position in (0..sound.len()).step_by(23) {
         let mut damaged = sound.to_vec();
         damaged[position] ^= 1;
         store.put(&block.path(), damaged.into()).await.unwrap();
 
-        if backup::verify_block(Arc::clone(store), &block.path(), block.bytes).await.is_err() {
+        if backup::verify_block(Arc::clone(store), &block.path(), block.bytes, Some(&block)).await.is_err() {
             found += 1;
         } else {
-            assert_eq!(Box::pin(rig.audit()).await.verdict(), Verdict::Clean, "byte {position}");
+            let report = Box::pin(rig.audit()).await;
+            assert_eq!(report.verdict(), Verdict::Clean, "byte {position}: {report:?}");
         }
     }
     assert!(found > 0);
@@ -157,11 +162,15 @@ async fn a_frame_that_is_being_written_is_left_out_and_other_damage_is_named() {
 
     *content.last_mut().unwrap() ^= 1;
     for (segment_content, problem) in
-        [(&content[..], "is damaged at position"), (&content[..30], "before offset 2")]
+        [(&content[..], "is damaged at position"), (&content[..30], "ends at offset 0")]
     {
         std::fs::write(&segment, segment_content).unwrap();
         let backup = server.back_up(&memory()).await.unwrap();
-        assert!(matches!(backup.omissions(), [omission] if omission.contains(problem)), "{backup:?}");
+        assert!(
+            matches!(backup.omissions(), [omission] if omission.contains(problem)),
+            "{:?}",
+            backup.omissions()
+        );
         assert_eq!(backup.point().block_spans, 4);
     }
 }

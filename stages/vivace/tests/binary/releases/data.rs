@@ -47,6 +47,40 @@ async fn data_of_earlier_releases_is_backed_up_and_restored() {
     }
 }
 
+#[tokio::test]
+async fn backups_of_earlier_releases_are_restored_and_continued() {
+    let mut backups = 0;
+    for archive in golden("gz") {
+        let old = unpack(&archive);
+        if !old.path().join("backup").exists() {
+            continue;
+        }
+        backups += 1;
+
+        // A backup must not be in the data folder.
+        let root = tempfile::tempdir().unwrap();
+        let [backup, newest, first] = ["backup", "newest", "first"].map(|name| root.path().join(name));
+        fs::rename(old.path().join("backup"), &backup).unwrap();
+        let run = |data: &Path, arguments: &[&str]| {
+            let output = vivace(data).args(arguments).arg(&backup).output().unwrap();
+            assert!(output.status.success(), "{}, {arguments:?}: {output:?}", archive.display());
+        };
+
+        run(&newest, &["restore", "--check"]);
+        run(&newest, &["restore"]);
+        run(old.path(), &["backup"]);
+        run(&first, &["restore", "--point", "1"]);
+        run(&first, &["backup"]);
+
+        for restored in [newest, first] {
+            audit(&archive, &restored);
+            compare_answers(&archive, old.path(), &Running::start(&mut vivace(&restored)).await, "/api/")
+                .await;
+        }
+    }
+    assert!(backups > 0);
+}
+
 fn unpack(archive: &Path) -> tempfile::TempDir {
     let data = tempfile::tempdir().unwrap();
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(data.path()).status().unwrap();
