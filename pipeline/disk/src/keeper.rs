@@ -225,7 +225,7 @@ impl DiskKeeper {
         Ok((Arc::new(survey), ledger_read))
     }
 
-    /// Deletes retired files, and gives writers the room that there is then. Returns why spans are refused, if they are.
+    /// Deletes retired files, and gives writers the room that is left. Returns why spans are refused, if they are.
     async fn grant(&self, limit: u64, taken: u64, plan: &Plan, situation: &Situation) -> Option<Problem> {
         let Dependencies { store, room, metrics, .. } = &self.dependencies;
         let mut used = plan.usage.total;

@@ -3,7 +3,7 @@
 //! Owns: the limit, which blocks go for it, the estimate of how many days fit.
 //! Does not own: retention by age (the compactor), deleting segments (the log).
 //! Guarantee: blocks go only when Vivace's own files exceed the limit, by the same ledger entry as for retention.
-//! Other files, and a volume that shrinks, can only make it refuse spans. Without a limit nothing is deleted or refused.
+//! Other files, or a volume that shrinks, can only make it refuse spans. Without a limit nothing is deleted or refused.
 
 mod budget;
 mod deletions;

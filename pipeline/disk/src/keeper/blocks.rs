@@ -39,8 +39,8 @@ impl Blocks {
         Ok(states)
     }
 
-    /// Takes blocks out of the ledger, and adds them to `expired`, also if a later partition fails. A full volume has no
-    /// room for the entries, so there the files go first.
+    /// Takes blocks out of the ledger, and adds them to `expired`, also if a later partition fails. A full volume has
+    /// no room for the entries, so there the files go first.
     pub(super) async fn expire(
         &mut self,
         chosen: Vec<Stored>,
