@@ -48,10 +48,10 @@ def test_from_the_package_to_a_server_for_a_team(machine: Machine, tmp_path: Pat
     assert machine("find /var/lib/vivace ! -user vivace") == ""
     assert machine("cd /etc/vivace; stat -c %a setup-ca.key setup-server.key vivace.env").split() == ["600", "640", "600"]
 
-    machine(documented("guides/backup.md", "Back up"))
+    machine(documented(PAGE, "Schedule backups"))
     machine("systemctl stop vivace; rm -r /var/lib/vivace; systemctl reset-failed; systemctl start vivace")
     eventually(lambda: "first-span" not in machine(f"PASSWORD={password}\n{terminal}"))
-    machine(documented("guides/backup.md", "Restore"))
+    machine(re.sub(r"--point \d+", "--point 1", documented("guides/backup.md", "Restore")))
     eventually(lambda: "first-span" in machine(f"PASSWORD={password}\n{terminal}"))
 
     # A renewal keeps the CA and the credentials.

@@ -1,6 +1,8 @@
 """Under a real systemd, a mistyped setting costs nothing, and backups run on a schedule."""
 
 import json
+import re
+import shlex
 import time
 
 import pytest
@@ -32,6 +34,11 @@ def stored(machine: Machine) -> int:
     return json.loads(machine("vivace service run retention --json"))["spans"]
 
 
+def newest_point(machine: Machine) -> int:
+    """The number of the last scheduled backup."""
+    return int(machine("vivace service backup").splitlines()[-1].split()[0])
+
+
 def answer(machine: Machine, command: str, reply: str) -> str:
     """What a command prints on a terminal, where the reply is typed."""
     script = f"echo {reply} | script --quiet --command '{command}' /dev/null"
@@ -46,23 +53,30 @@ def test_a_setting_that_does_not_start_is_rolled_back_before_anything_is_deleted
         assert (server(f"cat {SETTINGS}"), stored(server)) == (before, 200)
         server("vivace query '{ }'")
 
+    assert "stays in /var/lib/vivace," in server("vivace service set VIVACE_DATA_DIR=/var/lib/vivace/other 2>&1")
 
-def test_a_shorter_retention_needs_consent(server: Machine) -> None:
+
+def test_a_shorter_retention_says_what_it_deletes(server: Machine) -> None:
     assert "deletes" not in server(f"vivace service set {RETENTION}=13d VIVACE_DISK_LIMIT=1GB 2>&1")
 
     printed = server(f"vivace service set {RETENTION}=3m 2>&1")
-    assert "deletes 200 of the 200" in printed and "m means minutes" in printed and "stay for a day" in printed
+    assert "deletes 200 of 200" in printed and "m means minutes" in printed and "waits a day" in printed
     server(f"vivace service set {RETENTION}=3M")
     assert stored(server) == 200
 
-    assert "add --yes" in refused(server, f"vivace service set {RETENTION}=5d")
     assert "nothing is deleted" in answer(server, f"vivace service set {RETENTION}=5d", "n")
     assert f"{RETENTION}=3M" in server(f"cat {SETTINGS}")
-    assert "deletes 100 of the 200" in answer(server, f"vivace service set {RETENTION}=5d", "y")
+    # A script is not asked.
+    assert "deletes 100 of 200" in server(f"vivace service set {RETENTION}=5d 2>&1")
     eventually(lambda: stored(server) == 100)
 
-    server(f"vivace service set {RETENTION}=1h")
+    assert "waits a day" in server(f"vivace service set {RETENTION}=1h")
     server(f"vivace service set {RETENTION}=1h --yes")
+    eventually(lambda: stored(server) == 0)
+
+
+def test_a_yes_on_the_terminal_ends_the_wait(server: Machine) -> None:
+    assert "deletes 200 of 200" in answer(server, f"vivace service set {RETENTION}=1h", "y")
     eventually(lambda: stored(server) == 0)
 
 
@@ -72,12 +86,16 @@ def test_the_lines_that_are_named_are_those_that_systemd_ignores(machine: Machin
     lines = [good, f" {RETENTION} = '90d' \r", f'{RETENTION}="9"0\\d', f"# old\r{good}", f"export {good}", f"{RETENTION}: 90d"]
     lines += [good.lower(), f"\ufeff{good}", f"{RETENTION}\u00a0=90d", f"Environment={good}", f"{good}\n{RETENTION}=80d"]
 
+    # This unit shows what systemd reads. `systemd-run` would need D-Bus.
+    unit = ["[Unit]", "StartLimitIntervalSec=0", "[Service]", "Type=oneshot", f"EnvironmentFile={SETTINGS}", "ExecStart=/bin/sh -c 'env >/root/read'"]
+    machine(f"printf '%s\\n' {shlex.join(unit)} >/etc/systemd/system/read.service")
+
     for line in lines:
         machine(f"printf '{''.join(f'{chr(92)}x{byte:02x}' for byte in line.encode())}\\n' >{SETTINGS}")
-        read = machine(f"systemd-run --quiet --pipe --property EnvironmentFile={SETTINGS} env").splitlines()
+        read = machine("systemctl start read; cat /root/read").splitlines()
         printed = machine("vivace service check 2>&1 || true")
         assert ("line 1 sets nothing" in printed) == (good not in read), f"{line!r}: {printed}"
-        assert (f"{RETENTION}=2months" in machine("vivace service run config") and "80d" not in line) == (good in read), line
+        assert (f"{RETENTION}='2months 29days" in machine("vivace service run config")) == (good in read), line
 
     machine(f"echo 'export {good}' >{SETTINGS}")
     assert "line 1 sets nothing" in machine("vivace service set VIVACE_LOG_LEVEL=info 2>&1")
@@ -95,13 +113,19 @@ def test_scheduled_backups_from_the_first_to_the_purge(server: Machine) -> None:
 
     for wrong in ("/usr/share", "/mnt/missing/vivace", "/var/backups/other --schedule sometimes"):
         refused(server, f"vivace service backup {wrong}")
-    assert "/var/backups/vivace\n" in server("vivace service backup")
+    refused(server, "vivace service backup /var/lib/vivace/backup")
+    shown = server("test ! -e /var/lib/vivace/backup; vivace service check; vivace service backup")
+    assert "/var/backups/vivace\n" in shown and re.search(r"^ +1 +\S+ +200 ", shown, re.MULTILINE)
+
+    server("chown root /var/backups/vivace; systemctl start vivace-backup || true")
+    assert "the last backup failed" in refused(server, "vivace service check")
+    server("chown vivace /var/backups/vivace")
 
     server("vivace service set BACKUP_AWS_REGION=north")
     server("vivace service backup '/home/my 100% backups' --schedule '*:*:0/5' --keep 30d")
     server(f"dpkg --install /packages/{DEB.name}; dpkg --remove vivace; dpkg --install /packages/{DEB.name}")
-    server("rm -r /home/my*/*")
-    eventually(lambda: server("vivace service run restore --check /home/my*"))
+    reinstalled = eventually(lambda: newest_point(server))
+    eventually(lambda: newest_point(server) > reinstalled + 1)
 
     server("vivace service backup --off")
     assert server("systemctl is-enabled vivace-backup.timer || true; systemctl is-active vivace-backup.timer || true").split() == ["disabled", "inactive"]

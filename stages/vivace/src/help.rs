@@ -20,8 +20,8 @@ const RUN: Commands<'_> = &[
     ("demo", "runs a server with the traces of a small shop"),
     ("all", "runs all stages in one process (the default)"),
     ("config", "prints the settings, which are VIVACE_* variables"),
-    ("access", "creates credentials"),
-    ("service", "sets up the systemd service: TLS, login, settings"),
+    ("access", "adds, resets and revokes logins"),
+    ("service", "sets up the systemd service: TLS, settings, backups"),
 ];
 const OPERATE: Commands<'_> = &[
     ("backup", "copies all traces to a folder or bucket, while running"),

@@ -36,14 +36,15 @@ pub(crate) enum ServiceCommand {
     Setup(setup::Arguments),
     /// Checks settings, writes them to /etc/vivace/vivace.env, and restarts the service unless it is stopped.
     ///
-    /// It asks before a shorter retention or a lower disk limit deletes traces. If the service does not become ready,
-    /// the previous settings come back.
+    /// It says what a shorter retention or a lower disk limit deletes, and on a terminal it asks first. If the service
+    /// does not become ready, the previous settings come back.
     Set(set::Arguments),
-    /// Makes a backup now, and schedules further ones with a systemd timer. Without arguments, it shows the schedule.
+    /// Makes a backup now, and schedules further ones with a systemd timer.
     ///
+    /// Without arguments, it shows the schedule and the restore points.
     /// Exit code 3: backups are scheduled, but the first one left out damaged blocks.
     Backup(backup_timer::Arguments),
-    /// Checks the service's settings, certificates and credentials. Exit code 1: something needs your attention.
+    /// Checks settings, certificates, credentials and the last backup. Exit code 1: something needs your attention.
     Check,
     /// Runs a command as the user of the service, with its settings and data folder: `vivace service run audit`.
     Run {

@@ -3,6 +3,7 @@
 //! Guarantee: a destination is scheduled only after a backup to it has worked, in that sandbox.
 
 use std::fs::{self, DirBuilder, Permissions};
+use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
 use std::path::{self, Component, Path, PathBuf};
 use std::process::ExitCode;
@@ -11,7 +12,6 @@ use anyhow::{Context, Result, bail, ensure};
 use vivace_cli::CODE_PARTIAL;
 use vivace_model::{Clock, SystemClock, has_credentials};
 
-use super::check;
 use super::systemd::{self, output, property, systemctl};
 use super::unit::{self, Unit};
 use crate::atomic_file::{self, Ownership};
@@ -77,10 +77,24 @@ impl Destination {
         }
         Ok(Self::Folder(folder))
     }
+
+    fn folder(&self) -> Option<&Path> {
+        match self {
+            Self::Folder(folder) => Some(folder),
+            Self::Bucket(_) => None,
+        }
+    }
+
+    fn location(&self) -> String {
+        match self {
+            Self::Folder(folder) => folder.display().to_string(),
+            Self::Bucket(url) => url.clone(),
+        }
+    }
 }
 
-fn duration(text: &str) -> Result<String, humantime::DurationError> {
-    humantime::parse_duration(text).map(|_| text.split_whitespace().collect())
+fn duration(text: &str) -> Result<String> {
+    vivace_cli::times::period(text).map(|_| text.split_whitespace().collect())
 }
 
 pub(super) fn run(unit: &Unit, arguments: &Arguments) -> Result<ExitCode> {
@@ -92,7 +106,7 @@ pub(super) fn run(unit: &Unit, arguments: &Arguments) -> Result<ExitCode> {
     match &arguments.destination {
         Some(destination) => return schedule(unit, destination, arguments),
         None if arguments.off => turn_off()?,
-        None => show()?,
+        None => show(unit)?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -104,9 +118,10 @@ fn schedule(unit: &Unit, destination: &Destination, arguments: &Arguments) -> Re
     ensure!(is_event, "--schedule {calendar:?} is no calendar event, such as daily, hourly or 03:30");
 
     let file = unit::read_settings_file()?;
-    check::warn_of_lines(&file)?;
+    unit::warn_of_lines(&file)?;
     let process = unit::settings(&unit.variables(&file)?)?.process;
-    if let Destination::Folder(folder) = destination {
+    let new_folder = destination.folder().filter(|folder| !folder.exists());
+    if let Some(folder) = new_folder {
         create_folder(unit, folder)?;
     }
 
@@ -118,16 +133,18 @@ fn schedule(unit: &Unit, destination: &Destination, arguments: &Arguments) -> Re
             Some((content, _)) => write_drop_in(SERVICE_DROP_IN, &content)?,
             None => remove_drop_in(SERVICE_DROP_IN)?,
         }
+        if let Some(folder) = new_folder {
+            remove_if_empty(folder)?;
+        }
     }
     let code = code.context("the schedule is not changed")?;
 
     write_drop_in(TIMER_DROP_IN, format!("[Timer]\nOnCalendar=\nOnCalendar={calendar}\n").as_bytes())?;
     systemctl(&["enable", TIMER])?;
     systemctl(&["restart", TIMER])?;
-    print("\n")?;
-    show()?;
+    print(&format!("\n{}", describe_schedule(&destination.location())?))?;
 
-    if let Destination::Folder(folder) = destination
+    if let Some(folder) = destination.folder()
         && process.storage_url.is_empty()
         && is_same_volume(folder, &unit.home.join(process.data_dir))
     {
@@ -141,9 +158,6 @@ fn schedule(unit: &Unit, destination: &Destination, arguments: &Arguments) -> Re
 
 /// Creates only the last part of the path: a missing parent is more likely a typo, or a disk that is not mounted.
 fn create_folder(unit: &Unit, folder: &Path) -> Result<()> {
-    if folder.exists() {
-        return Ok(());
-    }
     let owner = output("id", &["-u", &unit.user])?.parse()?;
 
     let created = DirBuilder::new()
@@ -153,6 +167,13 @@ fn create_folder(unit: &Unit, folder: &Path) -> Result<()> {
     created.with_context(|| format!("failed to create {}", folder.display()))
 }
 
+fn remove_if_empty(folder: &Path) -> Result<()> {
+    match fs::remove_dir(folder) {
+        Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => Ok(()),
+        removed => removed.with_context(|| format!("failed to remove {}", folder.display())),
+    }
+}
+
 fn is_same_volume(folder: &Path, other: &Path) -> bool {
     matches!((folder.metadata(), other.metadata()), (Ok(first), Ok(second)) if first.dev() == second.dev())
 }
@@ -160,19 +181,15 @@ fn is_same_volume(folder: &Path, other: &Path) -> bool {
 fn service_drop_in(unit: &Unit, destination: &Destination, keep: Option<&str>) -> Result<String> {
     let mut lines = vec!["# Written by `vivace service backup`.".to_owned()];
 
-    let location = match destination {
-        Destination::Bucket(url) => url.clone(),
-        Destination::Folder(folder) => {
-            let location = folder.display().to_string();
-            lines.push(format!("[Unit]\nRequiresMountsFor={}", quoted(&location)));
-            location
-        }
-    };
+    let location = destination.location();
+    if destination.folder().is_some() {
+        lines.push(format!("[Unit]\nRequiresMountsFor={}", quoted(&location)));
+    }
     lines.push("[Service]".to_owned());
     lines.push(format!("Environment={}", quoted(&format!("{DESTINATION}={location}"))));
     lines.extend(keep.map(|keep| format!("Environment=SCHEDULED_OPTIONS=--keep={keep}")));
 
-    if let Destination::Folder(folder) = destination {
+    if let Some(folder) = destination.folder() {
         lines.push(format!("ReadWritePaths={}", quoted(&location)));
         if folder.starts_with("/home") {
             lines.push("ProtectHome=read-only".to_owned());
@@ -236,12 +253,16 @@ fn back_up_now() -> Result<ExitCode> {
 
 fn turn_off() -> Result<()> {
     systemctl(&["disable", "--now", TIMER])?;
+    if warning()?.is_some() {
+        systemctl(&["reset-failed", SERVICE])?;
+    }
     remove_drop_in(TIMER_DROP_IN)?;
     remove_drop_in(SERVICE_DROP_IN)?;
     print("No more backups are scheduled. Those that exist stay.\n")
 }
 
-fn show() -> Result<()> {
+/// Lists the restore points, because systemd forgets the successful runs of a unit.
+fn show(unit: &Unit) -> Result<()> {
     let environment = shlex::split(&property(SERVICE, "Environment")?).unwrap_or_default();
     let destination = environment.iter().find_map(|word| word.strip_prefix(DESTINATION)?.strip_prefix('='));
     let is_active = property(TIMER, "ActiveState")? == "active";
@@ -250,17 +271,29 @@ fn show() -> Result<()> {
         return print("No backups are scheduled. To begin: sudo vivace service backup DESTINATION\n");
     };
 
-    let ended = property(SERVICE, "ExecMainExitTimestamp")?;
-    let last = match property(SERVICE, "ActiveState")?.as_str() {
+    print(&describe_schedule(destination)?)?;
+    if let Some(warning) = warning()? {
+        print_error(&format!("\nWarning: {warning}"));
+    }
+
+    let variables = unit.variables(&unit::read_settings_file()?)?;
+    let points = unit.output_of(&["restore", "--list", destination], &variables);
+    print(&format!("\n{}", points.context("failed to list the restore points")?))
+}
+
+fn describe_schedule(destination: &str) -> Result<String> {
+    let next = match property(SERVICE, "ActiveState")?.as_str() {
         "activating" => "running now".to_owned(),
-        "failed" => format!("{ended}, failed or incomplete: see `journalctl -u vivace-backup`"),
-        _ if ended.is_empty() || ended == "n/a" => "see `journalctl -u vivace-backup`".to_owned(),
-        _ => format!("{ended}, succeeded"),
+        _ => property(TIMER, "NextElapseUSecRealtime")?,
     };
-    let next = property(TIMER, "NextElapseUSecRealtime")?;
-    print(&format!(
-        "Backups are scheduled.\n  Destination:  {destination}\n  Last backup:  {last}\n  Next backup:  {next}\n"
-    ))
+    Ok(format!("Backups are scheduled.\n  Destination:  {destination}\n  Next backup:  {next}\n"))
+}
+
+/// What to do if the last scheduled backup has not saved everything.
+pub(super) fn warning() -> Result<Option<&'static str>> {
+    let has_failed = property(SERVICE, "ActiveState")? == "failed";
+    Ok(has_failed
+        .then_some("the last backup failed, or left out damaged data: see `journalctl -u vivace-backup`"))
 }
 
 #[cfg(test)]

@@ -98,6 +98,9 @@ impl<'a> Change<'a> {
             let variables = self.unit.variables(&unit::read_settings_file()?)?;
             unit::restart(&unit::settings(&variables)?).await
         };
-        resumed.await.context("The change is rolled back, but the previous settings do not work either")
+        resumed.await.context(
+            "The change is rolled back, but the previous settings do not work either. After `systemctl stop \
+             vivace`, settings are saved without a start",
+        )
     }
 }

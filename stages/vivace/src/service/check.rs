@@ -4,16 +4,15 @@ use anyhow::{Result, ensure};
 use vivace_access::CredentialsFile;
 use vivace_runtime::read_file;
 
+use super::backup_timer;
 use super::certificates::Chain;
-use super::environment_file::EnvironmentFile;
 use super::private_ca;
-use super::unit::{self, SETTINGS_FILE, Unit};
-use super::variable_names::SettingNames;
+use super::unit::{self, Unit};
 use crate::{print, print_error};
 
 pub(super) fn run(unit: &Unit) -> Result<()> {
     let file = unit::read_settings_file()?;
-    let mut has_warnings = warn_of_lines(&file)?;
+    let mut has_warnings = unit::warn_of_lines(&file)?;
     let settings = unit::settings(&unit.variables(&file)?)?;
 
     let mut warnings = Vec::new();
@@ -33,19 +32,12 @@ pub(super) fn run(unit: &Unit) -> Result<()> {
         }
     }
 
+    warnings.extend(backup_timer::warning()?.map(str::to_owned));
+
     for warning in warnings {
         print_error(&format!("Warning: {warning}"));
         has_warnings = true;
     }
     ensure!(!has_warnings, "the service needs your attention: see the warnings above");
     print("The settings, certificates and credentials are valid.\n")
-}
-
-/// Names the lines of the settings file that do not set what they seem to. Returns whether there are any.
-pub(super) fn warn_of_lines(file: &EnvironmentFile) -> Result<bool> {
-    let mistakes = file.mistakes(&SettingNames::load()?);
-    for mistake in &mistakes {
-        print_error(&format!("Warning: {SETTINGS_FILE}: {mistake}"));
-    }
-    Ok(!mistakes.is_empty())
 }

@@ -41,11 +41,11 @@ pub(super) struct Loss {
     pub(super) stored_spans: u64,
     pub(super) expired_spans: u64,
     pub(super) over_limit_spans: u64,
-    /// The restart deletes spans before anybody could undo the change.
-    pub(super) is_immediate: bool,
-    /// A deletion waits a day.
-    pub(super) is_held: bool,
-    /// So does that of an earlier change, which a confirmation would end, too.
+    /// Spans whose deletion waits a day.
+    pub(super) held_spans: u64,
+    /// Spans that the restart deletes before anybody could undo the change.
+    immediate_spans: u64,
+    /// The wait includes the deletion of an earlier change, which a confirmation would end, too.
     pub(super) has_earlier_hold: bool,
 }
 
@@ -71,6 +71,10 @@ impl Loss {
 
         // In this order, a block that expires between the two counts is not taken for a loss.
         let after = Count::of(unit, new)?;
+        if after.expired_spans + after.over_limit_spans == 0 {
+            return Ok(None);
+        }
+
         // Old settings that do not work delete nothing.
         let mut before = Count::of(unit, old).unwrap_or_default();
 
@@ -81,6 +85,10 @@ impl Loss {
             before.over_limit_spans = 0;
         }
         Ok(Self::between(before, after))
+    }
+
+    pub(super) const fn deletes_most_at_once(self) -> bool {
+        self.immediate_spans > self.stored_spans / 2
     }
 
     fn between(before: Count, after: Count) -> Option<Self> {
@@ -94,8 +102,8 @@ impl Loss {
             stored_spans: after.spans,
             expired_spans,
             over_limit_spans,
-            is_immediate: deleted_spans > after.held_spans,
-            is_held: after.held_spans > 0,
+            held_spans: after.held_spans,
+            immediate_spans: deleted_spans.saturating_sub(after.held_spans).min(lost_spans),
             has_earlier_hold: before.held_spans > 0 && deleted_spans > lost_spans,
         })
     }
@@ -115,7 +123,6 @@ impl Count {
 
 /// Whether the settings alone prove that nothing is lost. Then the store need not be reachable.
 fn keeps_as_much(old: &Settings, new: &Settings) -> bool {
-    let or_for_ever = |retention: Duration| if retention.is_zero() { Duration::MAX } else { retention };
     let before = &old.compactor;
     let after = &new.compactor;
 
@@ -131,6 +138,11 @@ fn keeps_as_much(old: &Settings, new: &Settings) -> bool {
         && selects_the_same
         && has_as_much_room
         && new.process.overrides_file == old.process.overrides_file
+}
+
+/// A retention of zero keeps traces for ever.
+pub(super) const fn or_for_ever(retention: Duration) -> Duration {
+    if retention.is_zero() { Duration::MAX } else { retention }
 }
 
 #[cfg(test)]
@@ -164,18 +176,23 @@ mod tests {
     #[test]
     fn undoing_one_loss_does_not_hide_another() {
         let mistyped = Count { spans: 1000, expired_spans: 900, over_limit_spans: 0, held_spans: 900 };
-        assert!(!Loss::between(Count::default(), mistyped).unwrap().is_immediate);
+        assert_eq!(Loss::between(Count::default(), mistyped).unwrap().immediate_spans, 0);
         assert_eq!(Loss::between(mistyped, mistyped), None);
 
         let limited = Count { spans: 1000, over_limit_spans: 50, ..Count::default() };
         let loss = Loss::between(mistyped, limited).unwrap();
-        assert!(loss.is_immediate && !loss.has_earlier_hold);
+        assert_eq!((loss.immediate_spans, loss.has_earlier_hold), (50, false));
 
         let loss = Loss::between(mistyped, Count { over_limit_spans: 50, ..mistyped }).unwrap();
-        assert_eq!((loss.expired_spans, loss.over_limit_spans), (0, 50));
-        assert!(
-            loss.is_immediate && loss.has_earlier_hold,
-            "confirming the limit must not confirm the retention"
-        );
+        assert_eq!((loss.expired_spans, loss.over_limit_spans, loss.immediate_spans), (0, 50, 50));
+        assert!(loss.has_earlier_hold, "confirming the limit must not confirm the retention");
+    }
+
+    #[test]
+    fn a_script_is_stopped_only_before_most_spans_go_at_once() {
+        for (over_limit_spans, held_spans, expected) in [(500, 0, false), (501, 0, true), (900, 900, false)] {
+            let after = Count { spans: 1000, expired_spans: 0, over_limit_spans, held_spans };
+            assert_eq!(Loss::between(Count::default(), after).unwrap().deletes_most_at_once(), expected);
+        }
     }
 }

@@ -12,7 +12,6 @@ use vivace_cli::CODE_PARTIAL;
 
 use super::certificates::{Chain, KeyPair, LOCAL_HOSTS};
 use super::change::{Change, Readers};
-use super::check;
 use super::environment_file::EnvironmentFile;
 use super::private_ca::{self, CA, Request};
 use super::unit::{self, Unit};
@@ -73,7 +72,7 @@ struct Setup<'a> {
 
 pub(super) async fn run(unit: &Unit, arguments: &Arguments) -> Result<ExitCode> {
     let mut file = unit::read_settings_file()?;
-    check::warn_of_lines(&file)?;
+    unit::warn_of_lines(&file)?;
     let setup = Setup::new(unit, arguments, &file)?;
     let settings = setup.open_to_others(&mut file)?;
 
@@ -253,13 +252,15 @@ impl<'a> Setup<'a> {
 
         if self.arguments.constrain_ca {
             lines.push(format!(
-                "The CA is now limited to this server, but its old copies are not. Delete them from all browsers and \
-                 systems, and import {CA} again. Senders work with either file."
+                "\nThe CA is now limited to this server, but its old copies are not. To finish:\n  \
+                 1. Delete \"Vivace CA\" from all browsers and systems.\n  \
+                 2. Import {CA} again. Senders work with either file.\n"
             ));
         }
         if process.disk_limit.is_none() {
             lines.push("To limit the disk: sudo vivace service set VIVACE_DISK_LIMIT=50GB".to_owned());
         }
+        lines.push("To schedule backups: sudo vivace service backup DESTINATION".to_owned());
         lines.join("\n") + "\n"
     }
 }

@@ -14,7 +14,7 @@ pub(super) fn systemctl(arguments: &[&str]) -> Result<String> {
     output("systemctl", arguments)
 }
 
-/// The last lines that a unit's program has written since a time, or why they cannot be read.
+/// The last lines of a program's log since a time, except those of level INFO, or why they cannot be read.
 pub(super) fn log_since(identifier: &str, start: UnixNanos, lines_max: usize) -> String {
     let millis = start.as_millis();
     let since = format!("--since=@{}.{:03}", millis / 1000, millis % 1000);
@@ -25,7 +25,7 @@ pub(super) fn log_since(identifier: &str, start: UnixNanos, lines_max: usize) ->
         .and_then(|_| output("journalctl", &[&identifier, &since, "--quiet", "--output=cat"]));
     let log = read.unwrap_or_else(|error| format!("The log cannot be read: {error:#}"));
 
-    let lines: Vec<_> = log.lines().collect();
+    let lines: Vec<_> = log.lines().filter(|line| !line.contains("  INFO ")).collect();
     lines[lines.len().saturating_sub(lines_max)..].join("\n")
 }
 

@@ -18,6 +18,7 @@ use vivace_runtime::{Environment, shutdown_signal};
 
 use super::environment_file::EnvironmentFile;
 use super::systemd::{self, output, systemctl};
+use super::variable_names::SettingNames;
 use crate::print_error;
 use crate::settings::Settings;
 
@@ -111,6 +112,15 @@ pub(super) fn read_settings_file() -> Result<EnvironmentFile> {
     }
 }
 
+/// Names the lines of the settings file that do not set what they seem to. Returns whether there are any.
+pub(super) fn warn_of_lines(file: &EnvironmentFile) -> Result<bool> {
+    let mistakes = file.mistakes(&SettingNames::load()?);
+    for mistake in &mistakes {
+        print_error(&format!("Warning: {SETTINGS_FILE}: {mistake}"));
+    }
+    Ok(!mistakes.is_empty())
+}
+
 /// Reads and checks settings as the service does.
 pub(super) fn settings(variables: &Variables) -> Result<Settings> {
     let (mut settings, _) = Settings::load(Environment::new(variables.clone()))?;
@@ -177,7 +187,7 @@ async fn wait_until_ready(settings: &Settings) -> Result<()> {
     loop {
         // Also after the answer: it may be from another program, whose port the service then fails to open.
         sleep(POLL).await;
-        ensure!(property("SubState")? == "running", "the service did not start, see its log above");
+        ensure!(property("SubState")? == "running", "the service did not start");
         if is_ready {
             return Ok(());
         }
