@@ -9,6 +9,7 @@ use std::sync::Arc;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
+use vivace_ledger::ledger_folder;
 
 use super::error::{BackupError, Result, failed};
 use super::files::{FILES_AT_ONCE, create_once, read, sizes};
@@ -16,7 +17,7 @@ use super::manifest::{BLOCKS, MANIFESTS, Manifest, RUNS};
 use crate::redact::journal;
 
 /// Marks a folder in which backups may delete files.
-pub(crate) const LABEL: &str = "vivace-backup.txt";
+const LABEL: &str = "vivace-backup.txt";
 const LABEL_TEXT: &str = "This is a backup of Vivace. `vivace restore` restores it, and `vivace restore --check` verifies it.\n\
                           Keep nothing else here: `vivace backup` deletes the files that it no longer needs.\n";
 /// The top-level folders of a backup.
@@ -58,7 +59,7 @@ impl Destination {
         let names: Vec<_> =
             listed.objects.into_iter().map(|file| file.location).chain(listed.common_prefixes).collect();
         if names.contains(&label) {
-            return Ok(());
+            return self.refuse_ledger().await;
         }
 
         if let Some(other) = names.iter().find(|name| !["", "lost+found"].contains(&name.as_ref())) {
@@ -67,6 +68,18 @@ impl Destination {
             )));
         }
         self.store.put(&label, LABEL_TEXT.into()).await.map(drop).map_err(failed("write", &label))
+    }
+
+    /// Version 0.4 can run on a store that has the label. A backup would delete its blocks, as no point needs them.
+    async fn refuse_ledger(&self) -> Result<()> {
+        let folder = ledger_folder();
+        let listed = self.store.list_with_delimiter(Some(&folder)).await.map_err(failed("list", &folder))?;
+        if listed.common_prefixes.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::Refused(
+            "the destination is also the store of an installation. Use a folder or prefix of its own".into(),
+        ))
     }
 
     /// The files of the backup, with their sizes.
@@ -105,6 +118,16 @@ impl Destination {
             return Err(BackupError::Refused("another backup to this destination has finished first".into()));
         }
         Ok(())
+    }
+}
+
+/// Whether a store has the label of a backup.
+pub(crate) async fn is_backup(store: &dyn ObjectStore) -> Result<bool> {
+    let label = Path::from(LABEL);
+    match store.head(&label).await {
+        // Keys that are limited to Vivace's own folders get a refusal for any other name.
+        Err(object_store::Error::NotFound { .. } | object_store::Error::PermissionDenied { .. }) => Ok(false),
+        found => found.map(|_| true).map_err(failed("read", &label)),
     }
 }
 

@@ -11,11 +11,12 @@ use std::collections::HashSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
+use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use vivace_block_builder::find_start;
-use vivace_ledger::PartitionState;
+use vivace_ledger::{BlockMeta, PartitionState, ledger_folder};
 
-use super::error::{BackupError, Result};
+use super::error::{BackupError, Result, failed};
 use super::files::{Copier, SourceFile, read, sizes};
 use super::ingest::Ingest;
 use super::lineage::continues_ledger;
@@ -72,8 +73,19 @@ pub async fn move_store(
     }
     let is_unfinished = Unfinished::find(to).await?.is_some_and(|mark| mark.0.ends_with(TO_THIS_BUCKET));
     if has_traces && !is_unfinished && continues_ledger(&site.bucket, &from).await? {
-        site.folder.mark(Moved::Store, &site.store_url).await?;
-        finish(site, record).await?;
+        refuse_same_place(site).await?;
+        // Somebody has copied the folder by hand, perhaps not all of it.
+        if destination.is_none() {
+            let lacking = blocks_left_behind(site).await?;
+            let files = lacking.iter().map(|block| SourceFile::of_block(block)).collect();
+            copier.copy_all(files, &from.store, Some(to)).await?.pop().map_or(Ok(()), Err)?;
+        }
+
+        // A restored copy continues the ledger, too. Only a start can tell whether it has all later spans.
+        if record.as_ref().is_none_or(|record| record.store.is_empty() || record.store == site.store_url) {
+            site.folder.mark(Moved::Store, &site.store_url).await?;
+            finish(site, record).await?;
+        }
         return Ok(StoreMove::AlreadyDone);
     }
     let is_resumed = is_unfinished && destination.as_ref() == Some(&site.store_url);
@@ -95,6 +107,41 @@ pub async fn move_store(
     unfinished.finish(to).await?;
     finish(site, record).await?;
     Ok(StoreMove::Done { spans, skipped })
+}
+
+/// The live blocks of the bucket's ledger that only the data folder has.
+pub(crate) async fn blocks_left_behind(site: &Site) -> Result<Vec<Arc<BlockMeta>>> {
+    let states = states_of_all_topics(&site.bucket).await?;
+    let in_bucket = sizes(&*site.bucket.store, BLOCKS).await?;
+    let in_folder = sizes(&*site.folder.own_store(), BLOCKS).await?;
+
+    let is_left_behind = |block: &Arc<BlockMeta>| {
+        in_bucket.get(&block.path()) != Some(&block.bytes) && in_folder.contains_key(&block.path())
+    };
+    Ok(states.iter().flat_map(|state| state.live().iter()).filter(is_left_behind).collect())
+}
+
+/// Refuses a bucket that is in the folder's own store under another name, as by a second mount.
+async fn refuse_same_place(site: &Site) -> Result<()> {
+    if site.store_url.is_empty() {
+        return Ok(());
+    }
+    let store = &*site.bucket.store;
+    let name = format!("probe-{}.txt", InstallationId::new(&site.bucket));
+    let probe = ledger_folder().join(name.as_str());
+
+    store.put(&probe, "".into()).await.map_err(failed("write", &probe))?;
+    let in_folder = sizes(&*site.folder.files, Moved::Store.folder()).await;
+    store.delete(&probe).await.map_err(failed("delete", &probe))?;
+
+    if in_folder?.keys().any(|path| path.filename() == Some(&name)) {
+        return Err(BackupError::Refused(format!(
+            "{} is {}/store under another name, so nothing is moved or deleted: unset VIVACE_STORAGE_URL, or name \
+             another place",
+            site.store_url, site.folder.name
+        )));
+    }
+    Ok(())
 }
 
 fn not_taken_over(site: &Site, destination: Option<String>) -> BackupError {
@@ -208,6 +255,8 @@ pub async fn prove_moved(site: &Site, read_back: bool, copier: &Copier) -> Resul
     if is_other || lacks_log || (has_own && !continues_ledger(bucket, &own).await?) {
         return Err(lacks(&"the ledger of this data folder is missing"));
     }
+
+    refuse_same_place(site).await?;
 
     let before = states_of_all_topics(bucket).await?;
     let present = sizes(&*bucket.store, BLOCKS).await?;

@@ -16,9 +16,9 @@ use super::ingest::Ingest;
 use super::manifest::{BLOCKS, records_folder};
 use super::records;
 use super::saved_ledger::SavedLedger;
-use super::target::{Unfinished, clear_ledger, install};
+use super::target::{Unfinished, clear_ledger, has_data, install};
 use crate::Replayer;
-use crate::installation::{InstallationId, Site};
+use crate::installation::{InstallationId, Site, refuse_running_server};
 use crate::redact::journal;
 
 /// How the marks of all restores begin.
@@ -53,7 +53,9 @@ pub async fn restore(
     }
 
     if !site.is_on_kafka {
-        site.folder.remember(&site.record(id, true)).await?;
+        let mut record = site.record(id, true);
+        record.left_stores.extend(site.folder.record().await?.map(|previous| previous.store));
+        site.folder.remember(&record).await?;
     }
     unfinished.finish(&*site.bucket.store).await?;
     Ok(restore.skipped)
@@ -85,6 +87,10 @@ async fn claim(backup: &Backup, site: &Site) -> Result<(Unfinished, Installation
         unfinished.mark(to).await?;
         clear_ledger(to).await?;
     } else {
+        // A server may have started on the bucket, and not stored a span yet.
+        if !site.store_url.is_empty() && !has_data(to).await? && InstallationId::read(to).await?.is_some() {
+            refuse_running_server(site).await?;
+        }
         unfinished.claim(to).await?;
     }
 

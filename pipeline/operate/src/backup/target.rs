@@ -6,7 +6,7 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_ledger::{LayoutFile, ledger_folder};
 
-use super::destination::delete;
+use super::destination::{delete, is_backup};
 use super::error::{BackupError, Result, failed};
 use super::files::{create_once, read, read_if_present, sizes};
 use crate::installation::InstallationId;
@@ -50,6 +50,15 @@ impl Unfinished {
     /// # Errors
     /// [`BackupError::Refused`] if it has other data.
     pub async fn claim(&self, store: &dyn ObjectStore) -> Result<()> {
+        // A backup without blocks would look empty.
+        if is_backup(store).await? {
+            return Err(BackupError::Refused(
+                "the target is the destination of a backup: use an empty data folder (VIVACE_DATA_DIR), or an empty \
+                 bucket or prefix (VIVACE_STORAGE_URL)"
+                    .into(),
+            ));
+        }
+
         match Self::find(store).await? {
             // Without a ledger, the blocks of other work are only orphans.
             Some(Self(work)) if has_ledger(store).await? => Err(BackupError::Refused(format!(

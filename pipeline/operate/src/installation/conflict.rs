@@ -1,13 +1,13 @@
 //! Compares a data folder with the bucket and the log that the settings name.
 //! Guarantee: it finds a start that would hide traces, or store those of one installation in another. It only reads.
 
-use object_store::ObjectStoreExt;
-use object_store::path::Path;
+use std::collections::BTreeSet;
+
 use tracing::warn;
 
 use super::{DataFolder, FolderRecord, InstallationId, Moved};
 use crate::Bucket;
-use crate::backup::{BackupError, LABEL, Result, continues_ledger, failed, has_ledger};
+use crate::backup::{BackupError, Result, blocks_left_behind, continues_ledger, has_ledger, is_backup};
 
 /// A data folder, and what its settings name.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl Site {
     /// If the bucket or the folder cannot be read.
     pub async fn conflict(&self) -> Result<Option<Conflict>> {
         let is_used = has_ledger(&*self.bucket.store).await?;
-        if !is_used && self.is_backup().await? {
+        if !is_used && is_backup(&*self.bucket.store).await? {
             return Ok(Some(Conflict::EmptyBucket(format!(
                 "{} is a backup, on which Vivace cannot run: restore it with `vivace restore` into an empty data \
                  folder or bucket",
@@ -68,6 +68,9 @@ impl Site {
                     record.topic,
                     self.folder.record_name()
                 ))))
+            }
+            Some(record) if is_used && record.left_stores.contains(&self.store_url) => {
+                Ok(Some(self.other_copy(record)))
             }
             Some(record) if !self.is_on_kafka => self.other_bucket(is_used, record).await,
             Some(_) | None => Ok(None),
@@ -99,6 +102,7 @@ impl Site {
             has_ledger,
             uses_embedded_log: !self.is_on_kafka,
             incarnations: Vec::new(),
+            left_stores: BTreeSet::new(),
         }
     }
 
@@ -115,15 +119,16 @@ impl Site {
         }
     }
 
-    async fn is_backup(&self) -> Result<bool> {
-        let label = Path::from(LABEL);
-        match self.bucket.store.head(&label).await {
-            // Keys that are limited to Vivace's own folders get a refusal for any other name.
-            Err(object_store::Error::NotFound { .. } | object_store::Error::PermissionDenied { .. }) => {
-                Ok(false)
-            }
-            found => found.map(|_| true).map_err(failed("read", &label)),
-        }
+    /// The conflict of a store that the folder has not gone on with. A restore leaves two stores with one identity.
+    pub(super) fn other_copy(&self, record: &FolderRecord) -> Conflict {
+        let last_site = Self { store_url: record.store.clone(), ..self.clone() };
+        Conflict::OtherData(format!(
+            "{} lacks traces of this installation, which has gone on in {}: correct VIVACE_STORAGE_URL. To go on \
+             without them, delete {}",
+            self.store_name(),
+            last_site.store_name(),
+            self.folder.record_name()
+        ))
     }
 
     /// The conflict of blocks that are in the folder while the settings name a bucket.
@@ -152,8 +157,17 @@ impl Site {
         }
 
         let was_in_use = record.is_some_and(|record| record.store.is_empty());
-        if destination.is_some() || continues_ledger(&self.bucket, &own).await? {
+        if destination.is_some() {
             return Ok(None);
+        }
+        if continues_ledger(&self.bucket, &own).await? {
+            let is_half_copied = was_in_use && !blocks_left_behind(self).await?.is_empty();
+            return Ok(is_half_copied.then(|| {
+                Conflict::OtherData(format!(
+                    "{url} has the ledger of {folder}/store, but not all its blocks: run `vivace move` with these \
+                     settings first"
+                ))
+            }));
         }
         if was_in_use {
             return Ok(Some(Conflict::OtherData(format!(
@@ -184,11 +198,14 @@ impl Site {
                  set an empty VIVACE_DATA_DIR"
             ))));
         }
-        if !is_used && was_remote && !(is_same && record.store == self.store_url) {
+        // Only the log of a folder that has not stored a block yet may go on in a new bucket.
+        let is_first_bucket = !was_remote && !self.store_url.is_empty();
+        if !is_used && !is_first_bucket && !(is_same && record.store == self.store_url) {
+            let last_site = Self { store_url: record.store.clone(), ..self.clone() };
             return Ok(Some(Conflict::EmptyBucket(format!(
                 "{store} has no traces, but this installation has stored its own in {}: check VIVACE_STORAGE_URL, and \
                  the bucket's endpoint or mount. If they are lost, restore a backup, or delete {} to go on without them",
-                record.store,
+                last_site.store_name(),
                 self.folder.record_name()
             ))));
         }

@@ -1,5 +1,6 @@
 //! What a data folder remembers: whose it is, and what `vivace move` has taken out of it.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use object_store::path::Path;
@@ -38,6 +39,9 @@ pub struct FolderRecord {
     /// The incarnation of each partition's topic when the log was last joined to the ledger.
     #[serde(default)]
     pub incarnations: Vec<u32>,
+    /// The stores that the folder has left for a restored one. They have the same id, but not the later spans.
+    #[serde(default)]
+    pub left_stores: BTreeSet<String>,
 }
 
 /// What can leave the data folder.
@@ -85,15 +89,20 @@ impl DataFolder {
         Ok(record.inspect_err(|error| warn!(%error, "{} is damaged", self.record_name())).ok())
     }
 
-    /// Replaces the record, unless it is the same.
+    /// Replaces the record, unless it is the same. The stores that were left add up.
     ///
     /// # Errors
     /// If the file cannot be written.
     pub async fn remember(&self, record: &FolderRecord) -> Result<()> {
-        if self.record().await?.as_ref() == Some(record) {
+        let previous = self.record().await?;
+        let mut record = record.clone();
+        record.left_stores.extend(previous.iter().flat_map(|previous| previous.left_stores.clone()));
+        record.left_stores.remove(&record.store);
+
+        if previous.as_ref() == Some(&record) {
             return Ok(());
         }
-        self.put(RECORD, serde_json::to_vec(record).expect("it has only plain values")).await
+        self.put(RECORD, serde_json::to_vec(&record).expect("it has only plain values")).await
     }
 
     /// The value of the setting that a part was moved to, if it was.

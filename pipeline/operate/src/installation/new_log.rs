@@ -6,7 +6,7 @@ use tracing::warn;
 use vivace_block_builder::{TopicMatch, compare_topic};
 use vivace_ledger::{EntryBody, LedgerError, PartitionState, Proposal};
 use vivace_log::Log;
-use vivace_model::{ErrorKind, Offset, causes};
+use vivace_model::{ErrorKind, Offset, Partition, causes};
 
 use super::roll_call::refuse_running_server;
 use super::{FolderRecord, InstallationId, Site};
@@ -58,6 +58,9 @@ pub async fn join_embedded_log(site: &Site, log: &dyn Log, group: &str) -> Resul
     }
 
     refuse_foreign(site, &diverged, own_record.is_some())?;
+    if let Some(record) = own_record.filter(|record| record.store != site.store_url) {
+        Box::pin(refuse_older_copy(site, log, group, record, &diverged)).await?;
+    }
     let is_new_here = id.is_some() && own_record.is_none();
     if !site.store_url.is_empty() && (is_new_here || !diverged.is_empty()) {
         refuse_running_server(site).await?;
@@ -76,7 +79,7 @@ pub async fn join_embedded_log(site: &Site, log: &dyn Log, group: &str) -> Resul
     }
 
     // On a full disk, queries should still work. The next start tries again.
-    if let Err(error) = remember(site, record, !partitions.is_empty(), incarnations).await {
+    if let Err(error) = remember(site, log, group, record, !partitions.is_empty(), incarnations).await {
         warn!(error = causes(&error), "the identity of the installation is not saved");
     }
     Ok(())
@@ -101,9 +104,12 @@ async fn compare(
     let is_other = match watermarks.end {
         Offset::ZERO => state.end() > Offset::ZERO,
         _ if has_returned => true,
-        _ => {
-            compare_topic(log, &site.bucket.chain(partition), &state, watermarks).await? == TopicMatch::Other
-        }
+        _ => match compare_topic(log, &site.bucket.chain(partition), &state, watermarks).await? {
+            TopicMatch::Other => true,
+            // A restored ledger has no history, so a log that was away looks cut. Its last records would be skipped.
+            TopicMatch::Truncated(_) => record.is_some() && known_incarnation != Some(&state.incarnation()),
+            TopicMatch::Same | TopicMatch::Unknown => false,
+        },
     };
     let resume_at = committed.clamp(watermarks.start, watermarks.end);
     Ok(is_other.then_some(Diverged { state, resume_at, was_ingested: committed > Offset::ZERO }))
@@ -132,16 +138,47 @@ fn refuse_foreign(site: &Site, diverged: &[Diverged], is_own_log: bool) -> Resul
     Ok(())
 }
 
+/// Refuses a store at a new URL that lacks what the log has stored, such as one that was restored for a test.
+async fn refuse_older_copy(
+    site: &Site,
+    log: &dyn Log,
+    group: &str,
+    record: &FolderRecord,
+    diverged: &[Diverged],
+) -> Result<()> {
+    let topic = &site.bucket.topic;
+    let mut is_older = diverged.iter().any(|found| found.was_ingested);
+
+    for partition in (0..log.describe(topic).await?.partitions).map(Partition) {
+        let state = match site.bucket.chain(partition).load().await {
+            Err(error @ LedgerError::Unavailable { .. }) => return Err(error.into()),
+            Err(_) => continue,
+            Ok(state) => state,
+        };
+        let committed = log.committed(topic, group, partition).await?;
+        let known_incarnation = record.incarnations.get(partition.0 as usize).copied();
+        is_older |= committed > Some(state.end()) || known_incarnation > Some(state.incarnation());
+    }
+    if is_older { Err(site.other_copy(record).into()) } else { Ok(()) }
+}
+
 async fn remember(
     site: &Site,
+    log: &dyn Log,
+    group: &str,
     previous: Option<FolderRecord>,
     has_ledger: bool,
     incarnations: Vec<u32>,
 ) -> Result<()> {
+    let mut has_stored = false;
+    for partition in (0..incarnations.len() as u32).map(Partition) {
+        has_stored |= log.committed(&site.bucket.topic, group, partition).await? > Some(Offset::ZERO);
+    }
+
     // A store that was emptied is a new installation, which must not add to the backup of the old one.
     let is_continued = |record: &FolderRecord| match has_ledger {
         true => site.log_has_records,
-        false => record.store.is_empty() && !site.store_url.is_empty(),
+        false => record.store.is_empty() && !site.store_url.is_empty() && !record.has_ledger && !has_stored,
     };
     let proposed = previous.filter(is_continued).map(|record| record.id);
 

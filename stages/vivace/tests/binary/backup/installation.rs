@@ -1,6 +1,7 @@
 //! No start or move mixes two installations, hides traces, or deletes their only copy.
 
 use std::net::TcpListener;
+use std::os::unix::fs::symlink;
 
 use super::*;
 
@@ -101,4 +102,87 @@ async fn a_start_that_fails_stores_and_deletes_nothing() {
         ends(&mut start, 1, "failed to listen");
         assert_eq!(files_in(&data.path().join("store")), before, "{port}");
     }
+}
+
+#[tokio::test]
+async fn a_start_refuses_the_other_copy_that_a_restore_has_left() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, other_data, bucket, trial, backup] =
+        ["data", "other", "bucket", "trial", "backup"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+    ends(vivace(&data).arg("backup").arg(&backup), 0, "Copied");
+    ends(on_bucket(&other_data, &trial).arg("restore").arg(&backup), 0, "Restored");
+    ends(on_bucket(&data, &bucket).arg("restore").arg(&backup), 0, "Restored");
+    store_on_bucket(&data, &bucket, OTHER_TRACE).await;
+
+    ends(&mut vivace(&data), 1, "which has gone on in");
+    ends(&mut on_bucket(&data, &trial), 1, "which has gone on in");
+    has_the_trace(&mut on_bucket(&data, &bucket)).await;
+}
+
+#[tokio::test]
+async fn a_place_is_never_both_a_store_and_a_backup() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, new, bucket, backup] = ["data", "new", "bucket", "backup"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+    ends(vivace(&data).arg("backup").arg(&backup), 0, "Copied");
+
+    // A backup that was killed at once leaves only its label.
+    let label = bucket.join("vivace-backup.txt");
+    fs::create_dir(&bucket).unwrap();
+    fs::write(&label, "").unwrap();
+    ends(on_bucket(&data, &bucket).arg("move"), 1, "the destination of a backup");
+    ends(on_bucket(&new, &bucket).arg("restore").arg(&backup), 1, "the destination of a backup");
+
+    // Version 0.4 moves there all the same.
+    fs::remove_file(&label).unwrap();
+    ends(on_bucket(&data, &bucket).arg("move"), 0, "has taken over");
+    fs::write(&label, "").unwrap();
+    ends(vivace(&new).arg("restore").arg(&backup), 0, "Restored");
+    ends(vivace(&new).arg("backup").arg(&bucket), 1, "also the store of an installation");
+}
+
+#[tokio::test]
+async fn a_start_waits_for_the_disk_with_its_store() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, unmounted] = ["data", "unmounted"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+
+    fs::rename(data.join("store"), &unmounted).unwrap();
+    ends(&mut vivace(&data), 1, "/store has no traces, but this installation has stored its own");
+
+    fs::remove_dir_all(data.join("store")).unwrap();
+    fs::rename(&unmounted, data.join("store")).unwrap();
+    has_the_trace(&mut vivace(&data)).await;
+}
+
+#[tokio::test]
+async fn a_move_completes_a_copy_by_hand_and_refuses_a_second_name_of_its_own_store() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, alias, copy] = ["data", "alias", "copy"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+
+    fs::create_dir(&alias).unwrap();
+    for folder in ["ledger", "blocks"] {
+        symlink(data.join("store").join(folder), alias.join(folder)).unwrap();
+    }
+    ends(on_bucket(&data, &alias).args(["move", "--delete"]), 1, "under another name");
+
+    fs::create_dir(&copy).unwrap();
+    ends(Command::new("cp").arg("-r").arg(data.join("store/ledger")).arg(&copy), 0, "");
+    ends(&mut on_bucket(&data, &copy), 1, "but not all its blocks");
+    ends(on_bucket(&data, &copy).args(["move", "--delete"]), 0, "The folder is deleted");
+    has_the_trace(&mut on_bucket(&data, &copy)).await;
+}
+
+#[tokio::test]
+async fn a_restore_refuses_the_bucket_of_a_running_server() {
+    let root = tempfile::tempdir().unwrap();
+    let [old, running, new, backup, bucket] =
+        ["old", "running", "new", "backup", "bucket"].map(|name| root.path().join(name));
+    with_a_span(&old).await.stop().await;
+    ends(vivace(&old).arg("backup").arg(&backup), 0, "Copied");
+
+    let _process = Running::start(&mut on_bucket(&running, &bucket)).await;
+    ends(on_bucket(&new, &bucket).arg("restore").arg(&backup), 1, "is in use by the server on");
 }
