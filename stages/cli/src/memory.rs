@@ -14,6 +14,8 @@ use vivace_proto::tempopb::TraceByIdResponse;
 
 /// Traces get one N-th of the limit. The rest is for the program, its buffers, and the reserve of growing lists.
 const BUDGET_ONE_IN: u64 = 2;
+/// `ulimit` counts address space, which freed and growing buffers take about twice as much of as of memory.
+const ADDRESS_SPACE_FACTOR: u64 = 2;
 /// A trace that is drawn or divided into lines is in memory this many times.
 const COPIES: usize = 2;
 /// The field of a `TraceByIdResponse` that has the trace.
@@ -25,7 +27,7 @@ static LIMIT: LazyLock<u64> = LazyLock::new(|| {
     let limit = Limit::detect(setting.unwrap_or(ByteSize(0)), Path::new("/"));
     let of_process =
         [Resource::Data, Resource::As].into_iter().filter_map(|resource| getrlimit(resource).current);
-    of_process.fold(limit.bytes.0, u64::min)
+    of_process.map(|bytes| bytes / ADDRESS_SPACE_FACTOR).fold(limit.bytes.0, u64::min)
 });
 
 /// The bytes that traces may take.
@@ -37,7 +39,7 @@ pub(super) fn budget() -> usize {
 pub(super) fn check(what: &str, bytes: usize) -> Result<()> {
     ensure!(
         bytes <= budget(),
-        "{what} needs more memory than the {} MiB that this command may use, half of its limit",
+        "{what} needs more memory than the {} MiB that this command may use under its memory limit",
         budget() >> 20
     );
     Ok(())

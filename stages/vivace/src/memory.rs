@@ -22,7 +22,7 @@ const FETCH_MIN: ByteSize = ByteSize::kib(256);
 /// A reader of Kafka holds two fetches, and one that has just arrived.
 const FETCHES: u64 = 3;
 
-/// Only a query of very many events, links or list values needs this, so nothing is set aside.
+/// Only a large recent trace, or a query of very many list values, needs this, so nothing is set aside.
 const VALUES: Demand =
     Demand { part: Part::Values, bytes: u64::MAX, setting: "VIVACE_MEMORY_LIMIT", claim: Claim::Spare };
 /// Connections take what is not set aside for others.

@@ -19,7 +19,7 @@ use vivace_integration_tests::{Acknowledged, SHOP_SECONDS, whole};
 use vivace_proto::tempopb::streaming_querier_client::StreamingQuerierClient;
 use vivace_proto::tempopb::{QueryRangeRequest, SearchRequest};
 
-use crate::limits::query_kinds::{Query, about_fat, by_value, every_kind, heavy};
+use crate::limits::query_kinds::{Query, by_value, every_kind, heavy};
 
 /// Client timeout, longer than the server's, so that the server must respond.
 const ANSWER_LIMIT: Duration = Duration::from_secs(150);
@@ -112,9 +112,9 @@ impl QueryClient {
         None
     }
 
-    /// Runs the queries about spans of a service with large attributes, one after another.
-    pub(crate) async fn about_fat(&self) {
-        for query in about_fat() {
+    /// Runs queries one after another.
+    pub(crate) async fn in_turn(&self, queries: Vec<Query>) {
+        for query in queries {
             self.ask(&query).await;
         }
     }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use vivace_integration_tests::SHOP_SECONDS;
 
-use crate::limits::spans::{FAT, MANY, OWN_SECONDS};
+use crate::limits::spans::{EVENTFUL_TRACE, FAT, MANY, OWN_SECONDS};
 
 /// The whole range in one step.
 const ALL_SECONDS: u32 = (SHOP_SECONDS.end - SHOP_SECONDS.start) as u32;
@@ -84,6 +84,32 @@ pub(crate) fn about_fat() -> Vec<Query> {
         values(&format!("resource.{FAT}")),
         tags("/api/v2/search/tags"),
         Query::Count,
+    ]
+}
+
+/// Queries that need the ids of all traces.
+pub(crate) fn of_full_traces() -> Vec<Query> {
+    vec![
+        series("{ } | rate() by (rootName)", 60),
+        series("{ span:selfTime > 1ms } | count_over_time()", 60),
+        search("{ span:selfTime > 1h }"),
+        other("/api/search", vec![("order", "slowest".to_owned())], SHOP_SECONDS),
+    ]
+}
+
+/// Queries that decode events.
+pub(crate) fn about_events() -> Vec<Query> {
+    let trace = |path: &str| Query::Other {
+        path: format!("/api/traces/{EVENTFUL_TRACE:032x}{path}"),
+        parameters: Vec::new(),
+    };
+    vec![
+        search(r#"{ event:name = "" }"#),
+        search("{ } >> { event:timeSinceStart > 1s }"),
+        series("{ } | rate() by (event:name)", 60),
+        trace(""),
+        trace("/outline"),
+        trace("/events"),
     ]
 }
 

@@ -43,6 +43,14 @@ pub(crate) enum Step {
     Cardinality(usize),
     /// Queries that group by that attribute, by steps of one second: one, then three at once.
     GroupByAll,
+    /// Sends this many traces of one span, all equally long.
+    SmallTraces(usize),
+    /// Queries that need the ids of all traces, one after another.
+    FullTraces,
+    /// Sends this many spans of one trace, each with half a million empty events, and asks about them.
+    ManyEvents(usize),
+    /// Waits until digests were made and no block waits for one.
+    Digested,
     /// Runs this many expensive queries at once.
     Heavy(usize),
     /// Waits until blocks were merged and none waits for it.
@@ -54,8 +62,8 @@ pub(crate) enum Step {
 }
 
 use Step::{
-    Cardinality, FatRequest, FatService, GroupByAll, Heavy, KillIngester, Load, Loaded, Measure, Merged,
-    Operate, Pass, Settled, StartIngester,
+    Cardinality, Digested, FatRequest, FatService, FullTraces, GroupByAll, Heavy, KillIngester, Load, Loaded,
+    ManyEvents, Measure, Merged, Operate, Pass, Settled, SmallTraces, StartIngester,
 };
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -66,6 +74,7 @@ const SOON_MISSED: (&str, &str) = ("VIVACE_KAFKA_SESSION_TIMEOUT", "6s");
 const SMALL_BLOCKS: (&str, &str) = ("VIVACE_INGESTER_BLOCK_AGE_MAX", "5s");
 const SOON_MERGED: (&str, &str) = ("VIVACE_COMPACTOR_LOOK_EVERY", "2s");
 const FEW_MERGED: (&str, &str) = ("VIVACE_COMPACTOR_INPUTS_MIN", "4");
+const SOON_DIGESTED: (&str, &str) = ("VIVACE_COMPACTOR_SETTLE_AFTER", "10s");
 /// No merge but of many blocks of the largest size that an ingester makes.
 const MANY_MERGED: (&str, &str) = ("VIVACE_COMPACTOR_INPUTS_MIN", "16");
 
@@ -152,6 +161,19 @@ pub(crate) const LONG: &[Row] = &[
         20,
         &[Cardinality(30_000), GroupByAll, Cardinality(300_000), GroupByAll, Settled, GroupByAll],
     ),
+    Row {
+        settings: &[TIMEOUT, SOON_MERGED, SOON_DIGESTED],
+        partitions: 1,
+        ..row(
+            "5 M traces of one span",
+            30,
+            &[SmallTraces(5_000_000), FullTraces, Settled, Digested, FullTraces],
+        )
+    },
+    Row {
+        settings: &[TIMEOUT, SMALL_BLOCKS, SOON_MERGED, SOON_DIGESTED],
+        ..row("20 M events", 20, &[ManyEvents(40), Settled, Merged, Digested, ManyEvents(0)])
+    },
     row(
         "200 heavy queries",
         30,

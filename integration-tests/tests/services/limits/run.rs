@@ -11,8 +11,9 @@ use vivace_integration_tests::{Acknowledged, Load, LoadOptions, Sender, read_led
 
 use crate::limits::outcome::{Outcome, Rate};
 use crate::limits::queries::{QueryClient, RunningQueries};
+use crate::limits::query_kinds::{Query, about_events, about_fat, of_full_traces};
 use crate::limits::rows::{Row, Step};
-use crate::limits::spans::{fat_request, fat_service, many_values};
+use crate::limits::spans::{fat_request, fat_service, many_events, many_values, small_traces};
 use crate::limits::stages::{Grouped, Stages};
 
 /// Interval of checks of the processes.
@@ -110,13 +111,13 @@ impl Run {
             Step::StartIngester => self.stages.start_ingester(),
             Step::FatRequest => {
                 self.send(fat_request()).await?;
-                self.about_fat().await
+                self.ask(about_fat()).await
             }
             Step::FatService(spans) => {
                 for _ in 0..spans / REQUEST_SPANS {
                     self.send(fat_service(REQUEST_SPANS)).await?;
                 }
-                self.about_fat().await
+                self.ask(about_fat()).await
             }
             Step::Cardinality(values) => {
                 for first in (0..values).step_by(REQUEST_SPANS) {
@@ -124,6 +125,20 @@ impl Run {
                 }
                 Ok(())
             }
+            Step::SmallTraces(traces) => {
+                for first in (0..traces).step_by(REQUEST_SPANS) {
+                    self.send(small_traces(first, REQUEST_SPANS.min(traces - first), traces)).await?;
+                }
+                Ok(())
+            }
+            Step::FullTraces => self.ask(of_full_traces()).await,
+            Step::ManyEvents(spans) => {
+                for index in 0..spans {
+                    self.send(many_events(index)).await?;
+                }
+                self.ask(about_events()).await
+            }
+            Step::Digested => self.digested().await,
             Step::GroupByAll => {
                 for times in [1, 3] {
                     tending(&mut self.stages, self.client.clone().group_by_all(times)).await?;
@@ -160,8 +175,8 @@ impl Run {
         Ok(())
     }
 
-    async fn about_fat(&mut self) -> anyhow::Result<()> {
-        tending(&mut self.stages, self.client.about_fat()).await
+    async fn ask(&mut self, queries: Vec<Query>) -> anyhow::Result<()> {
+        tending(&mut self.stages, self.client.in_turn(queries)).await
     }
 
     /// Waits until the blocks have as many spans as were acknowledged, and all are counted.
@@ -202,6 +217,20 @@ impl Run {
         // Counted after the merges, too.
         tending(&mut self.stages, self.client.count()).await?.context("no exact count after the merges")?;
         Ok(())
+    }
+
+    async fn digested(&mut self) -> anyhow::Result<()> {
+        let deadline = Instant::now() + self.patience;
+        loop {
+            let made = self.stages.metric("compactor", "vivace_compactor_digests_total").await;
+            let waiting = self.stages.metric("compactor", "vivace_compactor_backlog_digests").await;
+            if made.is_some_and(|digests| digests > 0.0) && waiting == Some(0.0) {
+                return Ok(());
+            }
+
+            ensure!(Instant::now() < deadline, "{made:?} digests were made, {waiting:?} wait");
+            tending(&mut self.stages, sleep(LOOK_STORED)).await?;
+        }
     }
 
     async fn operate(&mut self) -> anyhow::Result<()> {

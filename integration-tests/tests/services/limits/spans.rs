@@ -7,6 +7,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::span::Event;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use vivace_integration_tests::SHOP_SECONDS;
 
@@ -14,6 +15,9 @@ use vivace_integration_tests::SHOP_SECONDS;
 pub(crate) const FAT: &str = "fat";
 /// Span attribute with a different value in each span.
 pub(crate) const MANY: &str = "many.values";
+
+/// The id of a trace whose spans have very many events.
+pub(crate) const EVENTFUL_TRACE: u128 = 0xe7e7;
 
 const SECOND: u64 = 1_000_000_000;
 /// The time range of these spans. It is within that of the sample shop, so that queries for the shop's spans find them,
@@ -40,6 +44,19 @@ pub(crate) fn many_values(first: usize, count: usize) -> ExportTraceServiceReque
         (number as u64 % (OWN_SECONDS.end - OWN_SECONDS.start), vec![text(MANY, format!("value-{number}"))])
     };
     request(Vec::new(), spans(count, each))
+}
+
+/// Traces of one span, which are spread over the time range by their numbers from `first` on, of `total`.
+pub(crate) fn small_traces(first: usize, count: usize, total: usize) -> ExportTraceServiceRequest {
+    let second = |number: usize| number as u64 * (OWN_SECONDS.end - OWN_SECONDS.start) / total as u64;
+    let spans = (first..first + count).map(|number| span(rand::random(), 0, second(number), Vec::new()));
+    request(Vec::new(), spans.collect())
+}
+
+/// A span of [`EVENTFUL_TRACE`]. Its events take 1 MB, and 32 MB once they are decoded.
+pub(crate) fn many_events(index: usize) -> ExportTraceServiceRequest {
+    let events = vec![Event::default(); 500_000];
+    request(Vec::new(), vec![Span { events, ..span(EVENTFUL_TRACE.to_be_bytes(), index, 0, Vec::new()) }])
 }
 
 /// Spans in traces of ten. `each` returns the second in which a span starts, and its attributes.

@@ -91,6 +91,11 @@ impl SegmentRange {
         self.read(tenant, |open, rows| open.excerpt(rows, id, excerpt), |sealed| sealed.trace(id))
     }
 
+    /// Whether the tenant's rows are sealed.
+    pub(super) fn is_sealed(&self, tenant: &TenantId) -> Result<bool, RecentError> {
+        Ok(matches!(self.content()?.tenants.get(tenant), Some(Rows::Sealed(_))))
+    }
+
     fn read(
         &self,
         tenant: &TenantId,

@@ -17,6 +17,9 @@ use super::error::{RecentError, RecentStream};
 use super::segment_range::SegmentRange;
 use super::store::{RecentStore, Segments};
 
+/// A usual trace takes less, and its lookup is never refused for a large one that runs beside it.
+const UNRESERVED_BYTES_MAX: usize = 256 << 10;
+
 /// A validated request, and its processor time.
 #[derive(Clone)]
 struct Lookup {
@@ -69,7 +72,7 @@ pub(super) async fn answer(
             stream::empty().boxed(),
         ),
         Segments::Followed { ranges, through } => {
-            let found = Found { slices: VecDeque::new(), _columns: lookup.memory.empty(Part::Answers) };
+            let found = Found { slices: VecDeque::new(), _columns: lookup.memory.empty(Part::Values) };
             ((found, through), ranges)
         }
     };
@@ -92,13 +95,17 @@ impl Lookup {
         let Self { tenant, trace_id, excerpt, budget, memory } = self.clone();
         let find = move || {
             let (mut slices, mut through) = (VecDeque::new(), Offset::ZERO);
-            let mut columns = memory.empty(Part::Answers);
+            let mut columns = memory.empty(Part::Values);
             for range in ranges {
+                // The rows of a sealed segment share its buffers, which are counted already.
+                let is_copied = !range.is_sealed(&tenant)?;
                 let batches;
                 (batches, through) = range.trace(&tenant, &trace_id, excerpt)?;
                 let mut footprint = Footprint::default();
                 for batch in &batches {
-                    columns.grow(footprint.add(batch)).map_err(RecentError::AnswerMemory)?;
+                    if is_copied {
+                        reserve(&mut columns, footprint.add(batch))?;
+                    }
                     slices.extend(excerpt.slices(batch)?);
                 }
             }
@@ -106,6 +113,14 @@ impl Lookup {
         };
         budget.run(ANY_SIZE, find).await
     }
+}
+
+/// Adds the memory of large columns or messages to a permit.
+fn reserve(permit: &mut Permit, bytes: usize) -> Result<(), RecentError> {
+    if bytes < UNRESERVED_BYTES_MAX {
+        return Ok(());
+    }
+    permit.grow(bytes).map_err(RecentError::AnswerMemory)
 }
 
 impl TraceAnswer {
@@ -123,8 +138,8 @@ impl TraceAnswer {
         };
         let budget = self.lookup.budget.clone();
         let encode = move || {
-            let decoded = self.lookup.memory.reserve(Part::Answers, slice.decoded_bytes);
-            let _decoded = decoded.map_err(RecentError::AnswerMemory)?;
+            let mut decoded = self.lookup.memory.empty(Part::Values);
+            reserve(&mut decoded, slice.decoded_bytes)?;
 
             let mut spans = slice.rows.num_rows() as u64;
             let mut encoded = self.encoder.encode(slice.rows, PART_BYTES_MAX.min(self.bytes_left))?;

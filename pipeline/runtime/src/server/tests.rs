@@ -1,5 +1,6 @@
 //! The server and its admin pages, over real sockets.
 
+mod buffers;
 mod clients;
 mod streams;
 mod tls;

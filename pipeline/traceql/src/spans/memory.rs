@@ -3,12 +3,13 @@
 
 use vivace_model::{NoScratch, reserve_scratch};
 
+use super::Value;
 use crate::EvalError;
 
 /// A row group may have a value for each row. The reservation of its read covers that.
 const UNRESERVED_VALUES_MAX: usize = 1 << 17;
-/// A value with its row, in the list that is made and in the one that it is made of.
-const VALUE_BYTES: usize = 80;
+/// A value with its row, and the numbers that select it.
+const VALUE_BYTES: usize = size_of::<(u32, Value<'_>)>() + 3 * size_of::<u32>();
 
 /// Fails unless the running step has memory for this many values at once.
 #[inline]

@@ -2,10 +2,13 @@
 
 use std::ops::Range;
 
+use vivace_memory::{Governor, Part, Shares};
 use vivace_model::block::BlockLayout;
+use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
     BlockRef, FoundTrace, OutOfRangeBlock, OutOfRangeBlocks, ScanBlock, Search, SearchJob, SearchJobMetrics,
+    TracesKind,
 };
 use vivace_spans::BlockConfig;
 
@@ -244,6 +247,44 @@ async fn an_earlier_fragment_that_is_read_ahead_hides_no_trace() {
         blocks.push(store(&fixture, &number.to_string(), spans, 100).await);
     }
     assert_eq!(ids(&found(&fixture, job(&traces("{ name = `a` }", 1), &blocks)).await), [5]);
+}
+
+/// A querier that allows a job the ids of about two traces, so that each is searched in parts.
+async fn short_of_ids() -> Fixture {
+    const BUDGET: usize = 1 << 30;
+
+    let memory = Governor::new(Shares::exact(BUDGET, &Part::ALL.map(|part| (part, BUDGET, 0))));
+    // The allowance depends on what the ledger leaves at the start.
+    let _ledger = memory.reserve(Part::Ledger, BUDGET - 1600).unwrap();
+    Fixture::within(memory, Config::default(), &[]).await
+}
+
+#[tokio::test]
+async fn traces_whose_ids_do_not_fit_are_searched_in_parts_with_the_same_results() {
+    let ample = Fixture::new(Config::default(), &[]).await;
+    let short = short_of_ids().await;
+    let parts = scattered(1);
+    let whole = [store(&ample, "whole", &parts.concat(), 100_000).await];
+    let mut blocks = Vec::new();
+    for (number, spans) in parts.iter().enumerate() {
+        blocks.push(sliced(&short, &format!("part {number}"), spans, 12).await);
+    }
+
+    let newest = |limit| Kind::Traces(TracesKind { limit, spans_max: 3 });
+    let slowest = |limit| Kind::SlowestTraces(TracesKind { limit, spans_max: 3 });
+    for range in [0..3000, 900..1200] {
+        for query in FULL_TRACE_QUERIES {
+            for kind in [newest(2), newest(100), slowest(3)] {
+                let search = Search { kind: Some(kind), ..traces(query, 0) };
+                let expected = found(&ample, ranged(search.clone(), &range, &whole)).await;
+                let in_parts = found(&short, ranged(search, &range, &blocks)).await;
+                assert_eq!(in_parts.traces, expected.traces, "{query}, {range:?}");
+            }
+        }
+
+        let count = |blocks| ranged(series("{ name = `a` } << { } | count_over_time()"), &range, blocks);
+        assert_eq!(counted(&short, count(&blocks)).await, counted(&ample, count(&whole)).await);
+    }
 }
 
 #[tokio::test]

@@ -12,6 +12,7 @@ mod history;
 mod large_spans;
 mod layout;
 mod manual;
+mod memory;
 mod real_traces;
 mod receivers;
 mod redact;

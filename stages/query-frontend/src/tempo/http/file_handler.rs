@@ -100,7 +100,9 @@ fn read(
         if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     });
     match refusal.get() {
-        Some(short) => Err(refusal_of(*short)),
+        Some(short) => {
+            Err(refusal_of(*short, memory.bytes() + of_reader.borrow().bytes() + of_spans.bytes()))
+        }
         None if budget.check().is_err() => Err(QueryError::Stopped),
         None if limits.is_too_large() => Err(too_large()),
         None if report.spans == 0 => Err(QueryError::Invalid(report.no_spans("the file"))),
@@ -114,16 +116,18 @@ fn read(
 /// Decodes the trace of a file, if there is memory for its messages and its outline.
 fn decode(trace: EncodedTrace, memory: &mut Permit) -> Result<(TraceId, TracesData), QueryError> {
     let bytes = trace.protobuf.len() + trace.decoded_bytes() + trace.spans * OUTLINE_SPAN_BYTES;
-    memory.resize(bytes).map_err(refusal_of)?;
+    memory.resize(bytes).map_err(|short| refusal_of(short, memory.bytes()))?;
 
     let id = trace.id;
     Ok((id, trace.decode().map_err(|error| QueryError::Invalid(error.to_string()))?))
 }
 
-fn refusal_of(short: MemoryExhausted) -> QueryError {
-    if !short.never {
+/// A retry cannot help if the request, which has `reserved` bytes in several permits, alone exceeds the limit.
+fn refusal_of(short: MemoryExhausted, reserved: usize) -> QueryError {
+    if !short.never && reserved + short.bytes <= short.limit {
         return short.into();
     }
+
     QueryError::TooLarge(format!(
         "the file needs more memory once it is decoded than the server has for it ({}): open it with `vivace trace FILE`",
         short.setting
