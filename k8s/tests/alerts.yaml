@@ -123,6 +123,7 @@ nothing while the retention is shorter than what fits:
 nothing while the disk limit keeps days, or has no estimate:
   at: 40
   series: {vivace_disk_fits_seconds: 0+0x150 400000x50, vivace_disk_deleted_spans_total: 0+9x200}
+VivaceDiskLimitHeld: {at: 20, series: {vivace_disk_held_spans: 1000x100}}
 VivaceRetentionHeld: {at: 20, series: {vivace_compactor_retention_held_spans: 1000x100}}
 VivaceMetricsGeneratorCollectionsFailing:
   at: 15

@@ -87,6 +87,8 @@ pub struct DiskKeeper {
     states: Vec<PartitionState>,
     digest_ratio: f64,
     deletions: Deletions,
+    /// The most that Vivace could have taken of the volume since its start: its own files, and the free space.
+    largest_share_bytes: u64,
     /// When each kind of message was last logged.
     logged: HashMap<&'static str, Instant>,
 }
@@ -133,6 +135,7 @@ impl DiskKeeper {
             states: Vec::new(),
             digest_ratio: f64::INFINITY,
             deletions: Deletions::default(),
+            largest_share_bytes: 0,
             logged: HashMap::new(),
         }
     }
@@ -257,10 +260,15 @@ impl DiskKeeper {
     }
 
     /// Without a limit, the log refuses spans when its writes fail. Returns a problem if they do.
-    fn watch_volume(&self, situation: &Situation) -> Option<Problem> {
+    fn watch_volume(&mut self, situation: &Situation) -> Option<Problem> {
         let Dependencies { store, room, metrics, .. } = &self.dependencies;
         let volume = situation.usage.volume;
-        room.set_needed(store.is_some() && volume.available < NEEDED_BELOW.min(volume.reserve()));
+
+        // What others have taken since the start is no reason to end a hold.
+        let own_bytes = situation.usage.total;
+        self.largest_share_bytes = self.largest_share_bytes.max(own_bytes + volume.available);
+        let free_without_others = self.largest_share_bytes - own_bytes;
+        room.set_needed(store.is_some() && free_without_others < NEEDED_BELOW.min(volume.reserve()));
 
         let is_full = volume.available < FULL_BELOW;
         metrics.volume_full.set(is_full.into());
@@ -318,6 +326,7 @@ impl DiskKeeper {
         metrics.limit_bytes.set(report.limit_bytes.unwrap_or(0).cast_signed());
         metrics.available_bytes.set(report.available_bytes.cast_signed());
         metrics.fits_seconds.set((report.estimated_days.unwrap_or(0.0) * DAY_SECONDS as f64) as i64);
+        metrics.held_spans.set(self.guard.record.hold.map_or(0, |hold| hold.spans).cast_signed());
         reports.send_replace(Some(report));
     }
 

@@ -1,7 +1,7 @@
 //! The operator's commands on a bucket.
 //! Owns: the audit ([`Auditor`]), listing live blocks ([`live_blocks`]), redaction ([`Redactor`]), discarding
-//! superseded blocks ([`discard`]), replaying the topic ([`Replayer`]), backups, restores and moves ([`backup`]), and the
-//! identity that they share ([`installation`]).
+//! superseded blocks ([`discard`]), replaying the topic ([`Replayer`]), backups, restores and moves ([`backup`]), and
+//! the identity that they share ([`installation`]).
 //! Does not own: the rules of a chain (`vivace_ledger::invariants`), building blocks from records
 //! (`vivace_block_builder`), the command line.
 //! Guarantee: except in a restore or move, other processes can go on meanwhile, and each change is one ledger entry.

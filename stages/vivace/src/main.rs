@@ -40,6 +40,7 @@ mod topics;
 mod version;
 
 use std::error::Error;
+use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::slice;
@@ -128,7 +129,10 @@ impl Command {
 }
 
 fn main() -> ExitCode {
-    let command = Arguments::parse().command.unwrap_or(Command::All);
+    let command = match Arguments::try_parse() {
+        Ok(arguments) => arguments.command.unwrap_or(Command::All),
+        Err(message) => return show_usage(&message),
+    };
     let failure = command.failure();
     let log = match LogWriter::stderr() {
         Ok(log) => log,
@@ -150,6 +154,17 @@ fn main() -> ExitCode {
             log.last_word(&format!("vivace: {message}"));
             code
         }
+    }
+}
+
+/// Prints the help, the version or a mistake in the arguments. Unlike clap's own exit, it notices a failed output.
+fn show_usage(message: &clap::Error) -> ExitCode {
+    match message.print() {
+        Err(error) if !message.use_stderr() && error.kind() != io::ErrorKind::BrokenPipe => {
+            print_error(&format!("vivace: failed to write the output: {error}"));
+            ExitCode::FAILURE
+        }
+        Ok(()) | Err(_) => u8::try_from(message.exit_code()).map_or(ExitCode::FAILURE, ExitCode::from),
     }
 }
 

@@ -88,8 +88,8 @@ pub(crate) async fn refuse_unfit(store: &dyn ObjectStore) -> Result<bool> {
     }
 }
 
-/// Makes up for [`refuse_unfit`] unless the store `is_fit`, gives a new bucket its layout, writes blocks/README.txt, and
-/// waits for `shutdown`.
+/// Makes up for [`refuse_unfit`] unless the store `is_fit`, gives a new bucket its layout, writes blocks/README.txt,
+/// and waits for `shutdown`.
 ///
 /// # Errors
 /// As [`refuse_unfit`].

@@ -478,6 +478,14 @@ groups:
           runbook_url: docs/reference/alerts.md#vivaceretentionheld
           summary: A shorter retention will delete {{ $value | humanize }} spans within a day.
           description: They are most of a tenant's data. `vivace retention` says whose, and when. Set the retention back, or confirm it.
+      - alert: VivaceDiskLimitHeld
+        expr: sum by (namespace) (vivace_disk_held_spans) > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          runbook_url: docs/reference/alerts.md#vivacedisklimitheld
+          summary: A lower disk limit will delete {{ $value | humanize }} spans within a day.
+          description: They are most of the server's data. `vivace retention` says whose. Raise the limit, or confirm it.
 
   - name: vivace.metrics-generator
     rules:

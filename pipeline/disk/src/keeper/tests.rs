@@ -203,7 +203,11 @@ async fn without_a_limit_nothing_goes() {
     fixture.write("core", 2 << 30);
     assert_eq!(fixture.settle().await.len(), 12);
     assert_eq!(fixture.refusing_and_volume_full(), (0, 1));
-    assert!(fixture.room.is_needed(), "only retention can make room");
+    assert!(!fixture.room.is_needed(), "the other file may go again");
+
+    fixture.restart(None);
+    fixture.settle().await;
+    assert!(fixture.room.is_needed(), "an operator makes room by a shorter retention");
 }
 
 #[tokio::test]
@@ -284,10 +288,12 @@ async fn a_limit_that_deletes_most_traces_waits_a_day_across_restarts() {
     assert!(fixture.problem().contains("held until 2026-05-24T00:0"), "{}", fixture.problem());
     assert_eq!(fixture.report().limit_bytes, Some(1 << 30));
     assert!(fixture.room.take_for_spans(100 << 20));
+    assert!(fixture.keeper.dependencies.metrics.held_spans.get() > 0);
 
     fixture.restart(limit("1GiB"));
     fixture.pass_hours(48);
     assert_eq!((fixture.settle().await.len(), fixture.problem()), (12, String::new()));
+    assert_eq!(fixture.keeper.dependencies.metrics.held_spans.get(), 0);
 
     fixture.restart(limit("256MiB"));
     fixture.settle().await;

@@ -14,14 +14,14 @@ use tracing::warn;
 use vivace_model::causes;
 
 use super::archive::Backup;
-use super::destination::{Destination, Needed, delete};
+use super::destination::{Destination, delete};
+use super::earlier::{Carried, Earlier};
 use super::error::{BackupError, Result};
 use super::files::Copier;
-use super::lineage::{require_same_installation, was_redacted_since};
+use super::lineage::require_same_installation;
 use super::manifest::Manifest;
 use super::point_writer::PointWriter;
-use super::points::{self, Keep};
-use super::purge::Purge;
+use super::points::Keep;
 use super::records::LogSource;
 use super::room::make_room;
 use super::run::Run;
@@ -77,16 +77,20 @@ pub async fn create(
     manifest.number = previous.as_ref().map_or(0, |backup| backup.commit) + 1;
     manifest.installation = installation;
 
-    let mut needed = Needed::default();
+    let mut carried = Carried::default();
     if let Some(previous) = &previous {
-        let earlier = Earlier { from, to, previous, copier };
-        Box::pin(earlier.carry_over(&mut manifest, keep, &mut needed, &mut warnings)).await?;
+        let room_bytes = to.free_bytes.unwrap_or(u64::MAX).saturating_add(freed_bytes);
+        let room_bytes = room_bytes.saturating_sub(copier.written_bytes());
+        let earlier = Earlier { from, log, to, previous, copier, keep, room_bytes };
+        carried = Box::pin(earlier.carry_over(&mut manifest)).await?;
     }
+    let Carried { mut needed, written, warnings: of_earlier } = carried;
+    warnings.extend(of_earlier);
     needed.add(&manifest);
     to.write_copies(&manifest).await?;
     to.commit(manifest.number, &manifest).await?;
 
-    let mut unneeded: HashMap<Path, u64> = present.into_iter().chain(replaced).collect();
+    let mut unneeded: HashMap<Path, u64> = present.into_iter().chain(replaced).chain(written).collect();
     unneeded.retain(|path, _| !needed.contains(path));
     delete(&*to.store, unneeded.keys()).await.map_err(|error| BackupError::CleanUp(Box::new(error)))?;
 
@@ -137,61 +141,5 @@ fn describe_repair(damage: &BackupError, manifest: &Manifest) -> String {
     match damage.unusable_file().is_some_and(|path| manifest.files.contains_key(path.as_ref())) {
         true => format!("in the backup, {damage}. It was copied again; check the destination's disk"),
         false => format!("in the backup, {damage}. Earlier restore points lack its spans"),
-    }
-}
-
-/// The points that a backup had before this run.
-struct Earlier<'a> {
-    from: &'a Bucket,
-    to: &'a Destination,
-    previous: &'a Backup,
-    copier: &'a Copier,
-}
-
-impl Earlier<'_> {
-    /// Lists the points that stay in the new manifest, without the traces that were redacted since the last run.
-    async fn carry_over(
-        &self,
-        newest: &mut Manifest,
-        keep: Keep,
-        needed: &mut Needed,
-        warnings: &mut Vec<String>,
-    ) -> Result<()> {
-        let last = &self.previous.manifest;
-        let mut kept = points::kept(self.previous.points.clone(), newest.point(), keep);
-
-        // Version 0.4 does not note which traces it redacts, so they can only leave with the whole point.
-        if last.spans_by_day.is_none() && was_redacted_since(self.from, last).await? {
-            let all: Vec<_> = kept.iter().cloned().chain([newest.point()]).collect();
-            if points::protected(&all).contains(&last.number) {
-                warnings
-                    .push(format!("restore point {} may have traces that version 0.4 redacted", last.number));
-            } else {
-                kept.retain(|point| point.number != last.number);
-            }
-        }
-
-        let mut purge = Purge::of_new_redactions(self.from, self.to, last, newest, self.copier).await?;
-        for point in kept {
-            let backup = match self.previous.at(point.number).await {
-                Err(error) if error.unusable_file().is_some() => {
-                    warnings.push(format!("restore point {} is lost: {error}", point.number));
-                    continue;
-                }
-                opened => opened?,
-            };
-            let manifest = match &mut purge {
-                Some(purge) => Box::pin(purge.rewrite(&backup)).await?,
-                None => backup.manifest,
-            };
-            // The copies of the last point may be damaged, or missing because version 0.4 made it.
-            if manifest.id != point.id || manifest.id == last.id {
-                self.to.write_copies(&manifest).await?;
-            }
-
-            needed.add(&manifest);
-            newest.earlier.push(points::RestorePoint { superseded: point.superseded, ..manifest.point() });
-        }
-        Ok(())
     }
 }

@@ -13,12 +13,12 @@ use super::error::{BackupError, Result};
 use super::manifest::{Manifest, records_folder};
 use super::records::{self, LogSource};
 use super::saved_ledger::SavedLedger;
+use crate::Bucket;
 use crate::installation::InstallationId;
-use crate::{Bucket, OperateError};
 
 /// Whether a chain goes on from an entry of some chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Continues {
+pub(super) enum Continues {
     /// It has that entry.
     Yes,
     /// It has another entry in its place, or ends before.
@@ -27,7 +27,7 @@ enum Continues {
     Perhaps,
 }
 
-async fn continues(chain: &Chain, sequence: u64, head: Option<&str>) -> Result<Continues> {
+pub(super) async fn continues(chain: &Chain, sequence: u64, head: Option<&str>) -> Result<Continues> {
     Ok(match chain.entry(sequence).await?.filter(|entry| !entry.marks_copy()) {
         Some(entry) if Some(entry.writer.as_str()) == head => Continues::Yes,
         None if chain.load().await?.sequence() > sequence => Continues::Perhaps,
@@ -112,19 +112,11 @@ async fn has_same_spans(
     backup: &Backup,
     partition: Partition,
 ) -> Result<bool> {
-    let chain = from.chain(partition);
-    let state = chain.load().await?;
-
-    if let Some(record) = first_record(backup, partition).await? {
-        let trace = records::spans(&record).find_map(records::trace_id);
-        if has_trace(from, &state, record.offset, trace).await? {
-            return Ok(true);
-        }
-        if record.offset >= state.end() && log.has(&state, &record).await? {
-            return Ok(true);
-        }
+    if has_first_record(from, log, backup, partition).await? {
+        return Ok(true);
     }
 
+    let state = from.chain(partition).load().await?;
     let saved = SavedLedger::open(from, partition, backup.ledger_files(partition).await?).await?;
     let Some(block) = saved.state().live().iter().max_by_key(|block| block.created) else { return Ok(false) };
     let reader = BlockReader::new(Arc::clone(&backup.store), ReaderConfig::default(), Metrics::default());
@@ -134,6 +126,23 @@ async fn has_same_spans(
     };
     let trace = first_trace.await.map_err(|error| BackupError::of_block(&block.path(), error))?;
     has_trace(from, &state, block.offsets.start, trace).await
+}
+
+/// Whether the installation has the backup's first record, in its log or in a block.
+pub(super) async fn has_first_record(
+    from: &Bucket,
+    log: &LogSource,
+    backup: &Backup,
+    partition: Partition,
+) -> Result<bool> {
+    let Some(record) = first_record(backup, partition).await? else { return Ok(false) };
+    let state = from.chain(partition).load().await?;
+    if record.offset >= state.end() {
+        return log.has(&state, &record).await;
+    }
+
+    let trace = records::spans(&record).find_map(records::trace_id);
+    has_trace(from, &state, record.offset, trace).await
 }
 
 async fn first_record(backup: &Backup, partition: Partition) -> Result<Option<Record>> {
@@ -153,7 +162,8 @@ async fn has_trace(
     let reader = BlockReader::new(Arc::clone(&from.store), ReaderConfig::default(), Metrics::default());
 
     for block in state.live().to_vec().iter().filter(|block| block.offsets.contains(offset)) {
-        let found = reader.trace(&block.path(), block.bytes, &trace).await.map_err(OperateError::from)?;
+        let found = reader.trace(&block.path(), block.bytes, &trace).await;
+        let found = found.map_err(|error| BackupError::of_block(&block.path(), error))?;
         if found.batches.iter().any(|batch| batch.num_rows() > 0) {
             return Ok(true);
         }
@@ -161,23 +171,25 @@ async fn has_trace(
     Ok(false)
 }
 
-/// Whether traces may have been redacted after a point was made.
-pub(super) async fn was_redacted_since(from: &Bucket, point: &Manifest) -> Result<bool> {
+/// Whether traces were redacted after a point was made; `None` if the ledger no longer says.
+pub(super) async fn was_redacted_since(from: &Bucket, point: &Manifest) -> Result<Option<bool>> {
+    let mut answer = Some(false);
     for (partition, end) in point.partitions() {
         let chain = from.chain(partition);
         let state = match chain.load().await {
-            Err(LedgerError::Corrupt { .. }) => return Ok(true),
+            Err(LedgerError::Corrupt { .. }) => return Ok(None),
             loaded => loaded?,
         };
         if state.redacted().is_none() {
             continue;
         }
         for sequence in end.sequence + 1..=state.sequence() {
-            let entry = chain.entry(sequence).await?;
-            if entry.is_none_or(|entry| matches!(entry.body, EntryBody::Redacted { .. })) {
-                return Ok(true);
+            match chain.entry(sequence).await?.map(|entry| entry.body) {
+                Some(EntryBody::Redacted { .. }) => return Ok(Some(true)),
+                Some(_) => {}
+                None => answer = None,
             }
         }
     }
-    Ok(false)
+    Ok(answer)
 }

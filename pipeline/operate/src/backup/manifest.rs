@@ -42,10 +42,13 @@ pub(super) struct Manifest {
     /// What was damaged, and so is not in the point.
     #[serde(default)]
     pub(super) omissions: Vec<String>,
+    /// Whether the counts by day show all that the point lacks of the one before it.
+    #[serde(default)]
+    pub(super) is_seamless: bool,
     /// The other points of the backup, oldest first. Only the list in the newest manifest counts.
     #[serde(default)]
     pub(super) earlier: Vec<RestorePoint>,
-    /// The last block that a run has read back.
+    /// The last file that a run has read back.
     #[serde(default)]
     pub(super) scrubbed_to: String,
 }
@@ -135,6 +138,7 @@ impl Manifest {
             records,
             bytes: self.files.values().map(|file| file.bytes).sum(),
             is_complete: self.omissions.is_empty(),
+            is_seamless: self.is_seamless,
             superseded: None,
             spans_by_day: self.spans_by_day.clone().unwrap_or_else(without_days),
         }
@@ -144,6 +148,12 @@ impl Manifest {
 /// The two folders of the files that go into the bucket as they are, apart from blocks. Both have the same files.
 pub(super) fn bucket_folders(id: &str) -> [Path; 2] {
     [Path::from_iter([RUNS, id, "bucket"]), Path::from_iter([RUNS, id, "spare", "bucket"])]
+}
+
+/// Whether a file is in one of the [`bucket_folders`].
+pub(super) fn has_spare(path: &Path) -> bool {
+    let mut parts = path.as_ref().split('/');
+    parts.next() == Some(RUNS) && parts.nth(1) != Some("records")
 }
 
 pub(super) fn records_folder(id: &str, partition: Partition) -> Path {

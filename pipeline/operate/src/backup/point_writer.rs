@@ -111,6 +111,7 @@ impl<'a> PointWriter<'a> {
             installation: None,
             spans_by_day: Some(spans_by_day),
             omissions,
+            is_seamless: false,
             earlier: Vec::new(),
             scrubbed_to: String::new(),
         }

@@ -27,6 +27,9 @@ pub struct RestorePoint {
     pub bytes: u64,
     /// Whether nothing was left out for being damaged.
     pub is_complete: bool,
+    /// Whether the counts by day show all that it lacks of the point before it.
+    #[serde(default)]
+    pub(super) is_seamless: bool,
     /// When the next point was begun, which may have been deleted since. `None` for the newest.
     pub(super) superseded: Option<UnixNanos>,
     pub(super) spans_by_day: BTreeMap<String, u64>,
@@ -105,6 +108,7 @@ pub(super) fn kept(mut points: Vec<RestorePoint>, newest: RestorePoint, keep: Ke
     if let Some(position) = redundant(&points).filter(|at| !protected.contains(&points[*at].number)) {
         // The point before it now stands in for it, and so stays for as long.
         let removed = points.remove(position);
+        points[position].is_seamless = removed.is_seamless;
         if let Some(before) = position.checked_sub(1).map(|at| &mut points[at])
             && !protected.contains(&before.number)
         {
@@ -125,12 +129,13 @@ pub(super) fn kept(mut points: Vec<RestorePoint>, newest: RestorePoint, keep: Ke
 fn redundant(points: &[RestorePoint]) -> Option<usize> {
     let [older @ .., point, next, _] = points else { return None };
     let neighbours_have = |day: &str| {
-        let before = older.last().map_or(0, |previous| previous.spans_of(day));
+        let before = older.last().filter(|_| point.is_seamless).map_or(0, |previous| previous.spans_of(day));
         before.max(next.spans_of(day))
     };
 
     let is_covered = point.spans_by_day.iter().all(|(day, spans)| neighbours_have(day) >= *spans);
-    (is_covered && next.is_complete && point.begun.date() == next.begun.date()).then_some(older.len())
+    (is_covered && next.is_seamless && next.is_complete && point.begun.date() == next.begun.date())
+        .then_some(older.len())
 }
 
 #[cfg(test)]
@@ -153,6 +158,7 @@ mod tests {
                 records: 0,
                 bytes: 0,
                 is_complete: spans.is_some(),
+                is_seamless: true,
                 superseded: None,
                 spans_by_day: BTreeMap::from([("tenant/day".to_owned(), spans.unwrap_or(999))]),
             };

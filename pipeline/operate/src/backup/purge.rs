@@ -28,6 +28,8 @@ enum Fate {
     Unchanged,
     Replaced(EntryBody),
     Unreadable(String),
+    /// The destination has no room for a replacement.
+    NoRoom,
 }
 
 pub(super) struct Purge<'a> {
@@ -39,6 +41,8 @@ pub(super) struct Purge<'a> {
     fates: HashMap<BlockId, Fate>,
     /// The blocks that replace others.
     written: Files,
+    /// What a folder has room for.
+    room_bytes: u64,
 }
 
 impl<'a> Purge<'a> {
@@ -49,6 +53,7 @@ impl<'a> Purge<'a> {
         previous: &Manifest,
         newest: &Manifest,
         copier: &'a Copier,
+        room_bytes: u64,
     ) -> Result<Option<Self>> {
         let mut new_files = newest.files_in(&Path::from(journal::FOLDER));
         new_files.retain(|file| !previous.files.contains_key(file.path.as_ref()));
@@ -62,11 +67,24 @@ impl<'a> Purge<'a> {
         }
         let bucket = Bucket { store: Arc::clone(&to.store), ..from.clone() };
         let redactor = Redactor::new(bucket.clone(), BlockConfig::default(), RedactLimits::default());
-        Ok(Some(Self { bucket, copier, traces, redactor, fates: HashMap::new(), written: Files::new() }))
+        Ok(Some(Self {
+            bucket,
+            copier,
+            traces,
+            redactor,
+            fates: HashMap::new(),
+            written: Files::new(),
+            room_bytes,
+        }))
     }
 
-    /// Writes a point again without the traces, and returns its manifest.
-    pub(super) async fn rewrite(&mut self, point: &Backup) -> Result<Manifest> {
+    /// The blocks that it has written, with their sizes.
+    pub(super) fn written(&self) -> impl Iterator<Item = (Path, u64)> {
+        self.written.iter().filter_map(|(name, checksum)| Some((Path::parse(name).ok()?, checksum.bytes)))
+    }
+
+    /// Writes a point again without the traces, and returns its manifest; `None` if there is no room for that.
+    pub(super) async fn rewrite(&mut self, point: &Backup) -> Result<Option<Manifest>> {
         let old = &point.manifest;
         let bucket = self.bucket.clone();
         let writer = PointWriter::new(&bucket, &*bucket.store, self.copier);
@@ -90,7 +108,9 @@ impl<'a> Purge<'a> {
                 files => {
                     saved.end = PartitionEnd { spans: 0, records: 0, ..end.clone() };
                     let mut ledger = SavedLedger::open(&bucket, partition, files?).await?;
-                    self.blocks(&mut ledger, old, &mut saved).await?;
+                    if !self.blocks(&mut ledger, old, &mut saved).await? {
+                        return Ok(None);
+                    }
                     writer.put_bucket_files(ledger.files().await?, &mut saved).await?;
                     self.records(&writer, old, partition, &mut saved).await?;
                 }
@@ -99,13 +119,20 @@ impl<'a> Purge<'a> {
         }
 
         let manifest = writer.manifest(old.begun, settings, partitions);
-        Ok(Manifest { number: old.number, installation: old.installation.clone(), ..manifest })
+        Ok(Some(Manifest {
+            number: old.number,
+            installation: old.installation.clone(),
+            is_seamless: old.is_seamless,
+            ..manifest
+        }))
     }
 
-    async fn blocks(&mut self, ledger: &mut SavedLedger, old: &Manifest, saved: &mut Saved) -> Result<()> {
+    /// Returns whether there was room.
+    async fn blocks(&mut self, ledger: &mut SavedLedger, old: &Manifest, saved: &mut Saved) -> Result<bool> {
         for block in ledger.state().live().to_vec() {
             match self.fate(&block).await? {
                 Fate::Unchanged => {}
+                Fate::NoRoom => return Ok(false),
                 Fate::Replaced(body) => ledger.append(body).await?,
                 Fate::Unreadable(problem) => {
                     saved.omissions.push(format!("{}: {problem}", counted(block.rows, "span")));
@@ -120,12 +147,15 @@ impl<'a> Purge<'a> {
             }
         }
         saved.count_blocks(ledger.state());
-        Ok(())
+        Ok(true)
     }
 
     async fn fate(&mut self, block: &Arc<BlockMeta>) -> Result<Fate> {
         if let Some(fate) = self.fates.get(&block.id) {
             return Ok(fate.clone());
+        }
+        if block.bytes > self.room_bytes {
+            return Ok(Fate::NoRoom);
         }
 
         let fate =
@@ -135,6 +165,7 @@ impl<'a> Purge<'a> {
                     for output in body.added() {
                         let file = SourceFile::of_block(output);
                         let checksum = self.copier.copy(&file, &self.bucket.store, None).await?;
+                        self.room_bytes = self.room_bytes.saturating_sub(checksum.bytes);
                         self.written.insert(file.path.to_string(), checksum);
                     }
                     Fate::Replaced(body)

@@ -33,7 +33,7 @@ pub(super) async fn make_room(
     }
 
     let refusal = BackupError::Refused(format!(
-        "the backup needs {} more, but its volume has room for only {}. Nothing was copied or deleted: use a larger \
+        "the backup needs {} more, but may take only {} of its volume. Nothing was copied or deleted: use a larger \
          volume, or a bucket",
         ByteSize::mib(new_bytes.div_ceil(1 << 20)),
         ByteSize::mib(free_bytes >> 20)

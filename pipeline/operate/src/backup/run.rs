@@ -74,7 +74,8 @@ impl Run<'_> {
                     saved.files.insert(path.to_string(), checksum);
                 }
                 Err(error) => saved.omissions.push(format!(
-                    "{path} cannot be read ({}), so earlier restore points may still have its redacted traces",
+                    "{path} cannot be read ({}), so earlier restore points may still have its redacted traces. Delete \
+                     it, and repeat that redaction with --trace-id",
                     causes(&error)
                 )),
             }

@@ -200,7 +200,8 @@ impl Site {
         }
         // Only the log of a folder that has not stored a block yet may go on in a new bucket.
         let is_first_bucket = !was_remote && !self.store_url.is_empty();
-        if !is_used && !is_first_bucket && !(is_same && record.store == self.store_url) {
+        let is_last_store = is_same && record.store == self.store_url;
+        if !(is_used || is_first_bucket || is_last_store) {
             let last_site = Self { store_url: record.store.clone(), ..self.clone() };
             return Ok(Some(Conflict::EmptyBucket(format!(
                 "{store} has no traces, but this installation has stored its own in {}: check VIVACE_STORAGE_URL, and \

@@ -37,7 +37,7 @@ fn look_every(site: &Site) -> Duration {
 }
 
 /// Refuses a bucket on which a server answers.
-pub(super) async fn refuse_running_server(site: &Site) -> Result<()> {
+pub(crate) async fn refuse_running_server(site: &Site) -> Result<()> {
     let store = &*site.bucket.store;
     let path = path();
     store.put(&path, "".into()).await.map_err(failed("write", &path))?;

@@ -2,6 +2,7 @@
 
 mod damage;
 mod points;
+mod share;
 
 use futures::TryStreamExt;
 use object_store::path::Path;
@@ -9,7 +10,7 @@ use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use tempfile::TempDir;
 use vivace_block_builder::Dependencies;
 use vivace_log::{LocalConfig, LocalLog, MemoryLog, NewRecord, SharedLog, TopicsConfig};
-use vivace_model::ByteSize;
+use vivace_model::{ByteSize, SystemClock};
 
 use super::*;
 use crate::backup::{self, Backup, BackupError, Copier, Created, Destination, Keep, LogSource, Unfinished};
@@ -59,6 +60,13 @@ impl Server {
         Self::on(log, folder).await
     }
 
+    /// A server whose clock agrees with the timestamps of its log.
+    async fn on_todays_log() -> Self {
+        let server = Self::empty().await;
+        server.rig.clock.advance(SystemClock.now().since(server.rig.clock.now()));
+        server
+    }
+
     /// Traces 1 and 2 have a block each, and trace 3 is only in the log.
     async fn filled(self) -> Self {
         for number in 1..=3 {
@@ -101,6 +109,14 @@ impl Server {
         let oldest = self.rig.state().await.live().iter().min_by_key(|block| block.offsets.start).unwrap();
         self.rig.append(EntryBody::Expired { blocks: vec![oldest.id] }).await;
         self.rig.bucket.store.delete(&oldest.path()).await.unwrap();
+    }
+
+    async fn redact(&self, traces: &[u8]) {
+        let redactor =
+            Redactor::new(self.rig.bucket.clone(), BlockConfig::default(), RedactLimits::default());
+        let target =
+            Target::Traces(traces.iter().map(|number| TraceId::from_bytes(trace_id(*number))).collect());
+        redactor.remove(&redactor.find(&target, None).await.unwrap(), "a test").await.unwrap();
     }
 
     async fn back_up(&self, to: &Store) -> Result<Backup, BackupError> {
@@ -146,6 +162,12 @@ impl Server {
 async fn restored(from: &Store) -> Server {
     let server = Server::empty().await;
     server.restore(from).await.unwrap();
+    server
+}
+
+async fn restored_at(backup: &Backup, number: u64) -> Server {
+    let server = Server::empty().await;
+    server.restore_point(&backup.at(number).await.unwrap(), false).await.unwrap();
     server
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::time::sleep;
 use vivace_cli::PartlyDone;
-use vivace_model::{Backoff, Clock, Random, SystemClock, counted};
+use vivace_model::{Backoff, Clock, Random, SystemClock, UnixNanos, counted};
 use vivace_operate::backup::{Backup, Copier, Created, Destination, Keep, LastBackup, LogSource, create};
 use vivace_operate::installation::{InstallationId, Moved, Site};
 use vivace_runtime::shutdown_signal;
@@ -56,10 +56,9 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
 }
 
 async fn repeat(location: &Location, keep: Keep, every: Duration, settings: &Settings) -> Result<()> {
-    // A restart does not make a backup of its own. If the destination fails, the first backup says why.
-    let newest = async { Backup::open(location.open().await.ok()?).await.ok()? };
-    if let Some(backup) = newest.await {
-        sleep(every.saturating_sub(SystemClock.now().since(backup.point().begun))).await;
+    // A restart does not make a backup of its own.
+    if let Some(begun) = last_success(location, settings).await {
+        sleep(every.saturating_sub(SystemClock.now().since(begun))).await;
     }
 
     let random = Random::from_system();
@@ -79,6 +78,16 @@ async fn repeat(location: &Location, keep: Keep, every: Duration, settings: &Set
             next.await;
         }
     }
+}
+
+/// When the newest point was begun, if it is complete and this store has made it. If anything fails, the first backup
+/// says why.
+async fn last_success(location: &Location, settings: &Settings) -> Option<UnixNanos> {
+    let site = open_site(settings).await.ok()?;
+    let noted = LastBackup::read(&*site.bucket.store).await.ok()??;
+    let newest = Backup::open(location.open().await.ok()?).await.ok()??;
+
+    (newest.point().begun == noted.begun).then_some(noted.begun)
 }
 
 async fn back_up(location: &Location, keep: Keep, settings: &Settings) -> Result<()> {
@@ -163,7 +172,6 @@ fn require_complete(backup: &Backup) -> Result<()> {
     for omission in backup.omissions() {
         print_error(&format!("left out: {omission}"));
     }
-    let text =
-        "the backup has all that is sound, but not the damaged data above. `vivace audit --deep` says more";
+    let text = "the backup has all that is sound, but not the damaged data above. For blocks, `vivace audit --deep` says more";
     Err(PartlyDone(text.into()).into())
 }

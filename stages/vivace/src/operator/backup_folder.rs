@@ -18,6 +18,8 @@ use crate::settings::Settings;
 /// A backup leaves one part in this many of the data's own volume free, so that spans are still taken.
 const SHARED_FREE_ONE_IN: u64 = 8;
 const SHARED_FREE_MAX: u64 = 4 << 30;
+/// However full that volume is, a backup may take one part in this many of what is free.
+const ALWAYS_ONE_IN: u64 = 4;
 /// The room for manifests, the ledger and the newest records.
 const SMALL_FILES_BYTES: u64 = 1 << 20;
 /// The permissions of users who are neither the owner nor in the group.
@@ -64,7 +66,7 @@ impl BackupFolder {
             true => (volume.size / SHARED_FREE_ONE_IN).min(SHARED_FREE_MAX),
             false => SMALL_FILES_BYTES.min(volume.size / 20),
         };
-        Ok(volume.available.saturating_sub(kept_free))
+        Ok(volume.available.saturating_sub(kept_free).max(volume.available / ALWAYS_ONE_IN))
     }
 
     /// Keeps other users out of the backup's own folders, whatever the folder around them and the umask allow.

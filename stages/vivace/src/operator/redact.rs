@@ -19,8 +19,8 @@ use vivace_operate::{Bucket, RedactLimits, Redaction, Redactor, Target};
 use self::backlog::Backlog;
 use super::readers::Readers;
 use super::{bucket_in_use, bytes, print, shown, tenant};
-use crate::explain;
 use crate::settings::Settings;
+use crate::{explain, print_error};
 
 /// The shortest wait before the old files are deleted, unless the operator chooses one.
 const GRACE: Duration = Duration::from_secs(60);
@@ -93,7 +93,16 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
     print(&describe(&done, "removed"))?;
     Box::pin(delete_old_files(&redactor, &done, arguments.grace, settings)).await?;
     print(&copies::describe(settings))?;
+    if done.affected.is_empty() {
+        explain_no_match(arguments, tenant.as_ref(), &bucket).await?;
+    }
 
+    if let Some(folder) = copies::left_by_move(settings) {
+        bail!(PartlyDone(format!(
+            "{} may still have the traces: `vivace move --delete` deletes that old folder",
+            folder.display()
+        )));
+    }
     if let Err(error) = stored {
         bail!(PartlyDone(format!("spans that are not in blocks yet may remain: {}", explain(&error))));
     }
@@ -131,6 +140,22 @@ async fn dry_run(
         None => print("nothing was changed; --yes removes them\n")?,
     }
     print(&copies::describe(settings))
+}
+
+/// Warns if the command may have looked for the wrong thing.
+async fn explain_no_match(arguments: &Arguments, tenant: Option<&TenantId>, bucket: &Bucket) -> Result<()> {
+    if arguments.again {
+        print_error(
+            "warning: a restored journal lacks the redactions after its backup; repeat those themselves",
+        );
+    }
+
+    let Some(tenant) = tenant else { return Ok(()) };
+    let states = bucket.states(None).await?;
+    if !states.iter().flat_map(|state| state.live().iter()).any(|block| block.tenant == *tenant) {
+        print_error(&format!("warning: tenant {tenant} has no traces at all: is it spelled right?"));
+    }
+    Ok(())
 }
 
 /// Names the bucket if nothing was ever stored there, as after a typo in its URL.

@@ -87,6 +87,9 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
     clean_up_store(settings)?;
     let bucket = bucket_of(store, settings);
     report(&bucket, settings).await.context("the restore is complete, but its summary failed")?;
+    if let Some(newest) = backup.points().last() {
+        print(&format!("If you redacted traces after {}, redact them again.\n", shown(newest.begun)))?;
+    }
     for damage in &skipped {
         print_error(&format!("warning: {damage}; its spans are not restored"));
     }

@@ -165,3 +165,20 @@ async fn only_a_complete_backup_exits_with_0_and_sets_the_metric() {
         process.wait_a_moment().await;
     }
 }
+
+#[tokio::test]
+async fn a_schedule_begins_at_once_after_a_restore() {
+    let root = tempfile::tempdir().unwrap();
+    let [old, new, backup] = ["old", "new", "backup"].map(|name| root.path().join(name));
+    with_a_span(&old).await.stop().await;
+    ends(vivace(&old).arg("backup").arg(&backup), 0, "Copied");
+    ends(vivace(&new).arg("restore").arg(&backup), 0, "Restored");
+
+    let mut schedule =
+        Running::launch(vivace(&new).args(["backup", "--every", "1d"]).arg(&backup), "127.0.0.1:0");
+    while !new.join("store/ledger/backup.json").exists() {
+        schedule.wait_a_moment().await;
+    }
+    schedule.stop().await;
+    ends(vivace(&new).args(["restore", "--check", "--point", "2"]).arg(&backup), 0, "intact");
+}

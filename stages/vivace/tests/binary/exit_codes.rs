@@ -128,6 +128,7 @@ async fn an_export_takes_a_trace_id_and_needs_all_of_its_output() {
     ends(ask(&server, &export).args(["-o", "/dev/full"]), 1, "No space left");
     ends(ask(&server, &export).args(["-o", "/dev/null"]), 0, "exported 1 trace");
 
+    ends(ask(&server, "--help").stdout(full()), 1, "failed to write the output");
     ends(ask(&server, "query {}").stdout(full()), 1, "failed to write the output");
     ends(ask(&server, "query {}").stdout(closed()), 0, "");
     ends(ask(&server, "query {}").stderr(closed()), 0, TRACE);

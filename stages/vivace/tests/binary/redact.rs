@@ -90,3 +90,21 @@ async fn if_the_process_does_not_confirm_it_says_until_when() {
     drop(lock);
     assert!(redact(data.path()).contains(DONE), "no process runs");
 }
+
+#[tokio::test]
+async fn the_old_folder_of_a_move_and_an_unknown_tenant_are_named() {
+    let data = stored().await;
+    let bucket = tempfile::tempdir().unwrap();
+    let ends = |arguments: &[&str], code: i32, text: &str| {
+        let url = format!("file://{}", bucket.path().display());
+        let output = vivace(data.path()).env("VIVACE_STORAGE_URL", url).args(arguments).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains(text), "{output:?}");
+    };
+    let redact = ["redact", "--trace-id", SECRET, "--yes", "--grace", "0s"];
+
+    ends(&["move"], 0, "");
+    ends(&redact, 3, "`vivace move --delete` deletes that old folder");
+    ends(&["move", "--delete"], 0, "");
+    ends(&[&redact[..], &["--tenant", "shpo"]].concat(), 0, "tenant shpo has no traces at all");
+}

@@ -174,3 +174,24 @@ async fn a_frame_that_is_being_written_is_left_out_and_other_damage_is_named() {
         assert_eq!(backup.point().block_spans, 4);
     }
 }
+
+#[tokio::test]
+async fn a_backup_reads_back_the_journal_and_the_blocks_of_earlier_points() {
+    let server = Server::empty().await.filled().await;
+    let to = memory();
+    server.redact(&[5]).await;
+    server.back_up(&to).await.unwrap();
+    server.expire().await;
+    server.back_up(&to).await.unwrap();
+
+    let live = files(&server.rig.bucket.store, "blocks").await;
+    let expired = files(&to, "blocks").await.into_iter().find(|path| !live.contains(path)).unwrap();
+    flip(&to, &expired).await;
+    flip(&to, &files(&to, "redactions").await[0]).await;
+    let Created { mut warnings, .. } = server.back_up_keeping(&bucket_destination(&to), WEEK).await.unwrap();
+
+    warnings.sort();
+    assert!(warnings[0].contains("Earlier restore points lack its spans"), "{warnings:?}");
+    assert!(warnings[1].contains("It was copied again"), "{warnings:?}");
+    restored(&to).await.has(&[2, 3]).await;
+}

@@ -2,12 +2,6 @@
 
 use super::*;
 
-async fn restored_at(backup: &Backup, number: u64) -> Server {
-    let server = Server::empty().await;
-    server.restore_point(&backup.at(number).await.unwrap(), false).await.unwrap();
-    server
-}
-
 fn numbers(backup: &Backup) -> Vec<u64> {
     backup.points().iter().map(|point| point.number).collect()
 }
@@ -70,9 +64,7 @@ async fn redacted_traces_leave_the_blocks_and_records_of_all_points() {
     // Trace 2 has expired, so only the backup still has it.
     server.store_log().await;
     server.expire().await;
-    let redactor = Redactor::new(server.rig.bucket.clone(), BlockConfig::default(), RedactLimits::default());
-    let target = Target::Traces([2, 3].map(|number| TraceId::from_bytes(trace_id(number))).into());
-    redactor.remove(&redactor.find(&target, None).await.unwrap(), "a test").await.unwrap();
+    server.redact(&[2, 3]).await;
     let backup = server.back_up(&to).await.unwrap();
 
     restored_at(&backup, 1).await.has(&[1, 4]).await;
@@ -100,4 +92,59 @@ async fn a_full_folder_loses_its_oldest_point_but_never_the_newest() {
     assert_eq!(warnings, ["restore point 1 was deleted early, to make room"]);
     restored_at(&backup, 2).await.has(&[2, 3]).await;
     restored(&to).await.has(&[2, 3, 4]).await;
+}
+
+#[tokio::test]
+async fn a_point_is_thinned_out_only_if_the_next_has_all_its_spans() {
+    for loses_a_trace in [false, true] {
+        let server = Server::on_todays_log().await.filled().await;
+        let to = memory();
+        server.back_up(&to).await.unwrap();
+
+        if loses_a_trace {
+            server.expire().await;
+        }
+        server.store_log().await;
+        server.send(4).await;
+        server.send(5).await;
+        server.back_up(&to).await.unwrap();
+        let backup = server.back_up(&to).await.unwrap();
+
+        assert_eq!(numbers(&backup).contains(&1), loses_a_trace);
+    }
+}
+
+#[tokio::test]
+async fn the_point_before_a_rollback_stays_and_is_named() {
+    let server = Server::on_todays_log().await.filled().await;
+    let to = memory();
+    server.back_up(&to).await.unwrap();
+    server.send(4).await;
+    server.store_log().await;
+    let backup = server.back_up(&to).await.unwrap();
+
+    let rolled_back = Server::on_todays_log().await;
+    rolled_back.restore_point(&backup.at(1).await.unwrap(), false).await.unwrap();
+    rolled_back.send(5).await;
+    let Created { warnings, .. } = rolled_back.back_up_keeping(&bucket_destination(&to), WEEK).await.unwrap();
+    assert!(warnings[0].contains("does not go on from restore point 2"), "{warnings:?}");
+
+    rolled_back.back_up(&to).await.unwrap();
+    let backup = rolled_back.back_up(&to).await.unwrap();
+    restored_at(&backup, 2).await.has(&[1, 2, 3, 4]).await;
+}
+
+#[tokio::test]
+async fn a_point_goes_if_there_is_no_room_to_redact_it() {
+    let server = Server::empty().await.filled().await;
+    let to = memory();
+    server.back_up(&to).await.unwrap();
+    server.redact(&[1]).await;
+
+    let full = Destination { store: Arc::clone(&to), free_bytes: Some(10_000) };
+    let Created { backup, warnings, .. } = server.back_up_keeping(&full, WEEK).await.unwrap();
+
+    assert_eq!(warnings, ["restore point 1 was deleted: there is no room to redact it"]);
+    assert_eq!(numbers(&backup), [2]);
+    assert_eq!(files(&to, "blocks").await.len(), 1);
 }

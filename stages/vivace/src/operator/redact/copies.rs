@@ -1,11 +1,14 @@
 //! Says where redacted spans remain outside of blocks, and for how long.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use humantime::format_duration;
 use vivace_log::LocalLog;
+use vivace_operate::installation::Moved;
 use vivace_storage::UNUSED_CACHED_MAX;
 
+use crate::moved::folder_of;
 use crate::settings::Settings;
 
 /// Time for a commit to reach the embedded log, and for its housekeeping.
@@ -40,6 +43,13 @@ pub(super) fn describe(settings: &Settings) -> String {
         ));
     }
     format!("\ncopies that a redaction does not delete at once:\n- {}\n", copies.join("\n- "))
+}
+
+/// An old store or log that a move has left in the data folder. Nothing expires there.
+pub(super) fn left_by_move(settings: &Settings) -> Option<PathBuf> {
+    let is_moved = |moved: &Moved| settings.process.data_dir.join(moved.mark()).exists();
+    let folders = [Moved::Store, Moved::Log].into_iter().filter(is_moved);
+    folders.map(|moved| folder_of(moved, settings)).find(|folder| folder.exists())
 }
 
 fn in_embedded_log(settings: &Settings) -> Vec<String> {

@@ -1,0 +1,154 @@
+//! Carries the points that a backup had before a run over into its new manifest.
+//! Guarantee: a point that stays has no trace of the journal of redactions. No point leaves before its time without a
+//! warning, and none that has what the installation has lost.
+
+use std::cmp::Reverse;
+
+use object_store::path::Path;
+
+use super::archive::Backup;
+use super::destination::{Destination, Needed};
+use super::error::{BackupError, Result};
+use super::files::Copier;
+use super::lineage::was_redacted_since;
+use super::manifest::Manifest;
+use super::points::{self, Keep, RestorePoint};
+use super::purge::Purge;
+use super::records::LogSource;
+use super::succession::{Succession, succession};
+use crate::Bucket;
+
+pub(super) struct Earlier<'a> {
+    pub(super) from: &'a Bucket,
+    pub(super) log: &'a LogSource,
+    pub(super) to: &'a Destination,
+    pub(super) previous: &'a Backup,
+    pub(super) copier: &'a Copier,
+    pub(super) keep: Keep,
+    /// What the destination can still take.
+    pub(super) room_bytes: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Carried {
+    /// The files of the points that stay.
+    pub(super) needed: Needed,
+    /// The blocks that were written without redacted traces, and their sizes.
+    pub(super) written: Vec<(Path, u64)>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Earlier<'_> {
+    /// Lists the points that stay in the new manifest, without the traces that were redacted since the last run.
+    pub(super) async fn carry_over(&self, newest: &mut Manifest) -> Result<Carried> {
+        let last = &self.previous.manifest;
+        let mut carried = Carried::default();
+        self.follow(newest, &mut carried.warnings).await?;
+
+        let mut kept = points::kept(self.previous.points.clone(), newest.point(), self.keep);
+        let all: Vec<_> = kept.iter().cloned().chain([newest.point()]).collect();
+        let protected = points::protected(&all);
+
+        let purge = Purge::of_new_redactions(self.from, self.to, last, newest, self.copier, self.room_bytes);
+        let mut purge = purge.await?;
+        if !kept.is_empty() && (purge.is_none() || last.spans_by_day.is_none()) {
+            self.mind_unjournaled_redactions(&mut kept, &protected, &mut carried.warnings).await?;
+        }
+
+        // The most valuable points get the room for a purge.
+        kept.sort_by_key(|point| Reverse((protected.contains(&point.number), point.number)));
+        for point in kept {
+            let is_protected = protected.contains(&point.number);
+            let carry = self.carry(&point, is_protected, purge.as_mut(), &mut carried.warnings);
+            let Some(manifest) = Box::pin(carry).await? else { continue };
+
+            carried.needed.add(&manifest);
+            let RestorePoint { superseded, is_seamless, .. } = point;
+            newest.earlier.push(RestorePoint { superseded, is_seamless, ..manifest.point() });
+        }
+
+        newest.earlier.sort_by_key(|point| point.number);
+        carried.written.extend(purge.iter().flat_map(Purge::written));
+        Ok(carried)
+    }
+
+    /// Notes how the new point follows the last one.
+    async fn follow(&self, newest: &mut Manifest, warnings: &mut Vec<String>) -> Result<()> {
+        let succession = succession(self.from, self.log, self.previous, newest).await?;
+        newest.is_seamless = succession == Succession::Seamless;
+
+        if succession == Succession::Fork {
+            warnings.push(format!(
+                "this data does not go on from restore point {}, and lacks its newest spans. That is right after \
+                 restoring an earlier point. If two servers back up to this destination, give each its own",
+                self.previous.manifest.number
+            ));
+        }
+        Ok(())
+    }
+
+    /// Version 0.4 does not note which traces it redacts, so they can only leave with a whole point.
+    async fn mind_unjournaled_redactions(
+        &self,
+        kept: &mut Vec<RestorePoint>,
+        protected: &[u64],
+        warnings: &mut Vec<String>,
+    ) -> Result<()> {
+        let last = &self.previous.manifest;
+        let was_redacted = was_redacted_since(self.from, last).await?;
+
+        // That version would have replaced its only point now.
+        let is_replaceable = last.spans_by_day.is_none() && !protected.contains(&last.number);
+        if is_replaceable && was_redacted != Some(false) {
+            kept.retain(|point| point.number != last.number);
+            warnings
+                .push(format!("restore point {} was deleted, as it may have redacted traces", last.number));
+        } else if was_redacted == Some(true) {
+            warnings.push(format!(
+                "the restore points up to {} may have traces that version 0.4 has redacted. `--forget-earlier` \
+                 deletes them",
+                last.number
+            ));
+        }
+        Ok(())
+    }
+
+    /// The manifest by which a point stays; `None` if it cannot.
+    async fn carry(
+        &self,
+        point: &RestorePoint,
+        is_protected: bool,
+        purge: Option<&mut Purge<'_>>,
+        warnings: &mut Vec<String>,
+    ) -> Result<Option<Manifest>> {
+        let number = point.number;
+        let backup = match self.previous.at(number).await {
+            Err(error) if error.unusable_file().is_some() => {
+                warnings.push(format!("restore point {number} is lost: {error}"));
+                return Ok(None);
+            }
+            opened => opened?,
+        };
+        let manifest = match purge {
+            Some(purge) => Box::pin(purge.rewrite(&backup)).await?,
+            None => Some(backup.manifest),
+        };
+
+        let Some(manifest) = manifest else {
+            if is_protected {
+                return Err(BackupError::Refused(format!(
+                    "the destination has no room to remove redacted traces from restore point {number}, which has \
+                     spans that the installation has lost. Make room, or delete it with `--forget-earlier`"
+                )));
+            }
+            warnings.push(format!("restore point {number} was deleted: there is no room to redact it"));
+            return Ok(None);
+        };
+
+        // The copies of the last point may be damaged, or missing because version 0.4 made it.
+        if manifest.id != point.id || manifest.id == self.previous.manifest.id {
+            self.to.write_copies(&manifest).await?;
+        }
+        Ok(Some(manifest))
+    }
+}
