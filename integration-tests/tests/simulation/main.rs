@@ -7,6 +7,8 @@
 //! lost, and for redacted traces. It is checked at every query while faults are injected, and at the end on the blocks.
 //! After the faults everything must be stored and every query exact in bounded time.
 //!
+//! `digests` and `mistakes` are simulations of their own, with other invariants.
+//!
 //! A seed determines everything, so failures are reproducible; each seed is run twice with the same result.
 //! `SEED=17 cargo test -p vivace-integration-tests --test simulation` runs one seed and prints its
 //! journal; `make simulate` runs thousands.
@@ -19,6 +21,7 @@ mod damage;
 mod digests;
 mod journal;
 mod lagging_log;
+mod mistakes;
 mod model;
 mod node;
 mod operator;
@@ -29,17 +32,14 @@ mod reader;
 mod run;
 mod sabotage;
 mod searcher;
+mod seeds;
 mod spans;
 mod world;
 mod writer;
 
-use std::panic::catch_unwind;
-use std::sync::atomic::{AtomicU64, Ordering};
-
-use parking_lot::Mutex;
-
 use crate::run::{Outcome, run};
 use crate::sabotage::Sabotage;
+use crate::seeds::{caught, on_all_cores};
 
 /// Seeds run by default. `make test-all` runs 80, and `make simulate` thousands.
 const SEEDS: u64 = 10;
@@ -47,8 +47,12 @@ const SEEDS: u64 = 10;
 const TWICE_EVERY: u64 = 10;
 /// The property of digests has one seed for this many.
 const DIGESTS_EVERY: u64 = 20;
+/// The same for the operator's mistakes.
+const MISTAKES_EVERY: u64 = 5;
 /// With sabotage, one in this many seeds must fail.
 const SEEDS_SABOTAGED: u64 = 12;
+/// The same for the operator's mistakes, where a bug shows only after certain steps.
+const MISTAKES_SABOTAGED: u64 = 60;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
@@ -56,10 +60,7 @@ fn number(variable: &str) -> Option<u64> {
 }
 
 fn run_once(seed: u64, sabotage: Option<Sabotage>) -> Result<Outcome, String> {
-    catch_unwind(|| run(seed, sabotage)).map_err(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("panic").to_owned()
-    })
+    caught(|| run(seed, sabotage))
 }
 
 /// If two runs of a seed differed, its failures could not be analysed. A busy machine may make one of them differ, as
@@ -80,31 +81,6 @@ fn run_twice(seed: u64) -> Result<Outcome, String> {
     }
 }
 
-/// Runs seeds on all cores and returns their results, in order.
-fn run_all(seeds: std::ops::Range<u64>) -> Vec<(u64, Result<Outcome, String>)> {
-    let next = AtomicU64::new(seeds.start);
-    let outcomes = Mutex::new(Vec::new());
-    let work = || {
-        loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= seeds.end {
-                return;
-            }
-            let outcome =
-                if seed.is_multiple_of(TWICE_EVERY) { run_twice(seed) } else { run_once(seed, None) };
-            outcomes.lock().push((seed, outcome));
-        }
-    };
-    std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(work);
-        }
-    });
-    let mut outcomes = outcomes.into_inner();
-    outcomes.sort_by_key(|(seed, _)| *seed);
-    outcomes
-}
-
 #[test]
 fn what_was_acknowledged_is_what_is_queryable_once() {
     if let Some(seed) = number("SEED") {
@@ -112,7 +88,9 @@ fn what_was_acknowledged_is_what_is_queryable_once() {
         println!("{}\n{outcome:#?}", outcome.journal);
         return;
     }
-    let outcomes = run_all(0..number("SEEDS").unwrap_or(SEEDS));
+    let outcomes = on_all_cores(0..number("SEEDS").unwrap_or(SEEDS), |seed| {
+        if seed.is_multiple_of(TWICE_EVERY) { run_twice(seed) } else { run_once(seed, None) }
+    });
     let failed: Vec<_> =
         outcomes.iter().filter_map(|(seed, outcome)| Some((seed, outcome.as_ref().err()?))).collect();
     for (seed, message) in &failed {
@@ -151,5 +129,28 @@ fn sabotage_is_noticed() {
     ] {
         let notices = |seed| run_once(seed, Some(sabotage)).is_err_and(|failure| failure.contains(message));
         assert!((0..SEEDS_SABOTAGED).any(notices), "nobody noticed {sabotage:?}");
+    }
+}
+
+#[test]
+fn what_was_not_condemned_survives_mistakes() {
+    match number("SEED") {
+        Some(seed) => println!("{}", mistakes::journal(seed)),
+        None => mistakes::check(0..(number("SEEDS").unwrap_or(0) / MISTAKES_EVERY).max(SEEDS)),
+    }
+}
+
+#[test]
+fn a_seed_of_mistakes_gives_the_same_run() {
+    assert_eq!(mistakes::journal(1), mistakes::journal(1));
+}
+
+#[test]
+#[ignore = "tests the simulation itself, in the lane `simulation`"]
+fn sabotage_of_the_operators_commands_is_noticed() {
+    for sabotage in mistakes::Sabotage::ALL {
+        let seed = (0..MISTAKES_SABOTAGED).find(|seed| mistakes::notices(*seed, sabotage));
+        println!("{sabotage:?} is noticed by seed {seed:?}");
+        assert!(seed.is_some(), "nobody noticed {sabotage:?}");
     }
 }

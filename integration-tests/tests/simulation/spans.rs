@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message;
 use vivace_log::Record;
-use vivace_model::{Partition, TenantId, TraceId, partition_of};
+use vivace_model::{Partition, TenantId, TraceId, UnixNanos, partition_of};
 use vivace_proto::otlp::common::{AnyValue, KeyValue, any_value};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
@@ -39,6 +39,15 @@ pub(crate) fn value(spans: &[(TraceId, u64)]) -> Bytes {
         let resource = Some(Resource { attributes, ..Resource::default() });
         resource_spans.push(ResourceSpans { resource, scope_spans, ..ResourceSpans::default() });
     }
+    TracesData { resource_spans }.encode_to_vec().into()
+}
+
+/// The value of a record with one span, which begins and ends at this time.
+pub(crate) fn value_at(trace: TraceId, number: u64, time: UnixNanos) -> Bytes {
+    let spans =
+        vec![Span { start_time_unix_nano: time.0, end_time_unix_nano: time.0, ..span(&trace, number) }];
+    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
+    let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
     TracesData { resource_spans }.encode_to_vec().into()
 }
 

@@ -34,6 +34,10 @@ pub(crate) struct SimulatedClock {
 }
 
 impl SimulatedClock {
+    pub(crate) fn start() -> Arc<Self> {
+        Arc::new(Self { started: Instant::now(), skipped: AtomicU64::new(0) })
+    }
+
     /// Advances the clock without any activity.
     pub(crate) fn skip(&self, time: Duration) {
         self.skipped.fetch_add(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX), Ordering::Relaxed);
@@ -94,7 +98,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn new(plan: Plan) -> Arc<Self> {
-        let clock = Arc::new(SimulatedClock { started: Instant::now(), skipped: AtomicU64::new(0) });
+        let clock = SimulatedClock::start();
         let log = MemoryLog::with_clock(plan.seed, Arc::<SimulatedClock>::clone(&clock));
         let topics = TopicsConfig { partitions: plan.partitions, ..TopicsConfig::default() };
         for spec in topics.specs() {

@@ -1,0 +1,65 @@
+//! Deliberate bugs, to check that the operator's simulation detects them.
+
+/// The bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sabotage {
+    /// A start does not compare its data folder with its bucket.
+    StartsCheckNothing,
+    /// The disk keeper takes other files in the data folder for its own.
+    KeeperCountsOtherFiles,
+    /// The disk keeper forgets the size of its volume at each start.
+    KeeperForgetsVolume,
+    /// A new disk limit applies without a day to undo it.
+    LimitsApplyAtOnce,
+    /// The same for a new retention.
+    RetentionsApplyAtOnce,
+    /// A backup keeps only its newest restore point.
+    BackupsKeepOnePoint,
+    /// A backup takes over the destination of another installation.
+    BackupsMix,
+    /// A backup succeeds although it has left out damaged blocks.
+    BackupsHideDamage,
+    /// A restore empties its target first.
+    RestoresOverwrite,
+    /// A restore succeeds although it has left out damaged files.
+    RestoresHideDamage,
+    /// `move --delete` deletes although the bucket has not taken over.
+    MovesDeleteAnyway,
+    /// Backups do not learn of redactions.
+    RedactionsLeaveNoJournal,
+}
+
+impl Sabotage {
+    pub(crate) const ALL: [Self; 12] = [
+        Self::StartsCheckNothing,
+        Self::KeeperCountsOtherFiles,
+        Self::KeeperForgetsVolume,
+        Self::LimitsApplyAtOnce,
+        Self::RetentionsApplyAtOnce,
+        Self::BackupsKeepOnePoint,
+        Self::BackupsMix,
+        Self::BackupsHideDamage,
+        Self::RestoresOverwrite,
+        Self::RestoresHideDamage,
+        Self::MovesDeleteAnyway,
+        Self::RedactionsLeaveNoJournal,
+    ];
+
+    /// A part of the failure that it causes.
+    pub(super) const fn message(self) -> &'static str {
+        match self {
+            Self::StartsCheckNothing
+            | Self::KeeperCountsOtherFiles
+            | Self::KeeperForgetsVolume
+            | Self::LimitsApplyAtOnce
+            | Self::RetentionsApplyAtOnce
+            | Self::RestoresOverwrite
+            | Self::RestoresHideDamage
+            | Self::MovesDeleteAnyway => "nothing has condemned",
+            Self::BackupsKeepOnePoint => "in no restore point",
+            Self::BackupsMix => "another installation",
+            Self::BackupsHideDamage => "lacks the promised",
+            Self::RedactionsLeaveNoJournal => "has the redacted",
+        }
+    }
+}
