@@ -549,8 +549,8 @@ groups:
         labels: {severity: warning}
         annotations:
           runbook_url: docs/reference/alerts.md#vivacebadcredentials
-          summary: "{{ $labels.instance }} cannot use the new credentials file."
-          description: The previous credentials still hold, but a restart would fail. The log, and `/ready?detail`, say what is wrong.
+          summary: "{{ $labels.instance }} has a mistake in its credentials file."
+          description: Only its valid entries count, so some callers may be refused. The log, and `/ready?detail`, say what is wrong.
       - alert: VivaceCertificateExpires
         expr: vivace_tls_expiry_timestamp_seconds > 0 and vivace_tls_expiry_timestamp_seconds - time() < 7 * 86400
         labels: {severity: warning}
