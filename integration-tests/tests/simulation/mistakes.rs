@@ -1,6 +1,6 @@
-//! An operator who makes mistakes, on servers with an embedded log: wrong folders and URLs, commands out of order, twice
-//! or killed, mistyped settings, and volumes that are full, shrunk, damaged or lost. Ingester, compactor, disk keeper,
-//! backup, restore, move and redaction are the real ones.
+//! An operator who makes mistakes, on servers with an embedded log: wrong folders and URLs, commands out of order,
+//! twice or killed, mistyped settings, and volumes that are full, shrunk, damaged or lost. Ingester, compactor, disk
+//! keeper, backup, restore, move and redaction are the real ones.
 //!
 //! The invariant: a span that no rule or confirmed command has condemned is in the store, or a command failed and said
 //! so. `expected` checks it for stores after each step, and `restore_points` for backups.

@@ -1,7 +1,8 @@
 //! What a store must have. These rules follow the manual, and share no code with the product.
 //!
 //! A store owes each span that it has had, and each that a start, restore or move has promised by succeeding. A span is
-//! condemned by its age, by the disk limit, by a redaction, or by a mistyped setting that was confirmed or left for a day.
+//! condemned by its age, by the disk limit, by a redaction, or by a mistyped setting that was confirmed or left
+//! for a day.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -94,7 +94,7 @@ impl Operator {
         done.expect("the volume has room");
     }
 
-    /// The store is emptied, and the operator may restore it. Or the data folder is lost, and a new one takes its place.
+    /// The store is emptied, and the operator may restore it. Or the data folder is lost, and a new one is used.
     pub(super) async fn lose_data(&mut self) {
         self.stop().await;
         let mut settings = Settings::of(&self.folder);

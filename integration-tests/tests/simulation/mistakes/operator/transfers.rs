@@ -56,7 +56,11 @@ impl Operator {
                 expected.owed.extend(backup.promised(&done.value));
             }
             expected.installation = backup.installation.unwrap_or(expected.installation);
+
+            // The next redaction completes those that the journal has as interrupted.
+            expected.condemned.extend(&backup.redacting);
             expected.redacting.extend(&backup.redacting);
+
             // The ingester goes on where the point ends, and stores what the log still has.
             expected.redacted = &backup.redacted - &folder.in_log(machine);
         }
