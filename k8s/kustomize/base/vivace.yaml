@@ -255,7 +255,7 @@ spec:
             app.kubernetes.io/component: compactor
       containers:
       - name: compactor
-        image: vivace:0.4.0
+        image: vivace:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - compactor
@@ -384,7 +384,7 @@ spec:
             app.kubernetes.io/component: distributor
       containers:
       - name: distributor
-        image: vivace:0.4.0
+        image: vivace:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - distributor
@@ -525,7 +525,7 @@ spec:
             app.kubernetes.io/component: ingester
       containers:
       - name: ingester
-        image: vivace:0.4.0
+        image: vivace:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - ingester
@@ -668,7 +668,7 @@ spec:
             app.kubernetes.io/component: prober
       containers:
       - name: prober
-        image: vivace:0.4.0
+        image: vivace:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - probe
@@ -777,7 +777,7 @@ spec:
             app.kubernetes.io/component: querier
       containers:
       - name: querier
-        image: vivace:0.4.0
+        image: vivace:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - querier
@@ -908,7 +908,7 @@ spec:
             app.kubernetes.io/component: query-frontend
       containers:
       - name: query-frontend
-        image: vivace:0.4.0
+        image: vivace:0.5.0
         imagePullPolicy: IfNotPresent
         args:
         - query-frontend

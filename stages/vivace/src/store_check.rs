@@ -219,7 +219,7 @@ mod tests {
             let mut started = Vec::new();
             for stage in STAGES {
                 match refuse_unusable(slice::from_ref(stage), store.as_ref()).await {
-                    Ok(()) => started.push(stage.name),
+                    Ok(_) => started.push(stage.name),
                     Err(error) => {
                         let error = error.to_string();
                         assert!(error.contains("VIVACE_STORAGE_URL \"s3://traces\""), "{error}");
