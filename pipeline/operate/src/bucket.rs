@@ -67,6 +67,15 @@ impl Bucket {
         Ok(names.into_iter().map(|topic| Self { topic, ..self.clone() }).collect())
     }
 
+    /// The states of all chains in the bucket.
+    pub(crate) async fn states_of_all_topics(&self) -> Result<Vec<PartitionState>, OperateError> {
+        let mut states = Vec::new();
+        for topic in self.all_topics().await? {
+            states.extend(topic.states(None).await?);
+        }
+        Ok(states)
+    }
+
     async fn folders(&self, folder: &Path) -> Result<Vec<String>, OperateError> {
         let listed = self.store.list_with_delimiter(Some(folder)).await;
         let listed = listed.map_err(|source| OperateError::Store { action: "list the ledger", source })?;

@@ -154,7 +154,7 @@ impl Command<'_> {
             refuse_conflict(&site).await?;
 
             let deletes = delete && !is_partial;
-            if deletes {
+            if deletes && !self.machine.has(Sabotage::MovesProveNothing) {
                 Box::pin(backup::prove_moved(&site, !is_fresh, &copier)).await?;
             }
             Ok(Done { value: deletes, is_partial })

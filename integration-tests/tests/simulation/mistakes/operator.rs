@@ -119,7 +119,7 @@ impl Operator {
             Sabotage::BackupsMix => Step::SwitchFolder,
             Sabotage::BackupsHideDamage | Sabotage::RestoresHideDamage => Step::Damage,
             Sabotage::RestoresOverwrite => Step::Restore,
-            Sabotage::MovesDeleteAnyway => Step::Move,
+            Sabotage::MovesDeleteAnyway | Sabotage::MovesProveNothing => Step::Move,
             Sabotage::RedactionsLeaveNoJournal => Step::Redact,
         });
         if let Some(step) = revealing_step.filter(|_| self.dice.random_bool(0.3)) {

@@ -25,12 +25,14 @@ pub(crate) enum Sabotage {
     RestoresHideDamage,
     /// `move --delete` deletes although the bucket has not taken over.
     MovesDeleteAnyway,
+    /// `move --delete` does not check that the bucket still has the blocks.
+    MovesProveNothing,
     /// Backups do not learn of redactions.
     RedactionsLeaveNoJournal,
 }
 
 impl Sabotage {
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 13] = [
         Self::StartsCheckNothing,
         Self::KeeperCountsOtherFiles,
         Self::KeeperForgetsVolume,
@@ -42,6 +44,7 @@ impl Sabotage {
         Self::RestoresOverwrite,
         Self::RestoresHideDamage,
         Self::MovesDeleteAnyway,
+        Self::MovesProveNothing,
         Self::RedactionsLeaveNoJournal,
     ];
 
@@ -56,6 +59,7 @@ impl Sabotage {
             | Self::RestoresOverwrite
             | Self::RestoresHideDamage
             | Self::MovesDeleteAnyway => "nothing has condemned",
+            Self::MovesProveNothing => "the only sound copy",
             Self::BackupsKeepOnePoint => "in no restore point",
             Self::BackupsMix => "another installation",
             Self::BackupsHideDamage => "lacks the promised",

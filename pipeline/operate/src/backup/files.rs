@@ -268,7 +268,7 @@ pub(crate) async fn create_once(store: &dyn ObjectStore, path: &Path, content: B
 }
 
 /// The files below a folder, with their sizes.
-pub(super) async fn sizes(store: &dyn ObjectStore, folder: &str) -> Result<HashMap<Path, u64>> {
+pub(crate) async fn sizes(store: &dyn ObjectStore, folder: &str) -> Result<HashMap<Path, u64>> {
     let folder = Path::from(folder);
     let files = store.list(Some(&folder)).map_ok(|file| (file.location, file.size));
     files.try_collect().await.map_err(failed("list", &folder))

@@ -35,8 +35,9 @@ pub(super) async fn continues(chain: &Chain, sequence: u64, head: Option<&str>) 
     })
 }
 
-/// Whether the ledger of a bucket goes on from the end of another's, in all topics and partitions.
-pub(crate) async fn continues_ledger(later: &Bucket, earlier: &Bucket) -> Result<bool> {
+/// Whether the ledger of a bucket goes on from the end of another's, in all topics and partitions. If `later`
+/// `is_successor` by other evidence, it need not have that entry any more.
+pub(crate) async fn continues_ledger(later: &Bucket, earlier: &Bucket, is_successor: bool) -> Result<bool> {
     let id = InstallationId::read(&*earlier.store).await?;
     let is_same_id = id.is_some() && id == InstallationId::read(&*later.store).await?;
 
@@ -45,7 +46,7 @@ pub(crate) async fn continues_ledger(later: &Bucket, earlier: &Bucket) -> Result
         for state in earlier.states(None).await?.iter().filter(|state| state.sequence() > 0) {
             match continues(&later.chain(state.partition()), state.sequence(), state.head()).await? {
                 Continues::Yes => {}
-                Continues::Perhaps if is_same_id => {}
+                Continues::Perhaps if is_same_id && is_successor => {}
                 Continues::Perhaps | Continues::No => return Ok(false),
             }
         }

@@ -15,7 +15,7 @@ use super::points::RestorePoint;
 use crate::installation::InstallationId;
 
 pub(super) const VERSION: u32 = 1;
-pub(super) const BLOCKS: &str = "blocks";
+pub(crate) const BLOCKS: &str = "blocks";
 pub(super) const MANIFESTS: &str = "manifests";
 pub(super) const RUNS: &str = "runs";
 

@@ -14,12 +14,11 @@ use std::sync::Arc;
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
 use vivace_block_builder::find_start;
-use vivace_ledger::{BlockMeta, PartitionState, ledger_folder};
+use vivace_ledger::{PartitionState, ledger_folder};
 
 use super::error::{BackupError, Result, failed};
 use super::files::{Copier, SourceFile, read, sizes};
 use super::ingest::Ingest;
-use super::lineage::continues_ledger;
 use super::manifest::BLOCKS;
 use super::records::LogSource;
 use super::saved_ledger::SavedLedger;
@@ -72,11 +71,11 @@ pub async fn move_store(
         return Ok(StoreMove::AlreadyDone);
     }
     let is_unfinished = Unfinished::find(to).await?.is_some_and(|mark| mark.0.ends_with(TO_THIS_BUCKET));
-    if has_traces && !is_unfinished && continues_ledger(&site.bucket, &from).await? {
+    if has_traces && !is_unfinished && site.continues_own_store().await? {
         refuse_same_place(site).await?;
         // Somebody has copied the folder by hand, perhaps not all of it.
         if destination.is_none() {
-            let lacking = blocks_left_behind(site).await?;
+            let lacking = site.blocks_left_behind().await?;
             let files = lacking.iter().map(|block| SourceFile::of_block(block)).collect();
             copier.copy_all(files, &from.store, Some(to)).await?.pop().map_or(Ok(()), Err)?;
         }
@@ -94,7 +93,7 @@ pub async fn move_store(
     }
 
     let unfinished = claim(site, &from, destination.as_deref()).await?;
-    let states = states_of_all_topics(&from).await?;
+    let states = from.states_of_all_topics().await?;
     let blocks =
         states.iter().flat_map(|state| state.live().iter()).map(|block| SourceFile::of_block(&block));
     let mut skipped = copier.copy_blocks(blocks.collect(), &from.store, to).await?;
@@ -107,18 +106,6 @@ pub async fn move_store(
     unfinished.finish(to).await?;
     finish(site, record).await?;
     Ok(StoreMove::Done { spans, skipped })
-}
-
-/// The live blocks of the bucket's ledger that only the data folder has.
-pub(crate) async fn blocks_left_behind(site: &Site) -> Result<Vec<Arc<BlockMeta>>> {
-    let states = states_of_all_topics(&site.bucket).await?;
-    let in_bucket = sizes(&*site.bucket.store, BLOCKS).await?;
-    let in_folder = sizes(&*site.folder.own_store(), BLOCKS).await?;
-
-    let is_left_behind = |block: &Arc<BlockMeta>| {
-        in_bucket.get(&block.path()) != Some(&block.bytes) && in_folder.contains_key(&block.path())
-    };
-    Ok(states.iter().flat_map(|state| state.live().iter()).filter(is_left_behind).collect())
 }
 
 /// Refuses a bucket that is in the folder's own store under another name, as by a second mount.
@@ -180,14 +167,6 @@ async fn claim(site: &Site, from: &Bucket, destination: Option<&str>) -> Result<
         unfinished.claim(to).await?;
     }
     Ok(unfinished)
-}
-
-async fn states_of_all_topics(bucket: &Bucket) -> Result<Vec<PartitionState>> {
-    let mut states = Vec::new();
-    for topic in bucket.all_topics().await? {
-        states.extend(topic.states(None).await?);
-    }
-    Ok(states)
 }
 
 /// Copies the ledger without its history and the skipped blocks, the settings, and the journal of redactions. Returns
@@ -252,13 +231,13 @@ pub async fn prove_moved(site: &Site, read_back: bool, copier: &Copier) -> Resul
     let is_other = site.folder.record().await?.is_some_and(|record| id.as_ref() != Some(&record.id));
     let lacks_log = site.log_has_records && site.is_on_kafka && !has_ledger(&*bucket.store).await?;
     let has_own = !site.store_url.is_empty();
-    if is_other || lacks_log || (has_own && !continues_ledger(bucket, &own).await?) {
+    if is_other || lacks_log || (has_own && !site.continues_own_store().await?) {
         return Err(lacks(&"the ledger of this data folder is missing"));
     }
 
     refuse_same_place(site).await?;
 
-    let before = states_of_all_topics(bucket).await?;
+    let before = bucket.states_of_all_topics().await?;
     let present = sizes(&*bucket.store, BLOCKS).await?;
     let old: HashSet<Path> = sizes(&*own.store, BLOCKS).await?.into_keys().collect();
     let mut suspects = Vec::new();
@@ -271,7 +250,7 @@ pub async fn prove_moved(site: &Site, read_back: bool, copier: &Copier) -> Resul
 
     // Compactors may be at work: a block that is gone counts only if it is still live.
     let damage = copier.copy_all(suspects, &bucket.store, None).await?;
-    let after = states_of_all_topics(bucket).await?;
+    let after = bucket.states_of_all_topics().await?;
     let is_live = |path: &Path| after.iter().any(|state| state.live().get_by_path(path.as_ref()).is_some());
     match damage.iter().find(|damage| damage.unusable_file().is_some_and(is_live)) {
         Some(damage) => Err(lacks(damage)),

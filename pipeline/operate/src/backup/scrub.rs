@@ -1,4 +1,4 @@
-//! Reads back some of the files that a backup has only once, so that a run copies damaged ones again while it still can.
+//! Reads back some of the files that a backup has only once, so that a run repairs damage while it still can.
 //! Guarantee: however often backups run, they read those of all points in about [`SCRUB_PERIOD`].
 
 use std::collections::HashMap;

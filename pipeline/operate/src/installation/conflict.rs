@@ -2,12 +2,14 @@
 //! Guarantee: it finds a start that would hide traces, or store those of one installation in another. It only reads.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use tracing::warn;
+use vivace_ledger::BlockMeta;
 
 use super::{DataFolder, FolderRecord, InstallationId, Moved};
 use crate::Bucket;
-use crate::backup::{BackupError, Result, blocks_left_behind, continues_ledger, has_ledger, is_backup};
+use crate::backup::{BLOCKS, BackupError, Result, continues_ledger, has_ledger, is_backup, sizes};
 
 /// A data folder, and what its settings name.
 #[derive(Clone, Debug)]
@@ -112,6 +114,26 @@ impl Site {
         Bucket { store: self.folder.own_store(), ..self.bucket.clone() }
     }
 
+    /// Whether the bucket's ledger goes on from that of the folder's own store.
+    pub(crate) async fn continues_own_store(&self) -> Result<bool> {
+        // A store that was restored into the folder has the id of the bucket, too, but may have spans that it has lost.
+        let is_in_use = self.folder.record().await?.is_some_and(|record| record.store.is_empty());
+        let is_left = !is_in_use || self.folder.destination(Moved::Store).await?.is_some();
+        continues_ledger(&self.bucket, &self.own_bucket(), is_left).await
+    }
+
+    /// The live blocks of the bucket's ledger that only the folder's own store has.
+    pub(crate) async fn blocks_left_behind(&self) -> Result<Vec<Arc<BlockMeta>>> {
+        let states = self.bucket.states_of_all_topics().await?;
+        let in_bucket = sizes(&*self.bucket.store, BLOCKS).await?;
+        let in_folder = sizes(&*self.folder.own_store(), BLOCKS).await?;
+
+        let is_left_behind = |block: &Arc<BlockMeta>| {
+            in_bucket.get(&block.path()) != Some(&block.bytes) && in_folder.contains_key(&block.path())
+        };
+        Ok(states.iter().flat_map(|state| state.live().iter()).filter(is_left_behind).collect())
+    }
+
     pub(crate) fn store_name(&self) -> String {
         match self.store_url.as_str() {
             "" => format!("{}/store", self.folder.name),
@@ -160,8 +182,8 @@ impl Site {
         if destination.is_some() {
             return Ok(None);
         }
-        if continues_ledger(&self.bucket, &own).await? {
-            let is_half_copied = was_in_use && !blocks_left_behind(self).await?.is_empty();
+        if self.continues_own_store().await? {
+            let is_half_copied = was_in_use && !self.blocks_left_behind().await?.is_empty();
             return Ok(is_half_copied.then(|| {
                 Conflict::OtherData(format!(
                     "{url} has the ledger of {folder}/store, but not all its blocks: run `vivace move` with these \

@@ -72,7 +72,7 @@ impl Operator {
         }
     }
 
-    async fn damage_block(&mut self) {
+    pub(super) async fn damage_block(&mut self) {
         let home = self.folder.home();
         let blocks = self.machine.live_blocks(&home.store).await;
         let Some(path) = blocks.choose(&mut self.dice).map(|block| block.path()) else { return };

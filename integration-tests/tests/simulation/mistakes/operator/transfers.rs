@@ -12,6 +12,8 @@ use crate::mistakes::restore_points::{check_redacted, list_points};
 
 /// Probability that a command is run once more.
 const AGAIN: f64 = 0.5;
+/// Probability that a block is damaged before that, when the old folder may have its only sound copy.
+const DAMAGE_BETWEEN_MOVES: f64 = 0.4;
 
 impl Operator {
     pub(super) async fn restore(&mut self) {
@@ -85,6 +87,9 @@ impl Operator {
             self.move_to(&settings, luck).await;
             if !self.dice.random_bool(AGAIN) {
                 return;
+            }
+            if self.dice.random_bool(DAMAGE_BETWEEN_MOVES) {
+                self.damage_block().await;
             }
         }
     }

@@ -186,3 +186,32 @@ async fn a_restore_refuses_the_bucket_of_a_running_server() {
     let _process = Running::start(&mut on_bucket(&running, &bucket)).await;
     ends(on_bucket(&new, &bucket).arg("restore").arg(&backup), 1, "is in use by the server on");
 }
+
+#[tokio::test]
+async fn the_old_bucket_does_not_hide_what_was_restored_into_a_folder() {
+    let root = tempfile::tempdir().unwrap();
+    let [old, restored, backup, bucket] =
+        ["old", "restored", "backup", "bucket"].map(|name| root.path().join(name));
+    let one_partition = |mut command: Command| {
+        command.env("VIVACE_TOPICS_PARTITIONS", "1");
+        command
+    };
+    // The move leaves the entries behind that the restored ledger could be compared with.
+    for round in 0..5 {
+        let mut process = Running::start(&mut one_partition(vivace(&old))).await;
+        send_span(&process, &format!("{:032x}", round + 1)).await;
+        process.stop().await;
+        if round == 0 {
+            ends(one_partition(vivace(&old)).arg("backup").arg(&backup), 0, "Copied");
+        }
+    }
+    ends(one_partition(on_bucket(&old, &bucket)).arg("move"), 0, "has taken over");
+    ends(one_partition(vivace(&restored)).arg("restore").arg(&backup), 0, "Restored");
+
+    ends(&mut one_partition(on_bucket(&restored, &bucket)), 1, "has traces that");
+    ends(
+        one_partition(on_bucket(&restored, &bucket)).args(["move", "--delete"]),
+        1,
+        "nothing is overwritten",
+    );
+}
