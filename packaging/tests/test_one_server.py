@@ -67,7 +67,7 @@ def test_from_the_package_to_a_server_for_a_team(machine: Machine, tmp_path: Pat
     assert curl(machine, "--cacert new-ca.crt https://10.0.0.5:3200/ready") == "200"
     machine("vivace service setup")
 
-    request = ["openssl", "req", "-x509", "-noenc", "-subj", "/CN=own", "-addext", f"subjectAltName=DNS:{HOST}"]
+    request = ["openssl", "req", "-x509", "-noenc", "-subj", "/CN=own", "-addext", f"subjectAltName=DNS:{HOST},DNS:*.corp.test"]
     output(*request, "-out", tmp_path / "fullchain.pem", "-keyout", tmp_path / "privkey.pem")
     sign = ["openssl", "x509", "-in", tmp_path / "fullchain.pem", "-signkey", tmp_path / "privkey.pem"]
     output(*sign, "-days", "0", "-out", tmp_path / "expired.pem")
@@ -78,8 +78,16 @@ def test_from_the_package_to_a_server_for_a_team(machine: Machine, tmp_path: Pat
     assert "Your own certificate stays" in machine(f"vivace service setup {HOST}")
     assert "--private-ca" in refused(machine, "vivace service setup other.example.com")
     assert ask(f"admin:{password}", ca="fullchain.pem") == "200"
+    assert "no wildcard such as *.corp.test" in refused(machine, "vivace service setup --private-ca")
     machine(f"vivace service setup {HOST} --private-ca")
     assert ask(f"admin:{password}", ca="new-ca.crt") == "200"
+
+    assert "any site below example.com" in refused(machine, f"vivace service setup {HOST} example.com", code=3)
+    assert "any site below example.com" in refused(machine, "vivace service check")
+    assert "Warning" not in machine(f"vivace service setup {HOST} --constrain-ca 2>&1")
+
+    machine(f"""printf '%s\\n' "GOOGLE_NOTE='two" "lines'" >>/etc/vivace/vivace.env; vivace access revoke senders""")
+    assert "lines'" not in machine("vivace service set GOOGLE_NOTE=; cat /etc/vivace/vivace.env")
 
     assert "/nothing.yaml" in refused(machine, "vivace service set VIVACE_OVERRIDES_FILE=/nothing.yaml")
     assert "The service runs" in machine("vivace service set VIVACE_OVERRIDES_FILE=")
@@ -92,6 +100,7 @@ def mistakes_change_nothing(machine: Machine) -> None:
     for arguments, complaint in [
         ("set VIVACE_DISK_LIMIT=50", "such as 50GB"),
         ("set DISK_LIMIT=50GB", "did you mean VIVACE_DISK_LIMIT"),
+        ("set VIVACE_DISK_LIMT=", "did you mean VIVACE_DISK_LIMIT"),
         (f"setup https://{HOST}", "without scheme"),
         ("setup other.example.com --certificate fullchain.pem --key privkey.pem", "not a certificate for other"),
         (f"setup {HOST} --certificate fullchain.pem --key /etc/vivace/setup-ca.key", "cannot be used"),

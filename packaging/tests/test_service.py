@@ -53,6 +53,13 @@ def test_a_setting_that_does_not_start_is_rolled_back_before_anything_is_deleted
         assert (server(f"cat {SETTINGS}"), stored(server)) == (before, 200)
         server("vivace query '{ }'")
 
+    # The connection drops while the service restarts.
+    start = "vivace service set VIVACE_OVERRIDES_FILE=/nothing.yaml 2>&1 &"
+    hang_up = f"until grep -q nothing {SETTINGS} || ! kill -0 $!; do :; done; kill -HUP $! || true"
+    assert "the service runs as before" in server(f"{start}\n{hang_up}; wait $! || true")
+    assert server(f"cat {SETTINGS}") == before
+
+    server("install -d -o vivace /var/lib/vivace/other /var/lib/vivace/other/lost+found")
     assert "stays in /var/lib/vivace," in server("vivace service set VIVACE_DATA_DIR=/var/lib/vivace/other 2>&1")
 
 

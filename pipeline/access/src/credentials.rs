@@ -12,6 +12,7 @@ use serde_json::json;
 use vivace_model::TenantId;
 use vivace_traceql::VisibleSpans;
 
+use crate::encoding::has_invalid_bytes;
 use crate::entries::{self, Entries, Entry, WrittenTenants};
 use crate::permissions::{ALL, Mask, Permissions, Tenants, Verb};
 use crate::secret_hash::SecretHash;
@@ -74,6 +75,10 @@ impl Credentials {
         let Entry { secrets, certificates, tenants, verbs, mask } = entry;
         if secrets.is_empty() && certificates.is_empty() {
             return Err("it needs secrets or certificates".into());
+        }
+        // A mask such as `!= "Müller"` would hide nothing.
+        if has_invalid_bytes(name) || certificates.iter().chain(mask).any(|text| has_invalid_bytes(text)) {
+            return Err("it has a byte that is not UTF-8: save the file as UTF-8".into());
         }
         if name.contains(':') {
             return Err("a name with a colon cannot be used for basic authentication".into());
@@ -271,6 +276,13 @@ mod tests {
             (format!("{bob}The secret: hunter2\n"), "ann bob cy", "line 9 belongs to no entry"),
             (format!("{bob}{}", bob.replace("bob:", "other:")), "ann cy", "same secret"),
             (format!("{bob}{mask}"), "ann cy", "bob: "),
+            (format!("{bob}msk: '{{ name = \"x\" }}'\n"), "ann cy", "bob: "),
+            (format!("{bob}msk: {{ name = \"x\" }}\n"), "ann cy", "bob: "),
+            (format!("{bob}filter:\n  '{{ name != \"secrets\" }}'\n"), "ann cy", "bob: "),
+            (format!("{bob}tenants: [shop]\n"), "ann cy", "bob: "),
+            (format!("{bob}ann:\n  {mask}"), "bob cy", "ann: duplicate key"),
+            (format!("{bob}ann: {{}}\n"), "bob cy", "ann: duplicate key"),
+            (format!("{bob}dan: {{ verbs: [read] }}\n"), "ann bob cy", "dan: "),
             (format!("{bob}junk\n  {mask}"), "ann cy", "bob: "),
             (format!("disabled:\n  {}\n", bob.replace('\n', "\n  ")), "ann cy", "disabled: "),
             (format!("#{bob}"), "cy", "ann: duplicate key"),

@@ -2,11 +2,14 @@
 //! Guarantee: an edit changes only the login that it names, and comment lines stay. Each edit is read back to prove it.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use serde_json::json;
 use vivace_model::TenantId;
+use vivace_runtime::WatchedError;
 
 use crate::credentials::{Credentials, new_entry, new_secret};
+use crate::encoding;
 use crate::entries::{self, Entry};
 use crate::permissions::Verb;
 use crate::secret_hash::SecretHash;
@@ -20,16 +23,28 @@ pub struct CredentialsFile {
 }
 
 impl CredentialsFile {
-    /// Reads the text, also if it has mistakes.
+    /// Reads a file as a server does, also if it has mistakes.
+    ///
+    /// # Errors
+    /// If it cannot be read, or is too large.
+    pub fn read(path: &Path) -> Result<Self, WatchedError> {
+        encoding::read(path).map(Self::new)
+    }
+
+    /// Reads the content of a file, also if it has mistakes.
     #[must_use]
-    pub fn new(text: String) -> Self {
+    pub fn from_bytes(content: &[u8]) -> Self {
+        Self::new(encoding::decode(content))
+    }
+
+    fn new(text: String) -> Self {
         Self { credentials: Credentials::read(&text), text }
     }
 
-    /// The text, with all edits.
+    /// The content, with all edits.
     #[must_use]
-    pub fn text(&self) -> &str {
-        &self.text
+    pub fn to_bytes(&self) -> Vec<u8> {
+        encoding::encode(&self.text)
     }
 
     /// The valid entries, by name.
@@ -195,7 +210,7 @@ mod tests {
     }
 
     fn admits(file: &CredentialsFile, secret: &str) -> bool {
-        Credentials::read(file.text()).of_token(secret).is_some()
+        Credentials::read(&file.text).of_token(secret).is_some()
     }
 
     #[test]
@@ -204,7 +219,7 @@ mod tests {
         let mut file = CredentialsFile::new(original.trim_end().to_owned());
 
         let added = file.add("cy", &[], &[Verb::Write], None).unwrap();
-        assert!(file.text().starts_with(&original) && admits(&file, &added));
+        assert!(file.text.starts_with(&original) && admits(&file, &added));
         assert!(file.add("cy", &[], &[Verb::Read], None).unwrap_err().contains("access reset cy"));
 
         let reset = file.reset("bob").unwrap();
@@ -212,7 +227,7 @@ mod tests {
 
         file.revoke("ann").unwrap();
         file.revoke("cy").unwrap();
-        assert_eq!(file.text(), format!("# The team\n\n# Dashboards\n{}", entry("bob", &reset)));
+        assert_eq!(file.text, format!("# The team\n\n# Dashboards\n{}", entry("bob", &reset)));
         assert!(file.revoke("ann").unwrap_err().contains("no login ann"));
     }
 
@@ -232,7 +247,7 @@ mod tests {
             let secret = file.reset("ann").expect(&text);
 
             assert!(admits(&file, &secret) && !admits(&file, "old") && !admits(&file, "older"), "{text}");
-            assert!(file.text().contains("# note") && file.logins()["ann"].mask.is_some(), "{text}");
+            assert!(file.text.contains("# note") && file.logins()["ann"].mask.is_some(), "{text}");
             assert!(file.mistakes().is_empty(), "{text}");
         }
     }
@@ -244,7 +259,7 @@ mod tests {
 
         file.revoke("bob").unwrap();
         file.revoke("ann").unwrap();
-        assert_eq!(file.text(), "broken: [\n");
+        assert_eq!(file.text, "broken: [\n");
     }
 
     #[test]
@@ -255,7 +270,22 @@ mod tests {
         for text in [shared, json.to_string()] {
             let mut file = CredentialsFile::new(text.clone());
             assert!(file.revoke("ann").unwrap_err().contains("by hand"), "{text}");
-            assert_eq!(file.text(), text);
+            assert_eq!(file.text, text);
         }
+    }
+
+    #[test]
+    fn a_byte_of_latin_1_counts_only_outside_of_comments() {
+        let comment = b"# M\xfcller left\n";
+        let mask = b"  mask: '{ name != \"M\xfcller\" }'\n";
+        let [ann, bob] = [entry("ann", "a"), entry("bob", "b")].map(String::into_bytes);
+
+        let mut file = CredentialsFile::from_bytes(&[&ann[..], comment, &bob, mask].concat());
+        assert!(admits(&file, "a") && !admits(&file, "b"));
+        assert_eq!(file.mistakes(), ["bob: it has a byte that is not UTF-8: save the file as UTF-8"]);
+
+        file.revoke("bob").unwrap();
+        assert_eq!(file.to_bytes(), [&ann[..], comment].concat());
+        assert!(file.mistakes().is_empty());
     }
 }

@@ -7,6 +7,7 @@
 mod config;
 mod credentials;
 mod credentials_file;
+mod encoding;
 mod entries;
 mod guard;
 mod jwt;

@@ -1,6 +1,8 @@
 //! Splits the text of a credentials file at its unindented lines, so that each entry can be read and edited alone.
-//! Guarantee: a mask is never separated from its entry. Without it, the entry would be valid and permit more.
+//! Guarantee: a field that has lost its indentation stays with its entry, and so does a mask under any name. Without
+//! it, the entry would be valid and permit more.
 
+use std::collections::HashSet;
 use std::ops::Range;
 
 const FIELDS: [&str; 5] = ["secrets", "certificates", "tenants", "verbs", "mask"];
@@ -22,10 +24,17 @@ pub(crate) struct Section<'a> {
 /// The sections of a file. Together they cover all of it.
 pub(crate) fn sections(text: &str) -> Vec<Section<'_>> {
     let mut sections: Vec<Section<'_>> = Vec::new();
+    let mut names = HashSet::new();
 
     for section in split(text) {
-        let is_stray_mask = !section.is_entry && has_only_mask(&text[section.range.clone()]);
-        let owner = if is_stray_mask { sections.iter().rposition(|earlier| earlier.is_entry) } else { None };
+        // A repeated name must refuse the entry of that name, not the one above.
+        let is_repeated = names.contains(&section.key);
+        if section.is_entry {
+            names.insert(section.key);
+        }
+
+        let is_stray = !is_repeated && section.is_stray_field(&text[section.range.clone()]);
+        let owner = if is_stray { sections.iter().rposition(|earlier| earlier.is_entry) } else { None };
 
         match owner {
             Some(owner) => {
@@ -66,6 +75,24 @@ impl<'a> Section<'a> {
         let begins_mapping = is_comment(value) || value.trim_start().starts_with(['{', '&', '*']);
         Self { line, key: Some(key), is_entry: begins_mapping && !FIELDS.contains(&key), range }
     }
+
+    /// Whether its lines are probably meant to be part of the entry above.
+    fn is_stray_field(&self, lines: &str) -> bool {
+        if self.key.is_some_and(|key| FIELDS.contains(&key)) {
+            return true;
+        }
+
+        let content: String = lines.split_inclusive('\n').filter(|line| !is_comment(line)).collect();
+        let content = content.to_ascii_lowercase();
+        let after_name =
+            content.split_once(':').filter(|_| self.is_entry).map_or(&*content, |(_, rest)| rest);
+        let has_field = |field: &str| after_name.replace(['"', '\'', ' '], "").contains(&format!("{field}:"));
+
+        // Lines that have verbs are an entry, also if its name is mistyped.
+        let is_own_entry = if self.is_entry { FIELDS.into_iter().any(has_field) } else { has_field("verbs") };
+        let has_filter = content.contains('{') && content.contains(['}', '=']);
+        !is_own_entry && (content.contains("mask") || has_filter)
+    }
 }
 
 /// Whether a line is a comment or blank.
@@ -77,12 +104,4 @@ pub(crate) fn is_comment(line: &str) -> bool {
 /// Whether lines have more than comments and YAML's document markers.
 pub(crate) fn has_content(lines: &str) -> bool {
     lines.lines().any(|line| !is_comment(line) && !matches!(line.trim(), "---" | "..."))
-}
-
-/// Lines that have verbs, too, are an entry of their own whose name is mistyped.
-fn has_only_mask(lines: &str) -> bool {
-    let content = || lines.lines().filter(|line| !is_comment(line));
-    let has_mask = content().any(|line| line.to_ascii_lowercase().contains("mask"));
-    let has_verbs = content().any(|line| line.trim_start().starts_with("verbs"));
-    has_mask && !has_verbs
 }

@@ -16,6 +16,9 @@ use crate::print_error;
 const ACL: &str = "system.posix_acl_access";
 const ACL_BYTES_MAX: usize = 64 << 10;
 
+/// No person would name a file so, as with `.new` or `.tmp`: a file of this name is deleted.
+const TEMPORARY_SUFFIX: &str = ".vivace-unfinished";
+
 /// Who owns a file, and who may read it.
 #[derive(Clone, Debug)]
 pub(crate) struct Ownership {
@@ -60,7 +63,7 @@ pub(crate) fn read(path: &Path) -> Result<Option<(Vec<u8>, Ownership)>> {
 /// Creates or replaces a file.
 pub(crate) fn write(path: &Path, content: &[u8], ownership: &Ownership) -> Result<()> {
     let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".new");
+    temporary.push(TEMPORARY_SUFFIX);
     let temporary = PathBuf::from(temporary);
 
     // A killed command may have left it.

@@ -51,7 +51,7 @@ pub(crate) fn bucket_of(store: Arc<dyn ObjectStore>, settings: &Settings) -> Buc
 }
 
 /// Whether an embedded log has ever had a record. One that cannot be read may have.
-fn has_records(dir: &Path, topic: &str) -> bool {
+pub(crate) fn has_records(dir: &Path, topic: &str) -> bool {
     let has_record = |partition| {
         let mut reader = FileReader::open(dir, topic, Partition(partition), Offset::ZERO)?;
         Ok::<_, LogError>(!reader.read(1)?.is_empty() || reader.skipped_to() > Offset::ZERO)

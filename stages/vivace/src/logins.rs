@@ -10,7 +10,6 @@ use clap::Subcommand;
 use vivace_access::{CredentialsFile, Entry, Verb, WrittenTenants, new_entry};
 use vivace_cli::CODE_PARTIAL;
 use vivace_model::TenantId;
-use vivace_runtime::read_file;
 
 use crate::atomic_file::{self, Ownership};
 use crate::{print, print_error, service};
@@ -147,14 +146,13 @@ fn edit<T>(path: &Path, apply: impl FnOnce(&mut CredentialsFile) -> Result<T, St
 
     let (content, ownership) =
         atomic_file::read(&target)?.unwrap_or_else(|| (Vec::new(), Ownership::new(None, NEW_FILE_MODE)));
-    let text = String::from_utf8(content).with_context(|| format!("{} is not UTF-8", path.display()))?;
 
-    let mut file = CredentialsFile::new(text);
+    let mut file = CredentialsFile::from_bytes(&content);
     let result = apply(&mut file);
     warn_of_mistakes(path, &file);
     let result = result.map_err(Error::msg).with_context(|| format!("{} is not changed", path.display()))?;
 
-    atomic_file::write(&target, file.text().as_bytes(), &ownership)?;
+    atomic_file::write(&target, &file.to_bytes(), &ownership)?;
     Ok(result)
 }
 
@@ -165,7 +163,7 @@ fn warn_of_mistakes(path: &Path, file: &CredentialsFile) {
 }
 
 fn check(path: &Path) -> Result<()> {
-    let file = CredentialsFile::new(read_file(path)?);
+    let file = CredentialsFile::read(path)?;
     warn_of_mistakes(path, &file);
 
     ensure!(file.mistakes().is_empty(), "{} has mistakes, so only its valid entries count", path.display());
@@ -174,7 +172,7 @@ fn check(path: &Path) -> Result<()> {
 }
 
 fn list(path: &Path) -> Result<ExitCode> {
-    let file = CredentialsFile::new(read_file(path)?);
+    let file = CredentialsFile::read(path)?;
 
     let mut rows = vec![["NAME", "VERBS", "TENANTS", "CREDENTIALS", "MASK"].map(str::to_owned)];
     rows.extend(file.logins().iter().map(|(name, entry)| row(name, entry)));

@@ -11,6 +11,7 @@ mod name_constraints;
 mod private_ca;
 mod set;
 mod setup;
+mod signals;
 mod systemd;
 mod unit;
 mod variable_names;
@@ -23,8 +24,11 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, ensure};
 use clap::Subcommand;
 
+use self::environment_file::EnvironmentFile;
 use self::unit::{FOLDER, SETTINGS_FILE, Unit};
 use crate::atomic_file;
+
+const CREDENTIALS_FILE: &str = "VIVACE_ACCESS_CREDENTIALS_FILE";
 
 /// Commands for the service. All need root.
 #[derive(Clone, Debug, Subcommand)]
@@ -80,9 +84,12 @@ pub(crate) async fn run(command: ServiceCommand) -> Result<ExitCode> {
 /// The credentials file of the service. Its other settings may be wrong: that must not prevent a revocation.
 pub(crate) fn credentials_file() -> Result<PathBuf> {
     let unit = Unit::open()?;
-    let variables = unit.variables(&unit::read_settings_file()?)?;
+    let content =
+        atomic_file::read(Path::new(SETTINGS_FILE))?.map(|(content, _)| content).unwrap_or_default();
+    let settings_file = EnvironmentFile::new(&String::from_utf8_lossy(&content));
 
-    let file = variables.get("VIVACE_ACCESS_CREDENTIALS_FILE").map_or("", |file| file.trim());
+    let written = settings_file.value(CREDENTIALS_FILE).context(SETTINGS_FILE)?;
+    let file = written.as_ref().or(unit.environment.get(CREDENTIALS_FILE)).map_or("", |file| file.trim());
     ensure!(!file.is_empty(), "the service has no logins yet: `vivace service setup HOST` creates the first");
     Ok(unit.home.join(file))
 }

@@ -12,6 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 use vivace_cli::CODE_PARTIAL;
 use vivace_model::{Clock, SystemClock, has_credentials};
 
+use super::signals::ignore_hangup;
 use super::systemd::{self, output, property, systemctl};
 use super::unit::{self, Unit};
 use crate::atomic_file::{self, Ownership};
@@ -125,6 +126,7 @@ fn schedule(unit: &Unit, destination: &Destination, arguments: &Arguments) -> Re
         create_folder(unit, folder)?;
     }
 
+    ignore_hangup()?;
     let previous = atomic_file::read(Path::new(SERVICE_DROP_IN))?;
     let drop_in = service_drop_in(unit, destination, arguments.keep.as_deref())?;
     let code = write_drop_in(SERVICE_DROP_IN, drop_in.as_bytes()).and_then(|()| back_up_now());

@@ -84,6 +84,17 @@ impl Chain {
         Ok(String::from_utf8_lossy(&self.first().to_text()?).contains("X509v3 Name Constraints"))
     }
 
+    /// The names for which this CA permits all subdomains, too.
+    pub(super) fn open_domains(&self) -> Result<Vec<String>> {
+        let text = String::from_utf8_lossy(&self.first().to_text()?).into_owned();
+        // A CA has no other names than its constraints, and only the excluded ones begin with a dot.
+        let names: Vec<_> = text.lines().filter_map(|line| line.trim().strip_prefix("DNS:")).collect();
+
+        let is_open = |name: &&str| !name.starts_with('.') && !names.contains(&&*format!(".{name}"));
+        let domains = names.iter().copied().filter(is_open).filter(|name| !LOCAL_HOSTS.contains(name));
+        Ok(domains.map(str::to_owned).collect())
+    }
+
     /// Its names and addresses.
     pub(super) fn hosts(&self) -> Vec<String> {
         self.first().subject_alt_names().iter().flatten().filter_map(host_of).collect()
@@ -303,6 +314,16 @@ mod tests {
             ] {
                 assert!(!vouches_for(&ca, other), "the CA of {own} vouches for {other}");
             }
+        }
+    }
+
+    #[test]
+    fn a_ca_knows_the_domains_that_it_cannot_limit() {
+        for (own, is_open) in [("example.com traces.example.com", true), ("example.com a.localhost", false)] {
+            let ca = KeyPair::new_ca(&hosts(own)).unwrap();
+
+            assert_eq!(vouches_for(&ca, "sso.example.com"), is_open, "{own}");
+            assert_eq!(ca.chain.open_domains().unwrap(), Vec::from_iter(is_open.then_some("example.com")));
         }
     }
 

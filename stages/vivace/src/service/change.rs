@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, anyhow};
 
 use super::environment_file::EnvironmentFile;
+use super::signals::Interruptions;
 use super::systemd::systemctl;
 use super::unit::{self, SETTINGS_FILE, Unit};
 use crate::atomic_file::{self, Ownership};
@@ -23,6 +24,7 @@ pub(super) enum Readers {
 pub(super) struct Change<'a> {
     unit: &'a Unit,
     replaced: Vec<ReplacedFile>,
+    interruptions: Interruptions,
     was_stopped: bool,
     has_restarted: bool,
 }
@@ -35,7 +37,13 @@ struct ReplacedFile {
 
 impl<'a> Change<'a> {
     pub(super) fn begin(unit: &'a Unit) -> Result<Self> {
-        Ok(Self { unit, replaced: Vec::new(), was_stopped: unit::is_stopped()?, has_restarted: false })
+        Ok(Self {
+            unit,
+            replaced: Vec::new(),
+            interruptions: Interruptions::listen()?,
+            was_stopped: unit::is_stopped()?,
+            has_restarted: false,
+        })
     }
 
     pub(super) fn write(&mut self, path: &str, content: &[u8], readers: Readers) -> Result<()> {
@@ -63,11 +71,11 @@ impl<'a> Change<'a> {
         let settings = unit::settings(&self.unit.variables(file)?)?;
         self.save(file)?;
         self.has_restarted = true;
-        unit::restart(&settings).await
+        unit::restart(&settings, &mut self.interruptions).await
     }
 
     /// Keeps the change if its steps have succeeded. Otherwise it rolls back, and the error says how that went.
-    pub(super) async fn finish<T>(self, steps: Result<T>) -> Result<T> {
+    pub(super) async fn finish<T>(mut self, steps: Result<T>) -> Result<T> {
         let error = match steps {
             Err(error) if !self.replaced.is_empty() => error,
             ended => return ended,
@@ -82,7 +90,7 @@ impl<'a> Change<'a> {
         }
     }
 
-    async fn roll_back(&self) -> Result<()> {
+    async fn roll_back(&mut self) -> Result<()> {
         for file in self.replaced.iter().rev() {
             atomic_file::write(&file.path, &file.content, &file.ownership)
                 .context("The rollback failed, too")?;
@@ -96,7 +104,7 @@ impl<'a> Change<'a> {
                 return systemctl(&["stop", "vivace"]).map(drop);
             }
             let variables = self.unit.variables(&unit::read_settings_file()?)?;
-            unit::restart(&unit::settings(&variables)?).await
+            unit::restart(&unit::settings(&variables)?, &mut self.interruptions).await
         };
         resumed.await.context(
             "The change is rolled back, but the previous settings do not work either. After `systemctl stop \

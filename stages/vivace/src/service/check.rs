@@ -2,7 +2,6 @@
 
 use anyhow::{Result, ensure};
 use vivace_access::CredentialsFile;
-use vivace_runtime::read_file;
 
 use super::backup_timer;
 use super::certificates::Chain;
@@ -24,7 +23,7 @@ pub(super) fn run(unit: &Unit) -> Result<()> {
 
     if !settings.access.credentials_file.as_os_str().is_empty() {
         let path = unit.home.join(settings.access.credentials_file);
-        let credentials = CredentialsFile::new(read_file(&path)?);
+        let credentials = CredentialsFile::read(&path)?;
         warnings
             .extend(credentials.mistakes().iter().map(|mistake| format!("{}: {mistake}", path.display())));
         if credentials.logins().is_empty() {

@@ -9,14 +9,23 @@ use super::variable_names::{SettingNames, is_read};
 const BLANKS: [char; 2] = [' ', '\t'];
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The lines of the file.
+/// The lines of the file. Those of a value that spans several count as one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct EnvironmentFile(Vec<String>);
 
 impl EnvironmentFile {
     pub(super) fn new(text: &str) -> Self {
         // For systemd, a carriage return alone ends a line, too.
-        Self(text.lines().flat_map(|line| line.split('\r')).map(str::to_owned).collect())
+        let lines: Vec<_> = text.lines().flat_map(|line| line.split('\r')).collect();
+
+        let mut joined = Vec::new();
+        let mut rest = &lines[..];
+        while !rest.is_empty() {
+            let (first, others) = rest.split_at(lines_of_first_value(rest));
+            joined.push(first.join("\n"));
+            rest = others;
+        }
+        Self(joined)
     }
 
     pub(super) fn text(&self) -> String {
@@ -27,12 +36,14 @@ impl EnvironmentFile {
     pub(super) fn variables(&self) -> Result<Vec<(String, String)>> {
         ensure!(!self.text().contains('\0'), "it has NUL bytes, so systemd ignores it: save it as UTF-8");
 
-        let read = |(name, value): (&str, &str)| {
-            let value = unquoted(value)
-                .with_context(|| format!("write the value of {name} on one line, in one pair of quotes"))?;
-            Ok((name.to_owned(), value))
-        };
+        let read = |(name, written): (&str, &str)| Ok((name.to_owned(), read_value(name, written)?));
         self.0.iter().filter_map(|line| split(line)).map(read).collect()
+    }
+
+    /// The value of one variable, whatever mistakes other lines have.
+    pub(super) fn value(&self, name: &str) -> Result<Option<String>> {
+        let last = self.0.iter().filter_map(|line| split(line)).rfind(|(other, _)| *other == name);
+        last.map(|(_, written)| read_value(name, written)).transpose()
     }
 
     /// Replaces or adds a variable, also where a line only tries to set it. An empty value removes it.
@@ -56,7 +67,9 @@ impl EnvironmentFile {
 
     /// A sentence for each line that does not set what it seems to. None has a value, which may be a secret.
     pub(super) fn mistakes(&self, settings: &SettingNames) -> Vec<String> {
-        let describe = |index: usize| Some(format!("line {} {}", index + 1, self.mistake(index, settings)?));
+        let describe = |index: usize| {
+            Some(format!("line {} {}", self.line_number(index), self.mistake(index, settings)?))
+        };
         (0..self.0.len()).filter_map(describe).collect()
     }
 
@@ -76,7 +89,7 @@ impl EnvironmentFile {
 
         let last = self.0.iter().rposition(|later| split(later).is_some_and(|(other, _)| other == name))?;
         if split(&self.0[last]) != Some((name, value)) {
-            return Some(format!("sets nothing: line {} sets {name} again", last + 1));
+            return Some(format!("sets nothing: line {} sets {name} again", self.line_number(last)));
         }
 
         if self.continues_comment(index) {
@@ -91,6 +104,11 @@ impl EnvironmentFile {
             .then(|| format!("has more than a value: all the rest of the line is part of {name}"))
     }
 
+    fn line_number(&self, index: usize) -> usize {
+        let lines_before: usize = self.0[..index].iter().map(|line| line.split('\n').count()).sum();
+        lines_before + 1
+    }
+
     fn continues_comment(&self, index: usize) -> bool {
         self.0[..index].last().is_some_and(|line| is_comment(line) && line.ends_with('\\'))
     }
@@ -101,6 +119,30 @@ pub(super) fn assignment(text: &str) -> Result<(String, String), &'static str> {
     let pair = split(text).filter(|_| !text.contains(char::is_control));
     pair.map(|(name, value)| (name.into(), value.into()))
         .ok_or("expected NAME=VALUE on one line, such as VIVACE_DISK_LIMIT=50GB")
+}
+
+/// How many lines the first one and its value have. A value that never ends, or only beyond another setting, lacks a
+/// quote. It gets one line, so that replacing it removes nothing else.
+fn lines_of_first_value(lines: &[&str]) -> usize {
+    let Some((_, start)) = lines[0].split_once('=').filter(|_| !is_comment(lines[0])) else { return 1 };
+    let mut written = start.to_owned();
+    let mut count = 1;
+
+    while unquoted(&written).is_none() {
+        let is_setting = |line: &str| split(line).is_some_and(|(name, _)| is_read(name));
+        let Some(next) = lines.get(count).filter(|next| !is_setting(next)) else { return 1 };
+
+        written.push('\n');
+        written.push_str(next);
+        count += 1;
+    }
+    count
+}
+
+fn read_value(name: &str, written: &str) -> Result<String> {
+    unquoted(written).with_context(|| {
+        format!("the value of {name} does not end: close its quote, or remove its last backslash")
+    })
 }
 
 fn is_comment(line: &str) -> bool {
@@ -154,9 +196,13 @@ fn unquoted(written: &str) -> Option<String> {
         match letter {
             ' ' | '\t' if !is_plain => {}
             '"' | '\'' if !is_plain => read_quoted(&mut letters, letter, &mut value)?,
+            '\\' => {
+                is_plain = true;
+                value.extend(Some(letters.next()?).filter(|escaped| *escaped != '\n'));
+            }
             _ => {
                 is_plain = true;
-                value.push(if letter == '\\' { letters.next()? } else { letter });
+                value.push(letter);
             }
         }
     }
@@ -169,6 +215,9 @@ fn read_quoted(letters: &mut impl Iterator<Item = char>, quote: char, value: &mu
             letter if letter == quote => return Some(()),
             '\\' if quote == '"' => {
                 let escaped = letters.next()?;
+                if escaped == '\n' {
+                    continue;
+                }
                 if !"\"\\`$".contains(escaped) {
                     value.push('\\');
                 }
@@ -202,9 +251,33 @@ mod tests {
     }
 
     #[test]
-    fn values_of_several_lines_are_refused() {
-        for text in ["A=\"1\n2\"", "A=1\\\n2"] {
-            assert!(EnvironmentFile::new(text).variables().is_err() && assignment(text).is_err());
+    fn a_value_of_several_lines_is_read_and_removed_as_one() {
+        for (written, value) in [
+            ("'{\n \"type\": \"x\"\n\n# a=b\n}'", "{\n \"type\": \"x\"\n\n# a=b\n}"),
+            ("\"1\\\"\n2\\\n3\"", "1\"\n23"),
+            ("1\\\n2", "12"),
+        ] {
+            let mut file = EnvironmentFile::new(&format!("# it='s\nGOOGLE_KEY={written}\nexport TZ=UTC\n"));
+            assert_eq!(file.variables().unwrap(), [("GOOGLE_KEY".into(), value.into())]);
+            assert!(
+                mistakes(&file).starts_with(&format!("line {} sets nothing", written.lines().count() + 2))
+            );
+            assert!(assignment(&format!("GOOGLE_KEY={written}")).is_err());
+
+            file.set("GOOGLE_KEY", "");
+            assert_eq!(file.text(), "# it='s\nexport TZ=UTC\n");
+        }
+    }
+
+    #[test]
+    fn a_missing_quote_takes_no_other_setting_with_it() {
+        for rest in [format!("{NAME}=90d\n"), format!("{NAME}=90d\nTZ=UTC'\n")] {
+            let mut file = EnvironmentFile::new(&format!("AWS_REGION='north\n{rest}"));
+            assert!(file.variables().unwrap_err().to_string().contains("AWS_REGION does not end"));
+            assert_eq!(file.value(NAME).unwrap().as_deref(), Some("90d"));
+
+            file.set("AWS_REGION", "");
+            assert_eq!(file.text(), rest);
         }
     }
 

@@ -14,7 +14,8 @@ const EXCLUDED_SUBTREES: u8 = 0xa1;
 const DNS_NAME: u8 = 0x82;
 const IP_ADDRESS: u8 = 0x87;
 
-/// Permits exactly these hosts. They must have a name and an address: a kind that is not listed is not constrained.
+/// Permits these hosts. They must have a name and an address: a kind that is not listed is not constrained.
+/// A host that has another one below it keeps all its subdomains, because an exclusion wins over a permission.
 pub(super) fn extension(hosts: &[String]) -> Result<X509Extension> {
     let mut permitted = Vec::new();
     let mut excluded = Vec::new();

@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
 use super::certificates::{Chain, KeyPair};
 use super::change::{Change, Readers};
@@ -30,6 +30,14 @@ pub(super) struct Request<'a> {
 pub(super) fn issue(change: &mut Change<'_>, request: Request<'_>) -> Result<Option<KeyPair>> {
     let Request { hosts, served, constrain, clients_are_updated } = request;
     let served = served.filter(|_| !clients_are_updated);
+
+    // Without arguments, the hosts are those of the previous certificate.
+    if let Some(wildcard) = hosts.iter().find(|host| host.contains('*')) {
+        bail!(
+            "the private CA signs no wildcard such as {wildcard}, because it could then vouch for that whole domain. \
+             Name the hosts: vivace service setup HOST --private-ca"
+        );
+    }
 
     if !Path::new(CA).exists() {
         ensure!(
@@ -73,17 +81,27 @@ pub(super) fn forget_previous(served: &Chain) -> Result<()> {
     }
 }
 
-/// What to do if the CA is one of release 0.4, without name constraints.
+/// What to do if the CA can vouch for other hosts than the server's. One of release 0.4 has no name constraints.
 pub(super) fn warning(served: Option<&Chain>) -> Result<Option<String>> {
     let Some(ca) = Chain::read_if_exists(Path::new(CA))? else { return Ok(None) };
-    if ca.has_name_constraints()? {
+    let open_domains = ca.open_domains()?;
+
+    let (sites, remedy) = if !ca.has_name_constraints()? {
+        let remedy = "Limit it to this server, and then replace its copies. Senders keep working:\n  \
+                      sudo vivace service setup --constrain-ca";
+        ("any site".to_owned(), remedy)
+    } else if !open_domains.is_empty() {
+        let remedy = "One of its hosts is below another, so subdomains cannot be excluded. Leave one out, and then \
+                      replace the CA's copies:\n  sudo vivace service setup HOST --constrain-ca";
+        (format!("any site below {}", open_domains.join(" and ")), remedy)
+    } else {
         return Ok(None);
-    }
+    };
 
     let advice = if served.is_some_and(Chain::is_of_private_ca) {
-        "Limit it to this server, and then replace its copies. Senders keep working:\n  sudo vivace service setup --constrain-ca"
+        remedy
     } else {
         "The server does not use it. Remove it from all browsers, and delete it and its key."
     };
-    Ok(Some(format!("{CA} can vouch for any site to those who trust it.\n{advice}")))
+    Ok(Some(format!("{CA} can vouch for {sites} to those who trust it.\n{advice}")))
 }

@@ -5,15 +5,17 @@
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use humantime::format_duration;
 use vivace_model::counted;
+use vivace_operate::installation::Moved;
 
 use super::change::Change;
 use super::environment_file::{EnvironmentFile, assignment};
 use super::loss::{DELETING_SETTINGS, Loss, RETENTION, or_for_ever};
-use super::unit::{self, Unit, Variables};
+use super::unit::{self, SETTINGS_FILE, Unit, Variables};
 use super::variable_names::SettingNames;
+use crate::installation::has_records;
 use crate::settings::Settings;
 use crate::{print, print_error};
 
@@ -33,7 +35,7 @@ pub(crate) struct Arguments {
 
 pub(super) async fn run(unit: &Unit, arguments: &Arguments) -> Result<()> {
     let old_file = unit::read_settings_file()?;
-    let file = edited(&old_file, arguments)?;
+    let file = edited(&old_file, &arguments.settings).context(NOT_CHANGED)?;
     unit::warn_of_lines(&file)?;
 
     let new = unit.variables(&file)?;
@@ -103,15 +105,22 @@ async fn apply(
     Ok(true)
 }
 
-fn edited(file: &EnvironmentFile, arguments: &Arguments) -> Result<EnvironmentFile> {
+fn edited(file: &EnvironmentFile, assignments: &[(String, String)]) -> Result<EnvironmentFile> {
     let names = SettingNames::load()?;
     let mut file = file.clone();
 
-    for (name, value) in &arguments.settings {
-        if let Some(setting) = names.meant_by(name).filter(|_| !value.is_empty()) {
-            bail!("{NOT_CHANGED}: {name} is no setting: did you mean {setting}?");
-        }
+    for (name, value) in assignments {
+        let before = file.clone();
         file.set(name, value);
+
+        // Removing a mistyped line corrects the file.
+        let has_removed = value.is_empty() && file != before;
+        if !has_removed {
+            names.refuse_mistyped(name)?;
+        }
+        if value.is_empty() && !has_removed {
+            print_error(&format!("{SETTINGS_FILE} does not set {name}, so there is nothing to remove."));
+        }
     }
     Ok(file)
 }
@@ -132,15 +141,22 @@ fn announce_retention(old: &Settings, new: &Settings, variables: &Variables) {
 fn announce_data_folder(unit: &Unit, old: &Settings, new: &Settings) {
     let old_folder = unit.home.join(&old.process.data_dir);
     let new_folder = unit.home.join(&new.process.data_dir);
-    let has_files = |folder: &Path| folder.read_dir().is_ok_and(|mut entries| entries.next().is_some());
 
-    if has_files(&old_folder) && !has_files(&new_folder) {
+    if has_data(&old_folder, old) && !has_data(&new_folder, new) {
         print_error(&format!(
-            "Warning: {} is empty. The data stays in {}, where the service no longer looks.",
+            "Warning: {} has no traces. The data stays in {}, where the service no longer looks.",
             new_folder.display(),
             old_folder.display()
         ));
     }
+}
+
+/// Other files prove nothing: a new disk has `lost+found`, and a start leaves an empty log and store.
+fn has_data(folder: &Path, settings: &Settings) -> bool {
+    let topic = &settings.topics.spans;
+    // A restored folder has a ledger, but no records.
+    let ledger = folder.join(Moved::Store.folder()).join("ledger").join(topic);
+    has_records(&folder.join(Moved::Log.folder()), topic) || ledger.is_dir()
 }
 
 /// A failed count does not stop the command: the bucket's keys may be set next. The server holds a large deletion.
@@ -224,4 +240,56 @@ fn require_in_effect(arguments: &Arguments) -> Result<()> {
         );
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use vivace_runtime::Environment;
+
+    use super::*;
+
+    fn edit(text: &str, argument: &str) -> Result<String> {
+        edited(&EnvironmentFile::new(text), &[assignment(argument).unwrap()]).map(|file| file.text())
+    }
+
+    #[test]
+    fn a_mistyped_name_is_refused_unless_its_line_is_removed() {
+        for (argument, meant) in [
+            ("VIVACE_DISK_LIMT=", "VIVACE_DISK_LIMIT"),
+            ("DISK_LIMIT=", "VIVACE_DISK_LIMIT"),
+            ("RETENTION_DAYS=90", RETENTION),
+            ("VIVCE_COMPACTOR_RETENTON=90d", RETENTION),
+        ] {
+            let error = edit("VIVACE_DISK_LIMIT=1GB", argument).unwrap_err().to_string();
+            assert!(error.contains(&format!("did you mean {meant}?")), "{argument}: {error}");
+
+            let (name, _) = assignment(argument).unwrap();
+            assert_eq!(edit(&format!("TZ=UTC\n{name}=1"), &format!("{name}=")).unwrap(), "TZ=UTC\n");
+        }
+    }
+
+    #[test]
+    fn absent_settings_and_variables_of_others_are_no_error() {
+        for argument in
+            ["VIVACE_DISK_LIMIT=", "VIVACE_INGESTER_RECORD_BYTES_MAX=", "AWS_REGION=", "DEPLOY_ID="]
+        {
+            assert_eq!(edit("TZ=UTC", argument).unwrap(), "TZ=UTC\n", "{argument}");
+        }
+        assert_eq!(edit("TZ=UTC", "DEPLOY_ID=7").unwrap(), "TZ=UTC\nDEPLOY_ID=7\n");
+    }
+
+    #[test]
+    fn other_files_are_no_data() {
+        let (settings, _) = Settings::load(Environment::new([])).unwrap();
+        let disk = tempfile::tempdir().unwrap();
+
+        for folder in ["lost+found", "log/nginx", "store/ledger"] {
+            fs::create_dir_all(disk.path().join(folder)).unwrap();
+            assert!(!has_data(disk.path(), &settings), "{folder}");
+        }
+        fs::create_dir(disk.path().join("store/ledger/vivace.spans")).unwrap();
+        assert!(has_data(disk.path(), &settings));
+    }
 }

@@ -93,6 +93,7 @@ pub(super) async fn run(unit: &Unit, arguments: &Arguments) -> Result<ExitCode> 
 
     let Some(served) = change.finish(ended).await? else {
         print(&setup.steps_for_new_host())?;
+        warn_of_ca(setup.current.as_ref())?;
         return Ok(ExitCode::from(CODE_PARTIAL));
     };
     if served.is_of_private_ca() {
@@ -100,10 +101,15 @@ pub(super) async fn run(unit: &Unit, arguments: &Arguments) -> Result<ExitCode> 
     }
 
     print(&setup.summary(&settings, &served))?;
-    if let Some(warning) = private_ca::warning(Some(&served))? {
+    warn_of_ca(Some(&served))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn warn_of_ca(served: Option<&Chain>) -> Result<()> {
+    if let Some(warning) = private_ca::warning(served)? {
         print_error(&format!("\nWarning: {warning}"));
     }
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
 impl<'a> Setup<'a> {
@@ -222,8 +228,9 @@ impl<'a> Setup<'a> {
     }
 
     fn summary(&self, settings: &Settings, served: &Chain) -> String {
-        let host = &self.hosts[0];
-        let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
+        // Your own certificate may have a wildcard, which is no address.
+        let host = self.hosts[0].replace('*', "HOST");
+        let host = if host.contains(':') { format!("[{host}]") } else { host };
         let Settings { process, distributor, query_frontend, .. } = settings;
 
         let mut lines = vec![
@@ -252,7 +259,7 @@ impl<'a> Setup<'a> {
 
         if self.arguments.constrain_ca {
             lines.push(format!(
-                "\nThe CA is now limited to this server, but its old copies are not. To finish:\n  \
+                "\nThe CA is now limited to these hosts, but its old copies are not. To finish:\n  \
                  1. Delete \"Vivace CA\" from all browsers and systems.\n  \
                  2. Import {CA} again. Senders work with either file.\n"
             ));

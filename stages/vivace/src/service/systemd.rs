@@ -1,5 +1,6 @@
 //! Runs systemd's programs.
 
+use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -31,8 +32,11 @@ pub(super) fn log_since(identifier: &str, start: UnixNanos, lines_max: usize) ->
 
 /// What a program prints. It must succeed.
 pub(super) fn output(program: &str, arguments: &[&str]) -> Result<String> {
-    let ended =
-        Command::new(program).args(arguments).output().with_context(|| format!("failed to run {program}"))?;
+    // In a group of its own, it gets no signal of the terminal, which would end a rollback halfway.
+    let mut command = Command::new(program);
+    command.args(arguments).process_group(0);
+
+    let ended = command.output().with_context(|| format!("failed to run {program}"))?;
     ensure!(ended.status.success(), "{program} failed: {}", String::from_utf8_lossy(&ended.stderr).trim());
     Ok(String::from_utf8_lossy(&ended.stdout).trim().to_owned())
 }

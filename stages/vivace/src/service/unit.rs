@@ -14,9 +14,10 @@ use std::{env, fs, io};
 use anyhow::{Context, Error, Result, bail, ensure};
 use tokio::time::{sleep, timeout};
 use vivace_model::{Clock, SystemClock};
-use vivace_runtime::{Environment, shutdown_signal};
+use vivace_runtime::Environment;
 
 use super::environment_file::EnvironmentFile;
+use super::signals::Interruptions;
 use super::systemd::{self, output, systemctl};
 use super::variable_names::SettingNames;
 use crate::print_error;
@@ -149,7 +150,7 @@ pub(super) fn is_stopped() -> Result<bool> {
 }
 
 /// Restarts the service, and waits until it is ready. Otherwise it prints the end of its log.
-pub(super) async fn restart(settings: &Settings) -> Result<()> {
+pub(super) async fn restart(settings: &Settings, interruptions: &mut Interruptions) -> Result<()> {
     // systemd refuses a sixth start within ten seconds. A stopped unit may not be loaded.
     if !is_stopped()? {
         systemctl(&["reset-failed", "vivace"])?;
@@ -159,7 +160,7 @@ pub(super) async fn restart(settings: &Settings) -> Result<()> {
 
     let waiting = pin!(timeout(START_TIMEOUT, wait_until_ready(settings)));
     let error = tokio::select! {
-        () = shutdown_signal() => bail!("the command was interrupted before the service was ready"),
+        () = interruptions.next() => bail!("the command was interrupted before the service was ready"),
         waited = waiting => match waited {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => error,

@@ -1,8 +1,8 @@
 //! Tells the variables that Vivace reads from those that only look like settings.
-//! Does not own: unknown names that begin with `VIVACE_`. Reading the settings refuses them.
+//! Does not own: which names that begin with `VIVACE_` are known. Reading the settings refuses the others.
 
-use anyhow::Result;
-use vivace_runtime::Environment;
+use anyhow::{Result, bail};
+use vivace_runtime::{ConfigError, Environment, nearest};
 
 use crate::settings::Settings;
 
@@ -13,6 +13,12 @@ const CLOUD_PREFIXES: [&str; 4] = ["AWS_", "GOOGLE_", "AZURE_", "IDENTITY_"];
 const OTHER_PREFIXES: [&str; 9] =
     ["RUST_", "TOKIO_", "SSL_", "OPENSSL_", "KRB5", "LD_", "LC_", "MALLOC_", "_RJEM_"];
 const OTHER_NAMES: [&str; 9] = ["STAGE", "TZ", "TZDIR", "TMPDIR", "HOME", "PATH", "LANG", "TERM", "NO_COLOR"];
+/// A name with one of these words is a guess at its setting. Believing it to be set costs traces.
+const KEYWORDS: [(&str, &str); 3] = [
+    ("RETENTION", "VIVACE_COMPACTOR_RETENTION"),
+    ("DISK", "VIVACE_DISK_LIMIT"),
+    ("MEMORY", "VIVACE_MEMORY_LIMIT"),
+];
 
 /// The names of all settings.
 #[derive(Debug)]
@@ -24,8 +30,20 @@ impl SettingNames {
         Ok(Self(settings.into_iter().map(|setting| setting.variable).collect()))
     }
 
-    /// The setting that a name probably means, if it is in lower case, or its prefix is missing or mistyped. Several
-    /// are joined by `or`.
+    /// Fails if a name is no setting, but is meant to be one. Other variables may serve a drop-in of the unit.
+    pub(super) fn refuse_mistyped(&self, name: &str) -> Result<()> {
+        if let Some(setting) = self.meant_by(name) {
+            bail!("{name} is no setting: did you mean {setting}?");
+        }
+
+        match Settings::load(Environment::new([(name.to_owned(), "1".to_owned())])) {
+            Err(error @ ConfigError::Unknown { .. }) => Err(error.into()),
+            // The value is made up, so it may be invalid.
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// The setting that a name without the right prefix probably means. Several are joined by `or`.
     pub(super) fn meant_by(&self, name: &str) -> Option<String> {
         if is_read(name) {
             return None;
@@ -42,7 +60,21 @@ impl SettingNames {
         if candidates.contains(&exact) {
             candidates = vec![exact];
         }
-        (!candidates.is_empty()).then(|| candidates.join(" or "))
+        if candidates.is_empty() {
+            return self.similar_to(without_prefix.unwrap_or(&name));
+        }
+        Some(candidates.join(" or "))
+    }
+
+    /// The name is in upper case, and has no prefix.
+    fn similar_to(&self, name: &str) -> Option<String> {
+        let known: Vec<_> = self.0.iter().filter_map(|setting| setting.strip_prefix(PREFIX)).collect();
+        if let Some(setting) = nearest(name, &known) {
+            return Some(format!("{PREFIX}{setting}"));
+        }
+
+        let has_word = |keyword: &str| name.split('_').any(|word| word == keyword);
+        KEYWORDS.iter().find(|(keyword, _)| has_word(keyword)).map(|(_, setting)| (*setting).to_owned())
     }
 }
 
@@ -65,7 +97,14 @@ mod tests {
     #[test]
     fn a_mistyped_name_leads_to_its_setting() {
         let names = SettingNames::load().unwrap();
-        for name in ["vivace_disk_limit", "DISK_LIMIT", "VIVCAE_DISK_LIMIT", "disk-limit"] {
+        for name in [
+            "vivace_disk_limit",
+            "DISK_LIMIT",
+            "VIVCAE_DISK_LIMIT",
+            "disk-limit",
+            "VIVCE_DISK_LIMT",
+            "MAX_DISK",
+        ] {
             assert_eq!(names.meant_by(name), Some("VIVACE_DISK_LIMIT".to_owned()), "{name}");
         }
         for name in
@@ -74,5 +113,11 @@ mod tests {
             assert!(is_read(name) && names.meant_by(name).is_none(), "{name}");
         }
         assert!(!is_read("BACKUP_ACCESS_KEY_ID") && !is_read("stage"));
+    }
+
+    #[test]
+    fn keywords_lead_to_settings() {
+        let names = SettingNames::load().unwrap();
+        assert!(KEYWORDS.iter().all(|(_, setting)| names.0.iter().any(|name| name == setting)));
     }
 }

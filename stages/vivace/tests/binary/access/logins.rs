@@ -77,3 +77,17 @@ fn concurrent_edits_do_not_undo_each_other() {
 
     assert_eq!(run(&file, "list").1.matches("user-").count(), 8);
 }
+
+#[test]
+fn a_revocation_keeps_a_comment_in_latin_1_and_the_files_beside() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("credentials.yaml");
+    let draft = folder.path().join("credentials.yaml.new");
+    let kept = [b"# M\xfcller left\n", run(&file, "new ann --verbs read").1.as_bytes()].concat();
+    fs::write(&file, [&kept, run(&file, "new bob --verbs read").1.as_bytes()].concat()).unwrap();
+    fs::write(&draft, "a draft").unwrap();
+
+    assert_eq!(["check", "list", "revoke bob"].map(|arguments| run(&file, arguments).0), [0, 0, 0]);
+    assert_eq!(fs::read(&file).unwrap(), kept);
+    assert_eq!(fs::read_to_string(&draft).unwrap(), "a draft");
+}
