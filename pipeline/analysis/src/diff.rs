@@ -19,6 +19,10 @@ use crate::plain::{Plain, status_of};
 /// No two runs take the same time. A duration has changed if it differs by more than both of these.
 const NOISE_NANOS: u64 = 1_000_000;
 const NOISE_PERCENT: u64 = 20;
+/// Memory of a span in the trees and as an entry, without its changes.
+const SPAN_BYTES: usize = 512;
+/// Memory of an attribute while its span is compared: in the map of keys, and in two lists of changes.
+const ATTRIBUTE_BYTES: usize = 256;
 
 /// All changes from the base trace to the other one. Parents come before their children.
 #[derive(Debug, Default, Serialize)]
@@ -71,20 +75,38 @@ impl Serialize for Milliseconds {
     }
 }
 
-/// Compares two traces.
-pub fn diff(traces: [&TracesData; 2]) -> (Summary<'_>, Patch<'_>) {
+/// Compares two traces. Before it allocates, it tells `reserve` how many bytes it then needs in all.
+///
+/// # Errors
+/// Those of `reserve`.
+pub fn diff<E>(
+    traces: [&TracesData; 2],
+    mut reserve: impl FnMut(usize) -> Result<(), E>,
+) -> Result<(Summary<'_>, Patch<'_>), E> {
+    let resources = traces.iter().flat_map(|trace| &trace.resource_spans);
+    let scopes = resources.flat_map(|resource| &resource.scope_spans);
+    let mut bytes: usize = scopes.map(|scope| scope.spans.len() * SPAN_BYTES).sum();
+    reserve(bytes)?;
+
     let trees = traces.map(tree);
     let (mut patch, mut services) = (Patch::default(), HashSet::new());
     for rows in pairs(&trees) {
         let pair = [0, 1].map(|side| rows[side].map(|row| &trees[side].spans()[row]));
         match pair {
             [Some(base), Some(compare)] => {
-                let mut changes = changes([base, compare]);
                 // Otherwise another pod would make each span of its service a modified one.
-                if services.insert(compare.data.service) {
+                let with_resource = services.insert(compare.data.service);
+                let of_comparison = [base, compare].map(|node| comparison_bytes(node, with_resource));
+                reserve(bytes + of_comparison[0] + of_comparison[1])?;
+
+                let mut changes = changes([base, compare]);
+                if with_resource {
                     changes
                         .extend(attribute_changes("resource", [base.data.resource, compare.data.resource]));
                 }
+                changes.shrink_to_fit();
+                bytes += changes.iter().map(Change::bytes).sum::<usize>();
+
                 if changes.is_empty() {
                     patch.unchanged += 1;
                 } else {
@@ -97,7 +119,15 @@ pub fn diff(traces: [&TracesData; 2]) -> (Summary<'_>, Patch<'_>) {
             }
         }
     }
-    (Summary::of(&trees, &patch), patch)
+    Ok((Summary::of(&trees, &patch), patch))
+}
+
+/// The most memory that comparing a span takes: any attribute may be a change.
+fn comparison_bytes(node: &Node<'_>, with_resource: bool) -> usize {
+    let resource = if with_resource { node.data.resource } else { &[] };
+    let attributes = node.data.span.attributes.iter().chain(resource);
+    let of_attributes: usize = attributes.map(|attribute| ATTRIBUTE_BYTES + 2 * attribute.key.len()).sum();
+    of_attributes + node.data.span.events.len() * size_of::<&str>()
 }
 
 impl<'a> Entry<'a> {
@@ -119,6 +149,14 @@ impl<'a> Entry<'a> {
 impl<'a> Change<'a> {
     fn new(field: impl Into<String>, [base, compare]: [FieldValue<'a>; 2]) -> Self {
         Self { field: field.into(), base, compare }
+    }
+
+    fn bytes(&self) -> usize {
+        let of_names = |value: &FieldValue<'_>| match value {
+            FieldValue::Names(names) => size_of_val(names.as_slice()),
+            _ => 0,
+        };
+        size_of::<Self>() + self.field.capacity() + of_names(&self.base) + of_names(&self.compare)
     }
 }
 

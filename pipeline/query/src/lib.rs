@@ -48,7 +48,7 @@ pub use compute::{compute, compute_over};
 pub use config::{Config, DamagedBlocks};
 pub use engine::{Dependencies, Engine};
 pub use error::QueryError;
-pub use memory_budget::MemoryPermit;
+pub use memory_budget::{MemoryPermit, refusal_beside};
 pub use metrics::{GapLabels, Metrics, RemoteLabels, TenantLabels};
 pub use parsed_query::ParsedQuery;
 pub use remote::check_history_files;

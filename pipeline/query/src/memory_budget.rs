@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use vivace_memory::{Governor, Part, Permit};
+use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
 
 use crate::QueryError;
 
@@ -54,11 +54,23 @@ impl MemoryBudget {
 
     /// Adds memory for what is decoded from the reserved bytes.
     pub(crate) fn reserve_memory(&self, permit: &mut MemoryPermit, bytes: usize) -> Result<(), QueryError> {
-        if permit.memory.is_empty() {
-            permit.memory.push(self.memory.empty(Part::Answers));
-        }
-        Ok(permit.memory[0].grow(bytes)?)
+        permit.grow(&self.memory, bytes)
     }
+
+    /// The error for a request that has `permit`, too.
+    pub(crate) fn error_beside(&self, error: QueryError, permit: &MemoryPermit) -> QueryError {
+        match error {
+            QueryError::Memory(short) => refusal_beside(short, permit.bytes(), &self.memory).into(),
+            other => other,
+        }
+    }
+}
+
+/// The refusal for a request that has `reserved` bytes in other permits. A retry would need these again, so it cannot
+/// help if both together exceed the limit.
+pub fn refusal_beside(short: MemoryExhausted, reserved: usize, governor: &Governor) -> MemoryExhausted {
+    let never = short.never || reserved.saturating_add(short.bytes) > governor.most(short.part);
+    MemoryExhausted { never, ..short }
 }
 
 impl From<Permit> for MemoryPermit {
@@ -71,6 +83,32 @@ impl MemoryPermit {
     /// The reserved memory.
     pub fn bytes(&self) -> usize {
         self.memory.iter().map(Permit::bytes).sum()
+    }
+
+    /// Adds memory of answers.
+    ///
+    /// # Errors
+    /// [`QueryError::Memory`], which says whether the whole permit can ever fit.
+    pub fn grow(&mut self, governor: &Arc<Governor>, bytes: usize) -> Result<(), QueryError> {
+        let of_answers = self.memory.iter().filter(|permit| permit.part() == Part::Answers);
+        let reserved = of_answers.map(Permit::bytes).sum();
+
+        let mut more = governor.empty(Part::Answers);
+        more.grow(bytes).map_err(|short| refusal_beside(short, reserved, governor))?;
+
+        match self.memory.iter_mut().find(|permit| permit.part() == Part::Answers) {
+            Some(permit) => permit.merge(more),
+            None => self.memory.push(more),
+        }
+        Ok(())
+    }
+
+    /// Returns the memory beyond `bytes`.
+    pub(crate) fn shrink_to(&mut self, mut bytes: usize) {
+        for permit in &mut self.memory {
+            permit.shrink_to(bytes);
+            bytes -= permit.bytes();
+        }
     }
 
     /// Takes over the reservations of another permit.
@@ -87,6 +125,7 @@ impl MemoryPermit {
 #[cfg(test)]
 mod tests {
     use vivace_memory::Shares;
+    use vivace_model::ErrorKind;
 
     use super::*;
 
@@ -102,6 +141,22 @@ mod tests {
         assert!(budget.reserve(&mut MemoryPermit::default(), 1, 1).is_err());
         drop(second);
         budget.reserve(&mut MemoryPermit::default(), 10 * UNIT_BYTES, 1).unwrap();
+    }
+
+    #[test]
+    fn a_permit_that_alone_exceeds_the_limit_is_refused_for_good() {
+        let memory = Governor::new(Shares::exact(100, &[(Part::Answers, 100, 0)]));
+        let reserve = |bytes| memory.reserve(Part::Answers, bytes).unwrap();
+        let mut permit = MemoryPermit::from(reserve(30));
+        permit.merge(reserve(30).into());
+        let _of_another_request = reserve(30);
+
+        assert_eq!(permit.grow(&memory, 40).unwrap_err().kind(), ErrorKind::Unavailable);
+        assert_eq!(permit.grow(&memory, 41).unwrap_err().kind(), ErrorKind::Invalid);
+
+        permit.shrink_to(20);
+        assert_eq!(memory.used(Part::Answers), 50);
+        permit.grow(&memory, 41).unwrap();
     }
 
     #[test]

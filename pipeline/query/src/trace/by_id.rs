@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures::future::try_join_all;
+use futures::future::{BoxFuture, try_join_all};
 use prost::Message;
 use tokio::sync::Semaphore;
 use vivace_ledger::{PartitionState, View};
@@ -15,27 +15,46 @@ use vivace_model::{Offset, Partition, Sharding, SpanId, UnixNanos, WorkBudget};
 use vivace_otlp::decoded;
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{JobMetrics, TraceJob};
+use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{Combined, Excerpt, TraceCombiner};
 
-use super::filter::{Hierarchy, TraceFilter};
+use super::filter::{Hierarchy, TraceFilter, columns_bytes};
 use super::mask::mask;
 use super::{Trace, TraceRequest, retain};
 use crate::answer::Reply;
 use crate::jobs::trace_planner::TraceQuery;
+use crate::memory_budget::MemoryBudget;
 use crate::queriers::{JobFailure, TraceJobAnswer};
 use crate::view::PlannedPartition;
 use crate::{
-    Answer, Caller, Config, DamagedFile, Engine, MemoryPermit, ParsedQuery, QueryError, Totals, compute,
-    compute_over,
+    Answer, Caller, Config, DamagedFile, Engine, ParsedQuery, QueryError, Totals, compute, compute_over,
 };
-
-/// A filter or mask has the trace in columns, and makes new messages of these.
-pub(super) const FILTERED_COPIES: usize = 2;
 
 impl Engine {
     /// All spans of a trace; none if there is no such trace.
     pub fn trace<'a>(&'a self, caller: &'a Caller, request: &'a TraceRequest) -> Reply<'a, Trace> {
         self.assembled(caller, request, Excerpt::Full)
+    }
+
+    /// All spans of two traces, as one query. Both are fetched before either is decoded, because a querier in this
+    /// process needs memory that the first would take.
+    pub fn trace_pair<'a>(
+        &'a self,
+        caller: &'a Caller,
+        requests: &'a [TraceRequest; 2],
+    ) -> BoxFuture<'a, Result<[Answer<Trace>; 2], QueryError>> {
+        let [first, second] = requests;
+        self.as_one_query(caller, &first.trace_id.to_string(), move |caller| async move {
+            let budget = &self.dispatcher.budget;
+            let of_first = self.gather(&caller, first, Excerpt::Full).await?;
+            let of_second = self.gather(&caller, second, Excerpt::Full).await?;
+
+            let first = self.decode(&caller, first, Excerpt::Full, of_first).await;
+            let first = first.map_err(|error| budget.error_beside(error, &of_second.memory))?;
+            let second = self.decode(&caller, second, Excerpt::Full, of_second).await;
+            let second = second.map_err(|error| budget.error_beside(error, &first.memory))?;
+            Ok([first, second])
+        })
     }
 
     /// The spans of a trace that have this id.
@@ -56,14 +75,11 @@ impl Engine {
             let (_waits, of_filter) = (budget.cancel_on_drop(), budget.clone());
             let filter = compute(move || TraceFilter::new(filter.ast(), hierarchy, &of_filter)).await?;
             let mut found = self.trace(&caller, request).await?;
-            let copies = found.memory.bytes().saturating_mul(FILTERED_COPIES);
-            let mut of_copies = MemoryPermit::default();
-            self.dispatcher.budget.reserve_memory(&mut of_copies, copies)?;
+            let memory = self.dispatcher.budget.clone();
 
             let apply = move || {
-                let _of_copies = of_copies;
                 let (_meter, before) = (budget.meter(), found.value.spans);
-                (found.value.data, found.value.spans) = filter.apply(&found.value.data, &id)?;
+                found.value.spans = rewrite(&mut found, &memory, |trace| filter.apply(trace, &id))?;
                 if let left_out @ 1.. = before.saturating_sub(found.value.spans) {
                     let message = format!("{left_out} spans that the filter does not match are left out");
                     found.warnings.truncated.get_or_insert(message);
@@ -81,33 +97,45 @@ impl Engine {
         excerpt: Excerpt,
     ) -> Reply<'a, Trace> {
         self.as_one_query(caller, &request.trace_id.to_string(), move |caller| async move {
-            let mut found = self.gather(&caller, request, excerpt).await?;
-            let parts = std::mem::take(&mut found.value.data);
-            let (range, spans_max) = (request.cropped(), self.config.trace_spans_max);
-            let bytes: usize = parts.iter().map(Bytes::len).sum();
-            let decoded: usize = decoded_bytes(&parts).await?.into_iter().sum();
-            self.dispatcher.budget.reserve_memory(&mut found.memory, decoded)?;
-
-            let work = move || assemble(parts, range.as_ref(), excerpt, spans_max);
-            let Combined { traces_data: mut data, spans, truncated, .. } = compute_over(bytes, work).await?;
-            if truncated {
-                found.warnings.truncated.get_or_insert_with(|| too_many_spans(spans_max));
-            }
-            if let Some(visible) = caller.mask {
-                let (budget, id) = (WorkBudget::new(self.config.query_timeout), request.trace_id);
-                let _waits = budget.cancel_on_drop();
-                let mut of_copies = MemoryPermit::default();
-                self.dispatcher
-                    .budget
-                    .reserve_memory(&mut of_copies, decoded.saturating_mul(FILTERED_COPIES))?;
-                data = compute(move || {
-                    let _of_copies = of_copies;
-                    mask(&data, &id, &visible, &budget)
-                })
-                .await?;
-            }
-            Ok(found.map(|trace| Trace { spans, ..trace.with(data) }))
+            let found = self.gather(&caller, request, excerpt).await?;
+            self.decode(&caller, request, excerpt, found).await
         })
+    }
+
+    /// Makes the trace that the caller may see of its fragments.
+    async fn decode(
+        &self,
+        caller: &Caller,
+        request: &TraceRequest,
+        excerpt: Excerpt,
+        mut found: Answer<Trace<Vec<Bytes>>>,
+    ) -> Result<Answer<Trace>, QueryError> {
+        let parts = std::mem::take(&mut found.value.data);
+        let (range, spans_max) = (request.cropped(), self.config.trace_spans_max);
+        let bytes: usize = parts.iter().map(Bytes::len).sum();
+        let of_parts = decoded_bytes(&parts).await?;
+        let growth = decoding_growth(&parts, &of_parts);
+        self.dispatcher.budget.reserve_memory(&mut found.memory, growth)?;
+
+        let work = move || assemble(parts, range.as_ref(), excerpt, spans_max);
+        let Combined { traces_data: data, spans, truncated, .. } = compute_over(bytes, work).await?;
+        if truncated {
+            found.warnings.truncated.get_or_insert_with(|| too_many_spans(spans_max));
+        }
+        found.memory.shrink_to(of_parts.iter().sum());
+        let mut found = found.map(|trace| Trace { spans, ..trace.with(data) });
+
+        let Some(visible) = caller.mask.clone() else { return Ok(found) };
+        let budget = WorkBudget::new(self.config.query_timeout);
+        let _waits = budget.cancel_on_drop();
+        let memory = self.dispatcher.budget.clone();
+        let id = request.trace_id;
+
+        compute(move || {
+            rewrite(&mut found, &memory, |trace| Ok((mask(trace, &id, &visible, &budget)?, ())))?;
+            Ok(found)
+        })
+        .await
     }
 
     /// The encoded fragments of a trace in all tenants of the caller. They are not masked yet.
@@ -281,6 +309,35 @@ pub(super) async fn decoded_bytes(parts: &[Bytes]) -> Result<Vec<usize>, QueryEr
     let parts = parts.to_vec();
     let bytes = parts.iter().map(Bytes::len).sum();
     compute_over(bytes, move || Ok(parts.iter().map(|part| decoded::of_traces(part)).collect())).await
+}
+
+/// The most memory that decoding takes beyond the encoded parts, each of which is freed once it is decoded.
+fn decoding_growth(parts: &[Bytes], decoded: &[usize]) -> usize {
+    let mut allocated = 0_usize;
+    let mut freed = 0;
+    let mut growth = 0;
+
+    for (part, decoded) in parts.iter().zip(decoded) {
+        allocated += decoded;
+        growth = growth.max(allocated.saturating_sub(freed));
+        freed += part.len();
+    }
+    growth
+}
+
+/// Replaces the spans by what a filter or mask makes of them, and reserves its columns meanwhile.
+fn rewrite<T>(
+    found: &mut Answer<Trace>,
+    memory: &MemoryBudget,
+    filter: impl FnOnce(TracesData) -> Result<(TracesData, T), QueryError>,
+) -> Result<T, QueryError> {
+    let decoded = found.memory.bytes();
+    memory.reserve_memory(&mut found.memory, columns_bytes(found.value.data.encoded_len(), decoded))?;
+
+    let (trace, outcome) = filter(std::mem::take(&mut found.value.data))?;
+    found.value.data = trace;
+    found.memory.shrink_to(decoded);
+    Ok(outcome)
 }
 
 /// Decodes a part of a querier's answer.

@@ -11,7 +11,8 @@ use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::Excerpt;
 use vivace_traceql::{EvalError, VisibleSpans};
 
-use super::by_id::{FILTERED_COPIES, decoded, decoded_bytes};
+use super::by_id::{decoded, decoded_bytes};
+use super::filter::columns_bytes;
 use super::{Trace, TraceRequest, map_values, mask};
 use crate::answer::Reply;
 use crate::memory_budget::{MemoryBudget, MemoryPermit};
@@ -68,9 +69,9 @@ impl Engine {
 
             // One fragment is decoded at a time.
             let of_spans = decoded_bytes(&parts).await?.into_iter().max().unwrap_or(0);
-            let of_columns = parts.iter().map(Bytes::len).max().unwrap_or(0) * COLUMNS_FACTOR;
-            let copies = if caller.is_masked() { 1 + FILTERED_COPIES } else { 1 };
-            budget.reserve_memory(&mut found.memory, of_columns.max(of_spans * copies))?;
+            let encoded = parts.iter().map(Bytes::len).max().unwrap_or(0);
+            let of_mask = if caller.is_masked() { columns_bytes(encoded, of_spans) } else { 0 };
+            budget.reserve_memory(&mut found.memory, (encoded * COLUMNS_FACTOR).max(of_spans + of_mask))?;
 
             let bytes = if caller.is_masked() { ANY_SIZE } else { parts.iter().map(Bytes::len).sum() };
             let work = WorkBudget::new(self.config.query_timeout);
@@ -109,7 +110,7 @@ impl Fragments {
             let mut spans = decoded(part)?;
             if let Some(mask) = &mask {
                 let hidden;
-                (spans, hidden) = mask.split(&spans, &id)?;
+                (spans, hidden) = mask.split(spans, &id)?;
                 add(Fragment::Hidden(hidden))?;
             }
             map_values::complete(&mut spans);

@@ -53,7 +53,7 @@ impl TraceFilter {
     }
 
     /// The spans that match, and their number. Takes some microseconds per span.
-    pub(crate) fn apply(&self, trace: &TracesData, id: &TraceId) -> Result<(TracesData, usize), QueryError> {
+    pub(crate) fn apply(&self, trace: TracesData, id: &TraceId) -> Result<(TracesData, usize), QueryError> {
         let Some(batch) = batch_of(trace, id) else {
             return Ok((TracesData::default(), 0));
         };
@@ -64,7 +64,7 @@ impl TraceFilter {
     /// The spans that match, and all others.
     pub(super) fn split(
         &self,
-        trace: &TracesData,
+        trace: TracesData,
         id: &TraceId,
     ) -> Result<(TracesData, TracesData), QueryError> {
         let Some(batch) = batch_of(trace, id) else {
@@ -95,10 +95,21 @@ impl TraceFilter {
     }
 }
 
+/// The memory that a filter needs beside that of the decoded trace. The messages are freed before the columns are built,
+/// so the new messages take their place. Strings are in the block and in the batch; an item is smaller than its message.
+pub(super) fn columns_bytes(encoded: usize, decoded: usize) -> usize {
+    encoded.saturating_mul(2).max(decoded / 2)
+}
+
 /// The spans of the trace as a batch; none if there are none.
-fn batch_of(trace: &TracesData, id: &TraceId) -> Option<RecordBatch> {
+fn batch_of(trace: TracesData, id: &TraceId) -> Option<RecordBatch> {
+    let encoded = trace.encode_to_vec();
+    drop(trace);
+
     let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
-    block.append(&trace.encode_to_vec(), &mut DuplicateFilter::new(0));
+    block.append(&encoded, &mut DuplicateFilter::new(0));
+    drop(encoded);
+
     block.trace(id)
 }
 
@@ -221,7 +232,7 @@ mod tests {
             let filter =
                 TraceFilter::new(&parse(query).unwrap(), Hierarchy::default(), &WorkBudget::unlimited())
                     .unwrap();
-            let (spans, count) = filter.apply(&trace, &TraceId::from_bytes([1; 16])).unwrap();
+            let (spans, count) = filter.apply(trace.clone(), &TraceId::from_bytes([1; 16])).unwrap();
             assert_eq!(count, found, "{query}");
             let resources = spans.resource_spans.iter().filter_map(|spans| spans.resource.as_ref());
             assert_eq!(resources.map(|resource| resource.attributes.len()).sum::<usize>(), 700 * found);

@@ -16,7 +16,7 @@ const SERVICE: &str = "service.name";
 
 /// The trace with hidden spans stripped. Takes some microseconds per span.
 pub(super) fn mask(
-    trace: &TracesData,
+    trace: TracesData,
     id: &TraceId,
     visible: &VisibleSpans,
     budget: &WorkBudget,

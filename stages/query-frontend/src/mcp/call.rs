@@ -6,7 +6,6 @@ use std::sync::Arc;
 use vivace_analysis::Scope;
 use vivace_analysis::suggestions::Outcome;
 use vivace_input::PastedTrace;
-use vivace_memory::Part;
 use vivace_model::{SpanId, TraceId, UnixNanos};
 use vivace_query::{Answer, Caller, QueryError, Reports, SearchRequest, Trace, TraceRequest, compute_over};
 use vivace_trace::outline::{Outline, WaitRows};
@@ -165,7 +164,7 @@ impl Call {
                 format!("there is no trace {}; the tool search finds ids", lookup.trace_id),
             ));
         }
-        found.memory.merge(self.api.memory.reserve(Part::Answers, found.value.spans * row_bytes)?.into());
+        found.memory.grow(&self.api.memory, found.value.spans * row_bytes)?;
         Ok(found)
     }
 }

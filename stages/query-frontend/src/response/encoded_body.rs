@@ -17,7 +17,7 @@ use http_body::{Frame, SizeHint};
 use serde::Serialize;
 use vivace_memory::{Governor, MemoryExhausted, Part, Permit};
 use vivace_model::ByteSize;
-use vivace_query::{QueryError, compute};
+use vivace_query::{QueryError, compute, refusal_beside};
 
 use crate::api::Api;
 
@@ -59,6 +59,9 @@ pub(crate) struct Encoded {
     most: ByteSize,
     /// Each chunk gets its share.
     memory: Permit,
+    governor: Arc<Governor>,
+    /// What the request has reserved for the source of the answer.
+    source_bytes: usize,
     short: Option<MemoryExhausted>,
 }
 
@@ -69,9 +72,15 @@ struct Chunk {
 }
 
 impl Encoded {
-    pub(crate) fn new(memory: &Arc<Governor>, most: ByteSize) -> Self {
-        let memory = memory.empty(Part::Answers);
-        Self { chunks: VecDeque::new(), bytes: 0, most, memory, short: None }
+    pub(crate) fn new(governor: &Arc<Governor>, most: ByteSize) -> Self {
+        let memory = governor.empty(Part::Answers);
+        let governor = Arc::clone(governor);
+        Self { chunks: VecDeque::new(), bytes: 0, most, memory, governor, source_bytes: 0, short: None }
+    }
+
+    /// Says how much its request has reserved meanwhile, which decides whether a retry can help.
+    pub(crate) fn beside(self, source_bytes: usize) -> Self {
+        Self { source_bytes, ..self }
     }
 
     /// Why encoding failed.
@@ -82,7 +91,7 @@ impl Encoded {
     /// Reserves memory, then adds the chunk that `make` returns.
     pub(crate) fn add(&mut self, bytes: usize, make: impl FnOnce() -> Vec<u8>) -> io::Result<()> {
         if let Err(short) = self.memory.grow(bytes) {
-            self.short = Some(short);
+            self.short = Some(refusal_beside(short, self.source_bytes + self.bytes, &self.governor));
             return Err(io::ErrorKind::OutOfMemory.into());
         }
         let chunk = Chunk { bytes: make(), memory: self.memory.split(bytes) };
@@ -185,6 +194,16 @@ mod tests {
             assert_eq!(memory.used(Part::Answers), left * CHUNK_BYTES);
         }
         assert!(body.next().await.is_none());
+    }
+
+    #[test]
+    fn an_answer_that_does_not_fit_beside_its_source_is_too_large() {
+        let memory = Governor::new(Shares::exact(1 << 20, &[(Part::Answers, 1 << 20, 0)]));
+        let source = memory.reserve(Part::Answers, 900 << 10).unwrap();
+        let mut encoded = Encoded::new(&memory, ByteSize::mib(64)).beside(source.bytes());
+
+        encoded.write_all(&[0; 2 * CHUNK_BYTES]).unwrap_err();
+        assert_eq!(encoded.failure().status(), 422);
     }
 
     #[test]

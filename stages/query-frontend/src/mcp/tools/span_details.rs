@@ -4,7 +4,6 @@
 use std::borrow::Cow;
 
 use vivace_analysis::plain::{attributes_of, status_of};
-use vivace_memory::Part;
 use vivace_model::UnixNanos;
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
@@ -52,7 +51,7 @@ enum Entry<'a> {
 
 async fn span_details(call: Call) -> Result<ToolOutput, QueryError> {
     let (lookup, id) = (call.lookup().await?, call.span_id(SPAN_ID)?);
-    let found = call.api.engine.span(&call.caller, &lookup, id).await?;
+    let mut found = call.api.engine.span(&call.caller, &lookup, id).await?;
     if found.value.spans == 0 {
         return Err(absent(
             &found,
@@ -60,9 +59,10 @@ async fn span_details(call: Call) -> Result<ToolOutput, QueryError> {
         ));
     }
     let bytes = found.memory.bytes();
-    let memory = call.api.memory.reserve(Part::Answers, bytes * MEMORY_FACTOR)?;
+    found.memory.grow(&call.api.memory, bytes * MEMORY_FACTOR)?;
     compute_over(bytes, move || {
-        let (found, _memory) = (found, memory);
+        // The closure would otherwise take only some fields, and leave the permit behind.
+        let found = found;
         let (entries, offset) = (entries(&found.value.data), call.arguments.number(OFFSET));
         let answer =
             ToolOutput::new(&format!("span {id} of trace {}", lookup.trace_id), found.warnings.message());

@@ -12,9 +12,8 @@ use axum::routing::{MethodRouter, post};
 use serde::Deserialize;
 use serde_json::{json, to_writer};
 use vivace_analysis::diff::{Patch, Summary, diff};
-use vivace_memory::Part;
 use vivace_model::UnixNanos;
-use vivace_query::{QueryError, TraceRequest, compute};
+use vivace_query::{MemoryPermit, QueryError, TraceRequest, compute};
 
 use crate::api::Api;
 use crate::error::ApiError;
@@ -27,8 +26,8 @@ const USAGE: &str = r#"send POST with {"base": {"traceId": "…"}, "compare": {"
 const BODY_BYTES_MAX: usize = 16 << 10;
 /// Largest patch that comes with a summary.
 const ATTACHED_BYTES_MAX: usize = 64 << 10;
-/// Memory of a diff for each span. It also takes as much as the decoded traces, as any attribute may be a change.
-const SPAN_BYTES: usize = 512;
+/// A diff reserves at least this much at a time.
+const RESERVED_AT_ONCE: usize = 64 << 10;
 
 #[derive(Deserialize)]
 struct Request {
@@ -66,10 +65,12 @@ pub(super) fn route() -> MethodRouter<Arc<Api>> {
 async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Result<Response, ApiError> {
     let Request { base, compare, format } = serde_json::from_slice(&body)
         .map_err(|error| QueryError::Invalid(format!("the request cannot be read: {error}; {USAGE}")))?;
+    let lookups = [base.lookup("base")?, compare.lookup("compare")?];
+    let pair = api.engine.trace_pair(&caller, &lookups).await?;
+
     let mut traces = Vec::new();
-    for (name, side) in [("base", base), ("compare", compare)] {
-        let lookup = side.lookup().map_err(|error| QueryError::Invalid(format!("{name}: {error}")))?;
-        let found = api.engine.trace(&caller, &lookup).await?;
+    let mut memory = MemoryPermit::default();
+    for (name, found) in ["base", "compare"].into_iter().zip(pair) {
         // Spans that are missing would count as added or removed.
         if let Some(reason) = found.warnings.truncated {
             let message = format!("{name}: a partial trace cannot be compared: {reason}");
@@ -79,13 +80,18 @@ async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Resu
         if found.value.spans == 0 {
             return Ok(crate::error::not_found(format!("{name}: {TRACE_NOT_FOUND}")));
         }
-        traces.push(found);
+        memory.merge(found.memory);
+        traces.push(found.value.data);
     }
     let body = compute(move || {
-        let bytes = traces.iter().map(|trace| trace.value.spans * SPAN_BYTES + trace.memory.bytes());
-        let _memory = api.memory.reserve(Part::Answers, bytes.sum())?;
-        let (summary, patch) = diff([&traces[0].value.data, &traces[1].value.data]);
-        let mut encoded = Encoded::new(&api.memory, api.config.answer_bytes_max);
+        let of_traces = memory.bytes();
+        let reserve = |bytes: usize| match (of_traces + bytes).saturating_sub(memory.bytes()) {
+            0 => Ok(()),
+            lacking => memory.grow(&api.memory, lacking.max(RESERVED_AT_ONCE)),
+        };
+        let (summary, patch) = diff([&traces[0], &traces[1]], reserve)?;
+
+        let mut encoded = Encoded::new(&api.memory, api.config.answer_bytes_max).beside(memory.bytes());
         let written = format.unwrap_or_default().write(&mut encoded, &summary, &patch);
         written.map_err(|_| encoded.failure()).map(|()| encoded.into_body())
     });
@@ -93,7 +99,11 @@ async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Resu
 }
 
 impl Side {
-    fn lookup(&self) -> Result<TraceRequest, QueryError> {
+    fn lookup(&self, name: &str) -> Result<TraceRequest, QueryError> {
+        self.parsed().map_err(|error| QueryError::Invalid(format!("{name}: {error}")))
+    }
+
+    fn parsed(&self) -> Result<TraceRequest, QueryError> {
         let range = match [self.start, self.end].map(Option::unwrap_or_default) {
             [0, 0] => None,
             [start, end] if start < end => Some(UnixNanos::from_secs(start)..UnixNanos::from_secs(end)),

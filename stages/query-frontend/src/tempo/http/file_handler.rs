@@ -46,7 +46,7 @@ async fn answer(
     let id = params.get("id").map(pasted_trace).transpose()?;
     let mut memory = api.memory.empty(Part::Answers);
     let file = receive(body, &mut memory).await?;
-    let (mut encoded, now) = (Encoded::new(&api.memory, ANSWER_BYTES_MAX), api.now());
+    let (encoded, now) = (Encoded::new(&api.memory, ANSWER_BYTES_MAX), api.now());
     // The work ends when the client has gone, or at the timeout of queries.
     let budget = WorkBudget::unlimited();
     let _cancel = budget.cancel_on_drop();
@@ -55,6 +55,7 @@ async fn answer(
         drop(file);
 
         let only = contents.take_only().map(|trace| decode(trace, &mut memory)).transpose()?;
+        let mut encoded = encoded.beside(memory.bytes());
         match write(&mut encoded, &contents, &report, only).map_err(|_| encoded.failure()) {
             Err(QueryError::TooLarge(_)) => Err(too_large()),
             written => written.map(|()| encoded.into_body()),
