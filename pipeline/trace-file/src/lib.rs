@@ -24,5 +24,5 @@ pub use batch::{Batch, FileSpan};
 pub use contents::{Contents, EncodedTrace, TraceSummary};
 pub use layers::read;
 pub use limits::Limits;
-pub use lines::write_lines;
+pub use lines::{for_each_line, write_lines};
 pub use output::Report;

@@ -14,6 +14,11 @@ const LINE_BYTES_MAX: usize = 1 << 20;
 
 /// Writes a trace as one line, or as several if that would be too long for a collector.
 pub fn write_lines(out: &mut dyn Write, trace: &TracesData) -> io::Result<()> {
+    for_each_line(trace, &mut |line| out.write_all(line))
+}
+
+/// Passes on each line of [`write_lines`], with its line break.
+pub fn for_each_line(trace: &TracesData, visit: &mut dyn FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
     let mut line = Vec::new();
     // JSON is larger than protobuf, so a large trace is divided without trying.
     let mut fits = || {
@@ -22,12 +27,14 @@ pub fn write_lines(out: &mut dyn Write, trace: &TracesData) -> io::Result<()> {
     if !fits()?
         && let Some(halves) = Batch::halves(&trace.encode_to_vec())
     {
-        return halves.into_iter().try_for_each(|half| write_lines(out, &TracesData::decode(half.finish())?));
+        return halves
+            .into_iter()
+            .try_for_each(|half| for_each_line(&TracesData::decode(half.finish())?, visit));
     }
     if line.is_empty() {
         encode(&mut line, trace)?;
     }
-    out.write_all(&line)
+    visit(&line)
 }
 
 /// Returns the length of the line.

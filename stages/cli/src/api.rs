@@ -7,16 +7,18 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use anyhow::{Context, Result, anyhow, bail};
 use reqwest::{StatusCode, Url};
-use serde::de::DeserializeOwned;
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use vivace_api::messages::SearchResponse;
 use vivace_api::{ApiError, Client, Response};
 use vivace_model::{ErrorCode, TraceId};
 
 use super::certificates::TOKEN_VARIABLE;
+use super::download::Download;
 use super::output::Output;
 use super::terminal::printable;
-use super::{ENDPOINT_DEFAULT, Options, response};
+use super::{ENDPOINT_DEFAULT, Options};
 
 /// The query API.
 pub const QUERY_API: Endpoint = Endpoint {
@@ -54,6 +56,8 @@ impl Endpoint {
 #[derive(Debug)]
 pub(super) struct Api {
     pub(super) client: Client,
+    /// The HTTP client inside it.
+    http: reqwest::Client,
     endpoint: Endpoint,
     /// The server's URL, for messages.
     pub(super) name: String,
@@ -68,6 +72,20 @@ pub(super) struct Api {
 #[error("{0}")]
 pub(super) struct UnknownRoute(String);
 
+/// What the terminal itself reads of a trace in JSON.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct TraceHead {
+    trace: Option<Resources>,
+    status: Value,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Resources {
+    resource_spans: Option<Vec<IgnoredAny>>,
+}
+
 /// Query parameters.
 pub(super) type Parameters = Vec<(&'static str, String)>;
 
@@ -75,10 +93,11 @@ impl Api {
     pub(super) fn new(endpoint: Endpoint, options: &Options) -> Result<Self> {
         let address = endpoint.address(options.endpoint.as_deref().unwrap_or_default())?;
         let http = options.certificates.for_http(reqwest::Client::builder())?;
-        let mut client = Client::with_http(http.build().context("failed to set up HTTP")?, address.as_str())?;
+        let http = http.build().context("failed to set up HTTP")?;
+        let mut client = Client::with_http(http.clone(), address.as_str())?;
         client.tenant.clone_from(&options.tenant);
         let name = without_credentials(address).as_str().trim_end_matches('/').to_owned();
-        Ok(Self { client, endpoint, name, json: options.json, is_partial: AtomicBool::new(false) })
+        Ok(Self { client, http, endpoint, name, json: options.json, is_partial: AtomicBool::new(false) })
     }
 
     /// The output that was rendered from the answers so far. It is partial if any of them was.
@@ -104,30 +123,41 @@ impl Api {
         path: &[&str],
         parameters: &[(&str, String)],
     ) -> Result<T> {
-        Ok(self.get(path, parameters, "application/json").await?.json()?)
+        self.download(path, parameters).await?.decode()
     }
 
-    /// The server's response as `--json` prints it, with the fields that no type has.
-    pub(super) async fn raw_json(&self, path: &[&str], parameters: &Parameters) -> Result<String> {
-        Ok(response::json(&self.json(path, parameters).await?))
+    /// Prints the server's response for `--json`, with the fields that no type has.
+    pub(super) async fn print_json(&self, path: &[&str], parameters: &Parameters) -> Result<()> {
+        self.download(path, parameters).await?.print()
     }
 
-    /// A trace as `--json` prints it. Without any span, it prints the response, which says why, and fails.
-    pub(super) async fn trace_json(&self, id: TraceId) -> Result<String> {
-        let answer: Value = self.json(&["api", "v2", "traces", &id.to_string()], &Vec::new()).await?;
-        let text = response::json(&answer);
+    /// Prints a trace for `--json`. Without any span, it prints the response, which says why, and fails.
+    pub(super) async fn print_trace_json(&self, id: TraceId) -> Result<()> {
+        let answer = self.download(&["api", "v2", "traces", &id.to_string()], &[]).await?;
+        let TraceHead { trace, status } = answer.parse()?;
+        answer.print()?;
 
-        if answer["trace"]["resourceSpans"].as_array().is_none_or(Vec::is_empty) {
-            crate::print(&text)?;
+        if trace.and_then(|trace| trace.resource_spans).is_none_or(|resources| resources.is_empty()) {
             bail!("there is no trace {id}");
         }
 
         // Tempo says only here that it has cut a trace.
-        if answer["status"] == "PARTIAL" {
+        if status == "PARTIAL" {
             self.note_partial();
         }
 
-        Ok(text)
+        Ok(())
+    }
+
+    /// Requests JSON, and prints the warnings of its response.
+    pub(super) async fn download(&self, path: &[&str], parameters: &[(&str, String)]) -> Result<Download> {
+        let request = self.client.get_segments(path).query(parameters);
+        let answer = Download::of(&self.http, &self.client, request.url()).await;
+        let answer = answer
+            .map_err(|error| error.downcast().map_or_else(|other| other, |error| self.explain(error)))?;
+
+        self.warn_of(gaps_of(|name| answer.header(name)));
+        answer.error_for_status().map_err(|error| self.explain(error))
     }
 
     /// The final result of a streamed search, the only kind that has exact durations.
@@ -157,12 +187,15 @@ impl Api {
         let request = self.client.get_segments(path).query(parameters).header("accept", accept);
         let response = request.send_unchecked().await.map_err(|error| self.explain(error))?;
 
-        for gap in gaps(&response) {
+        self.warn_of(gaps(&response));
+        response.error_for_status().map_err(|error| self.explain(error))
+    }
+
+    fn warn_of(&self, gaps: impl Iterator<Item = String>) {
+        for gap in gaps {
             crate::print_error(&format!("vivace: {}", printable(&gap)));
             self.note_partial();
         }
-
-        response.error_for_status().map_err(|error| self.explain(error))
     }
 
     /// Adds advice to an error of the client.
@@ -227,8 +260,14 @@ impl Api {
 
 /// What a response lacks, by its headers. An estimate from a sample lacks nothing: the query has asked for it.
 pub(super) fn gaps(response: &Response) -> impl Iterator<Item = String> {
-    let truncated = response.header("x-vivace-truncated").map(|_| TRUNCATED.to_owned());
-    response.warnings().chain(truncated)
+    gaps_of(|name| response.header(name))
+}
+
+fn gaps_of(header: impl Fn(&str) -> Option<String>) -> impl Iterator<Item = String> {
+    let damaged = header("x-vivace-damaged-blocks");
+    let damaged = damaged.map(|files| format!("the answer is partial, these files are damaged: {files}"));
+    let truncated = header("x-vivace-truncated").map(|_| TRUNCATED.to_owned());
+    [damaged, header("x-vivace-history-gap"), header("x-vivace-warning"), truncated].into_iter().flatten()
 }
 
 /// An address with or without `http://`. The error has an example, and names the option.
@@ -292,14 +331,14 @@ mod tests {
         let endpoint = Some(format!("http://me:secret@{nobody}"));
         let options = Options { endpoint, ..Options::default() };
         let api = Api::new(QUERY_API, &options).unwrap();
-        let error = api.raw_json(&["api", "echo"], &Vec::new()).await.unwrap_err();
+        let error = api.print_json(&["api", "echo"], &Vec::new()).await.unwrap_err();
         assert_eq!(
             format!("{error:#}"),
             format!(
                 "cannot connect to http://{nobody} (connection refused). Is Vivace running? Set --endpoint or VIVACE_ENDPOINT."
             )
         );
-        let status = Api::new(ADMIN_PORT, &options).unwrap().raw_json(&[], &Vec::new()).await.unwrap_err();
+        let status = Api::new(ADMIN_PORT, &options).unwrap().print_json(&[], &Vec::new()).await.unwrap_err();
         assert!(status.to_string().ends_with("Is Vivace running? Set --endpoint."), "{status}");
         let refused = |status, text| api.refused(status, None, text);
         let missing = api.refused(StatusCode::UNAUTHORIZED, Some("tenant_missing"), "");

@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 use futures::{StreamExt, stream};
 use vivace_api::messages::SearchResponse;
@@ -25,7 +25,7 @@ use crate::api::{Api, Parameters, QUERY_API, gaps};
 use crate::period::{Period, parameters};
 use crate::progress::Progress;
 use crate::retry::Retry;
-use crate::{CODE_PARTIAL, Options, PartlyDone, memory, query, times};
+use crate::{CODE_PARTIAL, Options, memory, query, times};
 
 /// Traces that are fetched at the same time.
 const LOOKUPS_MAX: usize = 8;
@@ -91,7 +91,8 @@ pub(super) async fn run(asked: ExportOptions) -> Result<ExitCode> {
     let traces = counted(export.traces, "trace");
     match written.and(out.finish().map_err(Into::into)) {
         Err(error) if error.downcast_ref().map(io::Error::kind) == Some(io::ErrorKind::BrokenPipe) => {
-            bail!(PartlyDone(format!("the reader closed the output after {traces}; --limit exports fewer")));
+            // The reader has seen enough, as `head` does.
+            return Ok(ExitCode::SUCCESS);
         }
         written => written.with_context(|| format!("the export stopped after {traces}"))?,
     }

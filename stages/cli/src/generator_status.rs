@@ -15,7 +15,8 @@ const LABELS: usize = 3;
 pub(super) async fn run(api: &Api, terminal: Terminal) -> Result<String> {
     let (path, none) = (["status", "metrics-generator"], Vec::new());
     if api.json {
-        return api.raw_json(&path, &none).await;
+        api.print_json(&path, &none).await?;
+        return Ok(String::new());
     }
     let mut out = String::new();
     for slot in &api.json::<Vec<SlotStatus>>(&path, &none).await? {

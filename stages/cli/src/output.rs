@@ -2,7 +2,7 @@
 //! Guarantee: the exit code is 0 only if all the work was done, and standard output has taken the text or was closed by
 //! its reader.
 
-use std::io::{self, Write};
+use std::io::{self, BufWriter, Write};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
@@ -12,6 +12,8 @@ use crate::terminal::Terminal;
 
 /// The exit code of a command that has done only a part of its work. Wrong arguments give 2.
 pub const CODE_PARTIAL: u8 = 3;
+/// Standard output by itself writes each line with a system call.
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// The error that ends a command with [`CODE_PARTIAL`]. It says what was left out.
 #[derive(Debug, thiserror::Error)]
@@ -21,6 +23,7 @@ pub struct PartlyDone(pub String);
 /// The rendered answer to a question.
 #[derive(Debug)]
 pub(super) struct Output {
+    /// Empty if the answer was printed while it was made, as JSON of any size is.
     pub(super) text: String,
     /// The same answer on the web page.
     pub(super) page: Option<Url>,
@@ -50,10 +53,15 @@ pub fn print_error(line: &str) {
 
 /// Prints the output of a command.
 pub fn print(text: &str) -> Result<()> {
-    let mut stdout = io::stdout().lock();
+    print_with(|out| out.write_all(text.as_bytes()))
+}
+
+/// Prints output while it is made.
+pub(super) fn print_with(write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<()> {
+    let mut stdout = BufWriter::with_capacity(BUFFER_BYTES, io::stdout().lock());
 
     // The flush at exit hides its errors.
-    match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
+    match write(&mut stdout).and_then(|()| stdout.flush()) {
         // The reader has seen enough, as `head` does.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
         written => written.context("failed to write the output"),

@@ -99,7 +99,8 @@ pub(super) async fn run(
     parameters.push(("spss", options.spans.unwrap_or(SPANS_DEFAULT).to_string()));
     parameters.extend(order(options));
     if api.json {
-        return Ok((api.raw_json(&["api", "search"], &parameters).await?, None));
+        api.print_json(&["api", "search"], &parameters).await?;
+        return Ok((String::new(), None));
     }
     // Words try several attributes and types on purpose, which the server would take for mistakes.
     let has_words = !is_written && !options.query.is_empty();

@@ -3,16 +3,11 @@
 use serde_json::Value;
 use vivace_api::KeyValue;
 
-use super::terminal::is_acted_on;
+use super::indented::escaped;
 
 /// The response, with line breaks. Characters that a terminal would act on are escaped, which keeps their meaning.
 pub(super) fn json(response: &Value) -> String {
-    let mut text = String::new();
-    for c in format!("{response:#}\n").chars() {
-        // Line breaks within strings are escaped already.
-        if c != '\n' && is_acted_on(c) { text += &format!("\\u{:04x}", u32::from(c)) } else { text.push(c) }
-    }
-    text
+    escaped(&format!("{response:#}\n"))
 }
 
 /// `name=value` of each label, separated by spaces.

@@ -59,7 +59,8 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     if asked.alike {
         parameters.push(("alike", "true".to_owned()));
         if api.json {
-            return api.raw_json(&DIFFERENCES, &parameters).await;
+            api.print_json(&DIFFERENCES, &parameters).await?;
+            return Ok(String::new());
         }
     }
     if !api.json {
@@ -93,7 +94,8 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     parameters.push(("step", Duration::from_nanos(step).as_secs_f64().to_string()));
     let path = ["api", "metrics", "query_range"];
     if api.json {
-        return api.raw_json(&path, &parameters).await;
+        api.print_json(&path, &parameters).await?;
+        return Ok(String::new());
     }
     let response: MetricsResponse = api.json(&path, &parameters).await?;
     let is_empty = response.series.iter().flat_map(|series| &series.samples).all(|it| it.value.0 == 0.0);

@@ -71,7 +71,8 @@ pub(super) async fn run(
             .extend(by.iter().map(|it| ("by", it.clone())).chain([("limit", options.limit.to_string())]));
     }
     if api.json {
-        return Ok((api.raw_json(path, &parameters).await?, None));
+        api.print_json(path, &parameters).await?;
+        return Ok((String::new(), None));
     }
     let Answer { overview, extrapolated } = api.json(&changes::PATH, &subject.parameters()).await?;
     let mut out = String::new();

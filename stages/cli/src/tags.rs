@@ -10,7 +10,7 @@ use vivace_traceql::ast::Attribute;
 use super::api::Api;
 use super::period::{Period, parameters};
 use super::terminal::{Line, Terminal};
-use super::{response, suggestions};
+use super::suggestions;
 
 /// Names of attributes by scope, or the values of one.
 pub(super) async fn run(
@@ -33,8 +33,8 @@ pub(super) async fn run(
         None => vec!["api", "v2", "search", "tags"],
         Some(name) => vec!["api", "v2", "search", "tag", name, "values"],
     };
-    let fetched = api.get(&path, &parameters, "application/json").await;
-    let fetched = fetched.and_then(|raw| Ok((raw.json::<TagsResponse>()?, raw)));
+    let fetched = api.download(&path, &parameters).await;
+    let fetched = fetched.and_then(|raw| Ok((raw.decode::<TagsResponse>()?, raw)));
     if let Some(name) = name
         && fetched
             .as_ref()
@@ -47,7 +47,8 @@ pub(super) async fn run(
     }
     let (answer, raw) = fetched?;
     if api.json {
-        return Ok(response::json(&raw.json()?));
+        raw.print()?;
+        return Ok(String::new());
     }
     Ok(if name.is_none() { names(&answer, terminal) } else { values(&answer, terminal) })
 }

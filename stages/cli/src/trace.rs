@@ -60,8 +60,8 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<Outpu
     let api = Api::new(QUERY_API, &Options { endpoint: server_of(&input).or(options.endpoint), ..options })?;
     let (id, fetched) = complete_id(&api, &pasted).await?;
     if api.json {
-        let text = api.trace_json(id).await?;
-        return Ok(api.output(text, None));
+        api.print_trace_json(id).await?;
+        return Ok(api.output(String::new(), None));
     }
     let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };
     if !has_spans(&answer) {

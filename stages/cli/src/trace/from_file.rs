@@ -9,14 +9,14 @@ use vivace_api::Number;
 use vivace_api::messages::{Stats, Trace};
 use vivace_input::PastedTrace;
 use vivace_model::{Clock, SystemClock, counted};
-use vivace_trace_file::{Contents, EncodedTrace, TraceSummary, write_lines};
+use vivace_trace_file::{Contents, EncodedTrace, TraceSummary, for_each_line};
 
 use super::tree::{Tree, View};
-use crate::output::Output;
+use crate::output::{Output, print_with};
 use crate::progress::Progress;
 use crate::query::table::Table;
 use crate::terminal::{Terminal, printable};
-use crate::{file, memory, response};
+use crate::{file, indented, memory, response};
 
 /// Traces that are listed in a terminal, and with `--all` or in a pipe.
 const LISTED_DEFAULT: usize = 20;
@@ -25,10 +25,8 @@ const LISTED_MAX: usize = 10_000;
 const ENCODED_COPIES: usize = 3;
 /// Memory of a span in the tree, with its line.
 const DRAWN_SPAN_BYTES: usize = 512;
-/// Memory of an object of JSON that is parsed to be indented.
-const JSON_OBJECT_BYTES: usize = 768;
-/// Indented JSON takes this many times the memory of the protobuf, with the lines that it is made of.
-const JSON_FACTOR: usize = 12;
+/// Dividing a trace into lines encodes it, its halves and their halves. A line of one span takes as much.
+const JSON_ENCODED_COPIES: usize = 5;
 
 /// Whether the argument names a file. A missing one counts if it looks like a file, and has no trace id in its name.
 pub(super) fn is_meant(input: &str) -> bool {
@@ -62,7 +60,7 @@ pub(super) fn show(path: &Path, id: Option<&PastedTrace>, view: View, json: bool
 
 fn render(mut contents: Contents, name: &str, view: View, json: bool) -> Result<String> {
     match contents.take_only() {
-        Some(trace) if json => to_json(trace, name),
+        Some(trace) if json => print_json(trace, name).map(|()| String::new()),
         Some(trace) => draw(trace, name, view),
         None if contents.traces().is_empty() => {
             bail!("{name} has no such trace: leave out --id to list its traces")
@@ -84,20 +82,13 @@ fn draw(trace: EncodedTrace, name: &str, view: View) -> Result<String> {
     Tree::new(&trace.decode()?.resource_spans).draw(id, view)
 }
 
-fn to_json(trace: EncodedTrace, name: &str) -> Result<String> {
-    let what = format!("the trace in {name}");
+fn print_json(trace: EncodedTrace, name: &str) -> Result<()> {
     // Dividing it into lines decodes it again.
-    let bytes = 2 * trace.decoded_bytes() + trace.protobuf.len() * JSON_FACTOR;
-    memory::check(&what, bytes)?;
+    let bytes = 2 * trace.decoded_bytes() + trace.protobuf.len() * JSON_ENCODED_COPIES;
+    memory::check(&format!("the trace in {name}"), bytes)?;
 
-    let mut lines = Vec::new();
-    write_lines(&mut lines, &trace.decode()?)?;
-
-    let objects = |line: &[u8]| line.iter().filter(|byte| **byte == b'{').count();
-    let objects_max = lines.split(|byte| *byte == b'\n').map(objects).max().unwrap_or(0);
-    memory::check(&what, lines.len() + objects_max * JSON_OBJECT_BYTES)?;
-
-    serde_json::Deserializer::from_slice(&lines).into_iter().map(|line| Ok(response::json(&line?))).collect()
+    let trace = trace.decode()?;
+    print_with(|out| for_each_line(&trace, &mut |line| indented::write(out, serde_json::from_slice(line)?)))
 }
 
 fn list(contents: &Contents, view: View) -> String {

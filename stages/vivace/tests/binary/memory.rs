@@ -3,14 +3,17 @@
 #![cfg(target_os = "linux")]
 
 use std::fs;
-use std::process::Command;
+use std::ops::Range;
+use std::process::{Command, Output};
 use std::time::UNIX_EPOCH;
 
 use reqwest::Url;
+use serde_json::{Value, json};
 
 use crate::running::{Running, http, vivace};
 
 const TRACE: &str = "5b8efff798038103d269b633813fc60c";
+const OTHER_TRACE: &str = "6b8efff798038103d269b633813fc60c";
 const LIMIT_MIB: u64 = 400;
 
 /// A request in JSON, with one span that has this many empty events.
@@ -21,6 +24,58 @@ fn span_with_events(id: u64, events: usize) -> String {
         r#"{{"traceId":"{TRACE}","spanId":"{id:016x}","name":"poll","startTimeUnixNano":"{now}","endTimeUnixNano":"{now}","events":[{events}]}}"#
     );
     format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{span}]}}]}}]}}"#)
+}
+
+/// A request in JSON with spans `ids` of a trace, each with ten attributes.
+fn ordinary_spans(trace: &str, ids: Range<u64>) -> String {
+    let now = UNIX_EPOCH.elapsed().unwrap().as_nanos();
+    let attribute =
+        |key| format!(r#"{{"key":"http.key{key}","value":{{"stringValue":"value-{key}-abcdefghijkl"}}}}"#);
+    let attributes = Vec::from_iter((0..10).map(attribute)).join(",");
+    let span = |id| {
+        format!(
+            r#"{{"traceId":"{trace}","spanId":"{id:016x}","name":"select","startTimeUnixNano":"{now}","endTimeUnixNano":"{now}","attributes":[{attributes}]}}"#
+        )
+    };
+
+    let spans = Vec::from_iter(ids.map(span)).join(",");
+    format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"spans":[{spans}]}}]}}]}}"#)
+}
+
+/// The requests of a trace of 26,000 spans, which is about the largest that a server with 512 MiB returns.
+fn large_trace(trace: &str) -> impl Iterator<Item = String> {
+    (1..26_000).step_by(1000).map(move |first| ordinary_spans(trace, first..first + 1000))
+}
+
+async fn diff(process: &Running, [base, compare]: [&str; 2]) -> (u16, String) {
+    let request = json!({"base": {"traceId": base}, "compare": {"traceId": compare}});
+    post(process, "http", "/api/v2/traces/diff", request.to_string()).await
+}
+
+/// A server with 512 MiB that has stored the spans of these requests.
+async fn with_spans(data: &tempfile::TempDir, requests: impl Iterator<Item = String>) -> Running {
+    let mut process = Running::start(vivace(data.path()).env("VIVACE_MEMORY_LIMIT", "512MiB")).await;
+    for request in requests {
+        while post(&process, "otlp_http", "/v1/traces", request.clone()).await.0 != 200 {
+            process.wait_a_moment().await;
+        }
+    }
+
+    // After a restart, all spans are queryable.
+    process.stop().await;
+    Running::start(vivace(data.path()).env("VIVACE_MEMORY_LIMIT", "512MiB")).await
+}
+
+/// Runs a command that aborts if it allocates more than `limit_mib`.
+fn under_ulimit(limit_mib: u64, arguments: &[&str]) -> Output {
+    let script = format!(r#"ulimit -d {} && exec "$0" "$@""#, limit_mib << 10);
+    Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_vivace")]).args(arguments).output().unwrap()
+}
+
+#[track_caller]
+fn printed_spans(output: &Output) -> usize {
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    str::from_utf8(&output.stdout).unwrap().matches(r#""spanId": "#).count()
 }
 
 async fn limited(data: &tempfile::TempDir) -> Running {
@@ -93,13 +148,68 @@ fn the_terminal_refuses_a_trace_that_its_limit_has_no_room_for() {
     let file = folder.path().join("trace.json");
     fs::write(&file, span_with_events(1, 5_000_000)).unwrap();
 
-    let script = format!(r#"ulimit -d {} && exec "$0" trace "$1""#, LIMIT_MIB << 10);
-    let mut shell = Command::new("sh");
-    let output = shell.args(["-c", &script, env!("CARGO_BIN_EXE_vivace")]).arg(&file).output().unwrap();
-
+    let output = under_ulimit(LIMIT_MIB, &["trace", file.to_str().unwrap()]);
     let error = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{error}");
     assert!(error.contains("needs more memory than the 100 MiB"), "{error}");
+}
+
+#[tokio::test]
+async fn large_traces_are_filtered_and_compared() {
+    let data = tempfile::tempdir().unwrap();
+    let process = with_spans(&data, [TRACE, OTHER_TRACE].into_iter().flat_map(large_trace)).await;
+
+    let filtered =
+        process.get(&format!("/api/v2/traces/{TRACE}?q={{span:id=`0000000000000005`}}")).await.unwrap();
+    assert_eq!(filtered.status(), 200);
+    assert_eq!(filtered.text().await.unwrap().matches("spanId").count(), 1);
+
+    let (status, text) = diff(&process, [TRACE, OTHER_TRACE]).await;
+    assert_eq!(status, 200, "{text}");
+    assert_eq!(serde_json::from_str::<Value>(&text).unwrap()["unchanged"], 26_000);
+}
+
+#[tokio::test]
+async fn a_filter_or_diff_that_can_never_fit_is_refused_for_good() {
+    let data = tempfile::tempdir().unwrap();
+    let process = with_spans(&data, (1..=4).map(|id| span_with_events(id, 500_000))).await;
+
+    let filtered = process.get(&format!("/api/v2/traces/{TRACE}?q={{name=`poll`}}")).await.unwrap();
+    assert_eq!(filtered.status(), 422, "{:?}", filtered.text().await);
+
+    let (status, text) = diff(&process, [TRACE, TRACE]).await;
+    assert_eq!(status, 422, "{text}");
+    assert!(text.contains("ask for less or raise VIVACE_MEMORY_LIMIT"), "{text}");
+}
+
+#[tokio::test]
+async fn the_terminal_prints_json_that_would_not_fit_as_a_tree() {
+    let data = tempfile::tempdir().unwrap();
+    let process = with_spans(&data, large_trace(TRACE)).await;
+    let endpoint = format!("--endpoint={}", process.ports()["http"].address);
+
+    assert_eq!(printed_spans(&under_ulimit(256, &["trace", TRACE, "--json", &endpoint])), 26_000);
+
+    let mut command = vivace(data.path());
+    let output = command
+        .args(["trace", TRACE, "--json", &endpoint])
+        .env("VIVACE_MEMORY_LIMIT", "32MiB")
+        .output()
+        .unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(1), "{error}");
+    assert!(error.contains("the answer needs more memory than the 16 MiB"), "{error}");
+}
+
+#[test]
+fn the_terminal_prints_a_large_file_as_json() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("trace.json");
+    fs::write(&file, ordinary_spans(TRACE, 1..30_001)).unwrap();
+
+    let mut command = vivace(folder.path());
+    command.args(["trace", "--json"]).arg(file).env("VIVACE_MEMORY_LIMIT", "512MiB");
+    assert_eq!(printed_spans(&command.output().unwrap()), 30_000);
 }
 
 /// With an arena for each processor, jemalloc warns wherever a process may use only some of them.
