@@ -1,4 +1,4 @@
-//! Writes JSON of any size with line breaks and sorted keys. A tree of values would take 20 times the memory of the text.
+//! Writes JSON of any size with line breaks and sorted keys, without a tree of all its values.
 //! Guarantee: the output is that of [`response::json`](crate::response::json).
 
 use std::collections::BTreeMap;

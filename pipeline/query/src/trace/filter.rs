@@ -95,8 +95,9 @@ impl TraceFilter {
     }
 }
 
-/// The memory that a filter needs beside that of the decoded trace. The messages are freed before the columns are built,
-/// so the new messages take their place. Strings are in the block and in the batch; an item is smaller than its message.
+/// The memory that a filter needs beside that of the decoded trace. The messages are freed before the columns are
+/// built, so the new messages take their place. Strings are in the block and in the batch; an item is smaller than
+/// its message.
 pub(super) fn columns_bytes(encoded: usize, decoded: usize) -> usize {
     encoded.saturating_mul(2).max(decoded / 2)
 }
