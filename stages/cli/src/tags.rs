@@ -9,8 +9,8 @@ use vivace_traceql::ast::Attribute;
 
 use super::api::Api;
 use super::period::{Period, parameters};
-use super::terminal::{Line, Terminal};
 use super::suggestions;
+use super::terminal::{Line, Terminal};
 
 /// Names of attributes by scope, or the values of one.
 pub(super) async fn run(
