@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use reqwest::Url;
 use tokio::time::Instant;
-use vivace_model::{TenantId, TraceId};
+use vivace_model::{ByteSize, TenantId, TraceId};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_proto::tempopb::TraceByIdResponse;
 
@@ -18,6 +18,8 @@ use crate::response::Response;
 pub const PROTOBUF: &str = "application/protobuf";
 /// The request header whose value `off` leaves the remote source out of an answer.
 pub const REMOTE_HEADER: &str = "x-vivace-history";
+/// A body of unknown length is in a buffer that doubles, and the allocator keeps the earlier ones for a while.
+const GROWING_COPIES: usize = 2;
 
 /// A client of one server. Clones share their connections.
 #[derive(Clone, Debug)]
@@ -30,6 +32,8 @@ pub struct Client {
     pub timeout: Duration,
     /// Whether answers may include the server's remote source, as they do by default.
     pub remote: bool,
+    /// The most memory that the body of a response may take; unlimited by default.
+    pub body_bytes_max: usize,
 }
 
 /// A request, which can be sent many times.
@@ -51,7 +55,14 @@ impl Client {
     pub fn with_http(http: reqwest::Client, base: &str) -> Result<Self, ApiError> {
         let url = Url::parse(base).ok().filter(|url| !url.cannot_be_a_base());
         let base = url.ok_or_else(|| ApiError::Url(base.to_owned()))?;
-        Ok(Self { http, base, tenant: None, timeout: Duration::from_secs(120), remote: true })
+        Ok(Self {
+            http,
+            base,
+            tenant: None,
+            timeout: Duration::from_secs(120),
+            remote: true,
+            body_bytes_max: usize::MAX,
+        })
     }
 
     /// A request for a percent-encoded path, such as `/api/search` or `/ready?detail`.
@@ -153,7 +164,29 @@ impl Request {
         let failed = |source| ApiError::Transport { path: path.clone(), source };
         let mut response = request.send().await.map_err(failed)?;
         let (status, headers) = (response.status(), std::mem::take(response.headers_mut()));
-        let body = response.bytes().await.map_err(failed)?;
+        let Some(body) = read_body(response, self.client.body_bytes_max).await.map_err(failed)? else {
+            return Err(ApiError::TooLarge { path });
+        };
+
         Ok(Response { path, status, headers, body, millis: sent.elapsed().as_secs_f64() * 1e3 })
     }
+}
+
+/// None if the body would take more memory than `bytes_max`.
+async fn read_body(mut response: reqwest::Response, bytes_max: usize) -> reqwest::Result<Option<Bytes>> {
+    let announced = response.content_length().map_or(0, |bytes| ByteSize(bytes).as_usize());
+    let mut body = Vec::new();
+    if announced > bytes_max || body.try_reserve_exact(announced).is_err() {
+        return Ok(None);
+    }
+
+    while let Some(chunk) = response.chunk().await? {
+        let bytes = body.len() + chunk.len();
+        if bytes > announced && bytes.saturating_mul(GROWING_COPIES) > bytes_max {
+            return Ok(None);
+        }
+        body.extend_from_slice(&chunk);
+    }
+
+    Ok(Some(body.into()))
 }

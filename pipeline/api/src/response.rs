@@ -5,7 +5,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use reqwest::StatusCode;
 use reqwest::header::HeaderMap;
-use serde::de::DeserializeOwned;
+use serde::Deserialize;
 use vivace_model::ErrorCode;
 
 use crate::error::ApiError;
@@ -34,7 +34,7 @@ impl Response {
     }
 
     /// Decodes a body in JSON.
-    pub fn json<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+    pub fn json<'a, T: Deserialize<'a>>(&'a self) -> Result<T, ApiError> {
         serde_json::from_slice(&self.body).map_err(|error| self.malformed(&error.to_string()))
     }
 

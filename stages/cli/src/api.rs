@@ -15,10 +15,9 @@ use vivace_api::{ApiError, Client, Response};
 use vivace_model::{ErrorCode, TraceId};
 
 use super::certificates::TOKEN_VARIABLE;
-use super::download::Download;
-use super::output::Output;
+use super::output::{Output, print_with};
 use super::terminal::printable;
-use super::{ENDPOINT_DEFAULT, Options};
+use super::{ENDPOINT_DEFAULT, Options, indented, memory};
 
 /// The query API.
 pub const QUERY_API: Endpoint = Endpoint {
@@ -32,6 +31,9 @@ pub(super) const OTLP_PORT: Endpoint =
 /// The admin port.
 pub(super) const ADMIN_PORT: Endpoint =
     Endpoint { name: "the admin port", default: "http://localhost:3210", option: "--endpoint" };
+
+/// The media type of most answers.
+pub(super) const JSON: &str = "application/json";
 
 const TRUNCATED: &str =
     "the answer is partial, as it reached a limit of the server: narrow the query or its time range";
@@ -56,8 +58,6 @@ impl Endpoint {
 #[derive(Debug)]
 pub(super) struct Api {
     pub(super) client: Client,
-    /// The HTTP client inside it.
-    http: reqwest::Client,
     endpoint: Endpoint,
     /// The server's URL, for messages.
     pub(super) name: String,
@@ -94,10 +94,11 @@ impl Api {
         let address = endpoint.address(options.endpoint.as_deref().unwrap_or_default())?;
         let http = options.certificates.for_http(reqwest::Client::builder())?;
         let http = http.build().context("failed to set up HTTP")?;
-        let mut client = Client::with_http(http.clone(), address.as_str())?;
+        let mut client = Client::with_http(http, address.as_str())?;
         client.tenant.clone_from(&options.tenant);
+        client.body_bytes_max = memory::budget();
         let name = without_credentials(address).as_str().trim_end_matches('/').to_owned();
-        Ok(Self { client, http, endpoint, name, json: options.json, is_partial: AtomicBool::new(false) })
+        Ok(Self { client, endpoint, name, json: options.json, is_partial: AtomicBool::new(false) })
     }
 
     /// The output that was rendered from the answers so far. It is partial if any of them was.
@@ -123,19 +124,19 @@ impl Api {
         path: &[&str],
         parameters: &[(&str, String)],
     ) -> Result<T> {
-        self.download(path, parameters).await?.decode()
+        memory::decode_json(&self.get(path, parameters, JSON).await?)
     }
 
     /// Prints the server's response for `--json`, with the fields that no type has.
     pub(super) async fn print_json(&self, path: &[&str], parameters: &Parameters) -> Result<()> {
-        self.download(path, parameters).await?.print()
+        print_indented(&self.get(path, parameters, JSON).await?)
     }
 
     /// Prints a trace for `--json`. Without any span, it prints the response, which says why, and fails.
     pub(super) async fn print_trace_json(&self, id: TraceId) -> Result<()> {
-        let answer = self.download(&["api", "v2", "traces", &id.to_string()], &[]).await?;
-        let TraceHead { trace, status } = answer.parse()?;
-        answer.print()?;
+        let answer = self.get(&["api", "v2", "traces", &id.to_string()], &[], JSON).await?;
+        let TraceHead { trace, status } = answer.json()?;
+        print_indented(&answer)?;
 
         if trace.and_then(|trace| trace.resource_spans).is_none_or(|resources| resources.is_empty()) {
             bail!("there is no trace {id}");
@@ -149,22 +150,11 @@ impl Api {
         Ok(())
     }
 
-    /// Requests JSON, and prints the warnings of its response.
-    pub(super) async fn download(&self, path: &[&str], parameters: &[(&str, String)]) -> Result<Download> {
-        let request = self.client.get_segments(path).query(parameters);
-        let answer = Download::of(&self.http, &self.client, request.url()).await;
-        let answer = answer
-            .map_err(|error| error.downcast().map_or_else(|other| other, |error| self.explain(error)))?;
-
-        self.warn_of(gaps_of(|name| answer.header(name)));
-        answer.error_for_status().map_err(|error| self.explain(error))
-    }
-
     /// The final result of a streamed search, the only kind that has exact durations.
     pub(super) async fn search(&self, parameters: &Parameters) -> Result<SearchResponse> {
         let response =
             self.get(&["api", "search"], parameters, "application/x-ndjson, application/json").await?;
-        match response.last_line().json()? {
+        match memory::decode_json(&response.last_line())? {
             SearchResponse { error: Some(error), .. } => bail!("{}", printable(&error.message)),
             answer => {
                 // The headers of a stream are sent before its gaps are known.
@@ -187,15 +177,12 @@ impl Api {
         let request = self.client.get_segments(path).query(parameters).header("accept", accept);
         let response = request.send_unchecked().await.map_err(|error| self.explain(error))?;
 
-        self.warn_of(gaps(&response));
-        response.error_for_status().map_err(|error| self.explain(error))
-    }
-
-    fn warn_of(&self, gaps: impl Iterator<Item = String>) {
-        for gap in gaps {
+        for gap in gaps(&response) {
             crate::print_error(&format!("vivace: {}", printable(&gap)));
             self.note_partial();
         }
+
+        response.error_for_status().map_err(|error| self.explain(error))
     }
 
     /// Adds advice to an error of the client.
@@ -209,6 +196,7 @@ impl Api {
             ApiError::Refused { status, code, text, .. } => {
                 anyhow!(self.refused(status, code.as_deref(), &text))
             }
+            ApiError::TooLarge { .. } => memory::exceeded_by("the answer"),
             other => other.into(),
         }
     }
@@ -260,14 +248,14 @@ impl Api {
 
 /// What a response lacks, by its headers. An estimate from a sample lacks nothing: the query has asked for it.
 pub(super) fn gaps(response: &Response) -> impl Iterator<Item = String> {
-    gaps_of(|name| response.header(name))
+    let truncated = response.header("x-vivace-truncated").map(|_| TRUNCATED.to_owned());
+    response.warnings().chain(truncated)
 }
 
-fn gaps_of(header: impl Fn(&str) -> Option<String>) -> impl Iterator<Item = String> {
-    let damaged = header("x-vivace-damaged-blocks");
-    let damaged = damaged.map(|files| format!("the answer is partial, these files are damaged: {files}"));
-    let truncated = header("x-vivace-truncated").map(|_| TRUNCATED.to_owned());
-    [damaged, header("x-vivace-history-gap"), header("x-vivace-warning"), truncated].into_iter().flatten()
+/// Prints an answer in JSON with line breaks.
+pub(super) fn print_indented(response: &Response) -> Result<()> {
+    let json = response.json()?;
+    print_with(|out| indented::write(out, json))
 }
 
 /// An address with or without `http://`. The error has an example, and names the option.

@@ -7,7 +7,6 @@ mod certificates;
 mod changes;
 mod chart;
 mod compare;
-mod download;
 mod export;
 mod file;
 mod filter;

@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::sync::LazyLock;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow};
 use rustix::process::{Resource, getrlimit};
+use serde::de::DeserializeOwned;
 use vivace_api::Response;
 use vivace_memory::Limit;
 use vivace_model::ByteSize;
@@ -18,6 +19,8 @@ const BUDGET_ONE_IN: u64 = 2;
 const ADDRESS_SPACE_FACTOR: u64 = 2;
 /// A trace that is drawn or divided into lines is in memory this many times.
 const COPIES: usize = 2;
+/// Memory of an object as a message, in a list that doubles. Large answers consist of small objects, such as samples.
+const OBJECT_BYTES: usize = 80;
 /// The field of a `TraceByIdResponse` that has the trace.
 const TRACE_FIELD: u32 = 1;
 
@@ -37,12 +40,22 @@ pub(super) fn budget() -> usize {
 
 /// Fails unless `what` can have this many bytes.
 pub(super) fn check(what: &str, bytes: usize) -> Result<()> {
-    ensure!(
-        bytes <= budget(),
-        "{what} needs more memory than the {} MiB that this command may use under its memory limit",
-        budget() >> 20
-    );
-    Ok(())
+    if bytes > budget() { Err(exceeded_by(what)) } else { Ok(()) }
+}
+
+/// The error for something that does not fit.
+pub(super) fn exceeded_by(what: &str) -> anyhow::Error {
+    let mebibytes = budget() >> 20;
+    anyhow!(
+        "{what} needs more memory than the {mebibytes} MiB that this command may use under its memory limit"
+    )
+}
+
+/// Decodes an answer in JSON, if there is memory for its messages.
+pub(super) fn decode_json<T: DeserializeOwned>(response: &Response) -> Result<T> {
+    let objects = response.body.iter().filter(|byte| **byte == b'{').count();
+    check("the answer", response.body.len() + objects * OBJECT_BYTES)?;
+    Ok(response.json()?)
 }
 
 /// Decodes the answer of a lookup by id, if there is memory for it.

@@ -7,10 +7,10 @@ use vivace_api::messages::TagsResponse;
 use vivace_model::{Clock, SystemClock};
 use vivace_traceql::ast::Attribute;
 
-use super::api::Api;
+use super::api::{Api, JSON, print_indented};
 use super::period::{Period, parameters};
-use super::suggestions;
 use super::terminal::{Line, Terminal};
+use super::{memory, suggestions};
 
 /// Names of attributes by scope, or the values of one.
 pub(super) async fn run(
@@ -33,8 +33,8 @@ pub(super) async fn run(
         None => vec!["api", "v2", "search", "tags"],
         Some(name) => vec!["api", "v2", "search", "tag", name, "values"],
     };
-    let fetched = api.download(&path, &parameters).await;
-    let fetched = fetched.and_then(|raw| Ok((raw.decode::<TagsResponse>()?, raw)));
+    let fetched = api.get(&path, &parameters, JSON).await;
+    let fetched = fetched.and_then(|raw| Ok((memory::decode_json::<TagsResponse>(&raw)?, raw)));
     if let Some(name) = name
         && fetched
             .as_ref()
@@ -47,7 +47,7 @@ pub(super) async fn run(
     }
     let (answer, raw) = fetched?;
     if api.json {
-        raw.print()?;
+        print_indented(&raw)?;
         return Ok(String::new());
     }
     Ok(if name.is_none() { names(&answer, terminal) } else { values(&answer, terminal) })

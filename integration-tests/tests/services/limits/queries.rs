@@ -246,6 +246,7 @@ fn code(error: &ApiError) -> String {
         ApiError::Transport { .. } => "broken off".to_owned(),
         ApiError::Partial { .. } => "partial".to_owned(),
         ApiError::Malformed { .. } => "malformed".to_owned(),
+        ApiError::TooLarge { .. } => "too large".to_owned(),
         ApiError::Url(_) => "not asked".to_owned(),
     }
 }

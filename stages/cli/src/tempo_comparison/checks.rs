@@ -8,11 +8,13 @@ use anyhow::{Context, Result, anyhow};
 use serde::Serialize;
 use vivace_api::messages::{self, MetricsResponse, SearchResponse};
 use vivace_api::{KeyValue, PROTOBUF};
+use vivace_otlp::decoded;
 use vivace_proto::internal::label_value::Value;
-use vivace_proto::tempopb::{Trace, TraceByIdResponse};
+use vivace_proto::tempopb::Trace;
 use vivace_traceql::ast::{Body, Literal};
 
 use crate::api::{Api, Parameters};
+use crate::memory;
 
 /// Tempo returns any traces if there are more, so the time of a search is shortened until there are fewer.
 const TEMPO_LIMIT: usize = 500;
@@ -251,9 +253,13 @@ fn found(answer: &SearchResponse, seconds: &Range<u64>) -> BTreeMap<String, bool
 /// its values, which Tempo shortens.
 async fn spans(api: &Api, id: &str) -> Result<Vec<(u64, u64, String, [usize; 5])>> {
     let trace = match api.get(&["api", "v2", "traces", id], &Vec::new(), PROTOBUF).await {
-        Ok(body) => body.protobuf::<TraceByIdResponse>()?.trace.unwrap_or_default(),
+        Ok(body) => memory::decode_trace(&body)?.trace.unwrap_or_default(),
         // Older versions of Tempo have only the first route.
-        Err(_) => api.get(&["api", "traces", id], &Vec::new(), PROTOBUF).await?.protobuf::<Trace>()?,
+        Err(_) => {
+            let response = api.get(&["api", "traces", id], &Vec::new(), PROTOBUF).await?;
+            memory::check("the trace", response.body.len() + decoded::of_traces(&response.body))?;
+            response.protobuf::<Trace>()?
+        }
     };
     let scopes = trace.resource_spans.into_iter().flat_map(|it| it.scope_spans);
     let spans = scopes.flat_map(|scope| scope.spans).map(|span| {

@@ -190,15 +190,16 @@ async fn the_terminal_prints_json_that_would_not_fit_as_a_tree() {
 
     assert_eq!(printed_spans(&under_ulimit(256, &["trace", TRACE, "--json", &endpoint])), 26_000);
 
-    let mut command = vivace(data.path());
-    let output = command
-        .args(["trace", TRACE, "--json", &endpoint])
-        .env("VIVACE_MEMORY_LIMIT", "32MiB")
-        .output()
-        .unwrap();
-    let error = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(1), "{error}");
-    assert!(error.contains("the answer needs more memory than the 16 MiB"), "{error}");
+    // The first gets JSON, the others protobuf. An export must not retry.
+    for arguments in [&["trace", TRACE, "--json"][..], &["trace", TRACE], &["export", TRACE]] {
+        let mut command = vivace(data.path());
+        let output =
+            command.args(arguments).arg(&endpoint).env("VIVACE_MEMORY_LIMIT", "16MiB").output().unwrap();
+
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{error}");
+        assert!(error.contains("the answer needs more memory than the 8 MiB"), "{error}");
+    }
 }
 
 #[test]
