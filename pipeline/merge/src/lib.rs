@@ -44,6 +44,7 @@ use vivace_model::UnixNanos;
 use vivace_model::block::{BlockLayout, BlockStats, Description};
 use vivace_model::scan::TraceRuns;
 use vivace_spans::BlockConfig;
+use vivace_spans::slices::Size;
 
 use self::block_files::BlockFiles;
 use self::output_schema::OutputSchema;
@@ -160,20 +161,58 @@ pub async fn merge(
     reader: &BlockReader,
     store: &Arc<dyn ObjectStore>,
     merge: Merge,
+    name: impl FnMut() -> Path + Send,
+) -> Result<MergeOutcome, BlockError> {
+    let scans = open_inputs(reader, &merge.inputs).await?;
+    merge_opened(scans, store, merge, name).await
+}
+
+/// The first half of [`merge`], for a caller that reserves memory by what the inputs' footers say.
+///
+/// # Errors
+/// As [`BlockReader::trace`].
+pub async fn open_inputs(reader: &BlockReader, inputs: &[MergeInput]) -> Result<Vec<BlockScan>, BlockError> {
+    let opened: Vec<_> = inputs.iter().map(|input| retry(|| open(reader, input))).collect();
+    stream::iter(opened).buffered(OPENED_AT_ONCE).try_collect().await
+}
+
+/// The decoded lists of the blocks' row groups. Reads no rows.
+///
+/// # Errors
+/// As [`BlockReader::trace`].
+pub async fn list_sizes(scans: &[BlockScan]) -> Result<Vec<Size>, BlockError> {
+    let mut sizes = Vec::new();
+    for scan in scans {
+        for group in 0..scan.row_groups() {
+            let rows = scan.rows(group);
+            let row_bytes = retry(|| scan.list_bytes(group)).await?;
+            sizes.push(Size { rows, bytes: rows.saturating_mul(row_bytes) });
+        }
+    }
+
+    Ok(sizes)
+}
+
+/// The second half of [`merge`]. `scans` are the result of [`open_inputs`].
+///
+/// # Errors
+/// As [`merge`].
+pub async fn merge_opened(
+    scans: Vec<BlockScan>,
+    store: &Arc<dyn ObjectStore>,
+    merge: Merge,
     mut name: impl FnMut() -> Path + Send,
 ) -> Result<MergeOutcome, BlockError> {
-    merge_into(reader, merge, Outputs::new(store, &mut name)).await
+    merge_into(scans, merge, Outputs::new(store, &mut name)).await
 }
 
 /// Boxed and not generic, so that callers do not compile the merge again.
-fn merge_into<'a>(
-    reader: &'a BlockReader,
+fn merge_into(
+    scans: Vec<BlockScan>,
     merge: Merge,
-    mut outputs: Outputs<'a>,
-) -> BoxFuture<'a, Result<MergeOutcome, BlockError>> {
+    mut outputs: Outputs<'_>,
+) -> BoxFuture<'_, Result<MergeOutcome, BlockError>> {
     Box::pin(async move {
-        let opened: Vec<_> = merge.inputs.iter().map(|input| retry(|| open(reader, input))).collect();
-        let scans: Vec<BlockScan> = stream::iter(opened).buffered(OPENED_AT_ONCE).try_collect().await?;
         let outcome = run(scans, merge, &mut outputs).await;
         if outcome.is_err() {
             outputs.abort().await;

@@ -1,5 +1,5 @@
 //! Reserves the memory of a merge before it starts.
-//! Owns: the estimate, from the ledger's description of the inputs, and how many of them fit.
+//! Owns: the estimate, from the ledger's description of the inputs and from their footers, and how many inputs fit.
 //! Does not own: the accounting (`vivace_memory`), merging (the block).
 
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use vivace_ledger::BlockMeta;
 use vivace_memory::{Governor, Part, Permit};
 use vivace_merge::SMALL_INPUT_BYTES_MAX;
+use vivace_spans::slices::{ROW_GROUP_BYTES_MAX, Size};
 
 /// Memory of a row in the look-ahead: id, times and position.
 const AHEAD_ROW_BYTES: usize = 68;
@@ -37,6 +38,8 @@ pub(crate) struct Fitted {
     pub(crate) group_rows: usize,
     /// Memory for the inputs and their decoded rows.
     decode: usize,
+    /// The part of `decode` that is for decoded rows.
+    decoded_rows: usize,
     /// Memory for the row group and the file that are being written.
     encode: usize,
 }
@@ -83,10 +86,12 @@ fn need(inputs: &[Arc<BlockMeta>], group_rows: usize, ahead_rows: usize) -> Fitt
     let ahead = ahead_rows.min(rows).saturating_mul(AHEAD_ROW_BYTES);
     let ahead = ahead.max(traces.saturating_mul(PLANNED_TRACE_BYTES));
     let bytes = inputs.iter().map(|block| size(block.bytes)).fold(0, usize::saturating_add);
+    let decoded_rows = group.saturating_mul(DECODED_TIMES);
     Fitted {
         inputs: inputs.len(),
         group_rows,
-        decode: stored.saturating_add(ahead).saturating_add(group.saturating_mul(DECODED_TIMES)),
+        decode: stored.saturating_add(ahead).saturating_add(decoded_rows),
+        decoded_rows,
         encode: group.saturating_mul(2).saturating_add(bytes.saturating_mul(FILE_TIMES).min(FILE_BYTES)),
     }
 }
@@ -96,6 +101,20 @@ fn size(number: u64) -> usize {
 }
 
 impl Fitted {
+    /// The same merge with more memory, if the decoded `lists` of its inputs' row groups exceed the estimate.
+    /// Repetitive lists do, as they take next to nothing in a file.
+    pub(crate) fn enlarged_for(self, lists: &[Size], memory: &Governor) -> Option<Self> {
+        let total = lists.iter().map(|group| group.bytes).fold(0, usize::saturating_add);
+        let widest_row = lists.iter().map(|group| group.bytes / group.rows.max(1)).max()?;
+        let output_group =
+            widest_row.saturating_mul(self.group_rows).min(ROW_GROUP_BYTES_MAX.max(widest_row));
+        let decoded_rows = output_group.min(total);
+
+        let excess = decoded_rows.checked_sub(self.decoded_rows)?;
+        let decode = self.decode.saturating_add(excess).min(memory.most_patiently(Part::Decode));
+        (decode > self.decode).then_some(Self { decode, decoded_rows, ..self })
+    }
+
     /// Reserves the memory; waits as long as needed. Cancel-safe.
     pub(crate) async fn reserve(&self, memory: &Arc<Governor>) -> MergePermits {
         let _decode = memory.reserve_patiently(Part::Decode, self.decode, MERGE).await;
@@ -154,6 +173,19 @@ mod tests {
         assert_eq!(fit(&memory(1, 1), &blocks(1), 131_072, 300_000).inputs, 1);
     }
 
+    #[test]
+    fn only_lists_beyond_the_estimate_enlarge_a_merge() {
+        let memory = memory(480, 64);
+        let fitted = fit(&memory, &blocks(4), 131_072, 300_000);
+
+        let ordinary = [Size { rows: 120_000, bytes: 40 * MIB }; 4];
+        assert_eq!(fitted.enlarged_for(&ordinary, &memory), None);
+
+        let repetitive = [Size { rows: 8, bytes: 120 * MIB }; 4];
+        let enlarged = fitted.enlarged_for(&repetitive, &memory).unwrap();
+        assert_eq!(enlarged.decode - fitted.decode, ROW_GROUP_BYTES_MAX - fitted.decoded_rows);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn two_merges_that_do_not_fit_together_follow_each_other() {
         let memory = memory(480, 64);
@@ -171,7 +203,8 @@ mod tests {
         let parts = [(Part::Decode, 480, 120), (Part::Encode, 64, 16), (Part::Ledger, 200, 0)];
         let memory = Governor::new(Shares::exact(544, &parts));
         let _ledger = memory.reserve(Part::Ledger, 100).unwrap();
-        let fitted = Fitted { inputs: 2, group_rows: 1, decode: memory.most(Part::Decode), encode: 40 };
+        let decode = memory.most(Part::Decode);
+        let fitted = Fitted { inputs: 2, group_rows: 1, decode, decoded_rows: 0, encode: 40 };
         let _permits = tokio::time::timeout(2 * OUTPUT_WAIT, fitted.reserve(&memory)).await.unwrap();
         assert_eq!(memory.used(Part::Encode), 40);
     }

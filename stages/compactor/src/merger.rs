@@ -11,7 +11,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use vivace_block::BlockError;
 use vivace_ledger::{BlockMeta, PartitionState, block_path, delete_files};
-use vivace_merge::{KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, merge};
+use vivace_merge::{
+    KeepTraces, Merge, MergeInput, MergeOutcome, MergedBlock, list_sizes, merge_opened, open_inputs,
+};
 use vivace_model::block::Description;
 use vivace_model::{BlockId, OffsetRange, UnixNanos};
 use vivace_runtime::caught;
@@ -99,7 +101,8 @@ impl<'a> Merger<'a> {
             return Ok(MergeOutcome::default());
         };
         let layout = shared.dependencies.layout.current(&shared.dependencies.store).await;
-        let _memory = fitted.reserve(&shared.dependencies.memory).await;
+        let governor = &shared.dependencies.memory;
+        let mut permits = fitted.reserve(governor).await;
         let keep = self.retention_filter(inputs, fitted, now).await?;
         let input = |block: &Arc<BlockMeta>| MergeInput { path: block.path(), file_bytes: block.bytes };
         let job = Merge {
@@ -110,12 +113,23 @@ impl<'a> Merger<'a> {
             limits: shared.config.limits(),
             keep,
         };
+
+        let mut scans = open_inputs(&shared.reader, &job.inputs).await?;
+        if let Some(enlarged) = fitted.enlarged_for(&list_sizes(&scans).await?, governor) {
+            // Merges that kept memory while they wait for more could block each other.
+            drop((scans, permits));
+            permits = enlarged.reserve(governor).await;
+            scans = open_inputs(&shared.reader, &job.inputs).await?;
+        }
+
         let name = || {
             let id = BlockId::new(now, shared.random().bytes());
             named.push(id);
             block_path(&first.tenant, &first.date, id)
         };
-        merge(&shared.reader, &shared.dependencies.store, job, name).await
+        let outcome = merge_opened(scans, &shared.dependencies.store, job, name).await;
+        drop(permits);
+        outcome
     }
 
     /// What drops the expired traces of a merge; none if all traces stay.

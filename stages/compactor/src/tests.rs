@@ -4,6 +4,7 @@ mod digests;
 mod fixture;
 mod holds;
 mod layouts;
+mod memory;
 mod panics;
 mod races;
 mod retention;

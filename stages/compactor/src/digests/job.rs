@@ -9,6 +9,7 @@ use vivace_digest::{
 };
 use vivace_ledger::BlockMeta;
 use vivace_memory::Part;
+use vivace_merge::list_sizes;
 use vivace_model::{ByteSize, causes};
 
 use super::plan::{DigestJob, JOIN_INPUTS_MAX};
@@ -37,7 +38,7 @@ pub(super) async fn run(
         _ => None,
     };
     let inputs = inputs.filter(|inputs| inputs.len() <= JOIN_INPUTS_MAX);
-    let bytes = memory_bytes(job, shared.block.row_group_rows_max as u64);
+    let bytes = memory_bytes(shared, job).await?;
     let joined = join_bytes(inputs.iter().flatten().filter_map(|input| input.digest.as_ref()));
     let bytes = ByteSize(bytes.max(joined)).as_usize();
     let _memory = shared.dependencies.memory.reserve_patiently(Part::Decode, bytes, "a digest").await;
@@ -79,14 +80,28 @@ fn join_bytes<'a>(digests: impl Iterator<Item = &'a Arc<DigestMeta>>) -> u64 {
     JOIN_BYTES.min(digests.map(|it| it.bytes * SMALL_TIMES).sum())
 }
 
-fn memory_bytes(job: &DigestJob, group_rows: u64) -> u64 {
-    match job {
-        DigestJob::Join(digests) => join_bytes(digests.iter()),
-        DigestJob::Build(blocks) | DigestJob::Index(blocks) => {
-            let groups = blocks.iter().map(|it| it.bytes.div_ceil(it.rows.max(1)) * it.rows.min(group_rows));
-            groups.max().unwrap_or(0) * DECODED_TIMES as u64
-                + BUILD_BYTES.min(blocks.iter().map(|it| it.bytes * SMALL_TIMES).sum())
-                + blocks.iter().map(|it| it.rows * BUILD_ROW_BYTES).sum::<u64>()
-        }
+async fn memory_bytes(shared: &Shared, job: &DigestJob) -> Result<u64, DigestError> {
+    let blocks = match job {
+        DigestJob::Join(digests) => return Ok(join_bytes(digests.iter())),
+        DigestJob::Build(blocks) | DigestJob::Index(blocks) => blocks,
+    };
+
+    let mut largest_group = 0;
+    for block in blocks {
+        largest_group = decoded_group_bytes(shared, block).await?.max(largest_group);
     }
+
+    let tables = BUILD_BYTES.min(blocks.iter().map(|block| block.bytes * SMALL_TIMES).sum());
+    let entries: u64 = blocks.iter().map(|block| block.rows * BUILD_ROW_BYTES).sum();
+    Ok(largest_group + tables + entries)
+}
+
+/// The memory of a block's largest row group. Repetitive lists are tiny in a file, so they are counted by the footer.
+async fn decoded_group_bytes(shared: &Shared, block: &BlockMeta) -> Result<u64, DigestError> {
+    let rows = block.rows.min(shared.block.row_group_rows_max as u64);
+    let estimate = block.bytes.div_ceil(block.rows.max(1)) * rows * DECODED_TIMES as u64;
+
+    let scan = shared.reader.open(&block.path(), block.bytes).await?;
+    let lists = list_sizes(&[scan]).await?;
+    Ok(lists.iter().map(|group| group.bytes as u64).fold(estimate, u64::max))
 }

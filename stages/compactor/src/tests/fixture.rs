@@ -16,6 +16,7 @@ use vivace_ledger::invariants::{ChainCheck, check_chain};
 use vivace_ledger::{BlockMeta, Chain, Entry, EntryBody, LayoutFile, LayoutKeeper, PartitionState, Proposal};
 use vivace_log::memory::MemoryLog;
 use vivace_log::{Log, NewRecord, TopicsConfig};
+use vivace_memory::Governor;
 use vivace_model::block::{BlockLayout, Description};
 use vivace_model::scan::Projection;
 use vivace_model::{
@@ -57,6 +58,7 @@ pub(super) struct Fixture {
     pub(super) retention: RetentionLimits,
     pub(super) store: FaultyStore,
     pub(super) metrics: Metrics,
+    pub(super) memory: Arc<Governor>,
     pub(super) store_clock: StoreClock,
     /// What compactors have. They get `retention` when one starts.
     limits: Watched<Limits>,
@@ -98,6 +100,7 @@ impl Fixture {
             retention: RetentionLimits::default(),
             store: FaultyStore::new(seed, Faults::NONE),
             metrics: Metrics::default(),
+            memory: Governor::unlimited(),
             store_clock: StoreClock::Ours,
             limits: Watched::fixed(Limits::default()),
             log,
@@ -124,7 +127,7 @@ impl Fixture {
             clock: Arc::<SimulatedClock>::clone(&self.clock),
             // A new name each time: two proposals with the same name would count as one.
             random: Arc::new(Random::seeded(u64::from_le_bytes(self.random.bytes()))),
-            memory: vivace_memory::Governor::unlimited(),
+            memory: Arc::clone(&self.memory),
             limits: self.limits.clone(),
             metrics: self.metrics.clone(),
             room: vivace_disk::Room::default(),
