@@ -55,6 +55,6 @@ pub use moves::{StoreMove, move_store, prove_moved, store_log};
 pub use points::{Keep, Rescue, RestorePoint, before_loss};
 pub use records::LogSource;
 pub use restore::{continue_on_topic, restore};
-pub use target::{Unfinished, has_data, has_ledger};
+pub use target::{Unfinished, has_data, has_ledger, has_redactions};
 #[cfg(test)]
 pub(crate) use verify::verify_block;

@@ -9,6 +9,7 @@
 
 mod plan;
 mod rebuild;
+mod retries;
 
 use std::collections::HashSet;
 use std::error::Error;
@@ -19,20 +20,21 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::{Error as StoreError, ObjectStoreExt};
-use tracing::{debug, info};
+use tracing::info;
 use vivace_block_builder::{
-    BlockBuilder, BuildError, Dependencies, RetryObserver, TopicMatch, compare_topic, find_start, notify,
+    BlockBuilder, BuildError, Dependencies, TopicMatch, compare_topic, find_start, notify,
 };
 use vivace_ledger::{
     Appended, BlockMeta, Chain, EntryBody, LedgerError, PartitionState, delete_files, retry_after,
 };
 use vivace_log::{LogError, TopicsConfig};
-use vivace_model::{BlockId, ByteSize, ErrorKind, Offset, OffsetRange, Partition, causes};
+use vivace_model::{BlockId, ByteSize, ErrorKind, Offset, OffsetRange, Partition};
 use vivace_spans::BlockConfig;
 
 use self::plan::PlanRequest;
 pub use self::plan::ReplayPlan;
 use self::rebuild::Built;
+use self::retries::Retries;
 
 /// How often a plan is made again because others appended to the chain.
 const ROUNDS_MAX: u32 = 50;
@@ -154,16 +156,7 @@ pub struct ReplayLimits {
 pub struct Replayer {
     pub(crate) builder: Arc<BlockBuilder>,
     pub(crate) limits: ReplayLimits,
-}
-
-/// Logs failures that will be retried.
-#[derive(Debug)]
-struct LoggedRetries;
-
-impl RetryObserver for LoggedRetries {
-    fn record_retry(&self, partition: Partition, what: &str, error: &dyn Error) {
-        debug!(%partition, error = causes(error), "{what}, retrying");
-    }
+    retries: Arc<Retries>,
 }
 
 impl Replayer {
@@ -175,8 +168,18 @@ impl Replayer {
         topics: TopicsConfig,
         dependencies: Dependencies,
     ) -> Self {
-        let builder = BlockBuilder::new(block, topics, dependencies, Arc::new(LoggedRetries));
-        Self { builder: Arc::new(builder), limits }
+        let retries = Arc::new(Retries::default());
+        let builder = BlockBuilder::new(block, topics, dependencies, Arc::<Retries>::clone(&retries));
+        Self { builder: Arc::new(builder), limits, retries }
+    }
+
+    /// Runs work that stores blocks. The builder would retry on a full volume for ever, so that is an error here.
+    pub(crate) async fn unless_full<T>(&self, work: impl Future<Output = T>) -> Result<T, String> {
+        tokio::select! {
+            biased;
+            done = Box::pin(work) => Ok(done),
+            message = self.retries.volume_full() => Err(message),
+        }
     }
 
     /// The partitions of the topic.

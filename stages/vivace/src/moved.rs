@@ -35,7 +35,11 @@ pub(crate) fn refuse_old_settings(settings: &Settings) -> Result<()> {
             read => {
                 let destination = read.with_context(|| format!("failed to read {}", mark.display()))?;
                 let folder = folder_of(moved, settings);
-                bail!("`vivace move` has moved {}: set {name}={destination}", folder.display());
+                bail!(
+                    "`vivace move` has moved {}: set {name}={destination}. To go back, restore a backup into an empty \
+                     VIVACE_DATA_DIR",
+                    folder.display()
+                );
             }
         }
     }

@@ -55,6 +55,11 @@ impl SourceFile {
         Self { path: block.path(), bytes: block.bytes, crc32c: None, needs_verifying: true, listed }
     }
 
+    /// A file that is copied as it is.
+    pub(super) const fn unlisted(path: Path, bytes: u64) -> Self {
+        Self { path, bytes, crc32c: None, needs_verifying: false, listed: None }
+    }
+
     pub(super) fn of_backup(path: Path, checksum: Checksum) -> Self {
         let needs_verifying = !checksum.is_verified && path.extension() == Some("parquet");
         Self { path, bytes: checksum.bytes, crc32c: Some(checksum.crc32c), needs_verifying, listed: None }

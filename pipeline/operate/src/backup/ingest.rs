@@ -5,28 +5,37 @@
 use std::sync::Arc;
 
 use tracing::warn;
-use vivace_block_builder::{BlockBuilder, BuildError, FrozenSet, Poison, Segment, decode, shorten};
+use vivace_block_builder::{BuildError, FrozenSet, Poison, Segment, decode, shorten};
 use vivace_ledger::{PartitionState, Rejected};
 use vivace_log::Record;
 use vivace_model::causes;
 use vivace_spans::DuplicateFilter;
 
+use super::error::BackupError;
+use crate::Replayer;
+
 /// For how many batches the ids of spans are kept, to drop those that a sender has repeated.
 const DUPLICATE_BATCHES: u32 = 16;
 
 pub(super) struct Ingest<'a> {
-    builder: &'a Arc<BlockBuilder>,
+    replayer: &'a Replayer,
     state: PartitionState,
     /// The spans of earlier batches, and the number of these. A failure spoils it.
     seen: Option<(DuplicateFilter, u32)>,
 }
 
 impl<'a> Ingest<'a> {
-    pub(super) const fn new(builder: &'a Arc<BlockBuilder>, state: PartitionState) -> Self {
-        Self { builder, state, seen: None }
+    pub(super) const fn new(replayer: &'a Replayer, state: PartitionState) -> Self {
+        Self { replayer, state, seen: None }
     }
 
-    pub(super) async fn store(&mut self, mut records: Vec<Record>) -> Result<(), BuildError> {
+    pub(super) async fn store(&mut self, records: Vec<Record>) -> Result<(), BackupError> {
+        let replayer = self.replayer;
+        let stored = replayer.unless_full(self.store_sound_records(records)).await;
+        Ok(stored.map_err(BackupError::Refused)??)
+    }
+
+    async fn store_sound_records(&mut self, mut records: Vec<Record>) -> Result<(), BuildError> {
         records.retain(|record| record.offset >= self.state.end());
         let mut pending = vec![&records[..]];
         while let Some(batch) = pending.pop().filter(|batch| !batch.is_empty()) {
@@ -47,13 +56,16 @@ impl<'a> Ingest<'a> {
     }
 
     async fn attempt(&mut self, records: Vec<Record>, poison: Poison) -> Result<(), BuildError> {
-        let (builder, segment) = (Arc::clone(self.builder), Segment::new(self.state.end()));
+        let builder = Arc::clone(&self.replayer.builder);
+        let segment = Segment::new(self.state.end());
         let empty = || (DuplicateFilter::new(u64::from_le_bytes(builder.random().bytes())), 0);
         let (mut seen, batches) = self.seen.take().unwrap_or_else(empty);
         let work = move || decode(&builder, &segment, records, &mut seen, &poison).map(|()| (segment, seen));
         let (segment, mut seen) = vivace_compute::run(work).await?;
-        let stored = FrozenSet::new(segment).store(self.builder, &self.state, || {}).await?;
-        stored.list(self.builder, &self.builder.chain(self.state.partition()), &mut self.state).await?;
+
+        let builder = &self.replayer.builder;
+        let stored = FrozenSet::new(segment).store(builder, &self.state, || {}).await?;
+        stored.list(builder, &builder.chain(self.state.partition()), &mut self.state).await?;
         seen.next_generation();
         if batches >= DUPLICATE_BATCHES {
             seen.forget_oldest();

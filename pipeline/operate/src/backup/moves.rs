@@ -11,13 +11,14 @@ use std::collections::HashSet;
 use std::fmt::Display;
 use std::sync::Arc;
 
-use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_block_builder::find_start;
 use vivace_ledger::{PartitionState, ledger_folder};
 
+use super::destination::delete;
 use super::error::{BackupError, Result, failed};
-use super::files::{Copier, SourceFile, read, sizes};
+use super::files::{Copier, SourceFile, read, read_if_present, sizes};
 use super::ingest::Ingest;
 use super::manifest::BLOCKS;
 use super::records::LogSource;
@@ -29,6 +30,8 @@ use crate::{Bucket, Replayer};
 
 /// How the marks of all moves of blocks end.
 const TO_THIS_BUCKET: &str = "to this bucket";
+/// The files in which compactors keep the last retention, its holds, and their confirmation.
+const RETENTION_FILES: [&str; 2] = ["compactor/retention.json", "compactor/retention-confirmed.json"];
 
 /// What a move of blocks has done.
 #[derive(Debug)]
@@ -41,6 +44,8 @@ pub enum StoreMove {
         spans: u64,
         /// The blocks that were left out.
         skipped: Vec<BackupError>,
+        /// The files that were copied because a lost ledger may have named them.
+        unlisted: usize,
     },
 }
 
@@ -92,6 +97,12 @@ pub async fn move_store(
         return Err(not_taken_over(site, destination));
     }
 
+    // An empty store may be a disk that is not mounted.
+    if !has_traces && destination.is_none() {
+        let on_embedded_log = Site { is_on_kafka: false, ..site.clone() };
+        on_embedded_log.conflict().await?.map_or(Ok(()), |conflict| Err(BackupError::from(conflict)))?;
+    }
+
     let unfinished = claim(site, &from, destination.as_deref()).await?;
     let states = from.states_of_all_topics().await?;
     let blocks =
@@ -101,11 +112,32 @@ pub async fn move_store(
         return Err(damage);
     }
 
+    let may_have_lost_ledger = is_log_ahead || states.iter().any(|state| state.totals().lost_ranges > 0);
+    let unlisted = if may_have_lost_ledger { copy_unlisted(&from, to, &states, copier).await? } else { 0 };
+
     site.folder.mark(Moved::Store, &site.store_url).await?;
     let spans = copy_ledger(site, &from, &states, &skipped).await?;
     unfinished.finish(to).await?;
     finish(site, record).await?;
-    Ok(StoreMove::Done { spans, skipped })
+    Ok(StoreMove::Done { spans, skipped, unlisted })
+}
+
+/// Copies the files of blocks that no ledger names, and returns their number.
+async fn copy_unlisted(
+    from: &Bucket,
+    to: &dyn ObjectStore,
+    states: &[PartitionState],
+    copier: &Copier,
+) -> Result<usize> {
+    let is_unlisted = |path: &Path| {
+        let id = path.filename().and_then(|name| name.strip_suffix(".parquet")?.parse().ok());
+        id.is_some_and(|id| !states.iter().any(|state| state.names(id)))
+    };
+    let files = sizes(&*from.store, BLOCKS).await?.into_iter().filter(|(path, _)| is_unlisted(path));
+    let files: Vec<_> = files.map(|(path, bytes)| SourceFile::unlisted(path, bytes)).collect();
+
+    let count = files.len();
+    copier.copy_blocks(files, &from.store, to).await?.pop().map_or(Ok(count), Err)
 }
 
 /// Refuses a bucket that is in the folder's own store under another name, as by a second mount.
@@ -169,8 +201,8 @@ async fn claim(site: &Site, from: &Bucket, destination: Option<&str>) -> Result<
     Ok(unfinished)
 }
 
-/// Copies the ledger without its history and the skipped blocks, the settings, and the journal of redactions. Returns
-/// the number of spans.
+/// Copies the ledger without its history and the skipped blocks, the settings, the holds of retention, and the
+/// journal of redactions. Returns the number of spans.
 async fn copy_ledger(
     site: &Site,
     from: &Bucket,
@@ -192,6 +224,13 @@ async fn copy_ledger(
 
     for (path, content) in settings_files(&*from.store).await? {
         install(to, &path, content).await?;
+    }
+    for path in RETENTION_FILES.map(Path::from) {
+        // A server that ran on the empty bucket has recorded its own retention there.
+        delete(to, [&path].into_iter()).await?;
+        if let Some(content) = read_if_present(&*from.store, &path).await? {
+            install(to, &path, content).await?;
+        }
     }
     for path in sizes(&*from.store, journal::FOLDER).await?.keys() {
         install(to, path, read(&*from.store, path).await?).await?;
@@ -268,7 +307,7 @@ pub async fn store_log(replayer: &Replayer) -> Result<()> {
     for partition in replayer.partitions().await? {
         let (chain, state) = Box::pin(find_start(builder, partition)).await?;
         let mut tail = log.after(&chain, &state).await?;
-        let mut ingest = Ingest::new(builder, state);
+        let mut ingest = Ingest::new(replayer, state);
         while let Some(batch) = tail.next_batch().await? {
             ingest.store(batch).await?;
         }

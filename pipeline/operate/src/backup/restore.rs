@@ -145,7 +145,19 @@ impl Restore<'_> {
 
         let mut blocks = manifest.files_in(&Path::from(BLOCKS));
         blocks.retain(|file| live.contains(&file.path));
-        let mut damage = copier.copy_blocks(blocks, from, to).await?;
+        let mut damage = copier.copy_blocks(blocks.clone(), from, to).await?;
+
+        // The old folder of a move may have sound copies, which `move --delete` would take once the ledger lacks them.
+        if !damage.is_empty() && !self.site.store_url.is_empty() {
+            let is_among = |damage: &[BackupError], path: &Path| {
+                damage.iter().any(|error| error.unusable_file() == Some(path))
+            };
+            blocks.retain(|file| is_among(&damage, &file.path));
+
+            let lacking = copier.copy_all(blocks, &self.site.folder.own_store(), Some(to)).await?;
+            damage.retain(|error| error.unusable_file().is_some_and(|path| is_among(&lacking, path)));
+        }
+
         damage
             .extend(copier.copy_all(manifest.files_in(&Path::from(journal::FOLDER)), from, Some(to)).await?);
         damage.into_iter().try_for_each(|error| self.unless_skipped::<()>(Err(error)).map(drop))
@@ -176,7 +188,7 @@ impl Restore<'_> {
             state = chain.append(&state, &proposal).await?;
         }
 
-        let mut ingest = Ingest::new(&target.builder, state);
+        let mut ingest = Ingest::new(target, state);
         for file in manifest.files_in(&records_folder(&manifest.id, partition)) {
             if let Some(content) = self.unless_skipped(file.read(&**from).await)? {
                 ingest.store(records::decode(&file.path, &content)?).await?;

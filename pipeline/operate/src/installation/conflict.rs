@@ -220,8 +220,11 @@ impl Site {
                  set an empty VIVACE_DATA_DIR"
             ))));
         }
-        // Only the log of a folder that has not stored a block yet may go on in a new bucket.
-        let is_first_bucket = !was_remote && !self.store_url.is_empty();
+        // Only the log of a folder that has not stored a block yet may go on in a new bucket. Without its identity, the
+        // folder's store is not empty, but away.
+        let is_first_bucket = !was_remote
+            && !self.store_url.is_empty()
+            && InstallationId::read(&*self.folder.own_store()).await?.as_ref() == Some(&record.id);
         let is_last_store = is_same && record.store == self.store_url;
         if !(is_used || is_first_bucket || is_last_store) {
             let last_site = Self { store_url: record.store.clone(), ..self.clone() };

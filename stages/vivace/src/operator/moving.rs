@@ -82,8 +82,12 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
         with_progress(&copier, Box::pin(prove_moved(&site, !is_fresh, &copier))).await?;
     }
     drop(embedded);
-    parts.into_iter().try_for_each(|moved| conclude(moved, deletes, settings))?;
-    require_nothing_skipped(&skipped)
+    let (links, folders): (Vec<_>, Vec<_>) =
+        parts.into_iter().partition(|moved| deletes && folder_of(*moved, settings).is_symlink());
+    folders.into_iter().try_for_each(|moved| conclude(moved, deletes, settings))?;
+
+    require_nothing_skipped(&skipped)?;
+    require_no_links(&links, settings)
 }
 
 /// A start with these settings may still hide traces: those of another bucket.
@@ -124,6 +128,25 @@ fn finish_deletion(folder: &Path) -> Result<()> {
         return Ok(());
     }
     fs::remove_dir_all(&renamed).with_context(|| format!("failed to delete {}", renamed.display()))
+}
+
+/// The target of a link is not deleted, because it may have other files, such as backups.
+fn require_no_links(links: &[Moved], settings: &Settings) -> Result<()> {
+    if links.is_empty() {
+        return Ok(());
+    }
+
+    for moved in links {
+        let link = folder_of(*moved, settings);
+        let (_, destination) = setting_of(*moved, settings);
+        print(&format!(
+            "{destination} has taken over from {}, which is a link to {}.\n",
+            link.display(),
+            link.canonicalize()?.display()
+        ))?;
+    }
+    Err(PartlyDone("the old data behind a link is not deleted: delete it yourself, and then the link".into())
+        .into())
 }
 
 fn require_nothing_skipped(skipped: &[BackupError]) -> Result<()> {
@@ -171,9 +194,16 @@ async fn to_bucket(
         None => error.into(),
     })?;
 
-    if let StoreMove::Done { spans, .. } = &moved {
+    if let StoreMove::Done { spans, unlisted, .. } = &moved {
         clean_up_store(settings)?;
         print(&format!("Moved {} in blocks.\n", counted(spans, "span")))?;
+        if *unlisted > 0 {
+            print_error(&format!(
+                "warning: a part of the ledger seems lost, so the move has also copied {} that no query finds. \
+                 `vivace audit` lists them, and a backup may have their ledger",
+                counted(unlisted, "block file")
+            ));
+        }
     }
     Ok(moved)
 }

@@ -9,7 +9,7 @@ use vivace_compactor::forget_retention;
 use vivace_disk::Volume;
 use vivace_model::counted;
 use vivace_operate::Bucket;
-use vivace_operate::backup::{Backup, Copier, Unfinished, before_loss, has_data, restore};
+use vivace_operate::backup::{Backup, Copier, Unfinished, before_loss, has_data, has_redactions, restore};
 
 use super::location::Location;
 use super::replay::replayer;
@@ -17,6 +17,7 @@ use super::transfer::{
     clean_up_store, describe, describe_loss, open_site, require_owner, target_log, warn_of, with_progress,
 };
 use super::{bucket_of, bytes, print, shown};
+use crate::installation::has_had_records;
 use crate::moved::refuse_old_settings;
 use crate::settings::Settings;
 use crate::{overrides, print_error};
@@ -76,6 +77,7 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
         forget_retention(&*store).await?;
     }
 
+    let has_old_topic = has_had_records(&*log, &settings.topics.spans).await?;
     let target = replayer(settings, &site.bucket, log);
     let copier = Copier::default();
     let work = Box::pin(restore(&backup, &site, &target, &copier, arguments.skip_damaged));
@@ -89,6 +91,12 @@ pub(crate) async fn run(arguments: &Arguments, settings: &Settings) -> Result<()
     report(&bucket, settings).await.context("the restore is complete, but its summary failed")?;
     if let Some(newest) = backup.points().last() {
         print(&format!("If you redacted traces after {}, redact them again.\n", shown(newest.begun)))?;
+    }
+    if has_old_topic && has_redactions(&*bucket.store).await? {
+        print_error(
+            "warning: the topic may bring back traces of earlier redactions, too. Once Vivace has started, run \
+             `vivace redact --again --yes`.",
+        );
     }
     for damage in &skipped {
         print_error(&format!("warning: {damage}; its spans are not restored"));

@@ -110,3 +110,26 @@ async fn a_restore_of_expired_traces_is_held_although_an_empty_server_ran_before
     wait_for_held_spans(&mut process, 1).await;
     assert_eq!(process.get(TRACE).await.unwrap().status(), 200);
 }
+
+#[tokio::test]
+async fn a_move_takes_the_record_of_holds_along() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path();
+    let mut process = Running::start(&mut with_retention(root, "3M")).await;
+    send_old_span(&process).await;
+    process.stop().await;
+
+    let mut process = Running::start(&mut with_retention(root, "3m")).await;
+    wait_for_held_spans(&mut process, 1).await;
+    process.stop().await;
+
+    let bucket = root.join("bucket");
+    fs::create_dir(&bucket).unwrap();
+    let mut command = with_retention(root, "3m");
+    let moved =
+        command.env("VIVACE_STORAGE_URL", format!("file://{}", bucket.display())).arg("move").output();
+    assert!(moved.unwrap().status.success());
+
+    let record = |store: &Path| fs::read(store.join("compactor/retention.json")).unwrap();
+    assert_eq!(record(&bucket), record(&root.join("data/store")));
+}

@@ -18,7 +18,9 @@ const HOUSEKEEPING_TIME: Duration = Duration::from_secs(60);
 pub(super) fn describe(settings: &Settings) -> String {
     let mut copies = if settings.log().is_kafka() { on_kafka(settings) } else { in_embedded_log(settings) };
     copies.push(
-        "backups: until the next `vivace backup` to each destination, which purges all its restore points"
+        "backups: until the next `vivace backup` to each destination, which purges these traces from all its \
+         restore points. A query does not find traces that only backups still have: remove those by --trace-id, or \
+         delete the older points by `vivace backup --forget-earlier`"
             .into(),
     );
     copies.push(format!(

@@ -215,3 +215,69 @@ async fn the_old_bucket_does_not_hide_what_was_restored_into_a_folder() {
         "nothing is overwritten",
     );
 }
+
+#[tokio::test]
+async fn neither_a_move_nor_a_start_takes_an_unmounted_store_for_an_empty_one() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, unmounted, bucket] = ["data", "unmounted", "bucket"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+
+    fs::rename(data.join("store"), &unmounted).unwrap();
+    fs::create_dir(data.join("store")).unwrap();
+    ends(on_bucket(&data, &bucket).arg("move"), 1, "this installation has stored its own");
+    ends(&mut on_bucket(&data, &bucket), 1, "this installation has stored its own");
+
+    fs::remove_dir(data.join("store")).unwrap();
+    fs::rename(&unmounted, data.join("store")).unwrap();
+    ends(on_bucket(&data, &bucket).arg("move"), 0, "Moved 1 span");
+}
+
+#[tokio::test]
+async fn a_move_takes_the_blocks_of_a_lost_ledger_along() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, bucket] = ["data", "bucket"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+    let block = fs::read(only_block(&data)).unwrap();
+
+    fs::remove_dir_all(data.join("store/ledger/vivace.spans")).unwrap();
+    ends(on_bucket(&data, &bucket).args(["move", "--delete"]), 0, "also copied 1 block file");
+    assert_eq!(fs::read(only_block(&bucket)).unwrap(), block);
+}
+
+#[tokio::test]
+async fn a_restore_takes_a_block_that_the_backup_lacks_from_the_old_folder_of_a_move() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, lost, new, backup] = ["data", "lost", "new", "backup"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+    ends(on_bucket(&data, &lost).arg("move"), 0, "has taken over");
+    ends(on_bucket(&data, &lost).arg("backup").arg(&backup), 0, "Copied");
+
+    fs::remove_file(only_block(&backup)).unwrap();
+    ends(on_bucket(&data, &new).arg("restore").arg(&backup), 0, "Restored 1 spans");
+    has_the_trace(&mut on_bucket(&data, &new)).await;
+}
+
+#[tokio::test]
+async fn a_move_does_not_claim_to_have_deleted_a_store_behind_a_link() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, disk, bucket] = ["data", "disk", "bucket"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+    fs::rename(data.join("store"), &disk).unwrap();
+    symlink(&disk, data.join("store")).unwrap();
+
+    ends(on_bucket(&data, &bucket).args(["move", "--delete"]), 3, "behind a link is not deleted");
+    assert!(data.join("store").is_symlink());
+    has_the_trace(&mut on_bucket(&data, &bucket)).await;
+}
+
+#[tokio::test]
+async fn a_restore_beside_the_old_log_warns_of_earlier_redactions() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, backup] = ["data", "backup"].map(|name| root.path().join(name));
+    with_a_span(&data).await.stop().await;
+    ends(vivace(&data).args(["redact", "--trace-id", OTHER_TRACE, "--yes"]), 0, "");
+    ends(vivace(&data).arg("backup").arg(&backup), 0, "Copied");
+
+    fs::remove_dir_all(data.join("store")).unwrap();
+    ends(vivace(&data).arg("restore").arg(&backup), 0, "`vivace redact --again --yes`");
+}
