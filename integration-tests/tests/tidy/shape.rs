@@ -2,7 +2,7 @@
 
 use crate::sources::File;
 
-/// Lines of a file. Aim at under 300.
+/// Lines of code in a file. Blank lines and comments do not count, so that nobody saves on them.
 const LINES_MAX: usize = 500;
 /// Columns of a comment, which rustfmt leaves as it is. Code is rustfmt's.
 const COLUMNS_MAX: usize = 120;
@@ -10,9 +10,10 @@ const COLUMNS_MAX: usize = 120;
 /// What is wrong with a Rust file.
 pub(crate) fn violations(file: &File) -> Vec<String> {
     let mut found = Vec::new();
-    let lines = file.text.lines().count();
+    let lines =
+        file.text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//")).count();
     if lines > LINES_MAX {
-        found.push(format!("{}: {lines} lines, more than {LINES_MAX}: split it", file.path));
+        found.push(format!("{}: {lines} lines of code, more than {LINES_MAX}: split it", file.path));
     }
     if file.path.contains("/src/") && !file.is_test() && !file.text.starts_with("//! ") {
         found.push(format!("{}: does not begin with `//!` and what it owns", file.path));
@@ -40,9 +41,10 @@ mod tests {
 
     #[test]
     fn a_long_file_is_found() {
-        assert_eq!(found("a/src/b.rs", &format!("//! B.\n{}", "\n".repeat(499))), [""; 0]);
-        let long = found("a/src/b.rs", &format!("//! B.\n{}", "\n".repeat(500)));
-        assert_eq!(long, ["a/src/b.rs: 501 lines, more than 500: split it"]);
+        assert_eq!(found("a/src/b.rs", &format!("//! B.\n{}", "// C.\nc();\n\n".repeat(500))), [""; 0]);
+
+        let long = found("a/src/b.rs", &format!("//! B.\n{}", "c();\n".repeat(501)));
+        assert_eq!(long, ["a/src/b.rs: 501 lines of code, more than 500: split it"]);
     }
 
     #[test]
