@@ -17,6 +17,7 @@ const LAYERS: &[&[&str]] = &[
         "vivace-disk",
         "vivace-access",
         "vivace-input",
+        "vivace-job",
     ],
     &["vivace-query"],
     &["vivace-analysis"],

@@ -1,0 +1,131 @@
+//! A search job, and its kinds.
+
+use vivace_model::scan::TimeRange;
+use vivace_proto::internal::{
+    Calls, DigestLookup, DigestSection, OutOfRangeBlocks, RareTraces, RecentSource, RowGroupPicks, ScanBlock,
+    Search, StartWindow, TraceSubset,
+};
+
+/// A part of a search, which one querier runs.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Job {
+    /// What is searched for.
+    pub search: Search,
+    /// Where and how.
+    pub task: Task,
+}
+
+/// The kinds of jobs.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Task {
+    /// Scans single spans.
+    Spans(Sources),
+    /// Scans the full traces of a partition. It may leave some to subjobs.
+    FullTraces(FullTraceScan),
+    /// Scans the full traces that another job has left to it.
+    Subjob(Subjob),
+    /// Returns the summaries or the spans of the traces that the search names.
+    Fetch(TraceFetch),
+    /// Draws traces for a sample from some row groups.
+    Draw(Draw),
+    /// Asks the indexes of these digests which row groups have to be scanned.
+    Lookup(Vec<DigestLookup>),
+    /// Counts the rollups of a digest.
+    Rollups(DigestSection),
+    /// Counts the calls between services that digests have.
+    Calls(Calls),
+}
+
+/// The blocks and the recent data that a job reads.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Sources {
+    /// Newest first.
+    pub blocks: Vec<ScanBlock>,
+    /// None if the job reads only blocks.
+    pub recent: Option<RecentSource>,
+    /// The tenants that a trace may be spread over, if there are several. Otherwise the search names the tenant.
+    pub joint_tenants: Vec<String>,
+}
+
+/// A scan of full traces.
+#[derive(Clone, Debug, PartialEq)]
+pub struct FullTraceScan {
+    /// All of the partition that is near the time range of the search.
+    pub sources: Sources,
+    /// What has no span in this time is read only for traces that reach far; none: all is read.
+    pub near: Option<TimeRange>,
+    /// The other blocks of the partition, for traces that reach far.
+    pub out_of_range: Option<OutOfRangeBlocks>,
+    /// Where it finds its traces.
+    pub seeds: TraceSeeds,
+    /// Whether it may leave traces to subjobs.
+    pub may_split: bool,
+}
+
+/// The row groups in which a scan of full traces finds its traces. It follows them into all others.
+#[derive(Clone, Debug, PartialEq)]
+pub enum TraceSeeds {
+    /// All row groups.
+    All,
+    /// Those whose latest start is in a window. Jobs of several windows may return the same trace.
+    Window(StartWindow),
+    /// The few that may meet the condition, by an index.
+    Rare(RareTraces),
+}
+
+/// Some full traces of a partition. It reads no recent data, so its result never changes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Subjob {
+    /// They have all spans of the traces.
+    pub blocks: Vec<ScanBlock>,
+    /// The traces.
+    pub subset: TraceSubset,
+    /// Whether a search for the slowest traces may only rank them, and leave the rest to further subjobs.
+    pub may_split: bool,
+}
+
+/// A search for given traces.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TraceFetch {
+    /// What is near the traces.
+    pub sources: Sources,
+    /// As [`FullTraceScan::near`].
+    pub near: Option<TimeRange>,
+    /// Blocks that are opened only if an index or a Bloom filter names one of the traces.
+    pub out_of_range: Option<OutOfRangeBlocks>,
+}
+
+/// A draw of traces from blocks.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Draw {
+    /// Newest first.
+    pub blocks: Vec<ScanBlock>,
+    /// The row groups to draw from.
+    pub picks: RowGroupPicks,
+}
+
+impl Task {
+    /// The blocks that it reads for certain.
+    #[must_use]
+    pub fn blocks(&self) -> &[ScanBlock] {
+        match self {
+            Self::Spans(sources)
+            | Self::FullTraces(FullTraceScan { sources, .. })
+            | Self::Fetch(TraceFetch { sources, .. }) => &sources.blocks,
+            Self::Subjob(Subjob { blocks, .. }) | Self::Draw(Draw { blocks, .. }) => blocks,
+            Self::Lookup(_) | Self::Rollups(_) | Self::Calls(_) => &[],
+        }
+    }
+
+    /// The recent data that it reads.
+    #[must_use]
+    pub const fn recent(&self) -> Option<RecentSource> {
+        match self {
+            Self::Spans(sources)
+            | Self::FullTraces(FullTraceScan { sources, .. })
+            | Self::Fetch(TraceFetch { sources, .. }) => sources.recent,
+            Self::Calls(calls) => calls.recent,
+            Self::Subjob(_) | Self::Draw(_) | Self::Lookup(_) | Self::Rollups(_) => None,
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! What the engine asks of a querier, and what it gets back.
+//!
+//! ```text
+//! engine ── Job ──► wire ── SearchJob ──► wire ── Job ──► querier
+//!        ◄─ Outcome ─ wire ◄─── parts ─── wire ◄─ Outcome ─┘
+//! ```
+//!
+//! Owns: the kinds of jobs, and every concession that their messages make to older versions (`wire`).
+//! Does not own: planning jobs (vivace-query), running them (vivace-querier).
+
+mod job;
+mod outcome;
+mod wire;
+
+pub use job::{Draw, FullTraceScan, Job, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+pub use outcome::{FollowUp, Outcome};
+pub use wire::InvalidJob;

@@ -1,0 +1,218 @@
+//! Converts jobs and outcomes to and from the messages of `internal.proto`.
+//!
+//! A rolling update runs two versions side by side, so the messages only ever gain fields. An older querier ignores
+//! those that it does not know, which is safe in one of three ways:
+//!
+//! | the job has | an older querier | so |
+//! | --- | --- | --- |
+//! | a window, rare traces, or leave to split | does more work than it has to | nothing is done |
+//! | a digest | finds nothing, and names no follow-up | the outcome is [`FollowUp::Declined`] |
+//! | several tenants, a subset, or new TraceQL | would give a wrong answer | it gets a search that it refuses |
+
+use vivace_model::UnixNanos;
+use vivace_model::scan::TimeRange;
+use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::search_job_part::Found;
+use vivace_proto::internal::{FoundSeries, Gap, Gaps, JointSearch, LookedUp, Search, SearchJob, Subjobs};
+use vivace_traceql::{mark_extended, unmark_extended};
+
+use crate::{Draw, FollowUp, FullTraceScan, Job, Outcome, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+
+/// Why a message is no job that this version can run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidJob {
+    /// The message is malformed.
+    #[error("job has no search")]
+    NoSearch,
+    /// A newer version has sent it.
+    #[error("the kind of the job is unknown")]
+    UnknownKind,
+}
+
+impl Job {
+    /// The message for a querier.
+    #[must_use]
+    pub fn into_message(self) -> SearchJob {
+        let Self { mut search, task } = self;
+        mark_extended(&mut search);
+
+        match task {
+            Task::Spans(sources) => scan_message(search, sources),
+            Task::FullTraces(scan) => {
+                let (read_start, read_end) = bounds(scan.near);
+                let (window, rare) = match scan.seeds {
+                    TraceSeeds::All => (None, None),
+                    TraceSeeds::Window(window) => (Some(window), None),
+                    TraceSeeds::Rare(rare) => (None, Some(rare)),
+                };
+
+                SearchJob {
+                    read_start,
+                    read_end,
+                    out_of_range: scan.out_of_range,
+                    may_split: scan.may_split,
+                    window,
+                    rare,
+                    ..scan_message(search, scan.sources)
+                }
+            }
+            Task::Subjob(Subjob { blocks, mut subset, may_split }) => {
+                let refused = without_kind(&search);
+                subset.search = Some(search);
+                SearchJob { blocks, subset: Some(subset), may_split, ..message(refused) }
+            }
+            Task::Fetch(TraceFetch { sources, near, out_of_range }) => {
+                let (read_start, read_end) = bounds(near);
+                SearchJob { read_start, read_end, out_of_range, ..scan_message(search, sources) }
+            }
+            Task::Draw(Draw { blocks, picks }) => SearchJob { blocks, picks: Some(picks), ..message(search) },
+            Task::Lookup(lookups) => SearchJob { lookups, ..message(search) },
+            Task::Rollups(section) => SearchJob { rollups: Some(section), ..message(search) },
+            Task::Calls(calls) => SearchJob { calls: Some(calls), ..message(search) },
+        }
+    }
+
+    /// The job of a message of this or any earlier version.
+    ///
+    /// # Errors
+    /// If it has no search, or one of a kind that this version does not know.
+    pub fn of_message(mut message: SearchJob) -> Result<Self, InvalidJob> {
+        let of_subset = message.subset.as_mut().and_then(|subset| subset.search.take());
+        let (search, joint_tenants) = match message.joint.take() {
+            Some(joint) => (joint.search, joint.tenants),
+            None => (of_subset.or(message.search.take()), Vec::new()),
+        };
+
+        let mut search = search.ok_or(InvalidJob::NoSearch)?;
+        unmark_extended(&mut search);
+        let kind = search.kind.as_ref().ok_or(InvalidJob::UnknownKind)?;
+
+        let task = task_of(message, kind, joint_tenants);
+        Ok(Self { search, task })
+    }
+}
+
+fn message(search: Search) -> SearchJob {
+    SearchJob { search: Some(search), ..SearchJob::default() }
+}
+
+/// Every version refuses a search without a kind. The real one travels in a field that only newer versions know.
+fn without_kind(search: &Search) -> Search {
+    Search { kind: None, ..search.clone() }
+}
+
+fn scan_message(search: Search, sources: Sources) -> SearchJob {
+    let Sources { blocks, recent, joint_tenants } = sources;
+    if joint_tenants.is_empty() {
+        return SearchJob { blocks, recent, ..message(search) };
+    }
+
+    let refused = without_kind(&search);
+    let joint = JointSearch { search: Some(search), tenants: joint_tenants };
+    SearchJob { blocks, recent, joint: Some(joint), ..message(refused) }
+}
+
+/// Both are 0 for any time.
+fn bounds(time: Option<TimeRange>) -> (u64, u64) {
+    time.map_or((0, 0), |time| (time.start.0, time.end.0))
+}
+
+/// A message does not name its kind of task, but each kind has fields that no other sets.
+fn task_of(message: SearchJob, kind: &Kind, joint_tenants: Vec<String>) -> Task {
+    let SearchJob { blocks, recent, out_of_range, may_split, .. } = message;
+
+    if let Some(section) = message.rollups {
+        return Task::Rollups(section);
+    }
+    if let Some(calls) = message.calls {
+        return Task::Calls(calls);
+    }
+    if !message.lookups.is_empty() {
+        return Task::Lookup(message.lookups);
+    }
+    if let Some(picks) = message.picks {
+        return Task::Draw(Draw { blocks, picks });
+    }
+    if let Some(subset) = message.subset {
+        return Task::Subjob(Subjob { blocks, subset, may_split });
+    }
+
+    let sources = Sources { blocks, recent, joint_tenants };
+    let is_any_time = message.read_start == 0 && message.read_end == 0;
+    let near = (!is_any_time).then_some(UnixNanos(message.read_start)..UnixNanos(message.read_end));
+    if matches!(kind, Kind::Summaries(_) | Kind::Spans(_)) {
+        return Task::Fetch(TraceFetch { sources, near, out_of_range });
+    }
+
+    let seeds = match (message.rare, message.window) {
+        (Some(rare), _) => TraceSeeds::Rare(rare),
+        (None, Some(window)) => TraceSeeds::Window(window),
+        (None, None) => TraceSeeds::All,
+    };
+    if near.is_none() && out_of_range.is_none() && seeds == TraceSeeds::All && !may_split {
+        return Task::Spans(sources);
+    }
+
+    Task::FullTraces(FullTraceScan { sources, near, out_of_range, seeds, may_split })
+}
+
+impl Outcome {
+    /// The parts of a querier's response: at least one. The follow-up is the last, where all versions look for it.
+    #[must_use]
+    pub fn into_parts(self) -> Vec<Found> {
+        let Self { results: mut parts, follow_up } = self;
+
+        match follow_up {
+            Some(FollowUp::Gaps(gaps)) => {
+                let times = gaps.iter().map(|gap| Gap { start: gap.start.0, end: gap.end.0 }).collect();
+                parts.push(Found::Gaps(Gaps { times }));
+            }
+            Some(FollowUp::RowGroups(digests)) => {
+                parts.push(Found::LookedUp(LookedUp { digests, tags: None }))
+            }
+            Some(FollowUp::Split(jobs)) => parts.push(Found::Subjobs(Subjobs { jobs })),
+            Some(FollowUp::Declined) | None => {}
+        }
+
+        if parts.is_empty() {
+            parts.push(Found::Series(FoundSeries::default()));
+        }
+        parts
+    }
+
+    /// The outcome of a task, from the parts that a querier of any version has sent.
+    #[must_use]
+    pub fn of_parts(task: &Task, parts: Vec<Found>) -> Self {
+        let mut outcome = Self::default();
+        for part in parts {
+            outcome.add_part(part);
+        }
+
+        let reads_digests = matches!(task, Task::Lookup(_) | Task::Rollups(_) | Task::Calls(_));
+        if reads_digests && outcome.follow_up.is_none() { Self::declined() } else { outcome }
+    }
+
+    fn add_part(&mut self, part: Found) {
+        match part {
+            Found::Gaps(Gaps { times }) => {
+                let gaps = times.iter().map(|gap| UnixNanos(gap.start)..UnixNanos(gap.end));
+                self.follow_up = Some(FollowUp::Gaps(gaps.collect()));
+            }
+            Found::LookedUp(LookedUp { digests, tags }) => {
+                self.results.extend(tags.map(Found::Tags));
+                self.follow_up = Some(FollowUp::RowGroups(digests));
+            }
+            Found::Subjobs(Subjobs { jobs }) => match &mut self.follow_up {
+                // Many subjobs take several parts.
+                Some(FollowUp::Split(earlier)) => earlier.extend(jobs),
+                follow_up => *follow_up = Some(FollowUp::Split(jobs)),
+            },
+            Found::Traces(_) | Found::Series(_) | Found::Tags(_) | Found::Drawn(_) | Found::Spans(_) => {
+                self.results.push(part);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,137 @@
+//! Jobs and outcomes survive the wire, and older versions cannot misread them.
+
+use vivace_proto::internal::{
+    self, BlockRef, Calls, DigestLookup, DigestSection, FoundTags, FoundTraces, OutOfRangeBlocks, RareTraces,
+    RecentSource, RemainingRowGroups, RowGroupPicks, ScanBlock, StartWindow, SummariesKind, TraceSubset,
+    TracesKind,
+};
+
+use super::*;
+
+fn search(query: &str) -> Search {
+    let kind = Some(Kind::Traces(TracesKind { limit: 20, spans_max: 3 }));
+    Search { tenant: "shop".into(), query: query.into(), start: 10, end: 20, kind }
+}
+
+fn blocks() -> Vec<ScanBlock> {
+    let block = BlockRef { path: "blocks/a.parquet".into(), bytes: 1000, rows: 10 };
+    vec![ScanBlock { block: Some(block), row_groups: vec![2] }]
+}
+
+fn sources(joint_tenants: &[&str]) -> Sources {
+    Sources {
+        blocks: blocks(),
+        recent: Some(RecentSource::default()),
+        joint_tenants: joint_tenants.iter().map(|tenant| (*tenant).into()).collect(),
+    }
+}
+
+fn full_traces(sources: Sources, seeds: TraceSeeds) -> Task {
+    let out_of_range = Some(OutOfRangeBlocks::default());
+    Task::FullTraces(FullTraceScan { sources, near: None, out_of_range, seeds, may_split: false })
+}
+
+fn subjob() -> Task {
+    let subset = TraceSubset { row_groups: vec![2], ..TraceSubset::default() };
+    Task::Subjob(Subjob { blocks: blocks(), subset, may_split: true })
+}
+
+fn digest_tasks() -> [Task; 3] {
+    [
+        Task::Lookup(vec![DigestLookup::default()]),
+        Task::Rollups(DigestSection::default()),
+        Task::Calls(Calls::default()),
+    ]
+}
+
+#[test]
+fn every_kind_of_job_arrives_as_it_was_sent() {
+    let mut tasks = vec![
+        Task::Spans(sources(&[])),
+        full_traces(sources(&[]), TraceSeeds::All),
+        full_traces(sources(&["shop", "mail"]), TraceSeeds::Window(StartWindow { first: 1, last: 2 })),
+        full_traces(sources(&[]), TraceSeeds::Rare(RareTraces::default())),
+        subjob(),
+        Task::Draw(Draw { blocks: blocks(), picks: RowGroupPicks { first: 0.5, step: 2.0 } }),
+    ];
+    tasks.extend(digest_tasks());
+
+    let mut jobs = Vec::new();
+    for query in ["{ }", "{ span:selfTime > 1s }"] {
+        jobs.extend(tasks.iter().map(|task| Job { search: search(query), task: task.clone() }));
+    }
+
+    let near = Some(UnixNanos(5)..UnixNanos(25));
+    jobs.push(Job {
+        search: Search { kind: Some(Kind::Summaries(SummariesKind::default())), ..search("") },
+        task: Task::Fetch(TraceFetch { sources: sources(&["shop", "mail"]), near, out_of_range: None }),
+    });
+
+    for job in jobs {
+        assert_eq!(Job::of_message(job.clone().into_message()), Ok(job));
+    }
+}
+
+#[test]
+fn an_older_querier_refuses_what_it_would_misread() {
+    for task in [subjob(), full_traces(sources(&["shop", "mail"]), TraceSeeds::All)] {
+        let sent = Job { search: search("{ }"), task }.into_message();
+        let understood = SearchJob { joint: None, subset: None, ..sent };
+
+        assert_eq!(Job::of_message(understood), Err(InvalidJob::UnknownKind));
+    }
+
+    let sent =
+        Job { search: search("{ span:selfTime > 1s }"), task: Task::Spans(sources(&[])) }.into_message();
+    assert!(matches!(sent.search.unwrap().kind, Some(Kind::Extended(_))));
+}
+
+#[test]
+fn a_message_without_a_search_is_invalid() {
+    assert_eq!(Job::of_message(SearchJob::default()), Err(InvalidJob::NoSearch));
+}
+
+#[test]
+fn every_follow_up_arrives_apart_from_the_results() {
+    let [lookup, rollups, _] = digest_tasks();
+    let series = || vec![Found::Series(FoundSeries::default())];
+    let traces = || vec![Found::Traces(FoundTraces::default())];
+
+    for (task, results, follow_up) in [
+        (&rollups, series(), Some(FollowUp::Gaps(Vec::new()))),
+        (&rollups, series(), Some(FollowUp::Gaps(vec![UnixNanos(1)..UnixNanos(2); 2]))),
+        (&rollups, Vec::new(), Some(FollowUp::Declined)),
+        (&lookup, Vec::new(), Some(FollowUp::RowGroups(vec![RemainingRowGroups::default()]))),
+        (&subjob(), traces(), Some(FollowUp::Split(vec![internal::Subjob::default()]))),
+        (&subjob(), traces(), None),
+    ] {
+        let outcome = Outcome { results, follow_up };
+        assert_eq!(Outcome::of_parts(task, outcome.clone().into_parts()), outcome);
+    }
+}
+
+#[test]
+fn an_older_querier_that_ignores_a_digest_has_declined() {
+    for task in digest_tasks() {
+        let nothing = vec![Found::Traces(FoundTraces::default())];
+        assert_eq!(Outcome::of_parts(&task, nothing), Outcome::declined());
+    }
+}
+
+#[test]
+fn the_tags_that_an_older_querier_sends_with_its_row_groups_are_results() {
+    let [lookup, ..] = digest_tasks();
+    let part = Found::LookedUp(LookedUp { digests: Vec::new(), tags: Some(FoundTags::default()) });
+
+    let outcome = Outcome::of_parts(&lookup, vec![part]);
+    assert_eq!(outcome.results, [Found::Tags(FoundTags::default())]);
+    assert_eq!(outcome.follow_up, Some(FollowUp::RowGroups(Vec::new())));
+}
+
+#[test]
+fn subjobs_in_several_parts_are_one_follow_up() {
+    let part = Found::Subjobs(Subjobs { jobs: vec![internal::Subjob::default()] });
+
+    let outcome = Outcome::of_parts(&subjob(), vec![part.clone(), part]);
+    assert_eq!(outcome.follow_up, Some(FollowUp::Split(vec![internal::Subjob::default(); 2])));
+}
