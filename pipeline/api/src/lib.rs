@@ -13,6 +13,7 @@ pub mod generator;
 pub mod json;
 pub mod messages;
 pub mod otlp_json;
+pub mod plan;
 mod response;
 mod value;
 

@@ -18,6 +18,11 @@ use crate::{Caller, Engine, Metrics, ParsedQuery, QueryError, compute_over};
 /// How long a query waits for its permit.
 const QUERY_WAIT_MAX: Duration = Duration::from_secs(10);
 
+const QUEUE_IS_FULL: &str =
+    "too many queries at the same time (VIVACE_QUERY_FRONTEND_QUERIES_MAX), try again later";
+const WAITED_TOO_LONG: &str =
+    "query waited too long for its turn (VIVACE_QUERY_FRONTEND_QUERIES_RUNNING_MAX), try again later";
+
 impl Engine {
     /// Runs `work` as one query: all requests of the caller that it gets share one permit and one deadline. `text` is
     /// what Vivace's own traces show of the query.
@@ -31,9 +36,11 @@ impl Engine {
         T: 'a,
         F: Future<Output = Result<T, QueryError>> + Send + 'a,
     {
+        // A caller with a deadline is admitted already.
         if caller.deadline.is_some() {
             return Box::pin(work(caller.clone()));
         }
+
         // The planner records the other fields.
         let span = info_span!("query", text = shortened(text), jobs = Empty, blocks = Empty, bytes = Empty);
         Box::pin(self.admit(caller, work).instrument(span))
@@ -60,12 +67,15 @@ impl Engine {
         text: &str,
         parse: fn(String) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
-        let (bytes, text) = (compile_bytes(text), text.to_owned());
-        let parsed = compute_over(bytes, move || parse(text));
-        if bytes == ANY_SIZE && caller.deadline.is_none() {
-            self.admit(caller, |_| parsed).await
+        let work_bytes = compile_bytes(text);
+        let text = text.to_owned();
+        let parsing = compute_over(work_bytes, move || parse(text));
+
+        let may_take_long = work_bytes == ANY_SIZE;
+        if may_take_long && caller.deadline.is_none() {
+            self.admit(caller, |_| parsing).await
         } else {
-            parsed.await
+            parsing.await
         }
     }
 
@@ -75,43 +85,45 @@ impl Engine {
     {
         let limit = self.query_timeout(caller);
         let deadline = Some(Deadline { began: Instant::now(), limit });
+
         let run = async {
             let _permit = self.permit(self.concurrent_max(caller)).await?;
-            let _running = Running::new(&self.dispatcher.metrics);
-            // Boxed: the state of a query is large.
+            let _running = RunningGuard::new(&self.dispatcher.metrics);
+
+            // The future is boxed, because the state of a query is large.
             Box::pin(work(Caller { deadline, ..caller.clone() })).await
         };
-        let late = |_| QueryError::Timeout(humantime::format_duration(limit));
-        caller.tenant_context().run(timeout(limit, run)).await.map_err(late)?
+
+        match caller.tenant_context().run(timeout(limit, run)).await {
+            Ok(result) => result,
+            Err(_) => Err(QueryError::Timeout(humantime::format_duration(limit))),
+        }
     }
 
-    /// Waits for the permit of a query whose tenant may run `concurrent_max`.
+    /// Waits for the permit of a query whose tenant may run `concurrent_max` queries at the same time.
     async fn permit(&self, concurrent_max: usize) -> Result<FairPermit, QueryError> {
-        let refused =
-            "too many queries at the same time (VIVACE_QUERY_FRONTEND_QUERIES_MAX), try again later";
-        let waited =
-            "query waited too long for its turn (VIVACE_QUERY_FRONTEND_QUERIES_RUNNING_MAX), try again later";
         match timeout(QUERY_WAIT_MAX, self.running.acquire_within(concurrent_max, 1)).await {
-            Ok(permit) => permit.map_err(|_| QueryError::Busy(refused)),
+            Ok(Ok(permit)) => Ok(permit),
+            Ok(Err(_)) => Err(QueryError::Busy(QUEUE_IS_FULL)),
             Err(_) if self.running.acquired_by_tenant() >= concurrent_max => {
                 Err(QueryError::TenantBusy { concurrent_max })
             }
-            Err(_) => Err(QueryError::Busy(waited)),
+            Err(_) => Err(QueryError::Busy(WAITED_TOO_LONG)),
         }
     }
 }
 
 /// Counts a running query until it is dropped.
-struct Running<'a>(&'a Metrics);
+struct RunningGuard<'a>(&'a Metrics);
 
-impl<'a> Running<'a> {
+impl<'a> RunningGuard<'a> {
     fn new(metrics: &'a Metrics) -> Self {
         metrics.queries_running.inc();
         Self(metrics)
     }
 }
 
-impl Drop for Running<'_> {
+impl Drop for RunningGuard<'_> {
     fn drop(&mut self) {
         self.0.queries_running.dec();
     }

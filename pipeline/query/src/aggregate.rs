@@ -20,15 +20,22 @@ use vivace_traceql::ast::Pipeline;
 use vivace_traceql::{SeriesMerger, ValueCounts};
 
 pub use self::groups::{Group, Groups};
-use self::passes::{Pass, Planner};
+use self::passes::{Pass, PassPlanner};
 pub use self::request::{Aggregate, GroupingId, Measures};
 pub use self::stats::Stats;
 use crate::answer::Reply;
 use crate::request::check_metrics_range;
-use crate::{Answer, Caller, Engine, QueryError, Reports, compute};
+use crate::{Answer, Caller, Engine, MemoryPermit, QueryError, Reports, compute};
 
 /// The warning of an answer that lacks some groups.
 pub const TOO_MANY_GROUPS: &str = "there are too many values to count all; some are missing";
+
+/// The groups after a pass, and what its series lacked.
+struct PassResult {
+    groups: Groups,
+    truncated: bool,
+    approximate: bool,
+}
 
 impl Engine {
     /// The groups of the spans that the caller may see.
@@ -38,6 +45,7 @@ impl Engine {
         aggregate: Aggregate,
     ) -> Result<Answer<Groups>, QueryError> {
         check_metrics_range(&aggregate.range, &self.settings_for(caller))?;
+
         let run = |caller| async move { self.groups_of(&caller, aggregate).await };
         self.as_one_query(caller, "aggregate", run).await
     }
@@ -51,42 +59,57 @@ impl Engine {
         sample: bool,
     ) -> Result<Answer<Vec<ValueCounts>>, QueryError> {
         check_metrics_range(&range, &self.settings_for(caller))?;
-        let count = |caller| async move {
-            let planner = self.planner(&caller, Aggregate::new(range));
+
+        self.as_one_query(caller, "value counts", move |caller| async move {
+            let planner = self.pass_planner(&caller, Aggregate::new(range));
             let query = compute(move || planner.value_counts(&spans, sample)).await?;
-            let read = |merger: &SeriesMerger| Ok((merger.value_counts(), merger.is_truncated()));
-            let mut answer = self.merged_series(&query, Reports::none(), read).await?;
-            answer.warnings.truncated = answer.value.1.then(|| TOO_MANY_GROUPS.into());
+
+            let read_counts = |merger: &SeriesMerger| Ok((merger.value_counts(), merger.is_truncated()));
+            let mut answer = self.merged_series(&query, Reports::none(), read_counts).await?;
+
+            let (_, truncated) = answer.value;
+            answer.warnings.truncated = truncated.then(|| TOO_MANY_GROUPS.into());
             Ok(answer.map(|(counts, _)| counts))
-        };
-        self.as_one_query(caller, "value counts", count).await
+        })
+        .await
     }
 
-    /// Runs an aggregate whose time range is checked, within the caller's turn.
+    /// Runs an aggregate whose time range is checked, for a caller whose query is admitted.
     fn groups_of<'a>(&'a self, caller: &'a Caller, aggregate: Aggregate) -> Reply<'a, Groups> {
         Box::pin(async move {
-            let (mut groups, mut answer) = (Groups::new(&aggregate, &self.memory), Answer::new(()));
-            let planner = self.planner(caller, aggregate);
-            for Pass { query, columns } in compute(move || planner.passes()).await? {
-                let read = move |merger: &SeriesMerger| {
-                    groups.read(merger, &columns)?;
-                    Ok((groups, merger.is_truncated(), merger.is_approximate()))
-                };
-                let mut pass = self.merged_series(&query, Reports::none(), read).await?;
-                let (_, truncated, approximate) = pass.value;
-                pass.warnings.truncated = truncated.then(|| TOO_MANY_GROUPS.into());
-                pass.warnings.approximate = approximate;
-                // The merger is gone, and the groups have their own permit.
-                pass.memory = Default::default();
-                (groups, ..) = answer.absorb(pass);
+            let mut groups = Groups::new(&aggregate, &self.memory);
+            let planner = self.pass_planner(caller, aggregate);
+            let passes = compute(move || planner.passes()).await?;
+
+            let mut answer = Answer::new(());
+            for pass in passes {
+                groups = answer.absorb(self.add_pass(groups, pass).await?);
             }
-            answer.warnings.unweighted = groups.sampling.sampled && groups.sampling.unweighted;
+
+            answer.warnings.unweighted = groups.has_unweighted_spans();
             Ok(answer.map(|()| groups))
         })
     }
 
-    fn planner(&self, caller: &Caller, aggregate: Aggregate) -> Planner {
-        Planner {
+    /// Runs one pass, and adds its series to the groups.
+    async fn add_pass(&self, mut groups: Groups, pass: Pass) -> Result<Answer<Groups>, QueryError> {
+        let Pass { query, columns } = pass;
+
+        let add_series = move |merger: &SeriesMerger| {
+            groups.add_series(merger, &columns)?;
+            Ok(PassResult { groups, truncated: merger.is_truncated(), approximate: merger.is_approximate() })
+        };
+        let mut answer = self.merged_series(&query, Reports::none(), add_series).await?;
+
+        answer.warnings.truncated = answer.value.truncated.then(|| TOO_MANY_GROUPS.into());
+        answer.warnings.approximate = answer.value.approximate;
+        // The merger is gone, and the groups have their own permit.
+        answer.memory = MemoryPermit::default();
+        Ok(answer.map(|result| result.groups))
+    }
+
+    fn pass_planner(&self, caller: &Caller, aggregate: Aggregate) -> PassPlanner {
+        PassPlanner {
             caller: caller.clone(),
             series_max: self.settings_for(caller).series_max,
             extrapolation: aggregate.extrapolate.then(|| self.extrapolation(caller)),

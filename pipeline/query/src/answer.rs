@@ -25,8 +25,8 @@ pub const FAR_TRACES: &str = "the answer may be partial: so many traces lack the
     beyond the time range; use a shorter range, or set VIVACE_QUERY_FRONTEND_TRACE_SLACK_WITHOUT_ROOT=0s if roots \
     are never sent";
 
-/// Damaged files that a message names.
-const NAMED_MAX: usize = 3;
+/// A message names at most this many damaged files.
+const NAMED_FILES_MAX: usize = 3;
 
 /// An answer that is on its way. Boxed, so that other crates do not compile the engine's futures again.
 pub(crate) type Reply<'a, T> = BoxFuture<'a, Result<Answer<T>, QueryError>>;
@@ -108,17 +108,31 @@ impl Warnings {
 
     /// All warnings in one line, if there are any.
     pub fn message(&self) -> Option<String> {
-        let reasons = [
-            self.truncated.clone(),
-            self.approximate.then(|| APPROXIMATE.to_owned()),
-            self.unweighted.then(|| UNWEIGHTED.to_owned()),
-            self.sampled
-                .map(|one_in| format!("the numbers are estimates from a sample of 1 in {one_in} traces")),
-            (!self.damaged.is_empty()).then(|| self.damage_message()),
-            self.remote.clone(),
-            self.far_traces.then(|| FAR_TRACES.to_owned()),
-        ];
-        reasons.into_iter().flatten().reduce(|a, b| format!("{a}; {b}"))
+        let mut reasons = Vec::new();
+
+        if let Some(reason) = &self.truncated {
+            reasons.push(reason.clone());
+        }
+        if self.approximate {
+            reasons.push(APPROXIMATE.to_owned());
+        }
+        if self.unweighted {
+            reasons.push(UNWEIGHTED.to_owned());
+        }
+        if let Some(one_in) = self.sampled {
+            reasons.push(format!("the numbers are estimates from a sample of 1 in {one_in} traces"));
+        }
+        if !self.damaged.is_empty() {
+            reasons.push(self.damage_message());
+        }
+        if let Some(reason) = &self.remote {
+            reasons.push(reason.clone());
+        }
+        if self.far_traces {
+            reasons.push(FAR_TRACES.to_owned());
+        }
+
+        if reasons.is_empty() { None } else { Some(reasons.join("; ")) }
     }
 
     /// Turns warnings into an error. A trace that a partial answer lacks is not known to be missing.
@@ -132,11 +146,12 @@ impl Warnings {
     }
 
     fn damage_message(&self) -> String {
-        let named: Vec<_> = self.damaged.iter().take(NAMED_MAX).map(ToString::to_string).collect();
+        let named: Vec<_> = self.damaged.iter().take(NAMED_FILES_MAX).map(ToString::to_string).collect();
         let more = match self.damaged.len() - named.len() {
             0 => String::new(),
-            more => format!(" and {more} more"),
+            unnamed => format!(" and {unnamed} more"),
         };
+
         format!("spans are missing because these files are damaged: {}{more}", named.join(", "))
     }
 }
@@ -151,8 +166,8 @@ pub struct DamagedFile {
 }
 
 impl fmt::Display for DamagedFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ({})", self.path, self.advice)
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} ({})", self.path, self.advice)
     }
 }
 
@@ -189,8 +204,8 @@ impl Totals {
         JobCosts::add(&mut self.costs, other.costs);
     }
 
-    /// What a caller may know who does not see all spans: nothing that depends on what hidden ones contain. All answers
-    /// to such callers have these.
+    /// The totals for a caller with a mask: nothing that depends on what hidden spans contain. Every answer to such a
+    /// caller has these.
     pub(crate) fn without_contents(self) -> Self {
         let Self { blocks, jobs, jobs_completed, .. } = self;
         Self { blocks, jobs, jobs_completed, ..Self::default() }

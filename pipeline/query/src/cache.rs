@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use prost::Message;
+use vivace_job::{FollowUp, Job, Outcome, Task};
 use vivace_memory::{CountedCache, Governor};
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{Search, SearchJob, SearchJobPart, Weighting};
+use vivace_proto::internal::{SearchJobPart, Weighting};
 
 use self::block_job::{BlockJob, start_of};
-use crate::jobs::planner::{PlannedJob, Traces};
 use crate::memory_budget::MemoryBudget;
+use crate::plan::Work;
 use crate::queriers::SearchJobAnswer;
 use crate::{Caller, Config, Metrics, QueryError};
 
@@ -59,58 +60,64 @@ impl ResultCache {
         Self { answers, metrics }
     }
 
-    /// Splits the job by blocks. None if its results cannot be merged from those of single blocks, or are not cached.
-    pub(crate) fn by_block(&self, job: &PlannedJob, message: &SearchJob) -> Option<Vec<BlockJob>> {
+    /// Splits a job by blocks. None if its results cannot be merged from those of single blocks, or are not cached.
+    pub(crate) fn by_block(&self, work: &Work, job: &Job) -> Option<Vec<BlockJob>> {
         self.answers.as_ref()?;
-        if job.recent || !job.finds() || !message.lookups.is_empty() || message.picks.is_some() {
-            return None;
+
+        match (work, &job.task) {
+            (Work::Spans(scan), Task::Spans(sources)) => {
+                let blocks = scan.blocks.iter().zip(&sources.blocks);
+                Some(
+                    blocks
+                        .filter_map(|(block, scanned)| BlockJob::of_block(&job.search, block, scanned))
+                        .collect(),
+                )
+            }
+            (Work::Subjob(planned), Task::Subjob(subjob)) => {
+                Some(Vec::from_iter(BlockJob::of_subjob(&job.search, &planned.block, subjob)))
+            }
+            (Work::Rollups(read), Task::Rollups(section)) => {
+                Some(vec![BlockJob::of_rollups(&job.search, section, &read.time())?])
+            }
+            _ => None,
         }
-        if let Traces::Rollups(rollups) = &job.traces {
-            return Some(vec![BlockJob::of_rollups(message, &rollups.time())?]);
-        }
-        let search = message.search.as_ref()?;
-        let blocks = job.blocks.iter().zip(&message.blocks);
-        let parts = blocks.filter_map(|(block, requested)| BlockJob::new(search, block, requested));
-        Some(parts.map(|part| if job.is_subjob() { part.of_subjob(message) } else { part }).collect())
     }
 
     /// Whether all results of a job are cached.
-    pub(crate) fn contains(&self, job: &PlannedJob, message: &SearchJob) -> bool {
-        let parts = self.by_block(job, message);
-        self.answers
-            .as_ref()
-            .zip(parts)
-            .is_some_and(|(answers, parts)| parts.iter().all(|part| answers.contains(&part.key.0)))
+    pub(crate) fn contains(&self, work: &Work, job: &Job) -> bool {
+        let (Some(answers), Some(parts)) = (&self.answers, self.by_block(work, job)) else { return false };
+        parts.iter().all(|part| answers.contains(&part.key.0))
     }
 
     /// A hit reserves as much memory as the answer of a querier.
     pub(crate) async fn get(
         &self,
         key: &CacheKey,
+        job: &Job,
         budget: &MemoryBudget,
     ) -> Result<Option<CachedAnswer>, QueryError> {
         let Some(Entry { encoded, start }) = self.entry(key).await else { return Ok(None) };
-        let answer = SearchJobAnswer::reserved(budget, encoded.len())?;
-        Ok(decoded(encoded).map(|found| CachedAnswer { answer: SearchJobAnswer { found, ..answer }, start }))
+        let reserved = SearchJobAnswer::reserved(budget, encoded.len())?;
+        let Some(parts) = decoded(encoded) else { return Ok(None) };
+
+        let answer = SearchJobAnswer { outcome: Outcome::of_parts(&job.task, parts), ..reserved };
+        Ok(Some(CachedAnswer { answer, start }))
     }
 
-    pub(crate) async fn insert(&self, key: &CacheKey, job: &SearchJob, answer: &SearchJobAnswer) {
-        // An older querier does not extrapolate. Its answer must not outlast the update.
-        let extrapolates = job.search.as_ref().is_some_and(Search::extrapolates);
-        if extrapolates && answer.found.iter().any(is_unweighted) {
+    pub(crate) async fn insert(&self, key: &CacheKey, job: &Job, outcome: &Outcome) {
+        // An older querier does not extrapolate. Its answer must not outlast the update, nor must a failure to read
+        // rollups outlast its cause.
+        let lacks_weights = job.search.extrapolates() && outcome.results.iter().any(is_unweighted);
+        if lacks_weights || outcome.follow_up == Some(FollowUp::Declined) {
             return;
         }
-        // Nor must a failure to read rollups.
-        if job.rollups.is_some() && !matches!(answer.found.last(), Some(Found::Gaps(_))) {
-            return;
+
+        let mut encoded = Vec::new();
+        for found in outcome.clone().into_parts() {
+            let part = SearchJobPart { found: Some(found), ..SearchJobPart::default() };
+            encoded.extend(part.encode_length_delimited_to_vec());
         }
-        let mut bytes = Vec::new();
-        for found in &answer.found {
-            let part = SearchJobPart { found: Some(found.clone()), ..SearchJobPart::default() };
-            bytes.extend(part.encode_length_delimited_to_vec());
-        }
-        let start = job.search.as_ref().map_or(0, start_of);
-        self.insert_entry(key, Entry { encoded: bytes.into(), start }).await;
+        self.insert_entry(key, Entry { encoded: encoded.into(), start: start_of(&job.search) }).await;
     }
 
     /// An encoded result.

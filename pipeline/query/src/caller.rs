@@ -11,6 +11,7 @@ use vivace_model::TenantId;
 use vivace_traceql::ast::{Attribute, FieldExpr, Query};
 use vivace_traceql::{LimitError, VisibleSpans, compile_bytes};
 
+use crate::plan::DryRun;
 use crate::{ParsedQuery, QueryError};
 
 /// The sender of a query. Cheap to clone.
@@ -23,6 +24,8 @@ pub struct Caller {
     pub(crate) remote: bool,
     /// Set once the query is admitted.
     pub(crate) deadline: Option<Deadline>,
+    /// Set while only the plan of a query is wanted.
+    pub(crate) dry_run: Option<Arc<DryRun>>,
 }
 
 /// When a query began, and how long it may take.
@@ -41,7 +44,7 @@ pub(crate) struct Restricted {
 impl Caller {
     /// A caller who reads these distinct tenants, and sees the spans that match the mask; without one, all spans.
     pub fn new(tenants: Vec<TenantId>, mask: Option<Arc<VisibleSpans>>) -> Self {
-        Self { tenants: tenants.into(), mask, remote: true, deadline: None }
+        Self { tenants: tenants.into(), mask, remote: true, deadline: None, dry_run: None }
     }
 
     /// The same caller, answered without the remote source.

@@ -1,12 +1,15 @@
 //! Settings of the query-frontend.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use vivace_model::{ByteSize, TenantId, UnixNanos, has_credentials, settings};
 use vivace_runtime::is_origin;
+
+/// A lower limit of Tempo's time ranges would divide a query into too many requests.
+const HISTORY_RANGE_MIN: Duration = Duration::from_secs(60);
 
 settings! {
     /// Settings of the query-frontend.
@@ -153,98 +156,125 @@ impl Config {
     /// # Errors
     /// Says which setting is wrong and why.
     pub fn validate(&self) -> Result<(), String> {
-        let check = |right: bool, field: &str, rule: &str| {
-            if right { Ok(()) } else { Err(format!("{}{field} {rule}", Self::PREFIX)) }
-        };
-        let port =
-            |address: &String| address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-        check(self.queriers.iter().all(port), "QUERIERS", "must be a list of host:port")?;
-        let source = |source: &String| port(source) && !source.trim_start_matches("http://").contains('/');
-        check(
-            self.status_sources.iter().all(source),
+        self.validate_addresses()?;
+        self.validate_api()?;
+        self.validate_limits()?;
+        self.validate_history()
+    }
+
+    fn validate_addresses(&self) -> Result<(), String> {
+        require(
+            self.queriers.iter().all(|address| has_port(address)),
+            "QUERIERS",
+            "must be a list of host:port",
+        )?;
+        require(
+            self.status_sources.iter().all(|source| is_status_source(source)),
             "STATUS_SOURCES",
             "must be a list of host:port or http://host:port",
-        )?;
-        let prefix = &self.http_api_prefix;
-        check(
-            prefix.is_empty()
-                || prefix.starts_with('/') && !prefix.ends_with('/') && !prefix.contains(['{', '}', '*']),
+        )
+    }
+
+    fn validate_api(&self) -> Result<(), String> {
+        require(
+            self.http_api_prefix.is_empty() || is_path_prefix(&self.http_api_prefix),
             "HTTP_API_PREFIX",
             "must begin with / and not end with it",
         )?;
-        check(
+        require(
             self.cors_origins.iter().all(|origin| is_origin(origin)),
             "CORS_ORIGINS",
             "must be a list of origins, such as https://grafana.example, or *",
         )?;
-        self.validate_logs_url(check)?;
-        let numbers = self.tempo_version.split('.').map(str::parse::<u32>);
-        check(
-            numbers.clone().count() == 3 && numbers.clone().all(|number| number.is_ok()),
-            "TEMPO_VERSION",
-            "must be three numbers, such as 2.9.0",
+        require(
+            self.logs_url.is_empty() || is_link_template(&self.logs_url),
+            "LOGS_URL",
+            "must be an http or https URL without credentials, and without placeholders in its host",
         )?;
-        check(!self.jaeger_lookback.is_zero(), "JAEGER_LOOKBACK", "must be more than 0")?;
-        check(!self.view_refresh.is_zero(), "VIEW_REFRESH", "must be more than 0")?;
-        check(!self.query_timeout.is_zero(), "QUERY_TIMEOUT", "must be more than 0")?;
-        check(self.queries_max > 0, "QUERIES_MAX", "must be at least 1")?;
-        check(self.queries_running_max > 0, "QUERIES_RUNNING_MAX", "must be at least 1")?;
-        check(self.group_bytes_max.0 > 0, "GROUP_BYTES_MAX", "must be more than 0")?;
-        check(self.query_jobs_max > 0, "QUERY_JOBS_MAX", "must be at least 1")?;
-        check(self.job_blocks_max > 0, "JOB_BLOCKS_MAX", "must be at least 1")?;
-        check(self.jobs_in_flight_max > 0, "JOBS_IN_FLIGHT_MAX", "must be at least 1")?;
-        check(self.metrics_points_max > 0, "METRICS_POINTS_MAX", "must be at least 1")?;
-        check(self.series_max > 0, "SERIES_MAX", "must be at least 1")?;
-        check(self.tags_max > 0, "TAGS_MAX", "must be at least 1")?;
-        check(self.search_jobs_max > 0, "SEARCH_JOBS_MAX", "must be at least 1")?;
-        check(self.answer_bytes_max.0 > 0, "ANSWER_BYTES_MAX", "must be more than 0")?;
-        check(self.trace_spans_max > 0, "TRACE_SPANS_MAX", "must be at least 1")?;
-        check(self.trace_bytes_max.0 > 0, "TRACE_BYTES_MAX", "must be more than 0")?;
-        check(
+        require(is_version(&self.tempo_version), "TEMPO_VERSION", "must be three numbers, such as 2.9.0")
+    }
+
+    fn validate_limits(&self) -> Result<(), String> {
+        require(!self.jaeger_lookback.is_zero(), "JAEGER_LOOKBACK", "must be more than 0")?;
+        require(!self.view_refresh.is_zero(), "VIEW_REFRESH", "must be more than 0")?;
+        require(!self.query_timeout.is_zero(), "QUERY_TIMEOUT", "must be more than 0")?;
+
+        require(self.queries_max > 0, "QUERIES_MAX", "must be at least 1")?;
+        require(self.queries_running_max > 0, "QUERIES_RUNNING_MAX", "must be at least 1")?;
+        require(self.group_bytes_max.0 > 0, "GROUP_BYTES_MAX", "must be more than 0")?;
+
+        require(self.query_jobs_max > 0, "QUERY_JOBS_MAX", "must be at least 1")?;
+        require(self.job_blocks_max > 0, "JOB_BLOCKS_MAX", "must be at least 1")?;
+        require(self.jobs_in_flight_max > 0, "JOBS_IN_FLIGHT_MAX", "must be at least 1")?;
+
+        require(self.metrics_points_max > 0, "METRICS_POINTS_MAX", "must be at least 1")?;
+        require(self.series_max > 0, "SERIES_MAX", "must be at least 1")?;
+        require(self.tags_max > 0, "TAGS_MAX", "must be at least 1")?;
+        require(self.search_jobs_max > 0, "SEARCH_JOBS_MAX", "must be at least 1")?;
+        require(self.answer_bytes_max.0 > 0, "ANSWER_BYTES_MAX", "must be more than 0")?;
+
+        require(self.trace_spans_max > 0, "TRACE_SPANS_MAX", "must be at least 1")?;
+        require(self.trace_bytes_max.0 > 0, "TRACE_BYTES_MAX", "must be more than 0")?;
+        require(
             self.bytes_in_flight_max >= self.trace_bytes_max,
             "BYTES_IN_FLIGHT_MAX",
             "must not be less than TRACE_BYTES_MAX",
-        )?;
-        self.validate_history(check)
+        )
     }
 
-    fn validate_logs_url(
-        &self,
-        check: impl Fn(bool, &str, &str) -> Result<(), String>,
-    ) -> Result<(), String> {
-        // Values of spans must not choose the host.
-        let is_link =
-            |url: Url| ["http", "https"].contains(&url.scheme()) && !url.authority().contains(['{', '@']);
-        let rule = "must be an http or https URL without credentials, and without placeholders in its host";
-        check(self.logs_url.is_empty() || Url::parse(&self.logs_url).is_ok_and(is_link), "LOGS_URL", rule)
-    }
-
-    fn validate_history(&self, check: impl Fn(bool, &str, &str) -> Result<(), String>) -> Result<(), String> {
+    fn validate_history(&self) -> Result<(), String> {
         if self.history_url.is_empty() {
             return Ok(());
         }
-        let rule = "must have no password: put that into HISTORY_SECRET_FILE";
-        check(!has_credentials(&self.history_url), "HISTORY_URL", rule)?;
-        let rule = "must be a URL such as http://tempo-query-frontend:3200";
-        check(self.history_address().is_some(), "HISTORY_URL", rule)?;
-        let rule = "must be the time of the switch, such as 2026-03-01T00:00:00Z";
-        check(self.history_end().is_some(), "HISTORY_UNTIL", rule)?;
-        let tenants = self.history_tenants.iter().all(|name| name.parse::<TenantId>().is_ok());
-        check(tenants, "HISTORY_TENANTS", "must be names of tenants, with commas between several")?;
-        check(!self.history_timeout.is_zero(), "HISTORY_TIMEOUT", "must be more than 0")?;
-        let rule = "must be at least 1m";
-        check(self.history_search_range_max.as_secs() >= 60, "HISTORY_SEARCH_RANGE_MAX", rule)?;
-        check(self.history_metrics_range_max.as_secs() >= 60, "HISTORY_METRICS_RANGE_MAX", rule)?;
-        let is_set = |path: &PathBuf| !path.as_os_str().is_empty();
-        let has_password = self.history_username.is_empty() || is_set(&self.history_secret_file);
-        check(has_password, "HISTORY_USERNAME", "needs a password in HISTORY_SECRET_FILE")?;
-        let both = is_set(&self.history_certificate_file) == is_set(&self.history_key_file);
-        check(both, "HISTORY_CERTIFICATE_FILE", "and HISTORY_KEY_FILE must be set together")
+
+        require(
+            !has_credentials(&self.history_url),
+            "HISTORY_URL",
+            "must have no password: put that into HISTORY_SECRET_FILE",
+        )?;
+        require(
+            self.history_address().is_some(),
+            "HISTORY_URL",
+            "must be a URL such as http://tempo-query-frontend:3200",
+        )?;
+        require(
+            self.history_end().is_some(),
+            "HISTORY_UNTIL",
+            "must be the time of the switch, such as 2026-03-01T00:00:00Z",
+        )?;
+        require(
+            self.history_tenants.iter().all(|name| name.parse::<TenantId>().is_ok()),
+            "HISTORY_TENANTS",
+            "must be names of tenants, with commas between several",
+        )?;
+
+        require(!self.history_timeout.is_zero(), "HISTORY_TIMEOUT", "must be more than 0")?;
+        require(
+            self.history_search_range_max >= HISTORY_RANGE_MIN,
+            "HISTORY_SEARCH_RANGE_MAX",
+            "must be at least 1m",
+        )?;
+        require(
+            self.history_metrics_range_max >= HISTORY_RANGE_MIN,
+            "HISTORY_METRICS_RANGE_MAX",
+            "must be at least 1m",
+        )?;
+
+        require(
+            self.history_username.is_empty() || is_set(&self.history_secret_file),
+            "HISTORY_USERNAME",
+            "needs a password in HISTORY_SECRET_FILE",
+        )?;
+        require(
+            is_set(&self.history_certificate_file) == is_set(&self.history_key_file),
+            "HISTORY_CERTIFICATE_FILE",
+            "and HISTORY_KEY_FILE must be set together",
+        )
     }
 
     /// [`Self::history_url`], if it is valid.
     pub(crate) fn history_address(&self) -> Option<Url> {
-        Url::parse(&self.history_url).ok().filter(|url| ["http", "https"].contains(&url.scheme()))
+        Url::parse(&self.history_url).ok().filter(is_http)
     }
 
     /// [`Self::history_until`], if it is valid.
@@ -252,6 +282,46 @@ impl Config {
         let time: jiff::Timestamp = self.history_until.trim().parse().ok()?;
         u64::try_from(time.as_nanosecond()).ok().map(UnixNanos)
     }
+}
+
+/// Fails with the name of the setting and its rule, unless that holds.
+fn require(holds: bool, setting: &str, rule: &str) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(format!("{}{setting} {rule}", Config::PREFIX)) }
+}
+
+fn has_port(address: &str) -> bool {
+    address.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+}
+
+fn is_status_source(source: &str) -> bool {
+    let has_path = source.trim_start_matches("http://").contains('/');
+    has_port(source) && !has_path
+}
+
+fn is_path_prefix(prefix: &str) -> bool {
+    // The router would take these characters for a pattern.
+    let is_pattern = prefix.contains(['{', '}', '*']);
+    prefix.starts_with('/') && !prefix.ends_with('/') && !is_pattern
+}
+
+fn is_link_template(template: &str) -> bool {
+    let Ok(url) = Url::parse(template) else { return false };
+
+    // Values of spans must not choose the host, and `@` follows credentials.
+    is_http(&url) && !url.authority().contains(['{', '@'])
+}
+
+fn is_http(url: &Url) -> bool {
+    matches!(url.scheme(), "http" | "https")
+}
+
+fn is_version(text: &str) -> bool {
+    let parts: Vec<_> = text.split('.').collect();
+    parts.len() == 3 && parts.iter().all(|part| part.parse::<u32>().is_ok())
+}
+
+fn is_set(path: &Path) -> bool {
+    !path.as_os_str().is_empty()
 }
 
 #[cfg(test)]
@@ -265,50 +335,60 @@ mod tests {
 
     #[test]
     fn history_needs_an_address_without_a_password_and_a_time_with_its_zone() {
-        let of = |url: &str, until: &str| Config {
+        let with_history = |url: &str, until: &str| Config {
             history_url: url.into(),
             history_until: until.into(),
             ..Config::default()
         };
-        let right = of("https://a/tempo", "1970-01-01T02:00:01+02:00");
-        assert_eq!((right.validate(), right.history_end()), (Ok(()), Some(UnixNanos::from_secs(1))));
+
+        let valid = with_history("https://a/tempo", "1970-01-01T02:00:01+02:00");
+        assert_eq!(valid.validate(), Ok(()));
+        assert_eq!(valid.history_end(), Some(UnixNanos::from_secs(1)));
+
         for (url, until, named) in [
             ("tempo:3200", "2026-03-01T00:00:00Z", "HISTORY_URL must be"),
             ("http://me:secret@a", "2026-03-01T00:00:00Z", "HISTORY_URL must have no password"),
             ("http://a", "", "HISTORY_UNTIL"),
             ("http://a", "2026-03-01T00:00:00", "HISTORY_UNTIL"),
         ] {
-            let message = of(url, until).validate().unwrap_err();
+            let message = with_history(url, until).validate().unwrap_err();
             assert!(message.contains(named), "{message}");
         }
     }
 
     #[test]
     fn wrong_settings_are_named() {
-        let wrong = |config: Config| config.validate().unwrap_err();
+        let error_of = |config: Config| config.validate().unwrap_err();
+
         let queriers = vec!["a:1".into(), "b".into()];
-        let message = wrong(Config { queriers, ..Config::default() });
+        let message = error_of(Config { queriers, ..Config::default() });
         assert_eq!(message, "VIVACE_QUERY_FRONTEND_QUERIERS must be a list of host:port");
+
         for source in ["ingester", "https://ingester:3200", "ingester:3200/metrics"] {
-            let message = wrong(Config { status_sources: vec![source.into()], ..Config::default() });
+            let message = error_of(Config { status_sources: vec![source.into()], ..Config::default() });
             assert!(message.contains("STATUS_SOURCES"), "{source}: {message}");
         }
+
         for prefix in ["tempo", "/tempo/", "/{x}"] {
-            let message = wrong(Config { http_api_prefix: prefix.into(), ..Config::default() });
+            let message = error_of(Config { http_api_prefix: prefix.into(), ..Config::default() });
             assert!(message.contains("HTTP_API_PREFIX"), "{prefix}: {message}");
         }
+
         for version in ["", "2.9", "v2.9.0", "2.9.0.1"] {
-            let message = wrong(Config { tempo_version: version.into(), ..Config::default() });
+            let message = error_of(Config { tempo_version: version.into(), ..Config::default() });
             assert!(message.contains("TEMPO_VERSION"), "{version}: {message}");
         }
-        let logs = |url: &str| Config { logs_url: url.into(), ..Config::default() };
-        assert_eq!(logs("https://logs/?q={traceId}&sort=@timestamp").validate(), Ok(()));
+
+        let with_logs_url = |url: &str| Config { logs_url: url.into(), ..Config::default() };
+        assert_eq!(with_logs_url("https://logs/?q={traceId}&sort=@timestamp").validate(), Ok(()));
         for url in ["logs/{traceId}", "javascript:{traceId}", "https://{service}/", "https://a:b@logs"] {
-            assert!(wrong(logs(url)).contains("LOGS_URL"), "{url}");
+            assert!(error_of(with_logs_url(url)).contains("LOGS_URL"), "{url}");
         }
-        let message = wrong(Config { cors_origins: vec!["a/b".into()], ..Config::default() });
+
+        let message = error_of(Config { cors_origins: vec!["a/b".into()], ..Config::default() });
         assert!(message.contains("CORS_ORIGINS"), "{message}");
-        let message = wrong(Config { bytes_in_flight_max: ByteSize::mib(1), ..Config::default() });
+
+        let message = error_of(Config { bytes_in_flight_max: ByteSize::mib(1), ..Config::default() });
         assert!(message.contains("BYTES_IN_FLIGHT_MAX"), "{message}");
     }
 }

@@ -37,19 +37,20 @@ pub struct Engine {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) memory: Arc<Governor>,
     pub(crate) remote: Option<RemoteSource>,
+    /// A running query has one of these permits.
     pub(crate) running: FairSemaphore,
     multitenancy: bool,
     log: SharedLog,
     ledger_topic: String,
 }
 
-/// The dependencies of an engine.
+/// What an engine needs from the process in which it runs.
 pub struct Dependencies {
     /// Keeps the View of the spans topic. May be shared with other stages of the process.
     pub views: ViewKeeper,
     /// The number of partitions of the spans topic, which may grow.
     pub partitions: watch::Receiver<u32>,
-    /// For the notifications about new ledger entries.
+    /// The log that has the notifications about new ledger entries.
     pub log: SharedLog,
     /// Topic of the notifications; it has as many partitions as the spans topic.
     pub ledger_topic: String,
@@ -59,13 +60,13 @@ pub struct Dependencies {
     pub client: GrpcClient,
     /// The limits of tenants: of queries, and for shuffle sharding.
     pub limits: Watched<Limits>,
-    /// For time ranges relative to now.
+    /// Resolves time ranges that are relative to now.
     pub clock: Arc<dyn Clock>,
     /// Whether requests must name a tenant.
     pub multitenancy_enabled: bool,
     /// Where memory is reserved.
     pub memory: Arc<Governor>,
-    /// What is counted.
+    /// The counters of queries, jobs and caches.
     pub metrics: Metrics,
 }
 
@@ -73,20 +74,25 @@ impl Engine {
     /// An engine that refuses queries until [`Self::run`] has read the ledger.
     pub fn new(config: Config, dependencies: Dependencies) -> Self {
         let Dependencies { views, partitions, limits, memory, metrics, .. } = dependencies;
+
         let queriers = match dependencies.querier {
             Some(local) if config.queriers.is_empty() => Queriers::fixed(vec![local]),
             _ => Queriers::remote(config.queriers.clone(), dependencies.client),
         };
         let budget = MemoryBudget::new(config.bytes_in_flight_max.as_usize(), Arc::clone(&memory));
+
         let catalogs = Catalogs::new(&config, views.store(), &memory, &metrics);
         let views = Arc::new(Views::new(views, partitions, limits.clone(), metrics.clone()));
+
         let running_max = config.queries_running_max.min(config.queries_max);
+        let queued_max = config.queries_max - running_max;
+
         Self {
             dispatcher: Dispatcher::new(queriers, budget, metrics.clone(), config.jobs_in_flight_max),
             damage: Damage::new(config.damaged_blocks, metrics.clone()),
             remote: RemoteSource::new(&config, dependencies.multitenancy_enabled, &views, &memory, &metrics),
             cache: ResultCache::new(&config, &memory, metrics),
-            running: FairSemaphore::new(running_max, config.queries_max - running_max),
+            running: FairSemaphore::new(running_max, queued_max),
             multitenancy: dependencies.multitenancy_enabled,
             clock: dependencies.clock,
             log: dependencies.log,
@@ -126,16 +132,18 @@ impl Engine {
 
     /// The cache key for the result of an encoded request whose time range begins at `start`.
     pub(crate) fn cache_key(&self, caller: &Caller, start: UnixNanos, request: &[u8]) -> CacheKey {
-        CacheKey::new(caller, self.remote.as_ref().is_some_and(|it| it.covers(caller, start)), request)
+        let uses_remote = self.remote.as_ref().is_some_and(|remote| remote.covers(caller, start));
+        CacheKey::new(caller, uses_remote, request)
     }
 
-    /// The states of the partitions that queries work with. Those whose ledger cannot be used are left out, and all
-    /// until it was read once.
+    /// The states of the partitions that queries work with. Those whose ledger cannot be used are left out. There are
+    /// none until the ledger was read once.
     #[must_use]
     pub fn partitions(&self) -> Vec<PartitionState> {
-        let views = &self.views;
-        let Ok(view) = views.current() else { return Vec::new() };
-        view.partitions().iter().filter(|state| views.refused(state.partition()).is_none()).cloned().collect()
+        let Ok(view) = self.views.current() else { return Vec::new() };
+
+        let usable = view.partitions().iter().filter(|state| self.views.refused(state.partition()).is_none());
+        usable.cloned().collect()
     }
 
     /// Refreshes the View and the list of queriers until shutdown. Ready when the ledger was read and a querier is
@@ -151,32 +159,37 @@ impl Engine {
         Box::pin(async move {
             let queriers = &self.dispatcher.queriers;
             let views = &self.views;
+
             tokio::join!(
                 views.follow(&self.log, &self.ledger_topic, self.config.view_refresh, &ready, &shutdown),
                 queriers.follow(&shutdown),
-                shutdown.run_until_cancelled(self.announce(&ready)),
+                shutdown.run_until_cancelled(self.update_readiness(&ready)),
             );
             Ok(())
         })
     }
 
     /// Updates the readiness when the number of queriers or the refused partitions change.
-    async fn announce(&self, ready: &ReadinessCheck) {
+    async fn update_readiness(&self, ready: &ReadinessCheck) {
         let views = &self.views;
         views.loaded().await;
+
         let mut refusals = views.refusals();
-        let mut known = self.dispatcher.queriers.known();
+        let mut known_queriers = self.dispatcher.queriers.known();
+
         loop {
-            let count = *known.borrow_and_update();
+            let count = *known_queriers.borrow_and_update();
             self.dispatcher.metrics.queriers.set(i64::try_from(count).unwrap_or(i64::MAX));
+
             match views.all_refused() {
                 Some(problem) => ready.not_ready(problem),
                 None if count == 0 => ready.not_ready("no querier found"),
                 None => ready.ready(),
             }
+
             tokio::select! {
                 biased;
-                Ok(()) = known.changed() => {}
+                Ok(()) = known_queriers.changed() => {}
                 Ok(()) = refusals.changed() => {}
                 else => return,
             }

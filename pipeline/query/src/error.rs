@@ -39,7 +39,7 @@ pub enum QueryError {
     /// The query needs more processor time than allowed.
     #[error("{0}")]
     OutOfTime(String),
-    /// Too many queries at the same time.
+    /// Too many queries run at the same time, or they hold too many bytes.
     #[error("{0}")]
     Busy(&'static str),
     /// The tenant runs as many queries as it may.
@@ -47,7 +47,7 @@ pub enum QueryError {
         "the tenant runs {concurrent_max} queries already, as many as it may at the same time (max_concurrent_queries), try again later"
     )]
     TenantBusy {
-        /// The limit.
+        /// The queries that the tenant may run at the same time.
         concurrent_max: usize,
     },
     /// Memory is short.
@@ -59,9 +59,9 @@ pub enum QueryError {
     /// The ledger cannot be read.
     #[error("failed to read the ledger of partition {partition}")]
     Ledger {
-        /// The partition.
+        /// The partition whose ledger it is.
         partition: Partition,
-        /// The cause.
+        /// Why it cannot be read.
         source: LedgerError,
     },
     /// Each View was too old when the queriers used it.
@@ -69,7 +69,7 @@ pub enum QueryError {
         "partition {partition} was queried {rounds} times, each time its ledger had moved on meanwhile: {message}"
     )]
     Stale {
-        /// The partition.
+        /// The partition whose ledger kept changing.
         partition: Partition,
         /// How often the partition was planned.
         rounds: usize,
@@ -85,7 +85,7 @@ pub enum QueryError {
     /// A job failed on all queriers that were tried.
     #[error("job failed: {}", .0.message())]
     Job(Status),
-    /// No answer in time.
+    /// The query has reached its timeout.
     #[error("query was not answered within {0}")]
     Timeout(humantime::FormattedDuration),
     /// The work on the query panicked.
@@ -135,17 +135,9 @@ impl QueryError {
             | Self::TooLarge(_)
             | Self::OutOfTime(_) => ErrorKind::Invalid,
             Self::Ledger { source, .. } => source.kind(),
-            Self::Memory(short) => short.kind(),
-            Self::Damaged(_) => ErrorKind::Corrupt,
-            Self::Job(status)
-                if matches!(
-                    status.code(),
-                    Code::DataLoss | Code::InvalidArgument | Code::Internal | Code::Unimplemented
-                ) =>
-            {
-                ErrorKind::Corrupt
-            }
-            Self::Panicked(_) => ErrorKind::Corrupt,
+            Self::Memory(exhausted) => exhausted.kind(),
+            Self::Damaged(_) | Self::Panicked(_) => ErrorKind::Corrupt,
+            Self::Job(status) if is_permanent(status.code()) => ErrorKind::Corrupt,
             Self::Busy(_)
             | Self::TenantBusy { .. }
             | Self::Starting
@@ -162,4 +154,9 @@ impl QueryError {
     pub fn text(&self) -> String {
         causes(self)
     }
+}
+
+/// Whether a job that has failed with this code would fail again if the query were repeated.
+const fn is_permanent(code: Code) -> bool {
+    matches!(code, Code::DataLoss | Code::InvalidArgument | Code::Internal | Code::Unimplemented)
 }

@@ -13,8 +13,8 @@ use vivace_spans::Excerpt;
 use vivace_traceql::TraceOrder;
 use vivace_traceql::ast::MetricsExpr;
 
-use crate::jobs::planner::SearchQuery;
-use crate::jobs::scope::Window;
+use crate::plan::SearchQuery;
+use crate::plan::scope::Window;
 use crate::remote::{Cause, RemoteSource};
 use crate::request::{SeriesQuery, TracesQuery};
 use crate::{Answer, Caller, Engine, QueryError, TraceRequest};
@@ -24,8 +24,9 @@ const TOO_RECENT: Duration = Duration::from_secs(60);
 
 impl Engine {
     /// Tempo, and the part of a search's time that is before the switch; none if there is no such part.
-    fn before(&self, query: &SearchQuery) -> Option<(&RemoteSource, Range<UnixNanos>)> {
+    fn remote_part(&self, query: &SearchQuery) -> Option<(&RemoteSource, Range<UnixNanos>)> {
         let remote = self.remote.as_ref()?;
+
         let end = remote.until.min(self.clock.now());
         let time = match &query.blocks {
             Window::Of(range) => range.start..range.end.min(remote.until),
@@ -33,6 +34,7 @@ impl Engine {
             // Without a time range, Tempo would search only its last minutes.
             Window::Any => end.before(self.config.history_search_range_max)..end,
         };
+
         remote.covers(&query.caller, time.start).then_some((remote, time))
     }
 
@@ -43,35 +45,41 @@ impl Engine {
         query: &TracesQuery,
         traces: &mut Vec<FoundTrace>,
     ) -> Result<Option<String>, QueryError> {
-        let TracesQuery { order, limit, .. } = *query;
-        let Some((remote, mut time)) = self.before(&query.search) else { return Ok(None) };
-        if let (TraceOrder::Newest, Some(last)) = (order, traces.get((limit as usize).saturating_sub(1))) {
-            // Older traces have no place in the answer.
-            time.start = time.start.max(UnixNanos(order.rank_of(last)));
+        let Some((remote, mut time)) = self.remote_part(&query.search) else { return Ok(None) };
+
+        // If Vivace's traces reach the limit, older ones cannot be in the answer.
+        let last_position = (query.limit as usize).saturating_sub(1);
+        if query.order == TraceOrder::Newest
+            && let Some(last) = traces.get(last_position)
+        {
+            time.start = time.start.max(UnixNanos(query.order.rank_of(last)));
             if time.is_empty() {
                 return Ok(None);
             }
         }
+
         let error = match remote.add_traces(query, time, traces).await {
             Ok(answer) => return Ok(answer.warnings.remote),
             Err(error) => error,
         };
-        let note = remote.warning(&error);
-        // The answer of a search has no field for notes, so Grafana would show that there are no such traces.
-        if traces.is_empty() && matches!(&query.search.blocks, Window::Of(range) if range.end <= remote.until)
-        {
+        let warning = remote.warning(&error);
+
+        // The answer of a search has no field for warnings, so Grafana would show that there are no such traces.
+        let is_before_switch = matches!(&query.search.blocks, Window::Of(range) if range.end <= remote.until);
+        if traces.is_empty() && is_before_switch {
             return Err(match error.cause {
-                Cause::Forbidden => QueryError::Forbidden(note),
-                Cause::Unsupported => QueryError::Invalid(note),
-                Cause::Unanswered | Cause::Failed | Cause::Partial => QueryError::Remote(note),
+                Cause::Forbidden => QueryError::Forbidden(warning),
+                Cause::Unsupported => QueryError::Invalid(warning),
+                Cause::Unanswered | Cause::Failed | Cause::Partial => QueryError::Remote(warning),
             });
         }
-        Ok(Some(note))
+
+        Ok(Some(warning))
     }
 
     /// Tempo's names or values.
     pub(crate) async fn remote_tags(&self, query: &SearchQuery, tags_max: usize) -> Answer<Vec<FoundTags>> {
-        let Some((remote, time)) = self.before(query) else { return Answer::default() };
+        let Some((remote, time)) = self.remote_part(query) else { return Answer::default() };
         remote.or_warning(remote.tags(query, time, tags_max).await)
     }
 
@@ -82,21 +90,16 @@ impl Engine {
         series: &SeriesQuery,
         body: &MetricsExpr,
     ) -> (Answer<Vec<FoundSeries>>, SearchQuery) {
-        let (query, mut rest) = (&series.search, series.search.clone());
-        let before = self.before(query).map(|(remote, time)| {
-            (remote, time.start.0..time.end.min(self.clock.now().before(TOO_RECENT)).0)
-        });
-        let Some((remote, time)) = before.filter(|(_, time)| !time.is_empty()) else {
-            return (Answer::default(), rest);
-        };
-        let answer = remote.series(series, body, time.clone()).await;
-        if answer.is_ok() && time.end < query.search.end {
-            rest.search.start = time.end;
-            rest.blocks = Window::Of(UnixNanos(time.end)..UnixNanos(query.search.end));
-        } else if answer.is_ok() {
-            // Nothing is left, so there are no jobs.
-            rest.caller.tenants = Arc::default();
+        let query = &series.search;
+        let Some((remote, time)) = self.remote_part(query) else { return (Answer::default(), query.clone()) };
+
+        let end = time.end.min(self.clock.now().before(TOO_RECENT));
+        if time.start >= end {
+            return (Answer::default(), query.clone());
         }
+
+        let answer = remote.series(series, body, time.start.0..end.0).await;
+        let rest = if answer.is_ok() { search_since(query, end) } else { query.clone() };
         (remote.or_warning(answer), rest)
     }
 
@@ -108,13 +111,30 @@ impl Engine {
         excerpt: Excerpt,
         fragments: &[Bytes],
     ) -> Answer<Option<Bytes>> {
+        let Some(remote) = &self.remote else { return Answer::default() };
+
+        let has_requested_span = matches!(excerpt, Excerpt::Span(_)) && !fragments.is_empty();
         let start = request.cropped().map_or(UnixNanos(0), |range| range.start);
-        let is_found = matches!(excerpt, Excerpt::Span(_)) && !fragments.is_empty();
-        match self.remote.as_ref().filter(|remote| !is_found && remote.covers(caller, start)) {
-            Some(remote) => {
-                remote.or_warning(remote.trace(caller, request.trace_id, excerpt, fragments).await)
-            }
-            None => Answer::default(),
+        if has_requested_span || !remote.covers(caller, start) {
+            return Answer::default();
         }
+
+        remote.or_warning(remote.trace(caller, request.trace_id, excerpt, fragments).await)
     }
+}
+
+/// The same search for the rest of its time range.
+fn search_since(query: &SearchQuery, start: UnixNanos) -> SearchQuery {
+    let mut rest = query.clone();
+
+    let end = UnixNanos(query.search.end);
+    if start < end {
+        rest.search.start = start.0;
+        rest.blocks = Window::Of(start..end);
+    } else {
+        // No time is left, and a search without tenants has no jobs.
+        rest.caller.tenants = Arc::default();
+    }
+
+    rest
 }

@@ -7,10 +7,13 @@
 //!                                        ▼
 //! search::traces, series or tags: merges results, and knows when there are enough ◄─ federation ◄─ remote: Tempo
 //!                                        ▼
-//! jobs::runner: the jobs of jobs::planner, newest first ─► cache ─► queriers::dispatch ─► vivace-querier
+//! jobs::runner ─► plan: the work of each access path ─► jobs::scheduler ─► cache ─► queriers ─► vivace-querier
+//!                   ▲                                                                              │
+//!                   └───────────────────── follow-up: gaps, row groups or subjobs ─────────────────┘
 //! ```
 //!
 //! Lookups by trace id begin in `trace`, samples of traces in `sample`, and the groupings of analyses in `aggregate`.
+//! `preview` shows the plan of any of them.
 //!
 //! Owns: the View, masks, cache keys, and the planning, dispatching and retrying of jobs.
 //! Does not own: finding spans (querier), routes, parameters and encodings (query-frontend).
@@ -32,6 +35,8 @@ mod limits;
 mod memory_budget;
 mod metrics;
 mod parsed_query;
+mod plan;
+mod preview;
 mod queriers;
 mod remote;
 mod reports;
@@ -49,7 +54,7 @@ pub use config::{Config, DamagedBlocks};
 pub use engine::{Dependencies, Engine};
 pub use error::QueryError;
 pub use memory_budget::{MemoryPermit, refusal_beside};
-pub use metrics::{GapLabels, Metrics, RemoteLabels, TenantLabels};
+pub use metrics::{GapLabels, Metrics, PathLabels, RemoteLabels, TenantLabels};
 pub use parsed_query::ParsedQuery;
 pub use remote::check_history_files;
 pub use reports::Reports;

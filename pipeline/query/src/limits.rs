@@ -13,40 +13,45 @@ impl Engine {
     /// The settings by which a request of this caller is checked.
     pub fn settings_for(&self, caller: &Caller) -> Config {
         let config = &self.config;
-        let strictest = |limit| self.strictest(caller.tenants(), limit);
+        let search_range_max = self.strictest(caller.tenants(), |limits| limits.search_range_max);
+        let metrics_range_max = self.strictest(caller.tenants(), |limits| limits.metrics_range_max);
+
         Config {
-            search_range_max: strictest(|own| own.search_range_max).unwrap_or(config.search_range_max),
-            metrics_range_max: strictest(|own| own.metrics_range_max).unwrap_or(config.metrics_range_max),
+            search_range_max: search_range_max.unwrap_or(config.search_range_max),
+            metrics_range_max: metrics_range_max.unwrap_or(config.metrics_range_max),
             ..config.clone()
         }
     }
 
     /// How spans are weighted if a query extrapolates: by the attribute that the span metrics of the tenants use.
     pub(crate) fn extrapolation(&self, caller: &Caller) -> Extrapolation {
-        let (limits, mut ratio_keys) = (self.limits.current(), Vec::new());
+        let limits = self.limits.current();
+        let mut ratio_keys = Vec::new();
+
         for tenant in caller.tenants() {
             let key = &limits.of(tenant).metrics_generator.processor.span_metrics.span_multiplier_key;
             if !key.is_empty() && !ratio_keys.contains(key) {
                 ratio_keys.push(key.clone());
             }
         }
+
         Extrapolation { ratio_keys }
     }
 
     /// How long a query may take.
     pub fn query_timeout(&self, caller: &Caller) -> Duration {
-        self.strictest(caller.tenants(), |own| own.duration_max).unwrap_or(self.config.query_timeout)
+        self.strictest(caller.tenants(), |limits| limits.duration_max).unwrap_or(self.config.query_timeout)
     }
 
     /// Total size of the blocks that a search may cover; 0: any.
     pub(crate) fn search_bytes_max(&self, caller: &Caller) -> ByteSize {
-        self.strictest(caller.tenants(), |own| own.bytes_max).unwrap_or(self.config.search_bytes_max)
+        self.strictest(caller.tenants(), |limits| limits.bytes_max).unwrap_or(self.config.search_bytes_max)
     }
 
-    /// Queries that run at the same time for the first of the tenants: they count for it alone.
+    /// How many queries the caller may run at the same time. A query of several tenants counts for the first alone.
     pub(crate) fn concurrent_max(&self, caller: &Caller) -> usize {
-        let first = caller.tenants.get(..1).unwrap_or_default();
-        self.strictest(first, |own| own.concurrent_max).unwrap_or(usize::MAX)
+        let first_tenant = caller.tenants.get(..1).unwrap_or_default();
+        self.strictest(first_tenant, |limits| limits.concurrent_max).unwrap_or(usize::MAX)
     }
 
     /// Memory limit for the groups of a query.
@@ -55,10 +60,14 @@ impl Engine {
         GroupLimit { bytes_max: self.config.group_bytes_max.as_usize(), setting }
     }
 
-    /// None if no tenant has the limit, that is, if it is 0 for all.
-    fn strictest<T: Default + Ord>(&self, tenants: &[TenantId], limit: fn(&QueryLimits) -> T) -> Option<T> {
+    /// The lowest value of a limit among the tenants. A tenant whose value is 0 has no such limit.
+    fn strictest<T: Default + Ord>(
+        &self,
+        tenants: &[TenantId],
+        limit_of: fn(&QueryLimits) -> T,
+    ) -> Option<T> {
         let limits = self.limits.current();
-        let own = tenants.iter().map(|tenant| limit(&limits.of(tenant).queries));
-        own.filter(|limit| *limit != T::default()).min()
+        let values = tenants.iter().map(|tenant| limit_of(&limits.of(tenant).queries));
+        values.filter(|value| *value != T::default()).min()
     }
 }

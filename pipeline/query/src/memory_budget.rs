@@ -11,17 +11,21 @@ use crate::QueryError;
 /// Bytes are counted in units of this many, because a semaphore counts in 32 bits.
 const UNIT_BYTES: usize = 1024;
 
+const TOO_MANY_BYTES: &str = "too many bytes of traces are being put together (VIVACE_QUERY_FRONTEND_BYTES_IN_FLIGHT_MAX), \
+    try again later";
+
 /// The limit of encoded bytes in flight. Clones share it.
 #[derive(Clone, Debug)]
 pub(crate) struct MemoryBudget {
-    bytes: Arc<Semaphore>,
+    /// It has a permit for each unit of encoded bytes.
+    units: Arc<Semaphore>,
     memory: Arc<Governor>,
 }
 
 /// A reservation; it ends when it is dropped.
 #[derive(Debug, Default)]
 pub struct MemoryPermit {
-    bytes: Option<OwnedSemaphorePermit>,
+    units: Option<OwnedSemaphorePermit>,
     /// Permits of different parts of the memory cannot be merged into one.
     memory: Vec<Permit>,
 }
@@ -29,26 +33,24 @@ pub struct MemoryPermit {
 impl MemoryBudget {
     pub(crate) fn new(bytes: usize, memory: Arc<Governor>) -> Self {
         let units = (bytes / UNIT_BYTES).min(Semaphore::MAX_PERMITS);
-        Self { bytes: Arc::new(Semaphore::new(units)), memory }
+        Self { units: Arc::new(Semaphore::new(units)), memory }
     }
 
-    /// Adds `bytes`, and `memory` times as much memory, to a permit. Fails instead of waiting: queries that wait for
-    /// each other's bytes would never end.
+    /// Adds `bytes`, and `memory_factor` times as much memory, to a permit. Fails instead of waiting: queries that wait
+    /// for each other's bytes would never end.
     pub(crate) fn reserve(
         &self,
         permit: &mut MemoryPermit,
         bytes: usize,
-        memory: usize,
+        memory_factor: usize,
     ) -> Result<(), QueryError> {
-        let full = || {
-            QueryError::Busy(
-                "too many bytes of traces are being put together (VIVACE_QUERY_FRONTEND_BYTES_IN_FLIGHT_MAX), try again later",
-            )
-        };
-        let units = u32::try_from(bytes.div_ceil(UNIT_BYTES)).map_err(|_| full())?;
-        let more = Arc::clone(&self.bytes).try_acquire_many_owned(units).map_err(|_| full())?;
-        self.reserve_memory(permit, bytes.saturating_mul(memory))?;
-        permit.merge(MemoryPermit { bytes: Some(more), memory: Vec::new() });
+        let units =
+            u32::try_from(bytes.div_ceil(UNIT_BYTES)).map_err(|_| QueryError::Busy(TOO_MANY_BYTES))?;
+        let acquired = Arc::clone(&self.units).try_acquire_many_owned(units);
+        let acquired = acquired.map_err(|_| QueryError::Busy(TOO_MANY_BYTES))?;
+
+        self.reserve_memory(permit, bytes.saturating_mul(memory_factor))?;
+        permit.merge(MemoryPermit { units: Some(acquired), memory: Vec::new() });
         Ok(())
     }
 
@@ -57,10 +59,10 @@ impl MemoryBudget {
         permit.grow(&self.memory, bytes)
     }
 
-    /// The error for a request that has `permit`, too.
+    /// The error for a request that also holds `permit`; see [`refusal_beside`].
     pub(crate) fn error_beside(&self, error: QueryError, permit: &MemoryPermit) -> QueryError {
         match error {
-            QueryError::Memory(short) => refusal_beside(short, permit.bytes(), &self.memory).into(),
+            QueryError::Memory(exhausted) => refusal_beside(exhausted, permit.bytes(), &self.memory).into(),
             other => other,
         }
     }
@@ -68,14 +70,14 @@ impl MemoryBudget {
 
 /// The refusal for a request that has `reserved` bytes in other permits. A retry would need these again, so it cannot
 /// help if both together exceed the limit.
-pub fn refusal_beside(short: MemoryExhausted, reserved: usize, governor: &Governor) -> MemoryExhausted {
-    let never = short.never || reserved.saturating_add(short.bytes) > governor.most(short.part);
-    MemoryExhausted { never, ..short }
+pub fn refusal_beside(exhausted: MemoryExhausted, reserved: usize, governor: &Governor) -> MemoryExhausted {
+    let never = exhausted.never || reserved.saturating_add(exhausted.bytes) > governor.most(exhausted.part);
+    MemoryExhausted { never, ..exhausted }
 }
 
 impl From<Permit> for MemoryPermit {
     fn from(memory: Permit) -> Self {
-        Self { bytes: None, memory: vec![memory] }
+        Self { units: None, memory: vec![memory] }
     }
 }
 
@@ -94,7 +96,7 @@ impl MemoryPermit {
         let reserved = of_answers.map(Permit::bytes).sum();
 
         let mut more = governor.empty(Part::Answers);
-        more.grow(bytes).map_err(|short| refusal_beside(short, reserved, governor))?;
+        more.grow(bytes).map_err(|exhausted| refusal_beside(exhausted, reserved, governor))?;
 
         match self.memory.iter_mut().find(|permit| permit.part() == Part::Answers) {
             Some(permit) => permit.merge(more),
@@ -103,7 +105,7 @@ impl MemoryPermit {
         Ok(())
     }
 
-    /// Returns the memory beyond `bytes`.
+    /// Releases the memory beyond `bytes`.
     pub(crate) fn shrink_to(&mut self, mut bytes: usize) {
         for permit in &mut self.memory {
             permit.shrink_to(bytes);
@@ -113,7 +115,7 @@ impl MemoryPermit {
 
     /// Takes over the reservations of another permit.
     pub fn merge(&mut self, other: Self) {
-        match (&mut self.bytes, other.bytes) {
+        match (&mut self.units, other.units) {
             (Some(permit), Some(more)) => permit.merge(more),
             (empty @ None, more) => *empty = more,
             (Some(_), None) => {}
@@ -132,13 +134,17 @@ mod tests {
     #[test]
     fn bytes_are_held_until_dropped() {
         let budget = MemoryBudget::new(10 * UNIT_BYTES, Governor::unlimited());
-        let (mut first, mut second) = (MemoryPermit::default(), MemoryPermit::default());
+        let mut first = MemoryPermit::default();
+        let mut second = MemoryPermit::default();
+
         budget.reserve(&mut first, 1, 1).unwrap();
         budget.reserve(&mut first, 5 * UNIT_BYTES, 1).unwrap();
         assert!(budget.reserve(&mut second, 5 * UNIT_BYTES, 1).is_err());
         budget.reserve(&mut second, 4 * UNIT_BYTES, 1).unwrap();
+
         second.merge(first);
         assert!(budget.reserve(&mut MemoryPermit::default(), 1, 1).is_err());
+
         drop(second);
         budget.reserve(&mut MemoryPermit::default(), 10 * UNIT_BYTES, 1).unwrap();
     }
@@ -164,10 +170,12 @@ mod tests {
         let memory = Governor::new(Shares::exact(100, &[(Part::Answers, 100, 0)]));
         let budget = MemoryBudget::new(10 * UNIT_BYTES, Arc::clone(&memory));
         let mut permit = MemoryPermit::default();
+
         budget.reserve(&mut permit, 30, 2).unwrap();
         assert!(matches!(budget.reserve(&mut permit, 30, 2), Err(QueryError::Memory(_))));
         budget.reserve_memory(&mut permit, 40).unwrap();
         assert_eq!(memory.used(Part::Answers), 100);
+
         drop(permit);
         assert_eq!(memory.used(Part::Answers), 0);
         budget.reserve(&mut MemoryPermit::default(), 10 * UNIT_BYTES, 0).unwrap();

@@ -5,6 +5,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
+use vivace_api::plan::AccessPath;
 use vivace_model::{NamedTenants, histogram, metrics};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
@@ -55,6 +56,15 @@ pub struct GapLabels {
     pub cause: &'static str,
 }
 
+/// Labels of [`Metrics::planned_spans`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct PathLabels {
+    /// The code of an access path.
+    pub path: &'static str,
+    /// `used`, or why the path did not apply.
+    pub reason: &'static str,
+}
+
 metrics! {
     /// The metrics.
     pub struct Metrics: "vivace_query_frontend_" {
@@ -84,6 +94,8 @@ metrics! {
         tenants: NamedTenants,
         /// Spans that searches looked at.
         pub spans_inspected as "inspected_spans": Counter,
+        /// Estimated spans that an access path answers for (reason `used`), or that are scanned because it cannot.
+        pub planned_spans: Family<PathLabels, Counter>,
         /// Jobs whose answer was cached.
         pub cache_hits as "result_cache_hits": Counter,
         /// Jobs whose answer was not cached yet.
@@ -102,6 +114,13 @@ metrics! {
 }
 
 impl Metrics {
+    pub(crate) fn count_planned(&self, path: AccessPath, reason: &'static str, spans: f64) {
+        let spans = spans.round() as u64;
+        if spans > 0 {
+            self.planned_spans.get_or_create(&PathLabels { path: path.code(), reason }).inc_by(spans);
+        }
+    }
+
     /// Counts bytes that were read for a query of the tenant.
     pub(crate) fn read_for(&self, tenant: &str, bytes: u64) {
         if bytes == 0 {

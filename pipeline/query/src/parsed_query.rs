@@ -20,6 +20,7 @@ impl ParsedQuery {
             let message = format!("query of {} bytes exceeds the maximum of {TEXT_BYTES_MAX}", text.len());
             return Err(QueryError::Invalid(message));
         }
+
         Ok(Self { query: parse(&text)?, text, is_built: false })
     }
 

@@ -15,12 +15,14 @@ mod search;
 mod series;
 mod tags;
 mod trace;
+mod version;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
-use tokio::sync::Semaphore;
+use reqwest::StatusCode;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 use vivace_memory::{Governor, Part};
 use vivace_model::{ByteSize, TenantId, UnixNanos};
@@ -32,8 +34,8 @@ pub use self::connection::check_history_files;
 use self::connection::{Connection, keeps_tenants_apart};
 pub(crate) use self::error::{Cause, RemoteError};
 use crate::caller::Deadline;
-use crate::jobs::planner::SearchQuery;
 use crate::metrics::GapLabels;
+use crate::plan::SearchQuery;
 use crate::view::Views;
 use crate::{Answer, Caller, Config, Metrics, Warnings};
 
@@ -43,7 +45,7 @@ const UNANSWERED_MAX: u32 = 3;
 
 static FAILURES: RefusalLog = RefusalLog::new("answers lack history");
 
-/// The old Tempo.
+/// The Tempo that has the spans from before the switch.
 #[derive(Debug)]
 pub(crate) struct RemoteSource {
     /// Tempo answers for the times before it.
@@ -53,8 +55,8 @@ pub(crate) struct RemoteSource {
     connection: Connection,
     /// Queries in a row that Tempo has left unanswered.
     unanswered: AtomicU32,
-    /// The permit of the one query that asks a silent Tempo.
-    trial: Semaphore,
+    /// The permit of the one query that finds out whether an unresponsive Tempo is back.
+    probe: Semaphore,
     views: Arc<Views>,
     memory: Arc<Governor>,
     metrics: Metrics,
@@ -69,32 +71,36 @@ impl RemoteSource {
         memory: &Arc<Governor>,
         metrics: &Metrics,
     ) -> Option<Self> {
-        let (url, until) = config.history_address().zip(config.history_end())?;
+        let url = config.history_address()?;
+        let until = config.history_end()?;
+        let needs_separate_tenants = multitenancy && config.history_tenants.is_empty();
+
         Some(Self {
             until,
             config: config.clone(),
             multitenancy,
-            connection: Connection::new(url, config, multitenancy && config.history_tenants.is_empty()),
+            connection: Connection::new(url, config, needs_separate_tenants),
             unanswered: AtomicU32::new(0),
-            trial: Semaphore::new(1),
+            probe: Semaphore::new(1),
             views: Arc::clone(views),
             memory: Arc::clone(memory),
             metrics: metrics.clone(),
         })
     }
 
-    /// Whether Tempo may have spans for a query of this caller whose time range begins then.
+    /// Whether Tempo may have spans for a query of this caller whose time range begins at `start`.
     pub(crate) fn covers(&self, caller: &Caller, start: UnixNanos) -> bool {
-        start < self.until
-            && caller.remote
-            && !(self.multitenancy && self.remote_tenants(caller.tenants()).is_empty())
+        if start >= self.until || !caller.remote {
+            return false;
+        }
+        !self.multitenancy || !self.remote_tenants(caller.tenants()).is_empty()
     }
 
     /// Turns a failure into an empty answer with a warning.
     pub(crate) fn or_warning<T: Default>(&self, answer: Result<Answer<T>, RemoteError>) -> Answer<T> {
-        answer.unwrap_or_else(|error| Answer {
-            warnings: Warnings { remote: Some(self.warning(&error)), ..Warnings::default() },
-            ..Answer::default()
+        answer.unwrap_or_else(|error| {
+            let warnings = Warnings { remote: Some(self.warning(&error)), ..Warnings::default() };
+            Answer { warnings, ..Answer::default() }
         })
     }
 
@@ -102,22 +108,25 @@ impl RemoteSource {
     pub(crate) fn warning(&self, error: &RemoteError) -> String {
         self.metrics.history_gaps.get_or_create(&GapLabels { cause: error.cause.name() }).inc();
         if error.cause.is_failure() {
-            FAILURES.note(502, &error.reason);
+            FAILURES.note(StatusCode::BAD_GATEWAY.as_u16(), &error.reason);
         }
-        let until = humantime::format_rfc3339_seconds(std::time::UNIX_EPOCH + self.until.since(UnixNanos(0)));
+
+        let until = humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_nanos(self.until.0));
         format!("the answer for times before {until} is incomplete: {}", error.reason)
     }
 
     /// The tenants that Tempo is asked for.
     fn remote_tenants<'a>(&'a self, tenants: &'a [TenantId]) -> Vec<&'a str> {
-        let listed: Vec<_> = self.config.history_tenants.iter().map(String::as_str).collect();
+        let configured: Vec<_> = self.config.history_tenants.iter().map(String::as_str).collect();
         if !self.multitenancy {
-            return listed;
+            return configured;
         }
-        tenants.iter().map(TenantId::as_str).filter(|own| listed.is_empty() || listed.contains(own)).collect()
+
+        let names = tenants.iter().map(TenantId::as_str);
+        names.filter(|name| configured.is_empty() || configured.contains(name)).collect()
     }
 
-    /// Runs the requests of one query, within its time, and with answers of `bytes_max` together.
+    /// Runs the requests of one query within its timeout. Their responses may have `bytes_max` together.
     async fn ask<T, F>(
         &self,
         caller: &Caller,
@@ -128,44 +137,32 @@ impl RemoteSource {
         F: Future<Output = Result<T, RemoteError>>,
     {
         self.check_redactions(caller.tenants())?;
-        let listed: Vec<_> =
-            self.config.history_tenants.iter().filter_map(|name| name.parse().ok()).collect();
-        let Deadline { began, limit } =
-            caller.deadline.unwrap_or(Deadline { began: Instant::now(), limit: self.config.query_timeout });
-        // The rest is for Vivace's part.
-        let time = self.config.history_timeout.min(limit / 3 * 2);
-        let late = || {
-            let time = humantime::format_duration(Duration::from_millis(time.as_millis() as u64));
-            let reason =
-                format!("Tempo has not answered within {time} (VIVACE_QUERY_FRONTEND_HISTORY_TIMEOUT)");
-            RemoteError::new(Cause::Unanswered, reason)
-        };
-        if began.elapsed() >= time {
+
+        let Deadline { began, limit } = self.deadline(caller);
+        if began.elapsed() >= limit {
             let reason = "the query has left no time to ask Tempo; choose a shorter time range \
                           (VIVACE_QUERY_FRONTEND_HISTORY_TIMEOUT)";
             return Err(RemoteError::new(Cause::Unanswered, reason));
         }
-        let silent = |_| RemoteError::new(Cause::Unanswered, "Tempo has not answered the last queries");
-        let is_silent = self.unanswered.load(Ordering::Relaxed) >= UNANSWERED_MAX;
-        let _trial = is_silent.then(|| self.trial.try_acquire().map_err(silent)).transpose()?;
-        let (tenants, memory) =
-            (self.remote_tenants(caller.tenants()).join("|"), self.memory.empty(Part::Answers));
-        // Boxed: queries without a remote source would carry its state, too.
+
+        let _probe = self.probe_permit()?;
+        let tenants = self.remote_tenants(caller.tenants()).join("|");
+        let memory = self.memory.empty(Part::Answers);
+
+        // Unboxed, its state would also enlarge the futures of queries without a remote source.
         let work = Box::pin(async {
             let call = self.connection.call(tenants, memory, bytes_max, &self.metrics).await?;
-            // In a Tempo without tenants, all listed tenants read the same traces.
-            if let Err(error) = self.check_redactions(&listed)
-                && !keeps_tenants_apart(&call).await?
-            {
-                return Err(error);
-            }
+            self.check_shared_redactions(&call).await?;
+
             let found = requests(call.clone()).await?;
-            let (error, memory) = call.finish();
-            let warnings =
-                Warnings { remote: error.map(|error| self.warning(&error)), ..Warnings::default() };
+
+            let (partial, memory) = call.finish();
+            let remote = partial.map(|error| self.warning(&error));
+            let warnings = Warnings { remote, ..Warnings::default() };
             Ok(Answer { warnings, memory: memory.into(), ..Answer::new(found) })
         });
-        let answer = timeout_at(began + time, work).await.unwrap_or_else(|_| Err(late()));
+        let answer = timeout_at(began + limit, work).await.unwrap_or_else(|_| Err(timed_out(limit)));
+
         if matches!(answer, Err(RemoteError { cause: Cause::Unanswered, .. })) {
             self.unanswered.fetch_add(1, Ordering::Relaxed);
         } else {
@@ -174,12 +171,47 @@ impl RemoteSource {
         answer
     }
 
+    /// Tempo gets at most two thirds of the query's time. The rest is for Vivace's part.
+    fn deadline(&self, caller: &Caller) -> Deadline {
+        let from_now = Deadline { began: Instant::now(), limit: self.config.query_timeout };
+        let of_query = caller.deadline.unwrap_or(from_now);
+
+        let limit = self.config.history_timeout.min(of_query.limit / 3 * 2);
+        Deadline { limit, ..of_query }
+    }
+
+    /// While Tempo is unresponsive, only the query that has this permit may wait for it.
+    fn probe_permit(&self) -> Result<Option<SemaphorePermit<'_>>, RemoteError> {
+        if self.unanswered.load(Ordering::Relaxed) < UNANSWERED_MAX {
+            return Ok(None);
+        }
+
+        match self.probe.try_acquire() {
+            Ok(permit) => Ok(Some(permit)),
+            Err(_) => Err(RemoteError::new(Cause::Unanswered, "Tempo has not answered the last queries")),
+        }
+    }
+
+    /// In a Tempo without tenants, all configured tenants read the same traces. So a redaction by one of them counts
+    /// for all.
+    async fn check_shared_redactions(&self, call: &Call) -> Result<(), RemoteError> {
+        let names = self.config.history_tenants.iter();
+        let configured: Vec<TenantId> = names.filter_map(|name| name.parse().ok()).collect();
+
+        if let Err(error) = self.check_redactions(&configured)
+            && !keeps_tenants_apart(call).await?
+        {
+            return Err(error);
+        }
+        Ok(())
+    }
+
     /// The ledger knows whose traces were removed, but not which. Tempo may have them.
     fn check_redactions(&self, tenants: &[TenantId]) -> Result<(), RemoteError> {
         let view = self.views.current().map_err(|error| RemoteError::new(Cause::Failed, error.text()))?;
-        let redacted =
-            view.partitions().iter().any(|state| tenants.iter().any(|own| state.may_have_redacted(own)));
-        if redacted && !self.config.history_despite_redactions {
+        let has_redacted = |tenant| view.partitions().iter().any(|state| state.may_have_redacted(tenant));
+
+        if tenants.iter().any(has_redacted) && !self.config.history_despite_redactions {
             return Err(RemoteError::new(
                 Cause::Forbidden,
                 "Tempo is not asked, as it may have traces that were redacted here; remove them there, too, and set \
@@ -190,6 +222,14 @@ impl RemoteSource {
     }
 }
 
+fn timed_out(timeout: Duration) -> RemoteError {
+    let whole_milliseconds = Duration::from_millis(timeout.as_millis() as u64);
+    let time = humantime::format_duration(whole_milliseconds);
+
+    let reason = format!("Tempo has not answered within {time} (VIVACE_QUERY_FRONTEND_HISTORY_TIMEOUT)");
+    RemoteError::new(Cause::Unanswered, reason)
+}
+
 /// Checks that Tempo may be given a search.
 fn check_search(query: &SearchQuery) -> Result<(), RemoteError> {
     // The mask would hold only as far as Tempo reads the filter as Vivace does. Lookups of tags may ignore it.
@@ -198,14 +238,14 @@ fn check_search(query: &SearchQuery) -> Result<(), RemoteError> {
             "a credential that sees some spans only gets traces of Tempo by their id, but cannot search them";
         return Err(RemoteError::new(Cause::Forbidden, reason));
     }
+
     // Tempo would take a wildcard for a part of the key, and find nothing.
     let mut marked = query.search.clone();
     vivace_traceql::mark_extended(&mut marked);
     if matches!(marked.kind, Some(Kind::Extended(_))) {
-        return Err(RemoteError::new(
-            Cause::Unsupported,
-            "Tempo knows neither * in keys nor span:startTime and span:endTime",
-        ));
+        let reason = "Tempo knows neither * in keys nor span:startTime and span:endTime";
+        return Err(RemoteError::new(Cause::Unsupported, reason));
     }
+
     Ok(())
 }

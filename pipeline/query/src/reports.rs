@@ -14,49 +14,53 @@ const REPORT_EVERY: Duration = Duration::from_millis(500);
 /// Sends progress reports to the client.
 #[derive(Debug)]
 pub struct Reports<T> {
-    to: Option<mpsc::Sender<Answer<T>>>,
-    next: Instant,
-    snapshots: bool,
+    /// None if the client does not stream.
+    sender: Option<mpsc::Sender<Answer<T>>>,
+    next_report: Instant,
+    are_snapshots: bool,
 }
 
 impl<T> Reports<T> {
     /// For clients that do not stream.
     pub fn none() -> Self {
-        Self { to: None, next: Instant::now(), snapshots: false }
+        Self { sender: None, next_report: Instant::now(), are_snapshots: false }
     }
 
     /// For clients that add each report to the earlier ones.
-    pub fn to(to: mpsc::Sender<Answer<T>>) -> Self {
-        Self { to: Some(to), next: Instant::now() + REPORT_EVERY, snapshots: false }
+    pub fn to(sender: mpsc::Sender<Answer<T>>) -> Self {
+        Self { sender: Some(sender), next_report: Instant::now() + REPORT_EVERY, are_snapshots: false }
     }
 
     /// For clients that replace each report by the next one.
-    pub fn snapshots(to: mpsc::Sender<Answer<T>>) -> Self {
-        Self { snapshots: true, ..Self::to(to) }
+    pub fn snapshots(sender: mpsc::Sender<Answer<T>>) -> Self {
+        Self { are_snapshots: true, ..Self::to(sender) }
     }
 
     /// Whether each report has all results so far, also those that may still change.
     pub(crate) const fn are_snapshots(&self) -> bool {
-        self.snapshots
+        self.are_snapshots
     }
 
-    /// Waits until the next report is due and there is room for it: while the client does not read, none is.
+    /// Waits until it is time for the next report, and the channel has space for it. It never ends while the client
+    /// does not read, or if it does not stream.
     pub(crate) async fn due(&self) {
-        if let Some(to) = &self.to {
-            tokio::time::sleep_until(self.next).await;
-            if to.reserve().await.is_ok() {
+        if let Some(sender) = &self.sender {
+            tokio::time::sleep_until(self.next_report).await;
+            if sender.reserve().await.is_ok() {
                 return;
             }
         }
+
         std::future::pending().await
     }
 
-    /// Sends a report that is due. A client that disconnects stops the search by dropping it.
+    /// Sends a report after [`Self::due`]. A client that disconnects stops the search by dropping it.
     pub(crate) fn send(&mut self, report: Answer<T>) {
-        if let Some(to) = &self.to {
-            // There is room, as nobody else sends.
-            drop(to.try_send(report));
+        if let Some(sender) = &self.sender {
+            // The channel has space, as nobody else sends.
+            drop(sender.try_send(report));
         }
-        self.next = Instant::now() + REPORT_EVERY;
+
+        self.next_report = Instant::now() + REPORT_EVERY;
     }
 }

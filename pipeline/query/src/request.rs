@@ -12,17 +12,20 @@ use vivace_proto::internal::{Extrapolation, SeriesKind, TracesKind};
 use vivace_traceql::ast::{Body, Literal, Query};
 use vivace_traceql::{Grid, TraceOrder, check_points, default_step};
 
-use crate::jobs::planner::SearchQuery;
+use crate::plan::SearchQuery;
 use crate::{Caller, Config, ParsedQuery, QueryError};
 
+/// The traces of one search at most.
 const LIMIT_MAX: u32 = 262_144;
-/// Default number of spans in each spanset.
+/// The spans of each spanset.
 const SPANS_DEFAULT: u32 = 3;
 const SPANS_MAX: u32 = 100;
+/// The exemplars of a metrics query.
 const EXEMPLARS_DEFAULT: u32 = 100;
 const EXEMPLARS_MAX: u32 = 10_000;
-/// An hour for the day on which clocks are set back. A minute for dashboards, which read their clock once for the start
-/// and once for the end, and round both outwards.
+/// By how much a time range may exceed its limit:
+/// - an hour for the day on which clocks are set back;
+/// - a minute for dashboards, which read their clock once for the start and once for the end, and round both outwards.
 const RANGE_TOLERANCE: Duration = Duration::from_secs(3600 + 60);
 
 /// The newest or the slowest traces that match.
@@ -50,6 +53,26 @@ pub(crate) struct TracesQuery {
 
 impl SearchRequest {
     pub(crate) fn plan(self, caller: &Caller, config: &Config) -> Result<TracesQuery, QueryError> {
+        self.check_limits()?;
+        check_range(self.range.as_ref(), config)?;
+
+        let restricted = caller.restrict(self.query)?;
+        if !matches!(restricted.query.body, Body::Spans(_)) {
+            return Err(invalid("a metrics query is no search; ask /api/metrics/query_range"));
+        }
+
+        let spans_max = if self.spans_max == 0 { SPANS_DEFAULT } else { self.spans_max };
+        let limits = TracesKind { limit: self.limit, spans_max };
+        let kind = match self.order {
+            TraceOrder::Newest => Kind::Traces(limits),
+            TraceOrder::Slowest => Kind::SlowestTraces(limits),
+        };
+
+        let search = SearchQuery::new(caller, &restricted, self.range, kind)?;
+        Ok(TracesQuery { search, order: self.order, limit: self.limit, spans_max })
+    }
+
+    fn check_limits(&self) -> Result<(), QueryError> {
         if self.limit == 0 {
             return Err(invalid("limit must be more than 0"));
         }
@@ -59,19 +82,7 @@ impl SearchRequest {
         if self.spans_max > SPANS_MAX {
             return Err(invalid(format!("spss {} exceeds the maximum of {SPANS_MAX}", self.spans_max)));
         }
-        let spans_max = if self.spans_max == 0 { SPANS_DEFAULT } else { self.spans_max };
-        check_range(self.range.as_ref(), config)?;
-        let restricted = caller.restrict(self.query)?;
-        if !matches!(restricted.query.body, Body::Spans(_)) {
-            return Err(invalid("a metrics query is no search; ask /api/metrics/query_range"));
-        }
-        let kind = TracesKind { limit: self.limit, spans_max };
-        let kind = match self.order {
-            TraceOrder::Newest => Kind::Traces(kind),
-            TraceOrder::Slowest => Kind::SlowestTraces(kind),
-        };
-        let search = SearchQuery::new(caller, &restricted, self.range, kind)?;
-        Ok(TracesQuery { search, order: self.order, limit: self.limit, spans_max })
+        Ok(())
     }
 }
 
@@ -82,15 +93,15 @@ pub struct SeriesRequest {
     pub query: ParsedQuery,
     /// When the spans started.
     pub range: Range<UnixNanos>,
-    /// Nanoseconds; 0: chosen by the time range.
+    /// The nanoseconds between samples; 0: chosen by the time range.
     pub step: u64,
-    /// 0: the default.
+    /// The exemplars at most; 0: the default.
     pub exemplars: u32,
-    /// 0: the configured limit.
+    /// The series at most; 0: the configured limit.
     pub series_max: u32,
-    /// Return one sample for the entire range.
+    /// Whether each series has one sample, for the entire range.
     pub instant: bool,
-    /// Applies if the query has no hint `extrapolate`.
+    /// Whether a sampled span counts for all the spans that it stands for, unless the query has the hint `extrapolate`.
     pub extrapolate: bool,
 }
 
@@ -101,7 +112,7 @@ pub(crate) struct SeriesQuery {
     pub(crate) query: Query,
     pub(crate) grid: Grid,
     pub(crate) exemplars_max: u32,
-    /// Limit of the answer.
+    /// The series of the answer at most; 0: no limit.
     pub(crate) series_max: usize,
 }
 
@@ -118,17 +129,26 @@ impl SeriesRequest {
         extrapolation: Extrapolation,
     ) -> Result<SeriesQuery, QueryError> {
         check_metrics_range(&self.range, config)?;
-        let (grid, exemplars_max) = (self.grid(config)?, self.exemplars_max(self.query.ast()));
+        let grid = self.grid(config)?;
+        let exemplars_max = self.exemplars_max();
+        let series_max = match self.series_max as usize {
+            0 => config.series_max,
+            requested => requested.min(config.series_max),
+        };
+
         let mut restricted = caller.restrict(self.query)?;
-        let query = &mut restricted.query;
-        let Body::Metrics(body) = &mut query.body else {
+        let Body::Metrics(body) = &mut restricted.query.body else {
             return Err(invalid(
                 "the query is a search, not a metrics query: it has no function; add one, such as | rate()",
             ));
         };
+
+        // Queriers get the text, so it has to follow a change of the labels.
         if config.tempo_labels && body.use_tempo_labels() {
-            restricted.text = query.to_string();
+            restricted.text = restricted.query.to_string();
         }
+
+        let extrapolates = restricted.query.extrapolates().unwrap_or(self.extrapolate);
         let kind = SeriesKind {
             step: grid.step,
             grid_start: grid.start,
@@ -136,29 +156,29 @@ impl SeriesRequest {
             exemplars_max,
             rare_exemplars_only: false,
             sample: None,
-            // Which series are in the answer is known only after all jobs, so jobs return more.
-            series_max: u32::try_from(config.series_max.saturating_mul(2)).unwrap_or(u32::MAX),
-            sketches: !query.wants_tempo_quantiles(),
-            extrapolation: query.extrapolates().unwrap_or(self.extrapolate).then_some(extrapolation),
+            series_max: u32::try_from(job_series_max(config.series_max)).unwrap_or(u32::MAX),
+            sketches: !restricted.query.wants_tempo_quantiles(),
+            extrapolation: extrapolates.then_some(extrapolation),
         };
-        let range = UnixNanos(grid.start)..UnixNanos(grid.timestamp(grid.intervals.saturating_sub(1)));
-        let series_max = match self.series_max as usize {
-            0 => config.series_max,
-            requested => requested.min(config.series_max),
-        };
+
+        let grid_end = grid.timestamp(grid.intervals.saturating_sub(1));
+        let range = UnixNanos(grid.start)..UnixNanos(grid_end);
         let search = SearchQuery::new(caller, &restricted, Some(range), Kind::Series(kind))?;
         Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max, series_max })
     }
 
     /// A hint of the query wins: `with(exemplars=false)`, `with(exemplars=10)`.
-    fn exemplars_max(&self, query: &Query) -> u32 {
-        let hint = query.hints.iter().find(|(name, _)| name == "exemplars").map(|(_, value)| value);
+    fn exemplars_max(&self) -> u32 {
+        if self.instant {
+            return 0;
+        }
+
+        let requested = if self.exemplars == 0 { EXEMPLARS_DEFAULT } else { self.exemplars };
+        let hint = self.query.ast().hints.iter().find(|(name, _)| name == "exemplars");
         let exemplars = match hint {
-            _ if self.instant => 0,
-            Some(Literal::Bool(false)) => 0,
-            Some(Literal::Int(count)) => u32::try_from(*count).unwrap_or(0),
-            _ if self.exemplars == 0 => EXEMPLARS_DEFAULT,
-            _ => self.exemplars,
+            Some((_, Literal::Bool(false))) => 0,
+            Some((_, Literal::Int(count))) => u32::try_from(*count).unwrap_or(0),
+            _ => requested,
         };
         exemplars.min(EXEMPLARS_MAX)
     }
@@ -168,54 +188,69 @@ impl SeriesRequest {
         if self.instant {
             return Ok(Grid::instant(start.0, end.0));
         }
-        let range = end.0 - start.0;
-        let step = if self.step == 0 { default_step(range) } else { self.step };
+
+        let length = end.0 - start.0;
+        let step = if self.step == 0 { default_step(length) } else { self.step };
+
         let points_max = config.metrics_points_max;
-        check_points(range, step, points_max).map_err(|least| {
-            let least = go_duration(Duration::from_nanos(least));
-            invalid(format!(
-                "step is too small: a series would have more than {points_max} points (VIVACE_QUERY_FRONTEND_METRICS_POINTS_MAX); the minimum step for this time is {least}"
-            ))
-        })?;
+        if let Err(step_min) = check_points(length, step, points_max) {
+            let step_min = go_duration(Duration::from_nanos(step_min));
+            return Err(invalid(format!(
+                "step is too small: a series would have more than {points_max} points \
+                 (VIVACE_QUERY_FRONTEND_METRICS_POINTS_MAX); the minimum step for this time is {step_min}"
+            )));
+        }
+
         Ok(Grid::range(start.0, end.0, step))
     }
 }
 
+/// The series that a job returns. Which are in the answer is known only after all jobs, so jobs return more.
+pub(crate) const fn job_series_max(series_max: usize) -> usize {
+    series_max.saturating_mul(2)
+}
+
+/// Checks the time range of a search, if it has one.
 pub(crate) fn check_range(range: Option<&Range<UnixNanos>>, config: &Config) -> Result<(), QueryError> {
-    let Some(range) = range else {
-        return Ok(());
-    };
-    if range.start >= range.end {
-        return Err(invalid("start must be before end"));
-    }
-    let (length, most) = (range.end.since(range.start), config.search_range_max);
-    if is_allowed(length, most) {
+    let Some(range) = range else { return Ok(()) };
+
+    let length = length_of(range)?;
+    if is_within_limit(length, config.search_range_max) {
         return Ok(());
     }
-    let (length, most) = (go_duration(length), go_duration(most));
+
+    let length = go_duration(length);
+    let length_max = go_duration(config.search_range_max);
     Err(QueryError::RangeTooLong(format!(
-        "range specified by start and end ({length}) exceeds {most} (VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX, or max_search_duration of the tenant)"
+        "range specified by start and end ({length}) exceeds {length_max} \
+         (VIVACE_QUERY_FRONTEND_SEARCH_RANGE_MAX, or max_search_duration of the tenant)"
     )))
 }
 
+/// Checks the time range of a metrics query or an aggregate.
 pub(crate) fn check_metrics_range(range: &Range<UnixNanos>, config: &Config) -> Result<(), QueryError> {
-    let Range { start, end } = *range;
-    if start >= end {
+    let length = length_of(range)?;
+    if is_within_limit(length, config.metrics_range_max) {
+        return Ok(());
+    }
+
+    let length_max = go_duration(config.metrics_range_max);
+    Err(QueryError::RangeTooLong(format!(
+        "metrics query time range exceeds the maximum allowed duration of {length_max} \
+         (VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX, or max_metrics_duration of the tenant)"
+    )))
+}
+
+fn length_of(range: &Range<UnixNanos>) -> Result<Duration, QueryError> {
+    if range.start >= range.end {
         return Err(invalid("start must be before end"));
     }
-    let (length, most) = (end.since(start), config.metrics_range_max);
-    if !is_allowed(length, most) {
-        let most = go_duration(most);
-        return Err(QueryError::RangeTooLong(format!(
-            "metrics query time range exceeds the maximum allowed duration of {most} (VIVACE_QUERY_FRONTEND_METRICS_RANGE_MAX, or max_metrics_duration of the tenant)"
-        )));
-    }
-    Ok(())
+    Ok(range.end.since(range.start))
 }
 
 /// Whether a time range is within a limit as people mean it: "last 7 days" is within 168 hours. A limit of 0 is none.
-fn is_allowed(length: Duration, most: Duration) -> bool {
-    most.is_zero() || length <= most.saturating_add(RANGE_TOLERANCE)
+fn is_within_limit(length: Duration, length_max: Duration) -> bool {
+    length_max.is_zero() || length <= length_max.saturating_add(RANGE_TOLERANCE)
 }
 
 fn invalid(message: impl Into<String>) -> QueryError {

@@ -19,7 +19,7 @@ use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_traceql::draw::thin;
 
-use self::draw::Population;
+use self::draw::{Drawn, Population};
 use crate::answer::Reply;
 use crate::request::check_range;
 use crate::search::series::is_too_large;
@@ -30,12 +30,13 @@ const SPANS_DEFAULT: usize = 20_000;
 const TRACE_SPANS_MIN: usize = 8;
 /// Traces are drawn from this many times the spans of the sample.
 const SCANNED_PER_SAMPLED: f64 = 16.0;
-/// If fewer traces than this are found, this many times the spans are scanned. Row groups without a match cost little.
+/// If fewer traces than this are drawn, more spans are scanned. Row groups without a match cost little.
 const DRAWN_MIN: usize = 100;
-const WIDENING: f64 = 8.0;
-/// If the spans of a sample exceed a limit of memory, it is made this many times smaller, this many times at most.
-const SHRINKING: usize = 4;
-const SHRINKINGS_MAX: usize = 3;
+/// Such a second draw scans this many times the spans of the first. So may the census.
+const WIDER_SCAN_FACTOR: f64 = 8.0;
+/// If the spans of a sample exceed a limit of memory, it is made this many times smaller, and read again.
+const SHRINK_FACTOR: usize = 4;
+const RETRIES_MAX: usize = 3;
 
 /// A request for the traces with a matching span that starts in a time range.
 #[derive(Clone, Debug)]
@@ -68,7 +69,7 @@ pub struct Sample {
 /// A whole trace.
 #[derive(Clone, Debug)]
 pub struct SampledTrace {
-    /// Its id.
+    /// The id that all its spans have.
     pub id: TraceId,
     /// The traces that it stands for. Rare durations, outcomes and operations have lower weights than common ones.
     pub weight: f64,
@@ -89,8 +90,9 @@ impl SampleRequest {
 
 impl SampledTrace {
     /// The spans that the caller may see, without their resources.
-    fn visible(&self) -> impl Iterator<Item = &Span> {
-        self.spans.resource_spans.iter().flat_map(|it| &it.scope_spans).flat_map(|it| &it.spans)
+    fn visible_spans(&self) -> impl Iterator<Item = &Span> {
+        let scopes = self.spans.resource_spans.iter().flat_map(|resource| &resource.scope_spans);
+        scopes.flat_map(|scope| &scope.spans)
     }
 }
 
@@ -102,61 +104,104 @@ impl Sample {
 
     /// Says how the traces were chosen.
     pub fn describe(&self) -> String {
-        let (count, all) = (self.traces.len(), self.population());
+        let count = self.traces.len();
         if self.complete {
             return format!("All matching traces were read: {count}.");
         }
+
+        let population = self.population();
         let source = if self.time_share < 1.0 { ", from evenly spaced slices of time" } else { "" };
-        let rare = match self.covers_rare {
-            true => "Slow and failed traces were preferred, and weighted accordingly",
-            false => "What happened only between these slices is missing",
+        let rare_traces = if self.covers_rare {
+            "Slow and failed traces were preferred, and weighted accordingly"
+        } else {
+            "What happened only between these slices is missing"
         };
-        format!("The sample has {count} of about {all:.0} traces{source}. {rare}.")
+        format!("The sample has {count} of about {population:.0} traces{source}. {rare_traces}.")
     }
 }
 
 impl Engine {
     /// A sample of the matching traces, as the caller may see them; all of them if they are few.
     pub fn sample<'a>(&'a self, caller: &'a Caller, request: SampleRequest) -> Reply<'a, Sample> {
-        self.as_one_query(caller, &request.query.text.clone(), move |caller| async move {
-            let SampleRequest { query, range, spans_max } = request;
-            check_range(Some(&range), &self.settings_for(&caller))?;
-            let mut answer = Answer::new(());
-            if self.remote.as_ref().is_some_and(|remote| remote.covers(&caller, range.start)) {
-                answer.warnings.remote = Some("traces that only Tempo has are not in the sample".into());
+        let text = request.query.text.clone();
+        self.as_one_query(
+            caller,
+            &text,
+            move |caller| async move { self.take_sample(&caller, request).await },
+        )
+    }
+
+    async fn take_sample(
+        &self,
+        caller: &Caller,
+        request: SampleRequest,
+    ) -> Result<Answer<Sample>, QueryError> {
+        let SampleRequest { query, range, spans_max } = request;
+        check_range(Some(&range), &self.settings_for(caller))?;
+
+        // It collects the warnings, costs and memory of all steps.
+        let mut answer = Answer::new(());
+        if self.remote.as_ref().is_some_and(|remote| remote.covers(caller, range.start)) {
+            answer.warnings.remote = Some("traces that only Tempo has are not in the sample".into());
+        }
+
+        let population = Population::new(caller.without_remote(), &query, range)?;
+        let scan_spans = spans_max.max(1) as f64 * SCANNED_PER_SAMPLED;
+        let wider_scan_spans = scan_spans * WIDER_SCAN_FACTOR;
+
+        let mut drawn = answer.absorb(self.draw(&population, scan_spans).await?);
+        if drawn.skips_row_groups() && drawn.traces.len() < DRAWN_MIN {
+            drawn = answer.absorb(self.draw(&population, wider_scan_spans).await?);
+        }
+
+        let covers_rare = if drawn.skips_row_groups() {
+            answer.absorb(self.add_census(&population, &mut drawn, wider_scan_spans).await?)
+        } else {
+            true
+        };
+
+        let drawn_traces = drawn.traces.len();
+        drawn.traces.retain(|trace| trace.spans as usize <= spans_max);
+        if drawn.traces.len() < drawn_traces {
+            answer.warnings.truncated = Some(format!("traces of more than {spans_max} spans are left out"));
+        }
+
+        let traces = answer.absorb(self.thin_and_read(&population, &mut drawn, spans_max).await?);
+
+        let has_all_drawn = drawn.traces.len() == drawn_traces;
+        let is_unweighted = traces.iter().all(|trace| trace.weight <= 1.0);
+        let complete = !drawn.skips_row_groups() && has_all_drawn && is_unweighted;
+
+        let sample =
+            Sample { traces, complete, time_share: drawn.time_share, covers_rare, ..Sample::default() };
+        Ok(answer.map(|()| sample))
+    }
+
+    /// Thins the drawn traces to about `spans_max` spans, or further if those do not fit into memory, and reads them.
+    async fn thin_and_read(
+        &self,
+        population: &Population,
+        drawn: &mut Drawn,
+        spans_max: usize,
+    ) -> Result<Answer<Vec<SampledTrace>>, QueryError> {
+        let mut span_budget = spans_max;
+        let mut retries = 0;
+
+        loop {
+            let mut traces = std::mem::take(&mut drawn.traces);
+            drawn.traces = compute(move || {
+                thin(&mut traces, span_budget, |trace| TRACE_SPANS_MIN.max(trace.spans as usize));
+                Ok(traces)
+            })
+            .await?;
+
+            match self.spans_of(population, drawn).await {
+                Err(error) if is_too_large(&error) && retries < RETRIES_MAX => retries += 1,
+                result => return result,
             }
-            let population = Population::new(caller.without_remote(), &query, range)?;
-            let scanned = spans_max.max(1) as f64 * SCANNED_PER_SAMPLED;
-            let mut drawn = answer.absorb(self.draw(&population, scanned).await?);
-            if drawn.time_share < 1.0 && drawn.traces.len() < DRAWN_MIN {
-                drawn = answer.absorb(self.draw(&population, scanned * WIDENING).await?);
-            }
-            let (time_share, mut covers_rare) = (drawn.time_share, true);
-            if time_share < 1.0 {
-                covers_rare =
-                    answer.absorb(self.add_census(&population, &mut drawn, scanned * WIDENING).await?);
-            }
-            let giants = drawn.traces.extract_if(.., |trace| trace.spans as usize > spans_max).count();
-            if giants > 0 {
-                answer.warnings.truncated =
-                    Some(format!("traces of more than {spans_max} spans are left out"));
-            }
-            let (found, mut budget, mut shrinkings) = (drawn.traces.len() + giants, spans_max, 0);
-            let traces = loop {
-                drawn = compute(move || {
-                    thin(&mut drawn.traces, budget, |trace| TRACE_SPANS_MIN.max(trace.spans as usize));
-                    Ok::<_, QueryError>(drawn)
-                })
-                .await?;
-                match self.spans_of(&population, &drawn).await {
-                    Err(error) if is_too_large(&error) && shrinkings < SHRINKINGS_MAX => shrinkings += 1,
-                    traces => break answer.absorb(traces?),
-                }
-                budget = drawn.traces.iter().map(|trace| trace.spans as usize).sum::<usize>() / SHRINKING;
-            };
-            let complete =
-                time_share >= 1.0 && drawn.traces.len() == found && traces.iter().all(|it| it.weight <= 1.0);
-            Ok(answer.map(|()| Sample { traces, complete, time_share, covers_rare, ..Sample::default() }))
-        })
+
+            let spans: usize = drawn.traces.iter().map(|trace| trace.spans as usize).sum();
+            span_budget = spans / SHRINK_FACTOR;
+        }
     }
 }

@@ -1,9 +1,15 @@
 //! Lookups by trace id: the request, and what they find.
+//!
+//! ```text
+//! gather: encoded fragments ─┬─► by_id: all spans at once ─► mask, filter
+//!                            └─► excerpts: one fragment at a time ─► outline, events
+//! ```
 
 mod by_id;
 pub(crate) mod events;
 mod excerpts;
 pub(crate) mod filter;
+mod gather;
 mod map_values;
 pub(crate) mod mask;
 mod outline;
@@ -53,13 +59,14 @@ pub struct Trace<T = TracesData> {
 }
 
 impl<T> Trace<T> {
-    fn with<U>(self, data: U) -> Trace<U> {
+    /// The same lookup with other data.
+    fn with_data<U>(self, data: U) -> Trace<U> {
         let Self { spans, exists, through, blocks_skipped, .. } = self;
         Trace { data, spans, exists, through, blocks_skipped }
     }
 }
 
-/// Removes the other spans, and the scopes and resources that have none left.
+/// Removes the spans that `keep` rejects, and the scopes and resources that have none left.
 pub(crate) fn retain(fragment: &mut TracesData, mut keep: impl FnMut(&mut Span) -> bool) {
     fragment.resource_spans.retain_mut(|resource_spans| {
         resource_spans.scope_spans.retain_mut(|scope_spans| {

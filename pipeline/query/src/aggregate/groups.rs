@@ -11,22 +11,26 @@ use vivace_traceql::ast::{Attribute, Intrinsic, Literal, MetricsFunction, Status
 use vivace_traceql::{LabelKey, RawSeries, Sampling, SeriesMerger};
 
 use super::passes::Column;
-use super::request::{Aggregate, GroupingId};
+use super::request::{Aggregate, Grouping, GroupingId};
 use super::stats::{Bucket, Stats, merge_equal};
 use crate::QueryError;
 
 /// Bytes of a group in its hash table, which is at least half full.
 const GROUP_BYTES: usize = 5 * size_of::<Vec<u8>>();
+/// Memory is reserved in steps of this many bytes, and not for each group.
 const RESERVED_AT_ONCE: usize = 4 << 10;
 
 /// The groups of each grouping.
 #[derive(Debug)]
 pub struct Groups {
+    /// One for each grouping.
     pub(super) tables: Vec<Table>,
     pub(super) sampling: Sampling,
     /// The memory that merging the series took.
     pub(super) series_bytes: usize,
+    /// Whether the counts are millionths of spans, which [`Self::rounded`] makes whole.
     in_millionths: bool,
+    /// The estimated memory of the tables.
     bytes: usize,
     memory: Permit,
 }
@@ -35,6 +39,7 @@ pub struct Groups {
 #[derive(Debug)]
 pub(super) struct Table {
     by: Vec<Attribute>,
+    /// By the labels of a group: its intervals that have spans, ascending.
     pub(super) rows: IndexMap<Vec<LabelKey>, Vec<(u32, Stats)>, ahash::RandomState>,
 }
 
@@ -49,16 +54,15 @@ pub struct Group<'a> {
 
 impl Groups {
     pub(super) fn new(aggregate: &Aggregate, memory: &Arc<Governor>) -> Self {
-        let tables =
-            aggregate.groupings.iter().map(|it| Table { by: it.by.clone(), rows: IndexMap::default() });
-        let memory = memory.empty(Part::Groups);
+        let empty_table = |grouping: &Grouping| Table { by: grouping.by.clone(), rows: IndexMap::default() };
+
         Self {
-            tables: tables.collect(),
+            tables: aggregate.groupings.iter().map(empty_table).collect(),
             sampling: Sampling::default(),
             series_bytes: 0,
             in_millionths: aggregate.in_millionths,
             bytes: 0,
-            memory,
+            memory: memory.empty(Part::Groups),
         }
     }
 
@@ -77,11 +81,13 @@ impl Groups {
     pub fn totals_by<K: Ord>(
         &self,
         grouping: GroupingId,
-        mut key: impl FnMut(Group<'_>) -> Option<K>,
+        mut key_of: impl FnMut(Group<'_>) -> Option<K>,
     ) -> BTreeMap<K, Stats> {
         let mut totals = BTreeMap::<K, Stats>::new();
-        for (key, group) in self.of(grouping).filter_map(|group| Some((key(group)?, group))) {
-            totals.entry(key).or_default().add(&group.total());
+        for group in self.of(grouping) {
+            if let Some(key) = key_of(group) {
+                totals.entry(key).or_default().add(&group.total());
+            }
         }
         totals
     }
@@ -96,59 +102,76 @@ impl Groups {
         self.memory
     }
 
+    /// Whether some spans were extrapolated, and others could not be.
+    pub(super) const fn has_unweighted_spans(&self) -> bool {
+        self.sampling.sampled && self.sampling.unweighted
+    }
+
     /// Rounds millionths to whole spans.
     pub(super) fn rounded(mut self) -> Self {
-        if std::mem::take(&mut self.in_millionths) {
-            let rows = self.tables.iter_mut().flat_map(|table| table.rows.values_mut());
-            rows.flatten().for_each(|(_, stats)| stats.round());
+        if !self.in_millionths {
+            return self;
         }
+
+        for table in &mut self.tables {
+            for (_, stats) in table.rows.values_mut().flatten() {
+                stats.round();
+            }
+        }
+        self.in_millionths = false;
         self
     }
 
     /// Adds the series of a pass.
-    pub(super) fn read(&mut self, merger: &SeriesMerger, columns: &[Column]) -> Result<(), QueryError> {
+    pub(super) fn add_series(&mut self, merger: &SeriesMerger, columns: &[Column]) -> Result<(), QueryError> {
         self.sampling.sampled |= merger.sampling().sampled;
         self.sampling.unweighted |= merger.sampling().unweighted;
         self.series_bytes += merger.bytes();
-        for (column, series) in columns.iter().zip(merger.raw_series(!self.in_millionths)) {
-            let width = self.tables[column.grouping].by.len();
-            for RawSeries { mut labels, steps, mut exemplar } in series {
-                let failed = labels.get(width) == Some(&LabelKey::Status(Status::Error));
-                labels.resize(width, LabelKey::Nil);
-                let intervals = steps.chunk_by(|a, b| a.0 == b.0).map(|cells| {
-                    let exemplar = exemplar.take().map(Box::new);
-                    (cells[0].0, Stats { exemplar, ..stats_of(column, failed, cells) })
-                });
-                self.add(column.grouping, labels, intervals)?;
+
+        let rounded = !self.in_millionths;
+        for (column, series_of_column) in columns.iter().zip(merger.raw_series(rounded)) {
+            for series in series_of_column {
+                self.add_one_series(column, series)?;
             }
         }
         Ok(())
     }
 
+    fn add_one_series(&mut self, column: &Column, series: RawSeries) -> Result<(), QueryError> {
+        let RawSeries { mut labels, steps, mut exemplar } = series;
+
+        // If the column counts errors, the status follows the labels of the grouping.
+        let label_count = self.tables[column.grouping].by.len();
+        let failed = labels.get(label_count) == Some(&LabelKey::Status(Status::Error));
+        labels.resize(label_count, LabelKey::Nil);
+
+        let cells_by_interval = steps.chunk_by(|(interval, ..), (next, ..)| interval == next);
+        let intervals = cells_by_interval.map(|cells| {
+            let (interval, ..) = cells[0];
+            // The first interval gets the exemplar of the series.
+            let exemplar = exemplar.take().map(Box::new);
+            (interval, Stats { exemplar, ..stats_of(column, failed, cells) })
+        });
+
+        self.add(column.grouping, labels, intervals)
+    }
+
+    /// Adds spans to a group, and reserves its memory.
     pub(super) fn add(
         &mut self,
         grouping: usize,
         labels: Vec<LabelKey>,
         intervals: impl Iterator<Item = (u32, Stats)>,
     ) -> Result<(), QueryError> {
-        let bytes_of = |row: &[(u32, Stats)]| row.iter().map(|(_, stats)| stats.bytes()).sum::<usize>();
         let row = self.tables[grouping].rows.entry(labels).or_insert_with_key(|labels| {
-            self.bytes +=
-                GROUP_BYTES + size_of_val(&labels[..]) + labels.iter().map(LabelKey::bytes).sum::<usize>();
+            self.bytes += GROUP_BYTES + label_bytes(labels);
             Vec::with_capacity(1)
         });
-        self.bytes -= bytes_of(row);
-        for (interval, stats) in intervals {
-            match row.last_mut() {
-                Some((last, sum)) if *last == interval => sum.add(&stats),
-                _ => row.push((interval, stats)),
-            }
-        }
-        if row.len() > 1 {
-            merge_equal(row, |it| it.0, |kept, equal| kept.1.add(&equal.1));
-            row.shrink_to_fit();
-        }
-        self.bytes += bytes_of(row);
+
+        self.bytes -= row_bytes(row);
+        add_to_row(row, intervals);
+        self.bytes += row_bytes(row);
+
         if self.bytes > self.memory.bytes() {
             self.memory.resize(self.bytes.next_multiple_of(RESERVED_AT_ONCE))?;
         }
@@ -156,12 +179,41 @@ impl Groups {
     }
 }
 
+/// The intervals of the row stay ascending and distinct.
+fn add_to_row(row: &mut Vec<(u32, Stats)>, intervals: impl Iterator<Item = (u32, Stats)>) {
+    for (interval, stats) in intervals {
+        match row.last_mut() {
+            Some((last, sum)) if *last == interval => sum.add(&stats),
+            _ => row.push((interval, stats)),
+        }
+    }
+
+    if row.len() > 1 {
+        merge_equal(row, |(interval, _)| *interval, |(_, kept), (_, equal)| kept.add(equal));
+        row.shrink_to_fit();
+    }
+}
+
+fn row_bytes(row: &[(u32, Stats)]) -> usize {
+    row.iter().map(|(_, stats)| stats.bytes()).sum()
+}
+
+fn label_bytes(labels: &[LabelKey]) -> usize {
+    size_of_val(labels) + labels.iter().map(LabelKey::bytes).sum::<usize>()
+}
+
 /// The stats of one interval of a series. Only a sketch has several cells.
 fn stats_of(column: &Column, failed: bool, cells: &[(u32, u64, Option<f64>)]) -> Stats {
     let mut stats = Stats::default();
+
     for &(_, count, value) in cells {
-        stats.count = stats.count.saturating_add(if column.counts { count } else { 0 });
-        stats.errors = stats.errors.saturating_add(if failed { count } else { 0 });
+        if column.counts {
+            stats.count = stats.count.saturating_add(count);
+        }
+        if failed {
+            stats.errors = stats.errors.saturating_add(count);
+        }
+
         match column.function {
             MetricsFunction::SumOverTime(_) => stats.sum = value.unwrap_or_default(),
             MetricsFunction::MinOverTime(_) => stats.min = value,
@@ -172,16 +224,18 @@ fn stats_of(column: &Column, failed: bool, cells: &[(u32, u64, Option<f64>)]) ->
             _ => {}
         }
     }
+
     stats
 }
 
 impl<'a> Group<'a> {
     /// The value that its spans have in one of the grouping's attributes.
     pub fn label(&self, attribute: &Attribute) -> &'a LabelKey {
-        &self.labels[self.by.iter().position(|by| by == attribute).expect("the spans were grouped by it")]
+        let position = self.by.iter().position(|by| by == attribute).expect("the spans were grouped by it");
+        &self.labels[position]
     }
 
-    /// The same as a constant of queries.
+    /// The same value as a literal of TraceQL.
     pub fn value(&self, attribute: &Attribute) -> Literal {
         self.label(attribute).literal()
     }
@@ -190,7 +244,9 @@ impl<'a> Group<'a> {
     pub fn trace_id(&self) -> Option<TraceId> {
         let attribute = self.by.iter().find(|by| by.target == Target::Intrinsic(Intrinsic::TraceId))?;
         let LabelKey::Text(hex) = self.label(attribute) else { return None };
-        Some(TraceId::from_bytes(u128::from_str_radix(hex, 16).ok()?.to_be_bytes()))
+
+        let id = u128::from_str_radix(hex, 16).ok()?;
+        Some(TraceId::from_bytes(id.to_be_bytes()))
     }
 
     /// All its spans.

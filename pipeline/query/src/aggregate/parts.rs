@@ -1,6 +1,6 @@
 //! Runs an aggregate part by part of its time range, for groupings with more groups than a job returns.
 //! Owns: where the range is divided. A pass over full traces also reads the time around it, so there must be few
-//! passes: each takes as many parts as its groups have room for.
+//! passes: each takes as many parts as the memory for groups allows.
 
 use std::ops::Range;
 
@@ -10,6 +10,7 @@ use vivace_traceql::ast::Pipeline;
 
 use super::groups::Groups;
 use super::request::Aggregate;
+use super::stats::Stats;
 use crate::request::check_metrics_range;
 use crate::{Answer, Caller, Engine, QueryError, compute};
 
@@ -17,6 +18,30 @@ use crate::{Answer, Caller, Engine, QueryError, compute};
 const SLICES: u32 = 256;
 /// A pass takes at most this many times the parts of the one before, and a job returns the groups of as many parts.
 const GROWTH: usize = 10;
+
+/// Decides how many parts the next pass takes, by how the earlier ones went.
+struct PassSize {
+    parts: usize,
+    /// Half of what the last pass with too many groups took.
+    parts_max: usize,
+    /// The memory that the series of a pass should take.
+    bytes_target: usize,
+}
+
+/// A time range that is being divided into parts.
+struct Division {
+    /// The spans of a part at most.
+    spans_max: u64,
+    parts: Vec<Range<u64>>,
+    /// The times whose spans still have to be counted in slices.
+    undivided: Vec<Range<u64>>,
+}
+
+/// A part to which further slices may be added.
+struct OpenPart {
+    time: Range<u64>,
+    spans: u64,
+}
 
 impl Engine {
     /// Runs an aggregate in which each of `spans` may be a group of its own. `fold` adds the groups of each part of the
@@ -31,76 +56,158 @@ impl Engine {
     ) -> Result<Answer<S>, QueryError> {
         check_metrics_range(&aggregate.range, &self.settings_for(caller))?;
         aggregate.job_groups_max = Some(self.config.series_max.saturating_mul(GROWTH));
-        // Later parts may have more groups than earlier ones.
-        let room = self.config.group_bytes_max.as_usize() / 2;
-        let run = |caller| async move {
+
+        self.as_one_query(caller, "aggregate", move |caller| async move {
             let mut answer = Answer::new(());
-            let parts = answer.absorb(self.parts(&caller, spans, &aggregate).await?);
-            let mut count = if aggregate.expects_few_groups { usize::MAX } else { 1 };
-            let (mut rest, mut count_max) = (&parts[..], usize::MAX);
-            while let (taken @ [first, ..], later) = rest.split_at(count.min(rest.len())) {
-                let (time, is_single) = (first.start..taken.last().unwrap_or(first).end, taken.len() == 1);
-                match self.groups_of(&caller, aggregate.during(time, aggregate.grid)).await {
-                    Ok(part) if is_single || part.warnings.truncated.is_none() => {
-                        let (groups, fold) = (answer.absorb(part), fold.clone());
-                        let fitting = room.saturating_mul(taken.len()) / groups.series_bytes.max(1);
-                        (rest, count) = (later, fitting.clamp(1, count_max.min(taken.len() * GROWTH)));
-                        state = compute(move || fold(&mut state, &groups).map(|()| state)).await?;
-                    }
-                    Err(error) if is_single || !lacks_room(&error) => return Err(error),
-                    // These parts have too many groups for one pass.
-                    failed => {
-                        failed.iter().for_each(|part| answer.totals.add(&part.totals));
-                        count_max = taken.len() / 2;
-                        count = if count == usize::MAX { 1 } else { count_max };
-                    }
-                }
+            let parts = answer.absorb(self.divide_into_parts(&caller, spans, &aggregate).await?);
+
+            let mut pass_size = PassSize::new(&aggregate, self.config.group_bytes_max.as_usize());
+            let mut remaining = parts.as_slice();
+
+            while !remaining.is_empty() {
+                let (taken, later) = remaining.split_at(pass_size.parts.min(remaining.len()));
+
+                let Some(groups) = self.try_parts(&caller, &aggregate, taken, &mut answer).await? else {
+                    pass_size.shrink(taken.len());
+                    continue;
+                };
+                pass_size.adapt(taken.len(), groups.series_bytes);
+                remaining = later;
+
+                let fold = fold.clone();
+                state = compute(move || fold(&mut state, &groups).map(|()| state)).await?;
             }
+
             Ok(answer.map(|()| state))
-        };
-        self.as_one_query(caller, "aggregate", run).await
+        })
+        .await
+    }
+
+    /// The groups of some consecutive parts; none if they have too many for one pass. `answer` gets the costs.
+    async fn try_parts(
+        &self,
+        caller: &Caller,
+        aggregate: &Aggregate,
+        parts: &[Range<u64>],
+        answer: &mut Answer<()>,
+    ) -> Result<Option<Groups>, QueryError> {
+        let time = parts[0].start..parts[parts.len() - 1].end;
+        let can_shrink = parts.len() > 1;
+
+        match self.groups_of(caller, aggregate.during(time, aggregate.grid)).await {
+            Ok(pass) if can_shrink && pass.warnings.truncated.is_some() => {
+                answer.totals.add(&pass.totals);
+                Ok(None)
+            }
+            Ok(pass) => Ok(Some(answer.absorb(pass))),
+            Err(error) if can_shrink && smaller_pass_may_succeed(&error) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 
     /// Divides the time of the aggregate so that no part has more of these spans than an answer has series, the
     /// earliest first. Times without any are left out.
-    async fn parts(
+    async fn divide_into_parts(
         &self,
         caller: &Caller,
         spans: Pipeline,
         aggregate: &Aggregate,
     ) -> Result<Answer<Vec<Range<u64>>>, QueryError> {
-        let (spans_max, mut counting) =
-            (self.config.series_max as u64, Aggregate::new(aggregate.range.clone()));
-        let all = counting.count(spans, &[]);
-        let (mut answer, mut parts, mut undivided) = (Answer::new(()), Vec::new(), vec![aggregate.time()]);
-        while let Some(range) = undivided.pop() {
-            // Slices keep their places while the range moves, so the counts of blocks stay cached.
-            let step = (range.end - range.start).div_ceil(SLICES.into()).next_power_of_two();
-            let first = range.start / step * step;
-            let grid = Some(Grid { start: first, step, intervals: SLICES + 1 });
-            let groups = answer.absorb(self.groups_of(caller, counting.during(range.clone(), grid)).await?);
-            // The last part, and its spans.
-            let mut open: Option<(Range<u64>, u64)> = None;
-            for (slice, stats) in groups.of(all).flat_map(|group| group.intervals) {
-                let (start, count) = (first + u64::from(*slice) * step, stats.count);
-                let slice = start.max(range.start)..range.end.min(start.saturating_add(step));
-                parts.extend(open.take_if(|(_, spans)| *spans + count > spans_max).map(|(part, _)| part));
-                if count > spans_max && step > 1 {
-                    undivided.extend((!slice.is_empty()).then_some(slice));
-                } else {
-                    let (part, spans) = open.get_or_insert((slice.clone(), 0));
-                    (part.end, *spans) = (slice.end, *spans + count);
-                }
-            }
-            parts.extend(open.map(|(part, _)| part));
+        let mut counting = Aggregate::new(aggregate.range.clone());
+        let all_spans = counting.count(spans, &[]);
+
+        let mut answer = Answer::new(());
+        let mut division = Division {
+            spans_max: self.config.series_max as u64,
+            parts: Vec::new(),
+            undivided: vec![aggregate.time()],
+        };
+
+        while let Some(range) = division.undivided.pop() {
+            let grid = slices_of(&range);
+            let counts =
+                answer.absorb(self.groups_of(caller, counting.during(range.clone(), Some(grid))).await?);
+            division.add_slices(&range, grid, counts.of(all_spans).flat_map(|group| group.intervals));
         }
-        parts.sort_unstable_by_key(|part| part.start);
-        Ok(answer.map(|()| parts))
+
+        division.parts.sort_unstable_by_key(|part| part.start);
+        Ok(answer.map(|()| division.parts))
     }
 }
 
-/// Whether a smaller pass may succeed.
-fn lacks_room(error: &QueryError) -> bool {
+impl PassSize {
+    const ALL_PARTS: usize = usize::MAX;
+
+    fn new(aggregate: &Aggregate, group_bytes_max: usize) -> Self {
+        Self {
+            parts: if aggregate.expects_few_groups { Self::ALL_PARTS } else { 1 },
+            parts_max: Self::ALL_PARTS,
+            // Later parts may have more groups than earlier ones.
+            bytes_target: group_bytes_max / 2,
+        }
+    }
+
+    /// A pass over `taken` parts has succeeded, and its series took this much memory.
+    fn adapt(&mut self, taken: usize, series_bytes: usize) {
+        let fitting = self.bytes_target.saturating_mul(taken) / series_bytes.max(1);
+        self.parts = fitting.clamp(1, self.parts_max.min(taken * GROWTH));
+    }
+
+    /// A pass over `taken` parts had too many groups.
+    fn shrink(&mut self, taken: usize) {
+        self.parts_max = taken / 2;
+
+        // A failed attempt at the whole range does not show how many parts fit.
+        self.parts = if self.parts == Self::ALL_PARTS { 1 } else { self.parts_max };
+    }
+}
+
+impl Division {
+    /// Joins consecutive slices of a range into parts. A slice that alone has too many spans is divided later.
+    fn add_slices<'a>(
+        &mut self,
+        range: &Range<u64>,
+        grid: Grid,
+        counts: impl Iterator<Item = &'a (u32, Stats)>,
+    ) {
+        let mut open: Option<OpenPart> = None;
+
+        for (interval, stats) in counts {
+            let start = grid.start + u64::from(*interval) * grid.step;
+            let slice = start.max(range.start)..range.end.min(start.saturating_add(grid.step));
+
+            if let Some(full) = open.take_if(|part| part.spans + stats.count > self.spans_max) {
+                self.parts.push(full.time);
+            }
+
+            let can_be_divided = grid.step > 1;
+            if stats.count > self.spans_max && can_be_divided {
+                if !slice.is_empty() {
+                    self.undivided.push(slice);
+                }
+                continue;
+            }
+
+            let part = open.get_or_insert(OpenPart { time: slice.clone(), spans: 0 });
+            part.time.end = slice.end;
+            part.spans += stats.count;
+        }
+
+        if let Some(last) = open {
+            self.parts.push(last.time);
+        }
+    }
+}
+
+/// Slices keep their borders while the range moves, so the counts of blocks stay cached.
+fn slices_of(range: &Range<u64>) -> Grid {
+    let step = (range.end - range.start).div_ceil(SLICES.into()).next_power_of_two();
+
+    // The first slice may begin before the range, so it takes one more to cover it.
+    Grid { start: range.start / step * step, step, intervals: SLICES + 1 }
+}
+
+fn smaller_pass_may_succeed(error: &QueryError) -> bool {
     match error {
         QueryError::Job(status) => status.code() == Code::ResourceExhausted,
         QueryError::TooLarge(_) | QueryError::OutOfTime(_) | QueryError::Memory(_) | QueryError::Busy(_) => {

@@ -12,11 +12,11 @@ use vivace_traceql::ast::{
 };
 use vivace_traceql::{CompiledQuery, EXEMPLAR_PER_SERIES, Grid, parse};
 
-use super::request::{Aggregate, Grouping};
+use super::request::{Aggregate, Grouping, Measures};
 use crate::caller::Restricted;
-use crate::jobs::calls;
-use crate::jobs::planner::SearchQuery;
-use crate::request::SeriesQuery;
+use crate::plan::SearchQuery;
+use crate::plan::calls;
+use crate::request::{SeriesQuery, job_series_max};
 use crate::{Caller, QueryError};
 
 /// One interval for all times. The range of the search still chooses the spans, and the cached result of a block serves
@@ -24,9 +24,13 @@ use crate::{Caller, QueryError};
 const ALL_TIMES: Grid = Grid::instant(0, i64::MAX as u64);
 /// An aggregate that does not fit into this many queries is refused.
 const PASSES_MAX: usize = 32;
+/// A query for a sketch has to name a quantile. Jobs return the whole sketch, whichever it is.
+const ANY_QUANTILE: f64 = 0.5;
+/// `compare()` has to name how many values it shows. The counts of all values are read nevertheless.
+const ANY_TOP_N: usize = 10;
 
 /// Plans the queries of one aggregate.
-pub(super) struct Planner {
+pub(super) struct PassPlanner {
     pub(super) caller: Caller,
     pub(super) aggregate: Aggregate,
     pub(super) series_max: usize,
@@ -50,104 +54,182 @@ pub(super) struct Column {
     pub(super) counts: bool,
 }
 
-impl Planner {
+/// A pipeline of a query, and what its series mean.
+#[derive(Clone)]
+struct Operand {
+    column: Column,
+    pipeline: MetricsExpr,
+}
+
+impl PassPlanner {
     /// Usually one pass. The length and the patterns of a query are limited, and each pipeline repeats the mask.
     pub(super) fn passes(&self) -> Result<Vec<Pass>, QueryError> {
-        let groupings = self.aggregate.groupings.iter().enumerate();
-        let all = groupings.map(|(index, it)| self.pipelines(index, it)).collect::<Result<Vec<_>, _>>()?;
-        let mut size = all.len().max(1);
+        let mut groupings = Vec::new();
+        for (index, grouping) in self.aggregate.groupings.iter().enumerate() {
+            groupings.push(self.operands(index, grouping)?);
+        }
+
+        // The groupings of a pass are halved until its query is valid.
+        let mut groupings_per_pass = groupings.len().max(1);
         loop {
-            match all.chunks(size).map(|groupings| self.pass(groupings.concat())).collect() {
-                Err(_) if size > 1 && size * PASSES_MAX >= 2 * all.len() => size = size.div_ceil(2),
-                passes => return passes,
+            let passes: Result<Vec<Pass>, QueryError> =
+                groupings.chunks(groupings_per_pass).map(|operands| self.pass(operands.concat())).collect();
+
+            let can_halve = groupings_per_pass > 1 && groupings_per_pass * PASSES_MAX >= 2 * groupings.len();
+            if passes.is_ok() || !can_halve {
+                return passes;
+            }
+            groupings_per_pass = groupings_per_pass.div_ceil(2);
+        }
+    }
+
+    /// `compare()` counts all values, and the hint `facets` makes it leave out those of the trace.
+    pub(super) fn value_counts(&self, spans: &Pipeline, sample: bool) -> Result<SeriesQuery, QueryError> {
+        let function =
+            MetricsFunction::Compare { selection: FieldExpr::any([]), top_n: ANY_TOP_N, window: None };
+        let body = MetricsExpr::Pipeline { spans: self.with_mask(spans.clone())?, function, by: Vec::new() };
+
+        let mut hints = vec![("facets".to_owned(), Literal::Bool(true))];
+        if sample {
+            hints.push(("sample".to_owned(), Literal::Bool(true)));
+        }
+
+        self.query(body, hints)
+    }
+
+    /// One operand for each function that the grouping needs.
+    fn operands(&self, index: usize, grouping: &Grouping) -> Result<Vec<Operand>, QueryError> {
+        let functions = functions_for(&grouping.measures);
+        let spans = self.visible_spans(grouping, &functions)?;
+
+        let mut operands = Vec::new();
+        for (position, function) in functions.into_iter().enumerate() {
+            let column = Column { grouping: index, function: function.clone(), counts: position == 0 };
+
+            let mut by = grouping.by.clone();
+            if column.counts && grouping.measures.errors {
+                by.push(Intrinsic::Status.into());
+            }
+
+            operands.push(Operand {
+                column,
+                pipeline: MetricsExpr::Pipeline { spans: spans.clone(), function, by },
+            });
+        }
+        Ok(operands)
+    }
+
+    /// The spans of a grouping that the caller may see. Fails if it would return values of hidden ones.
+    fn visible_spans(
+        &self,
+        grouping: &Grouping,
+        functions: &[MetricsFunction],
+    ) -> Result<Pipeline, QueryError> {
+        let parent_service = Attribute::parent_service();
+
+        let measured = functions.iter().filter_map(MetricsFunction::attribute);
+        for attribute in grouping.by.iter().chain(measured) {
+            if *attribute != parent_service {
+                self.caller.check(attribute)?;
             }
         }
-    }
 
-    /// `compare()` counts all values, and the hint makes it leave out those of the trace.
-    pub(super) fn value_counts(&self, spans: &Pipeline, sample: bool) -> Result<SeriesQuery, QueryError> {
-        let function = MetricsFunction::Compare { selection: FieldExpr::any([]), top_n: 10, window: None };
-        let body = MetricsExpr::Pipeline { spans: self.visible(spans.clone())?, function, by: Vec::new() };
-        let hints = ["facets"].into_iter().chain(sample.then_some("sample"));
-        self.query(body, hints.map(|name| (name.into(), Literal::Bool(true))).collect())
-    }
-
-    fn pipelines(&self, index: usize, grouping: &Grouping) -> Result<Vec<(Column, MetricsExpr)>, QueryError> {
-        let Grouping { mut spans, by, measures } = grouping.clone();
-        let functions = [
-            measures.min.map(MetricsFunction::MinOverTime),
-            measures.max.map(MetricsFunction::MaxOverTime),
-            measures.sum.map(MetricsFunction::SumOverTime),
-            measures.sketch.then(|| MetricsFunction::QuantileOverTime(Intrinsic::Duration.into(), vec![0.5])),
-        ];
-        let mut functions: Vec<_> = functions.into_iter().flatten().collect();
-        functions.extend(functions.is_empty().then_some(MetricsFunction::CountOverTime));
-        let returned = by.iter().chain(functions.iter().filter_map(MetricsFunction::attribute));
-        let parent_service = Attribute::parent_service();
-        returned.filter(|it| **it != parent_service).try_for_each(|it| self.caller.check(it))?;
-        if self.caller.is_masked() && by.contains(&parent_service) {
+        // The service of a parent may be returned if the mask applies to the parent, too.
+        let mut spans = grouping.spans.clone();
+        if self.caller.is_masked() && grouping.by.contains(&parent_service) {
             spans = spans.that_are(Relation::Child, &Pipeline::filter([]));
         }
-        let spans = self.visible(spans)?;
-        let pipeline = |(position, function): (usize, MetricsFunction)| {
-            let column = Column { grouping: index, function: function.clone(), counts: position == 0 };
-            let status = (column.counts && measures.errors).then(|| Intrinsic::Status.into());
-            let by = by.iter().cloned().chain(status).collect();
-            (column, MetricsExpr::Pipeline { spans: spans.clone(), function, by })
-        };
-        Ok(functions.into_iter().enumerate().map(pipeline).collect())
+
+        self.with_mask(spans)
     }
 
-    fn visible(&self, spans: Pipeline) -> Result<Pipeline, QueryError> {
+    fn with_mask(&self, spans: Pipeline) -> Result<Pipeline, QueryError> {
         if !self.caller.is_masked() {
             return Ok(spans);
         }
+
         match self.caller.restrict(Query::from(spans).into())?.query.body {
             Body::Spans(spans) => Ok(spans),
             Body::Metrics(_) => unreachable!("a pipeline of spans has no metrics function"),
         }
     }
 
-    fn pass(&self, pipelines: Vec<(Column, MetricsExpr)>) -> Result<Pass, QueryError> {
-        let (columns, operands): (_, Vec<_>) = pipelines.into_iter().unzip();
-        let join = |left, right| MetricsExpr::Binary {
+    fn pass(&self, operands: Vec<Operand>) -> Result<Pass, QueryError> {
+        let (columns, pipelines): (Vec<_>, Vec<_>) =
+            operands.into_iter().map(|operand| (operand.column, operand.pipeline)).unzip();
+
+        let plus = |left, right| MetricsExpr::Binary {
             op: BinaryOp::Add,
             left: Box::new(left),
             right: Box::new(right),
         };
-        let body = operands.into_iter().reduce(join).expect("each grouping has a pipeline");
+        let body = pipelines.into_iter().reduce(plus).expect("each grouping has a pipeline");
+
         Ok(Pass { query: self.query(body, Vec::new())?, columns })
     }
 
     fn query(&self, body: MetricsExpr, hints: Vec<(String, Literal)>) -> Result<SeriesQuery, QueryError> {
-        let Self { caller, aggregate, series_max, extrapolation } = self;
         let text = Query { body: Body::Metrics(body), hints }.to_string();
         // Parsing checks the limits that the queriers will check.
         let restricted = Restricted { query: parse(&text)?, text };
-        let (grid, time) = (aggregate.grid.unwrap_or(ALL_TIMES), aggregate.time());
-        let has_exemplars = aggregate.groupings.iter().any(|it| it.measures.exemplar);
-        let exemplars_max = if has_exemplars { EXEMPLAR_PER_SERIES } else { 0 };
-        let job_series_max = aggregate.job_groups_max.unwrap_or(series_max.saturating_mul(2));
-        let kind = Kind::Series(SeriesKind {
-            step: grid.step,
-            grid_start: grid.start,
-            intervals: grid.intervals,
-            exemplars_max,
-            series_max: u32::try_from(job_series_max).unwrap_or(u32::MAX),
-            sketches: true,
-            rare_exemplars_only: false,
-            sample: None,
-            extrapolation: extrapolation.clone(),
-        });
-        let mut search =
-            SearchQuery::new(caller, &restricted, Some(UnixNanos(time.start)..UnixNanos(time.end)), kind)?;
-        if aggregate.accepts_calls
+
+        let grid = self.aggregate.grid.unwrap_or(ALL_TIMES);
+        let kind = self.series_kind(grid);
+        let exemplars_max = kind.exemplars_max;
+
+        let time = self.aggregate.time();
+        let range = UnixNanos(time.start)..UnixNanos(time.end);
+        let mut search = SearchQuery::new(&self.caller, &restricted, Some(range), Kind::Series(kind))?;
+
+        // Such an aggregate accepts the calls of digests for more queries than a user's query does.
+        if self.aggregate.accepts_calls
             && let Some(kind) = &search.search.kind
         {
             let compiled =
                 CompiledQuery::compile(&restricted.query, kind).map_err(QueryError::of_evaluation)?;
-            search.calls_layer = calls::layer_of(&compiled, &search.search, true);
+            search.suits.calls = calls::layer_for_map(&compiled, &search.search);
         }
-        Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max, series_max: *series_max })
+
+        Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max, series_max: self.series_max })
     }
+
+    fn series_kind(&self, grid: Grid) -> SeriesKind {
+        let has_exemplars = self.aggregate.groupings.iter().any(|grouping| grouping.measures.exemplar);
+        let series_max = self.aggregate.job_groups_max.unwrap_or(job_series_max(self.series_max));
+
+        SeriesKind {
+            step: grid.step,
+            grid_start: grid.start,
+            intervals: grid.intervals,
+            exemplars_max: if has_exemplars { EXEMPLAR_PER_SERIES } else { 0 },
+            series_max: u32::try_from(series_max).unwrap_or(u32::MAX),
+            sketches: true,
+            rare_exemplars_only: false,
+            sample: None,
+            extrapolation: self.extrapolation.clone(),
+        }
+    }
+}
+
+/// At least one function, as every function also counts.
+fn functions_for(measures: &Measures) -> Vec<MetricsFunction> {
+    let mut functions = Vec::new();
+
+    if let Some(attribute) = &measures.min {
+        functions.push(MetricsFunction::MinOverTime(attribute.clone()));
+    }
+    if let Some(attribute) = &measures.max {
+        functions.push(MetricsFunction::MaxOverTime(attribute.clone()));
+    }
+    if let Some(attribute) = &measures.sum {
+        functions.push(MetricsFunction::SumOverTime(attribute.clone()));
+    }
+    if measures.sketch {
+        functions.push(MetricsFunction::QuantileOverTime(Intrinsic::Duration.into(), vec![ANY_QUANTILE]));
+    }
+
+    if functions.is_empty() {
+        functions.push(MetricsFunction::CountOverTime);
+    }
+    functions
 }

@@ -11,7 +11,7 @@ use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Pipeline};
 #[derive(Clone, Debug)]
 pub struct Aggregate {
     pub(super) groupings: Vec<Grouping>,
-    /// The tenant's limit for metrics queries applies to it.
+    /// When the spans started. The tenant's limit for metrics queries applies to it.
     pub range: Range<UnixNanos>,
     /// Groupings that are added count only the spans that meet this condition.
     pub within: Option<FieldExpr>,
@@ -40,7 +40,6 @@ pub(super) struct Grouping {
     pub(super) spans: Pipeline,
     /// Empty: one group. Under a mask, [`Attribute::parent_service`] leaves out the spans without a visible parent.
     pub(super) by: Vec<Attribute>,
-    /// What is measured.
     pub(super) measures: Measures,
 }
 
@@ -69,12 +68,11 @@ pub struct GroupingId(pub(super) usize);
 impl Aggregate {
     /// An aggregate without groupings.
     pub fn new(range: Range<UnixNanos>) -> Self {
-        let (groupings, lookback) = (Vec::new(), Duration::ZERO);
         Self {
-            groupings,
+            groupings: Vec::new(),
             range,
-            lookback,
             within: None,
+            lookback: Duration::ZERO,
             grid: None,
             extrapolate: false,
             job_groups_max: None,
@@ -86,7 +84,11 @@ impl Aggregate {
 
     /// Adds a grouping.
     pub fn group(&mut self, spans: Pipeline, by: &[Attribute], measures: Measures) -> GroupingId {
-        let spans = self.within.iter().cloned().fold(spans, Pipeline::and);
+        let spans = match &self.within {
+            Some(condition) => spans.and(condition.clone()),
+            None => spans,
+        };
+
         self.groupings.push(Grouping { spans, by: by.to_vec(), measures });
         GroupingId(self.groupings.len() - 1)
     }

@@ -7,6 +7,8 @@ use vivace_proto::internal::Exemplar;
 
 /// Jobs return times as floats, which are exact only to this many nanoseconds.
 const TIME_STEP: u64 = 1000;
+/// About the memory of an exemplar with its ids.
+const EXEMPLAR_BYTES: usize = 2 * size_of::<Exemplar>();
 
 /// What was measured of some spans; other measures are zero or none. Durations are nanoseconds.
 // It is a protobuf message for the cache of periods.
@@ -27,6 +29,7 @@ pub struct Stats {
     /// The maximum of the measured attribute.
     #[prost(double, optional)]
     pub max: Option<f64>,
+    /// In the order of their durations.
     #[prost(message, repeated)]
     pub(super) sketch: Vec<Bucket>,
     #[prost(message, optional, boxed)]
@@ -48,34 +51,37 @@ impl Stats {
         self.count = self.count.saturating_add(other.count);
         self.errors = self.errors.saturating_add(other.errors);
         self.sum += other.sum;
-        self.min = self.min.into_iter().chain(other.min).reduce(f64::min);
-        self.max = self.max.into_iter().chain(other.max).reduce(f64::max);
+        self.min = combine(self.min, other.min, f64::min);
+        self.max = combine(self.max, other.max, f64::max);
+
         if !other.sketch.is_empty() {
             self.sketch.extend(&other.sketch);
             merge_equal(
                 &mut self.sketch,
-                |it| it.duration,
+                |bucket| bucket.duration,
                 |kept, equal| kept.count = kept.count.saturating_add(equal.count),
             );
         }
-        if other.exemplar.as_ref().map(|it| it.time) > self.exemplar.as_ref().map(|it| it.time) {
+
+        // The newer exemplar stays.
+        if other.exemplar_time() > self.exemplar_time() {
             self.exemplar.clone_from(&other.exemplar);
         }
     }
 
     /// Rounded durations, ascending, each with its number of spans.
     pub fn sketch(&self) -> impl Iterator<Item = (u64, u64)> + Clone {
-        self.sketch.iter().map(|it| (it.duration, it.count))
+        self.sketch.iter().map(|bucket| (bucket.duration, bucket.count))
     }
 
     /// The minimum of a time, to the microsecond.
     pub fn first(&self) -> UnixNanos {
-        time(self.min)
+        rounded_time(self.min)
     }
 
     /// The maximum of a time, to the microsecond.
     pub fn last(&self) -> UnixNanos {
-        time(self.max)
+        rounded_time(self.max)
     }
 
     /// One of the spans.
@@ -84,29 +90,40 @@ impl Stats {
         TraceId::new(trace_id).ok().zip(SpanId::new(span_id).ok())
     }
 
-    /// Rounds millionths to whole spans. Each bucket takes over the remainder of the one before, so they still add up.
+    fn exemplar_time(&self) -> Option<u64> {
+        self.exemplar.as_ref().map(|exemplar| exemplar.time)
+    }
+
+    /// Rounds millionths to whole spans.
     pub(super) fn round(&mut self) {
         let unit = Weight::ONE.millionths();
-        let mut remainder = unit / 2;
-        [self.count, self.errors] =
-            [self.count, self.errors].map(|count| count.saturating_add(remainder) / unit);
+        let half = unit / 2;
+        self.count = self.count.saturating_add(half) / unit;
+        self.errors = self.errors.saturating_add(half) / unit;
+
+        // Each bucket takes over the remainder of the one before, so that they still add up to the count.
+        let mut remainder = half;
         for bucket in &mut self.sketch {
-            let count = bucket.count.saturating_add(remainder);
-            (bucket.count, remainder) = (count / unit, count % unit);
+            let millionths = bucket.count.saturating_add(remainder);
+            bucket.count = millionths / unit;
+            remainder = millionths % unit;
         }
     }
 
-    /// Estimated bytes of memory.
+    /// The estimated bytes of memory, with the number of its interval.
     pub(super) fn bytes(&self) -> usize {
-        let exemplar = self.exemplar.as_ref().map_or(0, |_| 2 * size_of::<Exemplar>());
-        size_of::<(u32, Self)>() + self.sketch.capacity() * size_of::<Bucket>() + exemplar
+        let sketch_bytes = self.sketch.capacity() * size_of::<Bucket>();
+        let exemplar_bytes = if self.exemplar.is_some() { EXEMPLAR_BYTES } else { 0 };
+        size_of::<(u32, Self)>() + sketch_bytes + exemplar_bytes
     }
 }
 
 impl<'a> Sum<&'a Self> for Stats {
     fn sum<I: Iterator<Item = &'a Self>>(parts: I) -> Self {
         let mut sum = Self::default();
-        parts.for_each(|part| sum.add(part));
+        for part in parts {
+            sum.add(part);
+        }
         sum
     }
 }
@@ -114,9 +131,24 @@ impl<'a> Sum<&'a Self> for Stats {
 /// Sorts the items, and merges those with equal keys. It takes linear time for two sorted runs.
 pub(super) fn merge_equal<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K, merge: impl Fn(&mut T, &T)) {
     items.sort_by_key(&key);
-    items.dedup_by(|next, kept| (key(next) == key(kept)).then(|| merge(kept, next)).is_some());
+    items.dedup_by(|next, kept| {
+        let is_equal = key(next) == key(kept);
+        if is_equal {
+            merge(kept, next);
+        }
+        is_equal
+    });
 }
 
-fn time(nanos: Option<f64>) -> UnixNanos {
-    UnixNanos((nanos.unwrap_or_default() as u64).saturating_add(TIME_STEP / 2) / TIME_STEP * TIME_STEP)
+/// Chooses between two values, either of which may be missing.
+fn combine(first: Option<f64>, second: Option<f64>, choose: impl Fn(f64, f64) -> f64) -> Option<f64> {
+    match (first, second) {
+        (Some(first), Some(second)) => Some(choose(first, second)),
+        _ => first.or(second),
+    }
+}
+
+fn rounded_time(nanos: Option<f64>) -> UnixNanos {
+    let nanos = nanos.unwrap_or_default() as u64;
+    UnixNanos(nanos.saturating_add(TIME_STEP / 2) / TIME_STEP * TIME_STEP)
 }

@@ -2,14 +2,16 @@
 //! Owns: its cache key, which stays the same while the time range of a query moves, and what remains valid of a cached
 //! result once the start of the range has moved into the block.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use prost::Message;
+use vivace_job::{Job, Sources, Subjob, Task};
 use vivace_ledger::BlockMeta;
 use vivace_model::{Sharding, TraceId};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
-use vivace_proto::internal::{FoundSeries, FoundTrace, ScanBlock, Search, SearchJob, SeriesKind};
+use vivace_proto::internal::{DigestSection, FoundSeries, FoundTrace, ScanBlock, Search, SeriesKind};
 use vivace_traceql::EXEMPLAR_PER_SERIES;
 
 use super::{CacheKey, CachedAnswer};
@@ -17,94 +19,132 @@ use crate::queriers::SearchJobAnswer;
 
 /// The ids of this many spans fill few pages, so more exemplars of such a block cost no more reads.
 const SMALL_BLOCK_ROWS: u64 = 4096;
+/// The partition to which this id hashes gives the exemplars of common matches. Any fixed id would do.
+const EXEMPLAR_TRACE_ID: [u8; 16] = [1; 16];
+/// The start and the end of a search without a time range.
+const ANY_TIME: Range<u64> = 0..0;
 
 /// The search of one block.
 #[derive(Debug)]
 pub(crate) struct BlockJob {
     /// Independent of the time range of the query, as far as the block allows, so that more queries share the result.
-    pub(crate) message: SearchJob,
+    pub(crate) job: Job,
     pub(crate) key: CacheKey,
-    /// Offset of its intervals against those of the query.
-    shift: u32,
+    /// How many intervals of the query come before its first.
+    interval_offset: u32,
+}
+
+/// The exemplars that the job of a block returns.
+struct ExemplarShare {
+    count: u32,
+    /// Whether it returns them only for rare matches.
+    rare_only: bool,
 }
 
 impl BlockJob {
     /// None if the block lies outside all intervals of the query.
-    pub(super) fn new(query: &Search, block: &BlockMeta, requested: &ScanBlock) -> Option<Self> {
+    pub(super) fn of_block(query: &Search, block: &BlockMeta, requested: &ScanBlock) -> Option<Self> {
         // `end_max` also bounds the starts of spans.
-        let (mut search, shift) = within(query, block.start_min.0, block.end_max.0)?;
-        let mut share = 0;
-        if let (Some(Kind::Series(own)), Some(Kind::Series(all))) = (&mut search.kind, &query.kind)
-            && block.rows > SMALL_BLOCK_ROWS
-            && ![0, EXEMPLAR_PER_SERIES].contains(&all.exemplars_max)
+        let (mut search, interval_offset) = within(query, block.start_min.0, block.end_max.0)?;
+
+        let share = exemplar_share(query, block);
+        if let Some(share) = &share
+            && let Some(Kind::Series(kind)) = &mut search.kind
         {
-            (share, own.rare_exemplars_only) = exemplar_share(all, block);
-            own.exemplars_max = own.exemplars_max.min(share);
+            kind.exemplars_max = kind.exemplars_max.min(share.count);
+            kind.rare_exemplars_only = share.rare_only;
         }
+
         // The key has the share, because the exemplars of a much longer range would be too sparse.
-        let key = [key_of(&search, block), format!("{share} {}", block.path()).into_bytes()].concat();
-        let message =
-            SearchJob { search: Some(search), blocks: vec![requested.clone()], ..SearchJob::default() };
-        Some(Self { message, shift, key: CacheKey(key) })
+        let share_count = share.map_or(0, |share| share.count);
+        let key = [key_of(&search, block), format!("{share_count} {}", block.path()).into_bytes()].concat();
+
+        let task = Task::Spans(Sources { blocks: vec![requested.clone()], ..Sources::default() });
+        Some(Self { job: Job { search, task }, key: CacheKey(key), interval_offset })
     }
 
     /// A job of rollups, for the blocks of a digest whose spans start in `time`.
-    pub(super) fn of_rollups(job: &SearchJob, time: &Range<u64>) -> Option<Self> {
-        let (mut search, shift) = within(job.search.as_ref()?, time.start, time.end - 1)?;
-        if (search.start, search.end) == (0, 0) {
-            // The digest may have further blocks, outside of the range.
-            (search.start, search.end) = (time.start, time.end);
+    pub(super) fn of_rollups(query: &Search, section: &DigestSection, time: &Range<u64>) -> Option<Self> {
+        let (mut search, interval_offset) = within(query, time.start, time.end - 1)?;
+
+        // The digest may have further blocks, outside of the range.
+        if is_for_any_time(&search) {
+            set_time(&mut search, time);
         }
-        let key =
-            CacheKey([search.encode_to_vec().as_slice(), job.rollups.as_ref()?.path.as_bytes()].concat());
-        Some(Self { message: SearchJob { search: Some(search), ..job.clone() }, key, shift })
+
+        let key = CacheKey([search.encode_to_vec().as_slice(), section.path.as_bytes()].concat());
+        Some(Self { job: Job { search, task: Task::Rollups(section.clone()) }, key, interval_offset })
     }
 
-    /// The same search for the row groups and traces of a subjob, which become a part of the key.
-    pub(super) fn of_subjob(mut self, subjob: &SearchJob) -> Self {
-        let subjob = SearchJob { search: None, ..subjob.clone() };
-        self.key.0.extend(subjob.encode_to_vec());
-        Self { message: SearchJob { search: self.message.search, ..subjob }, ..self }
+    /// A subjob whose first block is this one. Its row groups and traces are a part of the key.
+    pub(super) fn of_subjob(query: &Search, block: &BlockMeta, subjob: &Subjob) -> Option<Self> {
+        let mut part = Self::of_block(query, block, subjob.blocks.first()?)?;
+        part.job.task = Task::Subjob(subjob.clone());
+
+        let without_search = Job { search: Search::default(), task: part.job.task.clone() };
+        part.key.0.extend(without_search.into_message().encode_to_vec());
+        Some(part)
     }
 
     /// What a cached result contributes, and the job for the rest if the range starts within an interval. None if the
     /// block has to be searched again.
-    pub(crate) fn reuse(&self, cached: CachedAnswer) -> Option<(SearchJobAnswer, Option<SearchJob>)> {
-        let (search, mut answer) = (self.message.search.as_ref()?, cached.answer);
-        let start = start_of(search);
-        if start <= cached.start {
-            return (start == cached.start).then_some((answer, None));
+    pub(crate) fn reuse(&self, cached: CachedAnswer) -> Option<(SearchJobAnswer, Option<Job>)> {
+        let start = start_of(&self.job.search);
+
+        match start.cmp(&cached.start) {
+            Ordering::Less => None,
+            Ordering::Equal => Some((cached.answer, None)),
+            Ordering::Greater if cached.answer.outcome.follow_up.is_some() => None,
+            Ordering::Greater => match &self.job.search.kind {
+                Some(Kind::Series(kind)) => self.reuse_series(cached, kind, start),
+                _ => all_start_since(&cached.answer.outcome.results, start).then_some((cached.answer, None)),
+            },
         }
-        let Some(Kind::Series(kind)) = &search.kind else {
-            let stays = |trace: &FoundTrace| trace.summary.as_ref().is_some_and(|it| it.start >= start);
-            let all_stay = |found: &Found| matches!(found, Found::Traces(it) if it.traces.iter().all(stays));
-            return answer.found.iter().all(all_stay).then_some((answer, None));
-        };
-        let earlier = u32::try_from(kind.grid_start.saturating_sub(cached.start).div_ceil(kind.step)).ok()?;
-        let first_whole = u32::from(start > kind.grid_start);
-        let border = kind.grid_start + u64::from(first_whole) * kind.step;
-        for found in &mut answer.found {
-            let Found::Series(found) = found else { return None };
+    }
+
+    /// Keeps the intervals of cached series that lie entirely after `start`.
+    fn reuse_series(
+        &self,
+        cached: CachedAnswer,
+        kind: &SeriesKind,
+        start: u64,
+    ) -> Option<(SearchJobAnswer, Option<Job>)> {
+        let mut answer = cached.answer;
+
+        // The cached result has this many intervals before the first of the job.
+        let earlier_intervals = kind.grid_start.saturating_sub(cached.start).div_ceil(kind.step);
+        let earlier_intervals = u32::try_from(earlier_intervals).ok()?;
+
+        // If the range starts within the first interval, that one has to be counted again.
+        let first_kept: u32 = if start > kind.grid_start { 1 } else { 0 };
+        let kept_since = kind.grid_start + u64::from(first_kept) * kind.step;
+
+        for result in &mut answer.outcome.results {
+            let Found::Series(found) = result else { return None };
             if found.truncated {
                 return None;
             }
-            drop_before(found, earlier + first_whole, border);
-            found
-                .series
-                .iter_mut()
-                .flat_map(|it| &mut it.intervals)
-                .for_each(|interval| *interval -= earlier);
+
+            drop_before(found, earlier_intervals + first_kept, kept_since);
+            for interval in intervals_mut(found) {
+                *interval -= earlier_intervals;
+            }
         }
-        let edge = (start < border).then(|| Search { end: border, ..search.clone() });
-        Some((answer, edge.map(|edge| SearchJob { search: Some(edge), ..self.message.clone() })))
+
+        let job_for_first_interval = (start < kept_since).then(|| Job {
+            search: Search { end: kept_since, ..self.job.search.clone() },
+            task: self.job.task.clone(),
+        });
+        Some((answer, job_for_first_interval))
     }
 
     /// Converts the answer back to the intervals of the query.
     pub(crate) fn restore(&self, mut answer: SearchJobAnswer) -> SearchJobAnswer {
-        for found in &mut answer.found {
-            if let Found::Series(series) = found {
-                let intervals = series.series.iter_mut().flat_map(|series| &mut series.intervals);
-                intervals.for_each(|interval| *interval = interval.saturating_add(self.shift));
+        for result in &mut answer.outcome.results {
+            let Found::Series(found) = result else { continue };
+
+            for interval in intervals_mut(found) {
+                *interval = interval.saturating_add(self.interval_offset);
             }
         }
         answer
@@ -122,79 +162,130 @@ pub(super) fn start_of(search: &Search) -> u64 {
 /// The encoded search, without its start if [`BlockJob::reuse`] can adapt the result to a later one.
 fn key_of(search: &Search, block: &BlockMeta) -> Vec<u8> {
     let end = if search.end == 0 { block.end_max.0.saturating_add(1) } else { search.end };
-    let mut key = Search { start: 0, end, ..search.clone() };
-    match &mut key.kind {
+    let mut without_start = Search { start: 0, end, ..search.clone() };
+
+    match &mut without_start.kind {
         Some(Kind::Traces(_)) => {}
-        // The exemplar of a series, and the values that `compare()` keeps, depend on all intervals.
-        Some(Kind::Series(kind))
-            if kind.intervals > 1
-                && kind.exemplars_max != EXEMPLAR_PER_SERIES
-                && !search.query.contains("compare") =>
-        {
-            (kind.grid_start, kind.intervals) = (covered(kind).end, 0);
+        Some(Kind::Series(kind)) if can_drop_intervals(kind, &search.query) => {
+            // The key has only the end of the grid, which stays while its start moves.
+            kind.grid_start = time_of_intervals(kind).end;
+            kind.intervals = 0;
         }
         _ => return search.encode_to_vec(),
     }
-    key.encode_to_vec()
+
+    without_start.encode_to_vec()
 }
 
-/// Removes the intervals before `interval`, which begins at `time`.
-fn drop_before(found: &mut FoundSeries, interval: u32, time: u64) {
+/// The exemplar of a series, and the values that `compare()` keeps, depend on all intervals.
+fn can_drop_intervals(kind: &SeriesKind, query: &str) -> bool {
+    kind.intervals > 1 && kind.exemplars_max != EXEMPLAR_PER_SERIES && !query.contains("compare")
+}
+
+/// Whether all results are traces that start at `start` or later, so that a range from then on has the same.
+fn all_start_since(results: &[Found], start: u64) -> bool {
+    let starts_since =
+        |trace: &FoundTrace| trace.summary.as_ref().is_some_and(|summary| summary.start >= start);
+
+    results.iter().all(|result| match result {
+        Found::Traces(found) => found.traces.iter().all(starts_since),
+        _ => false,
+    })
+}
+
+/// Removes the intervals before `first_kept`, which begins at `kept_since`.
+fn drop_before(found: &mut FoundSeries, first_kept: u32, kept_since: u64) {
     found.series.retain_mut(|series| {
-        let cells = series.intervals.partition_point(|own| *own < interval);
-        series.intervals.drain(..cells);
-        series.counts.drain(..cells.min(series.counts.len()));
-        series.values.drain(..cells.min(series.values.len()));
-        series.exemplars.retain(|exemplar| exemplar.time >= time);
+        let dropped = series.intervals.partition_point(|interval| *interval < first_kept);
+        series.intervals.drain(..dropped);
+        series.counts.drain(..dropped.min(series.counts.len()));
+        series.values.drain(..dropped.min(series.values.len()));
+        series.exemplars.retain(|exemplar| exemplar.time >= kept_since);
+
         !series.intervals.is_empty()
     });
 }
 
-/// The block's share of the exemplars, whose ids each cost a read, and whether it gives them only for rare matches.
-/// Each partition is a fair sample of the traces, so one of them gives the exemplars of common matches.
-fn exemplar_share(kind: &SeriesKind, block: &BlockMeta) -> (u32, bool) {
-    let chosen = block.sharding.partition_of(&block.tenant, &TraceId::from_bytes([1; 16]));
+fn intervals_mut(found: &mut FoundSeries) -> impl Iterator<Item = &mut u32> {
+    found.series.iter_mut().flat_map(|series| &mut series.intervals)
+}
+
+/// The block's share of the query's exemplars, whose ids each cost a read. None if the query's own limit applies.
+fn exemplar_share(query: &Search, block: &BlockMeta) -> Option<ExemplarShare> {
+    let Some(Kind::Series(kind)) = &query.kind else { return None };
+    if block.rows <= SMALL_BLOCK_ROWS || matches!(kind.exemplars_max, 0 | EXEMPLAR_PER_SERIES) {
+        return None;
+    }
+
+    // Each partition is a fair sample of the traces, so one of them gives the exemplars of common matches.
+    let chosen = block.sharding.partition_of(&block.tenant, &TraceId::from_bytes(EXEMPLAR_TRACE_ID));
     let rare_only = chosen.is_some_and(|chosen| chosen != block.partition);
-    let partitions = match block.sharding {
-        _ if !rare_only => 1,
-        Sharding { partition_count, shard_size: 0 } => partition_count,
-        Sharding { shard_size, .. } => shard_size,
-    };
-    let time = block.end_max.0.saturating_sub(block.start_min.0) as f64;
-    let part = time / (kind.step as f64 * f64::from(kind.intervals) * f64::from(partitions));
+    let sharing_partitions = if rare_only { partitions_of_tenant(block.sharding) } else { 1 };
+
+    let block_nanos = block.end_max.0.saturating_sub(block.start_min.0) as f64;
+    let query_nanos = kind.step as f64 * f64::from(kind.intervals);
+    let fraction = block_nanos / (query_nanos * f64::from(sharing_partitions));
+    let exemplars = (fraction * f64::from(kind.exemplars_max)).ceil() as u16;
+
     // A power of two mostly stays the same if the range gains an interval.
-    (u32::from((part * f64::from(kind.exemplars_max)).ceil() as u16).next_power_of_two(), rare_only)
+    Some(ExemplarShare { count: u32::from(exemplars).next_power_of_two(), rare_only })
+}
+
+const fn partitions_of_tenant(sharding: Sharding) -> u32 {
+    if sharding.shard_size == 0 { sharding.partition_count } else { sharding.shard_size }
 }
 
 /// The search limited to spans from `first` to `last`, and the offset of its intervals. None if it has none there.
-pub(crate) fn within(search: &Search, first: u64, last: u64) -> Option<(Search, u32)> {
-    let (mut search, all) = (search.clone(), first..last.saturating_add(1));
-    let mut time = all.clone();
-    if (search.start, search.end) != (0, 0) {
-        time = search.start.max(all.start)..search.end.min(all.end);
-        (search.start, search.end) = if time == all { (0, 0) } else { (time.start, time.end) };
+fn within(search: &Search, first: u64, last: u64) -> Option<(Search, u32)> {
+    let mut search = search.clone();
+    let whole_time = first..last.saturating_add(1);
+
+    let mut time = whole_time.clone();
+    if !is_for_any_time(&search) {
+        time = search.start.max(whole_time.start)..search.end.min(whole_time.end);
+        // All ranges that contain the whole time give the same search, and so share a result.
+        set_time(&mut search, if time == whole_time { &ANY_TIME } else { &time });
     }
-    let shift = if let Some(Kind::Series(kind)) = &mut search.kind { narrowed(kind, time)? } else { 0 };
-    Some((search, shift))
+
+    let interval_offset = match &mut search.kind {
+        Some(Kind::Series(kind)) => narrow_intervals(kind, &time)?,
+        _ => 0,
+    };
+    Some((search, interval_offset))
 }
 
 /// Limits the intervals to those of a time; returns how many came before. None if there are none.
-fn narrowed(kind: &mut SeriesKind, time: Range<u64>) -> Option<u32> {
-    let (start, end) = (time.start.max(kind.grid_start), time.end.min(covered(kind).end));
+fn narrow_intervals(kind: &mut SeriesKind, time: &Range<u64>) -> Option<u32> {
+    let start = time.start.max(kind.grid_start);
+    let end = time.end.min(time_of_intervals(kind).end);
     if start >= end {
         return None;
     }
-    let [from, to] = [start, end - 1].map(|time| (time - kind.grid_start) / kind.step);
-    kind.grid_start += from * kind.step;
-    kind.intervals = u32::try_from(to - from + 1).ok()?;
-    if from == to {
-        // The result is the same for every interval that contains this time, such as that of an instant query.
-        (kind.grid_start, kind.step) = (start, end - start);
+
+    let first_interval = (start - kind.grid_start) / kind.step;
+    let last_interval = (end - 1 - kind.grid_start) / kind.step;
+    kind.grid_start += first_interval * kind.step;
+    kind.intervals = u32::try_from(last_interval - first_interval + 1).ok()?;
+
+    // The result is the same for every interval that contains this time, such as that of an instant query.
+    if first_interval == last_interval {
+        kind.grid_start = start;
+        kind.step = end - start;
     }
-    u32::try_from(from).ok()
+
+    u32::try_from(first_interval).ok()
 }
 
-/// The time of all intervals.
-fn covered(kind: &SeriesKind) -> Range<u64> {
-    kind.grid_start..kind.grid_start.saturating_add(kind.step.saturating_mul(kind.intervals.into()))
+fn time_of_intervals(kind: &SeriesKind) -> Range<u64> {
+    let length = kind.step.saturating_mul(kind.intervals.into());
+    kind.grid_start..kind.grid_start.saturating_add(length)
+}
+
+fn is_for_any_time(search: &Search) -> bool {
+    (search.start..search.end) == ANY_TIME
+}
+
+const fn set_time(search: &mut Search, time: &Range<u64>) {
+    search.start = time.start;
+    search.end = time.end;
 }

@@ -1,9 +1,8 @@
-//! Runs the jobs of one search: newest first, several at the same time.
-//! Owns: the order of jobs, the number of jobs at the same time, planning a partition again when its View was too old.
-//! Does not own: merging results, and deciding when there are enough.
+//! Runs the jobs of one search, in all its partitions.
+//! Owns: planning each partition, adding the jobs that follow from answers, and planning again when a View was too old.
+//! Does not own: the order of jobs (`scheduler`), merging results, and deciding when there are enough (`search`).
 //! Guarantee: the results of a partition come from one state of its ledger, except those dropped by `ShardReset`.
 
-use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
 use futures::future::{BoxFuture, join_all};
@@ -14,19 +13,18 @@ use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tonic::Code;
 use tracing::Span;
+use vivace_job::FollowUp;
 use vivace_memory::{Part, Permit};
-use vivace_model::reach::ReachRule;
+use vivace_model::reach::{Reach, ReachRule};
 use vivace_model::{ByteSize, Partition, TenantId, UnixNanos};
-use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{JobCosts, SearchJobMetrics};
 
-use super::pace::{JobLoad, Pace};
-use super::planner::{PlannedJob, Planner, Purpose, SearchQuery};
-use super::split::{Gate, take_subjobs};
+use super::scheduler::{PlannedJob, Scheduler, Ticket};
+use crate::plan::{Findings, Plan, Planner, Priority, SearchQuery, Summaries, Usage, Work};
 use crate::queriers::{JobFailure, SearchJobAnswer, UnreadableBlock};
 use crate::view::PlannedPartition;
-use crate::{Answer, Config, Engine, MemoryPermit, QueryError, Totals, Warnings};
+use crate::{Answer, Engine, MemoryPermit, QueryError, Totals, Warnings};
 
 /// About the memory of a planned subjob, beyond its encoded message.
 const SUBJOB_BYTES: usize = 600;
@@ -40,6 +38,15 @@ pub(crate) enum RunnerEvent {
     ShardReset { shard: usize },
 }
 
+/// What a job was for.
+#[derive(Debug)]
+pub(crate) enum Purpose {
+    /// It has found results.
+    Find,
+    /// It has returned the summaries of these traces, with their spans as far as this.
+    Summaries(Vec<[u8; 16]>, Reach),
+}
+
 /// The jobs of a search. Dropping it stops those that run.
 pub(crate) struct JobRunner<'a> {
     engine: &'a Engine,
@@ -48,24 +55,15 @@ pub(crate) struct JobRunner<'a> {
     bytes_max: ByteSize,
     rule: ReachRule,
     shards: Vec<Shard<'a>>,
-    /// Newest first.
-    waiting: VecDeque<PlannedJob>,
-    running: FuturesUnordered<BoxFuture<'a, TaskResult>>,
-    /// The latest start of spans that each running search of blocks or recent data can find, by job number.
-    reading: HashMap<u64, UnixNanos>,
-    jobs_begun: u64,
+    scheduler: Scheduler,
+    tasks: FuturesUnordered<BoxFuture<'a, TaskResult>>,
     /// Limits requests to queriers: a job of several blocks sends several.
-    permits: Arc<Semaphore>,
-    jobs_max: usize,
+    requests: Arc<Semaphore>,
     /// The queriers at its start: losing one must not refuse a search that is running.
     queriers: usize,
-    /// None if the search needs all its jobs.
-    pace: Option<Pace>,
-    gate: Gate,
     /// False once older queriers have refused a subjob.
     may_split: bool,
-    /// The memory of all subjobs.
-    memory: Permit,
+    subjob_memory: Permit,
     /// All warnings but damaged blocks, which the shards have.
     warnings: Warnings,
 }
@@ -80,29 +78,30 @@ struct Shard<'a> {
     stop: CancellationToken,
     /// How often the shard was searched again.
     generation: u64,
+    /// The traces that each of its jobs returns.
     limit: u32,
     totals: Totals,
     /// The estimated spans that its jobs scan.
-    spans: f64,
+    scan_spans: f64,
+    usage: Usage,
 }
 
 /// Why a shard is planned again.
 enum ReplanReason {
-    View(String),
+    StaleView(String),
     /// A block of the View cannot be read.
     Block(UnreadableBlock),
 }
 
 enum TaskResult {
     Job(Box<FinishedJob>),
-    Planned(usize, Box<Result<PlannedPartition, QueryError>>),
+    Replanned(usize, Box<Result<PlannedPartition, QueryError>>),
 }
 
 struct FinishedJob {
-    number: u64,
+    ticket: Ticket,
     generation: u64,
     job: PlannedJob,
-    load: JobLoad,
     /// None if it was stopped.
     result: Option<Result<SearchJobAnswer, JobFailure>>,
 }
@@ -114,66 +113,43 @@ impl<'a> JobRunner<'a> {
         query: &'a SearchQuery,
         limit: u32,
     ) -> Result<Self, QueryError> {
-        let (view, jobs_max) = (engine.views.current()?, engine.jobs_max());
-        let Config { trace_slack, trace_slack_without_root, .. } = engine.config;
-        let mut run = Self {
+        let config = &engine.config;
+        let jobs_max = engine.jobs_max();
+        let mut runner = Self {
             engine,
             query,
             bytes_max: engine.search_bytes_max(&query.caller),
-            rule: ReachRule::new(trace_slack, trace_slack_without_root, engine.clock.now()),
+            rule: ReachRule::new(config.trace_slack, config.trace_slack_without_root, engine.clock.now()),
             shards: Vec::new(),
-            waiting: VecDeque::new(),
-            running: FuturesUnordered::new(),
-            reading: HashMap::new(),
-            jobs_begun: 0,
-            permits: Arc::new(Semaphore::new(jobs_max)),
-            jobs_max,
+            scheduler: Scheduler::new(jobs_max),
+            tasks: FuturesUnordered::new(),
+            requests: Arc::new(Semaphore::new(jobs_max)),
             queriers: engine.dispatcher.queriers.reachable(),
-            pace: None,
-            // Most often, the longest traces all match.
-            gate: Gate::new(if query.is_for_slowest() { limit as usize } else { usize::MAX }),
             may_split: true,
-            memory: engine.memory.empty(Part::Groups),
+            subjob_memory: engine.memory.empty(Part::Groups),
             warnings: Warnings::default(),
         };
-        let mut states = Vec::new();
-        for state in view.partitions() {
-            match engine.views.refused(state.partition()) {
-                None => states.push(state.clone()),
-                Some(error) => {
-                    run.warnings.damaged.insert(engine.damage.exclude_partition(state.partition(), error)?);
-                }
+
+        let partitions = runner.partitions().await?;
+        let tenants_per_shard = if query.full_traces { usize::MAX } else { 1 };
+        for tenants in query.caller.tenants.chunks(tenants_per_shard) {
+            for partition in &partitions {
+                runner.shards.push(Shard::new(tenants, partition.state.partition(), limit));
+                runner.plan(runner.shards.len() - 1, partition.clone())?;
             }
         }
-        let lookback = Some(engine.now().since(UnixNanos(query.search.start)));
-        let planned = join_all(
-            states.into_iter().map(|it| engine.catalogs.planned(it, &query.caller.tenants, lookback)),
-        )
-        .await;
-        for tenants in query.caller.tenants.chunks(if query.full_traces { usize::MAX } else { 1 }) {
-            for planned in &planned {
-                run.shards.push(Shard {
-                    tenants,
-                    partition: planned.state.partition(),
-                    planned: None,
-                    stop: CancellationToken::new(),
-                    generation: 0,
-                    limit,
-                    totals: Totals::default(),
-                    spans: 0.0,
-                });
-                run.plan(run.shards.len() - 1, planned.clone())?;
-            }
-        }
-        if matches!(query.search.kind, Some(Kind::Traces(_))) {
+
+        if query.is_for_newest() {
             // It begins with the newest block of each partition.
-            let with_blocks = run.shards.iter().filter(|shard| shard.totals.blocks > 0);
-            run.pace = Some(Pace::new(limit as usize, with_blocks.count()));
+            runner.scheduler.pace_for_newest(limit as usize, count_with_blocks(&runner.shards));
+        } else if query.is_for_slowest() {
+            runner.scheduler.pace_for_slowest(limit as usize);
         }
-        let Totals { jobs, blocks, block_bytes, .. } = run.sum();
+
+        let Totals { jobs, blocks, block_bytes, .. } = runner.totals();
         let span = Span::current();
         span.record("jobs", jobs as i64).record("blocks", blocks as i64).record("bytes", block_bytes as i64);
-        Ok(run)
+        Ok(runner)
     }
 
     pub(crate) const fn shards(&self) -> usize {
@@ -182,59 +158,60 @@ impl<'a> JobRunner<'a> {
 
     /// Among how many partitions the traces of a tenant are spread, as far as the blocks of the search tell.
     pub(crate) fn spread(&self) -> usize {
-        let tenants = self.shards.chunk_by(|a, b| a.tenants == b.tenants);
-        let with_blocks =
-            |shards: &[Shard<'_>]| shards.iter().filter(|shard| shard.totals.blocks > 0).count();
-        tenants.map(with_blocks).min().unwrap_or(0)
+        let by_tenant = self.shards.chunk_by(|shard, next| shard.tenants == next.tenants);
+        by_tenant.map(count_with_blocks).min().unwrap_or(0)
     }
 
     /// Sets the number of traces that jobs return, before the first one starts.
     pub(crate) fn set_limit(&mut self, limit: u32) {
-        self.shards.iter_mut().for_each(|shard| shard.limit = limit);
+        for shard in &mut self.shards {
+            shard.limit = limit;
+        }
     }
 
     pub(crate) const fn rule(&self) -> ReachRule {
         self.rule
     }
 
-    /// The tenants and the partition of a shard.
-    pub(crate) fn place(&self, shard: usize) -> (&[TenantId], Partition) {
-        (self.shards[shard].tenants, self.shards[shard].partition)
+    pub(crate) fn tenants_of(&self, shard: usize) -> &[TenantId] {
+        self.shards[shard].tenants
+    }
+
+    pub(crate) fn partition_of(&self, shard: usize) -> Partition {
+        self.shards[shard].partition
     }
 
     /// What plans the jobs of a shard; nothing while its state is refreshed.
     pub(crate) fn planner(&self, shard: usize) -> Option<Planner<'_>> {
-        let Shard { tenants, planned, .. } = &self.shards[shard];
-        let (query, config, rule) = (self.query, &self.engine.config, &self.rule);
         Some(Planner {
-            query,
+            query: self.query,
             shard,
-            tenants,
-            planned: planned.as_ref()?,
-            config,
-            rule,
+            tenants: self.shards[shard].tenants,
+            partition: self.shards[shard].planned.as_ref()?,
+            config: &self.engine.config,
+            rule: &self.rule,
             may_split: self.may_split,
         })
     }
 
-    /// Runs jobs until one has an answer or a shard is reset; none if no needed job is left. `is_needed` gets the
-    /// latest start of spans that a job can find. Jobs are sorted by it, so the first that is not needed ends the
-    /// search.
+    /// Runs jobs until one has an answer or a shard is reset; none if no needed job is left.
     pub(crate) async fn next(
         &mut self,
-        is_needed: impl Fn(UnixNanos) -> bool + Send,
+        is_needed: impl Fn(Priority) -> bool + Send,
     ) -> Result<Option<RunnerEvent>, QueryError> {
         loop {
-            // Lookups and rollups add jobs, so the estimate can grow.
-            let spans = self.shards.iter().map(|shard| shard.spans).sum();
-            self.engine.check_scan(self.query, spans, self.queriers)?;
-            self.start(&is_needed);
-            match self.running.next().await {
+            // Follow-ups add jobs, so the estimate can grow.
+            let spans = self.shards.iter().map(|shard| shard.scan_spans).sum();
+            self.unless_dry_run(self.engine.check_scan(self.query, spans, self.queriers))?;
+
+            self.start_jobs(&is_needed);
+
+            match self.tasks.next().await {
                 None => return Ok(None),
-                Some(TaskResult::Planned(shard, planned)) => self.plan(shard, (*planned)?)?,
-                Some(TaskResult::Job(end)) => {
-                    if let Some(step) = self.job_finished(*end)? {
-                        return Ok(Some(step));
+                Some(TaskResult::Replanned(shard, partition)) => self.plan(shard, (*partition)?)?,
+                Some(TaskResult::Job(finished)) => {
+                    if let Some(event) = self.job_finished(*finished)? {
+                        return Ok(Some(event));
                     }
                 }
             }
@@ -247,26 +224,24 @@ impl<'a> JobRunner<'a> {
         planned.is_some() && totals.jobs_completed == totals.jobs
     }
 
-    /// The latest start of any span that was not read yet; none if all were.
-    pub(crate) fn unread(&self) -> Option<UnixNanos> {
-        let replanned = self.shards.iter().any(|shard| shard.planned.is_none());
-        // Jobs are sorted, newest first.
-        let waiting = self.waiting.iter().find(|job| job.finds()).map(PlannedJob::newest);
-        let all = waiting.into_iter().chain(self.reading.values().copied());
-        all.chain(replanned.then_some(UnixNanos(u64::MAX))).max()
+    /// The greatest priority of what was not read yet; none if all was.
+    pub(crate) fn unread(&self) -> Option<Priority> {
+        let is_replanning = self.shards.iter().any(|shard| shard.planned.is_none());
+        if is_replanning { Some(Priority::First) } else { self.scheduler.unfinished() }
     }
 
-    /// Adds a job in front of all others.
-    pub(crate) fn add(&mut self, job: PlannedJob) {
-        self.waiting.push_front(job);
+    /// Adds a job for summaries, which runs before all others.
+    pub(crate) fn add_summaries(&mut self, shard: usize, work: Work) {
+        self.scheduler.add(shard, vec![work]);
     }
 
     /// Searches a shard again, for more traces.
     pub(crate) fn restart(&mut self, shard: usize, limit: u32) -> Result<(), QueryError> {
         self.stop_jobs(shard);
         self.shards[shard].limit = limit;
+
         match self.shards[shard].planned.take() {
-            Some(planned) => self.plan(shard, planned),
+            Some(partition) => self.plan(shard, partition),
             None => Ok(()),
         }
     }
@@ -274,211 +249,276 @@ impl<'a> JobRunner<'a> {
     /// An answer with the warnings and the totals so far, as the caller may know them.
     pub(crate) fn answer<T>(&self, value: T) -> Answer<T> {
         let mut warnings = self.warnings.clone();
-        let planned = self.shards.iter().filter_map(|shard| shard.planned.as_ref());
-        warnings.damaged.extend(planned.flat_map(|planned| &planned.damaged).cloned());
-        let totals = if self.query.caller.is_masked() { self.sum().without_contents() } else { self.sum() };
+        let partitions = self.shards.iter().filter_map(|shard| shard.planned.as_ref());
+        warnings.damaged.extend(partitions.flat_map(|partition| &partition.damaged).cloned());
+
+        let totals = self.totals();
+        let totals = if self.query.caller.is_masked() { totals.without_contents() } else { totals };
         Answer { warnings, totals, ..Answer::new(value) }
     }
 
-    fn sum(&self) -> Totals {
+    fn totals(&self) -> Totals {
         let mut sum = Totals::default();
-        self.shards.iter().for_each(|shard| sum.add(&shard.totals));
+        for shard in &self.shards {
+            sum.add(&shard.totals);
+        }
         sum
     }
 
-    fn plan(&mut self, shard: usize, planned: PlannedPartition) -> Result<(), QueryError> {
-        self.shards[shard].planned = Some(planned);
-        let jobs =
-            self.planner(shard).map(|planner| planner.hold_back(planner.find_jobs())).unwrap_or_default();
-        let totals = &mut self.shards[shard].totals;
-        (totals.blocks, totals.block_bytes, totals.jobs, totals.jobs_completed) = (0, 0, 0, 0);
-        self.shards[shard].spans = 0.0;
-        self.add_jobs(shard, jobs)
+    /// The partitions whose ledger can be used, with their digests.
+    async fn partitions(&mut self) -> Result<Vec<PlannedPartition>, QueryError> {
+        let engine = self.engine;
+        let caller = &self.query.caller;
+        let view = engine.views.current()?;
+        if caller.dry_run.as_ref().is_some_and(|dry_run| dry_run.ignores_data) {
+            return Ok(Vec::new());
+        }
+
+        let mut states = Vec::new();
+        for state in view.partitions() {
+            match engine.views.refused(state.partition()) {
+                None => states.push(state.clone()),
+                Some(error) => {
+                    self.warnings.damaged.insert(engine.damage.exclude_partition(state.partition(), error)?);
+                }
+            }
+        }
+
+        let lookback = Some(engine.now().since(UnixNanos(self.query.search.start)));
+        let reads = states.into_iter().map(|state| engine.catalogs.planned(state, &caller.tenants, lookback));
+        Ok(join_all(reads).await)
     }
 
-    /// Counts and enqueues jobs, unless they make the search too large.
-    fn add_jobs(&mut self, shard: usize, jobs: Vec<PlannedJob>) -> Result<(), QueryError> {
-        if jobs.is_empty() {
-            return Ok(());
+    fn plan(&mut self, number: usize, partition: PlannedPartition) -> Result<(), QueryError> {
+        let shard = &mut self.shards[number];
+        shard.planned = Some(partition);
+        shard.totals = Totals { blocks: 0, block_bytes: 0, jobs: 0, jobs_completed: 0, ..shard.totals };
+        shard.scan_spans = 0.0;
+        shard.usage = Usage::default();
+
+        let plan = self.planner(number).map(|planner| planner.plan()).unwrap_or_default();
+        self.add_plan(number, plan, None)
+    }
+
+    /// Counts and schedules the jobs of a plan, unless they make the search too large. `parent` is the job that it
+    /// follows.
+    fn add_plan(&mut self, number: usize, mut plan: Plan, parent: Option<&Work>) -> Result<(), QueryError> {
+        let shard = &mut self.shards[number];
+        shard.usage.add_plan(self.query, &plan, parent);
+        shard.totals.jobs += plan.jobs.len() as u64;
+
+        // A lookup was counted with all its blocks. How many it leaves would tell of hidden spans.
+        let has_new_blocks = !matches!(parent, Some(Work::Lookup(_)));
+        for work in &plan.jobs {
+            if has_new_blocks {
+                shard.totals.blocks += work.block_count();
+            }
+            shard.totals.block_bytes += work.scan_bytes();
+            shard.scan_spans += work.scan_spans(&self.query.blocks);
         }
-        let Shard { totals, spans, .. } = &mut self.shards[shard];
-        for job in jobs.iter().filter(|job| !job.is_tentative()) {
-            totals.blocks += job.block_count();
-            totals.block_bytes += job.scan_bytes();
-            *spans += job.scan_spans(&self.query.blocks);
+
+        // Subjobs only divide work that was accepted.
+        if plan.jobs.iter().any(|work| !matches!(work, Work::Subjob(_))) {
+            self.unless_dry_run(self.engine.check_size(self.query, &self.totals(), self.bytes_max))?;
         }
-        totals.jobs += jobs.len() as u64;
-        self.engine.check(&self.sum(), self.bytes_max, self.query.caller.is_masked())?;
-        self.enqueue(jobs);
+
+        // Only digests can tell how much is left to scan.
+        if self.query.caller.dry_run.is_some() {
+            plan.jobs.retain(Work::reads_digests);
+        }
+
+        self.scheduler.add(number, plan.jobs);
         Ok(())
     }
 
-    /// Sorts the jobs that find results; added jobs stay in front.
-    fn enqueue(&mut self, jobs: Vec<PlannedJob>) {
-        let added = self.waiting.iter().filter(|job| !job.finds()).count();
-        let mut all: Vec<_> = self.waiting.drain(added..).chain(jobs).collect();
-        all.sort_by_key(|job| std::cmp::Reverse(job.newest()));
-        self.waiting.extend(all);
+    /// A dry run notes a refusal, and goes on.
+    fn unless_dry_run(&self, checked: Result<(), QueryError>) -> Result<(), QueryError> {
+        match (checked, &self.query.caller.dry_run) {
+            (Err(refusal), Some(dry_run)) => {
+                dry_run.note_refusal(&refusal);
+                Ok(())
+            }
+            (checked, _) => checked,
+        }
     }
 
-    fn start(&mut self, is_needed: impl Fn(UnixNanos) -> bool) {
+    fn start_jobs(&mut self, is_needed: impl Fn(Priority) -> bool) {
         let engine = self.engine;
-        while self.running.len() < self.jobs_max {
-            let Some(job) = self.waiting.front().filter(|job| !job.finds() || is_needed(job.newest())) else {
-                return;
+
+        while let Some(PlannedJob { shard, work }) = self.scheduler.next(&is_needed) {
+            let planner = self.planner(*shard).expect("a shard has no waiting job while it is planned again");
+            let Shard { stop, generation, limit, .. } = &self.shards[*shard];
+            let message = planner.job(work, *limit);
+            let generation = *generation;
+            let stop = stop.clone();
+
+            let is_cached = self.scheduler.is_paced() && engine.cache.contains(work, &message);
+            let Some((ticket, job)) = self.scheduler.start(is_cached) else { return };
+
+            let requests = Arc::clone(&self.requests);
+            let task = async move {
+                let result = stop.run_until_cancelled(engine.answer(&job.work, message, &requests)).await;
+                TaskResult::Job(Box::new(FinishedJob { ticket, generation, job, result }))
             };
-            let Some(planner) = self.planner(job.shard) else {
-                self.waiting.pop_front();
-                continue; // it was added by a state that is not there any more
-            };
-            if !self.gate.admits(job) {
-                return;
-            }
-            let Shard { stop, generation, limit, .. } = &self.shards[job.shard];
-            let message = planner.message(job, *limit);
-            let load = match job.reads_blocks() {
-                true if self.pace.is_some() && engine.cache.contains(job, &message) => JobLoad::Cached,
-                true => JobLoad::Blocks,
-                false if job.finds() => JobLoad::Recent,
-                false => JobLoad::Summaries,
-            };
-            if self.pace.as_mut().is_some_and(|pace| !pace.try_begin(load)) {
-                return;
-            }
-            let (number, generation, stop) = (self.jobs_begun, *generation, stop.clone());
-            let permits = Arc::clone(&self.permits);
-            let Some(job) = self.waiting.pop_front() else { return };
-            self.jobs_begun += 1;
-            self.gate.begin(&job);
-            if job.finds() {
-                self.reading.insert(number, job.newest());
-            }
-            let run = async move {
-                let result = stop.run_until_cancelled(engine.answer(&job, message, &permits)).await;
-                TaskResult::Job(Box::new(FinishedJob { number, generation, job, load, result }))
-            };
-            self.running.push(run.boxed());
+            self.tasks.push(task.boxed());
         }
     }
 
-    fn job_finished(&mut self, end: FinishedJob) -> Result<Option<RunnerEvent>, QueryError> {
-        let FinishedJob { number, generation, job, load, result } = end;
-        let shard = job.shard;
-        self.reading.remove(&number);
-        self.gate.end(&job);
-        if let Some(pace) = &mut self.pace {
-            let found = result.iter().flatten().flat_map(|answer| &answer.found);
-            let traces = |found: &Found| if let Found::Traces(it) = found { it.traces.len() } else { 0 };
-            pace.end(load, found.map(traces).sum());
-        }
-        let Some(result) = result.filter(|_| generation == self.shards[shard].generation) else {
-            return Ok(None);
-        };
+    fn job_finished(&mut self, finished: FinishedJob) -> Result<Option<RunnerEvent>, QueryError> {
+        let FinishedJob { ticket, generation, job, result } = finished;
+        let traces = if let Some(Ok(answer)) = &result { answer.traces() } else { 0 };
+        self.scheduler.finish(ticket, traces);
+
         match result {
-            Ok(answer) => {
-                self.shards[shard].totals.count(&answer.metrics, job.finds());
-                self.warnings.far_traces |= answer.metrics.far_traces_skipped;
-                let SearchJobAnswer { mut found, permit, .. } = answer;
-                self.add_subjobs(&job, &mut found)?;
-                self.add_narrowed(&job, &mut found)?;
-                let gaps = self.planner(shard).map(|planner| planner.gap_jobs(&job, &mut found));
-                self.add_jobs(shard, gaps.unwrap_or_default())?;
-                Ok(Some(RunnerEvent::JobDone { shard, purpose: job.purpose, found, permit }))
+            // The shard was reset meanwhile.
+            _ if generation != self.shards[job.shard].generation => Ok(None),
+            None => Ok(None),
+            Some(Ok(answer)) => self.job_answered(job, answer).map(Some),
+            Some(Err(failure)) => self.job_failed(job, failure),
+        }
+    }
+
+    fn job_answered(&mut self, job: PlannedJob, answer: SearchJobAnswer) -> Result<RunnerEvent, QueryError> {
+        let PlannedJob { shard, work } = job;
+        let SearchJobAnswer { outcome, metrics, permit } = answer;
+        self.shards[shard].totals.count(&metrics, &work);
+        self.warnings.far_traces |= metrics.far_traces_skipped;
+
+        if let Some(follow_up) = outcome.follow_up {
+            if let FollowUp::Split(subjobs) = &follow_up {
+                self.subjob_memory
+                    .grow(subjobs.iter().map(|subjob| subjob.encoded_len() + SUBJOB_BYTES).sum())?;
             }
+
+            let plan = self.planner(shard).map(|planner| planner.follow(&work, follow_up)).transpose()?;
+            self.add_plan(shard, plan.unwrap_or_default(), Some(&work))?;
+        }
+
+        let purpose = match work {
+            Work::Summaries(Summaries { ids, reach, .. }) => Purpose::Summaries(ids, reach),
+            _ => Purpose::Find,
+        };
+        Ok(RunnerEvent::JobDone { shard, purpose, found: outcome.results, permit })
+    }
+
+    fn job_failed(
+        &mut self,
+        job: PlannedJob,
+        failure: JobFailure,
+    ) -> Result<Option<RunnerEvent>, QueryError> {
+        let shard = job.shard;
+        let is_subjob = matches!(job.work, Work::Subjob(_));
+
+        match failure {
             // Queriers reject invalid queries; that is an error of the client, not of the querier.
-            Err(JobFailure::Query(QueryError::Job(status))) if status.code() == Code::InvalidArgument => {
+            JobFailure::Query(QueryError::Job(status)) if status.code() == Code::InvalidArgument => {
                 Err(QueryError::Invalid(status.message().to_owned()))
             }
-            Err(JobFailure::Query(QueryError::Job(status)))
-                if job.is_subjob() && status.code() == Code::Unimplemented =>
+            JobFailure::Query(QueryError::Job(status))
+                if is_subjob && status.code() == Code::Unimplemented =>
             {
                 self.may_split = false;
                 self.restart(shard, self.shards[shard].limit)?;
                 Ok(Some(RunnerEvent::ShardReset { shard }))
             }
-            Err(JobFailure::Query(error)) => Err(error),
-            Err(JobFailure::Stale(message)) => Ok(Some(self.replan(shard, ReplanReason::View(message)))),
-            // Without one of its blocks, the traces of a subjob belong to others.
-            Err(JobFailure::Block(block)) if block.missing || job.is_subjob() || job.is_calls() => {
+            JobFailure::Query(error) => Err(error),
+            JobFailure::Stale(message) => Ok(Some(self.replan(shard, ReplanReason::StaleView(message)))),
+            JobFailure::Block(block) if block.missing || job.work.needs_all_blocks() => {
                 Ok(Some(self.replan(shard, ReplanReason::Block(block))))
             }
-            Err(JobFailure::Block(block)) => self.retry_without_block(job, &block).map(|()| None),
+            JobFailure::Block(block) => self.retry_without_block(job, &block).map(|()| None),
         }
-    }
-
-    /// Enqueues the jobs that a lookup has held back. Their blocks were counted with it.
-    fn add_narrowed(&mut self, job: &PlannedJob, found: &mut Vec<Found>) -> Result<(), QueryError> {
-        let jobs = self.planner(job.shard).map(|planner| planner.release(job, found));
-        let counted = self.shards[job.shard].totals.blocks;
-        self.add_jobs(job.shard, jobs.unwrap_or_default())?;
-        self.shards[job.shard].totals.blocks = counted;
-        Ok(())
-    }
-
-    /// Moves the subjobs among the results of a job into the queue.
-    fn add_subjobs(&mut self, parent: &PlannedJob, found: &mut Vec<Found>) -> Result<(), QueryError> {
-        let bytes = |found: &Found| if let Found::Subjobs(it) = found { it.encoded_len() } else { 0 };
-        let bytes: usize = found.iter().map(bytes).sum();
-        let jobs = take_subjobs(parent, found, self.query.is_for_slowest())?;
-        if !jobs.is_empty() {
-            self.memory.grow(bytes + jobs.len() * SUBJOB_BYTES)?;
-            self.shards[parent.shard].totals.jobs += jobs.len() as u64;
-            self.enqueue(jobs);
-        }
-        Ok(())
     }
 
     /// Searches a shard again, with its newest state.
     fn replan(&mut self, shard: usize, reason: ReplanReason) -> RunnerEvent {
         self.stop_jobs(shard);
-        let engine = self.engine;
-        if let Some(planned) = self.shards[shard].planned.take() {
-            let replanned = async move {
-                let (views, metrics) = (&engine.views, &engine.dispatcher.metrics);
-                let planned = match reason {
-                    ReplanReason::View(message) => planned.replan(views, metrics, message).await,
+
+        if let Some(partition) = self.shards[shard].planned.take() {
+            let Engine { views, damage, dispatcher, .. } = self.engine;
+            let task = async move {
+                let metrics = &dispatcher.metrics;
+                let fresh = match reason {
+                    ReplanReason::StaleView(message) => partition.replan(views, metrics, message).await,
                     ReplanReason::Block(block) => {
-                        planned.without_block(views, metrics, &engine.damage, block).await
+                        partition.without_block(views, metrics, damage, block).await
                     }
                 };
-                TaskResult::Planned(shard, Box::new(planned))
+                TaskResult::Replanned(shard, Box::new(fresh))
             };
-            self.running.push(replanned.boxed());
+            self.tasks.push(task.boxed());
         }
+
         RunnerEvent::ShardReset { shard }
     }
 
     /// Runs a job again without a damaged block. Other results stay valid: the state is the same.
-    fn retry_without_block(
-        &mut self,
-        mut job: PlannedJob,
-        block: &UnreadableBlock,
-    ) -> Result<(), QueryError> {
-        let Some(planned) = &mut self.shards[job.shard].planned else { return Ok(()) };
-        self.engine.damage.exclude(block, &planned.state, &mut planned.damaged)?;
-        job.blocks.retain(|block| planned.reads(block));
-        job.out_of_range.retain(|block| planned.reads(block));
-        if job.finds() {
-            self.enqueue(vec![job])
-        } else {
-            self.add(job)
-        }
+    fn retry_without_block(&mut self, job: PlannedJob, block: &UnreadableBlock) -> Result<(), QueryError> {
+        let PlannedJob { shard, mut work } = job;
+        let Some(partition) = &mut self.shards[shard].planned else { return Ok(()) };
+        self.engine.damage.exclude(block, &partition.state, &mut partition.damaged)?;
+
+        work.retain_blocks(|block| partition.reads(block));
+        self.scheduler.add(shard, vec![work]);
         Ok(())
     }
 
-    /// Stops the jobs of a shard.
-    fn stop_jobs(&mut self, shard: usize) {
-        let stopped = &mut self.shards[shard];
-        stopped.stop.cancel();
-        stopped.stop = CancellationToken::new();
-        stopped.generation += 1;
-        self.waiting.retain(|job| job.shard != shard);
+    fn stop_jobs(&mut self, number: usize) {
+        let shard = &mut self.shards[number];
+        shard.stop.cancel();
+        shard.stop = CancellationToken::new();
+        shard.generation += 1;
+
+        self.scheduler.remove(number);
     }
 }
 
+/// However a search ends, its plan counts: one that was refused or timed out says most about missing digests.
+impl Drop for JobRunner<'_> {
+    fn drop(&mut self) {
+        let mut usage = Usage::default();
+        for shard in &self.shards {
+            usage.merge(&shard.usage);
+        }
+
+        match &self.query.caller.dry_run {
+            Some(dry_run) => dry_run.note_search(Findings {
+                usage,
+                unsuitable: self.query.suits.rejections(),
+                stops_early: self.query.is_for_newest(),
+                start: Some(UnixNanos(self.query.search.start)),
+                refusal: None,
+            }),
+            None => usage.count_in(&self.engine.dispatcher.metrics),
+        }
+    }
+}
+
+impl<'a> Shard<'a> {
+    fn new(tenants: &'a [TenantId], partition: Partition, limit: u32) -> Self {
+        Self {
+            tenants,
+            partition,
+            planned: None,
+            stop: CancellationToken::new(),
+            generation: 0,
+            limit,
+            totals: Totals::default(),
+            scan_spans: 0.0,
+            usage: Usage::default(),
+        }
+    }
+}
+
+fn count_with_blocks(shards: &[Shard<'_>]) -> usize {
+    shards.iter().filter(|shard| shard.totals.blocks > 0).count()
+}
+
 impl Totals {
-    fn count(&mut self, metrics: &SearchJobMetrics, find: bool) {
-        self.jobs_completed += u64::from(find);
+    fn count(&mut self, metrics: &SearchJobMetrics, work: &Work) {
+        if work.finds() {
+            self.jobs_completed += 1;
+        }
         self.bytes_inspected += metrics.bytes_read;
         self.spans_inspected += metrics.spans_inspected;
         self.traces_inspected += metrics.traces_inspected;

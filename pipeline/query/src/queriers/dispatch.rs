@@ -2,7 +2,6 @@
 //! Owns: the choice of the querier, retries, the number of jobs at the same time.
 //! Does not own: reading answers (`dispatch/job`), planning again (`replan`).
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tonic::{Code, Status};
@@ -12,14 +11,16 @@ use vivace_compute::FairSemaphore;
 use vivace_proto::internal::{BLOCK_METADATA, is_out_of_time};
 use vivace_runtime::GrpcClient;
 
-use super::{LoadGuard, Queriers};
+use super::Queriers;
+use super::member::{LoadGuard, contains};
 use crate::QueryError;
 use crate::memory_budget::MemoryBudget;
 use crate::metrics::{JobLabels, JobOutcome, Metrics};
 
 mod job;
 
-pub(crate) use job::{AttemptError, Job, SearchJobAnswer, TraceJobAnswer};
+use self::job::AttemptError;
+pub(crate) use self::job::{Dispatchable, SearchJobAnswer, TraceJobAnswer};
 
 /// Retries of one job.
 const RETRIES_MAX: usize = 3;
@@ -37,6 +38,19 @@ pub(crate) enum JobFailure {
     Query(QueryError),
 }
 
+impl JobFailure {
+    /// The failure of a job whose last attempt has ended with this error.
+    fn of(status: Status) -> Self {
+        let message = status.message().to_owned();
+        match status.code() {
+            Code::FailedPrecondition => Self::Stale(message),
+            Code::OutOfRange if is_out_of_time(&status) => Self::Query(QueryError::OutOfTime(message)),
+            Code::OutOfRange => Self::Query(QueryError::TooLarge(message)),
+            _ => Self::Query(QueryError::Job(status)),
+        }
+    }
+}
+
 /// A block that is missing or damaged in the store.
 #[derive(Debug)]
 pub(crate) struct UnreadableBlock {
@@ -48,12 +62,14 @@ pub(crate) struct UnreadableBlock {
 }
 
 impl UnreadableBlock {
+    /// None if the error names no block.
     fn of(status: &Status) -> Option<Self> {
         let missing = match status.code() {
             Code::FailedPrecondition => true,
             Code::DataLoss => false,
             _ => return None,
         };
+
         let path = status.metadata().get_bin(BLOCK_METADATA)?.to_bytes().ok()?;
         let path = String::from_utf8(path.to_vec()).ok()?;
         Some(Self { path, message: status.message().to_owned(), missing })
@@ -66,26 +82,28 @@ pub(crate) struct Dispatcher {
     pub(crate) queriers: Queriers,
     pub(crate) budget: MemoryBudget,
     pub(crate) metrics: Metrics,
-    /// For the jobs of all queries that run at the same time. Tenants share them by the bytes that are read.
+    /// A running job has one of these. Tenants share them by the bytes that their jobs read.
     permits: FairSemaphore,
 }
 
 impl Dispatcher {
     pub(crate) fn new(queriers: Queriers, budget: MemoryBudget, metrics: Metrics, jobs_max: usize) -> Self {
-        // Queries have a limited number of jobs.
+        // The queue needs no limit, because the number of queries and that of their jobs have one.
         Self { queriers, budget, metrics, permits: FairSemaphore::new(jobs_max, usize::MAX) }
     }
 
     /// Runs a job on the queriers in turn until one succeeds.
-    pub(crate) async fn run<J: Job>(&self, job: &J) -> Result<J::Answer, JobFailure> {
+    pub(crate) async fn run<J: Dispatchable>(&self, job: &J) -> Result<J::Answer, JobFailure> {
         let permit = self.permits.acquire(job.bytes_estimated()).await;
         let mut permit = permit.map_err(|_| JobFailure::Query(QueryError::Stopped))?;
+
         let result = self.try_members(job).await;
         if let Ok(answer) = &result {
             let bytes = J::bytes_read(answer);
             permit.set_cost(bytes);
             self.metrics.read_for(job.tenant(), bytes);
         }
+
         let outcome = match &result {
             Ok(_) => JobOutcome::Done,
             Err(JobFailure::Stale(_)) => JobOutcome::Stale,
@@ -93,18 +111,21 @@ impl Dispatcher {
             Err(JobFailure::Query(_)) => JobOutcome::Failed,
         };
         self.metrics.jobs.get_or_create(&JobLabels { outcome, kind: J::KIND }).inc();
+
         result
     }
 
-    async fn try_members<J: Job>(&self, job: &J) -> Result<J::Answer, JobFailure> {
+    async fn try_members<J: Dispatchable>(&self, job: &J) -> Result<J::Answer, JobFailure> {
         let mut tried = Vec::new();
+
         loop {
             let Some(member) = self.queriers.choose(job.affinity(), &tried).await else {
                 return Err(JobFailure::Query(QueryError::Job(Status::unavailable("no querier is known"))));
             };
-            if tried.iter().any(|tried| Arc::ptr_eq(tried, &member)) {
+            if contains(&tried, &member) {
                 tokio::time::sleep(RETRY_PAUSE * (1 << (tried.len() - 1))).await;
             }
+
             let load = LoadGuard::new(&member);
             let span = info_span!(
                 "job",
@@ -114,6 +135,7 @@ impl Dispatcher {
                 querier = member.address,
                 bytes = job.bytes_estimated() as i64,
             );
+
             let attempt = job.attempt(&member.service, &self.budget).instrument(span.clone());
             let status = match attempt.await {
                 Ok(answer) => return Ok(answer),
@@ -122,35 +144,37 @@ impl Dispatcher {
             };
             drop(load);
             span.record("otel.status_description", status.message());
+
             if let Some(block) = UnreadableBlock::of(&status) {
                 return Err(JobFailure::Block(block));
             }
-            let is_disconnected = GrpcClient::is_disconnected(&status);
-            if is_disconnected {
-                self.queriers.lost(&member);
+            if GrpcClient::is_disconnected(&status) {
+                self.queriers.report_loss(&member);
             }
-            let is_final = match status.code() {
-                Code::FailedPrecondition => return Err(JobFailure::Stale(status.message().to_owned())),
-                // The job exceeds a limit of queriers, so it would fail everywhere.
-                Code::OutOfRange => {
-                    let error =
-                        if is_out_of_time(&status) { QueryError::OutOfTime } else { QueryError::TooLarge };
-                    return Err(JobFailure::Query(error(status.message().to_owned())));
-                }
-                // These errors are the same everywhere.
-                Code::InvalidArgument | Code::DataLoss => true,
-                // It panicked, most likely on data that makes others panic, too.
-                Code::Internal if !is_disconnected && !tried.is_empty() => true,
-                // Also if the querier is too old for the job or a block (`Unimplemented`): another one may be newer.
-                _ => tried.len() == RETRIES_MAX,
-            };
-            if is_final {
-                return Err(JobFailure::Query(QueryError::Job(status)));
+            if !should_retry(&status, tried.len()) {
+                return Err(JobFailure::of(status));
             }
+
             debug!(querier = member.address, code = ?status.code(), message = status.message(), "job failed; trying again");
             self.metrics.retries.inc();
             tried.push(member);
         }
+    }
+}
+
+/// Whether a job that has had this many retries gets another one after this error.
+fn should_retry(status: &Status, retries: usize) -> bool {
+    match status.code() {
+        // Only a new plan helps.
+        Code::FailedPrecondition => false,
+        // The job exceeds a limit of queriers, so it would fail everywhere.
+        Code::OutOfRange => false,
+        // These errors are the same everywhere.
+        Code::InvalidArgument | Code::DataLoss => false,
+        // The querier panicked, most likely on data that makes others panic, too.
+        Code::Internal if !GrpcClient::is_disconnected(status) => retries == 0,
+        // Also if the querier is too old for the job or a block (`Unimplemented`): another one may be newer.
+        _ => retries < RETRIES_MAX,
     }
 }
 

@@ -15,7 +15,7 @@ use vivace_proto::internal::{
 };
 use vivace_runtime::{GrpcClient, StageChannel};
 
-/// One querier.
+/// A querier, in this process or in another one.
 pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) service: QuerierService,
@@ -27,13 +27,13 @@ pub(crate) struct Member {
 
 impl Member {
     pub(super) fn new(address: String, service: QuerierService) -> Arc<Self> {
-        Arc::new(Self { address, service, load: 0.into(), gone_since: Mutex::default() })
+        Arc::new(Self { address, service, load: AtomicUsize::new(0), gone_since: Mutex::default() })
     }
 
     pub(super) fn remote(client: &GrpcClient, address: SocketAddr) -> Arc<Self> {
         let channel = client.channel(address).expect("an IP address and port make a URL");
         let client = QuerierClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        Self::new(address.to_string(), Arc::new(Remote(client)))
+        Self::new(address.to_string(), Arc::new(RemoteQuerier(client)))
     }
 
     pub(super) fn load(&self) -> usize {
@@ -48,10 +48,19 @@ impl Member {
         self.gone_since().is_some()
     }
 
-    pub(super) fn set_reached(&self, reached: bool) {
-        let mut since = self.gone_since.lock();
-        *since = (!reached).then(|| since.unwrap_or_else(Instant::now));
+    /// A querier that is gone already keeps the time of its loss.
+    pub(super) fn mark_gone(&self) {
+        self.gone_since.lock().get_or_insert_with(Instant::now);
     }
+
+    pub(super) fn mark_reachable(&self) {
+        *self.gone_since.lock() = None;
+    }
+}
+
+/// Whether this very member is among them. Addresses do not tell: all queriers of this process have the same.
+pub(super) fn contains(members: &[Arc<Member>], member: &Arc<Member>) -> bool {
+    members.iter().any(|other| Arc::ptr_eq(other, member))
 }
 
 impl fmt::Debug for Member {
@@ -81,10 +90,10 @@ impl Drop for LoadGuard {
 }
 
 /// A querier in another process.
-struct Remote(QuerierClient<StageChannel>);
+struct RemoteQuerier(QuerierClient<StageChannel>);
 
 #[tonic::async_trait]
-impl querier_server::Querier for Remote {
+impl querier_server::Querier for RemoteQuerier {
     type TraceStream = PartStream<TraceJobPart>;
     type SearchStream = PartStream<SearchJobPart>;
 

@@ -12,17 +12,18 @@ use vivace_memory::Governor;
 use vivace_proto::internal::querier_server::Querier;
 use vivace_proto::internal::{JobMetrics, PartStream, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
 
+use super::member::LoadGuard;
 use super::*;
 use crate::Metrics;
 use crate::memory_budget::MemoryBudget;
 
-enum Fake {
-    There,
+enum FakeQuerier {
+    Reachable,
     Gone,
 }
 
 #[tonic::async_trait]
-impl Querier for Fake {
+impl Querier for FakeQuerier {
     type TraceStream = PartStream<TraceJobPart>;
     type SearchStream = PartStream<SearchJobPart>;
 
@@ -33,7 +34,7 @@ impl Querier for Fake {
     async fn trace(&self, _: Request<TraceJob>) -> Result<Response<Self::TraceStream>, Status> {
         let last = TraceJobPart { metrics: Some(JobMetrics::default()), ..TraceJobPart::default() };
         match self {
-            Self::There => Ok(Response::new(stream::once(ready(Ok(last))).boxed())),
+            Self::Reachable => Ok(Response::new(stream::once(ready(Ok(last))).boxed())),
             Self::Gone => Err(Status::from_error(io::Error::from(io::ErrorKind::TimedOut).into())),
         }
     }
@@ -50,17 +51,22 @@ async fn succeeds(dispatcher: &Dispatcher) -> bool {
 
 fn queriers(count: usize) -> Queriers {
     let queriers = Queriers::fixed(Vec::new());
-    queriers.set((0..count).map(|at| Member::new(format!("querier-{at}"), Arc::new(Fake::There))).collect());
+    let member = |number| Member::new(format!("querier-{number}"), Arc::new(FakeQuerier::Reachable));
+    queriers.set_members((0..count).map(member).collect());
     queriers
 }
 
 #[test]
 fn a_block_keeps_its_querier_unless_a_new_one_takes_it() {
-    let (three, four) = (queriers(3), queriers(4));
-    let of = |queriers: &Queriers, block| queriers.best(Some(block), &[]).unwrap().address.clone();
-    let moved: Vec<_> = (0..1000).filter(|block| of(&three, *block) != of(&four, *block)).collect();
+    let three = queriers(3);
+    let four = queriers(4);
+    let querier_of = |queriers: &Queriers, block| queriers.best(Some(block), &[]).unwrap().address.clone();
+
+    let moved: Vec<_> =
+        (0..1000).filter(|block| querier_of(&three, *block) != querier_of(&four, *block)).collect();
+
     assert!((200..300).contains(&moved.len()), "{}", moved.len());
-    assert!(moved.iter().all(|block| of(&four, *block) == "querier-3"));
+    assert!(moved.iter().all(|block| querier_of(&four, *block) == "querier-3"));
 }
 
 #[test]
@@ -72,27 +78,34 @@ fn jobs_of_one_block_do_not_pile_up_at_its_querier() {
 
 #[tokio::test(start_paused = true)]
 async fn only_the_first_job_goes_to_a_querier_that_is_gone() {
-    let dispatcher = dispatcher(Queriers::fixed(vec![Arc::new(Fake::Gone), Arc::new(Fake::There)]));
+    let dispatcher =
+        dispatcher(Queriers::fixed(vec![Arc::new(FakeQuerier::Gone), Arc::new(FakeQuerier::Reachable)]));
+
     for _ in 0..20 {
         assert!(succeeds(&dispatcher).await);
     }
+
     assert_eq!(dispatcher.metrics.retries.get(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_job_waits_for_the_replacement_of_the_last_querier() {
-    let dispatcher = dispatcher(Queriers::fixed(vec![Arc::new(Fake::Gone)]));
+    let dispatcher = dispatcher(Queriers::fixed(vec![Arc::new(FakeQuerier::Gone)]));
     let started = Instant::now();
+
     let (succeeded, ()) = tokio::join!(succeeds(&dispatcher), async {
         sleep(REPLACEMENT_WAIT / 2).await;
-        dispatcher.queriers.set(vec![Member::new("new".into(), Arc::new(Fake::There))]);
+        dispatcher.queriers.set_members(vec![Member::new("new".into(), Arc::new(FakeQuerier::Reachable))]);
     });
-    assert_eq!((succeeded, started.elapsed()), (true, REPLACEMENT_WAIT / 2));
+
+    assert!(succeeded);
+    assert_eq!(started.elapsed(), REPLACEMENT_WAIT / 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_the_first_jobs_wait_for_a_replacement_that_does_not_come() {
-    let dispatcher = dispatcher(Queriers::fixed(vec![Arc::new(Fake::Gone)]));
+    let dispatcher = dispatcher(Queriers::fixed(vec![Arc::new(FakeQuerier::Gone)]));
+
     for wait in [REPLACEMENT_WAIT, Duration::ZERO] {
         let started = Instant::now();
         assert!(!succeeds(&dispatcher).await);
@@ -106,15 +119,17 @@ async fn a_querier_that_refuses_connections_is_gone_until_it_takes_them_again() 
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let names = vec![socket.local_addr().unwrap().to_string()];
     let queriers = Queriers::remote(names, GrpcClient::default());
+
     queriers.resolve().await;
     assert!(queriers.probe().await, "nothing is known against it");
 
     let member = queriers.best(None, &[]).unwrap();
     let status = member.service.trace(Request::new(TraceJob::default())).await.err().unwrap();
     assert!(GrpcClient::is_disconnected(&status), "{status:?}");
-    queriers.lost(&member);
+    queriers.report_loss(&member);
     assert!(!queriers.probe().await);
 
     let _listener = socket.listen(1).unwrap();
-    assert!(queriers.probe().await && !member.is_gone());
+    assert!(queriers.probe().await);
+    assert!(!member.is_gone());
 }

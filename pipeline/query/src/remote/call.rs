@@ -1,11 +1,11 @@
 //! The requests of one query to Tempo.
-//! Owns: their headers, the size and memory of their answers, their metrics, and what failures are called.
+//! Owns: their headers, the size and memory of their responses, their metrics, and what failures are called.
 
 use std::sync::Arc;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
-use reqwest::{Client, StatusCode, Url, header};
+use reqwest::{Client, RequestBuilder, StatusCode, Url, header};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use vivace_api::{PROTOBUF, REMOTE_HEADER};
@@ -14,61 +14,72 @@ use vivace_memory::{MemoryExhausted, Permit};
 use vivace_model::{ByteSize, TenantId, causes};
 
 use super::error::{Cause, RemoteError, clipped};
+use super::version::Version;
 use crate::Metrics;
 use crate::compute::compute_over;
 use crate::metrics::{RemoteKindLabels, RemoteLabels};
 
-/// Memory for each byte of an answer: itself, what is decoded from it, and what is made of that.
+/// Memory for each byte of a response: the byte itself, what is decoded from it, and what is made of that.
 const MEMORY_FACTOR: usize = 5;
 /// Requests of one query at the same time.
 const REQUESTS_AT_ONCE: usize = 4;
-/// A note of this length gets no further reasons, as it is also a header.
+/// A warning of this length gets no further reasons, as it is also sent as a header.
 const REASONS_BYTES_MAX: usize = 500;
 /// Parts into which a query is divided for Tempo's limits of time ranges.
 pub(super) const PARTS_MAX: usize = 64;
 
-/// What answers at the address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Version {
-    Tempo(u32, u32),
-    Vivace,
+/// Parameters of a request.
+pub(super) type Parameters = [(&'static str, String)];
+
+/// What a request asks for.
+#[derive(Clone, Copy)]
+pub(super) enum RequestKind {
+    Status,
+    Trace,
+    Search,
+    Tags,
+    Metrics,
 }
 
-impl Version {
-    /// Whether it is Tempo itself, which has limits and faults that Vivace has not.
-    pub(super) const fn is_tempo(self) -> bool {
-        matches!(self, Self::Tempo(..))
+impl RequestKind {
+    /// The label in metrics.
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Status => "status",
+            Self::Trace => "trace",
+            Self::Search => "search",
+            Self::Tags => "tags",
+            Self::Metrics => "metrics",
+        }
     }
 
-    /// What is no number is a weekly build or one of the main branch.
-    pub(super) fn of_tempo(text: &str) -> Self {
-        let mut numbers = text.trim_start_matches('v').split('.').map(str::parse);
-        match (numbers.next(), numbers.next()) {
-            (Some(Ok(major)), Some(Ok(minor))) => Self::Tempo(major, minor),
-            _ => Self::Tempo(u32::MAX, 0),
+    /// All versions answer in JSON, except for traces.
+    const fn media_type(self) -> &'static str {
+        match self {
+            Self::Trace => PROTOBUF,
+            Self::Status | Self::Search | Self::Tags | Self::Metrics => "application/json",
         }
     }
 }
 
-/// Parameters of a request.
-pub(super) type Parameters = [(&'static str, String)];
-
-/// Sends requests. Clones share the limit of bytes.
+/// Sends the requests of one query. Clones share the limit of bytes.
 #[derive(Clone)]
 pub(super) struct Call {
     pub(super) version: Version,
     client: Client,
     url: Url,
-    /// Empty: no header.
+    /// The value of the tenant header. If it is empty, no header is sent.
     tenants: String,
     bytes_max: ByteSize,
     received: Arc<Mutex<Received>>,
     metrics: Metrics,
 }
 
+/// What the responses so far have in common.
 struct Received {
     memory: Permit,
-    error: Option<RemoteError>,
+    /// Why they are incomplete.
+    partial: Option<RemoteError>,
 }
 
 impl Call {
@@ -80,11 +91,11 @@ impl Call {
         bytes_max: ByteSize,
         metrics: Metrics,
     ) -> Self {
-        let received = Arc::new(Mutex::new(Received { memory, error: None }));
+        let received = Arc::new(Mutex::new(Received { memory, partial: None }));
         Self { version: Version::Vivace, client, url, tenants, bytes_max, received, metrics }
     }
 
-    pub(super) fn of_version(self, version: Version) -> Self {
+    pub(super) fn with_version(self, version: Version) -> Self {
         Self { version, ..self }
     }
 
@@ -92,44 +103,71 @@ impl Call {
         Self { tenants: String::new(), ..self.clone() }
     }
 
-    /// Notes that an answer is used although it is not all.
-    pub(super) fn partial(&self, reason: String) {
-        match &mut self.received.lock().error {
-            Some(error) if error.reason.contains(&reason) || error.reason.len() > REASONS_BYTES_MAX => {}
-            Some(error) => error.reason = format!("{}; {reason}", error.reason),
-            none => *none = Some(RemoteError::new(Cause::Partial, reason)),
+    /// Records that a response is used although it is incomplete.
+    pub(super) fn mark_partial(&self, reason: impl Into<String>) {
+        let reason = reason.into();
+        let mut received = self.received.lock();
+
+        let Some(earlier) = &mut received.partial else {
+            received.partial = Some(RemoteError::new(Cause::Partial, reason));
+            return;
+        };
+
+        let has_space = earlier.reason.len() <= REASONS_BYTES_MAX;
+        if has_space && !earlier.reason.contains(&reason) {
+            earlier.reason = format!("{}; {reason}", earlier.reason);
         }
     }
 
-    /// What the answers lack, and their memory.
+    /// Returns why the responses are incomplete, and their memory.
     pub(super) fn finish(self) -> (Option<RemoteError>, Permit) {
-        let Received { memory, error } = &mut *self.received.lock();
-        (error.take(), memory.split(memory.bytes()))
+        let Received { memory, partial } = &mut *self.received.lock();
+        (partial.take(), memory.split(memory.bytes()))
     }
 
-    /// An answer in JSON, which all versions have for all but traces. `read` runs off the async threads.
-    pub(super) async fn json<M: DeserializeOwned, T: Send + 'static>(
+    /// Sends a request whose response is JSON. `convert` runs off the async threads.
+    pub(super) async fn get_json<M: DeserializeOwned, T: Send + 'static>(
         &self,
-        kind: &'static str,
+        kind: RequestKind,
         path: &[&str],
         parameters: &Parameters,
-        read: impl FnOnce(M) -> Result<T, RemoteError> + Send + 'static,
+        convert: impl FnOnce(M) -> Result<T, RemoteError> + Send + 'static,
     ) -> Result<T, RemoteError> {
         let (status, body) = self.get(kind, path, parameters).await?;
         if status != StatusCode::OK {
             return Err(refusal(status, &body));
         }
-        decode(body.len(), move || read(serde_json::from_slice(&body).map_err(RemoteError::unreadable)?))
-            .await
+
+        decode(body.len(), move || {
+            let message = serde_json::from_slice(&body).map_err(RemoteError::unreadable)?;
+            convert(message)
+        })
+        .await
     }
 
-    /// Any answer to a path below `/api`, which is given by its segments.
+    /// Sends a request, and returns its response whatever the status is. `path` has the segments below `/api`.
     pub(super) async fn get(
         &self,
-        kind: &'static str,
+        kind: RequestKind,
         path: &[&str],
         parameters: &Parameters,
     ) -> Result<(StatusCode, Vec<u8>), RemoteError> {
+        let request = self.request(kind, path, parameters);
+        let mut guard =
+            RequestGuard { metrics: &self.metrics, kind: kind.name(), began: Instant::now(), status_code: 0 };
+
+        let mut response = request.send().await.map_err(unreached)?;
+        let mut body = Vec::new();
+        while let Some(chunk) = response.chunk().await.map_err(unreached)? {
+            self.reserve(chunk.len())?;
+            body.extend_from_slice(&chunk);
+        }
+
+        guard.status_code = response.status().as_u16();
+        Ok((response.status(), body))
+    }
+
+    fn request(&self, kind: RequestKind, path: &[&str], parameters: &Parameters) -> RequestBuilder {
         let mut url = self.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().push("api").extend(path);
@@ -137,53 +175,47 @@ impl Call {
         if !parameters.is_empty() {
             url.query_pairs_mut().extend_pairs(parameters);
         }
-        let accept = if kind == "trace" { PROTOBUF } else { "application/json" };
+
+        let mut request = self.client.get(url).header(header::ACCEPT, kind.media_type());
         // If the address leads back to Vivace, the request ends there.
-        let mut request = self.client.get(url).header(header::ACCEPT, accept).header(REMOTE_HEADER, "off");
+        request = request.header(REMOTE_HEADER, "off");
         if !self.tenants.is_empty() {
             request = request.header(TenantId::HEADER, &self.tenants);
         }
-        let mut counted =
-            RequestGuard { metrics: &self.metrics, kind, began: Instant::now(), status_code: 0 };
-        let mut response = request.send().await.map_err(unreached)?;
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(unreached)? {
-            self.reserve(chunk.len())?;
-            body.extend_from_slice(&chunk);
-        }
-        counted.status_code = response.status().as_u16();
-        Ok((response.status(), body))
+        request
     }
 
+    /// Reserves memory for further bytes of a response.
     fn reserve(&self, bytes: usize) -> Result<(), RemoteError> {
         let memory = &mut self.received.lock().memory;
-        if memory.bytes() / MEMORY_FACTOR + bytes > self.bytes_max.as_usize() {
+
+        let received_bytes = memory.bytes() / MEMORY_FACTOR;
+        if received_bytes + bytes > self.bytes_max.as_usize() {
             let reason = format!("the answer of Tempo is larger than the limit of {}", self.bytes_max);
             return Err(RemoteError::new(Cause::Failed, reason));
         }
-        memory.grow(bytes * MEMORY_FACTOR).map_err(no_room)
+
+        memory.grow(bytes * MEMORY_FACTOR).map_err(out_of_memory)
     }
 
-    /// Makes sure that the memory of the answers is enough for these decoded messages.
-    pub(super) fn reserve_decoded(&self, bytes: usize) -> Result<(), RemoteError> {
+    /// Makes sure that the reserved memory is enough for the responses and for `decoded_bytes` of their messages.
+    pub(super) fn reserve_decoded(&self, decoded_bytes: usize) -> Result<(), RemoteError> {
         let memory = &mut self.received.lock().memory;
-        let encoded = memory.bytes() / MEMORY_FACTOR;
-        memory.resize(memory.bytes().max(encoded + bytes)).map_err(no_room)
+
+        let received_bytes = memory.bytes() / MEMORY_FACTOR;
+        let needed = memory.bytes().max(received_bytes + decoded_bytes);
+        memory.resize(needed).map_err(out_of_memory)
     }
 }
 
-fn no_room(error: MemoryExhausted) -> RemoteError {
-    RemoteError::new(Cause::Failed, format!("the answer of Tempo has no room: {error}"))
-}
-
-/// The answers of requests, a few at a time.
-pub(super) async fn all<T>(
+/// Runs requests, a few at a time, and returns their results in order.
+pub(super) async fn run_all<T>(
     requests: Vec<impl Future<Output = Result<T, RemoteError>>>,
 ) -> Result<Vec<T>, RemoteError> {
     stream::iter(requests).buffered(REQUESTS_AT_ONCE).try_collect().await
 }
 
-/// Goes through an answer of this size, off the async threads.
+/// Runs work that goes through a response of this size, off the async threads.
 pub(super) async fn decode<T: Send + 'static>(
     bytes: usize,
     work: impl FnOnce() -> Result<T, RemoteError> + Send + 'static,
@@ -191,32 +223,53 @@ pub(super) async fn decode<T: Send + 'static>(
     compute_over(bytes, move || Ok(work())).await.map_err(RemoteError::unreadable)?
 }
 
-/// An answer that is not 200, with what helps.
+/// The error for a response whose status is not 200.
 pub(super) fn refusal(status: StatusCode, body: &[u8]) -> RemoteError {
     let text = clipped(&String::from_utf8_lossy(body));
-    let (cause, advice) = match status.as_u16() {
-        400 if text.contains("metrics query time range exceeds") => (Cause::Failed, "METRICS_RANGE_MAX"),
-        400 if text.contains("range specified by start and end") => (Cause::Failed, "SEARCH_RANGE_MAX"),
-        400 => (Cause::Unsupported, ""),
-        401 if text.contains("org id") => (Cause::Failed, "TENANTS"),
-        401 | 403 => (Cause::Failed, "SECRET_FILE"),
-        300..400 | 404 => (Cause::Failed, "URL"),
-        _ => (Cause::Failed, ""),
-    };
+    let mut reason = format!("Tempo has answered {status}");
+
+    // A proxy answers with a page of HTML.
+    if !text.is_empty() && !text.starts_with('<') {
+        reason = format!("{reason}: {text}");
+    }
+
+    let setting = setting_at_fault(status, &text);
+    if let Some(setting) = setting {
+        reason = format!("{reason} (VIVACE_QUERY_FRONTEND_HISTORY_{setting})");
+    }
+
+    let query_is_at_fault = status == StatusCode::BAD_REQUEST && setting.is_none();
+    let cause = if query_is_at_fault { Cause::Unsupported } else { Cause::Failed };
+
     let range_max =
         text.split_once("maximum allowed duration of ").and_then(|(_, limit)| read_duration(limit));
-    // A proxy answers with a page.
-    let text = if text.is_empty() || text.starts_with('<') { String::new() } else { format!(": {text}") };
-    let advice =
-        if advice.is_empty() { String::new() } else { format!(" (VIVACE_QUERY_FRONTEND_HISTORY_{advice})") };
-    RemoteError { range_max, ..RemoteError::new(cause, format!("Tempo has answered {status}{text}{advice}")) }
+    RemoteError { cause, reason, range_max }
+}
+
+/// The setting that an operator should check after this response, without the prefix of its name.
+fn setting_at_fault(status: StatusCode, text: &str) -> Option<&'static str> {
+    match status {
+        StatusCode::BAD_REQUEST if text.contains("metrics query time range exceeds") => {
+            Some("METRICS_RANGE_MAX")
+        }
+        StatusCode::BAD_REQUEST if text.contains("range specified by start and end") => {
+            Some("SEARCH_RANGE_MAX")
+        }
+        StatusCode::UNAUTHORIZED if text.contains("org id") => Some("TENANTS"),
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Some("SECRET_FILE"),
+        StatusCode::NOT_FOUND => Some("URL"),
+        _ if status.is_redirection() => Some("URL"),
+        _ => None,
+    }
 }
 
 fn unreached(error: reqwest::Error) -> RemoteError {
-    RemoteError::new(
-        Cause::Unanswered,
-        format!("Tempo cannot be reached: {}", clipped(&causes(&error.without_url()))),
-    )
+    let problem = clipped(&causes(&error.without_url()));
+    RemoteError::new(Cause::Unanswered, format!("Tempo cannot be reached: {problem}"))
+}
+
+fn out_of_memory(error: MemoryExhausted) -> RemoteError {
+    RemoteError::new(Cause::Failed, format!("the answer of Tempo has no room: {error}"))
 }
 
 /// Counts a request when it ends, also if it is given up.
@@ -224,6 +277,7 @@ struct RequestGuard<'a> {
     metrics: &'a Metrics,
     kind: &'static str,
     began: Instant,
+    /// It stays 0 until the response is complete.
     status_code: u16,
 }
 
@@ -231,9 +285,8 @@ impl Drop for RequestGuard<'_> {
     fn drop(&mut self) {
         let Self { metrics, kind, began, status_code } = *self;
         metrics.history_requests.get_or_create(&RemoteLabels { kind, status_code }).inc();
-        metrics
-            .history_seconds
-            .get_or_create(&RemoteKindLabels { kind })
-            .observe(began.elapsed().as_secs_f64());
+
+        let seconds = began.elapsed().as_secs_f64();
+        metrics.history_seconds.get_or_create(&RemoteKindLabels { kind }).observe(seconds);
     }
 }

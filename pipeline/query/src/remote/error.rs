@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+/// A message quotes at most this many characters of what Tempo says.
+const QUOTED_CHARACTERS_MAX: usize = 300;
+
 /// Why Tempo's part is missing or incomplete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RemoteError {
     pub(crate) cause: Cause,
-    /// For the caller: it has no URL and no credential.
+    /// The caller reads it, so it has no URL and no credential.
     pub(crate) reason: String,
     /// The longest time range of metrics, if Tempo has refused a longer one.
     pub(super) range_max: Option<Duration>,
@@ -23,7 +26,7 @@ pub(crate) enum Cause {
     Unanswered,
     /// Its answer is an error, or cannot be used.
     Failed,
-    /// Its answer is used, but is not all.
+    /// Its answer is used, but is incomplete.
     Partial,
 }
 
@@ -33,10 +36,8 @@ impl RemoteError {
     }
 
     pub(super) fn unreadable(problem: impl std::fmt::Display) -> Self {
-        Self::new(
-            Cause::Failed,
-            format!("the answer of Tempo cannot be read: {}", clipped(&problem.to_string())),
-        )
+        let problem = clipped(&problem.to_string());
+        Self::new(Cause::Failed, format!("the answer of Tempo cannot be read: {problem}"))
     }
 }
 
@@ -60,6 +61,6 @@ impl Cause {
 
 /// The beginning of what Tempo says, in one line.
 pub(super) fn clipped(text: &str) -> String {
-    const CHARACTERS_MAX: usize = 300;
-    text.trim().chars().take(CHARACTERS_MAX).map(|c| if c.is_control() { ' ' } else { c }).collect()
+    let beginning = text.trim().chars().take(QUOTED_CHARACTERS_MAX);
+    beginning.map(|character| if character.is_control() { ' ' } else { character }).collect()
 }

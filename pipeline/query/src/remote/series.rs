@@ -1,23 +1,28 @@
 //! Asks Tempo for metrics, in a form that can be added to those of queriers.
 //! Tempo never gets the query itself, only its pipelines, with functions whose results add up: counts for rates, sums
 //! and counts for averages, histograms for quantiles. Math, `topk()` and thresholds are applied to the sum.
+//!
+//! ```text
+//! query ─► subquery, for each pipeline ─► response, for each subrange ─► checks, compare ─► partial series
+//! ```
 
 mod compare;
-mod lines;
+mod labels;
+mod partial;
+mod response;
 mod subquery;
 
 use std::ops::Range;
 use std::time::Duration;
 
-use vivace_model::Weight;
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{FoundSeries, PartialSeries, Weighting};
-use vivace_traceql::ast::{Attribute, MetricsExpr, MetricsFunction, Pipeline, Target};
+use vivace_proto::internal::{FoundSeries, Weighting};
+use vivace_traceql::ast::{Attribute, MetricsExpr, MetricsFunction, Target};
 
-use self::lines::{Line, Lines, is_nil, is_same, total};
-use self::subquery::{Scope, Subquery, is_span_duration, with_number, with_value};
-use super::call::{Call, Version, all, decode};
-use super::dialect::Dialect;
+use self::labels::is_nil;
+use self::response::{SeriesMap, is_same_count, total};
+use self::subquery::{Context, MetricsPipeline, Subquery, is_span_duration, number_filter, presence_filter};
+use super::call::{Call, decode, run_all};
 use super::error::{Cause, RemoteError, clipped};
 use super::ranges::{Subrange, subranges};
 use super::{RemoteSource, check_search};
@@ -26,18 +31,8 @@ use crate::request::SeriesQuery;
 
 /// Tempo refuses more attributes in `by()`.
 const KEYS_MAX: usize = 5;
-/// Weighted counts are millionths of spans.
-const WEIGHT_UNIT: f64 = Weight::ONE.millionths() as f64;
 /// Adding up a cell takes about as long as decoding this many bytes.
 const CELL_BYTES: usize = 40;
-
-/// One pipeline of a metrics query.
-#[derive(Clone)]
-struct MetricsPipeline {
-    spans: Pipeline,
-    function: MetricsFunction,
-    by: Vec<Attribute>,
-}
 
 impl RemoteSource {
     /// The partial series of the spans that started in `time`, with which the time range of the search begins.
@@ -48,75 +43,94 @@ impl RemoteSource {
         time: Range<u64>,
     ) -> Result<Answer<Vec<FoundSeries>>, RemoteError> {
         check_search(&query.search)?;
-        let (search, &SeriesQuery { grid, exemplars_max, .. }) = (&query.search.search, query);
-        let (pipelines, range_max) = (pipelines(body), self.config.history_metrics_range_max);
-        if time.end < search.end {
+
+        let search = &query.search.search;
+        let pipelines = pipelines(body);
+        let vivace_counts_rest = time.end < search.end;
+        if vivace_counts_rest {
             check_additive(&pipelines)?;
         }
+
+        let range_max = self.config.history_metrics_range_max;
         let extrapolation = match &search.kind {
             Some(Kind::Series(kind)) => kind.extrapolation.as_ref(),
             _ => None,
         };
+
         self.ask(&query.search.caller, self.config.answer_bytes_max, |call| async move {
-            // The merger notes that an older Tempo has counted each span once.
-            let extrapolation = extrapolation.filter(|_| call.version >= Version::Tempo(3, 1));
-            if extrapolation.is_some_and(|it| !it.ratio_keys.is_empty()) {
-                call.partial(
-                    "Tempo weighs spans by their trace state, but not by span_multiplier_key".into(),
-                );
+            // An older Tempo counts each span once. The merger warns of that.
+            let extrapolation = extrapolation.filter(|_| call.version.can_extrapolate());
+            if extrapolation.is_some_and(|extrapolation| !extrapolation.ratio_keys.is_empty()) {
+                call.mark_partial("Tempo weighs spans by their trace state, but not by span_multiplier_key");
             }
-            let (is_shared, extrapolates) = (time.end < search.end, extrapolation.is_some());
-            let scope =
-                Scope { version: call.version, grid, time, has_steps: false, exemplars_max, extrapolates };
-            let ask = |range_max| ask_all(&call, &pipelines, scope.clone(), is_shared, range_max);
-            match ask(range_max).await {
-                Err(RemoteError { range_max: Some(lower), .. }) if lower < range_max => ask(lower).await,
-                answer => answer,
+
+            let context = Context {
+                version: call.version,
+                grid: query.grid,
+                time,
+                vivace_counts_rest,
+                has_steps: false,
+                exemplars_max: query.exemplars_max,
+                extrapolates: extrapolation.is_some(),
+            };
+
+            // If Tempo names a lower limit than the setting, the time range is divided again.
+            match run_pipelines(&call, &pipelines, context.clone(), range_max).await {
+                Err(RemoteError { range_max: Some(lower), .. }) if lower < range_max => {
+                    run_pipelines(&call, &pipelines, context, lower).await
+                }
+                result => result,
             }
         })
         .await
     }
 }
 
-/// `is_shared`: Vivace counts the rest of the time range.
-async fn ask_all(
+/// Runs each pipeline for each subrange of `range_max` at most.
+async fn run_pipelines(
     call: &Call,
     pipelines: &[MetricsPipeline],
-    mut scope: Scope,
-    is_shared: bool,
+    mut context: Context,
     range_max: Duration,
 ) -> Result<Vec<FoundSeries>, RemoteError> {
-    if call.version.is_tempo() && pipelines.iter().any(|it| it.by.len() > KEYS_MAX) {
+    if call.version.is_tempo() && pipelines.iter().any(|pipeline| pipeline.by.len() > KEYS_MAX) {
         let reason =
             format!("Tempo has no service map, and no other metrics by more than {KEYS_MAX} attributes");
         return Err(RemoteError::new(Cause::Unsupported, reason));
     }
-    let subranges = subranges(scope.grid, scope.time.clone(), is_shared, range_max, call.version)?;
+
+    let time = context.time.clone();
+    let subranges = subranges(context.grid, time, context.vivace_counts_rest, range_max, call.version)?;
     if subranges.len() > 1 {
         check_additive(pipelines)?;
     }
-    scope.has_steps = subranges.iter().any(|subrange| subrange.step.is_some());
-    let subqueries: Vec<_> = (0..)
-        .zip(pipelines)
-        .map(|(number, parts)| Subquery::new(number, parts.clone(), &scope, call))
-        .collect();
+    context.has_steps = subranges.iter().any(|subrange| subrange.step.is_some());
+
+    let mut subqueries = Vec::new();
+    for (number, pipeline) in (0..).zip(pipelines) {
+        subqueries.push(Subquery::new(number, pipeline.clone(), &context, call));
+    }
+
     let mut requests = Vec::new();
     for subquery in &subqueries {
         for subrange in &subranges {
-            requests.push(subquery.ask(call, subrange));
+            requests.push(subquery.run(call, subrange));
         }
     }
-    let found = all(requests).await?;
+    let results = run_all(requests).await?;
+
     let mut checks = Vec::new();
-    for (subquery, found) in subqueries.iter().zip(found.chunks(subranges.len().max(1))) {
-        checks.push(subquery.check_lists(call, &subranges, found));
+    let results_by_subquery = results.chunks(subranges.len().max(1));
+    for (subquery, its_results) in subqueries.iter().zip(results_by_subquery) {
+        checks.push(subquery.check_lists(call, &subranges, its_results));
     }
-    all(checks).await?;
-    Ok(found)
+    run_all(checks).await?;
+
+    Ok(results)
 }
 
 fn check_additive(pipelines: &[MetricsPipeline]) -> Result<(), RemoteError> {
-    if pipelines.iter().any(|it| matches!(it.function, MetricsFunction::Compare { .. })) {
+    if pipelines.iter().any(|pipeline| matches!(pipeline.function, MetricsFunction::Compare { .. })) {
         return Err(RemoteError::new(
             Cause::Unsupported,
             "compare() keeps only the most frequent values, so Tempo's answer cannot be added to another; \
@@ -126,7 +140,7 @@ fn check_additive(pipelines: &[MetricsPipeline]) -> Result<(), RemoteError> {
     Ok(())
 }
 
-/// In the order in which they are written, as queriers number them.
+/// The pipelines of a query in the order in which they are written, as queriers number them.
 fn pipelines(body: &MetricsExpr) -> Vec<MetricsPipeline> {
     match body {
         MetricsExpr::Pipeline { spans, function, by } => {
@@ -139,57 +153,50 @@ fn pipelines(body: &MetricsExpr) -> Vec<MetricsPipeline> {
 }
 
 impl Subquery {
-    fn new(number: u32, parts: MetricsPipeline, scope: &Scope, call: &Call) -> Self {
-        let MetricsPipeline { mut spans, mut function, by } = parts;
-        let mut dialect = Dialect::default();
-        dialect.pipeline(&mut spans);
-        match &mut function {
-            MetricsFunction::Rate => function = MetricsFunction::CountOverTime,
-            MetricsFunction::QuantileOverTime(of, _) => {
-                function = MetricsFunction::HistogramOverTime(of.clone())
+    /// The partial series of one subrange. They may take several requests.
+    async fn run(&self, call: &Call, subrange: &Subrange) -> Result<FoundSeries, RemoteError> {
+        let mut counts;
+        let mut values = None;
+
+        if self.measured_attribute().is_some() {
+            // Values of cells can be combined only if their numbers of spans are known.
+            values = Some(self.fetch(call, subrange).await?);
+            counts = self.counting(self.extra_filter.clone(), &self.by).fetch(call, subrange).await?;
+        } else {
+            counts = self.fetch(call, subrange).await?;
+        }
+
+        match &self.function {
+            MetricsFunction::Compare { .. } => compare::correct(&mut counts, self, call, subrange).await?,
+            MetricsFunction::HistogramOverTime(attribute) if !is_span_duration(attribute) => {
+                self.check_histogram(call, subrange, attribute, &counts).await?;
             }
-            MetricsFunction::Compare { selection, .. } => dialect.filter(selection),
             _ => {}
         }
-        dialect.warn(call);
-        let subquery = Self {
-            number,
-            spans,
-            guard: String::new(),
-            function,
-            by,
-            named: dialect.named,
-            scope: scope.clone(),
-        };
-        // Tempo loses the sum of a step in which a span has no number.
-        Self {
-            guard: subquery.measured().map(|of| with_number(of, &[">=", "<"])).unwrap_or_default(),
-            ..subquery
-        }
+
+        let weighting = self.weighting(call, subrange, &counts).await?;
+
+        let cells: usize = counts.values().map(|series| series.cells.len()).sum();
+        let subquery = self.clone();
+        let call = call.clone();
+        decode(cells * CELL_BYTES, move || Ok(subquery.add_up(counts, values, weighting, &call))).await
     }
 
-    async fn ask(&self, call: &Call, subrange: &Subrange) -> Result<FoundSeries, RemoteError> {
-        let (mut counts, mut values) = (self.lines(call, subrange).await?, None);
-        match &self.function {
-            _ if self.measured().is_some() => {
-                values = Some(counts);
-                counts = self.counting(self.guard.clone(), &self.by).lines(call, subrange).await?;
-            }
-            MetricsFunction::Compare { .. } => compare::correct(&mut counts, self, call, subrange).await?,
-            MetricsFunction::HistogramOverTime(of) if !is_span_duration(of) => {
-                let spans = self.counting(with_number(of, &[">="]), &[]).lines(call, subrange).await?;
-                if !is_same(total(spans.values()), total(counts.values())) {
-                    call.partial(
-                        "Tempo's histograms and quantiles leave out floats, and numbers below 2".into(),
-                    );
-                }
-            }
-            _ => {}
+    /// Warns if the buckets have another number of spans than a plain count.
+    async fn check_histogram(
+        &self,
+        call: &Call,
+        subrange: &Subrange,
+        attribute: &Attribute,
+        buckets: &SeriesMap,
+    ) -> Result<(), RemoteError> {
+        let not_negative = self.counting(number_filter(attribute, &[">="]), &[]);
+        let spans = not_negative.fetch_total(call, subrange).await?;
+
+        if !is_same_count(spans, total(buckets.values())) {
+            call.mark_partial("Tempo's histograms and quantiles leave out floats, and numbers below 2");
         }
-        let weighting = self.weighting(call, subrange, &counts).await?;
-        let cells = counts.values().map(|line| line.values.len()).sum::<usize>();
-        let (subquery, call) = (self.clone(), call.clone());
-        decode(cells * CELL_BYTES, move || Ok(subquery.found(counts, values, weighting, &call))).await
+        Ok(())
     }
 
     /// Tempo does not say whether any span was sampled, which makes the answer an estimate. A plain count shows it.
@@ -197,104 +204,72 @@ impl Subquery {
         &self,
         call: &Call,
         subrange: &Subrange,
-        counts: &Lines,
+        counts: &SeriesMap,
     ) -> Result<Weighting, RemoteError> {
-        if !self.scope.extrapolates {
+        if !self.context.extrapolates {
             return Ok(Weighting::Stored);
         }
-        let mut plain = self.counting(self.guard.clone(), &[]);
-        let weighted = match self.function {
-            MetricsFunction::Compare { .. } => total(plain.lines(call, subrange).await?.values()),
-            MetricsFunction::HistogramOverTime(_) => {
-                plain.function = self.function.clone();
-                total(counts.values())
-            }
-            _ => total(counts.values()),
+
+        let mut ungrouped = self.counting(self.extra_filter.clone(), &[]);
+        if matches!(self.function, MetricsFunction::HistogramOverTime(_)) {
+            // A histogram leaves out some spans, so it is compared with another histogram.
+            ungrouped.function = self.function.clone();
+        }
+
+        // The series of `compare()` count a span once for each of its attributes.
+        let weighted_spans = if self.is_compare() {
+            ungrouped.fetch_total(call, subrange).await?
+        } else {
+            total(counts.values())
         };
-        plain.scope.extrapolates = false;
-        let stored = total(plain.lines(call, subrange).await?.values());
-        Ok(if weighted > stored { Weighting::Sampled } else { Weighting::Unsampled })
+
+        ungrouped.context.extrapolates = false;
+        let stored_spans = ungrouped.fetch_total(call, subrange).await?;
+
+        Ok(if weighted_spans > stored_spans { Weighting::Sampled } else { Weighting::Unsampled })
     }
 
-    /// Tempo groups a list as if the attribute were missing. The subrange with most such spans is checked.
+    /// Tempo groups a list as if the attribute were missing. For each attribute of `by()`, this checks the subrange in
+    /// which most spans seem to lack it.
     async fn check_lists(
         &self,
         call: &Call,
         subranges: &[Subrange],
-        found: &[FoundSeries],
+        results: &[FoundSeries],
     ) -> Result<(), RemoteError> {
-        for (place, by) in self.by.iter().enumerate() {
-            let without = found.iter().map(|found| {
-                let series = found.series.iter().filter(|series| is_nil(&series.labels[place]));
-                series.flat_map(|series| &series.counts).copied().fold(0, u64::saturating_add)
-            });
-            let Some((1.., subrange)) = without.zip(subranges).max_by_key(|(spans, _)| *spans) else {
-                continue;
-            };
-            if matches!(by.target, Target::Intrinsic(_)) {
+        for (position, attribute) in self.by.iter().enumerate() {
+            if matches!(attribute.target, Target::Intrinsic(_)) {
                 continue;
             }
-            let lines = self.counting(with_value(by), &self.by[place..=place]).lines(call, subrange).await?;
-            if total(lines.values().filter(|line| is_nil(&line.labels[0]))) > 0.0 {
-                call.partial(format!("Tempo groups the lists in {} as nil", clipped(&by.written)));
+            let Some(subrange) = subrange_with_most_nil(subranges, results, position) else { continue };
+
+            // All these spans have the attribute, so those that are still grouped as nil have lists.
+            let with_attribute = self.counting(presence_filter(attribute), std::slice::from_ref(attribute));
+            let counts = with_attribute.fetch(call, subrange).await?;
+            let spans_with_lists = total(counts.values().filter(|series| is_nil(&series.labels[0])));
+
+            if spans_with_lists > 0.0 {
+                call.mark_partial(format!(
+                    "Tempo groups the lists in {} as nil",
+                    clipped(&attribute.written)
+                ));
             }
         }
         Ok(())
     }
+}
 
-    /// Adds up the cells of each interval.
-    fn found(
-        &self,
-        counts: Lines,
-        mut values: Option<Lines>,
-        weighting: Weighting,
-        call: &Call,
-    ) -> FoundSeries {
-        let weighting = weighting.into();
-        let series = counts.into_iter().map(|(key, Line { labels, values: counts, exemplars })| {
-            let mut measured = values.as_mut().map(|values| values.remove(&key).unwrap_or_default());
-            let exemplars = measured.as_mut().map_or(exemplars, |line| std::mem::take(&mut line.exemplars));
-            let mut series = PartialSeries {
-                pipeline: self.number,
-                labels,
-                exemplars,
-                weighting,
-                ..PartialSeries::default()
-            };
-            for (start, count) in counts.into_iter().filter(|(_, count)| *count >= 0.5) {
-                let value =
-                    measured.as_ref().map(|line| line.values.get(&start).map(|value| value * self.unit()));
-                if value == Some(None) {
-                    call.partial("Tempo has no value for some steps that have spans".into());
-                } else if let Some(interval) = self.scope.grid.interval(start) {
-                    self.add(&mut series, interval, count, value.flatten());
-                }
-            }
-            series
-        });
-        let series = series.filter(|series| !self.is_compare() || !series.counts.is_empty());
-        FoundSeries { series: series.collect(), truncated: false }
-    }
+/// The subrange with most spans whose label at `position` is nil; none if there are no such spans.
+fn subrange_with_most_nil<'a>(
+    subranges: &'a [Subrange],
+    results: &[FoundSeries],
+    position: usize,
+) -> Option<&'a Subrange> {
+    let nil_spans = results.iter().map(|result| {
+        let nil_series = result.series.iter().filter(|series| is_nil(&series.labels[position]));
+        nil_series.flat_map(|series| &series.counts).copied().fold(0, u64::saturating_add)
+    });
 
-    fn add(&self, series: &mut PartialSeries, interval: u32, count: f64, value: Option<f64>) {
-        let is_average = matches!(self.function, MetricsFunction::AvgOverTime(_));
-        let value = value.map(|value| if is_average { value * count } else { value });
-        let count = if self.scope.extrapolates { count * WEIGHT_UNIT } else { count }.round() as u64;
-        if series.intervals.last() != Some(&interval) {
-            series.intervals.push(interval);
-            series.counts.push(count);
-            series.values.extend(value);
-            return;
-        }
-        if let Some(known) = series.counts.last_mut() {
-            *known = known.saturating_add(count);
-        }
-        if let (Some(known), Some(value)) = (series.values.last_mut(), value) {
-            *known = match self.function {
-                MetricsFunction::MinOverTime(_) => known.min(value),
-                MetricsFunction::MaxOverTime(_) => known.max(value),
-                _ => *known + value,
-            };
-        }
-    }
+    let (spans, subrange) = nil_spans.zip(subranges).max_by_key(|(spans, _)| *spans)?;
+    (spans > 0).then_some(subrange)
 }

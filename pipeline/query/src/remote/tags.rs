@@ -6,19 +6,19 @@ use vivace_api::messages::{Scope, TagValue, TagsResponse};
 use vivace_model::UnixNanos;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{FoundTagScope, FoundTags, LabelValue};
+use vivace_proto::internal::{FoundTagScope, FoundTags, LabelValue, Search};
 use vivace_traceql::ast::{Attribute, Query, Target};
 use vivace_traceql::parse_lenient_filter;
 
-use super::call::{Call, Parameters, Version, all};
+use super::call::{Call, RequestKind, run_all};
 use super::dialect::Dialect;
 use super::error::RemoteError;
-use super::messages::duration;
-use super::ranges::windows;
-use super::search::{SPANS_MAX, find};
+use super::messages::parse_duration;
+use super::ranges::{SearchWindow, search_windows};
+use super::search::{SPANS_MAX, find_traces};
 use super::{RemoteSource, check_search};
 use crate::Answer;
-use crate::jobs::planner::SearchQuery;
+use crate::plan::SearchQuery;
 
 /// Values that Tempo does not list are taken from this many traces.
 const TRACES_MAX: u32 = 200;
@@ -32,81 +32,135 @@ impl RemoteSource {
         tags_max: usize,
     ) -> Result<Answer<Vec<FoundTags>>, RemoteError> {
         check_search(query)?;
-        let search = &query.search;
-        // One more shows whether there are too many.
-        let mut parameters = vec![("limit", tags_max.saturating_add(1).to_string())];
-        let path = match &search.kind {
-            Some(Kind::TagValues(kind)) => vec!["v2", "search", "tag", &kind.tag, "values"],
-            _ => vec!["v2", "search", "tags"],
-        };
-        if let Some(Kind::TagNames(kind)) = &search.kind {
-            parameters.extend((!kind.scope.is_empty()).then(|| ("scope", kind.scope.clone())));
+        let windows = search_windows(time, self.config.history_search_range_max)?;
+
+        let mut dialect = Dialect::default();
+        let mut filter = parse_lenient_filter(&query.search.query);
+        if let Some(filter) = &mut filter {
+            dialect.rewrite_filter(filter);
         }
-        let windows = windows(time, self.config.history_search_range_max)?;
-        let (mut filter, mut dialect) = (parse_lenient_filter(&search.query), Dialect::default());
-        filter.iter_mut().for_each(|filter| dialect.filter(filter));
-        let filter = Query::of_filter(filter).to_string();
+
+        let rewritten_filter = Query::of_filter(filter).to_string();
+        let lookup = TagLookup { search: &query.search, rewritten_filter, tags_max };
+
         self.ask(&query.caller, self.config.answer_bytes_max, |call| async move {
-            dialect.warn(&call);
-            let is_third = call.version.is_tempo() && call.version >= Version::Tempo(3, 0);
-            // Tempo 2 ignores a filter that has `||`.
-            let query = if is_third { &filter } else { &search.query };
-            parameters.extend((!search.query.is_empty()).then(|| ("q", query.clone())));
-            let (mut answers, call) = (Vec::new(), &call);
+            dialect.warn_if_misread(&call);
+
+            let mut requests = Vec::new();
             for window in &windows {
-                answers.push(async {
-                    let parameters = [&parameters[..], &window[..]].concat();
-                    let mut tags = call.json("tags", &path, &parameters, |answer| Ok(found(answer))).await?;
-                    match &search.kind {
-                        Some(Kind::TagValues(kind)) if is_third && tags.values.is_empty() => {
-                            tags.values = searched_values(call, &kind.tag, &filter, &window[..]).await?;
-                        }
-                        Some(Kind::TagNames(_)) if is_third => {
-                            call.partial("Tempo may not list the names of its dedicated columns".into());
-                        }
-                        _ => {}
-                    }
-                    Ok(tags)
-                });
+                requests.push(lookup.run(&call, window));
             }
-            all(answers).await
+            run_all(requests).await
         })
         .await
     }
 }
 
-/// Tempo 3 lists no values for a dedicated column, such as `http.route`, but a search returns them.
-async fn searched_values(
-    call: &Call,
-    tag: &str,
-    filter: &str,
-    window: &Parameters,
-) -> Result<Vec<LabelValue>, RemoteError> {
-    let Ok(attribute) = Attribute::parse(tag) else { return Ok(Vec::new()) };
-    let (Target::Scoped(_, key) | Target::Unscoped(key)) = &attribute.target else { return Ok(Vec::new()) };
-    let query = format!("{filter} | {{ {attribute} != nil }} | select({attribute})");
-    let traces = find(call, &query, TRACES_MAX, SPANS_MAX, window).await?;
-    let spansets = || traces.iter().flat_map(|trace| &trace.spansets);
-    if traces.len() >= TRACES_MAX as usize || spansets().any(|set| set.matched > SPANS_MAX) {
-        call.partial(format!(
-            "Tempo does not list these values, so they are those of at most {TRACES_MAX} traces"
-        ));
-    }
-    let attributes = spansets().flat_map(|set| &set.spans).flat_map(|span| &span.attributes);
-    Ok(attributes.filter(|it| it.name == **key).filter_map(|it| it.value.clone()).collect())
+/// A lookup of the names of attributes, or of the values of one.
+struct TagLookup<'a> {
+    search: &'a Search,
+    /// The filter of the search in Tempo's dialect.
+    rewritten_filter: String,
+    tags_max: usize,
 }
 
-fn found(TagsResponse { scopes, tag_values, .. }: TagsResponse) -> FoundTags {
-    let scopes = scopes.into_iter().map(|Scope { name, tags }| FoundTagScope { name, tags });
-    let values = tag_values.into_iter().map(|TagValue { r#type, value }| {
-        let typed = match r#type.as_str() {
-            "int" => value.parse().ok().map(Value::Int),
-            "float" => value.parse().ok().map(Value::Float),
-            "bool" => value.parse().ok().map(Value::Bool),
-            "duration" => duration(&value),
-            _ => None,
+impl TagLookup<'_> {
+    async fn run(&self, call: &Call, window: &SearchWindow) -> Result<FoundTags, RemoteError> {
+        let path = self.path();
+        let parameters = self.parameters(call, window);
+        let convert = |response| Ok(convert_tags(response));
+        let mut tags = call.get_json(RequestKind::Tags, &path, &parameters, convert).await?;
+
+        if call.version.is_tempo_3_or_later() {
+            match &self.search.kind {
+                Some(Kind::TagValues(kind)) if tags.values.is_empty() => {
+                    tags.values = self.search_for_values(call, &kind.tag, window).await?;
+                }
+                Some(Kind::TagNames(_)) => {
+                    call.mark_partial("Tempo may not list the names of its dedicated columns");
+                }
+                _ => {}
+            }
+        }
+
+        Ok(tags)
+    }
+
+    fn path(&self) -> Vec<&str> {
+        match &self.search.kind {
+            Some(Kind::TagValues(kind)) => vec!["v2", "search", "tag", &kind.tag, "values"],
+            _ => vec!["v2", "search", "tags"],
+        }
+    }
+
+    fn parameters(&self, call: &Call, window: &SearchWindow) -> Vec<(&'static str, String)> {
+        // One more shows whether there are too many.
+        let limit = self.tags_max.saturating_add(1);
+        let mut parameters = vec![("limit", limit.to_string())];
+
+        if let Some(Kind::TagNames(kind)) = &self.search.kind
+            && !kind.scope.is_empty()
+        {
+            parameters.push(("scope", kind.scope.clone()));
+        }
+
+        if !self.search.query.is_empty() {
+            // Tempo 2 ignores a filter that has `||`, as a rewritten one may.
+            let takes_rewritten = call.version.is_tempo_3_or_later();
+            let filter = if takes_rewritten { &self.rewritten_filter } else { &self.search.query };
+            parameters.push(("q", filter.clone()));
+        }
+
+        parameters.extend_from_slice(window);
+        parameters
+    }
+
+    /// Tempo 3 lists no values for a dedicated column, such as `http.route`, but a search returns them.
+    async fn search_for_values(
+        &self,
+        call: &Call,
+        tag: &str,
+        window: &SearchWindow,
+    ) -> Result<Vec<LabelValue>, RemoteError> {
+        let Ok(attribute) = Attribute::parse(tag) else { return Ok(Vec::new()) };
+        let (Target::Scoped(_, key) | Target::Unscoped(key)) = &attribute.target else {
+            return Ok(Vec::new());
         };
-        LabelValue { value: Some(typed.unwrap_or(Value::Text(value))) }
-    });
+
+        let query = format!("{} | {{ {attribute} != nil }} | select({attribute})", self.rewritten_filter);
+        let traces = find_traces(call, &query, TRACES_MAX, SPANS_MAX, window).await?;
+        let spansets = || traces.iter().flat_map(|trace| &trace.spansets);
+
+        let may_lack_traces = traces.len() >= TRACES_MAX as usize;
+        let lacks_spans = spansets().any(|spanset| spanset.matched > SPANS_MAX);
+        if may_lack_traces || lacks_spans {
+            call.mark_partial(format!(
+                "Tempo does not list these values, so they are those of at most {TRACES_MAX} traces"
+            ));
+        }
+
+        let spans = spansets().flat_map(|spanset| &spanset.spans);
+        let labels = spans.flat_map(|span| &span.attributes).filter(|label| label.name == **key);
+        Ok(labels.filter_map(|label| label.value.clone()).collect())
+    }
+}
+
+fn convert_tags(response: TagsResponse) -> FoundTags {
+    let scopes = response.scopes.into_iter().map(|Scope { name, tags }| FoundTagScope { name, tags });
+    let values = response.tag_values.into_iter().map(convert_value);
     FoundTags { scopes: scopes.collect(), values: values.collect(), truncated: false }
+}
+
+/// A value that cannot be read as its type stays a string.
+fn convert_value(tag_value: TagValue) -> LabelValue {
+    let text = tag_value.value;
+    let typed = match tag_value.r#type.as_str() {
+        "int" => text.parse().ok().map(Value::Int),
+        "float" => text.parse().ok().map(Value::Float),
+        "bool" => text.parse().ok().map(Value::Bool),
+        "duration" => parse_duration(&text),
+        _ => None,
+    };
+
+    LabelValue { value: Some(typed.unwrap_or(Value::Text(text))) }
 }

@@ -5,28 +5,28 @@
 use bytes::Bytes;
 use prost::Message;
 use reqwest::StatusCode;
-use vivace_memory::Part;
+use vivace_memory::{Part, Permit};
 use vivace_model::{ByteSize, TraceId};
 use vivace_otlp::decoded;
 use vivace_otlp::wire::Fields;
 use vivace_proto::internal::OutlineColumns;
-use vivace_proto::otlp::trace::TracesData;
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_proto::tempopb::{PartialStatus, TraceByIdResponse};
 use vivace_spans::Excerpt;
 use vivace_trace::shared_ids::{KnownSpans, id_number};
 
 use super::RemoteSource;
-use super::call::{Call, Version, decode, refusal};
+use super::call::{Call, RequestKind, decode, refusal};
 use super::error::{RemoteError, clipped};
 use crate::trace::retain;
 use crate::{Answer, Caller};
 
-/// Memory of a span in [`OwnSpans`], and while it is read.
+/// Memory of a span in [`LocalSpans`], and while it is read.
 const SPAN_BYTES: usize = 128;
 /// The field of a `TraceByIdResponse` that has the trace.
 const TRACE_FIELD: u32 = 1;
 
-/// A fragment of a querier, as far as it tells which spans it has: `TracesData`, or `OutlineFragment`.
+/// A fragment of a querier, as far as it says which spans it has: `TracesData`, or `OutlineFragment`.
 #[derive(Message)]
 struct FragmentIds {
     #[prost(message, repeated, tag = "1")]
@@ -61,8 +61,8 @@ struct SpanIds {
 
 /// The spans that Vivace has.
 #[derive(Default)]
-struct OwnSpans {
-    spans: KnownSpans,
+struct LocalSpans {
+    known: KnownSpans,
     has_root: bool,
 }
 
@@ -76,92 +76,133 @@ impl RemoteSource {
         excerpt: Excerpt,
         fragments: &[Bytes],
     ) -> Result<Answer<Option<Bytes>>, RemoteError> {
-        let (bytes, fragments) = (fragments.iter().map(Bytes::len).sum::<usize>(), fragments.to_vec());
+        let local_bytes: usize = fragments.iter().map(Bytes::len).sum();
+        let fragments = fragments.to_vec();
         let mut memory = self.memory.empty(Part::Answers);
-        let read = move || {
-            let mut own = OwnSpans::default();
-            for fragment in fragments {
-                own.add(FragmentIds::decode(fragment).map_err(RemoteError::unreadable)?);
-                memory.resize(own.spans.starts.len() * SPAN_BYTES).map_err(RemoteError::unreadable)?;
-            }
-            Ok((own, memory))
+
+        let read_local = move || {
+            let local = LocalSpans::read(fragments, &mut memory)?;
+            Ok((local, memory))
         };
-        let (own, _memory) = decode(bytes, read).await?;
-        // A root that is missing may have begun earlier. Fragments with events have no parents.
-        let has_root = own.has_root && !matches!(excerpt, Excerpt::Events { .. });
-        let since = if has_root { self.until } else { self.until.after(self.config.trace_slack) };
-        if own.spans.starts.values().min().is_some_and(|first| *first >= since.0) {
+        let (local, _memory) = decode(local_bytes, read_local).await?;
+
+        if self.began_after_switch(&local, excerpt) {
             return Ok(Answer::default());
         }
-        let (until, bytes_max) =
-            (self.until.0, ByteSize(self.config.trace_bytes_max.0.saturating_sub(bytes as u64)));
-        self.ask(caller, bytes_max, |call| async move {
-            let Some(body) = fetch(&call, id).await? else { return Ok(None) };
-            decode(body.len(), move || Ok(own.missing(spans(&call, &body)?, id, until))).await
+
+        let until = self.until.0;
+        let bytes_left = ByteSize(self.config.trace_bytes_max.0.saturating_sub(local_bytes as u64));
+
+        self.ask(caller, bytes_left, |call| async move {
+            let Some(body) = fetch_trace(&call, id).await? else { return Ok(None) };
+
+            decode(body.len(), move || {
+                let remote_trace = decode_trace(&call, &body)?;
+                Ok(local.missing_spans(remote_trace, id, until))
+            })
+            .await
         })
         .await
     }
-}
 
-/// The second version of the route returns the beginning of a trace that is too large for Tempo, the first nothing.
-fn has_second_version(call: &Call) -> bool {
-    call.version >= Version::Tempo(2, 7)
-}
+    fn began_after_switch(&self, local: &LocalSpans, excerpt: Excerpt) -> bool {
+        let Some(&first_start) = local.known.starts.values().min() else { return false };
 
-async fn fetch(call: &Call, id: TraceId) -> Result<Option<Vec<u8>>, RemoteError> {
-    let id = id.to_string();
-    let path = ["v2", "traces", &id];
-    match call.get("trace", &path[usize::from(!has_second_version(call))..], &[]).await? {
-        (StatusCode::OK, body) => Ok(Some(body)),
-        (StatusCode::NOT_FOUND, _) if !has_second_version(call) => Ok(None),
-        (status, body) => Err(refusal(status, &body)),
+        // Fragments with events have no parents, so all their spans look like roots.
+        let has_root = local.has_root && !matches!(excerpt, Excerpt::Events { .. });
+
+        // A root that is missing may have begun earlier.
+        let certain_from = if has_root { self.until } else { self.until.after(self.config.trace_slack) };
+        first_start >= certain_from.0
     }
 }
 
-fn spans(call: &Call, body: &[u8]) -> Result<TracesData, RemoteError> {
-    if !has_second_version(call) {
+/// The body of Tempo's response; none if its status says that there is no such trace.
+async fn fetch_trace(call: &Call, id: TraceId) -> Result<Option<Vec<u8>>, RemoteError> {
+    let id = id.to_string();
+    let has_v2 = call.version.has_traces_v2();
+    let path: &[&str] = if has_v2 { &["v2", "traces", &id] } else { &["traces", &id] };
+
+    let (status, body) = call.get(RequestKind::Trace, path, &[]).await?;
+    match status {
+        StatusCode::OK => Ok(Some(body)),
+        StatusCode::NOT_FOUND if !has_v2 => Ok(None),
+        _ => Err(refusal(status, &body)),
+    }
+}
+
+/// Reserves the memory of the messages before it decodes them.
+fn decode_trace(call: &Call, body: &[u8]) -> Result<TracesData, RemoteError> {
+    if !call.version.has_traces_v2() {
         call.reserve_decoded(decoded::of_traces(body))?;
         return TracesData::decode(body).map_err(RemoteError::unreadable);
     }
 
-    let traces = Fields::new(body).map_while(Result::ok).filter(|field| field.number == TRACE_FIELD);
-    call.reserve_decoded(traces.filter_map(|field| field.bytes().ok()).map(decoded::of_traces).sum())?;
-    let answer = TraceByIdResponse::decode(body).map_err(RemoteError::unreadable)?;
-    if answer.status() == PartialStatus::Partial {
-        call.partial(format!("Tempo says: {}", clipped(&answer.message)));
+    let trace_fields = Fields::new(body).map_while(Result::ok).filter(|field| field.number == TRACE_FIELD);
+    let encoded_traces = trace_fields.filter_map(|field| field.bytes().ok());
+    call.reserve_decoded(encoded_traces.map(decoded::of_traces).sum())?;
+
+    let response = TraceByIdResponse::decode(body).map_err(RemoteError::unreadable)?;
+    if response.status() == PartialStatus::Partial {
+        call.mark_partial(format!("Tempo says: {}", clipped(&response.message)));
     }
-    Ok(TracesData { resource_spans: answer.trace.unwrap_or_default().resource_spans })
+
+    Ok(TracesData { resource_spans: response.trace.unwrap_or_default().resource_spans })
 }
 
-impl OwnSpans {
-    fn add(&mut self, FragmentIds { resources, outline }: FragmentIds) {
-        let spans = resources.into_iter().flat_map(|it| it.scopes).flat_map(|it| it.spans);
-        let spans =
-            spans.map(|span| (id_number(&span.id), id_number(&span.parent_id), span.kind, span.start));
-        let OutlineColumns { ids, parent_ids, kinds, starts, .. } = outline.unwrap_or_default();
-        let rows = ids.into_iter().zip(parent_ids).zip(kinds.into_iter().zip(starts));
-        let rows = rows.map(|((id, parent_id), (kind, start))| (id, parent_id, i32::from(kind), start));
-        for (id, parent_id, kind, start) in spans.chain(rows) {
-            self.spans.insert(id, kind, start);
-            self.has_root |= parent_id == 0;
+impl LocalSpans {
+    fn read(fragments: Vec<Bytes>, memory: &mut Permit) -> Result<Self, RemoteError> {
+        let mut local = Self::default();
+        for fragment in fragments {
+            local.add_fragment(FragmentIds::decode(fragment).map_err(RemoteError::unreadable)?);
+            memory.resize(local.known.starts.len() * SPAN_BYTES).map_err(RemoteError::unreadable)?;
+        }
+        Ok(local)
+    }
+
+    fn add_fragment(&mut self, fragment: FragmentIds) {
+        let scopes = fragment.resources.into_iter().flat_map(|resource| resource.scopes);
+        for span in scopes.flat_map(|scope| scope.spans) {
+            self.add_span(id_number(&span.id), id_number(&span.parent_id), span.kind, span.start);
+        }
+
+        let OutlineColumns { ids, parent_ids, kinds, starts, .. } = fragment.outline.unwrap_or_default();
+        let rows = ids.into_iter().zip(parent_ids).zip(kinds).zip(starts);
+        for (((id, parent_id), kind), start) in rows {
+            self.add_span(id, parent_id, i32::from(kind), start);
         }
     }
 
-    /// The other spans of Tempo's trace, if that began before `until`.
-    fn missing(&self, mut trace: TracesData, id: TraceId, until: u64) -> Option<Bytes> {
-        let mut is_early = false;
+    fn add_span(&mut self, id: u64, parent_id: u64, kind: i32, start: u64) {
+        self.known.insert(id, kind, start);
+        self.has_root |= parent_id == 0;
+    }
+
+    /// A fragment with the other spans of Tempo's trace, if that began before `until`.
+    fn missing_spans(&self, mut trace: TracesData, id: TraceId, until: u64) -> Option<Bytes> {
+        let mut began_before_switch = false;
+
         retain(&mut trace, |span| {
-            is_early |= span.start_time_unix_nano < until;
-            let is_missing = !self.spans.contains(span);
-            // What reads fragments relies on the ids that a distributor has checked, and clients on a status.
-            span.trace_id = id.as_bytes().to_vec();
-            span.span_id = id_number(&span.span_id).to_be_bytes().to_vec();
-            if id_number(&span.parent_span_id) == 0 {
-                span.parent_span_id.clear();
-            }
-            span.status.get_or_insert_default();
+            began_before_switch |= span.start_time_unix_nano < until;
+            let is_missing = !self.known.contains(span);
+            normalize(span, id);
             is_missing
         });
-        (is_early && !trace.resource_spans.is_empty()).then(|| trace.encode_to_vec().into())
+
+        if !began_before_switch || trace.resource_spans.is_empty() {
+            return None;
+        }
+        Some(trace.encode_to_vec().into())
     }
+}
+
+/// Code that reads fragments relies on ids as a distributor has checked them, and clients rely on a status.
+fn normalize(span: &mut Span, trace_id: TraceId) {
+    span.trace_id = trace_id.as_bytes().to_vec();
+    span.span_id = id_number(&span.span_id).to_be_bytes().to_vec();
+    if id_number(&span.parent_span_id) == 0 {
+        span.parent_span_id.clear();
+    }
+
+    span.status.get_or_insert_default();
 }

@@ -9,8 +9,8 @@ use vivace_proto::internal::{LabelValue, TagNamesKind, TagValuesKind, label_valu
 use vivace_traceql::ast::{self, Attribute, FieldExpr, Intrinsic, IntrinsicType, Target};
 
 use super::check_range;
-use crate::jobs::planner::SearchQuery;
-use crate::jobs::scope::Window;
+use crate::plan::SearchQuery;
+use crate::plan::scope::Window;
 use crate::{Caller, Config, QueryError};
 
 /// Default time range of a lookup: recent data, and blocks with spans of the last hour.
@@ -23,7 +23,7 @@ pub struct TagsRequest {
     pub tags: Tags,
     /// Only spans that match count. A filter that does not compile is ignored: the user is still typing it.
     pub filter: Option<FieldExpr>,
-    /// None: the newest data.
+    /// When the spans started; none: the newest data.
     pub range: Option<Range<UnixNanos>>,
     /// Names in each scope, or values; 0: the configured limit.
     pub limit: u32,
@@ -60,43 +60,57 @@ impl TagsRequest {
         config: &Config,
     ) -> Result<TagLookup, QueryError> {
         check_range(self.range.as_ref(), config)?;
-        let limit = if self.limit == 0 { config.tags_max } else { config.tags_max.min(self.limit as usize) };
-        let most = u32::try_from(limit).unwrap_or(u32::MAX);
+
+        let tags_max = match self.limit as usize {
+            0 => config.tags_max,
+            requested => requested.min(config.tags_max),
+        };
+        let job_tags_max = u32::try_from(tags_max).unwrap_or(u32::MAX);
+
         let kind = match self.tags {
-            Tags::Names(scope) => {
-                Kind::TagNames(TagNamesKind { scope: scope.unwrap_or_default().into(), names_max: most })
-            }
+            Tags::Names(scope) => Kind::TagNames(TagNamesKind {
+                scope: scope.unwrap_or_default().into(),
+                names_max: job_tags_max,
+            }),
             Tags::Values(attribute) => {
                 caller.check(&attribute)?;
                 if let Target::Intrinsic(intrinsic) = attribute.target
-                    && let Some(values) = constant(intrinsic)
+                    && let Some(values) = known_values(intrinsic)
                 {
                     return Ok(TagLookup::Known(values));
                 }
-                Kind::TagValues(TagValuesKind { tag: attribute.to_string(), values_max: most })
+                Kind::TagValues(TagValuesKind { tag: attribute.to_string(), values_max: job_tags_max })
             }
         };
-        let filter = self.filter.filter(|filter| *filter != FieldExpr::Literal(ast::Literal::Bool(true)));
-        let search = |filter| SearchQuery::new(caller, &filter, self.range.clone(), kind.clone());
-        let mut query =
-            search(caller.restrict_filter(filter)?).or_else(|_| search(caller.restrict_filter(None)?))?;
+
+        let matches_all = FieldExpr::Literal(ast::Literal::Bool(true));
+        let filter = self.filter.filter(|filter| *filter != matches_all);
+        let restricted = caller.restrict_filter(filter)?;
+
+        let mut query = match SearchQuery::new(caller, &restricted, self.range.clone(), kind.clone()) {
+            Ok(query) => query,
+            // The user is still typing a filter that does not compile, so it is ignored.
+            Err(_) => SearchQuery::new(caller, &caller.restrict_filter(None)?, self.range.clone(), kind)?,
+        };
         if self.range.is_none() {
             query.blocks = Window::Since(now.before(DEFAULT_LOOKBACK));
         }
-        Ok(TagLookup::Search(Box::new(query), limit))
+
+        Ok(TagLookup::Search(Box::new(query), tags_max))
     }
 }
 
-/// Intrinsics with fixed values, or with so many values that a list is useless.
-fn constant(intrinsic: Intrinsic) -> Option<Vec<LabelValue>> {
-    let value = |value| LabelValue { value: Some(value) };
-    let statuses = [ast::Status::Error, ast::Status::Ok, ast::Status::Unset];
+/// The values of an intrinsic that need no search: its fixed values, or an empty list if it has too many for one.
+fn known_values(intrinsic: Intrinsic) -> Option<Vec<LabelValue>> {
+    let label = |value| LabelValue { value: Some(value) };
+
     match intrinsic.value_type() {
         IntrinsicType::Status => {
-            Some(statuses.map(|status| value(label_value::Value::Status(status as u32))).to_vec())
+            let statuses = [ast::Status::Error, ast::Status::Ok, ast::Status::Unset];
+            Some(statuses.map(|status| label(label_value::Value::Status(status as u32))).to_vec())
         }
         IntrinsicType::Kind => {
-            Some(ast::Kind::ALL.map(|kind| value(label_value::Value::Kind(kind as u32))).to_vec())
+            Some(ast::Kind::ALL.map(|kind| label(label_value::Value::Kind(kind as u32))).to_vec())
         }
         IntrinsicType::Text | IntrinsicType::TextOrEmpty => None,
         _ if intrinsic == Intrinsic::EventTimeSinceStart => None,

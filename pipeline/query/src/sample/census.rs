@@ -14,12 +14,12 @@ use vivace_traceql::ast::{
 };
 use vivace_traceql::draw::Stratum;
 use vivace_traceql::rollup::{HOUR, MINUTE};
-use vivace_traceql::{Grid, SeriesMerger};
+use vivace_traceql::{Grid, Series, SeriesMerger};
 
 use super::draw::{Drawn, Population, unless_refused};
 use crate::answer::Reply;
-use crate::jobs::planner::SearchQuery;
-use crate::jobs::scope::{Portion, Window};
+use crate::plan::SearchQuery;
+use crate::plan::scope::{Portion, Window};
 use crate::request::SeriesQuery;
 use crate::{Answer, Engine, QueryError, Reports, compute};
 
@@ -31,6 +31,7 @@ const INTERVALS_MAX: u64 = 1000;
 const FAILED_MIN: usize = 10;
 /// Counts of spans say how many traces there are if a trace has at most this many matching spans on average.
 const MATCHES_MAX: f64 = 1.05;
+const NANOS_PER_SECOND: f64 = 1e9;
 
 /// The matching spans of one stratum that started in a minute or an hour.
 struct Cell {
@@ -41,23 +42,42 @@ struct Cell {
 
 /// Traces that a few row groups may lack.
 #[derive(Clone, Copy)]
-enum Rare {
+enum RareTraces {
     Failed,
-    /// Those with a greater exponent.
-    Slower(u32),
+    /// Those that took more than 2 to this power in nanoseconds.
+    SlowerThan {
+        exponent: u32,
+    },
 }
 
-impl Rare {
+/// The matching spans of a stratum.
+#[derive(Clone, Copy, Default)]
+struct StratumSpans {
+    /// By the weights of the drawn traces.
+    estimated: f64,
+    /// By the census.
+    counted: f64,
+}
+
+impl RareTraces {
     fn lacking_in(traces: &[DrawnTrace]) -> Vec<Self> {
-        let slowest = traces.iter().map(|trace| Stratum::of(trace).exponent).max().unwrap_or(0);
-        let few_failed = traces.iter().filter(|trace| trace.failed).count() < FAILED_MIN;
-        few_failed.then_some(Self::Failed).into_iter().chain([Self::Slower(slowest)]).collect()
+        let mut lacking = Vec::new();
+
+        let failed_traces = traces.iter().filter(|trace| trace.failed).count();
+        if failed_traces < FAILED_MIN {
+            lacking.push(Self::Failed);
+        }
+
+        let exponent = traces.iter().map(|trace| Stratum::of(trace).exponent).max().unwrap_or(0);
+        lacking.push(Self::SlowerThan { exponent });
+
+        lacking
     }
 
     fn filter(self) -> FieldExpr {
         match self {
             Self::Failed => Intrinsic::Status.equals(Literal::Status(Status::Error)),
-            Self::Slower(exponent) => {
+            Self::SlowerThan { exponent } => {
                 Intrinsic::Duration.op(BinaryOp::Greater, Literal::Duration(2_i64.saturating_pow(exponent)))
             }
         }
@@ -65,16 +85,25 @@ impl Rare {
 
     /// When most of them failed, or took the most time; none if there are none.
     fn peak(self, cells: &[Cell]) -> Option<Range<UnixNanos>> {
-        let mut sums = BTreeMap::<_, f64>::new();
-        for Cell { stratum, time, spans } in cells {
-            let each = match self {
-                Self::Failed if stratum.failed => 1.0,
-                Self::Slower(exponent) if stratum.exponent > exponent => f64::from(stratum.exponent).exp2(),
-                Self::Failed | Self::Slower(_) => continue,
-            };
-            *sums.entry((time.start, time.end)).or_default() += spans * each;
+        let mut scores: BTreeMap<(UnixNanos, UnixNanos), f64> = BTreeMap::new();
+        for cell in cells {
+            if let Some(span_score) = self.span_score(cell.stratum) {
+                *scores.entry((cell.time.start, cell.time.end)).or_default() += cell.spans * span_score;
+            }
         }
-        sums.into_iter().max_by(|a, b| a.1.total_cmp(&b.1)).map(|((start, end), _)| start..end)
+
+        let ((start, end), _) = scores.into_iter().max_by(|(_, score), (_, other)| score.total_cmp(other))?;
+        Some(start..end)
+    }
+
+    /// What a span of this stratum adds to a peak: one failure, or its duration. None if it is not among these traces.
+    fn span_score(self, stratum: Stratum) -> Option<f64> {
+        match self {
+            Self::Failed => stratum.failed.then_some(1.0),
+            Self::SlowerThan { exponent } => {
+                (stratum.exponent > exponent).then(|| f64::from(stratum.exponent).exp2())
+            }
+        }
     }
 }
 
@@ -87,83 +116,144 @@ impl Engine {
         spans_max: f64,
     ) -> Reply<'a, bool> {
         Box::pin(async move {
-            let mut answer = Answer::new(false);
-            let Some(cells) = self.census(population.clone(), spans_max).await? else { return Ok(answer) };
-            let (cells, mut more) = (answer.absorb(cells), Vec::new());
-            for rare in Rare::lacking_in(&drawn.traces) {
+            let Some(census) = self.census(population.clone(), spans_max).await? else {
+                return Ok(Answer::new(false));
+            };
+            let mut answer = Answer::new(true);
+            let cells = answer.absorb(census);
+
+            let mut rare_draws = Vec::new();
+            for rare in RareTraces::lacking_in(&drawn.traces) {
                 let Some(range) = rare.peak(&cells) else { continue };
-                let mut peak = Population { range, ..population.clone() };
-                if peak.range.end.0 - peak.range.start.0 > MINUTE
-                    && let Some(minutes) = self.census(peak.clone(), spans_max).await?
-                {
-                    peak.range = rare.peak(&answer.absorb(minutes)).unwrap_or(peak.range);
-                }
-                peak.spans = peak.spans.then(&Pipeline::filter([rare.filter()]));
-                more.push(answer.absorb(self.draw(&peak, spans_max).await?));
+                let peak = Population { range, ..population.clone() };
+                rare_draws.push(answer.absorb(self.draw_rare(rare, peak, spans_max).await?));
             }
-            let mut all = std::mem::take(drawn);
+
+            let mut corrected = std::mem::take(drawn);
             *drawn = compute(move || {
-                for Drawn { mut traces, partitions, .. } in more {
-                    traces.retain(|trace| !all.partitions.contains_key(&trace.id()));
-                    all.add(traces.into_iter().map(|trace| (partitions[&trace.id()], trace)));
+                for rare_draw in rare_draws {
+                    add_new_traces(&mut corrected, rare_draw);
                 }
-                calibrate(&mut all.traces, &cells);
-                Ok(all)
+                calibrate(&mut corrected.traces, &cells);
+                Ok(corrected)
             })
             .await?;
-            Ok(answer.map(|_| true))
+
+            Ok(answer)
         })
     }
 
+    /// Draws rare traces from the time of their peak. A longer peak is first narrowed by a census of its own.
+    async fn draw_rare(
+        &self,
+        rare: RareTraces,
+        mut peak: Population,
+        spans_max: f64,
+    ) -> Result<Answer<Drawn>, QueryError> {
+        let mut answer = Answer::new(());
+
+        let peak_length = peak.range.end.0 - peak.range.start.0;
+        if peak_length > MINUTE
+            && let Some(census) = self.census(peak.clone(), spans_max).await?
+        {
+            let finer_cells = answer.absorb(census);
+            peak.range = rare.peak(&finer_cells).unwrap_or(peak.range);
+        }
+
+        peak.spans = peak.spans.then(&Pipeline::filter([rare.filter()]));
+        let drawn = answer.absorb(self.draw(&peak, spans_max).await?);
+        Ok(answer.map(|()| drawn))
+    }
+
+    /// Counts the matching spans. None if that would scan more than `spans_max`.
     async fn census(
         &self,
         population: Population,
         spans_max: f64,
     ) -> Result<Option<Answer<Vec<Cell>>>, QueryError> {
         let range = population.range.clone();
-        let query = compute(move || histogram(population, spans_max)).await?;
+        let query = compute(move || histogram_query(population, spans_max)).await?;
+
         let grid = query.grid;
-        let read = move |merger: &SeriesMerger| {
-            let mut cells = Vec::new();
-            for series in merger.finish().map_err(QueryError::of_evaluation)?.series {
-                let labels = || series.labels.iter().map(|(_, value)| value);
-                let failed = labels().any(|value| value.plain() == "error");
-                let seconds =
-                    labels().find_map(|it| if let Literal::Float(edge) = it { Some(*edge) } else { None });
-                let stratum =
-                    Stratum { failed, exponent: (seconds.unwrap_or(0.0) * 1e9).log2().round() as u32 };
-                for (interval, &spans) in (0..).zip(&series.samples).filter(|(_, spans)| **spans > 0.0) {
-                    let end = grid.timestamp(interval);
-                    let time = UnixNanos(end - grid.step).max(range.start)..UnixNanos(end).min(range.end);
-                    cells.push(Cell { stratum, time, spans });
-                }
-            }
-            Ok(cells)
-        };
-        unless_refused(self.merged_series(&query, Reports::none(), read).await)
+        let read_cells = move |merger: &SeriesMerger| cells_of(merger, grid, &range);
+        unless_refused(self.merged_series(&query, Reports::none(), read_cells).await)
     }
 }
 
 /// The query for the durations of the matching spans, by their status.
-fn histogram(
-    Population { caller, spans, range }: Population,
-    spans_max: f64,
-) -> Result<SeriesQuery, QueryError> {
+fn histogram_query(population: Population, spans_max: f64) -> Result<SeriesQuery, QueryError> {
+    let Population { caller, spans, range } = population;
+
     let function = MetricsFunction::HistogramOverTime(Intrinsic::Duration.into());
     let body = Body::Metrics(MetricsExpr::Pipeline { spans, function, by: vec![Intrinsic::Status.into()] });
     let restricted = caller.restrict(Query { body, hints: Vec::new() }.into())?;
-    let length = range.end.0 - range.start.0;
-    let step =
-        if length <= BY_MINUTES_MAX { MINUTE } else { (length / INTERVALS_MAX).next_multiple_of(HOUR) };
-    let start = range.start.0 / step * step;
-    let grid = Grid { start, step, intervals: (range.end.0 - start).div_ceil(step) as u32 };
-    let kind = SeriesKind { step, grid_start: start, intervals: grid.intervals, ..SeriesKind::default() };
+
+    let grid = grid_for(&range);
+    let kind = SeriesKind {
+        step: grid.step,
+        grid_start: grid.start,
+        intervals: grid.intervals,
+        ..SeriesKind::default()
+    };
+
     // It is planned for all times, because a short range would not use rollups.
     let all_times = UnixNanos(0)..UnixNanos(u64::MAX);
     let mut search = SearchQuery::new(&caller, &restricted, Some(all_times), Kind::Series(kind))?;
-    (search.search.start, search.search.end) = (range.start.0, range.end.0);
-    (search.blocks, search.portion) = (Window::Of(range), Portion::AtMost(spans_max));
+    search.search.start = range.start.0;
+    search.search.end = range.end.0;
+    search.blocks = Window::Of(range);
+    search.portion = Portion::AtMost(spans_max);
+
     Ok(SeriesQuery { search, query: restricted.query, grid, exemplars_max: 0, series_max: 0 })
+}
+
+/// Whole minutes or hours that cover the range, as rollups have them.
+fn grid_for(range: &Range<UnixNanos>) -> Grid {
+    let length = range.end.0 - range.start.0;
+    let step =
+        if length <= BY_MINUTES_MAX { MINUTE } else { (length / INTERVALS_MAX).next_multiple_of(HOUR) };
+
+    let start = range.start.0 / step * step;
+    let intervals = (range.end.0 - start).div_ceil(step) as u32;
+    Grid { start, step, intervals }
+}
+
+/// The cells of the histogram that have spans. Their times are cut to the range.
+fn cells_of(merger: &SeriesMerger, grid: Grid, range: &Range<UnixNanos>) -> Result<Vec<Cell>, QueryError> {
+    let mut cells = Vec::new();
+
+    for series in merger.finish().map_err(QueryError::of_evaluation)?.series {
+        let stratum = stratum_of(&series);
+
+        for (interval, &spans) in (0..).zip(&series.samples) {
+            if spans > 0.0 {
+                let end = grid.timestamp(interval);
+                let time = UnixNanos(end - grid.step).max(range.start)..UnixNanos(end).min(range.end);
+                cells.push(Cell { stratum, time, spans });
+            }
+        }
+    }
+
+    Ok(cells)
+}
+
+/// The labels of a series are its status, and the upper edge of its bucket in seconds.
+fn stratum_of(series: &Series) -> Stratum {
+    let failed = series.labels.iter().any(|(_, value)| value.plain() == "error");
+    let edge_seconds = series.labels.iter().find_map(|(_, value)| match value {
+        Literal::Float(seconds) => Some(*seconds),
+        _ => None,
+    });
+
+    let edge_nanos = edge_seconds.unwrap_or(0.0) * NANOS_PER_SECOND;
+    Stratum { failed, exponent: edge_nanos.log2().round() as u32 }
+}
+
+/// Adds the traces of another draw that `drawn` does not have yet.
+fn add_new_traces(drawn: &mut Drawn, other: Drawn) {
+    let Drawn { mut traces, partitions, .. } = other;
+    traces.retain(|trace| !drawn.partitions.contains_key(&trace.id()));
+    drawn.add(traces.into_iter().map(|trace| (partitions[&trace.id()], trace)));
 }
 
 /// Makes the weights of each stratum add up to its count. One without traces counts for the nearest of its outcome.
@@ -172,19 +262,24 @@ fn calibrate(traces: &mut [DrawnTrace], cells: &[Cell]) {
     if matches > MATCHES_MAX * traces.len() as f64 {
         return;
     }
-    // The estimated and the counted spans.
-    let mut strata = BTreeMap::<Stratum, (f64, f64)>::new();
+
+    let mut strata: BTreeMap<Stratum, StratumSpans> = BTreeMap::new();
     for trace in &*traces {
-        strata.entry(Stratum::of(trace)).or_default().0 += trace.weight * f64::from(trace.matches);
+        strata.entry(Stratum::of(trace)).or_default().estimated += trace.weight * f64::from(trace.matches);
     }
-    for Cell { stratum, spans, .. } in cells {
-        let alike = strata.iter_mut().filter(|(it, _)| it.failed == stratum.failed);
-        if let Some((_, (_, counted))) = alike.min_by_key(|(it, _)| it.exponent.abs_diff(stratum.exponent)) {
-            *counted += spans;
+
+    for cell in cells {
+        let same_outcome = strata.iter_mut().filter(|(stratum, _)| stratum.failed == cell.stratum.failed);
+        let nearest =
+            same_outcome.min_by_key(|(stratum, _)| stratum.exponent.abs_diff(cell.stratum.exponent));
+        if let Some((_, spans)) = nearest {
+            spans.counted += cell.spans;
         }
     }
+
     for trace in traces {
-        let (estimated, counted) = strata[&Stratum::of(trace)];
+        let StratumSpans { estimated, counted } = strata[&Stratum::of(trace)];
+        // A trace stands at least for itself.
         trace.weight = (trace.weight * counted / estimated).max(1.0);
     }
 }

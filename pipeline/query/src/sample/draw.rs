@@ -1,5 +1,6 @@
 //! Finds the traces from which a sample is taken: in all row groups of a range if they are few, or else in some.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -10,9 +11,10 @@ use vivace_proto::internal::{DrawKind, DrawnTrace};
 use vivace_traceql::ast::{Body, Pipeline, Query};
 
 use crate::answer::Reply;
-use crate::jobs::planner::SearchQuery;
 use crate::jobs::runner::{JobRunner, RunnerEvent};
-use crate::jobs::scope::{Portion, ROW_GROUP_ROWS};
+use crate::plan::SearchQuery;
+use crate::plan::scope::{Portion, ROW_GROUP_ROWS};
+use crate::search::NO_TRACE_LIMIT;
 use crate::{Answer, Caller, Engine, MemoryPermit, ParsedQuery, QueryError, compute};
 
 /// A small sample is drawn from this many row groups nevertheless, so that it covers the range.
@@ -37,6 +39,13 @@ pub(super) struct Drawn {
     pub(super) time_share: f64,
 }
 
+/// The results of one job.
+struct JobResults {
+    shard: usize,
+    found: Vec<Found>,
+    permit: MemoryPermit,
+}
+
 impl Population {
     pub(super) fn new(
         caller: Caller,
@@ -52,8 +61,10 @@ impl Population {
     /// The search that draws them, with the caller's mask.
     pub(super) async fn search(&self) -> Result<SearchQuery, QueryError> {
         let Self { caller, spans, range } = self.clone();
+
         compute(move || {
-            let restricted = caller.restrict(Query { body: Body::Spans(spans), hints: Vec::new() }.into())?;
+            let query = Query { body: Body::Spans(spans), hints: Vec::new() };
+            let restricted = caller.restrict(query.into())?;
             SearchQuery::new(&caller, &restricted, Some(range), Kind::Draw(DrawKind {}))
         })
         .await
@@ -61,24 +72,36 @@ impl Population {
 }
 
 impl Drawn {
+    pub(super) const fn skips_row_groups(&self) -> bool {
+        self.time_share < 1.0
+    }
+
     /// Adds traces, and joins the fragments of each.
     pub(super) fn add(&mut self, found: impl IntoIterator<Item = (Partition, DrawnTrace)>) {
         for (partition, trace) in found {
             self.partitions.insert(trace.id(), partition);
             self.traces.push(trace);
         }
-        self.traces.sort_unstable_by_key(|it| (it.id_high, it.id_low, !it.duration, it.start, it.operation));
-        self.traces.dedup_by(|other, longest| {
-            let is_same = other.id() == longest.id();
-            if is_same {
-                longest.weight = longest.weight.min(other.weight);
-                longest.failed |= other.failed;
-                longest.spans = longest.spans.saturating_add(other.spans);
-                longest.matches = longest.matches.saturating_add(other.matches);
+
+        // Of the fragments of a trace, the one with the longest matching span comes first, and takes in the others.
+        self.traces.sort_unstable_by_key(|trace| {
+            (trace.id_high, trace.id_low, Reverse(trace.duration), trace.start, trace.operation)
+        });
+        self.traces.dedup_by(|fragment, longest| {
+            let is_same_trace = fragment.id() == longest.id();
+            if is_same_trace {
+                join_fragment(longest, fragment);
             }
-            is_same
+            is_same_trace
         });
     }
+}
+
+fn join_fragment(trace: &mut DrawnTrace, fragment: &DrawnTrace) {
+    trace.weight = trace.weight.min(fragment.weight);
+    trace.failed |= fragment.failed;
+    trace.spans = trace.spans.saturating_add(fragment.spans);
+    trace.matches = trace.matches.saturating_add(fragment.matches);
 }
 
 /// None if a search was refused for the number or the size of the spans that it would scan.
@@ -93,50 +116,63 @@ impl Engine {
     /// Draws from all recent data, and from about this many spans of blocks.
     pub(super) fn draw<'a>(&'a self, population: &'a Population, spans_max: f64) -> Reply<'a, Drawn> {
         Box::pin(async move {
-            // An index may leave few row groups of a long range.
+            // All row groups are tried first, even in a long range: an index may leave few of them.
             let search = SearchQuery { portion: Portion::AtMost(spans_max), ..population.search().await? };
-            let (found, time_share) = match unless_refused(self.all_results(&search).await)? {
-                Some(found) => (found, 1.0),
-                None => {
-                    let spans = self.spans_in_blocks(&search)?.max(1.0);
-                    let row_groups = (spans_max / ROW_GROUP_ROWS as f64).max(ROW_GROUPS_MIN);
-                    let portion = Portion::RowGroupPer(spans / row_groups);
-                    let search = SearchQuery { portion, full_traces: false, lookup: None, ..search };
-                    (self.all_results(&search).await?, (spans_max / spans).min(1.0_f64.next_down()))
-                }
-            };
-            compute(move || {
-                let (mut answer, mut traces) =
-                    (Answer::new(Drawn { time_share, ..Drawn::default() }), Vec::new());
-                for (partition, found) in answer.absorb(found) {
-                    let Found::Drawn(found) = found else { return Err(QueryError::unexpected_answer()) };
-                    traces.extend(found.traces.into_iter().map(|trace| (partition, trace)));
-                }
-                answer.value.add(traces);
-                Ok(answer)
-            })
-            .await
+            if let Some(results) = unless_refused(self.all_results(&search).await)? {
+                return compute(move || drawn_traces(results, 1.0)).await;
+            }
+
+            let spans_in_range = self.spans_in_blocks(&search)?.max(1.0);
+            let row_groups = (spans_max / ROW_GROUP_ROWS as f64).max(ROW_GROUPS_MIN);
+            let search = search.for_sample(Portion::RowGroupPer(spans_in_range / row_groups));
+            let results = self.all_results(&search).await?;
+
+            // The share stays below 1, which would claim that all row groups were read.
+            let time_share = (spans_max / spans_in_range).min(1.0_f64.next_down());
+            compute(move || drawn_traces(results, time_share)).await
         })
     }
 
-    /// The results of all jobs of a search.
+    /// The results of all jobs of a search, in the order of their shards.
     pub(super) fn all_results<'a>(&'a self, search: &'a SearchQuery) -> Reply<'a, Vec<(Partition, Found)>> {
         Box::pin(async move {
-            let mut run = JobRunner::new(self, search, 0).await?;
-            let mut jobs: Vec<(usize, Vec<Found>, MemoryPermit)> = Vec::new();
-            while let Some(event) = run.next(|_| true).await? {
+            let mut runner = JobRunner::new(self, search, NO_TRACE_LIMIT).await?;
+
+            let mut jobs = Vec::new();
+            while let Some(event) = runner.next(|_| true).await? {
                 match event {
-                    RunnerEvent::JobDone { shard, found, permit, .. } => jobs.push((shard, found, permit)),
-                    RunnerEvent::ShardReset { shard } => jobs.retain(|(other, ..)| *other != shard),
+                    RunnerEvent::JobDone { shard, found, permit, .. } => {
+                        jobs.push(JobResults { shard, found, permit })
+                    }
+                    RunnerEvent::ShardReset { shard } => jobs.retain(|job| job.shard != shard),
                 }
             }
-            jobs.sort_by_key(|(shard, ..)| *shard);
-            let mut answer = run.answer(Vec::new());
-            for (shard, found, permit) in jobs {
-                answer.value.extend(found.into_iter().map(|found| (run.place(shard).1, found)));
-                answer.memory.merge(permit);
+            jobs.sort_by_key(|job| job.shard);
+
+            let mut answer = runner.answer(Vec::new());
+            for job in jobs {
+                let partition = runner.partition_of(job.shard);
+                answer.value.extend(job.found.into_iter().map(|found| (partition, found)));
+                answer.memory.merge(job.permit);
             }
             Ok(answer)
         })
     }
+}
+
+/// Joins the results of the jobs of a draw.
+fn drawn_traces(
+    results: Answer<Vec<(Partition, Found)>>,
+    time_share: f64,
+) -> Result<Answer<Drawn>, QueryError> {
+    let mut answer = Answer::new(Drawn { time_share, ..Drawn::default() });
+
+    let mut fragments = Vec::new();
+    for (partition, result) in answer.absorb(results) {
+        let Found::Drawn(found) = result else { return Err(QueryError::unexpected_answer()) };
+        fragments.extend(found.traces.into_iter().map(|trace| (partition, trace)));
+    }
+
+    answer.value.add(fragments);
+    Ok(answer)
 }

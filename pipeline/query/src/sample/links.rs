@@ -1,10 +1,12 @@
 //! Finds when messages were sent whose consumers link to their producers, as those that begin a new trace do.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::ops::Range;
 use std::time::Duration;
 
-use vivace_model::{TraceId, UnixNanos};
+use vivace_model::{TraceId, UnixNanos, nanos};
 use vivace_proto::internal::DrawnTrace;
+use vivace_proto::otlp::trace::Span;
 use vivace_proto::otlp::trace::span::SpanKind;
 use vivace_trace::shared_ids::id_number;
 use vivace_traceql::ast::Pipeline;
@@ -20,49 +22,52 @@ const LINKS_MAX: usize = 100;
 /// A producer is looked for this long before its consumer, besides the slack of all samples.
 const LOOKBACK: Duration = Duration::from_secs(20 * 60);
 
+const TOO_LARGE: &str = "linked traces are too large, so waits in queues are missing";
+
 /// The first link of a consumer. In a batch, that is usually the oldest message.
 struct Link {
-    consumer: (TraceId, u64),
-    producer: (TraceId, u64),
-    start: UnixNanos,
+    consumer: LinkEnd,
+    producer: LinkEnd,
+    consumer_start: UnixNanos,
+}
+
+/// The span at one end of a link.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct LinkEnd {
+    trace_id: TraceId,
+    /// As a big-endian number.
+    span_id: u64,
 }
 
 impl Engine {
     /// Sets [`Sample::sent`], from producers that the caller may see.
     pub fn follow_links<'a>(&'a self, caller: &'a Caller, sample: Sample) -> Reply<'a, Sample> {
         self.as_one_query(caller, "links", move |caller| async move {
-            let (all, mut sample) =
-                compute(move || Ok((Vec::from_iter(sample.traces.iter().flat_map(links_of)), sample)))
-                    .await?;
-            let Some(first) = all.iter().map(|it| it.start).min() else { return Ok(Answer::new(sample)) };
-            let last = all.iter().map(|it| it.start).fold(first, Ord::max);
-            let (count, range) = (all.len(), first.before(2 * LOOKBACK)..last.after(LOOKBACK));
-            let links: Vec<_> = all.into_iter().step_by(count.div_ceil(LINKS_MAX)).collect();
-            sample.link_weight = count as f64 / links.len() as f64;
+            let (all_links, mut sample) = compute(move || {
+                let links: Vec<Link> = sample.traces.iter().flat_map(links_of).collect();
+                Ok((links, sample))
+            })
+            .await?;
+            let Some(range) = range_of_producers(&all_links) else { return Ok(Answer::new(sample)) };
+
+            let link_count = all_links.len();
+            let links: Vec<Link> = all_links.into_iter().step_by(link_count.div_ceil(LINKS_MAX)).collect();
+            sample.link_weight = link_count as f64 / links.len() as f64;
+
+            let mut answer = Answer::new(sample);
             let population =
                 Population { caller: caller.without_remote(), spans: Pipeline::filter([]), range };
-            let mut answer = Answer::new(sample);
             let producers = match self.spans_of(&population, &producers_of(&links)).await {
+                Ok(producers) => answer.absorb(producers),
                 Err(error) if is_too_large(&error) => {
-                    answer.warnings.truncated =
-                        Some("linked traces are too large, so waits in queues are missing".into());
+                    answer.warnings.truncated = Some(TOO_LARGE.into());
                     return Ok(answer);
                 }
-                found => answer.absorb(found?),
+                Err(error) => return Err(error),
             };
+
             compute(move || {
-                let spans = producers.iter().flat_map(|trace| trace.visible().map(|span| (trace.id, span)));
-                let ends: HashMap<_, _> = spans
-                    .map(|(trace, span)| ((trace, id_number(&span.span_id)), span.end_time_unix_nano))
-                    .collect();
-                for Link { consumer: (trace, id), producer, .. } in links {
-                    answer
-                        .value
-                        .sent
-                        .entry(trace)
-                        .or_default()
-                        .extend(ends.get(&producer).map(|end| (id, *end)));
-                }
+                add_send_times(&mut answer.value, &links, &producers);
                 Ok(answer)
             })
             .await
@@ -72,26 +77,65 @@ impl Engine {
 
 /// The links of those consumers whose parent is no producer.
 fn links_of(trace: &SampledTrace) -> impl Iterator<Item = Link> {
-    let of_kind = move |kind| trace.visible().filter(move |span| span.kind() == kind);
-    let producers: HashSet<_> = of_kind(SpanKind::Producer).map(|span| &span.span_id).collect();
-    of_kind(SpanKind::Consumer).filter_map(move |span| {
-        let link = span.links.first().filter(|_| !producers.contains(&span.parent_span_id))?;
-        Some(Link {
-            consumer: (trace.id, id_number(&span.span_id)),
-            producer: (TraceId::from_bytes(link.trace_id[..].try_into().ok()?), id_number(&link.span_id)),
-            start: UnixNanos(span.start_time_unix_nano),
-        })
+    let spans_of_kind = move |kind| trace.visible_spans().filter(move |span| span.kind() == kind);
+    let producer_ids: HashSet<_> = spans_of_kind(SpanKind::Producer).map(|span| &span.span_id).collect();
+
+    spans_of_kind(SpanKind::Consumer)
+        .filter(move |consumer| !producer_ids.contains(&consumer.parent_span_id))
+        .filter_map(|consumer| first_link(trace.id, consumer))
+}
+
+fn first_link(trace_id: TraceId, consumer: &Span) -> Option<Link> {
+    let link = consumer.links.first()?;
+    let producer_trace_id = TraceId::from_bytes(link.trace_id[..].try_into().ok()?);
+
+    Some(Link {
+        consumer: LinkEnd { trace_id, span_id: id_number(&consumer.span_id) },
+        producer: LinkEnd { trace_id: producer_trace_id, span_id: id_number(&link.span_id) },
+        consumer_start: UnixNanos(consumer.start_time_unix_nano),
     })
 }
 
+/// A time range in which all producers that are looked for have started; none without links.
+fn range_of_producers(links: &[Link]) -> Option<Range<UnixNanos>> {
+    let first = links.iter().map(|link| link.consumer_start).min()?;
+    let last = links.iter().map(|link| link.consumer_start).max()?;
+    Some(first.before(2 * LOOKBACK)..last.after(LOOKBACK))
+}
+
+/// The traces of the producers. Their times are unknown, so each is taken to fill the lookback before its consumer.
 fn producers_of(links: &[Link]) -> Drawn {
-    let starts: BTreeMap<_, _> = links.iter().map(|it| (*it.producer.0.as_bytes(), it.start)).collect();
-    let traces = starts.into_iter().map(|(id, start)| DrawnTrace {
-        id_high: id_number(&id[..8]),
-        id_low: id_number(&id[8..]),
-        start: start.before(LOOKBACK).0,
-        duration: vivace_model::nanos(LOOKBACK),
-        ..DrawnTrace::default()
+    let consumer_starts: BTreeMap<_, _> =
+        links.iter().map(|link| (*link.producer.trace_id.as_bytes(), link.consumer_start)).collect();
+
+    let traces = consumer_starts.into_iter().map(|(trace_id, consumer_start)| {
+        let (high, low) = trace_id.split_at(size_of::<u64>());
+        DrawnTrace {
+            id_high: id_number(high),
+            id_low: id_number(low),
+            start: consumer_start.before(LOOKBACK).0,
+            duration: nanos(LOOKBACK),
+            ..DrawnTrace::default()
+        }
     });
+
     Drawn { traces: traces.collect(), ..Drawn::default() }
+}
+
+/// A message counts as sent when the span of its producer ended.
+fn add_send_times(sample: &mut Sample, links: &[Link], producers: &[SampledTrace]) {
+    let mut span_ends = HashMap::new();
+    for trace in producers {
+        for span in trace.visible_spans() {
+            let producer = LinkEnd { trace_id: trace.id, span_id: id_number(&span.span_id) };
+            span_ends.insert(producer, span.end_time_unix_nano);
+        }
+    }
+
+    for link in links {
+        let send_times = sample.sent.entry(link.consumer.trace_id).or_default();
+        if let Some(end) = span_ends.get(&link.producer) {
+            send_times.insert(link.consumer.span_id, *end);
+        }
+    }
 }

@@ -1,9 +1,10 @@
 //! Finds the shards that may have further fragments of a trace.
 //! Owns: which partitions to query for a trace. Does not own: querying them.
 //!
-//! Vivace's distributors hash the trace id, so a trace is in one partition. Exceptions: partitions were added, or the
-//! sharding of the tenant was changed, while it was sent; other producers may use any partitions. Of tenants that are
-//! read together, each may have a part of the trace.
+//! Vivace's distributors hash the trace id, so a trace is in one partition. These are the exceptions:
+//! - Partitions were added, or the sharding of the tenant was changed, while it was sent.
+//! - Other producers may use any partitions.
+//! - Of tenants that are read together, each may have a part of the trace.
 
 use std::collections::BTreeSet;
 
@@ -16,13 +17,13 @@ use crate::view::Views;
 /// The possible locations of traces, for one search.
 #[derive(Debug, Default)]
 pub(super) struct TraceLocations {
-    tenants: Vec<TenantPlacement>,
+    tenants: Vec<TenantLocations>,
 }
 
 #[derive(Debug)]
-struct TenantPlacement {
+struct TenantLocations {
     id: TenantId,
-    sharding: Placement,
+    placement: Placement,
     /// Its shard in each partition.
     shards: Vec<(usize, Partition)>,
 }
@@ -33,54 +34,62 @@ enum Placement {
     /// Only the partition where it was found.
     OnePartition,
     /// The partitions that it hashes to with these shardings.
-    Partitions(BTreeSet<Sharding>),
+    Hashed(BTreeSet<Sharding>),
     /// Any partition.
     Anywhere,
 }
 
 impl TraceLocations {
     pub(super) fn new(
-        run: &JobRunner<'_>,
+        runner: &JobRunner<'_>,
         tenants: &[TenantId],
         view: &View,
         views: &Views,
-        pruning: bool,
+        prunes_partitions: bool,
     ) -> Self {
-        let sharding = |tenant| {
+        let mut locations = Vec::with_capacity(tenants.len());
+
+        for tenant in tenants {
             let shardings = views.shardings(view, tenant);
-            if !pruning || shardings.contains(&Sharding::UNKNOWN) {
+            let placement = if !prunes_partitions || shardings.contains(&Sharding::UNKNOWN) {
                 Placement::Anywhere
             } else if shardings.len() > 1 || tenants.len() > 1 {
-                Placement::Partitions(shardings)
+                Placement::Hashed(shardings)
             } else {
                 Placement::OnePartition
-            }
-        };
-        let shards = |id: &TenantId| {
-            let places = (0..run.shards()).map(|shard| (shard, run.place(shard)));
-            let own = places.filter(|(_, (tenants, _))| tenants.contains(id));
-            own.map(|(shard, (_, partition))| (shard, partition)).collect()
-        };
-        let placement = |id| TenantPlacement { sharding: sharding(id), shards: shards(id), id: id.clone() };
-        Self { tenants: tenants.iter().map(placement).collect() }
+            };
+
+            let shards = (0..runner.shards())
+                .filter(|shard| runner.tenants_of(*shard).contains(tenant))
+                .map(|shard| (shard, runner.partition_of(shard)))
+                .collect();
+
+            locations.push(TenantLocations { id: tenant.clone(), placement, shards });
+        }
+
+        Self { tenants: locations }
     }
 
-    /// All shards that may have fragments of the trace, given that it was found in these.
-    pub(super) fn shards_of(&self, trace_id: &[u8; 16], found: &[usize]) -> BTreeSet<usize> {
+    /// All shards that may have fragments of the trace, given that it was found in `found_in`.
+    pub(super) fn shards_of(&self, trace_id: &[u8; 16], found_in: &[usize]) -> BTreeSet<usize> {
         let trace_id = TraceId::from_bytes(*trace_id);
-        let mut all: BTreeSet<usize> = found.iter().copied().collect();
-        for TenantPlacement { id, sharding, shards } in &self.tenants {
-            let partitions: Option<Vec<Partition>> = match sharding {
-                Placement::OnePartition => continue,
-                Placement::Anywhere => None,
-                Placement::Partitions(shardings) => Some(
-                    shardings.iter().filter_map(|sharding| sharding.partition_of(id, &trace_id)).collect(),
-                ),
-            };
-            let expected =
-                |partition| partitions.as_ref().is_none_or(|expected| expected.contains(partition));
-            all.extend(shards.iter().filter(|(_, partition)| expected(partition)).map(|(shard, _)| *shard));
+        let mut shards: BTreeSet<usize> = found_in.iter().copied().collect();
+
+        for tenant in &self.tenants {
+            match &tenant.placement {
+                Placement::OnePartition => {}
+                Placement::Hashed(shardings) => {
+                    let partitions: Vec<Partition> = shardings
+                        .iter()
+                        .filter_map(|sharding| sharding.partition_of(&tenant.id, &trace_id))
+                        .collect();
+                    let hashed = tenant.shards.iter().filter(|(_, partition)| partitions.contains(partition));
+                    shards.extend(hashed.map(|(shard, _)| *shard));
+                }
+                Placement::Anywhere => shards.extend(tenant.shards.iter().map(|(shard, _)| *shard)),
+            }
         }
-        all
+
+        shards
     }
 }

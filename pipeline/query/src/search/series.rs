@@ -1,27 +1,23 @@
-//! Merges the series of a metrics query.
+//! Runs a metrics query, and merges its series.
+//! Owns: running it again, without sketches if they are too large, or with a larger sample if that was too small.
 //! Guarantee: the results of a partition that count are from one state of its ledger, so no span is counted twice.
 
-use std::collections::BTreeSet;
-
-use vivace_memory::{Part, Permit};
+use vivace_memory::Part;
 use vivace_model::ErrorKind;
-use vivace_proto::internal::FoundSeries;
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::search_job_part::Found;
-use vivace_traceql::ast::{Attribute, Body};
+use vivace_traceql::ast::{Attribute, Body, MetricsExpr};
 use vivace_traceql::{FinishOptions, Finished, Grid, Series, SeriesMerger};
 
+use super::NO_TRACE_LIMIT;
 use super::sample_rate::SampleHint;
+use super::series_results::{MergedSeries, PendingSeries, SeriesResults};
 use crate::answer::Reply;
-use crate::jobs::planner::SearchQuery;
 use crate::jobs::runner::{JobRunner, RunnerEvent};
+use crate::plan::SearchQuery;
 use crate::request::SeriesQuery;
-use crate::{
-    Answer, Caller, Engine, MemoryPermit, QueryError, Reports, SeriesRequest, compute, compute_over,
-};
+use crate::{Answer, Caller, Engine, QueryError, Reports, SeriesRequest, compute, compute_over};
 
-/// The results that all shards of a query keep unmerged. Until its first merge, a shard is planned again alone.
-const PENDING_BYTES_MAX: usize = 2 << 20;
+const TOO_MANY_SERIES: &str = "there are more series than the limit; some of them are missing";
 
 /// The series of a metrics query.
 #[derive(Debug)]
@@ -32,17 +28,13 @@ pub struct TimeSeries {
     pub finished: Finished,
 }
 
-/// The merged results of jobs, and their memory.
-struct Merged {
-    merger: SeriesMerger,
-    memory: Permit,
-}
-
-/// Results of a shard that are not merged yet.
-#[derive(Default)]
-struct Pending {
-    found: Vec<FoundSeries>,
-    permit: MemoryPermit,
+/// A metrics query that is running.
+struct SeriesSearch<'a> {
+    engine: &'a Engine,
+    query: &'a SeriesQuery,
+    body: &'a MetricsExpr,
+    options: FinishOptions,
+    reports: Reports<TimeSeries>,
 }
 
 impl Engine {
@@ -53,24 +45,22 @@ impl Engine {
         request: SeriesRequest,
         reports: Reports<TimeSeries>,
     ) -> Reply<'a, TimeSeries> {
-        self.as_one_query(caller, &request.query.text.clone(), move |caller| async move {
-            let (config, extrapolation) = (self.settings_for(&caller), self.extrapolation(&caller));
-            let (bytes, masked) = (caller.compile_bytes(request.query.text()), caller.is_masked());
-            let query = compute_over(bytes, move || request.plan(&caller, &config, extrapolation)).await?;
-            let has_hint = query.query.extrapolates().is_some();
-            let finish = move |merger: &SeriesMerger| {
-                let mut finished = merger.finish().map_err(QueryError::of_evaluation)?;
-                // The page and the terminal always ask for extrapolation, also where nobody samples.
-                finished.sampling.unweighted &= has_hint || finished.sampling.sampled;
-                if masked {
-                    // `compare()` returns the name of each trace's root.
-                    finished.series.retain(|series| !reveals_other_spans(series));
-                }
-                Ok(finished)
-            };
+        let text = request.query.text.clone();
+
+        self.as_one_query(caller, &text, move |caller| async move {
+            let config = self.settings_for(&caller);
+            let extrapolation = self.extrapolation(&caller);
+            let compile_bytes = caller.compile_bytes(request.query.text());
+            let is_masked = caller.is_masked();
+            let query =
+                compute_over(compile_bytes, move || request.plan(&caller, &config, extrapolation)).await?;
+
+            let has_extrapolate_hint = query.query.extrapolates().is_some();
+            let finish =
+                move |merger: &SeriesMerger| finished_series(merger, has_extrapolate_hint, is_masked);
             let mut answer = self.merged_series(&query, reports, finish).await?;
-            let too_many = "there are more series than the limit; some of them are missing";
-            answer.warnings.truncated = answer.value.truncated.then(|| too_many.to_owned());
+
+            answer.warnings.truncated = answer.value.truncated.then(|| TOO_MANY_SERIES.to_owned());
             answer.warnings.approximate = answer.value.approximate;
             answer.warnings.unweighted = answer.value.sampling.unweighted;
             Ok(answer.map(|finished| TimeSeries { grid: query.grid, finished }))
@@ -84,129 +74,158 @@ impl Engine {
         reports: Reports<TimeSeries>,
         finish: impl FnOnce(&SeriesMerger) -> Result<T, QueryError> + Send + 'static,
     ) -> Result<Answer<T>, QueryError> {
-        let Answer { value: merged, warnings, totals, .. } = self.count_all(query, reports).await?;
+        let Answer { value: merged, warnings, totals, .. } =
+            SeriesSearch::new(self, query, reports)?.run().await?;
+
         compute(move || {
-            Ok(Answer { value: finish(&merged.merger)?, warnings, totals, memory: merged.memory.into() })
+            let value = finish(&merged.merger)?;
+            Ok(Answer { value, warnings, totals, memory: merged.memory.into() })
         })
         .await
     }
+}
 
-    fn count_all<'a>(
-        &'a self,
+impl<'a> SeriesSearch<'a> {
+    fn new(
+        engine: &'a Engine,
         query: &'a SeriesQuery,
-        mut reports: Reports<TimeSeries>,
-    ) -> Reply<'a, Merged> {
+        reports: Reports<TimeSeries>,
+    ) -> Result<Self, QueryError> {
+        let Body::Metrics(body) = &query.query.body else {
+            return Err(QueryError::Invalid("the query is no metrics query".into()));
+        };
+
+        let search = &query.search.search;
+        let options = FinishOptions {
+            series_max: query.series_max,
+            exemplars_max: query.exemplars_max as usize,
+            groups: engine.groups(),
+            sketches: matches!(&search.kind, Some(Kind::Series(kind)) if kind.sketches),
+            extrapolate: search.extrapolates(),
+        };
+
+        Ok(Self { engine, query, body, options, reports })
+    }
+
+    /// Adds up the series of the remote source and those of the rest of the time, and reserves memory to finish them.
+    fn run(mut self) -> Reply<'a, MergedSeries> {
         Box::pin(async move {
-            let Body::Metrics(body) = &query.query.body else {
-                return Err(QueryError::Invalid("the query is no metrics query".into()));
-            };
-            let options = FinishOptions {
-                series_max: query.series_max,
-                exemplars_max: query.exemplars_max as usize,
-                groups: self.groups(),
-                sketches: matches!(&query.search.search.kind, Some(Kind::Series(kind)) if kind.sketches),
-                extrapolate: query.search.search.extrapolates(),
-            };
-            let empty = || SeriesMerger::new(body, query.grid, options);
-            let (remote, search) = self.remote_series(query, body).await;
-            let counted = match self.count_sample(&search, query, &empty, &mut reports).await {
-                // Sketches take up to twenty times the memory of buckets. An approximate answer is better than none.
-                Err(error) if is_too_large(&error) && empty().has_sketches() => {
-                    let mut search = SearchQuery::clone(&search);
-                    if let Some(Kind::Series(kind)) = &mut search.search.kind {
-                        kind.sketches = false;
-                    }
-                    self.count_sample(&search, query, &empty, &mut reports).await
-                }
-                counted => counted,
-            };
-            let mut answer = counted?;
+            let (remote, local_search) = self.engine.remote_series(self.query, self.body).await;
+            let mut answer = self.count_within_memory(&local_search).await?;
+
             answer.warnings.merge(remote.warnings);
             if !remote.value.is_empty() {
-                answer.value =
-                    answer.value.add(Pending { found: remote.value, permit: remote.memory }).await?;
+                let remote_series = PendingSeries { found: remote.value, permit: remote.memory };
+                answer.value = answer.value.add(remote_series).await?;
             }
-            answer.value.memory.grow(answer.value.merger.finished_bytes())?;
+
+            let finished_bytes = answer.value.merger.finished_bytes();
+            answer.value.memory.grow(finished_bytes)?;
             Ok(answer)
         })
     }
 
-    /// Counts all spans, or as many as the hint `sample` asks for.
-    async fn count_sample(
-        &self,
+    /// Sketches take up to twenty times the memory of buckets. If they do not fit, this counts again with buckets: an
+    /// approximate answer is better than none.
+    async fn count_within_memory(
+        &mut self,
         search: &SearchQuery,
-        SeriesQuery { query, grid, .. }: &SeriesQuery,
-        empty: &(dyn Fn() -> SeriesMerger + Sync),
-        reports: &mut Reports<TimeSeries>,
-    ) -> Result<Answer<Merged>, QueryError> {
+    ) -> Result<Answer<MergedSeries>, QueryError> {
+        match self.count_sample(search).await {
+            Err(error) if is_too_large(&error) && self.empty_merger().has_sketches() => {}
+            counted => return counted,
+        }
+
+        let mut with_buckets = search.clone();
+        if let Some(Kind::Series(kind)) = &mut with_buckets.search.kind {
+            kind.sketches = false;
+        }
+        self.count_sample(&with_buckets).await
+    }
+
+    /// Counts all spans, or as many as the hint `sample` asks for.
+    async fn count_sample(&mut self, search: &SearchQuery) -> Result<Answer<MergedSeries>, QueryError> {
         // Digests are exact, and cheaper than a sample.
-        let has_digests = search.uses_rollups || search.calls_layer.is_some();
-        let hint = if has_digests { SampleHint::Exact } else { SampleHint::of(query) };
-        let (mut rate, mut search) = (hint.rate(|| self.spans_in_blocks(search))?, search.clone());
+        let suits_digests = search.suits.rollups.is_ok() || search.suits.calls.is_ok();
+        let hint = if suits_digests { SampleHint::Exact } else { SampleHint::of(&self.query.query) };
+
+        let mut rate = hint.first_rate(|| self.engine.spans_in_blocks(search))?;
+        let mut search = search.clone();
+
         loop {
             if let Some(Kind::Series(kind)) = &mut search.search.kind {
                 kind.sample = rate;
             }
-            let mut answer = self.count(&search, *grid, empty, reports).await?;
-            let Some(used) = rate else { return Ok(answer) };
-            let [baseline, selection] = answer.value.merger.compared_spans();
-            // Facets have only one side.
-            let is_facets =
-                query.hints.iter().any(|(name, _)| name == "facets") && baseline.min(selection) == 0;
-            rate =
-                hint.corrected(used, if is_facets { baseline + selection } else { baseline.min(selection) });
-            if rate == Some(used) {
-                answer.warnings.sampled = Some(used.one_in());
+            let mut answer = self.count(&search).await?;
+
+            let Some(used_rate) = rate else { return Ok(answer) };
+            // A dry run counts nothing that could correct the rate.
+            if search.caller.dry_run.is_some() {
+                return Ok(answer);
+            }
+
+            rate = hint.corrected_rate(used_rate, self.smaller_side(&answer.value.merger));
+            if rate == Some(used_rate) {
+                answer.warnings.sampled = Some(used_rate.one_in());
                 return Ok(answer);
             }
         }
     }
 
-    async fn count(
-        &self,
-        search: &SearchQuery,
-        grid: Grid,
-        empty: &(dyn Fn() -> SeriesMerger + Sync),
-        reports: &mut Reports<TimeSeries>,
-    ) -> Result<Answer<Merged>, QueryError> {
-        let empty = || Merged { merger: empty(), memory: self.memory.empty(Part::Groups) };
-        let (mut merged, mut merged_shards) = (empty(), BTreeSet::new());
-        let mut run = JobRunner::new(self, search, 0).await?;
-        let mut pending: Vec<_> = (0..run.shards()).map(|_| Pending::default()).collect();
+    /// The estimated spans of the smaller side of a comparison.
+    fn smaller_side(&self, merger: &SeriesMerger) -> u64 {
+        let [baseline, selection] = merger.compared_spans();
+        let smaller = baseline.min(selection);
+
+        // Facets have only one side.
+        let is_for_facets = self.query.query.hints.iter().any(|(name, _)| name == "facets");
+        if is_for_facets && smaller == 0 { baseline + selection } else { smaller }
+    }
+
+    /// Runs all jobs of the search once.
+    async fn count(&mut self, search: &SearchQuery) -> Result<Answer<MergedSeries>, QueryError> {
+        let mut runner = JobRunner::new(self.engine, search, NO_TRACE_LIMIT).await?;
+        let mut results = SeriesResults::new(runner.shards(), self.empty_series());
+
         loop {
-            let step = tokio::select! {
+            let event = tokio::select! {
                 biased;
-                () = reports.due() => {
-                    reports.send(run.answer(TimeSeries { grid, finished: Finished::default() }));
+                () = self.reports.due() => {
+                    self.report(&runner);
                     continue;
                 }
-                step = run.next(|_| true) => step?,
+                event = runner.next(|_| true) => event?,
             };
-            match step {
+
+            match event {
                 Some(RunnerEvent::JobDone { shard, found, permit, .. }) => {
-                    pending[shard].add(found, permit)?;
-                    if run.is_finished(shard)
-                        || pending[shard].permit.bytes() > PENDING_BYTES_MAX / run.shards()
-                    {
-                        merged_shards.insert(shard);
-                        merged = merged.add(std::mem::take(&mut pending[shard])).await?;
+                    results.add(shard, found, permit)?;
+                    if runner.is_finished(shard) || results.is_full(shard) {
+                        results = results.merge(shard).await?;
                     }
                 }
                 Some(RunnerEvent::ShardReset { shard }) => {
-                    pending[shard] = Pending::default();
-                    if merged_shards.remove(&shard) {
-                        // Its results cannot be taken out again. Those of the others mostly come from the cache now.
-                        merged = empty();
-                        for other in std::mem::take(&mut merged_shards) {
-                            pending[other] = Pending::default();
-                            run.restart(other, 0)?;
-                        }
+                    // The results of the other shards mostly come from the cache now.
+                    for other_shard in results.reset(shard, || self.empty_series()) {
+                        runner.restart(other_shard, NO_TRACE_LIMIT)?;
                     }
                 }
-                None => break,
+                None => return Ok(runner.answer(results.merged)),
             }
         }
-        Ok(run.answer(merged))
+    }
+
+    fn report(&mut self, runner: &JobRunner<'_>) {
+        let no_series = TimeSeries { grid: self.query.grid, finished: Finished::default() };
+        self.reports.send(runner.answer(no_series));
+    }
+
+    fn empty_series(&self) -> MergedSeries {
+        MergedSeries { merger: self.empty_merger(), memory: self.engine.memory.empty(Part::Groups) }
+    }
+
+    fn empty_merger(&self) -> SeriesMerger {
+        SeriesMerger::new(self.body, self.query.grid, self.options)
     }
 }
 
@@ -215,35 +234,28 @@ pub(crate) fn is_too_large(error: &QueryError) -> bool {
     matches!(error, QueryError::TooLarge(_) | QueryError::Memory(_)) && error.kind() == ErrorKind::Invalid
 }
 
+/// The final series, as the caller may see them.
+fn finished_series(
+    merger: &SeriesMerger,
+    has_extrapolate_hint: bool,
+    is_masked: bool,
+) -> Result<Finished, QueryError> {
+    let mut finished = merger.finish().map_err(QueryError::of_evaluation)?;
+
+    // The page and the terminal always ask for extrapolation, also where nobody samples. That deserves no warning.
+    if !has_extrapolate_hint && !finished.sampling.sampled {
+        finished.sampling.unweighted = false;
+    }
+
+    // `compare()` returns the name of each trace's root.
+    if is_masked {
+        finished.series.retain(|series| !reveals_other_spans(series));
+    }
+
+    Ok(finished)
+}
+
 fn reveals_other_spans(series: &Series) -> bool {
     let mut attributes = series.labels.iter().filter_map(|(name, _)| Attribute::parse(name).ok());
     attributes.any(|attribute| attribute.reveals_other_spans())
-}
-
-impl Pending {
-    fn add(&mut self, found: Vec<Found>, permit: MemoryPermit) -> Result<(), QueryError> {
-        self.permit.merge(permit);
-        for found in found {
-            let Found::Series(series) = found else {
-                return Err(QueryError::unexpected_answer());
-            };
-            self.found.push(series);
-        }
-        Ok(())
-    }
-}
-
-impl Merged {
-    /// Merges the results of a shard and reserves memory for them.
-    async fn add(mut self, pending: Pending) -> Result<Self, QueryError> {
-        let add = move || {
-            let Pending { found, permit: _permit } = pending;
-            for found in found {
-                self.merger.add(found).map_err(QueryError::of_evaluation)?;
-                self.memory.resize(self.merger.bytes())?;
-            }
-            Ok(self)
-        };
-        compute(add).await
-    }
 }

@@ -1,34 +1,25 @@
-//! Finds one trace: queries each partition that may have it, and assembles the fragments.
-//! Owns: the limits of one trace.
-//! Does not own: planning a partition again when its View was too old (`replan`), the format of the answer.
+//! Looks up the spans of one trace: decodes its fragments, and assembles them.
+//! Owns: the limit of a trace's spans, and the memory of decoding.
+//! Does not own: finding the fragments (`gather`), the format of the answer.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::BoxFuture;
 use prost::Message;
-use tokio::sync::Semaphore;
-use vivace_ledger::{PartitionState, View};
 use vivace_model::scan::ran_during;
-use vivace_model::{Offset, Partition, Sharding, SpanId, UnixNanos, WorkBudget};
+use vivace_model::{SpanId, TraceId, UnixNanos, WorkBudget};
 use vivace_otlp::decoded;
-use vivace_proto::internal::trace_job::Source;
-use vivace_proto::internal::{JobMetrics, TraceJob};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{Combined, Excerpt, TraceCombiner};
 
 use super::filter::{Hierarchy, TraceFilter, columns_bytes};
+use super::gather::EncodedTrace;
 use super::mask::mask;
-use super::{Trace, TraceRequest, retain};
+use super::{Trace, TraceRequest, map_values, retain};
 use crate::answer::Reply;
-use crate::jobs::trace_planner::TraceQuery;
 use crate::memory_budget::MemoryBudget;
-use crate::queriers::{JobFailure, TraceJobAnswer};
-use crate::view::PlannedPartition;
-use crate::{
-    Answer, Caller, Config, DamagedFile, Engine, ParsedQuery, QueryError, Totals, compute, compute_over,
-};
+use crate::{Answer, Caller, Engine, ParsedQuery, QueryError, compute, compute_over};
 
 impl Engine {
     /// All spans of a trace; none if there is no such trace.
@@ -44,15 +35,18 @@ impl Engine {
         requests: &'a [TraceRequest; 2],
     ) -> BoxFuture<'a, Result<[Answer<Trace>; 2], QueryError>> {
         let [first, second] = requests;
+
         self.as_one_query(caller, &first.trace_id.to_string(), move |caller| async move {
             let budget = &self.dispatcher.budget;
-            let of_first = self.gather(&caller, first, Excerpt::Full).await?;
-            let of_second = self.gather(&caller, second, Excerpt::Full).await?;
+            let first_fragments = self.gather(&caller, first, Excerpt::Full).await?;
+            let second_fragments = self.gather(&caller, second, Excerpt::Full).await?;
 
-            let first = self.decode(&caller, first, Excerpt::Full, of_first).await;
-            let first = first.map_err(|error| budget.error_beside(error, &of_second.memory))?;
-            let second = self.decode(&caller, second, Excerpt::Full, of_second).await;
+            let first = self.decode(&caller, first, Excerpt::Full, first_fragments).await;
+            let first = first.map_err(|error| budget.error_beside(error, &second_fragments.memory))?;
+
+            let second = self.decode(&caller, second, Excerpt::Full, second_fragments).await;
             let second = second.map_err(|error| budget.error_beside(error, &first.memory))?;
+
             Ok([first, second])
         })
     }
@@ -71,22 +65,21 @@ impl Engine {
         hierarchy: Hierarchy,
     ) -> Reply<'a, Trace> {
         self.as_one_query(caller, &request.trace_id.to_string(), move |caller| async move {
-            let (budget, id) = (WorkBudget::new(self.config.query_timeout), request.trace_id);
-            let (_waits, of_filter) = (budget.cancel_on_drop(), budget.clone());
-            let filter = compute(move || TraceFilter::new(filter.ast(), hierarchy, &of_filter)).await?;
-            let mut found = self.trace(&caller, request).await?;
-            let memory = self.dispatcher.budget.clone();
+            let budget = WorkBudget::new(self.config.query_timeout);
+            let _cancel_guard = budget.cancel_on_drop();
 
-            let apply = move || {
-                let (_meter, before) = (budget.meter(), found.value.spans);
-                found.value.spans = rewrite(&mut found, &memory, |trace| filter.apply(trace, &id))?;
-                if let left_out @ 1.. = before.saturating_sub(found.value.spans) {
-                    let message = format!("{left_out} spans that the filter does not match are left out");
-                    found.warnings.truncated.get_or_insert(message);
-                }
-                Ok(found)
-            };
-            compute(apply).await
+            let filter_budget = budget.clone();
+            let filter = compute(move || TraceFilter::new(filter.ast(), hierarchy, &filter_budget)).await?;
+
+            let found = self.trace(&caller, request).await?;
+
+            let memory = self.dispatcher.budget.clone();
+            let id = request.trace_id;
+            compute(move || {
+                let _meter = budget.meter();
+                apply_filter(found, &filter, &id, &memory)
+            })
+            .await
         })
     }
 
@@ -102,32 +95,35 @@ impl Engine {
         })
     }
 
-    /// Makes the trace that the caller may see of its fragments.
+    /// Turns the fragments into the trace that the caller may see.
     async fn decode(
         &self,
         caller: &Caller,
         request: &TraceRequest,
         excerpt: Excerpt,
-        mut found: Answer<Trace<Vec<Bytes>>>,
+        mut found: Answer<EncodedTrace>,
     ) -> Result<Answer<Trace>, QueryError> {
         let parts = std::mem::take(&mut found.value.data);
-        let (range, spans_max) = (request.cropped(), self.config.trace_spans_max);
-        let bytes: usize = parts.iter().map(Bytes::len).sum();
-        let of_parts = decoded_bytes(&parts).await?;
-        let growth = decoding_growth(&parts, &of_parts);
-        self.dispatcher.budget.reserve_memory(&mut found.memory, growth)?;
+        let encoded_bytes: usize = parts.iter().map(Bytes::len).sum();
+        let decoded_sizes = decoded_bytes(&parts).await?;
+        self.dispatcher.budget.reserve_memory(&mut found.memory, decoding_growth(&parts, &decoded_sizes))?;
 
+        let range = request.cropped();
+        let spans_max = self.config.trace_spans_max;
         let work = move || assemble(parts, range.as_ref(), excerpt, spans_max);
-        let Combined { traces_data: data, spans, truncated, .. } = compute_over(bytes, work).await?;
+        let Combined { traces_data, spans, truncated, .. } = compute_over(encoded_bytes, work).await?;
+
         if truncated {
             found.warnings.truncated.get_or_insert_with(|| too_many_spans(spans_max));
         }
-        found.memory.shrink_to(of_parts.iter().sum());
-        let mut found = found.map(|trace| Trace { spans, ..trace.with(data) });
+
+        // The encoded parts are freed by now.
+        found.memory.shrink_to(decoded_sizes.iter().sum());
+        let mut found = found.map(|trace| Trace { spans, ..trace.with_data(traces_data) });
 
         let Some(visible) = caller.mask.clone() else { return Ok(found) };
         let budget = WorkBudget::new(self.config.query_timeout);
-        let _waits = budget.cancel_on_drop();
+        let _cancel_guard = budget.cancel_on_drop();
         let memory = self.dispatcher.budget.clone();
         let id = request.trace_id;
 
@@ -137,171 +133,10 @@ impl Engine {
         })
         .await
     }
-
-    /// The encoded fragments of a trace in all tenants of the caller. They are not masked yet.
-    pub(super) fn gather<'a>(
-        &'a self,
-        caller: &'a Caller,
-        request: &'a TraceRequest,
-        excerpt: Excerpt,
-    ) -> Reply<'a, Trace<Vec<Bytes>>> {
-        Box::pin(async move {
-            let view = self.views.current()?;
-            if *request.trace_id.as_bytes() == [0; 16] {
-                // In OTLP this id means "none": no span has it.
-                return Ok(Answer::default());
-            }
-            let query = |tenant| TraceQuery { tenant, request: request.clone(), excerpt };
-            let queries: Vec<_> = caller.tenants.iter().cloned().map(query).collect();
-            let jobs = Semaphore::new(self.jobs_max());
-            let (likely, others): (Vec<_>, Vec<_>) = queries
-                .iter()
-                .flat_map(|query| {
-                    let expected = self.expected(query, &view);
-                    let states = view.partitions().iter();
-                    states.map(move |state| (expected.contains(&state.partition()), query, state.clone()))
-                })
-                .partition(|(expected, ..)| *expected);
-            let run = |partitions: Vec<(bool, _, PartitionState)>| {
-                let partitions = partitions.into_iter();
-                try_join_all(partitions.map(|(_, query, state)| self.query_partition(query, state, &jobs)))
-            };
-            let mut answers = run(likely).await?;
-            // Another distributor may have used a sharding that is not known here yet. So if the trace is not found,
-            // all other partitions are queried, too.
-            if answers.iter().flat_map(|answer| &answer.answers).all(|answer| answer.metrics.spans == 0) {
-                answers.extend(run(others).await?);
-            }
-            let mut found = self.within_limit(answers);
-            if found.warnings.truncated.is_none() {
-                let remote = self.remote_spans(caller, request, excerpt, &found.value.data).await;
-                if let Some(part) = remote.value {
-                    self.dispatcher.budget.reserve(&mut found.memory, part.len(), 1)?;
-                    found.value.exists = true;
-                    found.value.data.push(part);
-                }
-                found.warnings.merge(remote.warnings);
-            }
-            if caller.is_masked() {
-                found.totals = found.totals.without_contents();
-            }
-            Ok(found)
-        })
-    }
-
-    /// The partitions that the trace hashes to.
-    fn expected(&self, query: &TraceQuery, view: &View) -> BTreeSet<Partition> {
-        let all = || view.partitions().iter().map(PartitionState::partition).collect();
-        if !self.config.partition_pruning {
-            return all();
-        }
-        let shardings = self.views.shardings(view, &query.tenant);
-        if shardings.contains(&Sharding::UNKNOWN) { all() } else { query.partitions(&shardings) }
-    }
-
-    /// Runs the jobs of one partition, with one state of its ledger.
-    async fn query_partition(
-        &self,
-        query: &TraceQuery,
-        state: PartitionState,
-        jobs: &Semaphore,
-    ) -> Result<PartitionAnswer, QueryError> {
-        let partition = state.partition();
-        if let Some(error) = self.views.refused(partition) {
-            let damaged = vec![self.damage.exclude_partition(partition, error)?];
-            return Ok(PartitionAnswer { partition, answers: Vec::new(), damaged });
-        }
-        // Most partitions have no block that may have the trace, and need no catalog.
-        let blocks = query.blocks(&state, self.config.partition_pruning);
-        let lookback = blocks.map(|block| block.start_min).min().map(|oldest| self.now().since(oldest));
-        let mut planned = match lookback {
-            Some(_) => self.catalogs.planned(state, std::slice::from_ref(&query.tenant), lookback).await,
-            None => PlannedPartition::new(state),
-        };
-        loop {
-            let (views, metrics) = (&self.views, &self.dispatcher.metrics);
-            planned = match self.run_jobs(query, &planned, jobs).await {
-                Ok(answers) => return Ok(PartitionAnswer { partition, answers, damaged: planned.damaged }),
-                Err(JobFailure::Query(error)) => return Err(error),
-                Err(JobFailure::Stale(message)) => planned.replan(views, metrics, message).await?,
-                Err(JobFailure::Block(block)) => {
-                    planned.without_block(views, metrics, &self.damage, block).await?
-                }
-            };
-        }
-    }
-
-    async fn run_jobs(
-        &self,
-        query: &TraceQuery,
-        planned: &PlannedPartition,
-        jobs: &Semaphore,
-    ) -> Result<Vec<TraceJobAnswer>, JobFailure> {
-        let Config { partition_pruning, job_blocks_max, trace_bytes_max, .. } = self.config;
-        let sources = query.jobs(planned, partition_pruning, job_blocks_max);
-        let run = |source: Source| async move {
-            let _permit = jobs.acquire().await.map_err(|_| JobFailure::Query(QueryError::Stopped))?;
-            let job = TraceJob {
-                tenant: query.tenant.as_str().to_owned(),
-                trace_id: query.request.trace_id.as_bytes().to_vec(),
-                bytes_max: trace_bytes_max.0,
-                source: Some(source),
-                excerpt: query.excerpt.to_message(),
-            };
-            self.dispatcher.run(&job).await
-        };
-        try_join_all(sources.into_iter().map(run)).await
-    }
-
-    fn within_limit(&self, answers: Vec<PartitionAnswer>) -> Answer<Trace<Vec<Bytes>>> {
-        let mut found = Answer::<Trace<Vec<Bytes>>>::default();
-        let parts = &mut found.value.data;
-        let mut cut = false;
-        for PartitionAnswer { partition, answers, damaged } in answers {
-            found.warnings.damaged.extend(damaged);
-            // The first answer is for recent data, which begins where the blocks end.
-            if let Some(recent) = answers.first() {
-                let through = Offset(recent.through_offset);
-                let known = found.value.through.entry(partition).or_insert(through);
-                *known = through.min(*known);
-            }
-            for answer in answers {
-                cut |= answer.metrics.truncated;
-                found.value.exists |= answer.metrics.spans > 0 || !answer.parts.is_empty();
-                let JobMetrics { blocks_inspected: blocks, bytes_read, costs, .. } = answer.metrics;
-                found.totals.add(&Totals { blocks, bytes_inspected: bytes_read, costs, ..Totals::default() });
-                found.value.blocks_skipped += answer.metrics.blocks_skipped;
-                found.memory.merge(answer.permit);
-                parts.extend(answer.parts);
-            }
-        }
-        let limit = self.config.trace_bytes_max;
-        let mut bytes = 0;
-        let beyond = parts.iter().position(|part| {
-            bytes += part.len();
-            bytes > limit.as_usize()
-        });
-        if cut || beyond.is_some() {
-            parts.truncate(beyond.unwrap_or(parts.len()));
-            found.warnings.truncated =
-                Some(format!("trace is larger than the limit of {limit}; some of its spans are missing"));
-        }
-        found
-    }
 }
 
 pub(super) fn too_many_spans(spans_max: usize) -> String {
     format!("trace has more spans than the limit of {spans_max}; some of them are missing")
-}
-
-/// The answers of one partition, from one state of its ledger.
-#[derive(Debug)]
-struct PartitionAnswer {
-    partition: Partition,
-    /// The first is for recent data.
-    answers: Vec<TraceJobAnswer>,
-    /// Blocks that were left out.
-    damaged: Vec<DamagedFile>,
 }
 
 /// The memory that each part of a querier's answer takes once it is decoded.
@@ -312,17 +147,35 @@ pub(super) async fn decoded_bytes(parts: &[Bytes]) -> Result<Vec<usize>, QueryEr
 }
 
 /// The most memory that decoding takes beyond the encoded parts, each of which is freed once it is decoded.
-fn decoding_growth(parts: &[Bytes], decoded: &[usize]) -> usize {
+fn decoding_growth(parts: &[Bytes], decoded_sizes: &[usize]) -> usize {
     let mut allocated = 0_usize;
     let mut freed = 0;
     let mut growth = 0;
 
-    for (part, decoded) in parts.iter().zip(decoded) {
-        allocated += decoded;
+    for (part, decoded_size) in parts.iter().zip(decoded_sizes) {
+        allocated += decoded_size;
         growth = growth.max(allocated.saturating_sub(freed));
         freed += part.len();
     }
     growth
+}
+
+/// Removes the spans that the filter does not return, and says so in a warning.
+fn apply_filter(
+    mut found: Answer<Trace>,
+    filter: &TraceFilter,
+    id: &TraceId,
+    memory: &MemoryBudget,
+) -> Result<Answer<Trace>, QueryError> {
+    let spans_before = found.value.spans;
+    found.value.spans = rewrite(&mut found, memory, |trace| filter.apply(trace, id))?;
+
+    let left_out = spans_before.saturating_sub(found.value.spans);
+    if left_out > 0 {
+        let message = format!("{left_out} spans that the filter does not match are left out");
+        found.warnings.truncated.get_or_insert(message);
+    }
+    Ok(found)
 }
 
 /// Replaces the spans by what a filter or mask makes of them, and reserves its columns meanwhile.
@@ -331,24 +184,23 @@ fn rewrite<T>(
     memory: &MemoryBudget,
     filter: impl FnOnce(TracesData) -> Result<(TracesData, T), QueryError>,
 ) -> Result<T, QueryError> {
-    let decoded = found.memory.bytes();
-    memory.reserve_memory(&mut found.memory, columns_bytes(found.value.data.encoded_len(), decoded))?;
+    let trace_bytes = found.memory.bytes();
+    memory.reserve_memory(&mut found.memory, columns_bytes(found.value.data.encoded_len(), trace_bytes))?;
 
     let (trace, outcome) = filter(std::mem::take(&mut found.value.data))?;
     found.value.data = trace;
-    found.memory.shrink_to(decoded);
+    found.memory.shrink_to(trace_bytes);
     Ok(outcome)
 }
 
 /// Decodes a part of a querier's answer.
-pub(super) fn decoded<M: Message + Default>(part: Bytes) -> Result<M, QueryError> {
+pub(super) fn decode_part<M: Message + Default>(part: Bytes) -> Result<M, QueryError> {
     M::decode(part).map_err(|error| unreadable(&error))
 }
 
 pub(super) fn unreadable(reason: &dyn std::fmt::Display) -> QueryError {
-    QueryError::Job(tonic::Status::data_loss(format!(
-        "querier sent a fragment that cannot be read: {reason}"
-    )))
+    let message = format!("querier sent a fragment that cannot be read: {reason}");
+    QueryError::Job(tonic::Status::data_loss(message))
 }
 
 /// Decodes and assembles the fragments, with the spans in the time range and in the excerpt.
@@ -359,8 +211,10 @@ fn assemble(
     spans_max: usize,
 ) -> Result<Combined, QueryError> {
     let mut combiner = TraceCombiner::new(spans_max);
+
     for part in parts {
-        let mut fragment = decoded(part)?;
+        let mut fragment = decode_part(part)?;
+
         // Blocks and recent data also have spans outside the time range.
         if let Some(range) = range {
             retain(&mut fragment, |span| {
@@ -370,13 +224,16 @@ fn assemble(
         if let Excerpt::Span(id) = excerpt {
             retain(&mut fragment, |span| span.span_id == id.as_bytes());
         }
+
         combiner.push(fragment);
     }
+
     let mut combined = combiner.finish();
     // Spans that were asked for by their id keep it.
     if excerpt == Excerpt::Full {
         vivace_trace::shared_ids::separate(&mut combined.traces_data);
     }
-    super::map_values::complete(&mut combined.traces_data);
+    map_values::complete(&mut combined.traces_data);
+
     Ok(combined)
 }

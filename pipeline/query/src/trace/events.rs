@@ -32,65 +32,84 @@ impl Engine {
         events_max: u32,
     ) -> Reply<'a, Trace<TraceEvents>> {
         let collect = move |fragments: Fragments, memory: &mut AnswerMemory| {
-            let mut events = Collected { events_max: events_max as usize, ..Collected::default() };
+            let mut collector =
+                EventCollector { events_max: events_max as usize, ..EventCollector::default() };
+
             fragments.for_each(|fragment| match fragment {
-                Fragment::Spans(spans) => events.add(spans, memory),
+                Fragment::Spans(spans) => collector.add(spans, memory),
                 Fragment::Hidden(_) => Ok(()),
                 Fragment::Outline(_) => Err(QueryError::unexpected_answer()),
             })?;
-            events.keys.sort_unstable();
-            events.keys.dedup();
-            Ok(TraceEvents { first: events.first.into_iter().collect(), total: events.keys.len() })
+
+            Ok(collector.finish())
         };
+
         self.excerpt(caller, request, Excerpt::Events { events_max }, collect)
     }
 }
 
+/// Keeps the first events, and counts all.
 #[derive(Default)]
-struct Collected {
+struct EventCollector {
     events_max: usize,
     first: BTreeMap<EventKey, Event>,
-    /// Memory of the first events, and the most that they ever had.
+    /// The memory that the first events take now.
     first_bytes: usize,
+    /// The memory that is reserved for them: the most that they have taken after a fragment.
     reserved_bytes: usize,
-    /// Of all events, with duplicates.
+    /// The keys of all events, with duplicates.
     keys: Vec<EventKey>,
 }
 
-impl Collected {
-    fn add(&mut self, spans: TracesData, memory: &mut AnswerMemory) -> Result<(), QueryError> {
-        let before = self.keys.len();
-        let scopes = spans.resource_spans.into_iter().flat_map(|resource| resource.scope_spans);
+impl EventCollector {
+    fn add(&mut self, fragment: TracesData, memory: &mut AnswerMemory) -> Result<(), QueryError> {
+        let keys_before = self.keys.len();
+
+        let scopes = fragment.resource_spans.into_iter().flat_map(|resource| resource.scope_spans);
         for span in scopes.flat_map(|scope| scope.spans) {
-            let from = self.keys.len();
+            let first_key = self.keys.len();
             self.keys.extend(EventKey::of(&span));
+
             for (position, event) in span.events.into_iter().enumerate() {
-                self.offer(self.keys[from + position], event);
+                self.keep_if_among_first(self.keys[first_key + position], event);
             }
         }
-        let more = self.first_bytes.saturating_sub(self.reserved_bytes);
-        self.reserved_bytes += more;
-        memory.reserve((self.keys.len() - before) * size_of::<EventKey>() + more)
+
+        let new_key_bytes = (self.keys.len() - keys_before) * size_of::<EventKey>();
+        let new_event_bytes = self.first_bytes.saturating_sub(self.reserved_bytes);
+        self.reserved_bytes += new_event_bytes;
+        memory.reserve(new_key_bytes + new_event_bytes)
     }
 
-    fn offer(&mut self, key: EventKey, event: Event) {
+    fn keep_if_among_first(&mut self, key: EventKey, event: Event) {
         let is_full = self.first.len() >= self.events_max;
         if is_full && self.first.last_key_value().is_none_or(|(last, _)| key >= *last) {
             return;
         }
+
         self.first_bytes += memory_of(&event);
-        let dropped = match self.first.insert(key, event) {
-            None if is_full => self.first.pop_last().map(|(_, last)| last),
-            duplicate => duplicate,
-        };
-        self.first_bytes -= dropped.map_or(0, |event| memory_of(&event));
+        if let Some(duplicate) = self.first.insert(key, event) {
+            self.first_bytes -= memory_of(&duplicate);
+        } else if is_full && let Some((_, last)) = self.first.pop_last() {
+            self.first_bytes -= memory_of(&last);
+        }
+    }
+
+    fn finish(mut self) -> TraceEvents {
+        // A span may be in several fragments.
+        self.keys.sort_unstable();
+        self.keys.dedup();
+
+        TraceEvents { first: self.first.into_iter().collect(), total: self.keys.len() }
     }
 }
 
-/// The memory of an event in a map, whose nodes are half empty.
+/// The memory of an event in a map.
 fn memory_of(event: &Event) -> usize {
+    // The nodes of a map are half empty.
+    let entry_bytes = 2 * size_of::<(EventKey, Event)>();
+    let name_bytes = decoded::of_string(event.name.len());
+
     let attributes = KeyValueList { values: event.attributes.clone() };
-    2 * size_of::<(EventKey, Event)>()
-        + decoded::of_string(event.name.len())
-        + decoded::of_map(&attributes.encode_to_vec())
+    entry_bytes + name_bytes + decoded::of_map(&attributes.encode_to_vec())
 }

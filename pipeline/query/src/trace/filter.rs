@@ -36,19 +36,18 @@ pub struct Hierarchy {
 impl TraceFilter {
     /// Allows single filters only, which can be decided for each span by itself.
     pub(super) fn new(query: &Query, hierarchy: Hierarchy, budget: &WorkBudget) -> Result<Self, QueryError> {
-        let invalid = |text: &str| QueryError::Invalid(text.to_owned());
-        let single = match &query.body {
-            Body::Spans(pipeline) => matches!(&*pipeline.stages, [Stage::Spansets(SpansetExpr::Filter(_))]),
-            Body::Metrics(_) => false,
-        };
-        if !single {
-            return Err(invalid("spans of a trace can only be filtered by a single { … }"));
+        if !is_single_filter(query) {
+            let message = "spans of a trace can only be filtered by a single { … }";
+            return Err(QueryError::Invalid(message.to_owned()));
         }
+
         let kind = Kind::Traces(TracesKind { limit: 1, spans_max: u32::MAX });
         let compiled = CompiledQuery::compile(query, &kind).map_err(QueryError::of_evaluation)?;
         if compiled.needs_full_trace() {
-            return Err(invalid("spans of a trace cannot be filtered by properties of the full trace"));
+            let message = "spans of a trace cannot be filtered by properties of the full trace";
+            return Err(QueryError::Invalid(message.to_owned()));
         }
+
         Ok(Self { plan: ScanPlan::of_query(compiled, None, budget), hierarchy })
     }
 
@@ -57,8 +56,9 @@ impl TraceFilter {
         let Some(batch) = batch_of(trace, id) else {
             return Ok((TracesData::default(), 0));
         };
-        let rows = self.matching(&batch, id)?;
-        Ok((taken(&batch, &rows)?, rows.len()))
+
+        let rows = self.matching_rows(&batch, id)?;
+        Ok((spans_at(&batch, &rows)?, rows.len()))
     }
 
     /// The spans that match, and all others.
@@ -70,28 +70,38 @@ impl TraceFilter {
         let Some(batch) = batch_of(trace, id) else {
             return Ok(Default::default());
         };
-        let rows = self.matching(&batch, id)?;
+
+        let rows = self.matching_rows(&batch, id)?;
         let others = (0..batch.num_rows()).filter(|row| !rows.contains(row)).collect();
-        Ok((taken(&batch, &rows)?, taken(&batch, &others)?))
+        Ok((spans_at(&batch, &rows)?, spans_at(&batch, &others)?))
     }
 
     /// The rows of the spans that are returned.
-    fn matching(&self, batch: &RecordBatch, id: &TraceId) -> Result<BTreeSet<usize>, QueryError> {
+    fn matching_rows(&self, batch: &RecordBatch, id: &TraceId) -> Result<BTreeSet<usize>, QueryError> {
         let runs = TraceRuns::new(std::iter::repeat_n(id.as_bytes(), batch.num_rows()));
-        // Only for the filter: it lists no other folded attributes.
-        let listed = unfolded(batch, self.plan.filter_columns()).map_err(|error| damaged(&error))?;
-        let spans = Spans::new(&listed, &runs);
-        let selected = self.plan.select(&spans).map_err(|error| match error {
+        // This batch is only for the filter: it lacks the folded attributes that the filter does not name.
+        let filter_batch = unfolded(batch, self.plan.filter_columns()).map_err(|error| damaged(&error))?;
+        let spans = Spans::new(&filter_batch, &runs);
+
+        let spansets = self.plan.select(&spans).map_err(|error| match error {
             EvalError::Batch(text) => QueryError::Invalid(text),
             other => QueryError::of_evaluation(other),
         })?;
-        let matching = selected.iter().flat_map(|selected| &selected.rows).map(|row| *row as usize);
-        let rows: BTreeSet<usize> = matching.collect();
+        let rows = spansets.iter().flat_map(|spanset| &spanset.rows).map(|row| *row as usize).collect();
+
         if self.hierarchy == Hierarchy::default() {
             return Ok(rows);
         }
-        let family = Family::of(&spans).map_err(|error| damaged(&error))?;
-        Ok(family.with_relatives(&rows, self.hierarchy))
+
+        let tree = SpanTree::of(&spans).map_err(|error| damaged(&error))?;
+        Ok(tree.with_relatives(&rows, self.hierarchy))
+    }
+}
+
+fn is_single_filter(query: &Query) -> bool {
+    match &query.body {
+        Body::Spans(pipeline) => matches!(&*pipeline.stages, [Stage::Spansets(SpansetExpr::Filter(_))]),
+        Body::Metrics(_) => false,
     }
 }
 
@@ -115,8 +125,8 @@ fn batch_of(trace: TracesData, id: &TraceId) -> Option<RecordBatch> {
 }
 
 /// These rows as spans.
-fn taken(batch: &RecordBatch, rows: &BTreeSet<usize>) -> Result<TracesData, QueryError> {
-    // Neighbours together: each batch has its resources decoded once.
+fn spans_at(batch: &RecordBatch, rows: &BTreeSet<usize>) -> Result<TracesData, QueryError> {
+    // Neighbouring rows share a batch, because the resources are decoded once for each batch.
     let mut runs: Vec<Range<usize>> = Vec::new();
     for &row in rows {
         match runs.last_mut() {
@@ -124,6 +134,7 @@ fn taken(batch: &RecordBatch, rows: &BTreeSet<usize>) -> Result<TracesData, Quer
             _ => runs.push(row..row + 1),
         }
     }
+
     let batches: Vec<_> = runs.iter().map(|run| batch.slice(run.start, run.len())).collect();
     to_traces_data(&batches).map_err(|error| damaged(&error))
 }
@@ -133,56 +144,68 @@ fn damaged(error: &dyn std::fmt::Display) -> QueryError {
 }
 
 /// Parents and children among the spans of a trace, by row.
-struct Family {
+struct SpanTree {
     parents: Vec<Option<usize>>,
     children: Vec<Vec<usize>>,
 }
 
-impl Family {
+impl SpanTree {
     fn of(spans: &Spans<'_>) -> Result<Self, EvalError> {
         let ids = spans.values(&Attribute::new(Target::Intrinsic(Intrinsic::SpanId)))?;
         let parent_ids = spans.values(&Attribute::new(Target::Intrinsic(Intrinsic::ParentId)))?;
-        let mut by_id = HashMap::new();
+
+        let mut row_by_id = HashMap::new();
         for row in 0..spans.rows() {
             if let Some(Value::Id(id)) = ids.first(row) {
-                by_id.entry(id).or_insert(row);
+                row_by_id.entry(id).or_insert(row);
             }
         }
-        let parent = |row| match parent_ids.first(row) {
-            Some(Value::Id(id)) => by_id.get(id).copied().filter(|parent| *parent != row),
+
+        let parent_of = |row| match parent_ids.first(row) {
+            Some(Value::Id(id)) => row_by_id.get(id).copied().filter(|parent| *parent != row),
             _ => None,
         };
-        let parents: Vec<_> = (0..spans.rows()).map(parent).collect();
+        let parents: Vec<_> = (0..spans.rows()).map(parent_of).collect();
+
         let mut children = vec![Vec::new(); parents.len()];
         for (row, parent) in parents.iter().enumerate() {
             if let Some(parent) = parent {
                 children[*parent].push(row);
             }
         }
+
         Ok(Self { parents, children })
     }
 
     fn with_relatives(&self, rows: &BTreeSet<usize>, hierarchy: Hierarchy) -> BTreeSet<usize> {
-        let ancestors = Self::reached(rows, hierarchy.ancestors, |row| self.parents[row].as_slice());
-        let descendants = Self::reached(rows, hierarchy.descendants, |row| self.children[row].as_slice());
+        let ancestors = Self::reachable(rows, hierarchy.ancestors, |row| self.parents[row].as_slice());
+        let descendants = Self::reachable(rows, hierarchy.descendants, |row| self.children[row].as_slice());
         ancestors.union(&descendants).copied().collect()
     }
 
-    /// All rows within this many steps.
-    fn reached<'a>(
+    /// All rows within this many generations, by a breadth-first search.
+    fn reachable<'a>(
         rows: &BTreeSet<usize>,
-        steps: usize,
-        next: impl Fn(usize) -> &'a [usize],
+        generations: usize,
+        relatives_of: impl Fn(usize) -> &'a [usize],
     ) -> BTreeSet<usize> {
         let mut reached = rows.clone();
-        let mut edge: Vec<_> = rows.iter().copied().collect();
-        for _ in 0..steps {
-            let further = edge.iter().flat_map(|row| next(*row)).copied();
-            edge = further.filter(|row| reached.insert(*row)).collect();
-            if edge.is_empty() {
+        let mut frontier: Vec<_> = rows.iter().copied().collect();
+
+        for _ in 0..generations {
+            for row in std::mem::take(&mut frontier) {
+                for &relative in relatives_of(row) {
+                    if reached.insert(relative) {
+                        frontier.push(relative);
+                    }
+                }
+            }
+
+            if frontier.is_empty() {
                 break;
             }
         }
+
         reached
     }
 }
@@ -196,16 +219,21 @@ mod tests {
 
     use super::*;
 
+    fn filter_of(query: &str) -> Result<TraceFilter, QueryError> {
+        TraceFilter::new(&parse(query).unwrap(), Hierarchy::default(), &WorkBudget::unlimited())
+    }
+
     #[test]
     fn relatives_are_found_by_generations() {
         // 0 - 1 - 2 - 3, and 4 below 1.
         let parents = vec![None, Some(0), Some(1), Some(2), Some(1)];
         let children = vec![vec![1], vec![2, 4], vec![3], vec![], vec![]];
-        let family = Family { parents, children };
+        let tree = SpanTree { parents, children };
         let rows = |ancestors, descendants| {
-            let found = family.with_relatives(&BTreeSet::from([2]), Hierarchy { ancestors, descendants });
+            let found = tree.with_relatives(&BTreeSet::from([2]), Hierarchy { ancestors, descendants });
             found.into_iter().collect::<Vec<_>>()
         };
+
         assert_eq!(rows(0, 0), [2]);
         assert_eq!(rows(1, 0), [1, 2]);
         assert_eq!(rows(usize::MAX, 1), [0, 1, 2, 3]);
@@ -224,17 +252,17 @@ mod tests {
         let resource_spans =
             vec![ResourceSpans { resource: Some(resource), scope_spans, ..ResourceSpans::default() }];
         let trace = TracesData { resource_spans };
+
         for (query, found) in [
             ("{ resource.key.000 = 0 }", 1),
             ("{ resource.key.699 = 699 }", 1),
             ("{ resource.key.699 = nil }", 0),
             ("{ resource.key.700 != nil }", 0),
         ] {
-            let filter =
-                TraceFilter::new(&parse(query).unwrap(), Hierarchy::default(), &WorkBudget::unlimited())
-                    .unwrap();
+            let filter = filter_of(query).unwrap();
             let (spans, count) = filter.apply(trace.clone(), &TraceId::from_bytes([1; 16])).unwrap();
             assert_eq!(count, found, "{query}");
+
             let resources = spans.resource_spans.iter().filter_map(|spans| spans.resource.as_ref());
             assert_eq!(resources.map(|resource| resource.attributes.len()).sum::<usize>(), 700 * found);
         }
@@ -243,10 +271,7 @@ mod tests {
     #[test]
     fn only_single_filters_are_allowed() {
         for wrong in ["{} | rate()", "{} | count() > 1", "{} >> {}", "{} && {}", "{ rootName = \"x\" }"] {
-            let error =
-                TraceFilter::new(&parse(wrong).unwrap(), Hierarchy::default(), &WorkBudget::unlimited())
-                    .map(drop)
-                    .unwrap_err();
+            let error = filter_of(wrong).map(drop).unwrap_err();
             assert!(matches!(error, QueryError::Invalid(_)), "{wrong}");
         }
     }

@@ -12,7 +12,7 @@ use super::filter::{Hierarchy, TraceFilter};
 use crate::QueryError;
 
 /// The attribute that remains of a resource.
-const SERVICE: &str = "service.name";
+const SERVICE_KEY: &str = "service.name";
 
 /// The trace with hidden spans stripped. Takes some microseconds per span.
 pub(super) fn mask(
@@ -21,9 +21,9 @@ pub(super) fn mask(
     visible: &VisibleSpans,
     budget: &WorkBudget,
 ) -> Result<TracesData, QueryError> {
-    let (mut seen, hidden) = filter_of(visible, budget)?.split(trace, id)?;
-    seen.resource_spans.extend(hidden.resource_spans.into_iter().map(stripped));
-    Ok(seen)
+    let (mut masked, hidden) = filter_of(visible, budget)?.split(trace, id)?;
+    masked.resource_spans.extend(hidden.resource_spans.into_iter().map(stripped));
+    Ok(masked)
 }
 
 /// The filter that visible spans match.
@@ -32,15 +32,37 @@ pub(super) fn filter_of(visible: &VisibleSpans, budget: &WorkBudget) -> Result<T
 }
 
 /// What remains of hidden spans.
-pub(crate) fn stripped(spans: ResourceSpans) -> ResourceSpans {
-    let attributes = spans.resource.into_iter().flat_map(|resource| resource.attributes);
-    let mut attributes: Vec<_> = attributes.filter(|attribute| attribute.key == SERVICE).collect();
-    if attributes.is_empty() {
-        // Grafana drops the spans of a resource without attributes, and their children would have no parents.
-        let value = AnyValue { value: Some(any_value::Value::StringValue(String::new())) };
-        attributes.push(KeyValue { key: SERVICE.to_owned(), value: Some(value), ..KeyValue::default() });
+pub(crate) fn stripped(hidden: ResourceSpans) -> ResourceSpans {
+    let spans = hidden.scope_spans.into_iter().flat_map(|scope| scope.spans).map(stripped_span).collect();
+    let scope_spans =
+        ScopeSpans { scope: Some(InstrumentationScope::default()), spans, ..ScopeSpans::default() };
+
+    ResourceSpans {
+        resource: Some(stripped_resource(hidden.resource.unwrap_or_default())),
+        scope_spans: vec![scope_spans],
+        ..ResourceSpans::default()
     }
-    let spans = spans.scope_spans.into_iter().flat_map(|scope| scope.spans).map(|span| Span {
+}
+
+fn stripped_resource(resource: Resource) -> Resource {
+    let mut attributes = Vec::new();
+    for attribute in resource.attributes {
+        if attribute.key == SERVICE_KEY {
+            attributes.push(attribute);
+        }
+    }
+
+    // Grafana drops the spans of a resource without attributes, and their children would have no parents.
+    if attributes.is_empty() {
+        let value = AnyValue { value: Some(any_value::Value::StringValue(String::new())) };
+        attributes.push(KeyValue { key: SERVICE_KEY.to_owned(), value: Some(value), ..KeyValue::default() });
+    }
+
+    Resource { attributes, ..Resource::default() }
+}
+
+fn stripped_span(span: Span) -> Span {
+    Span {
         trace_id: span.trace_id,
         span_id: span.span_id,
         parent_span_id: span.parent_span_id,
@@ -48,11 +70,5 @@ pub(crate) fn stripped(spans: ResourceSpans) -> ResourceSpans {
         end_time_unix_nano: span.end_time_unix_nano,
         status: Some(Status::default()),
         ..Span::default()
-    });
-    let scope = Some(InstrumentationScope::default());
-    ResourceSpans {
-        resource: Some(Resource { attributes, ..Resource::default() }),
-        scope_spans: vec![ScopeSpans { scope, spans: spans.collect(), ..ScopeSpans::default() }],
-        ..ResourceSpans::default()
     }
 }

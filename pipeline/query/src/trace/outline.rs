@@ -8,7 +8,7 @@ use super::by_id::{too_many_spans, unreadable};
 use super::excerpts::{AnswerMemory, Fragment, Fragments};
 use super::{Trace, TraceRequest};
 use crate::answer::Reply;
-use crate::{Caller, Engine};
+use crate::{Caller, Engine, QueryError};
 
 /// Spans in an outline. Of a larger trace it has those that began first.
 const OUTLINE_SPANS_MAX: usize = 2_000_000;
@@ -21,29 +21,42 @@ impl Engine {
         request: &'a TraceRequest,
         wait_rows: WaitRows,
     ) -> Reply<'a, Trace<Outline>> {
-        let collect = move |fragments: Fragments, memory: &mut AnswerMemory| {
-            let mut spans = OutlineBuilder::default();
-            fragments.for_each(|fragment| {
-                let before = spans.bytes();
-                match fragment {
-                    Fragment::Outline(columns) => {
-                        spans.add_columns(&columns).map_err(|error| unreadable(&error))?
-                    }
-                    Fragment::Spans(data) => spans.add_spans(&data.resource_spans, false),
-                    Fragment::Hidden(data) => spans.add_spans(&data.resource_spans, true),
-                }
-                memory.reserve(spans.bytes() - before)
-            })?;
-            Ok(Outline::new(spans, OUTLINE_SPANS_MAX, wait_rows))
+        let build = move |fragments: Fragments, memory: &mut AnswerMemory| {
+            build_outline(fragments, memory, wait_rows)
         };
+
         Box::pin(async move {
-            let mut found = self.excerpt(caller, request, Excerpt::Outline, collect).await?;
+            let mut found = self.excerpt(caller, request, Excerpt::Outline, build).await?;
+
             let outline = &found.value.data;
             if outline.truncated {
                 found.warnings.truncated.get_or_insert_with(|| too_many_spans(OUTLINE_SPANS_MAX));
             }
             found.value.spans = outline.tree.spans().len();
+
             Ok(found)
         })
     }
+}
+
+fn build_outline(
+    fragments: Fragments,
+    memory: &mut AnswerMemory,
+    wait_rows: WaitRows,
+) -> Result<Outline, QueryError> {
+    let mut builder = OutlineBuilder::default();
+
+    fragments.for_each(|fragment| {
+        let bytes_before = builder.bytes();
+        match fragment {
+            Fragment::Outline(columns) => {
+                builder.add_columns(&columns).map_err(|error| unreadable(&error))?
+            }
+            Fragment::Spans(data) => builder.add_spans(&data.resource_spans, false),
+            Fragment::Hidden(data) => builder.add_spans(&data.resource_spans, true),
+        }
+        memory.reserve(builder.bytes() - bytes_before)
+    })?;
+
+    Ok(Outline::new(builder, OUTLINE_SPANS_MAX, wait_rows))
 }

@@ -20,7 +20,7 @@ use super::replan::{PlannedPartition, TenantDigests};
 use crate::{Config, Metrics};
 
 const CACHE_BYTES: u64 = 64 << 20;
-/// Overhead of a cached catalog.
+/// The memory of a cache entry beside that of its catalog.
 const ENTRY_BYTES: usize = 256;
 /// An older catalog is read again.
 const AGE_MAX: Duration = Duration::from_secs(30);
@@ -42,7 +42,8 @@ pub(crate) struct Catalogs {
 #[derive(Clone, Debug)]
 struct Entry {
     catalog: Arc<Catalog>,
-    read: Instant,
+    read_at: Instant,
+    /// Whether that read failed. Then `catalog` is the previous one, or empty.
     failed: bool,
     /// Concurrent queries share the read that replaces this entry.
     next: Arc<OnceCell<Arc<Catalog>>>,
@@ -58,6 +59,7 @@ impl Catalogs {
         let cache = CountedCache::new(memory, CACHE_BYTES, |_, entry: &Entry| {
             ENTRY_BYTES + entry.catalog.memory_bytes()
         });
+
         Self { enabled: config.digests_enabled, store: Arc::clone(store), cache, metrics: metrics.clone() }
     }
 
@@ -68,13 +70,21 @@ impl Catalogs {
         tenants: &[TenantId],
         lookback: Option<Duration>,
     ) -> PlannedPartition {
-        let age_max = if lookback.is_some_and(|time| time <= RECENT) { AGE_MAX_IF_RECENT } else { AGE_MAX };
+        if !self.enabled {
+            return PlannedPartition::new(state);
+        }
+
+        let is_recent = lookback.is_some_and(|lookback| lookback <= RECENT);
+        let age_max = if is_recent { AGE_MAX_IF_RECENT } else { AGE_MAX };
+
         let mut reads = Vec::new();
         for tenant in tenants {
-            if self.enabled && state.blocks(tenant, None).next().is_some() {
+            let has_blocks = state.blocks(tenant, None).next().is_some();
+            if has_blocks {
                 reads.push(self.of_tenant(&state, tenant, age_max));
             }
         }
+
         let digests = join_all(reads).await;
         PlannedPartition::new(state).with_digests(digests)
     }
@@ -82,34 +92,47 @@ impl Catalogs {
     async fn of_tenant(&self, state: &PartitionState, tenant: &TenantId, age_max: Duration) -> TenantDigests {
         let key = (tenant.clone(), state.partition());
         let folder = DigestFolder::new(&self.store, state.topic(), state.partition(), tenant);
+
         let Ok(entry) =
             self.cache.load(&key, async { Ok::<_, Infallible>(self.read(&folder, None).await) }).await;
-        let refresh = || async {
-            let fresh = self.read(&folder, Some(&entry)).await;
-            self.cache.insert(key, fresh.clone()).await;
-            fresh.catalog
+
+        let catalog = if entry.read_at.elapsed() < age_max {
+            &entry.catalog
+        } else {
+            let refresh = || async {
+                let fresh = self.read(&folder, Some(&entry)).await;
+                self.cache.insert(key, fresh.clone()).await;
+                fresh.catalog
+            };
+            entry.next.get_or_init(refresh).await
         };
-        let is_fresh = entry.read.elapsed() < age_max;
-        let catalog =
-            Arc::clone(if is_fresh { &entry.catalog } else { entry.next.get_or_init(refresh).await });
-        TenantDigests { tenant: tenant.clone(), folder, catalog }
+
+        TenantDigests { tenant: tenant.clone(), folder, catalog: Arc::clone(catalog) }
     }
 
     /// After a failure, the previous catalog stays in use.
     async fn read(&self, folder: &DigestFolder, previous: Option<&Entry>) -> Entry {
         self.metrics.catalog_reads.inc();
-        let read = match timeout(READ_TIMEOUT, folder.catalog()).await {
-            Ok(read) => read.map_err(|error| causes(&error)),
-            Err(elapsed) => Err(elapsed.to_string()),
+
+        let error = match timeout(READ_TIMEOUT, folder.catalog()).await {
+            Ok(Ok(catalog)) => return Entry::new(Arc::new(catalog)),
+            Ok(Err(error)) => causes(&error),
+            Err(elapsed) => elapsed.to_string(),
         };
-        let failed = read.is_err();
-        let catalog = read.map(Arc::new).unwrap_or_else(|error| {
-            self.metrics.catalog_failures.inc();
-            if previous.is_none_or(|entry| !entry.failed) {
-                warn!(error, "failed to read a catalog of digests; queries read more blocks instead");
-            }
-            previous.map(|entry| Arc::clone(&entry.catalog)).unwrap_or_default()
-        });
-        Entry { catalog, read: Instant::now(), failed, next: Arc::default() }
+
+        self.metrics.catalog_failures.inc();
+        let is_first_failure = previous.is_none_or(|entry| !entry.failed);
+        if is_first_failure {
+            warn!(error, "failed to read a catalog of digests; queries read more blocks instead");
+        }
+
+        let catalog = previous.map(|entry| Arc::clone(&entry.catalog)).unwrap_or_default();
+        Entry { failed: true, ..Entry::new(catalog) }
+    }
+}
+
+impl Entry {
+    fn new(catalog: Arc<Catalog>) -> Self {
+        Self { catalog, read_at: Instant::now(), failed: false, next: Arc::default() }
     }
 }

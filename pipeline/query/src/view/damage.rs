@@ -16,7 +16,7 @@ use crate::{DamagedFile, Metrics, QueryError};
 
 /// A query with more damaged blocks in one partition fails: something larger is broken.
 const DAMAGED_MAX: usize = 64;
-/// Paths that are remembered as logged.
+/// Paths that are remembered as logged. Beyond that, all are forgotten.
 const LOGGED_MAX: usize = 10_000;
 
 /// Why a partition cannot be queried, what that means for queries, and what to do.
@@ -34,6 +34,7 @@ impl DamagedFile {
     fn block(block: &BlockMeta, state: &PartitionState) -> Self {
         let OffsetRange { start, end } = block.offsets;
         let replay = format!("vivace replay --partition {}", block.partition);
+
         let advice = if block.incarnation == state.incarnation() {
             format!("`{replay} --from-offset {start} --to-offset {end}` builds it again")
         } else {
@@ -43,6 +44,7 @@ impl DamagedFile {
                 block.id
             )
         };
+
         Self { path: block.path().to_string(), advice }
     }
 
@@ -52,6 +54,7 @@ impl DamagedFile {
             LedgerError::Corrupt { path, .. } => path.clone(),
             other => other.to_string(),
         };
+
         let advice = error.advice().unwrap_or("`vivace audit` says why");
         Self { path, advice: format!("all of partition {partition} is left out; {advice}") }
     }
@@ -60,14 +63,15 @@ impl DamagedFile {
 /// Excludes damaged blocks from queries, or fails these, as configured.
 #[derive(Debug)]
 pub(crate) struct Damage {
-    answer: DamagedBlocks,
+    policy: DamagedBlocks,
     metrics: Metrics,
+    /// The paths of the blocks that were logged and counted.
     logged: Mutex<HashSet<String>>,
 }
 
 impl Damage {
-    pub(crate) fn new(answer: DamagedBlocks, metrics: Metrics) -> Self {
-        Self { answer, metrics, logged: Mutex::default() }
+    pub(crate) fn new(policy: DamagedBlocks, metrics: Metrics) -> Self {
+        Self { policy, metrics, logged: Mutex::default() }
     }
 
     /// Excludes the block from the query, or fails the query.
@@ -78,26 +82,32 @@ impl Damage {
         damaged: &mut Vec<DamagedFile>,
     ) -> Result<(), QueryError> {
         let UnreadableBlock { path, message, .. } = unreadable;
-        let Some(named) = state.live().get_by_path(path) else {
+        let Some(meta) = state.live().get_by_path(path) else {
             let text = format!("querier cannot read a block that is not in its job: {path}");
             return Err(QueryError::Job(tonic::Status::data_loss(text)));
         };
-        let block = DamagedFile::block(&named, state);
-        self.log(&block, message);
-        if self.answer == DamagedBlocks::Error {
+
+        let block = DamagedFile::block(&meta, state);
+        self.log_once(&block, message);
+
+        if self.policy == DamagedBlocks::Error {
             return Err(QueryError::Damaged(format!(
                 "{message}: {block}; VIVACE_QUERY_FRONTEND_DAMAGED_BLOCKS=partial answers without it"
             )));
         }
+
+        // Another job may have met it, too.
         if damaged.iter().any(|known| known.path == block.path) {
-            return Ok(()); // another job met it, too
+            return Ok(());
         }
+
         if damaged.len() == DAMAGED_MAX {
             let partition = state.partition();
             return Err(QueryError::Damaged(format!(
                 "partition {partition} has more than {DAMAGED_MAX} damaged blocks, one of them: {block}"
             )));
         }
+
         damaged.push(block);
         Ok(())
     }
@@ -108,20 +118,22 @@ impl Damage {
         partition: Partition,
         source: LedgerError,
     ) -> Result<DamagedFile, QueryError> {
-        match (self.answer, &source) {
-            // The spans are all there: an answer without them would be wrong.
-            (_, LedgerError::TooNew { .. } | LedgerError::Memory(_)) | (DamagedBlocks::Error, _) => {
-                Err(QueryError::Ledger { partition, source })
-            }
-            (DamagedBlocks::Partial, _) => Ok(DamagedFile::ledger(partition, &source)),
+        // If the ledger is only too new or too large, the spans are all there, and an answer without them would be
+        // wrong.
+        let is_intact = matches!(source, LedgerError::TooNew { .. } | LedgerError::Memory(_));
+        if is_intact || self.policy == DamagedBlocks::Error {
+            return Err(QueryError::Ledger { partition, source });
         }
+
+        Ok(DamagedFile::ledger(partition, &source))
     }
 
-    fn log(&self, block: &DamagedFile, message: &str) {
+    fn log_once(&self, block: &DamagedFile, message: &str) {
         let mut logged = self.logged.lock();
         if logged.len() >= LOGGED_MAX {
             logged.clear();
         }
+
         if logged.insert(block.path.clone()) {
             self.metrics.damaged_blocks.inc();
             error!(error = message, "block is damaged: {block}");

@@ -8,6 +8,7 @@
 //! Does not own: reading it (vivace-ledger).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -38,6 +39,7 @@ const FETCH_BYTES: usize = 64 << 10;
 pub(crate) struct Views {
     keeper: ViewKeeper,
     limits: Watched<Limits>,
+    /// Whether the ledger was read once.
     loaded: watch::Sender<bool>,
     /// The number of partitions of the topic.
     partitions: watch::Receiver<u32>,
@@ -55,11 +57,18 @@ impl Views {
         limits: Watched<Limits>,
         metrics: Metrics,
     ) -> Self {
-        let (loaded, refused, partition_counts) = Default::default();
-        Self { keeper, limits, loaded, partitions, partition_counts, refused, metrics }
+        Self {
+            keeper,
+            limits,
+            loaded: watch::Sender::new(false),
+            partitions,
+            partition_counts: Mutex::default(),
+            refused: watch::Sender::default(),
+            metrics,
+        }
     }
 
-    /// Follows the refused partitions.
+    /// The refused partitions, with their changes.
     pub(crate) fn refusals(&self) -> watch::Receiver<BTreeMap<Partition, LedgerError>> {
         self.refused.subscribe()
     }
@@ -67,13 +76,18 @@ impl Views {
     /// Why no partition can be queried, if that is so.
     pub(crate) fn all_refused(&self) -> Option<String> {
         let refused = self.refused.borrow();
-        let first =
-            refused.values().next().filter(|_| refused.len() >= *self.partitions.borrow() as usize)?;
-        Some(format!("all partitions are refused: {}", ledger_problem(first)))
+        let first_error = refused.values().next()?;
+
+        let partition_count = *self.partitions.borrow() as usize;
+        if refused.len() < partition_count {
+            return None;
+        }
+
+        Some(format!("all partitions are refused: {}", ledger_problem(first_error)))
     }
 
     /// Adds the partitions that the topic has gained, and returns how many it has.
-    fn grow(&self) -> u32 {
+    fn add_new_partitions(&self) -> u32 {
         let count = *self.partitions.borrow();
         self.keeper.grow(count);
         self.partition_counts.lock().insert(count);
@@ -92,8 +106,12 @@ impl Views {
 
     /// The newest View.
     pub(crate) fn current(&self) -> Result<View, QueryError> {
-        self.grow();
-        if *self.loaded.borrow() { Ok(self.keeper.current()) } else { Err(QueryError::Starting) }
+        self.add_new_partitions();
+
+        if !*self.loaded.borrow() {
+            return Err(QueryError::Starting);
+        }
+        Ok(self.keeper.current())
     }
 
     /// Refreshes a partition to its newest ledger entry.
@@ -104,92 +122,118 @@ impl Views {
     /// Waits until the ledger was read once.
     pub(crate) async fn loaded(&self) {
         let mut loaded = self.loaded.subscribe();
-        // The sender lives as long as self.
+        // The wait cannot fail, because the sender lives as long as `self`.
         drop(loaded.wait_for(|loaded| *loaded).await);
     }
 
     /// All current and earlier shardings of a tenant: from the recent versions of its limits, and from all blocks of
     /// the View.
     pub(crate) fn shardings(&self, view: &View, tenant: &TenantId) -> BTreeSet<Sharding> {
-        let mut all: BTreeSet<_> =
+        let mut shardings: BTreeSet<_> =
             view.partitions().iter().flat_map(|state| state.shardings(tenant)).collect();
+
+        let count_in_view = view.partitions().len() as u32;
         let counts = self.partition_counts.lock();
         for limits in self.limits.recent_versions() {
-            let counts = counts.range(..=view.partitions().len() as u32);
-            all.extend(counts.flat_map(|count| limits.of(tenant).shardings(*count)));
+            for &count in counts.range(..=count_in_view) {
+                shardings.extend(limits.of(tenant).shardings(count));
+            }
         }
-        all
+
+        shardings
     }
 
-    /// Refreshes the View until shutdown.
+    /// Refreshes the View until shutdown. `topic` has the notifications.
     pub(crate) async fn follow(
         &self,
         log: &SharedLog,
         topic: &str,
-        every: Duration,
+        poll_interval: Duration,
         ready: &ReadinessCheck,
         shutdown: &CancellationToken,
     ) {
-        let follow = |partition| async move {
-            // Whether its notifications are read and all earlier entries are known.
-            let subscribed = AtomicBool::new(false);
-            join(
-                self.poll(partition, every, &subscribed, ready),
-                self.follow_notifications(log, topic, partition, &subscribed, ready),
-            )
-            .await;
-        };
-        let load = async {
-            join_all((0..self.grow()).map(|number| self.catch_up(Partition(number), ready))).await;
-            self.loaded.send_replace(true);
-        };
-        let follow_all = async {
-            let (mut counts, mut followed) = (self.partitions.clone(), FuturesUnordered::new());
-            loop {
-                followed.extend((0..self.grow()).skip(followed.len()).map(Partition).map(follow));
-                tokio::select! {
-                    biased;
-                    Ok(()) = counts.changed() => {}
-                    _ = followed.next() => return,
-                }
+        let follower = Follower { views: self, log, topic, poll_interval, ready };
+        shutdown.run_until_cancelled(join(follower.load(), follower.follow_all())).await;
+    }
+}
+
+/// Reads the ledger for [`Views`].
+struct Follower<'a> {
+    views: &'a Views,
+    log: &'a SharedLog,
+    /// The topic of the notifications.
+    topic: &'a str,
+    poll_interval: Duration,
+    ready: &'a ReadinessCheck,
+}
+
+impl Follower<'_> {
+    /// Reads the ledger of all partitions for the first time.
+    async fn load(&self) {
+        let partitions = (0..self.views.add_new_partitions()).map(Partition);
+        join_all(partitions.map(|partition| self.catch_up(partition))).await;
+
+        self.views.loaded.send_replace(true);
+    }
+
+    /// Follows each partition, also those that the topic gains.
+    async fn follow_all(&self) {
+        let mut partition_count = self.views.partitions.clone();
+        let mut followed = FuturesUnordered::new();
+
+        loop {
+            let first_new = followed.len() as u32;
+            for number in first_new..self.views.add_new_partitions() {
+                followed.push(self.follow_partition(Partition(number)));
             }
-        };
-        shutdown.run_until_cancelled(join(load, follow_all)).await;
+
+            tokio::select! {
+                biased;
+                Ok(()) = partition_count.changed() => {}
+                _ = followed.next() => return,
+            }
+        }
+    }
+
+    async fn follow_partition(&self, partition: Partition) {
+        // This says whether its notifications are read, and all earlier entries are known.
+        let subscribed = AtomicBool::new(false);
+        join(self.poll(partition, &subscribed), self.follow_notifications(partition, &subscribed)).await;
     }
 
     /// Refreshes a partition regularly, in case a notification was lost.
-    async fn poll(
-        &self,
-        partition: Partition,
-        every: Duration,
-        subscribed: &AtomicBool,
-        ready: &ReadinessCheck,
-    ) {
-        self.loaded().await;
-        // Staggered, so that partitions are not read all at once.
-        let mut due = Instant::now() + every * (partition.0 + 1) / self.grow();
+    async fn poll(&self, partition: Partition, subscribed: &AtomicBool) {
+        self.views.loaded().await;
+
+        // The first polls are staggered, so that partitions are not read all at once.
+        let first_delay = self.poll_interval * (partition.0 + 1) / self.views.add_new_partitions();
+        let mut next_poll = Instant::now() + first_delay;
+
         loop {
-            tokio::time::sleep_until(due.min(Instant::now() + FALLBACK_REFRESH)).await;
-            let subscribed = subscribed.load(Ordering::Relaxed) && self.refused(partition).is_none();
-            if Instant::now() >= due || !subscribed {
-                self.catch_up(partition, ready).await;
-                due = Instant::now() + every;
+            tokio::time::sleep_until(next_poll.min(Instant::now() + FALLBACK_REFRESH)).await;
+
+            let follows_notifications =
+                subscribed.load(Ordering::Relaxed) && self.views.refused(partition).is_none();
+            if Instant::now() >= next_poll || !follows_notifications {
+                self.catch_up(partition).await;
+                next_poll = Instant::now() + self.poll_interval;
             }
         }
     }
 
     /// Refreshes a partition, with retries until that succeeds or the partition is refused.
-    async fn catch_up(&self, partition: Partition, ready: &ReadinessCheck) {
+    async fn catch_up(&self, partition: Partition) {
         for (attempt, pause) in RETRY_PAUSES.enumerate() {
-            let error = match self.keeper.refresh(partition).await {
-                Ok(_) => return self.refuse(partition, None, ready),
-                Err(error)
-                    if error.kind() == ErrorKind::Corrupt || matches!(error, LedgerError::Memory(_)) =>
-                {
-                    return self.refuse(partition, Some(error), ready);
-                }
-                Err(error) => error,
+            let Err(error) = self.views.keeper.refresh(partition).await else {
+                self.accept(partition);
+                return;
             };
+
+            if error.kind() == ErrorKind::Corrupt || matches!(error, LedgerError::Memory(_)) {
+                self.refuse(partition, error);
+                return;
+            }
+
             if attempt == 0 {
                 let cause = std::error::Error::source(&error).map(ToString::to_string);
                 warn!(%partition, %error, cause, "failed to refresh the View; trying again");
@@ -198,41 +242,48 @@ impl Views {
         }
     }
 
-    /// Records whether the chain of a partition is damaged, too new or too large. Other partitions are not affected.
-    fn refuse(&self, partition: Partition, damage: Option<LedgerError>, ready: &ReadinessCheck) {
-        self.refused.send_modify(|refused| match damage {
-            Some(error) => {
-                if !refused.contains_key(&partition) {
-                    let problem = ledger_problem(&error);
-                    error!(%partition, problem, "partition refused");
-                    ready.partition(partition.0, "refused", Some(problem));
-                }
-                refused.insert(partition, error);
+    /// Records that the chain of a partition is damaged, too new or too large. Other partitions are not affected.
+    fn refuse(&self, partition: Partition, error: LedgerError) {
+        self.views.refused.send_modify(|refused| {
+            if !refused.contains_key(&partition) {
+                let problem = ledger_problem(&error);
+                error!(%partition, problem, "partition refused");
+                self.ready.partition(partition.0, "refused", Some(problem));
             }
-            None => {
-                if refused.remove(&partition).is_some() {
-                    info!(%partition, "the ledger of the partition can be read again");
-                    ready.partition_gone(partition.0);
-                }
-            }
+            refused.insert(partition, error);
         });
-        self.metrics.partitions_refused.set(i64::try_from(self.refused.borrow().len()).unwrap_or(i64::MAX));
+
+        self.count_refused();
     }
 
-    async fn follow_notifications(
-        &self,
-        log: &SharedLog,
-        topic: &str,
-        partition: Partition,
-        subscribed: &AtomicBool,
-        ready: &ReadinessCheck,
-    ) {
+    /// Records that the chain of a partition can be read.
+    fn accept(&self, partition: Partition) {
+        self.views.refused.send_modify(|refused| {
+            if refused.remove(&partition).is_some() {
+                info!(%partition, "the ledger of the partition can be read again");
+                self.ready.partition_gone(partition.0);
+            }
+        });
+
+        self.count_refused();
+    }
+
+    fn count_refused(&self) {
+        let refused = self.views.refused.borrow();
+        self.views.metrics.partitions_refused.set(i64::try_from(refused.len()).unwrap_or(i64::MAX));
+    }
+
+    async fn follow_notifications(&self, partition: Partition, subscribed: &AtomicBool) {
         let mut pauses = RETRY_PAUSES;
+
         loop {
-            let Err(error) = self.read_notifications(log, topic, partition, subscribed, ready).await;
-            if subscribed.swap(false, Ordering::Relaxed) {
+            let Err(error) = self.read_notifications(partition, subscribed).await;
+
+            let was_subscribed = subscribed.swap(false, Ordering::Relaxed);
+            if was_subscribed {
                 pauses = RETRY_PAUSES;
             }
+
             debug!(%partition, %error, "failed to read notifications; trying again");
             tokio::time::sleep(pauses.next().unwrap_or_default()).await;
         }
@@ -240,35 +291,44 @@ impl Views {
 
     async fn read_notifications(
         &self,
-        log: &SharedLog,
-        topic: &str,
         partition: Partition,
         subscribed: &AtomicBool,
-        ready: &ReadinessCheck,
-    ) -> Result<std::convert::Infallible, LogError> {
-        let end = log.watermarks(topic, partition).await?.end;
-        let mut reader = log.read(topic, partition, end).await?;
-        // Entries whose notifications came before `end`.
-        self.catch_up(partition, ready).await;
+    ) -> Result<Infallible, LogError> {
+        let end = self.log.watermarks(self.topic, partition).await?.end;
+        let mut reader = self.log.read(self.topic, partition, end).await?;
+
+        // This reads the entries whose notifications came before `end`.
+        self.catch_up(partition).await;
         subscribed.store(true, Ordering::Relaxed);
+
         loop {
             let records = reader.next(FETCH_BYTES).await?;
-            let Some(newest) = records.iter().filter_map(|record| sequence(record, partition)).max() else {
-                continue;
-            };
-            let known = self.keeper.current().partition(partition).map_or(0, PartitionState::sequence);
-            // A known number may be that of another chain. What goes wrong here is reported and retried there.
-            if newest <= known
-                || self.refused(partition).is_some()
-                || self.keeper.follow(partition, newest).await.is_err()
-            {
-                self.catch_up(partition, ready).await;
+            let newest = records.iter().filter_map(|record| notified_sequence(record, partition)).max();
+
+            if let Some(sequence) = newest {
+                self.advance_to(partition, sequence).await;
             }
         }
     }
+
+    /// Reads the entries up to the one that a notification names.
+    async fn advance_to(&self, partition: Partition, sequence: u64) {
+        let keeper = &self.views.keeper;
+        let known_sequence = keeper.current().partition(partition).map_or(0, PartitionState::sequence);
+
+        // A sequence number that is known already may be that of another chain.
+        let continues_chain = sequence > known_sequence && self.views.refused(partition).is_none();
+        if continues_chain && keeper.follow(partition, sequence).await.is_ok() {
+            return;
+        }
+
+        // If following has failed, this reports the error and retries.
+        self.catch_up(partition).await;
+    }
 }
 
-fn sequence(record: &Record, partition: Partition) -> Option<u64> {
+/// The sequence number of the ledger entry that a record announces.
+fn notified_sequence(record: &Record, partition: Partition) -> Option<u64> {
     match serde_json::from_slice::<Notification>(&record.value) {
         Ok(notification) if notification.partition == partition => Some(notification.sequence),
         Ok(_) | Err(_) => {

@@ -33,6 +33,7 @@ pub(crate) struct PlannedPartition {
     /// Blocks that cannot be read, so no job includes them.
     pub(crate) damaged: Vec<DamagedFile>,
     digests: Vec<TenantDigests>,
+    /// How often the partition was planned again.
     replans: usize,
 }
 
@@ -44,6 +45,15 @@ pub(super) struct TenantDigests {
     pub(super) catalog: Arc<Catalog>,
 }
 
+impl TenantDigests {
+    fn sections(&self, kind: SectionKind) -> impl Iterator<Item = (&Arc<DigestMeta>, DigestSection)> {
+        self.catalog.digests.iter().filter_map(move |digest| {
+            let section = self.folder.section(digest, kind)?;
+            Some((digest, section))
+        })
+    }
+}
+
 impl PlannedPartition {
     pub(crate) const fn new(state: PartitionState) -> Self {
         Self { state, log_only: false, damaged: Vec::new(), digests: Vec::new(), replans: 0 }
@@ -53,15 +63,24 @@ impl PlannedPartition {
         Self { digests, ..self }
     }
 
+    /// A partition with the digests of one tenant.
+    #[cfg(test)]
+    pub(crate) fn with_catalog(self, tenant: TenantId, folder: DigestFolder, catalog: Catalog) -> Self {
+        self.with_digests(vec![TenantDigests { tenant, folder, catalog: Arc::new(catalog) }])
+    }
+
     /// Divides blocks of this state among the digests that have a usable section of this kind.
     pub(crate) fn cover(&self, kind: SectionKind, blocks: Vec<Arc<BlockMeta>>) -> Cover {
         let mut all = Cover { covered: Vec::new(), rest: blocks };
+
         for TenantDigests { folder, catalog, .. } in &self.digests {
-            let cover =
-                catalog.cover(kind, all.rest, |id| self.is_live(id), |digest| folder.section(digest, kind));
-            all.covered.extend(cover.covered);
-            all.rest = cover.rest;
+            let section_of = |digest: &DigestMeta| folder.section(digest, kind);
+            let of_tenant = catalog.cover(kind, all.rest, |id| self.is_live(id), section_of);
+
+            all.covered.extend(of_tenant.covered);
+            all.rest = of_tenant.rest;
         }
+
         all
     }
 
@@ -71,30 +90,29 @@ impl PlannedPartition {
         tenant: &TenantId,
         kind: SectionKind,
     ) -> impl Iterator<Item = (&Arc<DigestMeta>, DigestSection)> {
-        self.digests.iter().filter(move |it| it.tenant == *tenant).flat_map(move |it| {
-            it.catalog
-                .digests
-                .iter()
-                .filter_map(move |digest| Some((digest, it.folder.section(digest, kind)?)))
-        })
+        let of_tenant = self.digests.iter().filter(move |digests| digests.tenant == *tenant);
+        of_tenant.flat_map(move |digests| digests.sections(kind))
     }
 
     /// Whether the block is live, and jobs may include it.
     pub(crate) fn is_live(&self, id: BlockId) -> bool {
         let live = self.state.live();
         if self.damaged.is_empty() {
-            live.contains(id)
-        } else {
-            live.get(id).is_some_and(|it| self.reads(&it))
+            return live.contains(id);
         }
+
+        live.get(id).is_some_and(|block| self.reads(&block))
     }
 
     /// Whether jobs may include the block.
     pub(crate) fn reads(&self, block: &BlockMeta) -> bool {
-        self.damaged.is_empty() || {
-            let path = block.path();
-            self.damaged.iter().all(|damaged| damaged.path != path.as_ref())
+        // Usually nothing is damaged, and the path need not be built.
+        if self.damaged.is_empty() {
+            return true;
         }
+
+        let path = block.path();
+        self.damaged.iter().all(|damaged| damaged.path != path.as_ref())
     }
 
     /// Plans with the newest state, after a querier rejected this one as too old.
@@ -107,14 +125,17 @@ impl PlannedPartition {
         let Self { state, damaged, digests, replans, .. } = self;
         let partition = state.partition();
         debug!(%partition, sequence = state.sequence(), message, "the View is too old");
+
         if replans == REPLANS_MAX {
             return Err(QueryError::Stale { partition, rounds: replans + 1, message });
         }
         metrics.stale_views.inc();
+
         let fresh = views.refresh(partition).await?;
         if fresh.sequence() == state.sequence() {
             tokio::time::sleep(REPLAN_PAUSE * (1 << replans)).await;
         }
+
         let log_only = replans >= REPLANS_WITH_OWNER;
         Ok(Self { state: fresh, log_only, damaged, digests, replans: replans + 1 })
     }
@@ -132,10 +153,12 @@ impl PlannedPartition {
             damage.exclude(&block, &self.state, &mut self.damaged)?;
             return Ok(self);
         }
+
         let fresh = views.refresh(self.state.partition()).await?;
         if fresh.live().get_by_path(&block.path).is_none() {
             return self.replan(views, metrics, block.message).await;
         }
+
         damage.exclude(&block, &fresh, &mut self.damaged)?;
         Ok(Self { state: fresh, ..self })
     }

@@ -1,15 +1,14 @@
 //! The two kinds of jobs, and how their answers are read.
 
-use std::future::Future;
-
 use bytes::Bytes;
 use futures::TryStreamExt;
 use prost::Message;
 use tonic::{Request, Status};
+use vivace_job::{FollowUp, FullTraceScan, Job, Outcome, Task, TraceSeeds};
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::trace_job::Source;
 use vivace_proto::internal::{
-    BlockRef, JobCosts, JobMetrics, QuerierService, SUBJOB_ROW_GROUPS, SearchJob, SearchJobMetrics, TraceJob,
+    BlockRef, JobCosts, JobMetrics, QuerierService, SUBJOB_ROW_GROUPS, SearchJobMetrics, TraceJob,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -17,8 +16,11 @@ use crate::QueryError;
 use crate::memory_budget::{MemoryBudget, MemoryPermit};
 use crate::metrics::JobKind;
 
-/// A job that a querier runs.
-pub(crate) trait Job: Sync {
+/// Decoded results take this many times the memory of their encoded bytes.
+const DECODED_FACTOR: usize = 2;
+
+/// A job that can be sent to a querier: a lookup of a trace, or a job of a search.
+pub(crate) trait Dispatchable: Sync {
     const KIND: JobKind;
     type Answer: Send;
 
@@ -27,10 +29,10 @@ pub(crate) trait Job: Sync {
     /// A hash of what it reads, which the querier of an earlier job may have in its caches.
     fn affinity(&self) -> Option<u64>;
 
-    /// What it may read, by the sizes of its blocks.
+    /// The bytes that it may read, by the sizes of its blocks.
     fn bytes_estimated(&self) -> u64;
 
-    /// What was read for an answer.
+    /// The bytes that were read for an answer.
     fn bytes_read(answer: &Self::Answer) -> u64;
 
     /// Runs the job on one querier, once.
@@ -59,24 +61,23 @@ fn hash_of(block: &BlockRef) -> u64 {
     xxh3_64(block.path.as_bytes())
 }
 
+/// The error for a stream that has ended before its last part.
 fn cut_off() -> AttemptError {
     AttemptError::Failed(Status::unavailable("answer was cut off"))
 }
-
-/// Decoded results take this many times the memory of their encoded bytes.
-const DECODED_FACTOR: usize = 2;
 
 /// The answer of a trace job.
 #[derive(Debug)]
 pub(crate) struct TraceJobAnswer {
     /// Encoded `TracesData`.
     pub(crate) parts: Vec<Bytes>,
+    /// For recent data: the answer has all records below this offset.
     pub(crate) through_offset: u64,
     pub(crate) metrics: JobMetrics,
     pub(crate) permit: MemoryPermit,
 }
 
-impl Job for TraceJob {
+impl Dispatchable for TraceJob {
     const KIND: JobKind = JobKind::Trace;
     type Answer = TraceJobAnswer;
 
@@ -93,7 +94,8 @@ impl Job for TraceJob {
     }
 
     fn bytes_estimated(&self) -> u64 {
-        0 // a lookup reads little of a block
+        // A lookup reads little of a block.
+        0
     }
 
     fn bytes_read(answer: &TraceJobAnswer) -> u64 {
@@ -106,16 +108,21 @@ impl Job for TraceJob {
         budget: &MemoryBudget,
     ) -> Result<TraceJobAnswer, AttemptError> {
         let mut stream = querier.trace(Request::new(self.clone())).await?.into_inner();
-        let (mut parts, mut permit) = (Vec::new(), MemoryPermit::default());
+        let mut parts = Vec::new();
+        let mut permit = MemoryPermit::default();
+
         while let Some(part) = stream.try_next().await? {
             if !part.traces_data.is_empty() {
                 budget.reserve(&mut permit, part.traces_data.len(), 1).map_err(AttemptError::Refused)?;
                 parts.push(part.traces_data);
             }
+
+            // Only the last part has metrics.
             if let Some(metrics) = part.metrics {
                 return Ok(TraceJobAnswer { parts, through_offset: part.through_offset, metrics, permit });
             }
         }
+
         Err(cut_off())
     }
 }
@@ -123,7 +130,7 @@ impl Job for TraceJob {
 /// The answer of a search job.
 #[derive(Debug, Default)]
 pub(crate) struct SearchJobAnswer {
-    pub(crate) found: Vec<Found>,
+    pub(crate) outcome: Outcome,
     pub(crate) metrics: SearchJobMetrics,
     /// Memory of the parts.
     pub(crate) permit: MemoryPermit,
@@ -137,11 +144,28 @@ impl SearchJobAnswer {
         Ok(answer)
     }
 
-    /// Adds the results of other blocks.
+    /// The number of traces among its results.
+    pub(crate) fn traces(&self) -> usize {
+        let traces_in = |part: &Found| match part {
+            Found::Traces(found) => found.traces.len(),
+            _ => 0,
+        };
+        self.outcome.results.iter().map(traces_in).sum()
+    }
+
+    /// Adds the answer for other blocks, or for another time.
     pub(crate) fn merge(&mut self, other: Self) {
-        let Self { found, metrics, permit } = other;
-        self.found.extend(found);
+        let Self { outcome, metrics, permit } = other;
+        self.outcome.results.extend(outcome.results);
         self.permit.merge(permit);
+
+        // Jobs of digests are not divided, so only subjobs can meet.
+        match (&mut self.outcome.follow_up, outcome.follow_up) {
+            (Some(FollowUp::Split(subjobs)), Some(FollowUp::Split(more))) => subjobs.extend(more),
+            (follow_up @ None, other) => *follow_up = other,
+            (Some(_), _) => {}
+        }
+
         self.metrics.blocks_inspected += metrics.blocks_inspected;
         self.metrics.blocks_skipped += metrics.blocks_skipped;
         self.metrics.row_groups_inspected += metrics.row_groups_inspected;
@@ -154,33 +178,43 @@ impl SearchJobAnswer {
     }
 }
 
-impl Job for SearchJob {
+impl Dispatchable for Job {
     const KIND: JobKind = JobKind::Search;
     type Answer = SearchJobAnswer;
 
     fn tenant(&self) -> &str {
-        self.search.as_ref().map_or("", |search| &search.tenant)
+        &self.search.tenant
     }
 
     fn affinity(&self) -> Option<u64> {
-        if let Some(recent) = self.calls.as_ref().map_or(&self.recent, |calls| &calls.recent) {
-            // A partition stays with its querier while new blocks come. Older windows go to others.
-            return Some(u64::from(recent.partition) ^ self.window.map_or(0, |window| !window.last));
+        // A partition stays with its querier while new blocks come.
+        let partition = self.task.recent().map(|recent| u64::from(recent.partition));
+
+        match &self.task {
+            // Older windows go to other queriers.
+            Task::FullTraces(FullTraceScan { seeds: TraceSeeds::Window(window), .. }) => {
+                Some(partition? ^ !window.last)
+            }
+            _ if partition.is_some() => partition,
+            Task::Rollups(section) => Some(xxh3_64(section.path.as_bytes())),
+            Task::Lookup(digests) => {
+                // The folder stays the same while digests are joined.
+                let (folder, _) = digests.first()?.names.as_ref()?.path.rsplit_once('/')?;
+                Some(xxh3_64(folder.as_bytes()))
+            }
+            task => {
+                let first = task.blocks().first()?;
+                let row_group = first.row_groups.first().copied().unwrap_or(0) as usize;
+
+                // The parts of a large block go to different queriers.
+                let part_of_block = (row_group / SUBJOB_ROW_GROUPS) as u64;
+                Some(hash_of(first.block.as_ref()?) ^ part_of_block)
+            }
         }
-        if let Some(rollups) = &self.rollups {
-            return Some(xxh3_64(rollups.path.as_bytes()));
-        }
-        if let Some(section) = self.lookups.first().and_then(|digest| digest.names.as_ref()) {
-            // The folder stays the same while digests are joined.
-            return Some(xxh3_64(section.path.rsplit_once('/')?.0.as_bytes()));
-        }
-        let first = self.blocks.first()?;
-        let row_group = first.row_groups.first().copied().unwrap_or(0) as usize;
-        Some(hash_of(first.block.as_ref()?) ^ (row_group / SUBJOB_ROW_GROUPS) as u64)
     }
 
     fn bytes_estimated(&self) -> u64 {
-        self.blocks.iter().filter_map(|block| block.block.as_ref()).map(|block| block.bytes).sum()
+        self.task.blocks().iter().filter_map(|scanned| scanned.block.as_ref()).map(|block| block.bytes).sum()
     }
 
     fn bytes_read(answer: &SearchJobAnswer) -> u64 {
@@ -192,23 +226,21 @@ impl Job for SearchJob {
         querier: &QuerierService,
         budget: &MemoryBudget,
     ) -> Result<SearchJobAnswer, AttemptError> {
-        let mut job = self.clone();
-        let joint = job.joint.as_mut().and_then(|joint| joint.search.as_mut());
-        job.search.iter_mut().chain(joint).for_each(vivace_traceql::mark_extended);
-        if let (Some(subset), Some(search)) = (&mut job.subset, &mut job.search) {
-            // Older queriers would ignore the subset. They refuse a search without a kind.
-            subset.search = Some(search.clone());
-            search.kind = None;
-        }
-        let mut stream = querier.search(Request::new(job)).await?.into_inner();
-        let (mut found, mut permit) = (Vec::new(), MemoryPermit::default());
+        let mut stream = querier.search(Request::new(self.clone().into_message())).await?.into_inner();
+        let mut parts = Vec::new();
+        let mut permit = MemoryPermit::default();
+
         while let Some(part) = stream.try_next().await? {
             budget.reserve(&mut permit, part.encoded_len(), DECODED_FACTOR).map_err(AttemptError::Refused)?;
-            found.extend(part.found);
+            parts.extend(part.found);
+
+            // Only the last part has metrics.
             if let Some(metrics) = part.metrics {
-                return Ok(SearchJobAnswer { found, metrics, permit });
+                let outcome = Outcome::of_parts(&self.task, parts);
+                return Ok(SearchJobAnswer { outcome, metrics, permit });
             }
         }
+
         Err(cut_off())
     }
 }

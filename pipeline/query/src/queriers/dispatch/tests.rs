@@ -9,7 +9,7 @@ use tonic::{Code, Request, Response, Status};
 use vivace_memory::Governor;
 use vivace_model::ErrorKind;
 use vivace_proto::internal::querier_server::Querier;
-use vivace_proto::internal::{JobMetrics, PartStream, TraceJob, TraceJobPart};
+use vivace_proto::internal::{JobMetrics, PartStream, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
 
 use crate::memory_budget::MemoryBudget;
 use crate::queriers::{Dispatcher, JobFailure, Queriers};
@@ -24,12 +24,12 @@ struct Flaky {
 
 #[derive(Clone, Copy)]
 enum Failure {
-    /// With this code.
+    /// The request fails with this code.
     Code(Code),
     /// After a part, the stream ends.
     CutOff,
     /// After a part, the stream fails.
-    Torn,
+    Reset,
 }
 
 impl Flaky {
@@ -50,23 +50,22 @@ fn part(text: &'static str, last: bool) -> TraceJobPart {
 #[tonic::async_trait]
 impl Querier for Flaky {
     type TraceStream = PartStream<TraceJobPart>;
-    type SearchStream = PartStream<vivace_proto::internal::SearchJobPart>;
+    type SearchStream = PartStream<SearchJobPart>;
 
-    async fn search(
-        &self,
-        _request: Request<vivace_proto::internal::SearchJob>,
-    ) -> Result<Response<Self::SearchStream>, Status> {
+    async fn search(&self, _request: Request<SearchJob>) -> Result<Response<Self::SearchStream>, Status> {
         Err(Status::unimplemented("searching"))
     }
 
     async fn trace(&self, _: Request<TraceJob>) -> Result<Response<Self::TraceStream>, Status> {
-        let parts = if self.attempts.fetch_add(1, Ordering::Relaxed) >= self.failures {
+        let earlier_attempts = self.attempts.fetch_add(1, Ordering::Relaxed);
+
+        let parts = if earlier_attempts >= self.failures {
             vec![Ok(part("one", false)), Ok(part("two", true))]
         } else {
             match self.failure {
                 Failure::Code(code) => return Err(Status::new(code, "not now")),
                 Failure::CutOff => vec![Ok(part("half", false))],
-                Failure::Torn => vec![Ok(part("half", false)), Err(Status::unavailable("reset"))],
+                Failure::Reset => vec![Ok(part("half", false)), Err(Status::unavailable("reset"))],
             }
         };
         Ok(Response::new(stream::iter(parts).boxed()))
@@ -93,13 +92,16 @@ async fn a_failed_job_is_retried_elsewhere_without_its_partial_answer() {
         Failure::Code(Code::Unknown),
         Failure::Code(Code::Unimplemented),
         Failure::CutOff,
-        Failure::Torn,
+        Failure::Reset,
     ] {
-        let (bad, good) = (Flaky::new(usize::MAX, failure), Flaky::new(0, failure));
+        let bad = Flaky::new(usize::MAX, failure);
+        let good = Flaky::new(0, failure);
         let dispatcher = dispatcher(&[&bad, &good]);
+
         for _ in 0..4 {
             assert_eq!(run(&dispatcher).await.unwrap(), ["one", "two"]);
         }
+
         assert_eq!(good.attempts(), 4);
         assert!((1..=4).contains(&bad.attempts()), "{}", bad.attempts());
         assert_eq!(dispatcher.metrics.retries.get(), bad.attempts() as u64);
@@ -111,6 +113,7 @@ async fn the_only_querier_is_tried_again_a_few_times() {
     let flaky = Flaky::new(3, Failure::Code(Code::Unavailable));
     assert!(run(&dispatcher(&[&flaky])).await.is_ok());
     assert_eq!(flaky.attempts(), 4);
+
     let flaky = Flaky::new(4, Failure::Code(Code::Unavailable));
     let failure = run(&dispatcher(&[&flaky])).await.unwrap_err();
     assert!(matches!(failure, JobFailure::Query(QueryError::Job(status)) if status.message() == "not now"));
@@ -140,6 +143,7 @@ async fn bytes_over_the_budget_are_refused() {
     let flaky = Flaky::new(0, Failure::CutOff);
     let mut dispatcher = dispatcher(&[&flaky]);
     dispatcher.budget = MemoryBudget::new(1024, Governor::unlimited());
+
     let failure = run(&dispatcher).await.unwrap_err();
     assert!(matches!(failure, JobFailure::Query(QueryError::Busy(_))));
     assert_eq!(flaky.attempts(), 1);

@@ -6,31 +6,43 @@ use std::ops::Range;
 use vivace_traceql::Grid;
 use vivace_traceql::ast::{Attribute, Intrinsic, MetricsFunction, Pipeline, Target};
 
-use crate::remote::call::Version;
-use crate::remote::ranges::{MILLISECOND, Subrange};
+use crate::remote::call::Call;
+use crate::remote::dialect::Dialect;
+use crate::remote::ranges::{MILLISECOND, SECOND, Subrange};
+use crate::remote::version::Version;
 
-const SECOND: f64 = 1e9;
-
+/// A pipeline of a metrics query, as Tempo gets it.
 #[derive(Clone)]
 pub(super) struct Subquery {
+    /// The position of the pipeline in its query.
     pub(super) number: u32,
-    pub(super) spans: Pipeline,
-    /// A further stage that selects spans, with its `|`; may be empty.
-    pub(super) guard: String,
+    spans: Pipeline,
+    /// A further stage that selects spans, with its `|`. It may be empty.
+    pub(super) extra_filter: String,
     pub(super) function: MetricsFunction,
     pub(super) by: Vec<Attribute>,
     /// The attributes that its filters name.
-    pub(super) named: Vec<Target>,
-    pub(super) scope: Scope,
+    pub(super) filtered_attributes: Vec<Target>,
+    pub(super) context: Context,
+}
+
+/// A pipeline of a metrics query, as the caller has written it.
+#[derive(Clone)]
+pub(super) struct MetricsPipeline {
+    pub(super) spans: Pipeline,
+    pub(super) function: MetricsFunction,
+    pub(super) by: Vec<Attribute>,
 }
 
 /// What all requests of a query have in common.
 #[derive(Clone)]
-pub(super) struct Scope {
+pub(super) struct Context {
     pub(super) version: Version,
     pub(super) grid: Grid,
-    /// Of all subranges.
+    /// The time of all subranges together.
     pub(super) time: Range<u64>,
+    /// Whether the query goes on after `time`, where Vivace counts the spans.
+    pub(super) vivace_counts_rest: bool,
     /// Whether any subrange is a range query.
     pub(super) has_steps: bool,
     pub(super) exemplars_max: u32,
@@ -39,80 +51,166 @@ pub(super) struct Scope {
 }
 
 impl Subquery {
+    /// Rewrites the filters for Tempo, and replaces the function by one whose results add up.
+    pub(super) fn new(number: u32, pipeline: MetricsPipeline, context: &Context, call: &Call) -> Self {
+        let MetricsPipeline { mut spans, mut function, by } = pipeline;
+
+        let mut dialect = Dialect::default();
+        dialect.rewrite_pipeline(&mut spans);
+        if let MetricsFunction::Compare { selection, .. } = &mut function {
+            dialect.rewrite_filter(selection);
+        }
+        dialect.warn_if_misread(call);
+
+        let function = match function {
+            MetricsFunction::Rate => MetricsFunction::CountOverTime,
+            MetricsFunction::QuantileOverTime(attribute, _) => MetricsFunction::HistogramOverTime(attribute),
+            additive => additive,
+        };
+
+        // Tempo loses the sum of a step in which a span has no number, so such spans are left out.
+        let extra_filter = match measured_attribute(&function) {
+            Some(attribute) => number_filter(attribute, &[">=", "<"]),
+            None => String::new(),
+        };
+
+        let filtered_attributes = dialect.attributes;
+        Self { number, spans, extra_filter, function, by, filtered_attributes, context: context.clone() }
+    }
+
+    /// The subquery for the number of its spans that pass this filter.
+    pub(super) fn counting(&self, extra_filter: String, by: &[Attribute]) -> Self {
+        Self {
+            extra_filter,
+            function: MetricsFunction::CountOverTime,
+            by: by.to_vec(),
+            context: Context { exemplars_max: 0, ..self.context.clone() },
+            ..self.clone()
+        }
+    }
+
     pub(super) const fn is_compare(&self) -> bool {
         matches!(self.function, MetricsFunction::Compare { .. })
     }
 
     /// The attribute whose minimum, maximum, sum or average is asked for.
-    pub(super) fn measured(&self) -> Option<&Attribute> {
-        self.function.attribute().filter(|_| !matches!(self.function, MetricsFunction::HistogramOverTime(_)))
+    pub(super) fn measured_attribute(&self) -> Option<&Attribute> {
+        measured_attribute(&self.function)
     }
 
     /// The factor from the edges of Tempo's buckets to those of queriers, which have times in nanoseconds.
-    pub(super) fn bucket_unit(&self) -> f64 {
-        if self.function.attribute().is_some_and(Attribute::is_duration) { SECOND } else { 1.0 }
+    pub(super) fn bucket_factor(&self) -> f64 {
+        let is_duration = self.function.attribute().is_some_and(Attribute::is_duration);
+        if is_duration { SECOND as f64 } else { 1.0 }
     }
 
-    /// The same for values. Tempo returns seconds only for the span's own duration.
-    pub(super) fn unit(&self) -> f64 {
-        let is_as_bucket =
-            !self.scope.version.is_tempo() || self.function.attribute().is_some_and(is_span_duration);
-        if is_as_bucket { self.bucket_unit() } else { 1.0 }
+    /// The factor from Tempo's values to those of queriers. Tempo returns seconds only for the duration of the span,
+    /// and Vivace for all durations.
+    pub(super) fn value_factor(&self) -> f64 {
+        let has_unit_of_buckets =
+            !self.context.version.is_tempo() || self.function.attribute().is_some_and(is_span_duration);
+        if has_unit_of_buckets { self.bucket_factor() } else { 1.0 }
     }
 
-    /// The subquery for the number of its spans that pass the guard.
-    pub(super) fn counting(&self, guard: String, by: &[Attribute]) -> Self {
-        let scope = Scope { exemplars_max: 0, ..self.scope.clone() };
-        Self { guard, function: MetricsFunction::CountOverTime, by: by.to_vec(), scope, ..self.clone() }
-    }
-
+    /// The parameters of its request for a subrange.
     pub(super) fn parameters(&self, subrange: &Subrange) -> Vec<(&'static str, String)> {
-        let Self { spans, guard, function, scope, .. } = self;
-        let list = |name, items: Vec<&str>| {
-            if items.is_empty() { String::new() } else { format!(" {name}({})", items.join(", ")) }
-        };
-        let by = list("by", self.by.iter().map(|by| &*by.written).collect());
-        let exemplars = if subrange.step.is_some() { scope.exemplars_max } else { 0 };
-        let hints =
-            [(exemplars == 0).then_some("exemplars=false"), scope.extrapolates.then_some("extrapolate=true")];
-        let hints = list("with", hints.into_iter().flatten().collect());
-        let mut parameters = vec![("q", format!("{spans}{guard} | {function}{by}{hints}"))];
-        let Range { mut start, mut end } = subrange.time;
-        match subrange.step {
-            Some(step) => parameters.push(("step", format!("{}ms", step / MILLISECOND))),
-            None if !scope.version.is_tempo() => {}
-            // It includes both ends.
-            None if scope.version < Version::Tempo(2, 9) => end -= 1,
-            // It covers `(start, end]`, as steps do. These cannot be moved, so an edge beside one stays.
-            None => {
-                start = start.saturating_sub(u64::from(!scope.has_steps || start == scope.time.start));
-                end -= u64::from(!scope.has_steps || end == scope.time.end);
-            }
+        let exemplars = if subrange.step.is_some() { self.context.exemplars_max } else { 0 };
+        let mut parameters = vec![("q", self.text(exemplars > 0))];
+
+        if let Some(step) = subrange.step {
+            parameters.push(("step", format!("{}ms", step / MILLISECOND)));
         }
-        parameters.extend((exemplars > 0).then(|| ("exemplars", exemplars.to_string())));
-        parameters.extend([("start", start.to_string()), ("end", end.to_string())]);
+        if exemplars > 0 {
+            parameters.push(("exemplars", exemplars.to_string()));
+        }
+
+        let time = self.requested_time(subrange);
+        parameters.push(("start", time.start.to_string()));
+        parameters.push(("end", time.end.to_string()));
         parameters
     }
+
+    fn text(&self, has_exemplars: bool) -> String {
+        let keys: Vec<&str> = self.by.iter().map(|attribute| &*attribute.written).collect();
+
+        let mut hints = Vec::new();
+        if !has_exemplars {
+            hints.push("exemplars=false");
+        }
+        if self.context.extrapolates {
+            hints.push("extrapolate=true");
+        }
+
+        let Self { spans, extra_filter, function, .. } = self;
+        format!("{spans}{extra_filter} | {function}{}{}", clause("by", &keys), clause("with", &hints))
+    }
+
+    /// The `start` and `end` for which Tempo counts the spans of a subrange, which is half-open.
+    fn requested_time(&self, subrange: &Subrange) -> Range<u64> {
+        let context = &self.context;
+        let Range { mut start, mut end } = subrange.time;
+
+        if subrange.step.is_some() || !context.version.is_tempo() {
+            return start..end;
+        }
+
+        // In an older Tempo, an instant query includes both ends.
+        if !context.version.has_right_closed_steps() {
+            return start..end - 1;
+        }
+
+        // In a newer one it covers `(start, end]`, as steps do. Steps cannot be moved, so an edge beside one stays.
+        if !context.has_steps || start == context.time.start {
+            start = start.saturating_sub(1);
+        }
+        if !context.has_steps || end == context.time.end {
+            end -= 1;
+        }
+        start..end
+    }
+}
+
+fn measured_attribute(function: &MetricsFunction) -> Option<&Attribute> {
+    match function {
+        MetricsFunction::HistogramOverTime(_) => None,
+        _ => function.attribute(),
+    }
+}
+
+/// A clause such as ` by(a, b)`; empty if there are no items.
+fn clause(keyword: &str, items: &[&str]) -> String {
+    if items.is_empty() { String::new() } else { format!(" {keyword}({})", items.join(", ")) }
 }
 
 pub(super) fn is_span_duration(attribute: &Attribute) -> bool {
     attribute.target == Target::Intrinsic(Intrinsic::Duration)
 }
 
-/// The guard for spans in which the attribute is a number that meets one of these comparisons with zero.
-pub(super) fn with_number(of: &Attribute, comparisons: &[&str]) -> String {
-    let zeros: &[_] = match of.target {
-        _ if is_span_duration(of) => return String::new(),
+/// The extra filter for spans in which the attribute is a number that meets one of these comparisons with zero.
+pub(super) fn number_filter(attribute: &Attribute, comparisons: &[&str]) -> String {
+    if is_span_duration(attribute) {
+        return String::new();
+    }
+
+    let zeros: &[&str] = match attribute.target {
         Target::Intrinsic(_) => &["0"],
         // In Tempo a constant matches only the numbers of its own type.
         _ => &["0", "0.0"],
     };
-    let conditions =
-        zeros.iter().flat_map(|zero| comparisons.iter().map(move |op| format!("{of} {op} {zero}")));
-    format!(" | {{ {} }}", Vec::from_iter(conditions).join(" || "))
+
+    let mut conditions = Vec::new();
+    for zero in zeros {
+        for comparison in comparisons {
+            conditions.push(format!("{attribute} {comparison} {zero}"));
+        }
+    }
+    format!(" | {{ {} }}", conditions.join(" || "))
 }
 
-/// The guard for spans that have the attribute.
-pub(super) fn with_value(of: &Attribute) -> String {
-    if matches!(of.target, Target::Intrinsic(_)) { String::new() } else { format!(" | {{ {of} != nil }}") }
+/// The extra filter for spans that have the attribute.
+pub(super) fn presence_filter(attribute: &Attribute) -> String {
+    match attribute.target {
+        Target::Intrinsic(_) => String::new(),
+        _ => format!(" | {{ {attribute} != nil }}"),
+    }
 }

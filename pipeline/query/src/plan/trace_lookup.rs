@@ -4,13 +4,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use vivace_api::plan::AccessPath;
 use vivace_digest::{Covered, SectionKind};
 use vivace_ledger::{BlockMeta, PartitionState};
 use vivace_model::{Partition, Sharding, TenantId};
+use vivace_proto::internal::BlocksSource;
 use vivace_proto::internal::trace_job::Source;
-use vivace_proto::internal::{BlockRef, BlocksSource, RecentSource, TraceIdIndex};
 use vivace_spans::Excerpt;
 
+use super::references::{block_ref, recent_source, with_indexes};
+use super::usage::{Amount, Usage};
 use crate::TraceRequest;
 use crate::view::PlannedPartition;
 
@@ -54,52 +57,39 @@ impl TraceQuery {
         job_blocks_max: usize,
     ) -> Vec<Source> {
         // Of a trace that is too large, the spans of the first blocks are returned.
-        let (first, last) = self
+        let (in_range, outside) = self
             .blocks(&planned.state, pruning)
             .filter(|block| planned.reads(block))
             .partition(|block| self.request.range.as_ref().is_none_or(|range| block.overlaps(range)));
-        let [first, last] = [first, last].map(|blocks| planned.cover(SectionKind::TraceIds, blocks));
+        let in_range = planned.cover(SectionKind::TraceIds, in_range);
+        let outside = planned.cover(SectionKind::TraceIds, outside);
+        let unindexed = [in_range.rest, outside.rest].concat();
+
         let job = |covered: &[Covered], rest: &[Arc<BlockMeta>]| {
             let (blocks, indexes) = with_indexes(covered, rest, block_ref);
             Source::Blocks(BlocksSource { blocks, indexes })
         };
+
         let mut jobs = vec![Source::Recent(recent_source(planned))];
-        jobs.extend(first.covered.chunks(JOB_DIGESTS_MAX).map(|covered| job(covered, &[])));
-        jobs.extend([first.rest, last.rest].concat().chunks(job_blocks_max).map(|rest| job(&[], rest)));
-        jobs.extend(last.covered.chunks(JOB_DIGESTS_MAX).map(|covered| job(covered, &[])));
+        jobs.extend(in_range.covered.chunks(JOB_DIGESTS_MAX).map(|covered| job(covered, &[])));
+        jobs.extend(unindexed.chunks(job_blocks_max).map(|blocks| job(&[], blocks)));
+        jobs.extend(outside.covered.chunks(JOB_DIGESTS_MAX).map(|covered| job(covered, &[])));
         jobs
     }
 }
 
-/// A message for each of the blocks, and the indexes of trace ids that refer to this list.
-pub(crate) fn with_indexes<M>(
-    covered: &[Covered],
-    rest: &[Arc<BlockMeta>],
-    message: impl Fn(&BlockMeta) -> M,
-) -> (Vec<M>, Vec<TraceIdIndex>) {
-    let mut list: Vec<M> = rest.iter().map(|block| message(block)).collect();
-    let mut indexes = Vec::new();
-    for Covered { section, blocks, .. } in covered {
-        indexes.push(TraceIdIndex {
-            section: Some(section.clone()),
-            blocks: (list.len() as u32..).take(blocks.len()).collect(),
-            positions: blocks.iter().map(|(position, _)| *position).collect(),
-        });
-        list.extend(blocks.iter().map(|(_, block)| message(block)));
+/// What the jobs of a lookup read.
+pub(crate) fn usage_of(jobs: &[Source]) -> Usage {
+    let mut usage = Usage::default();
+    for job in jobs {
+        let (path, blocks) = match job {
+            Source::Recent(_) => (AccessPath::Recent, 0),
+            Source::Blocks(source) if source.indexes.is_empty() => {
+                (AccessPath::BloomFilters, source.blocks.len())
+            }
+            Source::Blocks(_) => (AccessPath::TraceIdIndex, 0),
+        };
+        usage.add(path, Amount { jobs: 1, blocks: blocks as u64, ..Amount::default() });
     }
-    (list, indexes)
-}
-
-/// The recent data of a partition: all records after its blocks.
-pub(crate) fn recent_source(PlannedPartition { state, log_only, .. }: &PlannedPartition) -> RecentSource {
-    RecentSource {
-        partition: state.partition().0,
-        from_offset: state.end().0,
-        log_only: *log_only,
-        incarnation: Some(state.incarnation()),
-    }
-}
-
-pub(crate) fn block_ref(block: &BlockMeta) -> BlockRef {
-    BlockRef { path: block.path().to_string(), bytes: block.bytes, rows: block.rows }
+    usage
 }

@@ -1,0 +1,120 @@
+//! Refuses a search that is too large, or cannot finish before its timeout, before it reads anything.
+//! Guarantee: a caller with a mask learns no sizes from the message.
+
+use std::time::Duration;
+
+use humantime::format_duration;
+use vivace_model::{ByteSize, UnixNanos};
+
+use crate::plan::scope::{Portion, Window};
+use crate::plan::{SearchQuery, spans_during};
+use crate::{Engine, QueryError, Totals};
+
+/// Spans that a querier scans in a second: twice what the cheapest query reaches on two processors.
+const SPANS_PER_SECOND: f64 = 50e6;
+/// Assembling full traces takes this many times as long.
+const FULL_TRACES_FACTOR: f64 = 10.0;
+/// The suggested range is for this share of the limit, as most queries cost more than the cheapest.
+const SUGGESTED_SHARE: f64 = 0.2;
+
+impl Engine {
+    /// About the spans that blocks have of a search's tenants and time.
+    pub(crate) fn spans_in_blocks(&self, query: &SearchQuery) -> Result<f64, QueryError> {
+        let time = UnixNanos(query.search.start)..UnixNanos(query.search.end);
+
+        let mut spans = 0.0;
+        for state in self.views.current()?.partitions() {
+            let blocks =
+                query.caller.tenants().iter().flat_map(|tenant| state.blocks(tenant, Some(time.clone())));
+            spans += blocks.map(|block| spans_during(&block, &time)).sum::<f64>();
+        }
+        Ok(spans)
+    }
+
+    /// Refuses too many jobs, or blocks of more than `bytes_max`.
+    pub(super) fn check_size(
+        &self,
+        query: &SearchQuery,
+        totals: &Totals,
+        bytes_max: ByteSize,
+    ) -> Result<(), QueryError> {
+        let jobs_max = self.config.search_jobs_max;
+        if totals.jobs > jobs_max as u64 {
+            return Err(QueryError::TooLarge(format!(
+                "search needs {} jobs, more than the limit of {jobs_max} (VIVACE_QUERY_FRONTEND_SEARCH_JOBS_MAX); use a shorter time range",
+                totals.jobs
+            )));
+        }
+
+        if bytes_max.0 > 0 && totals.block_bytes > bytes_max.0 {
+            let size = if query.caller.is_masked() {
+                String::new()
+            } else {
+                format!(" of {} bytes", totals.block_bytes)
+            };
+            return Err(QueryError::TooLarge(format!(
+                "search covers blocks{size}, more than the limit of {bytes_max} (VIVACE_QUERY_FRONTEND_SEARCH_BYTES_MAX, or max_bytes_per_query of the tenant); use a shorter time range"
+            )));
+        }
+
+        Ok(())
+    }
+
+    /// Refuses a scan of so many spans if the queriers are too few for it.
+    pub(super) fn check_scan(
+        &self,
+        query: &SearchQuery,
+        spans: f64,
+        queriers: usize,
+    ) -> Result<(), QueryError> {
+        if matches!(query.portion, Portion::AtMost(most) if spans > most) {
+            return Err(QueryError::RangeTooLong("the range has too many spans to read them all".into()));
+        }
+
+        // It stops when it has enough traces.
+        if query.is_for_newest() {
+            return Ok(());
+        }
+
+        let skipping = query.search.sample_rate().filter(|_| !query.full_traces);
+        let spans = spans / skipping.map_or(1.0, |rate| rate.row_groups_one_in.into());
+
+        let assembles = query.full_traces && !query.is_for_slowest();
+        let per_second = if assembles { SPANS_PER_SECOND / FULL_TRACES_FACTOR } else { SPANS_PER_SECOND };
+        let timeout = self.query_timeout(&query.caller);
+        let spans_max = per_second * timeout.as_secs_f64() * queriers.max(1) as f64;
+
+        if spans > spans_max { Err(too_many_spans(query, spans, spans_max, timeout)) } else { Ok(()) }
+    }
+}
+
+fn too_many_spans(query: &SearchQuery, spans: f64, spans_max: f64, timeout: Duration) -> QueryError {
+    let mut estimate = "more spans".to_owned();
+    let mut range = "a shorter time range".to_owned();
+
+    if !query.caller.is_masked() {
+        estimate = format!("about {} spans, more", rounded(spans));
+        if let Window::Of(time) = &query.blocks {
+            let length = time.end.since(time.start).mul_f64(SUGGESTED_SHARE * spans_max / spans);
+            range = format!("{range} such as {}", format_duration(in_one_unit(length)));
+        }
+    }
+
+    QueryError::RangeTooLong(format!(
+        "the query would scan {estimate} than the queriers can within {} (VIVACE_QUERY_FRONTEND_QUERY_TIMEOUT). \
+         Use {range}, filter by an id, or ask for metrics only by service, span name, kind, status, version and \
+         environment, which rollups answer",
+        format_duration(timeout)
+    ))
+}
+
+fn rounded(number: f64) -> String {
+    if number < 1e9 { format!("{:.0} million", number / 1e6) } else { format!("{:.1} billion", number / 1e9) }
+}
+
+/// Rounds down to whole days, hours or minutes.
+fn in_one_unit(length: Duration) -> Duration {
+    let seconds = length.as_secs().max(1);
+    let unit = [86_400, 3600, 60].into_iter().find(|unit| *unit <= seconds).unwrap_or(1);
+    Duration::from_secs(seconds / unit * unit)
+}

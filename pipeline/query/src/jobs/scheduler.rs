@@ -1,0 +1,210 @@
+//! Decides which job of a search starts next. Jobs start by their priority, and the first in line waits while
+//!
+//! - all slots are taken,
+//! - it is tentative, and jobs run that may make it needless,
+//! - or it reads blocks for the newest traces, and enough such jobs run already.
+//!
+//! Pure: it neither runs jobs nor knows the time.
+
+use std::cmp::Reverse;
+use std::collections::{HashMap, VecDeque};
+
+use crate::plan::{Priority, Work};
+
+/// The waiting and the running jobs of a search.
+#[derive(Debug)]
+pub(super) struct Scheduler {
+    slots: usize,
+    /// Summaries, then the others by descending priority.
+    waiting: VecDeque<PlannedJob>,
+    running: HashMap<Ticket, RunningJob>,
+    started: u64,
+    /// The tentative jobs that may still start before the first ones have all answered; none: any number.
+    first_wave: Option<usize>,
+    /// None if the search needs all its jobs.
+    pace: Option<Pace>,
+}
+
+/// Work for one shard.
+#[derive(Debug)]
+pub(super) struct PlannedJob {
+    pub(super) shard: usize,
+    pub(super) work: Work,
+}
+
+/// Names a job that has started.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Ticket(u64);
+
+#[derive(Debug)]
+struct RunningJob {
+    priority: Priority,
+    is_tentative: bool,
+    load: Load,
+}
+
+/// What a job costs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Load {
+    /// It scans blocks.
+    Blocks,
+    /// Its results are cached.
+    Cached,
+    /// It reads recent data or digests.
+    Light,
+    /// It completes traces that were found.
+    Summaries,
+}
+
+/// The progress of a search for the newest traces, which may end early and should read little in vain.
+#[derive(Debug, Default)]
+struct Pace {
+    /// The traces that the search looks for.
+    limit: usize,
+    /// The scans of blocks that run at first.
+    first_scans: usize,
+    /// The scans that began before recent data had answered.
+    early_scans: usize,
+    finished_scans: usize,
+    found_traces: usize,
+}
+
+impl Scheduler {
+    /// A scheduler that runs up to `slots` jobs at the same time.
+    pub(super) fn new(slots: usize) -> Self {
+        Self {
+            slots,
+            waiting: VecDeque::new(),
+            running: HashMap::new(),
+            started: 0,
+            first_wave: None,
+            pace: None,
+        }
+    }
+
+    /// Begins with few scans of blocks, and runs more while they do not find `limit` traces.
+    pub(super) fn pace_for_newest(&mut self, limit: usize, first_scans: usize) {
+        self.pace = Some(Pace { limit, first_scans: first_scans.max(1), ..Pace::default() });
+    }
+
+    /// Waits for the first `limit` tentative jobs before it starts others: most often, the longest traces all match.
+    pub(super) const fn pace_for_slowest(&mut self, limit: usize) {
+        self.first_wave = Some(limit);
+    }
+
+    pub(super) fn add(&mut self, shard: usize, jobs: Vec<Work>) {
+        if jobs.is_empty() {
+            return;
+        }
+
+        self.waiting.extend(jobs.into_iter().map(|work| PlannedJob { shard, work }));
+        self.waiting
+            .make_contiguous()
+            .sort_by_cached_key(|job| (job.work.finds(), Reverse(job.work.priority())));
+    }
+
+    /// Forgets the waiting jobs of a shard.
+    pub(super) fn remove(&mut self, shard: usize) {
+        self.waiting.retain(|job| job.shard != shard);
+    }
+
+    /// The job that is next in line, if it may start for all that is known without its message. Jobs are sorted, so the
+    /// first that is not needed ends the search.
+    pub(super) fn next(&self, is_needed: impl Fn(Priority) -> bool) -> Option<&PlannedJob> {
+        let job = self.waiting.front()?;
+
+        let has_slot = self.running.len() < self.slots;
+        let is_wanted = !job.work.finds() || is_needed(job.work.priority());
+        let is_admitted = !job.work.is_tentative() || self.admits_tentative();
+        (has_slot && is_wanted && is_admitted).then_some(job)
+    }
+
+    /// Whether starting the next job depends on its results being cached.
+    pub(super) const fn is_paced(&self) -> bool {
+        self.pace.is_some()
+    }
+
+    /// Starts the [next](Self::next) job, unless the pace holds it back.
+    pub(super) fn start(&mut self, is_cached: bool) -> Option<(Ticket, PlannedJob)> {
+        let work = &self.waiting.front()?.work;
+        let load = match work {
+            Work::Summaries(_) => Load::Summaries,
+            _ if work.blocks().is_empty() => Load::Light,
+            _ if is_cached => Load::Cached,
+            _ => Load::Blocks,
+        };
+        let running = RunningJob { priority: work.priority(), is_tentative: work.is_tentative(), load };
+
+        if load == Load::Blocks && !self.begin_scan() {
+            return None;
+        }
+        if running.is_tentative {
+            // A job that starts after the first wave shows that the wave was not enough.
+            self.first_wave = self.first_wave.and_then(|left| left.checked_sub(1));
+        }
+
+        let ticket = Ticket(self.started);
+        self.started += 1;
+        self.running.insert(ticket, running);
+        Some((ticket, self.waiting.pop_front()?))
+    }
+
+    /// Ends a job that has returned this many traces.
+    pub(super) fn finish(&mut self, ticket: Ticket, traces: usize) {
+        let (Some(job), Some(pace)) = (self.running.remove(&ticket), &mut self.pace) else { return };
+
+        if job.load == Load::Blocks {
+            pace.finished_scans += 1;
+        }
+        if job.load != Load::Summaries {
+            pace.found_traces += traces;
+        }
+    }
+
+    /// The greatest priority of the jobs that may still find something.
+    pub(super) fn unfinished(&self) -> Option<Priority> {
+        let waiting = self.waiting.iter().find(|job| job.work.finds()).map(|job| job.work.priority());
+        let running = self.running.values().filter(|job| job.load != Load::Summaries).map(|job| job.priority);
+        running.chain(waiting).max()
+    }
+
+    fn admits_tentative(&self) -> bool {
+        let only_tentative_run = self.running.values().all(|job| job.is_tentative);
+        only_tentative_run && (self.first_wave != Some(0) || self.running.is_empty())
+    }
+
+    /// Counts a scan of blocks as begun, unless the pace holds it back.
+    fn begin_scan(&mut self) -> bool {
+        let Some(pace) = &mut self.pace else { return true };
+        let running = |load: Load| self.running.values().filter(|job| job.load == load).count();
+
+        // Cached results and recent data may show that no block has to be read.
+        let is_early = running(Load::Light) > 0;
+        let may_be_needless = running(Load::Cached) > 0 || (is_early && pace.early_scans >= pace.first_scans);
+        if may_be_needless || running(Load::Blocks) >= pace.scans_max() {
+            return false;
+        }
+
+        if is_early {
+            pace.early_scans += 1;
+        }
+        true
+    }
+}
+
+impl Pace {
+    /// One more with each answer. After the first round, at least as many as it takes to find enough traces at the
+    /// rate so far.
+    fn scans_max(&self) -> usize {
+        let growing = self.first_scans + self.finished_scans;
+        if self.finished_scans < self.first_scans {
+            return growing;
+        }
+
+        let needed = self.limit * self.finished_scans / (self.found_traces + 1);
+        growing.max(needed.saturating_sub(self.finished_scans))
+    }
+}
+
+#[cfg(test)]
+mod tests;

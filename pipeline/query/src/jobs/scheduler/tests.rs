@@ -1,0 +1,111 @@
+//! Which jobs start when.
+
+use std::iter::from_fn;
+
+use vivace_model::UnixNanos;
+
+use super::*;
+use crate::plan::examples::{recent, scan, summaries, tentative};
+
+/// Starts all jobs that may start. Returns their tickets, and their priorities.
+fn start_all(scheduler: &mut Scheduler) -> (Vec<Ticket>, Vec<Priority>) {
+    let start = || {
+        scheduler.next(|_| true)?;
+        scheduler.start(false).map(|(ticket, job)| (ticket, job.work.priority()))
+    };
+    from_fn(start).unzip()
+}
+
+fn at(end: u64) -> Priority {
+    Priority::Start(UnixNanos(end))
+}
+
+#[test]
+fn jobs_start_by_priority_as_slots_become_free() {
+    let mut scheduler = Scheduler::new(3);
+    scheduler.add(0, vec![scan(10), scan(30), recent()]);
+    scheduler.add(1, vec![scan(20), scan(5)]);
+
+    let (tickets, priorities) = start_all(&mut scheduler);
+    assert_eq!(priorities, [Priority::First, at(30), at(20)]);
+
+    scheduler.finish(tickets[0], 0);
+    assert_eq!(start_all(&mut scheduler).1, [at(10)]);
+    assert_eq!(scheduler.unfinished(), Some(at(30)));
+}
+
+#[test]
+fn a_job_that_is_not_needed_ends_the_search_but_for_summaries() {
+    let mut scheduler = Scheduler::new(8);
+    scheduler.add(0, vec![scan(10)]);
+    assert!(scheduler.next(|priority| priority > at(10)).is_none());
+
+    scheduler.add(0, vec![summaries()]);
+    assert!(!scheduler.next(|_| false).unwrap().work.finds());
+
+    scheduler.start(false).unwrap();
+    assert_eq!(scheduler.unfinished(), Some(at(10)), "summaries find nothing new");
+
+    scheduler.remove(0);
+    assert_eq!(scheduler.unfinished(), None);
+}
+
+#[test]
+fn tentative_jobs_wait_for_all_others() {
+    let mut scheduler = Scheduler::new(8);
+    scheduler.add(0, vec![recent(), tentative(20), tentative(10)]);
+
+    let (tickets, priorities) = start_all(&mut scheduler);
+    assert_eq!(priorities, [Priority::First]);
+
+    scheduler.finish(tickets[0], 0);
+    assert_eq!(start_all(&mut scheduler).1, [at(20), at(10)]);
+}
+
+#[test]
+fn a_search_for_the_slowest_waits_once_for_its_first_wave() {
+    let mut scheduler = Scheduler::new(8);
+    scheduler.pace_for_slowest(2);
+    scheduler.add(0, (1..=6).map(tentative).collect());
+
+    let (wave, _) = start_all(&mut scheduler);
+    assert_eq!(wave.len(), 2);
+
+    scheduler.finish(wave[0], 1);
+    assert_eq!(start_all(&mut scheduler).1, []);
+
+    scheduler.finish(wave[1], 0);
+    assert_eq!(start_all(&mut scheduler).1.len(), 4);
+}
+
+#[test]
+fn a_search_for_the_newest_scans_more_blocks_at_once_while_it_finds_little() {
+    // Finding 19 of 20 traces, one more scan is likely to be enough.
+    for (found, next_scans) in [(19, 2), (0, 19)] {
+        let mut scheduler = Scheduler::new(64);
+        scheduler.pace_for_newest(20, 1);
+        scheduler.add(0, (1..=40).map(scan).chain([recent()]).collect());
+
+        let (tickets, priorities) = start_all(&mut scheduler);
+        assert_eq!(priorities, [Priority::First, at(40)]);
+
+        scheduler.finish(tickets[1], found);
+        assert_eq!(start_all(&mut scheduler).1, [], "recent data may have enough traces");
+
+        scheduler.finish(tickets[0], 0);
+        assert_eq!(start_all(&mut scheduler).1.len(), next_scans);
+    }
+}
+
+#[test]
+fn a_search_for_the_newest_scans_no_block_while_cached_results_are_read() {
+    let mut scheduler = Scheduler::new(64);
+    scheduler.pace_for_newest(20, 4);
+    scheduler.add(0, vec![scan(30), scan(20), scan(10)]);
+
+    let (first, _) = scheduler.start(true).unwrap();
+    assert!(scheduler.start(false).is_none());
+
+    scheduler.finish(first, 1);
+    assert_eq!(start_all(&mut scheduler).1, [at(20), at(10)]);
+}

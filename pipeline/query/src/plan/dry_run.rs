@@ -1,0 +1,60 @@
+//! Collects the plans of a query that is not really run.
+
+use std::collections::BTreeSet;
+
+use parking_lot::Mutex;
+use vivace_model::UnixNanos;
+
+use super::reason::Rejection;
+use super::usage::Usage;
+use crate::QueryError;
+
+/// A caller with one gets empty answers: only jobs that read digests are run.
+#[derive(Debug)]
+pub(crate) struct DryRun {
+    /// Whether no partition is planned, so that the findings follow from the request alone.
+    pub(crate) ignores_data: bool,
+    findings: Mutex<Findings>,
+}
+
+/// What the searches and lookups of a query would do.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub(crate) usage: Usage,
+    /// The paths that do not suit the query, whatever is stored.
+    pub(crate) unsuitable: BTreeSet<Rejection>,
+    /// Whether it ends as soon as it has the newest traces.
+    pub(crate) stops_early: bool,
+    /// The earliest start of its time ranges; none if it is a lookup by id.
+    pub(crate) start: Option<UnixNanos>,
+    pub(crate) refusal: Option<String>,
+}
+
+impl DryRun {
+    pub(crate) fn new(ignores_data: bool) -> Self {
+        Self { ignores_data, findings: Mutex::default() }
+    }
+
+    /// Adds the findings of one search.
+    pub(crate) fn note_search(&self, search: Findings) {
+        let mut findings = self.findings.lock();
+        findings.usage.merge(&search.usage);
+        findings.unsuitable.extend(search.unsuitable);
+        findings.stops_early |= search.stops_early;
+        findings.start = findings.start.into_iter().chain(search.start).min();
+    }
+
+    pub(crate) fn note_lookup(&self, usage: &Usage) {
+        if !self.ignores_data {
+            self.findings.lock().usage.merge(usage);
+        }
+    }
+
+    pub(crate) fn note_refusal(&self, refusal: &QueryError) {
+        self.findings.lock().refusal = Some(refusal.to_string());
+    }
+
+    pub(crate) fn take_findings(&self) -> Findings {
+        std::mem::take(&mut self.findings.lock())
+    }
+}

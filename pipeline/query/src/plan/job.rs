@@ -1,0 +1,119 @@
+//! Turns planned work into the job that a querier gets. That happens when it starts, as most work of a search for the
+//! newest traces never does.
+
+use vivace_job::{Draw, FullTraceScan, Job, Sources, Subjob, Task, TraceFetch, TraceSeeds};
+use vivace_model::scan::TimeRange;
+use vivace_proto::internal::search::Kind;
+use vivace_proto::internal::{RareTraces, ScanBlock, Search, SummariesKind};
+
+use super::planner::Planner;
+use super::references::{out_of_range_blocks, recent_source, whole_blocks};
+use super::scope::Window;
+use super::work::{SpanPart, SpanScan, Summaries, TracePart, TraceScan, Work};
+
+impl Planner<'_> {
+    /// `limit` is the number of traces that a search for traces returns.
+    pub(crate) fn job(&self, work: &Work, limit: u32) -> Job {
+        Job { search: self.search(work, limit), task: self.task(work) }
+    }
+
+    fn search(&self, work: &Work, limit: u32) -> Search {
+        let mut search = self.query.search.clone();
+        search.tenant = self.tenants.first().map(|tenant| tenant.as_str().to_owned()).unwrap_or_default();
+
+        if let Some(Kind::Traces(kind) | Kind::SlowestTraces(kind)) = &mut search.kind {
+            kind.limit = limit;
+        }
+        if let Some(time) = work.during() {
+            search.start = time.start.0;
+            search.end = time.end.0;
+        }
+
+        match work {
+            Work::Fetch { ids, .. } => search.kind = Some(Kind::Spans(naming(ids))),
+            Work::Summaries(Summaries { ids, .. }) => {
+                search.kind = Some(Kind::Summaries(naming(ids)));
+                search.query.clear();
+                (search.start, search.end) = self.query.blocks.widened(self.config.trace_slack).bounds();
+            }
+            _ => {}
+        }
+        search
+    }
+
+    fn task(&self, work: &Work) -> Task {
+        match work {
+            Work::Recent { .. } => Task::Spans(self.with_recent(Vec::new())),
+            Work::Spans(scan) => Task::Spans(Sources { blocks: scanned_blocks(scan), ..Sources::default() }),
+            Work::FullTraces(scan) => Task::FullTraces(FullTraceScan {
+                sources: self.with_recent(whole_blocks(&scan.blocks)),
+                near: self.near(work),
+                out_of_range: Some(out_of_range_blocks(self.partition, &scan.out_of_range, self.rule)),
+                seeds: self.seeds(scan),
+                may_split: self.may_split,
+            }),
+            Work::Subjob(planned) => Task::Subjob(Subjob {
+                blocks: planned.subjob.blocks.clone(),
+                subset: planned.subjob.subset.clone().unwrap_or_default(),
+                may_split: planned.subjob.duration_max.is_none(),
+            }),
+            Work::Rollups(read) => Task::Rollups(read.section.clone()),
+            Work::Calls(read) => Task::Calls(read.calls.clone()),
+            Work::Lookup(lookup) => Task::Lookup(lookup.digests.clone()),
+            Work::Draw { blocks, picks } => Task::Draw(Draw { blocks: whole_blocks(blocks), picks: *picks }),
+            Work::Fetch { .. } | Work::Summaries(_) => {
+                let has_far_blocks = self.query.full_traces || !work.out_of_range().is_empty();
+                Task::Fetch(TraceFetch {
+                    sources: self.with_recent(whole_blocks(work.blocks())),
+                    near: self.near(work),
+                    out_of_range: has_far_blocks
+                        .then(|| out_of_range_blocks(self.partition, work.out_of_range(), self.rule)),
+                })
+            }
+        }
+    }
+
+    fn with_recent(&self, blocks: Vec<ScanBlock>) -> Sources {
+        let joint_tenants = match self.tenants {
+            [] | [_] => Vec::new(),
+            several => several.iter().map(|tenant| tenant.as_str().to_owned()).collect(),
+        };
+        Sources { blocks, recent: Some(recent_source(self.partition)), joint_tenants }
+    }
+
+    /// The time in which all spans of full traces are read; none: any time.
+    fn near(&self, work: &Work) -> Option<TimeRange> {
+        let window = work.during().cloned().map_or_else(|| self.query.blocks.clone(), Window::Of);
+        match window.widened(self.config.trace_slack) {
+            Window::Of(time) if self.query.full_traces => Some(time),
+            _ => None,
+        }
+    }
+
+    fn seeds(&self, scan: &TraceScan) -> TraceSeeds {
+        match &scan.part {
+            TracePart::All | TracePart::During(_) => TraceSeeds::All,
+            TracePart::Window(window) => TraceSeeds::Window(*window),
+            TracePart::Rare(remaining) => {
+                let all_blocks = scan.blocks.iter().chain(&scan.out_of_range);
+                TraceSeeds::Rare(RareTraces {
+                    matching: all_blocks.filter_map(|block| remaining.scan_block(block)).collect(),
+                    blocks: Some(out_of_range_blocks(self.partition, &scan.blocks, self.rule)),
+                })
+            }
+        }
+    }
+}
+
+fn scanned_blocks(scan: &SpanScan) -> Vec<ScanBlock> {
+    match &scan.part {
+        SpanPart::All | SpanPart::During(_) => whole_blocks(&scan.blocks),
+        SpanPart::RowGroups(remaining) => {
+            scan.blocks.iter().filter_map(|block| remaining.scan_block(block)).collect()
+        }
+    }
+}
+
+fn naming(ids: &[[u8; 16]]) -> SummariesKind {
+    SummariesKind { trace_ids: ids.iter().map(|id| id.to_vec()).collect() }
+}

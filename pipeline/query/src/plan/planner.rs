@@ -1,0 +1,123 @@
+//! What planning starts from: a search, and the state of one partition.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
+
+use vivace_api::plan::AccessPath;
+use vivace_digest::SectionKind;
+use vivace_ledger::BlockMeta;
+use vivace_model::reach::ReachRule;
+use vivace_model::{TenantId, UnixNanos};
+use vivace_proto::internal::Search;
+use vivace_proto::internal::search::Kind;
+
+use super::reason::{Reason, Rejection};
+use super::scope::{Portion, Window};
+use crate::view::PlannedPartition;
+use crate::{Caller, Config};
+
+/// A search of one or more tenants.
+#[derive(Clone, Debug)]
+pub(crate) struct SearchQuery {
+    pub(crate) caller: Caller,
+    /// Each job fills in its tenant.
+    pub(crate) search: Search,
+    pub(crate) blocks: Window,
+    pub(crate) portion: Portion,
+    /// Whether its jobs have to assemble full traces.
+    pub(crate) full_traces: bool,
+    pub(crate) suits: Suitability,
+}
+
+/// Which access paths suit a query, whatever is stored.
+#[derive(Clone, Debug)]
+pub(crate) struct Suitability {
+    /// The layer of calls that has all its attributes.
+    pub(crate) calls: Result<usize, Reason>,
+    pub(crate) rollups: Result<(), Reason>,
+    pub(crate) names: Result<(), Reason>,
+    /// The index that can test its condition.
+    pub(crate) index: Result<SectionKind, Reason>,
+}
+
+/// Plans the jobs of one partition.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Planner<'a> {
+    pub(crate) query: &'a SearchQuery,
+    /// The number of the partition within the search.
+    pub(crate) shard: usize,
+    /// Several only if the search needs full traces.
+    pub(crate) tenants: &'a [TenantId],
+    pub(crate) partition: &'a PlannedPartition,
+    pub(crate) config: &'a Config,
+    pub(crate) rule: &'a ReachRule,
+    /// False once older queriers have refused a subjob.
+    pub(crate) may_split: bool,
+}
+
+impl SearchQuery {
+    pub(crate) const fn is_for_newest(&self) -> bool {
+        matches!(self.search.kind, Some(Kind::Traces(_)))
+    }
+
+    pub(crate) const fn is_for_slowest(&self) -> bool {
+        matches!(self.search.kind, Some(Kind::SlowestTraces(_)))
+    }
+
+    /// The same search for a part of a sample, which is chosen without regard to the query.
+    pub(crate) fn for_sample(self, portion: Portion) -> Self {
+        Self { portion, full_traces: false, ..self }
+    }
+}
+
+impl Suitability {
+    /// The paths that do not suit the query, although they serve its kind.
+    pub(crate) fn rejections(&self) -> BTreeSet<Rejection> {
+        let reasons = [
+            (AccessPath::Calls, self.calls.as_ref().err()),
+            (AccessPath::Rollups, self.rollups.as_ref().err()),
+            (AccessPath::Names, self.names.as_ref().err()),
+            (AccessPath::ValueIndex, self.index.as_ref().err()),
+        ];
+        reasons.into_iter().filter_map(|(path, reason)| Rejection::new(path, reason?.clone())).collect()
+    }
+}
+
+impl Planner<'_> {
+    /// The blocks of a window that can be read, newest first.
+    pub(super) fn blocks(&self, window: &Window) -> Vec<Arc<BlockMeta>> {
+        let mut blocks: Vec<_> =
+            self.tenants.iter().flat_map(|tenant| self.blocks_of(tenant, window)).collect();
+        blocks.retain(|block| self.partition.reads(block));
+        blocks.sort_by_key(|block| Reverse(block.end_max));
+        blocks
+    }
+
+    /// The blocks of a window that are not among `near`.
+    pub(super) fn other_blocks(&self, window: &Window, near: &[Arc<BlockMeta>]) -> Vec<Arc<BlockMeta>> {
+        let near: HashSet<_> = near.iter().map(|block| block.id).collect();
+        self.blocks(window).into_iter().filter(|block| !near.contains(&block.id)).collect()
+    }
+
+    /// Why a block has no digest.
+    pub(super) const fn without_digest(&self) -> Reason {
+        if self.config.digests_enabled { Reason::NoDigest } else { Reason::Disabled }
+    }
+
+    fn blocks_of(&self, tenant: &TenantId, window: &Window) -> Vec<Arc<BlockMeta>> {
+        let state = &self.partition.state;
+        match window {
+            Window::Any => state.blocks(tenant, None).collect(),
+            Window::Of(range) => state.blocks(tenant, Some(range.clone())).collect(),
+            Window::Since(start) => {
+                let since: Vec<_> = state.blocks(tenant, Some(*start..UnixNanos(u64::MAX))).collect();
+                if since.is_empty() {
+                    state.blocks(tenant, None).take(self.config.job_blocks_max).collect()
+                } else {
+                    since
+                }
+            }
+        }
+    }
+}

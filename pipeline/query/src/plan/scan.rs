@@ -1,0 +1,103 @@
+//! The access path that always applies: scanning blocks.
+
+use std::mem::take;
+
+use vivace_model::scan::TimeRange;
+use vivace_proto::internal::StartWindow;
+
+use super::planner::Planner;
+use super::scope::Window;
+use super::work::{Blocks, SpanPart, SpanScan, TracePart, TraceScan, Work};
+
+/// A search for the newest full traces has at most this many jobs in a partition, each with at least this many times
+/// the spans of other jobs: every one of them opens all blocks, and reads the recent data.
+const WINDOWS_MAX: u64 = 8;
+const WINDOW_JOBS_MIN: u64 = 4;
+
+impl Planner<'_> {
+    /// Scans a part of the range, in blocks and in recent data.
+    pub(super) fn scans_during(&self, time: TimeRange) -> Vec<Work> {
+        let window = Window::Of(time.clone());
+        if self.query.full_traces {
+            return self.trace_scans(&window, Some(time));
+        }
+
+        let mut jobs = vec![Work::Recent { during: Some(time.clone()) }];
+        jobs.extend(self.span_scans(self.blocks(&window), Some(time)));
+        jobs
+    }
+
+    /// Divides blocks among jobs for single spans.
+    pub(super) fn span_scans(&self, blocks: Blocks, during: Option<TimeRange>) -> Vec<Work> {
+        let part = during.map_or(SpanPart::All, SpanPart::During);
+        let scan = |blocks| Work::Spans(SpanScan { blocks, part: part.clone() });
+
+        // The newest traces are most often in the newest block, so that is a job of its own. With a cache, each block
+        // is, so that blocks older than the newest traces are still skipped.
+        let is_for_newest = self.query.is_for_newest();
+        let has_cache = self.config.result_cache_bytes.0 > 0;
+        let blocks_max = if is_for_newest && has_cache { 1 } else { self.config.job_blocks_max };
+
+        let mut jobs = Vec::new();
+        let mut group = Vec::new();
+        let mut group_rows = 0_u64;
+        for block in blocks {
+            let is_full = (is_for_newest && jobs.is_empty())
+                || group.len() == blocks_max
+                || group_rows.saturating_add(block.rows) > self.config.job_rows_max;
+            if is_full && !group.is_empty() {
+                jobs.push(scan(take(&mut group)));
+                group_rows = 0;
+            }
+
+            group_rows = group_rows.saturating_add(block.rows);
+            group.push(block);
+        }
+
+        if !group.is_empty() {
+            jobs.push(scan(group));
+        }
+        jobs
+    }
+
+    /// The jobs for the full traces of a window. A trace may be in any block, so each job has them all.
+    pub(super) fn trace_scans(&self, window: &Window, during: Option<TimeRange>) -> Vec<Work> {
+        let blocks = self.blocks(&window.widened(self.config.trace_slack));
+        let out_of_range = match window {
+            Window::Of(_) => self.other_blocks(&Window::Any, &blocks),
+            Window::Any | Window::Since(_) => Vec::new(),
+        };
+
+        let parts = if self.query.is_for_newest() {
+            self.windows().into_iter().map(TracePart::Window).collect()
+        } else {
+            vec![during.map_or(TracePart::All, TracePart::During)]
+        };
+
+        let scan = |part| TraceScan { blocks: blocks.clone(), out_of_range: out_of_range.clone(), part };
+        parts.into_iter().map(scan).map(Work::FullTraces).collect()
+    }
+
+    /// Divides all time into windows with about equally many spans of the range, newest first.
+    fn windows(&self) -> Vec<StartWindow> {
+        let blocks = self.blocks(&self.query.blocks);
+        let all_rows: u64 = blocks.iter().map(|block| block.rows).sum();
+        let rows_min =
+            all_rows.div_ceil(WINDOWS_MAX).max(self.config.job_rows_max.saturating_mul(WINDOW_JOBS_MIN));
+
+        let mut windows = Vec::new();
+        let mut last = u64::MAX;
+        let mut rows = 0;
+        for block in blocks {
+            if rows >= rows_min && block.end_max.0 < last {
+                windows.push(StartWindow { first: block.end_max.0 + 1, last });
+                last = block.end_max.0;
+                rows = 0;
+            }
+            rows += block.rows;
+        }
+
+        windows.push(StartWindow { first: 0, last });
+        windows
+    }
+}

@@ -1,0 +1,82 @@
+//! Shows the plan of any query, by running it without its scans.
+//! Guarantee: a caller with a mask learns only what follows from its own request.
+
+mod wording;
+
+use std::sync::Arc;
+
+use vivace_api::plan::{AccessPath, Obstacle, PathRead, Plan};
+
+use crate::plan::{Amount, DryRun, Findings, Reason, Rejection};
+use crate::{Caller, Engine};
+
+impl Engine {
+    /// The plan of what `query` asks of the engine for the caller that it gets. Its answers are empty or partial, and
+    /// must not be used.
+    ///
+    /// Digests are read, as only they can tell what is left to scan. A step that depends on the results of a scan is not
+    /// in the plan.
+    pub async fn plan<E, F>(&self, caller: &Caller, query: impl FnOnce(Caller) -> F) -> Result<Plan, E>
+    where
+        F: Future<Output = Result<(), E>>,
+    {
+        // The conditions of a mask are private, and would show in the reasons. Without data, no mask is needed.
+        let dry_run = Arc::new(DryRun::new(caller.is_masked()));
+        query(Caller { dry_run: Some(Arc::clone(&dry_run)), ..caller.without_mask().without_remote() })
+            .await?;
+
+        let findings = dry_run.take_findings();
+        let start = findings.start.unwrap_or_default();
+        let asks_history = self.remote.as_ref().is_some_and(|remote| remote.covers(caller, start));
+
+        let plan = if caller.is_masked() { plan_without_data(&findings) } else { plan_of(findings) };
+        Ok(Plan { asks_history, ..plan })
+    }
+}
+
+pub(crate) fn plan_of(findings: Findings) -> Plan {
+    let mut rejections: Vec<_> = findings.usage.rejected_spans.iter().collect();
+    rejections.sort_by(|(_, spans), (_, other_spans)| other_spans.total_cmp(spans));
+    let main_rejection = rejections.first().map(|(rejection, _)| *rejection);
+
+    Plan {
+        summary: wording::summary(&findings, main_rejection),
+        reads: findings.usage.reads.iter().map(|(path, amount)| path_read(*path, amount)).collect(),
+        obstacles: rejections.iter().map(|(rejection, spans)| obstacle(rejection, Some(**spans))).collect(),
+        refusal: findings.refusal,
+        asks_history: false,
+    }
+}
+
+fn plan_without_data(findings: &Findings) -> Plan {
+    let mask = Rejection { path: AccessPath::Scan, reason: Reason::Mask };
+    let rejections = findings.unsuitable.iter().chain([&mask]);
+
+    Plan {
+        summary: wording::summary_without_data(findings.unsuitable.first()),
+        obstacles: rejections.map(|rejection| obstacle(rejection, None)).collect(),
+        ..Plan::default()
+    }
+}
+
+fn path_read(path: AccessPath, amount: &Amount) -> PathRead {
+    let unless_zero = |number: u64| (number > 0).then_some(number);
+    PathRead {
+        path,
+        title: wording::title(path).to_owned(),
+        jobs: amount.jobs,
+        spans: unless_zero(amount.spans.round() as u64),
+        blocks: unless_zero(amount.blocks),
+        bytes: unless_zero(amount.bytes),
+    }
+}
+
+fn obstacle(rejection: &Rejection, spans: Option<f64>) -> Obstacle {
+    Obstacle {
+        path: rejection.path,
+        reason: rejection.reason.code().to_owned(),
+        spans: spans.map(|spans| spans.round() as u64),
+        text: wording::reason_sentence(rejection),
+        advice: wording::advice(rejection),
+    }
+}

@@ -1,0 +1,175 @@
+//! The words of a plan.
+
+use vivace_api::plan::AccessPath;
+use vivace_model::counted;
+
+use crate::plan::{Findings, Reason, Rejection};
+
+/// What the query reads, and the main reason for its scans.
+pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -> String {
+    let mut clauses = Vec::new();
+    for (path, amount) in &findings.usage.reads {
+        let spans = spans(amount.spans);
+        clauses.extend(match path {
+            AccessPath::Recent | AccessPath::Other => None,
+            AccessPath::BloomFilters => {
+                Some(format!("asks the Bloom filters of {}", counted(amount.blocks, "block")))
+            }
+            AccessPath::TraceIdIndex if amount.spans < 1.0 => Some("asks the index of trace ids".to_owned()),
+            _ if amount.spans < 1.0 => None,
+            AccessPath::Rollups | AccessPath::Calls | AccessPath::Names => {
+                Some(format!("reads {} in place of about {spans}", title(*path)))
+            }
+            AccessPath::TraceIdIndex | AccessPath::ValueIndex => {
+                Some(format!("skips about {spans} by the {}", title(*path)))
+            }
+            AccessPath::Sample => Some(format!("scans a sample of about {spans}")),
+            AccessPath::Scan if findings.stops_early => Some(format!("scans up to {spans}, newest first")),
+            AccessPath::Scan => Some(format!("scans about {spans}")),
+        });
+    }
+
+    if clauses.is_empty() {
+        return "Reads only recent data: no block has spans of this time.".to_owned();
+    }
+
+    let cause =
+        main_rejection.map(|rejection| format!(", because {}", reason(rejection))).unwrap_or_default();
+    sentence(&format!("{}{cause}", clauses.join(", and ")))
+}
+
+/// The summary for a caller who may not learn what is stored.
+pub(super) fn summary_without_data(main_rejection: Option<&Rejection>) -> String {
+    match main_rejection {
+        Some(rejection) => format!("Scans the spans of its time range, because {}.", reason(rejection)),
+        None => {
+            "Nothing in the query itself makes it scan. Sizes are not shown to a caller with a mask.".into()
+        }
+    }
+}
+
+pub(super) const fn title(path: AccessPath) -> &'static str {
+    match path {
+        AccessPath::Recent => "recent data",
+        AccessPath::Rollups => "rollups",
+        AccessPath::Calls => "calls",
+        AccessPath::Names => "names",
+        AccessPath::TraceIdIndex => "index of trace ids",
+        AccessPath::ValueIndex => "index of values",
+        AccessPath::BloomFilters => "Bloom filters",
+        AccessPath::Sample => "sample",
+        AccessPath::Scan => "scan",
+        AccessPath::Other => "other",
+    }
+}
+
+pub(super) fn reason_sentence(rejection: &Rejection) -> String {
+    sentence(&reason(rejection))
+}
+
+/// A clause that can follow "because".
+fn reason(Rejection { path, reason }: &Rejection) -> String {
+    let source = match path {
+        AccessPath::Rollups => "rollups",
+        AccessPath::Calls => "counted calls",
+        AccessPath::Names => "lists of names",
+        _ => "indexes",
+    };
+
+    match reason {
+        Reason::Attribute { name, .. } if *path == AccessPath::Rollups => format!("`{name}` is in no rollup"),
+        Reason::Attribute { name, .. } => format!("{source} do not have `{name}`"),
+        Reason::Duration => format!("{source} cannot filter or group by `duration`"),
+        Reason::FullTraces => "the query needs whole traces, and rollups count single spans".into(),
+        Reason::Comparison => "`compare()` reads all attributes".into(),
+        Reason::Exemplars => "the query needs an example of each group".into(),
+        Reason::SamplingRatios => {
+            "the weights of sampled spans come from attributes that rollups lack".into()
+        }
+        Reason::Step if *path == AccessPath::Calls => {
+            "calls are counted by the hour, and the step cuts hours".into()
+        }
+        Reason::Step => "rollups are by the minute, and the step cuts minutes".into(),
+        Reason::ShortRange => format!("{source} would save little in so short a time range"),
+        Reason::Filter => "lists of names cannot be filtered".into(),
+        Reason::NoCondition => "the query has no condition that an index can test".into(),
+        Reason::Mask => "a mask adds conditions, which can make a query scan".into(),
+        Reason::Tenants => "calls are counted for one tenant at a time".into(),
+        Reason::TraceSlack => "calls are counted with the default slack of traces".into(),
+        Reason::Disabled => "digests are turned off".into(),
+        Reason::NoDigest => format!("the compactor has yet to make {source} of some blocks"),
+        Reason::LateSpans => "too many late spans may have changed the counted calls".into(),
+        Reason::Gaps if *path == AccessPath::Calls => "the calls of some hours are not counted".into(),
+        Reason::Gaps => "rollups lack cut minutes, and hours with too many values".into(),
+        Reason::CommonValue => "the index finds possible matches in many row groups".into(),
+        Reason::Declined => format!("a querier could not use some {source}"),
+        Reason::OtherKind => format!("{source} serve other queries"),
+    }
+}
+
+/// What would make the query cheaper, beside a shorter time range.
+pub(super) fn advice(Rejection { path, reason }: &Rejection) -> Option<String> {
+    let advice = match (path, reason) {
+        (_, Reason::Attribute { scoped: Some(scoped), .. }) => return Some(format!("Write `{scoped}`.")),
+        (AccessPath::Rollups, Reason::Attribute { .. }) => {
+            "Rollups answer by service, version, environment, span name, kind and status."
+        }
+        (AccessPath::Rollups, Reason::Duration) => {
+            "Rollups answer `histogram_over_time(duration)` and `quantile_over_time(duration, …)`."
+        }
+        (_, Reason::FullTraces) => "Add `with(sample=0.1)` for an estimate from a tenth of the traces.",
+        (_, Reason::Comparison) => "Add `with(sample=true)` for an estimate.",
+        (AccessPath::Calls, Reason::Step) => "Use a step of whole hours.",
+        (_, Reason::Step) => "Use a step of whole minutes.",
+        (_, Reason::Filter) => "Look the values up without a filter.",
+        (_, Reason::NoCondition) => "Add a condition on an id, or on another rare value.",
+        (_, Reason::Tenants) => "Ask one tenant at a time.",
+        (_, Reason::Disabled) => "Set `VIVACE_QUERY_FRONTEND_DIGESTS_ENABLED=true`.",
+        (_, Reason::Declined) => "The log of the queriers says why, unless they are of an earlier release.",
+        _ => return None,
+    };
+    Some(advice.to_owned())
+}
+
+/// Makes a sentence of a clause.
+fn sentence(clause: &str) -> String {
+    let mut letters = clause.chars();
+    let first = letters.next().unwrap_or_default().to_ascii_uppercase();
+    format!("{first}{}.", letters.as_str())
+}
+
+/// An estimated number of spans, with two significant digits.
+fn spans(spans: f64) -> String {
+    const UNITS: [(f64, &str); 2] = [(1e9, "billion"), (1e6, "million")];
+
+    let step = 10_f64.powf((spans.log10().floor() - 1.0).max(0.0));
+    let rounded = (spans / step).round() * step;
+
+    match UNITS.into_iter().find(|(unit, _)| rounded >= *unit) {
+        Some((unit, name)) => format!("{} {name} spans", rounded / unit),
+        None if rounded >= 1e3 => format!("{},{:03} spans", (rounded / 1e3).floor(), rounded % 1e3),
+        None => counted(rounded as u64, "span"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_of_spans_have_two_significant_digits() {
+        for (number, text) in [
+            (1.0, "1 span"),
+            (87.4, "87 spans"),
+            (994.0, "990 spans"),
+            (996.0, "1,000 spans"),
+            (12_345.0, "12,000 spans"),
+            (999_000.0, "1 million spans"),
+            (1_260_000.0, "1.3 million spans"),
+            (172_800_288.0, "170 million spans"),
+            (5.2e9, "5.2 billion spans"),
+        ] {
+            assert_eq!(spans(number), text);
+        }
+    }
+}
