@@ -28,11 +28,17 @@ pub(crate) async fn compute_over<T: Send + 'static>(
 }
 
 /// Approximate bytes that a query processes in a batch. Dictionaries count in full: a filter may test each
-/// of their texts, however few rows there are.
+/// of their strings, however few rows there are.
 pub(crate) fn bytes_of(batch: &RecordBatch) -> usize {
-    let columns = batch.columns().iter();
-    let stored = columns.map(|column| column.to_data().get_slice_memory_size().unwrap_or(ANY_SIZE));
-    stored.fold(batch.num_rows() * (batch.num_columns() + 1) * VALUE_BYTES, usize::saturating_add)
+    // Rows cost something even if the batch has no column.
+    let values = batch.num_rows() * (batch.num_columns() + 1);
+
+    let mut bytes = values * VALUE_BYTES;
+    for column in batch.columns() {
+        let column_bytes = column.to_data().get_slice_memory_size().unwrap_or(ANY_SIZE);
+        bytes = bytes.saturating_add(column_bytes);
+    }
+    bytes
 }
 
 #[cfg(test)]
@@ -46,13 +52,14 @@ mod tests {
 
     #[test]
     fn a_batch_with_few_rows_may_be_large() {
-        let bytes = |texts: Vec<String>| {
-            let texts: ArrayRef = Arc::new(StringArray::from(texts));
-            let column = DictionaryArray::<Int32Type>::new(Int32Array::from(vec![0]), texts);
+        let bytes = |strings: Vec<String>| {
+            let strings: ArrayRef = Arc::new(StringArray::from(strings));
+            let column = DictionaryArray::<Int32Type>::new(Int32Array::from(vec![0]), strings);
             bytes_of(&RecordBatch::try_from_iter([("name", Arc::new(column) as ArrayRef)]).unwrap())
         };
+
         assert!(bytes(vec!["a".into()]) < 100);
-        assert!(bytes(vec!["a".into(); 10_000]) > 10_000, "a filter tests all texts");
+        assert!(bytes(vec!["a".into(); 10_000]) > 10_000, "a filter tests all strings");
         assert!(bytes(vec!["a".repeat(100_000)]) > 100_000);
     }
 }

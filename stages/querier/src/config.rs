@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use vivace_model::{ByteSize, settings};
 
+/// Running and queued jobs together must be fewer.
+const ALL_JOBS_LIMIT: usize = 1 << 20;
+
 settings! {
     /// Settings of the querier.
     pub struct Config: "VIVACE_QUERIER_" {
@@ -54,19 +57,18 @@ impl Config {
     /// # Errors
     /// Says which setting is wrong and why.
     pub fn validate(&self) -> Result<(), String> {
-        let check = |right: bool, field: &str, rule: &str| {
-            if right { Ok(()) } else { Err(format!("{}{field} {rule}", Self::PREFIX)) }
+        let check = |is_valid: bool, field: &str, rule: &str| {
+            if is_valid { Ok(()) } else { Err(format!("{}{field} {rule}", Self::PREFIX)) }
         };
+
         check(self.jobs_max > 0, "JOBS_MAX", "must be at least 1")?;
-        check(
-            self.jobs_max.saturating_add(self.jobs_waiting_max) < 1 << 20,
-            "JOBS_WAITING_MAX",
-            "is too large",
-        )?;
+        let all_jobs = self.jobs_max.saturating_add(self.jobs_waiting_max);
+        check(all_jobs < ALL_JOBS_LIMIT, "JOBS_WAITING_MAX", "is too large")?;
         check(self.job_bytes_max.0 > 0, "JOB_BYTES_MAX", "must be more than 0")?;
+
         check(self.blocks_concurrent_max > 0, "BLOCKS_CONCURRENT_MAX", "must be at least 1")?;
         check(
-            (1..1 << 16).contains(&self.search_pieces_max),
+            (1..=usize::from(u16::MAX)).contains(&self.search_pieces_max),
             "SEARCH_PIECES_MAX",
             "must be from 1 to 65535",
         )?;
@@ -74,6 +76,7 @@ impl Config {
         check(self.search_rows_max > 0, "SEARCH_ROWS_MAX", "must be at least 1")?;
         check(self.search_recent_bytes_max.0 > 0, "SEARCH_RECENT_BYTES_MAX", "must be more than 0")?;
         check(self.search_group_bytes_max.0 > 0, "SEARCH_GROUP_BYTES_MAX", "must be more than 0")?;
+
         check(!self.job_cpu_max.is_zero(), "JOB_CPU_MAX", "must be more than 0")?;
         check(!self.log_end_wait.is_zero(), "LOG_END_WAIT", "must be more than 0")?;
         check(!self.owner_timeout.is_zero(), "OWNER_TIMEOUT", "must be more than 0")

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use vivace_block::BlockError;
+use vivace_job::InvalidJob;
 use vivace_log::LogError;
 use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, Partition, WorkEnd, causes};
@@ -29,13 +30,13 @@ pub enum JobError {
     /// The View of the caller is too old: a block is gone.
     #[error("block {path} is gone")]
     BlockGone {
-        /// Its path.
+        /// The path of the block's file.
         path: String,
     },
     /// The View of the caller, or the owner that answered, is too old: no segment begins at the offset.
     #[error("partition {partition}: {message}")]
     NoBoundary {
-        /// The partition.
+        /// The partition whose recent data was asked for.
         partition: Partition,
         /// What the owner said.
         message: String,
@@ -43,17 +44,17 @@ pub enum JobError {
     /// A block cannot be read.
     #[error("failed to read block {path}")]
     Block {
-        /// Its path.
+        /// The path of the block's file.
         path: String,
-        /// The cause.
+        /// What the reader of blocks reported.
         source: BlockError,
     },
     /// The end of the log cannot be read.
     #[error("failed to read the log of partition {partition}")]
     Log {
-        /// The partition.
+        /// The partition whose end was asked for.
         partition: Partition,
-        /// The cause.
+        /// What the log reported.
         source: LogError,
     },
     /// The end of a partition could not be read from the log in time.
@@ -61,7 +62,7 @@ pub enum JobError {
         "failed to read the end of partition {partition} from the log in time, so the newest spans may be missing"
     )]
     NoEnd {
-        /// The partition.
+        /// The partition whose end was asked for.
         partition: Partition,
     },
     /// The query is invalid, or the spans are malformed.
@@ -75,7 +76,7 @@ pub enum JobError {
         "the search needs more than {bytes_max} bytes of recent data (VIVACE_QUERIER_SEARCH_RECENT_BYTES_MAX): narrow its time or its conditions"
     )]
     TooMuch {
-        /// The limit.
+        /// The memory that the search may use for recent data.
         bytes_max: usize,
     },
     /// Memory is short.
@@ -93,7 +94,7 @@ pub enum JobError {
         humantime::format_duration(*cpu_max)
     )]
     OutOfTime {
-        /// The limit.
+        /// The processor time that one job may use.
         cpu_max: Duration,
     },
     /// The owner needs more processor time than allowed.
@@ -112,7 +113,7 @@ pub enum JobError {
     Tail {
         /// Its code, which the job passes on.
         code: Code,
-        /// The cause.
+        /// What the reader of the log said.
         message: String,
     },
     /// Injected by a test.
@@ -213,6 +214,7 @@ impl JobError {
         if self.is_too_old() {
             return Code::Unimplemented;
         }
+
         match (self, self.kind()) {
             (Self::Owner { code, .. } | Self::Tail { code, .. }, _) => *code,
             (Self::Busy | Self::Waited(_) | Self::Search(EvalError::Busy), _)
@@ -224,6 +226,15 @@ impl JobError {
             (_, ErrorKind::Unavailable) => Code::Unavailable,
             (_, ErrorKind::Fenced) => Code::FailedPrecondition,
             (_, ErrorKind::Corrupt) => Code::DataLoss,
+        }
+    }
+}
+
+impl From<InvalidJob> for JobError {
+    fn from(error: InvalidJob) -> Self {
+        match error {
+            InvalidJob::NoSearch => Self::Invalid(error.to_string()),
+            InvalidJob::UnknownKind => Self::UnknownKind,
         }
     }
 }
@@ -254,6 +265,7 @@ impl From<JobError> for Status {
         if matches!(error, JobError::OutOfTime { .. } | JobError::OwnerOutOfTime(_)) {
             return out_of_time(causes(&error));
         }
+
         let mut metadata = MetadataMap::new();
         if let Some(path) = error.unreadable_block() {
             metadata.insert_bin(BLOCK_METADATA, MetadataValue::from_bytes(path.as_bytes()));
@@ -289,10 +301,13 @@ mod tests {
         let path = || "blocks/a.parquet".into();
         let name = Some("blocks/a.parquet".to_owned());
         assert_eq!(named(BlockError::Missing { path: path() }), (Code::FailedPrecondition, name.clone()));
+
         let source = Arc::from(Box::<dyn std::error::Error + Send + Sync>::from("no footer"));
         assert_eq!(named(BlockError::Corrupt { path: path(), source }), (Code::DataLoss, name));
+
         let source = TooNew { found: 3, known: 2 };
         assert_eq!(named(BlockError::TooNew { path: path(), source }), (Code::Unimplemented, None));
+
         let source = Arc::new(object_store::Error::NotImplemented {
             operation: "get".into(),
             implementer: "a store that is down".into(),

@@ -69,7 +69,9 @@ struct Account {
     leased: usize,
     /// The most candidates that there were at once.
     candidates: usize,
+    /// Of the memory of the process.
     permit: Permit,
+    /// The same bytes of the shared pool, in a shared attempt.
     of_pool: Permit,
 }
 
@@ -125,19 +127,22 @@ impl IdMemory {
 
     pub(crate) fn lease(self: &Arc<Self>, bytes: usize) -> Result<IdLease, JobError> {
         let mut account = self.account.lock();
-        let (leased, candidates) = (account.leased + bytes, account.candidates);
-        self.change(&mut account, leased, candidates)?;
+        let leased = account.leased + bytes;
+        let candidates = account.candidates;
+        self.update(&mut account, leased, candidates)?;
         Ok(IdLease { memory: Arc::clone(self), bytes })
     }
 
-    /// Makes room for this many candidates at once.
+    /// Reserves memory for this many candidates at once.
     pub(crate) fn reserve_candidates(&self, count: usize) -> Result<(), JobError> {
         let mut account = self.account.lock();
-        let (leased, candidates) = (account.leased, account.candidates.max(count));
-        self.change(&mut account, leased, candidates)
+        let leased = account.leased;
+        let candidates = account.candidates.max(count);
+        self.update(&mut account, leased, candidates)
     }
 
-    fn change(&self, account: &mut Account, leased: usize, candidates: usize) -> Result<(), JobError> {
+    /// Sets the account to these numbers, if the attempt may have their memory. The reservation never shrinks.
+    fn update(&self, account: &mut Account, leased: usize, candidates: usize) -> Result<(), JobError> {
         let bytes = leased + candidates * CANDIDATE_BYTES;
         if bytes > account.permit.bytes() {
             match self.attempt {

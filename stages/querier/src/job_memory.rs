@@ -65,7 +65,14 @@ impl Add for ReadBytes {
 pub(crate) struct ScanPermit {
     /// None for rows that are in memory.
     _permit: Option<FairPermit>,
-    read: Mutex<(Permit, Footprint)>,
+    read: Mutex<ReadMemory>,
+}
+
+#[derive(Debug)]
+struct ReadMemory {
+    permit: Permit,
+    /// Counts buffers that batches share once.
+    footprint: Footprint,
 }
 
 /// Waits for memory to read about `bytes`. The permit is resized to the actual size after the read.
@@ -81,15 +88,19 @@ pub(crate) async fn reserve_small_read(
     governor.reserve_waiting(Part::Decode, capped(governor, bytes), READ_WAIT_MAX).await
 }
 
+/// An estimate within the most that one read reserves.
 fn capped(governor: &Governor, estimated: usize) -> usize {
-    estimated.min(READ_BYTES_MIN.max(governor.most(Part::Decode) / READ_ONE_IN))
+    let bytes_max = READ_BYTES_MIN.max(governor.most(Part::Decode) / READ_ONE_IN);
+    estimated.min(bytes_max)
 }
 
 impl JobMemory {
     pub(crate) fn new(governor: &Arc<Governor>) -> Arc<Self> {
-        let empty = |part| Mutex::new(governor.empty(part));
-        let (recent, groups) = (empty(Part::Tail), empty(Part::Groups));
-        Arc::new(Self { governor: Arc::clone(governor), recent, groups })
+        Arc::new(Self {
+            governor: Arc::clone(governor),
+            recent: Mutex::new(governor.empty(Part::Tail)),
+            groups: Mutex::new(governor.empty(Part::Groups)),
+        })
     }
 
     /// Holds the memory of recent data that the job keeps, in place of what it kept before.
@@ -108,13 +119,12 @@ impl JobMemory {
 
         let bytes = capped(&self.governor, bytes.estimated.max(READ_BYTES_MIN)).max(bytes.certain);
         let memory = self.governor.reserve_waiting(Part::Decode, bytes, READ_WAIT_MAX).await?;
-        Ok(ScanPermit { _permit: Some(permit), read: Mutex::new((memory, Footprint::default())) })
+        Ok(ScanPermit::new(Some(permit), memory))
     }
 
     /// The permit for a unit that is in memory. It never waits, because that would stall the ingester's stream.
     pub(crate) fn without_read(&self) -> ScanPermit {
-        let memory = self.governor.empty(Part::Decode);
-        ScanPermit { _permit: None, read: Mutex::new((memory, Footprint::default())) }
+        ScanPermit::new(None, self.governor.empty(Part::Decode))
     }
 
     /// Reserves memory for the groups; they never shrink.
@@ -129,11 +139,16 @@ impl JobMemory {
 }
 
 impl ScanPermit {
+    fn new(permit: Option<FairPermit>, memory: Permit) -> Self {
+        let read = ReadMemory { permit: memory, footprint: Footprint::default() };
+        Self { _permit: permit, read: Mutex::new(read) }
+    }
+
     /// Counts a batch that was read; it must not outlive the permit. The rest of the reservation stays for further
     /// reads of the unit.
     pub(crate) fn track(&self, batch: &RecordBatch) {
-        let (memory, footprint) = &mut *self.read.lock();
+        let ReadMemory { permit, footprint } = &mut *self.read.lock();
         footprint.add(batch);
-        memory.force_resize(footprint.bytes().max(memory.bytes()));
+        permit.force_resize(footprint.bytes().max(permit.bytes()));
     }
 }

@@ -3,7 +3,6 @@
 //! Does not own: how many jobs run at a time (`querier`), evaluating a search (`search`), recent data (`recent`,
 //! `recent_rows`).
 
-mod lookup_job;
 mod search_answer;
 mod search_job;
 mod trace_answer;

@@ -19,7 +19,7 @@ pub(crate) enum JobKind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
-pub(crate) enum Outcome {
+pub(crate) enum OutcomeLabel {
     Done,
     /// The View of the caller was too old.
     Stale,
@@ -31,7 +31,7 @@ pub(crate) enum Outcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct JobLabels {
     source: JobKind,
-    outcome: Outcome,
+    outcome: OutcomeLabel,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -41,7 +41,7 @@ struct SourceLabels {
 
 /// Where recent data came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
-pub(crate) enum RecentOutcome {
+pub(crate) enum RecentOrigin {
     /// The owner.
     Owner,
     /// The log, for the records that the owner had not reached.
@@ -52,11 +52,11 @@ pub(crate) enum RecentOutcome {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct RecentLabels {
-    from: RecentOutcome,
+    from: RecentOrigin,
 }
 
 metrics! {
-    /// The metrics.
+    /// What a querier counts of its jobs and of its sources of recent data.
     pub struct Metrics: "vivace_querier_" {
         /// Jobs by source and outcome.
         jobs: Family<JobLabels, Counter>,
@@ -80,22 +80,23 @@ metrics! {
 }
 
 impl Metrics {
-    pub(crate) fn recent(&self, from: RecentOutcome) {
+    pub(crate) fn recent(&self, from: RecentOrigin) {
         self.recent.get_or_create(&RecentLabels { from }).inc();
     }
 
-    pub(crate) fn job<T>(&self, source: JobKind, started: Instant, result: &Result<T, JobError>) {
-        let outcome = match result.as_ref().map_err(JobError::code) {
-            Ok(_) => Outcome::Done,
-            Err(Code::FailedPrecondition) => Outcome::Stale,
-            Err(Code::ResourceExhausted) => Outcome::Refused,
-            Err(_) => Outcome::Failed,
+    pub(crate) fn job(&self, source: JobKind, started: Instant, result: Result<(), &JobError>) {
+        let outcome = match result.map_err(JobError::code) {
+            Ok(()) => OutcomeLabel::Done,
+            Err(Code::FailedPrecondition) => OutcomeLabel::Stale,
+            Err(Code::ResourceExhausted) => OutcomeLabel::Refused,
+            Err(_) => OutcomeLabel::Failed,
         };
+        self.jobs.get_or_create(&JobLabels { source, outcome }).inc();
+
         if matches!(result, Err(JobError::Panicked { .. })) {
             self.panics.inc();
         }
-        self.jobs.get_or_create(&JobLabels { source, outcome }).inc();
-        if outcome == Outcome::Done {
+        if outcome == OutcomeLabel::Done {
             let seconds = started.elapsed().as_secs_f64();
             self.job_seconds.get_or_create(&SourceLabels { source }).observe(seconds);
         }

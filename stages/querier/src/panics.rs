@@ -10,8 +10,9 @@ pub(crate) async fn catch_panics<T>(
     work: impl Future<Output = Result<T, JobError>> + Send,
 ) -> Result<T, JobError> {
     let work = async {
-        fail_points::READING
-            .panic_if(fail_points::READING.is_on() && fail_points::READING.poisons(name().as_bytes()));
+        // The name is made only if a test has turned the fail point on.
+        let fail_point = &fail_points::READING;
+        fail_point.panic_if(fail_point.is_on() && fail_point.poisons(name().as_bytes()));
         work.await
     };
     caught(work).await.unwrap_or_else(|source| Err(JobError::Panicked { what: name(), source }))

@@ -13,6 +13,7 @@ use tracing::{Instrument, debug, error, info_span};
 use vivace_block::BlockReader;
 use vivace_block_builder::Follower;
 use vivace_compute::{FairPermit, FairSemaphore, TenantContext};
+use vivace_job::Job;
 use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::WorkBudget;
@@ -46,7 +47,7 @@ pub struct Dependencies {
     pub recent: RecentServices,
     /// Where memory is reserved.
     pub memory: Arc<Governor>,
-    /// The metrics of the querier.
+    /// Where jobs and answers about recent data are counted.
     pub metrics: Metrics,
 }
 
@@ -87,40 +88,31 @@ impl Querier {
     /// A querier without a table of owners: [`Querier::run`] reads it.
     #[must_use]
     pub fn new(config: Config, dependencies: Dependencies) -> Self {
+        let Dependencies { blocks, is_remote, log, spans_topic, owners_topic, recent, memory, metrics } =
+            dependencies;
+
+        let follower = Follower::new(
+            Arc::clone(&log),
+            spans_topic.clone(),
+            config.search_recent_bytes_max.as_usize() / FOLLOWED_ONE_IN,
+            Arc::clone(&memory),
+            metrics.log_bytes.clone(),
+        );
         let recent = RecentSources {
             config: config.clone(),
-            log: Arc::clone(&dependencies.log),
-            topic: dependencies.spans_topic.clone(),
-            owners: Arc::new(Owners::new(dependencies.spans_topic.clone())),
-            services: dependencies.recent,
-            metrics: dependencies.metrics.clone(),
+            log,
+            topic: spans_topic.clone(),
+            owners: Arc::new(Owners::new(spans_topic)),
+            services: recent,
+            metrics: metrics.clone(),
             outages: Outages::default(),
-            follower: Arc::new(Follower::new(
-                dependencies.log,
-                dependencies.spans_topic,
-                config.search_recent_bytes_max.as_usize() / FOLLOWED_ONE_IN,
-                Arc::clone(&dependencies.memory),
-                dependencies.metrics.log_bytes.clone(),
-            )),
+            follower: Arc::new(follower),
         };
-        Self(Arc::new(Inner {
-            owners_topic: dependencies.owners_topic,
-            trace_jobs: TraceJobRunner::new(
-                Arc::clone(&dependencies.blocks),
-                config.clone(),
-                Arc::clone(&dependencies.memory),
-            ),
-            search_jobs: SearchJobRunner::new(
-                dependencies.blocks,
-                config.clone(),
-                dependencies.memory,
-                dependencies.is_remote,
-            ),
-            recent,
-            metrics: dependencies.metrics,
-            semaphore: FairSemaphore::new(config.jobs_max, config.jobs_waiting_max),
-            config,
-        }))
+
+        let trace_jobs = TraceJobRunner::new(Arc::clone(&blocks), config.clone(), Arc::clone(&memory));
+        let search_jobs = SearchJobRunner::new(blocks, config.clone(), memory, is_remote);
+        let semaphore = FairSemaphore::new(config.jobs_max, config.jobs_waiting_max);
+        Self(Arc::new(Inner { config, owners_topic, recent, trace_jobs, search_jobs, metrics, semaphore }))
     }
 
     /// Follows the topic of owners until shutdown. Jobs run before that, too, but slower.
@@ -146,6 +138,7 @@ impl Querier {
                     ((), ()) = async { tokio::join!(announce, follower.expire()) } => {}
                 }
             };
+
             tokio::join!(follow, until_shutdown);
             Ok(())
         })
@@ -173,6 +166,7 @@ impl Querier {
     async fn admit(&self, bytes: u64) -> Result<Slot, JobError> {
         let permit = timeout(JOB_WAIT_MAX, self.0.semaphore.acquire(bytes)).await;
         let permit = permit.map_err(|_| JobError::Waited(JOB_WAIT_MAX))?.map_err(|_| JobError::Busy)?;
+
         self.0.metrics.jobs_running.inc();
         Ok(Slot { permit, metrics: self.0.metrics.clone() })
     }
@@ -185,7 +179,8 @@ impl Querier {
     ) -> Result<T, JobError> {
         let started = Instant::now();
         let result = catch_panics(|| "several blocks".into(), job).await;
-        self.0.metrics.job(source, started, &result);
+
+        self.0.metrics.job(source, started, result.as_ref().map(drop));
         result.inspect_err(|error| match error {
             JobError::Panicked { what, source: panicked } => {
                 error!(?source, what, error = %panicked, "a job panicked")
@@ -198,28 +193,39 @@ impl Querier {
         // A lookup reads little of a block.
         let mut slot = self.admit(0).await?;
         fail_points::STARTED.pass().await?;
+
         let budget = WorkBudget::new(self.0.config.job_cpu_max);
         let _cancel = budget.cancel_on_drop();
         let run = || self.0.trace_jobs.run(&self.0.recent, job.clone(), source.clone(), &budget).boxed();
         let mut answer = self.0.search_jobs.throttle().retry(run).await?;
+
         JobCosts::add(&mut answer.metrics.costs, costs::of_work(budget.used()));
         slot.permit.set_cost(answer.metrics.bytes_read);
         fail_points::ANSWERED.pass().await?;
         Ok((answer, slot))
     }
 
-    async fn run_search_job(&self, job: SearchJob) -> Result<(SearchAnswer, Slot), JobError> {
-        let blocks = job.blocks.iter().filter_map(|block| block.block.as_ref());
-        let mut slot = self.admit(blocks.map(|block| block.bytes).sum()).await?;
+    async fn run_search_job(&self, job: Job) -> Result<(SearchAnswer, Slot), JobError> {
+        let files = job.task.blocks().iter().filter_map(|block| block.block.as_ref());
+        let mut slot = self.admit(files.map(|file| file.bytes).sum()).await?;
         fail_points::STARTED.pass().await?;
+
         let budget = self.0.search_jobs.work_budget();
         let _cancel = budget.cancel_on_drop();
         let run = || self.0.search_jobs.run(&self.0.recent, &job, &budget).boxed();
         let mut answer = self.0.search_jobs.throttle().retry(run).await?;
+
         JobCosts::add(&mut answer.metrics.costs, costs::of_work(budget.used()));
         slot.permit.set_cost(answer.metrics.bytes_read);
         fail_points::ANSWERED.pass().await?;
         Ok((answer, slot))
+    }
+
+    /// Records a job that cannot be run in metrics and logs, as [`Self::observed`] does for the others.
+    fn refuse(&self, source: JobKind, error: JobError) -> JobError {
+        debug!(?source, %error, "job has no answer");
+        self.0.metrics.job(source, Instant::now(), Err(&error));
+        error
     }
 }
 
@@ -229,9 +235,15 @@ impl querier_server::Querier for Querier {
     type SearchStream = PartStream<SearchJobPart>;
 
     async fn search(&self, request: Request<SearchJob>) -> Result<Response<Self::SearchStream>, Status> {
-        let job = request.into_inner();
-        let tenant = TenantContext::of(job.search.as_ref().map_or("", |search| &search.tenant));
-        let span = info_span!("search", blocks = job.blocks.len() as i64, recent = job.recent.is_some());
+        let job = Job::of_message(request.into_inner())
+            .map_err(|error| self.refuse(JobKind::Search, error.into()))?;
+
+        let tenant = TenantContext::of(&job.search.tenant);
+        let span = info_span!(
+            "search",
+            blocks = job.task.blocks().len() as i64,
+            recent = job.task.recent().is_some()
+        );
         let run = Box::pin(self.run_search_job(job).instrument(span));
         let (answer, slot) = tenant.run(self.observed(JobKind::Search, run)).await?;
         Ok(Response::new(answer.into_stream(slot)))
@@ -244,6 +256,7 @@ impl querier_server::Querier for Querier {
             JobSource::Blocks(_) => JobKind::Blocks,
             JobSource::Recent(_) => JobKind::Recent,
         };
+
         let tenant = TenantContext::of(&job.tenant);
         let span = info_span!("find trace", source = ?label);
         let run = Box::pin(self.run_trace_job(job, source).instrument(span));

@@ -15,8 +15,11 @@ use crate::{Config, JobError};
 
 /// The memory for each row group of `VIVACE_QUERIER_SEARCH_PIECES_MAX`.
 pub const PIECE_BYTES: ByteSize = ByteSize::mib(16);
-/// The most reads of a bucket that share the memory of one piece.
-const READS_PER_PIECE: usize = 32;
+/// The most reads of a bucket that share the memory of one such row group.
+const READS_PER_ROW_GROUP: usize = 32;
+/// Searches read into one N-th of the memory for decoding. The rest is for lookups of traces, and for tenants that
+/// begin while all permits are taken.
+const DECODE_ONE_IN: usize = 2;
 /// A job reads this many times more row groups at once of a bucket than of a folder.
 const JOB_WIDENING: usize = 8;
 
@@ -27,7 +30,8 @@ pub(crate) struct ReadBudget {
     semaphore: FairSemaphore,
     permits: usize,
     permit_bytes: usize,
-    job_pieces_max: usize,
+    /// The row groups that one job reads at the same time of a folder.
+    job_row_groups_max: usize,
     is_remote: bool,
     throttle: Throttle,
     /// The number of [`Scanning`] jobs.
@@ -40,15 +44,18 @@ pub(crate) struct Scanning(ReadBudget);
 
 impl ReadBudget {
     pub(crate) fn new(config: &Config, memory: &Governor, is_remote: bool) -> Self {
-        // The other half is for lookups of traces, and for tenants that begin while all permits are taken.
-        let bytes = (PIECE_BYTES.as_usize() * config.search_pieces_max).min(memory.most(Part::Decode) / 2);
-        let permits = config.search_pieces_max * if is_remote { READS_PER_PIECE } else { 1 };
+        let configured_bytes = PIECE_BYTES.as_usize() * config.search_pieces_max;
+        let bytes = configured_bytes.min(memory.most(Part::Decode) / DECODE_ONE_IN);
+
+        let permits_per_row_group = if is_remote { READS_PER_ROW_GROUP } else { 1 };
+        let permits = config.search_pieces_max * permits_per_row_group;
+
         Self {
             // The queue needs no limit: jobs are limited, and so are the row groups of each.
             semaphore: FairSemaphore::new(permits, usize::MAX),
             permits,
             permit_bytes: (bytes / permits).max(1),
-            job_pieces_max: config.search_job_pieces_max,
+            job_row_groups_max: config.search_job_pieces_max,
             is_remote,
             throttle: Throttle::default(),
             scanning: Arc::default(),
@@ -67,12 +74,15 @@ impl ReadBudget {
 
     /// The most row groups that one job reads at the same time.
     pub(crate) const fn job_width(&self) -> usize {
-        self.job_pieces_max.saturating_mul(if self.is_remote { JOB_WIDENING } else { 1 })
+        self.job_row_groups_max.saturating_mul(if self.is_remote { JOB_WIDENING } else { 1 })
     }
 
     /// Waits until a read that takes `bytes` of memory may begin.
     pub(crate) async fn acquire(&self, bytes: usize) -> Result<FairPermit, JobError> {
-        let permits = if self.is_remote { bytes.div_ceil(self.permit_bytes).min(READS_PER_PIECE) } else { 1 };
+        let permits =
+            if self.is_remote { bytes.div_ceil(self.permit_bytes).min(READS_PER_ROW_GROUP) } else { 1 };
+
+        // While the bucket throttles, each read takes more permits, so fewer run at once.
         let permits = permits.max(self.throttle.narrowing()).min(self.permits);
         self.semaphore.acquire_many(permits, bytes as u64).await.map_err(|_| JobError::Busy)
     }
@@ -88,7 +98,7 @@ impl Scanning {
     /// more jobs scan, the fewer each gets.
     pub(crate) fn width(&self) -> usize {
         let share = self.0.permits / self.0.scanning.load(Ordering::Relaxed);
-        share.clamp(self.0.job_pieces_max, self.0.job_width())
+        share.clamp(self.0.job_row_groups_max, self.0.job_width())
     }
 }
 
@@ -118,7 +128,8 @@ mod tests {
     #[test]
     fn reads_of_a_bucket_are_limited_by_bytes_and_those_of_a_folder_by_number() {
         let counts = |budget| [0, 2 << 20, 1 << 30].map(|bytes| begun(&budget, bytes).len());
-        assert_eq!([budget(true), budget(false)].map(counts), [[256, 64, 8], [8, 8, 8]]);
+        assert_eq!(counts(budget(true)), [256, 64, 8]);
+        assert_eq!(counts(budget(false)), [8, 8, 8]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -141,6 +152,7 @@ mod tests {
         let budget = budget(true);
         let mut jobs: Vec<_> = (0..100).map(|_| budget.scanning()).collect();
         assert_eq!(jobs[0].width(), 4);
+
         jobs.truncate(2);
         assert_eq!(jobs[0].width(), 32);
     }

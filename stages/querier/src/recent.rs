@@ -21,14 +21,14 @@ use tracing::{Instrument, debug, info_span, warn};
 use vivace_block_builder::{Follower, RecentCounters, RecentData, RecentStore};
 use vivace_log::SharedLog;
 use vivace_model::{ErrorKind, Offset, Partition, WorkBudget};
-use vivace_proto::internal::{PartStream, RecentService, RecentSource};
+use vivace_proto::internal::{PartStream, RecentService, RecentSource, is_out_of_time};
 use vivace_runtime::GrpcClient;
 
 pub(crate) use self::outages::Outages;
 pub(crate) use self::owners::Owners;
 pub use self::services::RecentServices;
 pub(crate) use self::trace::RecentTraceQuery;
-use crate::metrics::{Metrics, RecentOutcome};
+use crate::metrics::{Metrics, RecentOrigin};
 use crate::{Config, JobError};
 
 /// First pause before an owner that is behind the log is asked again; it doubles each time.
@@ -63,7 +63,7 @@ impl From<RecentSource> for RecentStart {
 pub(crate) trait RecentQuery: Sync {
     /// One message of a source's answer.
     type Part: Send + 'static;
-    /// The result.
+    /// What the parts add up to.
     type Answer: Send;
 
     /// An empty result.
@@ -104,6 +104,16 @@ pub(crate) struct RecentAnswer<A> {
     is_done: bool,
 }
 
+/// Why an owner has not answered.
+enum OwnerFailure {
+    /// Any other source would fail, too.
+    Final(JobError),
+    /// The owner does not know this kind of request. The log has the same data.
+    Unsupported,
+    /// A new owner or the log may answer.
+    NoAnswer(Status),
+}
+
 /// The sources of recent data.
 #[derive(Debug)]
 pub(crate) struct RecentSources {
@@ -120,6 +130,7 @@ pub(crate) struct RecentSources {
 }
 
 impl RecentSources {
+    /// Answers a query for all records of a partition from an offset on.
     pub(crate) async fn find<Q: RecentQuery>(
         &self,
         query: &Q,
@@ -145,13 +156,15 @@ impl RecentSources {
             }
             Err(error) => return Err(error),
         };
+
         if !from.log_only
             && let Some(found) = self.query_owners(query, from, end).await?
         {
-            self.metrics.recent(RecentOutcome::Owner);
-            return self.complete(query, from, end, found).await;
+            self.metrics.recent(RecentOrigin::Owner);
+            return self.catch_up(query, from, end, found).await;
         }
-        self.metrics.recent(RecentOutcome::Log);
+
+        self.metrics.recent(RecentOrigin::Log);
         let end = match end {
             Some(end) => end,
             None => self.end(from.partition).await?,
@@ -166,54 +179,36 @@ impl RecentSources {
         from: RecentStart,
         end: Option<Offset>,
     ) -> Result<Option<RecentAnswer<Q::Answer>>, JobError> {
+        let partition = from.partition;
+
         loop {
-            let announced = self.owners.get(from.partition);
-            let version = announced.as_ref().map(|it| it.version);
-            let owner = announced.and_then(|it| it.owner);
-            if let Some(owner) = owner.filter(|_| !self.outages.is_gone(from.partition, version)) {
-                let service = self.services.get(&owner.address, || self.owners.addresses());
-                let result = match service {
-                    Ok(service) => self.query_owner(&service, query, from, end).await,
-                    Err(status) => Err(status),
-                };
-                match result {
+            let announcement = self.owners.get(partition);
+            let version = announcement.as_ref().map(|announcement| announcement.version);
+
+            if let Some(owner) = announcement.and_then(|announcement| announcement.owner)
+                && !self.outages.is_gone(partition, version)
+            {
+                let result = self.query_owner(&owner.address, query, from, end).await;
+                match result.map_err(|status| OwnerFailure::of(status, partition)) {
                     Ok(found) => {
-                        self.outages.ended(from.partition);
+                        self.outages.ended(partition);
                         return Ok(Some(found));
                     }
-                    Err(status) if status.code() == Code::FailedPrecondition => {
-                        let message = status.message().to_owned();
-                        return Err(JobError::NoBoundary { partition: from.partition, message });
-                    }
-                    // Another source would reject the query, too, or need as long. The log would take more memory.
-                    Err(status) if vivace_proto::internal::is_out_of_time(&status) => {
-                        return Err(JobError::OwnerOutOfTime(status.message().to_owned()));
-                    }
-                    Err(status)
-                        if matches!(
-                            status.code(),
-                            Code::InvalidArgument | Code::OutOfRange | Code::ResourceExhausted
-                        ) =>
-                    {
-                        return Err(JobError::Owner {
-                            code: status.code(),
-                            message: status.message().to_owned(),
-                        });
-                    }
-                    // The owner does not know this kind of request: the log has the same data.
-                    Err(status) if status.code() == Code::Unimplemented => return Ok(None),
-                    Err(status) => {
+                    Err(OwnerFailure::Final(error)) => return Err(error),
+                    Err(OwnerFailure::Unsupported) => return Ok(None),
+                    Err(OwnerFailure::NoAnswer(status)) => {
                         self.metrics.owner_failures.inc();
                         if GrpcClient::is_disconnected(&status) {
-                            self.outages.gone(from.partition, version);
+                            self.outages.gone(partition, version);
                         }
-                        warn!(partition = %from.partition, address = owner.address, code = ?status.code(),
+                        warn!(%partition, address = owner.address, code = ?status.code(),
                             message = status.message(), "owner of the partition does not answer");
                     }
                 }
             }
-            let give_up = self.outages.since(from.partition, version) + self.config.owner_wait;
-            if !self.owners.newer(from.partition, version, give_up).await {
+
+            let deadline = self.outages.since(partition, version) + self.config.owner_wait;
+            if !self.owners.wait_for_new_owner(partition, version, deadline).await {
                 return Ok(None);
             }
         }
@@ -222,47 +217,51 @@ impl RecentSources {
     /// The answer of one owner. An owner that is behind `end` is asked again for a while.
     async fn query_owner<Q: RecentQuery>(
         &self,
-        service: &RecentService,
+        address: &str,
         query: &Q,
         from: RecentStart,
         end: Option<Offset>,
     ) -> Result<RecentAnswer<Q::Answer>, Status> {
+        let service = self.services.get(address, || self.owners.addresses())?;
         let retries_end = Instant::now() + self.config.catch_up_wait;
         let mut pause = CATCH_UP_PAUSE;
+
         loop {
             let deadline = Instant::now() + self.config.owner_timeout;
-            let parts = timeout_at(deadline, query.send(service, from)).await.map_err(exceeded)??;
-            let mut parts = in_time(parts);
+            let parts = timeout_at(deadline, query.send(&service, from)).await.map_err(timed_out)??;
+            let mut parts = with_part_timeout(parts);
             let first = first_part(&mut parts).await?;
-            let behind = end.is_some_and(|end| Q::through(&first) < end);
-            if behind && Instant::now() + pause < retries_end {
-                drop(parts);
-                tokio::time::sleep(pause).await;
-                pause *= 2;
-                continue;
+
+            let is_behind = end.is_some_and(|end| Q::through(&first) < end);
+            let may_retry = Instant::now() + pause < retries_end;
+            if !(is_behind && may_retry) {
+                return collect(query, query.empty(), first, parts).await;
             }
-            return collect(query, query.empty(), first, parts).await;
+
+            drop(parts);
+            tokio::time::sleep(pause).await;
+            pause *= 2;
         }
     }
 
     /// Adds the records from the log that the owner has not ingested yet.
-    async fn complete<Q: RecentQuery>(
+    async fn catch_up<Q: RecentQuery>(
         &self,
         query: &Q,
         from: RecentStart,
         end: Option<Offset>,
         found: RecentAnswer<Q::Answer>,
     ) -> Result<RecentAnswer<Q::Answer>, JobError> {
-        let RecentAnswer { answer, through, is_done } = found;
         match end {
-            Some(end) if through < end && !is_done => {
-                self.metrics.recent(RecentOutcome::CatchUp);
-                self.read_log(query, RecentStart { offset: through.max(from.offset), ..from }, end, answer)
-                    .await
+            Some(end) if found.through < end && !found.is_done => {
+                self.metrics.recent(RecentOrigin::CatchUp);
+                let rest = RecentStart { offset: found.through.max(from.offset), ..from };
+                self.read_log(query, rest, end, found.answer).await
             }
             _ => {
+                // The owner answers again, so what was read of the log is no longer needed.
                 self.follower.forget(from.partition);
-                Ok(RecentAnswer { answer, through, is_done })
+                Ok(found)
             }
         }
     }
@@ -283,9 +282,11 @@ impl RecentSources {
         };
         let counters = RecentCounters { panics: self.metrics.panics.clone(), ..RecentCounters::default() };
         let service: RecentService = Arc::new(RecentData::new(store, counters));
+
         let read = async {
             let mut parts = query.send(&service, from).await?;
-            collect(query, answer, first_part(&mut parts).await?, parts).await
+            let first = first_part(&mut parts).await?;
+            collect(query, answer, first, parts).await
         };
         read.await.map_err(|status| match query.budget().check() {
             // The limit is that of the job, not the one of ingesters that the status names.
@@ -306,6 +307,7 @@ impl RecentSources {
                 Ok(Err(source)) => JobError::Log { partition, source },
                 Err(_) => return Err(JobError::NoEnd { partition }),
             };
+
             if error.kind() != ErrorKind::Unavailable || Instant::now() + END_PAUSE >= retries_end {
                 return Err(error);
             }
@@ -315,16 +317,33 @@ impl RecentSources {
     }
 }
 
+impl OwnerFailure {
+    fn of(status: Status, partition: Partition) -> Self {
+        let message = || status.message().to_owned();
+
+        match status.code() {
+            Code::FailedPrecondition => Self::Final(JobError::NoBoundary { partition, message: message() }),
+            // Another source would reject the query, too, or need as long. The log would take more memory.
+            _ if is_out_of_time(&status) => Self::Final(JobError::OwnerOutOfTime(message())),
+            code @ (Code::InvalidArgument | Code::OutOfRange | Code::ResourceExhausted) => {
+                Self::Final(JobError::Owner { code, message: message() })
+            }
+            Code::Unimplemented => Self::Unsupported,
+            _ => Self::NoAnswer(status),
+        }
+    }
+}
+
 /// The parts of an owner's answer, which fails if one takes too long.
-fn in_time<P: Send + 'static>(parts: PartStream<P>) -> PartStream<P> {
+fn with_part_timeout<P: Send + 'static>(parts: PartStream<P>) -> PartStream<P> {
     let next = |mut parts: PartStream<P>| async move {
-        let part = timeout(PART_WAIT_MAX, parts.try_next()).await.map_err(exceeded)?;
-        part.map(|part| part.map(|part| (part, parts)))
+        let part = timeout(PART_WAIT_MAX, parts.try_next()).await.map_err(timed_out)??;
+        Ok::<_, Status>(part.map(|part| (part, parts)))
     };
     stream::try_unfold(parts, next).boxed()
 }
 
-fn exceeded(_: Elapsed) -> Status {
+fn timed_out(_: Elapsed) -> Status {
     Status::deadline_exceeded("no answer in time")
 }
 
@@ -340,16 +359,19 @@ async fn collect<Q: RecentQuery>(
     mut rest: PartStream<Q::Part>,
 ) -> Result<RecentAnswer<Q::Answer>, Status> {
     let through = Q::through(&first);
-    let (mut next, mut more) = (Some(first), true);
+
+    let mut next = Some(first);
     while let Some(part) = next {
         if Q::through(&part) != through {
             return Err(Status::internal("parts of one answer differ in their offset"));
         }
-        (answer, more) = query.add_part(answer, part).await?;
-        if !more {
-            break;
+
+        let (added, needs_more) = query.add_part(answer, part).await?;
+        answer = added;
+        if !needs_more {
+            return Ok(RecentAnswer { answer, through, is_done: true });
         }
         next = rest.try_next().await?;
     }
-    Ok(RecentAnswer { answer, through, is_done: !more })
+    Ok(RecentAnswer { answer, through, is_done: false })
 }

@@ -29,7 +29,7 @@ use self::query::RowsQuery;
 use self::sinks::{KeepRows, KeptRows, RowSink, SearchRows};
 use crate::JobError;
 use crate::recent::{RecentAnswer, RecentSources, RecentStart};
-use crate::search::{RecentSpans, Search, SearchState};
+use crate::search::{Block, RecentSpans, Search, SearchState};
 
 /// Memory for messages of a source: one that is in flight and one that is searched, of 2 MiB each. Columns that are
 /// kept count separately.
@@ -45,9 +45,6 @@ const COMPRESSED_ONE_IN: usize = 4;
 /// The recent data that a job needs.
 pub(crate) struct RowsRequest {
     pub(crate) search: internal::Search,
-    /// The time range to read, as in `SearchJob`.
-    pub(crate) read_start: u64,
-    pub(crate) read_end: u64,
     /// The tenants to search; never empty.
     pub(crate) tenants: Vec<TenantId>,
     pub(crate) start: RecentStart,
@@ -69,13 +66,13 @@ struct RecentRows<'a> {
 struct Progress {
     /// Complete for all records below this offset.
     through: Offset,
-    bytes: u64,
+    bytes_read: u64,
     /// Spans that were skipped before the evaluation, which counts the others.
     spans_skipped: u64,
 }
 
 impl Progress {
-    const NONE: Self = Self { through: Offset(u64::MAX), bytes: 0, spans_skipped: 0 };
+    const NONE: Self = Self { through: Offset(u64::MAX), bytes_read: 0, spans_skipped: 0 };
 }
 
 /// Searches recent data and blocks. Also returns the offset below which the results are complete.
@@ -88,6 +85,7 @@ pub(crate) async fn search(
 ) -> Result<(Results, Offset), JobError> {
     let messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
     let mut rows = RecentRows { search, sources, request, messages, progress: Progress::NONE };
+
     let bytes_max = search.config.search_recent_bytes_max.as_usize();
     let (found, mut metrics) = if search.plan.needs_full_trace() {
         let bytes_max = bytes_max.min(memory.most(Part::Tail) / SHARE_ONE_IN);
@@ -97,7 +95,8 @@ pub(crate) async fn search(
     } else {
         rows.search_arriving(blocks).await?
     };
-    metrics.bytes_read += rows.progress.bytes;
+
+    metrics.bytes_read += rows.progress.bytes_read;
     metrics.spans_inspected += rows.progress.spans_skipped;
     Ok(((found, metrics), rows.progress.through))
 }
@@ -112,7 +111,10 @@ pub(crate) async fn active_times(
 ) -> Result<RecentSpans, JobError> {
     let source =
         calls.recent.ok_or_else(|| JobError::Invalid("a job of calls names no recent data".into()))?;
+
+    // It is at least 1, because it becomes the step of a series.
     let end = calls.watched_in_recent.iter().map(|watch| watch.end).fold(1, u64::max);
+
     let _messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
     active::find(sources, source.into(), tenant, end, budget).await
 }
@@ -127,16 +129,12 @@ fn needs_spans_again(plan: &ScanPlan) -> bool {
     }
 }
 
-/// The rows of a share; none if they lack memory, and then its halves are next in `stack`.
-fn or_halve<T>(
-    rows: Result<T, JobError>,
-    share: TraceShare,
-    stack: &mut Vec<TraceShare>,
-) -> Result<Option<T>, JobError> {
-    rows.map(Some).or_else(|error| {
-        stack.extend(halves(share, error)?.into_iter().rev());
-        Ok(None)
-    })
+/// Replaces a share that lacks memory by its halves, the first on top of the `stack`. Returns any other error.
+fn push_halves(stack: &mut Vec<TraceShare>, share: TraceShare, error: JobError) -> Result<(), JobError> {
+    let [first, second] = halves(share, error)?;
+    stack.push(second);
+    stack.push(first);
+    Ok(())
 }
 
 impl RecentRows<'_> {
@@ -145,6 +143,7 @@ impl RecentRows<'_> {
         let [tenant] = self.request.tenants.as_slice() else {
             return Err(JobError::Invalid("a joint search does not need full traces".into()));
         };
+
         let state = self.read(&SearchRows(self.search), tenant.clone(), TraceShare::ALL).await?;
         self.messages.shrink_to(0);
         self.search.finish(state, blocks).await
@@ -158,7 +157,9 @@ impl RecentRows<'_> {
     ) -> Result<Results, JobError> {
         let kept = self.read_tenants(keep).await?;
         self.messages.shrink_to(0);
-        self.search.finish(self.with_kept(self.search.begin(), kept), blocks).await
+
+        let state = self.with_kept(self.search.begin(), kept);
+        self.search.finish(state, blocks).await
     }
 
     /// Searches full traces, all at once or, if their recent data takes too much memory, share by share.
@@ -169,34 +170,58 @@ impl RecentRows<'_> {
     ) -> Result<Results, JobError> {
         let search = self.search;
         let blocks = search.open_all(blocks).await?;
-        let compressed_bytes_max = search
-            .config
-            .search_recent_bytes_max
-            .as_usize()
-            .min(keep.memory.most(Part::Tail) / COMPRESSED_ONE_IN);
-        let (mut state, mut unread) = (search.begin(), vec![TraceShare::ALL]);
+
+        let configured_max = search.config.search_recent_bytes_max.as_usize();
+        let compressed_bytes_max = configured_max.min(keep.memory.most(Part::Tail) / COMPRESSED_ONE_IN);
+
+        let mut state = search.begin();
+        let mut unread = vec![TraceShare::ALL];
         while let Some(share) = unread.pop() {
             let sink = KeepShare { share, keep, compressed_bytes_max, budget: search.plan.budget() };
-            let Some(mut rows) = or_halve(self.read_share(&sink).await, share, &mut unread)? else {
-                continue;
+            let mut rows = match self.read_share(&sink).await {
+                Ok(rows) => rows,
+                Err(error) => {
+                    push_halves(&mut unread, share, error)?;
+                    continue;
+                }
             };
+
             unread.append(&mut rows.left_out);
             if unread.is_empty() {
                 self.messages.shrink_to(0);
             }
-            let mut shares = sink.divide(&rows);
-            while let Some(share) = shares.pop() {
-                let kept = match rows.plain.take() {
-                    Some(plain) => Ok(plain),
-                    None => sink.decompress(&rows, share).await,
-                };
-                let Some(kept) = or_halve(kept, share, &mut shares)? else { continue };
-                state = search.full_traces(self.with_kept(state, kept), &blocks, share).await?;
-                // The next share needs the memory of this one.
-                state = self.with_kept(state, keep.empty());
+            state = self.search_share(state, &sink, rows, &blocks).await?;
+        }
+
+        search.results(state, &blocks).await
+    }
+
+    /// Searches rows that were read. Compressed ones are divided into shares that fit into memory.
+    async fn search_share(
+        &self,
+        mut state: SearchState,
+        sink: &KeepShare<'_>,
+        mut rows: ShareRows,
+        blocks: &[Arc<Block>],
+    ) -> Result<SearchState, JobError> {
+        let mut shares = sink.divide(&rows);
+
+        while let Some(share) = shares.pop() {
+            let kept = match rows.plain.take() {
+                Some(plain) => Ok(plain),
+                None => sink.decompress(&rows, share).await,
+            };
+
+            match kept {
+                Ok(kept) => {
+                    state = self.search.full_traces(self.with_kept(state, kept), blocks, share).await?;
+                    // The next share needs the memory of this one.
+                    state = self.with_kept(state, sink.keep.empty());
+                }
+                Err(error) => push_halves(&mut shares, share, error)?,
             }
         }
-        search.results(state, &blocks).await
+        Ok(state)
     }
 
     /// The rows of all tenants, of as much of a share as fits.
@@ -226,21 +251,17 @@ impl RecentRows<'_> {
         tenant: TenantId,
         share: TraceShare,
     ) -> Result<S::Rows, JobError> {
-        let (request, plan) = (&self.request, &self.search.plan);
-        let mut search = internal::Search { tenant: tenant.as_str().to_owned(), ..request.search.clone() };
+        let mut search =
+            internal::Search { tenant: tenant.as_str().to_owned(), ..self.request.search.clone() };
         vivace_traceql::mark_extrapolated(&mut search);
         vivace_traceql::mark_extended(&mut search);
-        let query = RowsQuery {
-            search,
-            read_start: request.read_start,
-            read_end: request.read_end,
-            share,
-            budget: plan.budget(),
-            sink,
-        };
-        let RecentAnswer { answer, through, .. } = self.sources.find(&query, request.start).await?;
+
+        let plan = &self.search.plan;
+        let query = RowsQuery { search, near: self.search.near.clone(), share, budget: plan.budget(), sink };
+        let RecentAnswer { answer, through, .. } = self.sources.find(&query, self.request.start).await?;
+
         self.progress.through = self.progress.through.min(through);
-        self.progress.bytes += answer.bytes_read;
+        self.progress.bytes_read += answer.bytes_read;
         // The traces of summaries and of further shares were inspected before.
         if share == TraceShare::ALL && !matches!(plan.kind(), PlanKind::Summaries { .. }) {
             self.progress.spans_skipped += answer.spans_skipped();

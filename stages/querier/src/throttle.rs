@@ -19,7 +19,7 @@ const PAUSE_FIRST: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 /// About an hour. The timeout of the query comes long before.
 const RETRIES_MAX: usize = 1000;
-/// Reads are halved at most this often, and once in each period: many jobs fail at the same moment.
+/// Reads are halved at most this often, and once in each period: many jobs fail at the same time.
 const HALVINGS_MAX: u32 = 6;
 const HALVE_EVERY: Duration = Duration::from_secs(1);
 /// They double after each such time without a refusal.

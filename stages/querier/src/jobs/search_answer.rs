@@ -1,21 +1,20 @@
 //! The result of a search job, and how it is streamed in messages of bounded size.
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use futures::{StreamExt, stream};
 use prost::Message;
 use tonic::Status;
+use vivace_job::Outcome;
 use vivace_model::Offset;
 use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{
-    DrawnTraces, FoundSeries, FoundSpans, FoundTagScope, FoundTags, FoundTraces, Gap, Gaps, PartStream,
-    SearchJobMetrics, SearchJobPart, Subjob, Subjobs,
+    DrawnTraces, FoundSeries, FoundSpans, FoundTagScope, FoundTags, FoundTraces, PartStream,
+    SearchJobMetrics, SearchJobPart, Subjobs,
 };
 use vivace_proto::parts;
 
 use crate::job_memory::JobMemory;
-use crate::search::Counted;
 
 /// Size limit of a message; a larger single trace or series gets a message of its own.
 const PART_BYTES_MAX: usize = 2 << 20;
@@ -25,49 +24,38 @@ const ITEM_FRAME_BYTES: usize = 8;
 /// The result of a search job.
 #[derive(Debug)]
 pub(crate) struct SearchAnswer {
-    pub(crate) found: Found,
-    /// The work that the job has left to other jobs.
-    pub(super) subjobs: Vec<Subjob>,
-    /// If it has counted rollups: the times for which they gave no answer.
-    pub(super) gaps: Option<Vec<Range<u64>>>,
+    pub(super) outcome: Outcome,
     /// For recent data: complete for all records below this offset.
-    pub(crate) through: Offset,
+    pub(super) through: Offset,
     pub(crate) metrics: SearchJobMetrics,
+    /// It stays reserved until the answer was sent.
     pub(super) memory: Arc<JobMemory>,
 }
 
 impl SearchAnswer {
-    /// The answer of a job that has read rollups or calls.
-    pub(super) fn of_digests(
-        counted: Option<Counted>,
-        metrics: SearchJobMetrics,
-        memory: &Arc<JobMemory>,
-    ) -> Self {
-        let (series, gaps) = counted.unzip();
-        let (found, memory) = (Found::Series(series.unwrap_or_default()), Arc::clone(memory));
-        Self { found, subjobs: Vec::new(), gaps, through: Offset::ZERO, metrics, memory }
+    /// The answer of a job that has searched no recent data.
+    pub(super) const fn new(outcome: Outcome, metrics: SearchJobMetrics, memory: Arc<JobMemory>) -> Self {
+        Self { outcome, through: Offset::ZERO, metrics, memory }
     }
 
     /// The answer as messages; `permit` is dropped with the stream.
     pub(crate) fn into_stream(self, permit: impl Send + 'static) -> PartStream<SearchJobPart> {
-        let Self { found, subjobs, gaps, through, metrics, memory } = self;
-        let permit = (permit, memory);
-        let mut found = split(found, PART_BYTES_MAX);
-        if !subjobs.is_empty() {
-            found.extend(split(Found::Subjobs(Subjobs { jobs: subjobs }), PART_BYTES_MAX));
+        let Self { outcome, through, metrics, memory } = self;
+        let permits = (permit, memory);
+
+        let mut bounded = Vec::new();
+        for found in outcome.into_parts() {
+            bounded.extend(split(found, PART_BYTES_MAX));
         }
-        if let Some(gaps) = gaps {
-            let times = gaps.into_iter().map(|Range { start, end }| Gap { start, end }).collect();
-            found.push(Found::Gaps(Gaps { times }));
-        }
-        let last = found.len() - 1;
-        let parts = found.into_iter().enumerate().map(move |(index, found)| SearchJobPart {
+
+        let last = bounded.len() - 1;
+        let parts = bounded.into_iter().enumerate().map(move |(index, found)| SearchJobPart {
             found: Some(found),
             through_offset: through.0,
             metrics: (index == last).then_some(metrics),
         });
         let stream = stream::iter(parts).map(move |part| {
-            let _permit = &permit;
+            let _permits = &permits;
             Ok::<_, Status>(part)
         });
         stream.boxed()
@@ -79,57 +67,58 @@ fn split(found: Found, bytes_max: usize) -> Vec<Found> {
     if found.encoded_len() <= bytes_max {
         return vec![found];
     }
+
     match found {
-        Found::Traces(FoundTraces { traces, more }) => {
-            // The results are cut after the last trace of a part that says there are more.
-            let chunks = chunks(traces, bytes_max);
-            let last = chunks.len() - 1;
-            let part = |(index, traces): (usize, _)| {
-                Found::Traces(FoundTraces { traces, more: more && index == last })
-            };
-            chunks.into_iter().enumerate().map(part).collect()
-        }
+        Found::Traces(traces) => split_traces(traces, bytes_max),
+        Found::Tags(tags) => split_tags(tags, bytes_max),
         Found::Series(FoundSeries { series, truncated }) => {
-            let chunks = chunks(series, bytes_max).into_iter();
-            chunks.map(|series| Found::Series(FoundSeries { series, truncated })).collect()
+            split_list(series, bytes_max, |series| Found::Series(FoundSeries { series, truncated }))
         }
         Found::Drawn(DrawnTraces { traces }) => {
-            chunks(traces, bytes_max).into_iter().map(|traces| Found::Drawn(DrawnTraces { traces })).collect()
+            split_list(traces, bytes_max, |traces| Found::Drawn(DrawnTraces { traces }))
         }
-        Found::Spans(FoundSpans { streams }) => chunks(streams, bytes_max)
-            .into_iter()
-            .map(|streams| Found::Spans(FoundSpans { streams }))
-            .collect(),
-        Found::Gaps(_) => vec![found],
-        Found::LookedUp(mut rest) => {
-            let tags = rest.tags.take().into_iter().flat_map(|tags| split(Found::Tags(tags), bytes_max));
-            tags.chain([Found::LookedUp(rest)]).collect()
+        Found::Spans(FoundSpans { streams }) => {
+            split_list(streams, bytes_max, |streams| Found::Spans(FoundSpans { streams }))
         }
         Found::Subjobs(Subjobs { jobs }) => {
-            chunks(jobs, bytes_max).into_iter().map(|jobs| Found::Subjobs(Subjobs { jobs })).collect()
+            split_list(jobs, bytes_max, |jobs| Found::Subjobs(Subjobs { jobs }))
         }
-        Found::Tags(FoundTags { scopes, values, truncated }) => {
-            let values = chunks(values, bytes_max).into_iter();
-            let mut parts: Vec<_> =
-                values.map(|values| FoundTags { scopes: Vec::new(), values, truncated }).collect();
-            // Names are usually few, but clients can invent any number of them.
-            for FoundTagScope { name, tags } in scopes {
-                for tags in texts(tags, bytes_max) {
-                    let scopes = vec![FoundTagScope { name: name.clone(), tags }];
-                    parts.push(FoundTags { scopes, values: Vec::new(), truncated });
-                }
-            }
-            parts.into_iter().map(Found::Tags).collect()
-        }
+        // The query-frontend expects these in one part.
+        Found::Gaps(_) | Found::LookedUp(_) => vec![found],
     }
 }
 
-fn chunks<T: Message>(items: Vec<T>, bytes_max: usize) -> Vec<Vec<T>> {
-    parts::chunks(items, bytes_max, |item| item.encoded_len() + ITEM_FRAME_BYTES)
+fn split_traces(found: FoundTraces, bytes_max: usize) -> Vec<Found> {
+    let mut parts =
+        split_list(found.traces, bytes_max, |traces| Found::Traces(FoundTraces { traces, more: false }));
+
+    // The results are cut after the last trace of a part that says there are more.
+    if let Some(Found::Traces(last)) = parts.last_mut() {
+        last.more = found.more;
+    }
+    parts
 }
 
-fn texts(items: Vec<String>, bytes_max: usize) -> Vec<Vec<String>> {
-    parts::chunks(items, bytes_max, |item| item.len() + ITEM_FRAME_BYTES)
+fn split_tags(found: FoundTags, bytes_max: usize) -> Vec<Found> {
+    let FoundTags { scopes, values, truncated } = found;
+    let mut parts = split_list(values, bytes_max, |values| {
+        Found::Tags(FoundTags { scopes: Vec::new(), values, truncated })
+    });
+
+    // Names are usually few, but clients can invent any number of them.
+    for FoundTagScope { name, tags } in scopes {
+        for tags in parts::chunks(tags, bytes_max, |tag| tag.len() + ITEM_FRAME_BYTES) {
+            let scopes = vec![FoundTagScope { name: name.clone(), tags }];
+            parts.push(Found::Tags(FoundTags { scopes, values: Vec::new(), truncated }));
+        }
+    }
+    parts
+}
+
+/// Makes a part of each chunk of the items. Returns at least one.
+fn split_list<T: Message>(items: Vec<T>, bytes_max: usize, part: impl Fn(Vec<T>) -> Found) -> Vec<Found> {
+    let chunks = parts::chunks(items, bytes_max, |item| item.encoded_len() + ITEM_FRAME_BYTES);
+    chunks.into_iter().map(part).collect()
 }
 
 #[cfg(test)]
@@ -150,6 +139,7 @@ mod tests {
         for (bytes_max, count) in [(1, 10), (60, 5), (1000, 1)] {
             let parts = split(Found::Traces(FoundTraces { traces: traces.clone(), more: true }), bytes_max);
             assert_eq!(parts.len(), count);
+
             let together = parts.into_iter().enumerate().flat_map(|(index, part)| match part {
                 Found::Traces(FoundTraces { traces, more }) if more == (index + 1 == count) => traces,
                 other => panic!("{other:?}"),
@@ -169,6 +159,7 @@ mod tests {
             values: vec![LabelValue::default(); 2],
             truncated: false,
         };
+
         assert_eq!(split(Found::Tags(found.clone()), 1000).len(), 1);
         assert_eq!(split(Found::Tags(found), 1).len(), 8);
     }
@@ -179,13 +170,12 @@ mod tests {
         for count in [0, 1, 200_000_u32] {
             let traces = (0..count).map(|number| trace(number as u8)).collect();
             let answer = SearchAnswer {
-                found: Found::Traces(FoundTraces { traces, more: false }),
-                subjobs: Vec::new(),
-                gaps: None,
+                outcome: Outcome::complete(Found::Traces(FoundTraces { traces, more: false })),
                 through: Offset(7),
                 metrics: SearchJobMetrics::default(),
                 memory: JobMemory::new(&memory),
             };
+
             let parts: Vec<_> = answer.into_stream(()).try_collect().await.unwrap();
             assert_eq!(parts.len() > 1, count > 1);
             let (last, others) = parts.split_last().unwrap();

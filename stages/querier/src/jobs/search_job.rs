@@ -1,16 +1,16 @@
-//! Search jobs, of blocks and recent data.
+//! Runs search jobs: plans the query, and starts the search that the kind of its task calls for.
 //! Does not own: how scan units are searched (`search`), how much recent data is read at once (`recent_rows`).
 
 use std::sync::Arc;
 
 use vivace_block::BlockReader;
 use vivace_compute::FairSemaphore;
+use vivace_job::{Draw, FullTraceScan, Job, Outcome, Sources, Subjob, Task, TraceFetch, TraceSeeds};
 use vivace_memory::Governor;
 use vivace_model::{Offset, TenantId, UnixNanos, WorkBudget};
-use vivace_proto::internal::{self, JointSearch, SearchJob};
+use vivace_proto::internal::{self, ScanBlock};
 use vivace_traceql::ScanPlan;
 
-use super::lookup_job;
 use super::search_answer::SearchAnswer;
 use crate::compute::compute_over;
 use crate::id_budget::{Attempt, IdBudget, IdMemory};
@@ -18,12 +18,14 @@ use crate::job_memory::JobMemory;
 use crate::read_budget::ReadBudget;
 use crate::recent::RecentSources;
 use crate::recent_rows::{self, RowsRequest};
-use crate::search::{OutOfRangeBlocks, RareTraces, Search, Subset};
+use crate::search::{OutOfRangeBlocks, RareTraces, Search, Subset, TraceChoice};
 use crate::throttle::Throttle;
 use crate::{Config, JobError};
 
 /// Opening a block takes little memory, so a search of a bucket opens this many times more at once than a lookup reads.
 const OPEN_WIDENING: usize = 4;
+/// One in N jobs may read recent data. Each reserves megabytes for messages, and rows need memory, too.
+const RECENT_JOBS_ONE_IN: usize = 2;
 
 /// Runs the search jobs of a querier.
 #[derive(Debug)]
@@ -32,7 +34,7 @@ pub(crate) struct SearchJobRunner {
     config: Config,
     reads: ReadBudget,
     ids: IdBudget,
-    /// Half of the jobs may read recent data. Each reserves megabytes for messages, and rows need memory, too.
+    /// Limits the jobs that read recent data.
     recent_jobs: FairSemaphore,
     memory: Arc<Governor>,
 }
@@ -40,16 +42,18 @@ pub(crate) struct SearchJobRunner {
 impl SearchJobRunner {
     pub(crate) fn new(
         blocks: Arc<BlockReader>,
-        config: Config,
+        mut config: Config,
         memory: Arc<Governor>,
         is_remote: bool,
     ) -> Self {
-        let widening = if is_remote { OPEN_WIDENING } else { 1 };
-        let config =
-            Config { blocks_concurrent_max: config.blocks_concurrent_max.saturating_mul(widening), ..config };
-        let recent_jobs = FairSemaphore::new(config.jobs_max.div_ceil(2), usize::MAX);
+        if is_remote {
+            config.blocks_concurrent_max = config.blocks_concurrent_max.saturating_mul(OPEN_WIDENING);
+        }
+
+        let recent_jobs = FairSemaphore::new(config.jobs_max.div_ceil(RECENT_JOBS_ONE_IN), usize::MAX);
         let reads = ReadBudget::new(&config, &memory, is_remote);
-        Self { blocks, recent_jobs, reads, ids: IdBudget::new(&memory), config, memory }
+        let ids = IdBudget::new(&memory);
+        Self { blocks, config, reads, ids, recent_jobs, memory }
     }
 
     /// The processor time of one job, and the memory of its steps.
@@ -65,10 +69,10 @@ impl SearchJobRunner {
     pub(crate) async fn run(
         &self,
         recent: &RecentSources,
-        job: &SearchJob,
+        job: &Job,
         budget: &WorkBudget,
     ) -> Result<SearchAnswer, JobError> {
-        let _permit = match job.calls.as_ref().map_or(job.recent, |calls| calls.recent) {
+        let _permit = match job.task.recent() {
             Some(_) => Some(self.recent_jobs.acquire(1).await.map_err(|_| JobError::Busy)?),
             None => None,
         };
@@ -87,90 +91,137 @@ impl SearchJobRunner {
     async fn attempt(
         &self,
         recent: &RecentSources,
-        mut job: SearchJob,
+        job: Job,
         budget: &WorkBudget,
         ids: Arc<IdMemory>,
     ) -> Result<SearchAnswer, JobError> {
         let blocks_concurrent_max = self.config.blocks_concurrent_max.div_ceil(self.throttle().narrowing());
-        let config = &Config { blocks_concurrent_max, ..self.config.clone() };
+        let config = Config { blocks_concurrent_max, ..self.config.clone() };
 
-        let of_subset = job.subset.as_mut().and_then(|subset| subset.search.take());
-        let (request, tenants) = request(of_subset.or(job.search), job.joint)?;
-        let (within, bytes) = (budget.clone(), ScanPlan::planning_bytes(&request));
-        let plan = move || Ok((ScanPlan::with_budget(&request, &within)?, request));
-        let (plan, request) = compute_over(budget, bytes, plan).await?;
-        let any_time = job.read_start == 0 && job.read_end == 0;
-        let near = (!any_time).then_some(UnixNanos(job.read_start)..UnixNanos(job.read_end));
-        let search = Search {
+        let Job { search: request, task } = job;
+        parse_tenant(&request.tenant)?;
+        let (plan, request) = plan(request, budget).await?;
+
+        let mut search = Search {
             blocks: &self.blocks,
-            config,
+            config: &config,
             reads: &self.reads,
             plan: Arc::new(plan),
-            near,
             sample: request.sample_rate(),
-            window: job.window.map(|window| UnixNanos(window.first)..=UnixNanos(window.last)),
-            subset: job.subset.map(Subset::try_from).transpose()?,
-            may_split: job.may_split && job.rare.is_none(),
-            rare: job
-                .rare
-                .map(|rare| RareTraces::new(rare, &mut job.blocks, &self.blocks, &self.memory, config)),
+            near: None,
+            out_of_range: None,
+            traces: TraceChoice::All,
+            may_split: false,
             subjobs: Default::default(),
-            out_of_range: job.out_of_range.map(|out_of_range| {
-                OutOfRangeBlocks::new(out_of_range, &self.blocks, &self.memory, blocks_concurrent_max)
-            }),
             memory: JobMemory::new(&self.memory),
             ids,
         };
-        if let Some(section) = &job.rollups {
-            let (counted, metrics) = Box::pin(search.rollups(section)).await?;
-            return Ok(SearchAnswer::of_digests(counted, metrics, &search.memory));
-        }
-        if let Some(calls) = job.calls {
-            let active =
-                Box::pin(recent_rows::active_times(recent, &self.memory, request.tenant, &calls, budget))
-                    .await?;
-            let (counted, metrics) = Box::pin(search.calls(calls, &active)).await?;
-            return Ok(SearchAnswer::of_digests(counted, metrics, &search.memory));
-        }
-        let ((found, metrics), through) = match job.recent {
-            None if !job.lookups.is_empty() => {
-                (Box::pin(lookup_job::run(&search, &request, job.lookups)).await?, Offset::ZERO)
+
+        match task {
+            // The plan decides whether this needs full traces: samples and older query-frontends send such queries.
+            Task::Spans(sources) => Box::pin(self.scan(search, recent, request, sources)).await,
+            Task::FullTraces(FullTraceScan { mut sources, near, out_of_range, seeds, may_split }) => {
+                search.near = near;
+                search.out_of_range = self.out_of_range_blocks(out_of_range, &config);
+                search.traces = self.trace_choice(seeds, &mut sources.blocks, &config);
+                search.may_split = may_split && !matches!(search.traces, TraceChoice::Rare(_));
+                Box::pin(self.scan(search, recent, request, sources)).await
             }
-            None => match job.picks {
-                Some(picks) => (Box::pin(search.draw(job.blocks, picks)).await?, Offset::ZERO),
-                None => (search.finish(search.begin(), job.blocks).await?, Offset::ZERO),
-            },
+            Task::Subjob(Subjob { blocks, subset, may_split }) => {
+                search.traces = TraceChoice::Subset(Subset::try_from(subset)?);
+                search.may_split = may_split;
+                let sources = Sources { blocks, ..Sources::default() };
+                Box::pin(self.scan(search, recent, request, sources)).await
+            }
+            Task::Fetch(TraceFetch { sources, near, out_of_range }) => {
+                search.near = near;
+                search.out_of_range = self.out_of_range_blocks(out_of_range, &config);
+                Box::pin(self.scan(search, recent, request, sources)).await
+            }
+            Task::Draw(Draw { blocks, picks }) => {
+                let (found, metrics) = Box::pin(search.draw(blocks, picks)).await?;
+                Ok(SearchAnswer::new(Outcome::complete(found), metrics, search.memory))
+            }
+            Task::Lookup(digests) => {
+                let (outcome, metrics) = Box::pin(search.look_up(&request, digests)).await?;
+                Ok(SearchAnswer::new(outcome, metrics, search.memory))
+            }
+            Task::Rollups(section) => {
+                let (outcome, metrics) = Box::pin(search.rollups(&section)).await?;
+                Ok(SearchAnswer::new(outcome, metrics, search.memory))
+            }
+            Task::Calls(calls) => {
+                let recent_spans =
+                    Box::pin(recent_rows::active_times(recent, &self.memory, request.tenant, &calls, budget))
+                        .await?;
+                let (outcome, metrics) = Box::pin(search.calls(calls, &recent_spans)).await?;
+                Ok(SearchAnswer::new(outcome, metrics, search.memory))
+            }
+        }
+    }
+
+    /// Searches the blocks, and the recent data if the job has any.
+    async fn scan(
+        &self,
+        search: Search<'_>,
+        recent: &RecentSources,
+        request: internal::Search,
+        sources: Sources,
+    ) -> Result<SearchAnswer, JobError> {
+        let tenants = tenants(&request, &sources.joint_tenants)?;
+
+        let ((found, metrics), through) = match sources.recent {
             Some(source) => {
-                let (start, read_start, read_end) = (source.into(), job.read_start, job.read_end);
-                let request = RowsRequest { search: request, read_start, read_end, tenants, start };
-                recent_rows::search(&search, recent, &self.memory, request, job.blocks).await?
+                let request = RowsRequest { search: request, tenants, start: source.into() };
+                recent_rows::search(&search, recent, &self.memory, request, sources.blocks).await?
             }
+            None => (search.finish(search.begin(), sources.blocks).await?, Offset::ZERO),
         };
-        Ok(SearchAnswer {
-            found,
-            subjobs: search.subjobs.into_inner(),
-            gaps: None,
-            through,
-            metrics,
-            memory: search.memory,
-        })
+
+        let outcome = search.outcome(found);
+        Ok(SearchAnswer { outcome, through, metrics, memory: search.memory })
+    }
+
+    fn out_of_range_blocks(
+        &self,
+        blocks: Option<internal::OutOfRangeBlocks>,
+        config: &Config,
+    ) -> Option<OutOfRangeBlocks> {
+        Some(OutOfRangeBlocks::new(blocks?, &self.blocks, &self.memory, config.blocks_concurrent_max))
+    }
+
+    /// For rare traces, it replaces the `blocks` of the job by the row groups that may meet the condition.
+    fn trace_choice(&self, seeds: TraceSeeds, blocks: &mut Vec<ScanBlock>, config: &Config) -> TraceChoice {
+        match seeds {
+            TraceSeeds::All => TraceChoice::All,
+            TraceSeeds::Window(window) => {
+                TraceChoice::Window(UnixNanos(window.first)..=UnixNanos(window.last))
+            }
+            TraceSeeds::Rare(rare) => {
+                TraceChoice::Rare(Box::new(RareTraces::new(rare, blocks, &self.blocks, &self.memory, config)))
+            }
+        }
     }
 }
 
-/// The search of a job, and its tenants: at least one.
-fn request(
-    search: Option<internal::Search>,
-    joint: Option<JointSearch>,
-) -> Result<(internal::Search, Vec<TenantId>), JobError> {
-    let (search, mut tenants) = joint.map_or((search, Vec::new()), |joint| (joint.search, joint.tenants));
-    let mut search = search.ok_or_else(|| JobError::Invalid("job has no search".into()))?;
-    vivace_traceql::unmark_extended(&mut search);
-    if search.kind.is_none() {
-        return Err(JobError::UnknownKind);
+/// Compiles the query, off the async threads if it is large. Returns the request, too, which that thread has to own.
+async fn plan(
+    request: internal::Search,
+    budget: &WorkBudget,
+) -> Result<(ScanPlan, internal::Search), JobError> {
+    let bytes = ScanPlan::planning_bytes(&request);
+    let plan_budget = budget.clone();
+    compute_over(budget, bytes, move || Ok((ScanPlan::with_budget(&request, &plan_budget)?, request))).await
+}
+
+/// The tenants of a scan: at least one.
+fn tenants(request: &internal::Search, joint_tenants: &[String]) -> Result<Vec<TenantId>, JobError> {
+    if joint_tenants.is_empty() {
+        return Ok(vec![parse_tenant(&request.tenant)?]);
     }
-    if tenants.is_empty() {
-        tenants.push(search.tenant.clone());
-    }
-    let tenants: Result<_, _> = tenants.iter().map(|tenant| tenant.parse::<TenantId>()).collect();
-    Ok((search, tenants.map_err(|error| JobError::Invalid(error.to_string()))?))
+    joint_tenants.iter().map(|name| parse_tenant(name)).collect()
+}
+
+fn parse_tenant(name: &str) -> Result<TenantId, JobError> {
+    name.parse::<TenantId>().map_err(|error| JobError::Invalid(error.to_string()))
 }

@@ -25,7 +25,7 @@ pub(crate) struct TraceAnswer {
     /// Memory of the parts.
     memory: Permit,
     /// Why reserving memory for the next part failed.
-    pub(crate) short: Option<MemoryExhausted>,
+    pub(crate) memory_error: Option<MemoryExhausted>,
 }
 
 impl TraceAnswer {
@@ -37,7 +37,7 @@ impl TraceAnswer {
             through: Offset::ZERO,
             metrics: JobMetrics::default(),
             memory: memory.empty(Part::Answers),
-            short: None,
+            memory_error: None,
         }
     }
 
@@ -47,15 +47,15 @@ impl TraceAnswer {
 
     /// Whether it takes no more parts.
     pub(crate) const fn has_ended(&self) -> bool {
-        self.metrics.truncated || self.short.is_some()
+        self.metrics.truncated || self.memory_error.is_some()
     }
 
     /// Encodes rows of the trace, and adds them as [`Self::push`] does. CPU-bound.
     pub(crate) fn push_rows(&mut self, batch: &RecordBatch) -> Result<bool, BlockError> {
         for slice in self.excerpt().slices(batch)? {
             let mut decoded = self.memory.split(0);
-            if let Err(short) = decoded.grow(slice.decoded_bytes) {
-                self.short = Some(short);
+            if let Err(error) = decoded.grow(slice.decoded_bytes) {
+                self.memory_error = Some(error);
                 return Ok(false);
             }
 
@@ -63,15 +63,18 @@ impl TraceAnswer {
             // Parts are no larger than the answer, so that it is truncated close to its limit.
             let parts = self.encoder.encode(slice.rows, PART_BYTES_MAX.min(self.bytes_left))?;
             drop(decoded);
-            if !parts.into_iter().all(|part| self.push(part)) {
-                return Ok(false);
+
+            for part in parts {
+                if !self.push(part) {
+                    return Ok(false);
+                }
             }
         }
         Ok(true)
     }
 
-    /// Adds a part and returns true if it fits. Otherwise the answer is truncated here. If memory is short, `short` is
-    /// set and the job fails.
+    /// Adds a part and returns true if it fits. Otherwise the answer is truncated here. If memory is short,
+    /// `memory_error` is set and the job fails.
     pub(crate) fn push(&mut self, part: Bytes) -> bool {
         if part.len() > self.bytes_left {
             self.metrics.truncated = true;
@@ -79,8 +82,9 @@ impl TraceAnswer {
         if self.has_ended() {
             return false;
         }
-        if let Err(short) = self.memory.grow(part.len()) {
-            self.short = Some(short);
+
+        if let Err(error) = self.memory.grow(part.len()) {
+            self.memory_error = Some(error);
             return false;
         }
         self.bytes_left -= part.len();
@@ -92,22 +96,27 @@ impl TraceAnswer {
 
     /// The answer as messages; `permit` is dropped with the stream.
     pub(crate) fn into_stream(self, permit: impl Send + 'static) -> PartStream<TraceJobPart> {
-        let through_offset = self.through.0;
-        let metrics = self.metrics;
-        let (mut parts, permit) = (self.parts, (permit, self.memory));
-        let last = parts.pop().unwrap_or_default();
-        let parts = parts.into_iter().map(move |part| TraceJobPart {
-            traces_data: part,
+        let Self { mut parts, through, metrics, memory, .. } = self;
+        let permits = (permit, memory);
+
+        // The last message has the metrics, so there is one even if no span was found.
+        let through_offset = through.0;
+        let last = TraceJobPart {
+            traces_data: parts.pop().unwrap_or_default(),
+            through_offset,
+            metrics: Some(metrics),
+        };
+        let earlier = parts.into_iter().map(move |traces_data| TraceJobPart {
+            traces_data,
             through_offset,
             metrics: None,
         });
-        let last = TraceJobPart { traces_data: last, through_offset, metrics: Some(metrics) };
-        let all = stream::iter(parts.chain([last]));
-        all.map(move |part| {
-            let _permit = &permit;
+
+        let stream = stream::iter(earlier.chain([last])).map(move |part| {
+            let _permits = &permits;
             Ok::<_, Status>(part)
-        })
-        .boxed()
+        });
+        stream.boxed()
     }
 }
 
@@ -125,6 +134,7 @@ mod tests {
             for _ in 0..count {
                 assert!(answer.push(Bytes::from_static(b"part")));
             }
+
             let parts: Vec<_> = answer.into_stream(()).try_collect().await.unwrap();
             assert_eq!(parts.len(), count.max(1));
             let (last, others) = parts.split_last().unwrap();
@@ -149,7 +159,8 @@ mod tests {
         let mut answer = TraceAnswer::new(Excerpt::Full, 100, &memory);
         assert!(answer.push(Bytes::from_static(b"abc")));
         assert!(!answer.push(Bytes::from_static(b"def")));
-        assert!(answer.short.is_some() && !answer.metrics.truncated);
+        assert!(answer.memory_error.is_some() && !answer.metrics.truncated);
+
         let stream = answer.into_stream(());
         assert_eq!(memory.used(Part::Answers), 3);
         drop(stream);

@@ -8,7 +8,7 @@ use vivace_block::{BlockReader, TraceRows};
 use vivace_memory::{Governor, Permit};
 use vivace_model::{TenantId, TraceId, WorkBudget};
 use vivace_proto::internal::trace_job::Source;
-use vivace_proto::internal::{BlockRef, BlocksSource, JobCosts, TraceJob};
+use vivace_proto::internal::{BlockRef, BlocksSource, JobCosts, JobMetrics, TraceJob};
 use vivace_spans::{Excerpt, Footprint};
 
 use super::trace_answer::TraceAnswer;
@@ -16,7 +16,7 @@ use crate::compute::compute_over;
 use crate::job_memory::reserve_read;
 use crate::panics::catch_panics;
 use crate::recent::{RecentAnswer, RecentSources, RecentStart, RecentTraceQuery};
-use crate::search::{TraceIndexes, path_of};
+use crate::search::{IndexedRowGroups, TraceIndexes, path_of};
 use crate::{Config, JobError, costs};
 
 /// Approximate bytes of a row that is encoded as OTLP.
@@ -47,34 +47,33 @@ impl TraceJobRunner {
         budget: &WorkBudget,
     ) -> Result<TraceAnswer, JobError> {
         let tenant: TenantId = job.tenant.parse().map_err(|error| JobError::Invalid(format!("{error}")))?;
-        let bytes: [u8; 16] = job
-            .trace_id
-            .as_slice()
-            .try_into()
-            .map_err(|_| JobError::Invalid(format!("trace id of {} bytes", job.trace_id.len())))?;
-        let trace_id = TraceId::from_bytes(bytes);
-        let own_max = self.config.job_bytes_max.as_usize();
+        let trace_id = parse_trace_id(&job.trace_id)?;
+        let excerpt = Excerpt::of_message(job.excerpt);
+
+        let configured_max = self.config.job_bytes_max.as_usize();
         let bytes_max = match usize::try_from(job.bytes_max) {
-            Ok(0) | Err(_) => own_max,
-            Ok(requested) => requested.min(own_max),
+            Ok(0) | Err(_) => configured_max,
+            Ok(requested) => requested.min(configured_max),
         };
-        let (memory, excerpt) = (&self.memory, Excerpt::of_message(job.excerpt));
+
         let mut answer = match source {
             Source::Blocks(source) => {
-                let empty = TraceAnswer::new(excerpt, bytes_max, memory);
+                let empty = TraceAnswer::new(excerpt, bytes_max, &self.memory);
                 self.find_in_blocks(budget, source, &trace_id, empty).await?
             }
             Source::Recent(source) => {
-                let (memory, budget) = (Arc::clone(memory), budget.clone());
-                let query = RecentTraceQuery { tenant, trace_id, excerpt, bytes_max, memory, budget };
+                let memory = Arc::clone(&self.memory);
+                let query =
+                    RecentTraceQuery { tenant, trace_id, excerpt, bytes_max, memory, budget: budget.clone() };
                 let RecentAnswer { mut answer, through, .. } =
                     recent.find(&query, RecentStart::from(source)).await?;
                 answer.through = through;
                 answer
             }
         };
-        match answer.short.take() {
-            Some(short) => Err(short.into()),
+
+        match answer.memory_error.take() {
+            Some(error) => Err(error.into()),
             None => Ok(answer),
         }
     }
@@ -83,37 +82,36 @@ impl TraceJobRunner {
     async fn find_in_blocks(
         &self,
         budget: &WorkBudget,
-        BlocksSource { mut blocks, indexes }: BlocksSource,
+        source: BlocksSource,
         trace_id: &TraceId,
         mut answer: TraceAnswer,
     ) -> Result<TraceAnswer, JobError> {
-        let indexes = TraceIndexes::new(&self.blocks, &self.memory, indexes, |number| blocks.get(number));
-        let indexed = &indexes.row_groups(&blocks, &[*trace_id.as_bytes()]).await?;
-        indexes.count(&mut answer.metrics.bytes_read, &mut answer.metrics.costs);
-        let skipped = blocks.extract_if(.., |it| indexed.get(&it.path).is_some_and(Vec::is_empty)).count();
-        answer.metrics.blocks_inspected += skipped as u64;
-        answer.metrics.blocks_skipped += skipped as u64;
+        let (blocks, indexed) = self.ask_indexes(source, trace_id, &mut answer.metrics).await?;
+
         let excerpt = answer.excerpt();
-        let read = |block: BlockRef| {
+        let read_first = |block: BlockRef| {
             let row_groups = indexed.get(&block.path).cloned();
             self.read(block, trace_id, excerpt, row_groups, TRACE_BYTES)
         };
 
         let mut unfinished = Vec::new();
-        let mut all = stream::iter(blocks).map(read).buffer_unordered(self.config.blocks_concurrent_max);
-        while let Some(mut read) = all.try_next().await? {
+        let mut reads =
+            stream::iter(blocks).map(read_first).buffer_unordered(self.config.blocks_concurrent_max);
+        while let Some(mut read) = reads.try_next().await? {
             answer.metrics.blocks_inspected += 1;
-            answer.metrics.blocks_skipped += u64::from(read.rows.skipped);
-            unfinished.push((read.block.clone(), std::mem::take(&mut read.rows.unread), read.memory.bytes()));
+            if read.rows.skipped {
+                answer.metrics.blocks_skipped += 1;
+            }
+
+            unfinished.push(read.take_unread());
             answer = read.add_to(answer, budget).await?;
             if answer.has_ended() {
                 return Ok(answer);
             }
         }
 
-        // Further row groups of a trace are about as large as its first ones.
-        for (block, unread, bytes) in unfinished {
-            for row_groups in unread.chunks(ROW_GROUPS_AT_ONCE) {
+        for UnreadRowGroups { block, row_groups, bytes } in unfinished {
+            for row_groups in row_groups.chunks(ROW_GROUPS_AT_ONCE) {
                 let read =
                     self.read(block.clone(), trace_id, excerpt, Some(row_groups.to_vec()), bytes).await?;
                 answer = read.add_to(answer, budget).await?;
@@ -123,6 +121,27 @@ impl TraceJobRunner {
             }
         }
         Ok(answer)
+    }
+
+    /// The blocks that no index rules out, and the row groups of the trace in those that an index has.
+    async fn ask_indexes(
+        &self,
+        source: BlocksSource,
+        trace_id: &TraceId,
+        metrics: &mut JobMetrics,
+    ) -> Result<(Vec<BlockRef>, IndexedRowGroups), JobError> {
+        let BlocksSource { mut blocks, indexes } = source;
+        let indexes = TraceIndexes::new(&self.blocks, &self.memory, indexes, |number| blocks.get(number));
+        let indexed = indexes.row_groups(&blocks, &[*trace_id.as_bytes()]).await?;
+        indexes.count(&mut metrics.bytes_read, &mut metrics.costs);
+
+        let all = blocks.len();
+        blocks.retain(|block| !indexed.get(&block.path).is_some_and(Vec::is_empty));
+
+        let skipped = (all - blocks.len()) as u64;
+        metrics.blocks_inspected += skipped;
+        metrics.blocks_skipped += skipped;
+        Ok((blocks, indexed))
     }
 
     /// Reads the rows of a trace in the first of a block's row groups that may have it. They take about `bytes`.
@@ -136,6 +155,7 @@ impl TraceJobRunner {
     ) -> Result<BlockRows, JobError> {
         let mut memory = reserve_read(&self.memory, bytes).await?;
         let path = path_of(&block)?;
+
         let rows = async {
             let rows = self.blocks.first_of_excerpt(
                 &path,
@@ -162,7 +182,20 @@ struct BlockRows {
     memory: Permit,
 }
 
+/// The further row groups of a block that may have rows of a trace.
+struct UnreadRowGroups {
+    block: BlockRef,
+    row_groups: Vec<usize>,
+    /// About the memory of one read: further row groups of a trace are about as large as its first ones.
+    bytes: usize,
+}
+
 impl BlockRows {
+    fn take_unread(&mut self) -> UnreadRowGroups {
+        let row_groups = std::mem::take(&mut self.rows.unread);
+        UnreadRowGroups { block: self.block.clone(), row_groups, bytes: self.memory.bytes() }
+    }
+
     async fn add_to(self, mut answer: TraceAnswer, budget: &WorkBudget) -> Result<TraceAnswer, JobError> {
         let Self { block, rows, memory: _memory } = self;
         answer.metrics.bytes_read += rows.stats.bytes;
@@ -171,6 +204,12 @@ impl BlockRows {
     }
 }
 
+fn parse_trace_id(bytes: &[u8]) -> Result<TraceId, JobError> {
+    let id = bytes.try_into().map_err(|_| JobError::Invalid(format!("trace id of {} bytes", bytes.len())))?;
+    Ok(TraceId::from_bytes(id))
+}
+
+/// Adds the rows to the answer, until that is full.
 async fn encode(
     budget: &WorkBudget,
     path: String,
@@ -181,9 +220,11 @@ async fn encode(
     if count == 0 {
         return Ok(answer);
     }
+
     let work = move || {
         for batch in rows.batches {
-            if !answer.push_rows(&batch).map_err(|error| JobError::of_block(&path, error))? {
+            let fits = answer.push_rows(&batch).map_err(|error| JobError::of_block(&path, error))?;
+            if !fits {
                 break;
             }
         }

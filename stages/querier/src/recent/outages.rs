@@ -20,6 +20,7 @@ pub(crate) struct Outages(Mutex<HashMap<Partition, Outage>>);
 struct Outage {
     version: Option<Offset>,
     since: Instant,
+    /// The owner is not asked before this time.
     gone_until: Instant,
 }
 
@@ -51,11 +52,13 @@ impl Outages {
     ) -> Outage {
         let now = Instant::now();
         let new = Outage { version, since: now, gone_until: now };
+
         let mut outages = self.0.lock();
         let outage = outages.entry(partition).or_insert(new);
         if outage.version != version {
             *outage = new;
         }
+
         change(outage);
         *outage
     }

@@ -72,19 +72,23 @@ impl Owners {
     }
 
     /// Waits for an owner with another announcement than `version`. False if `deadline` is reached first.
-    pub(crate) async fn newer(
+    pub(crate) async fn wait_for_new_owner(
         &self,
         partition: Partition,
         version: Option<Offset>,
         deadline: Instant,
     ) -> bool {
+        let is_new = |announcement: Announcement| {
+            announcement.owner.is_some() && Some(announcement.version) != version
+        };
+
         let found = async {
             loop {
-                let mut changed = pin!(self.changes.notified());
                 // Registers before the check, so that no change is missed.
+                let mut changed = pin!(self.changes.notified());
                 changed.as_mut().enable();
-                let announced = self.get(partition);
-                if announced.is_some_and(|it| it.owner.is_some() && Some(it.version) != version) {
+
+                if self.get(partition).is_some_and(is_new) {
                     return;
                 }
                 changed.await;
@@ -102,6 +106,7 @@ impl Owners {
         if topic != self.spans_topic {
             return;
         }
+
         let owner = match Owner::from_value(&record.value) {
             Ok(owner) => owner,
             Err(error) => {
@@ -109,9 +114,11 @@ impl Owners {
                 return;
             }
         };
+
         let announcement = Announcement { version: record.offset, owner: owner.clone() };
         let before = self.table.write().insert(Partition(number), announcement);
         self.changes.notify_waiters();
+
         // Owners repeat their announcements.
         if before.and_then(|before| before.owner) != owner {
             let (address, instance) = owner.map(|owner| (owner.address, owner.instance)).unzip();
@@ -121,43 +128,57 @@ impl Owners {
 
     /// Follows the topic until shutdown.
     pub(crate) async fn follow(&self, log: &SharedLog, topic: &str, shutdown: &CancellationToken) {
-        let mut next = None;
-        let follow = async {
-            let mut pauses = None;
-            loop {
-                let before = next;
-                let Err(error) = self.read_on(log, topic, &mut next).await;
-                pauses = pauses.filter(|_| next == before);
-                let pauses = pauses.get_or_insert_with(|| {
-                    warn!(topic, %error, "failed to read the owners of partitions; trying again");
-                    RETRY_PAUSES
-                });
-                if matches!(error, LogError::OffsetOutOfRange { .. } | LogError::Truncated { .. }) {
-                    // The topic was compacted past our offset, cut or created again, so the table may be wrong.
-                    next = None;
-                    self.table.write().clear();
-                }
-                tokio::time::sleep(pauses.next().unwrap_or_default()).await;
-            }
-        };
-        shutdown.run_until_cancelled(follow).await;
+        shutdown.run_until_cancelled(self.read_with_retries(log, topic)).await;
     }
 
-    async fn read_on(
+    async fn read_with_retries(&self, log: &SharedLog, topic: &str) {
+        let mut next_offset = None;
+        // None until a read has failed.
+        let mut pauses = None;
+
+        loop {
+            let first_offset = next_offset;
+            let Err(error) = self.read_until_error(log, topic, &mut next_offset).await;
+
+            // A failure after some progress begins a new row of failures, which is logged again.
+            if next_offset != first_offset {
+                pauses = None;
+            }
+            let pauses = pauses.get_or_insert_with(|| {
+                warn!(topic, %error, "failed to read the owners of partitions; trying again");
+                RETRY_PAUSES
+            });
+
+            if matches!(error, LogError::OffsetOutOfRange { .. } | LogError::Truncated { .. }) {
+                // The topic was compacted past our offset, cut or created again, so the table may be wrong.
+                next_offset = None;
+                self.table.write().clear();
+            }
+            tokio::time::sleep(pauses.next().unwrap_or_default()).await;
+        }
+    }
+
+    /// Reads from `next_offset`, or from the start of the topic, and advances it.
+    async fn read_until_error(
         &self,
         log: &SharedLog,
         topic: &str,
-        next: &mut Option<Offset>,
+        next_offset: &mut Option<Offset>,
     ) -> Result<std::convert::Infallible, LogError> {
         let watermarks = log.watermarks(topic, PARTITION).await?;
-        let from = *next.get_or_insert(watermarks.start);
+        let from = *next_offset.get_or_insert(watermarks.start);
         let mut reader = log.read(topic, PARTITION, from).await?;
+
         loop {
-            if next.is_some_and(|next| next >= watermarks.end) {
+            if next_offset.is_some_and(|offset| offset >= watermarks.end) {
                 self.loaded.send_replace(true);
             }
-            reader.next(FETCH_BYTES).await?.iter().for_each(|record| self.add_record(record));
-            *next = Some(reader.position());
+
+            let records = reader.next(FETCH_BYTES).await?;
+            for record in &records {
+                self.add_record(record);
+            }
+            *next_offset = Some(reader.position());
         }
     }
 }

@@ -48,15 +48,18 @@ impl RecentServices {
         if let Some(service) = self.local.get(address) {
             return Ok(Arc::clone(service));
         }
+
         let mut remote = self.remote.lock();
         if let Some(service) = remote.get(address) {
             return Ok(Arc::clone(service));
         }
+
         let channel = self.client.channel(address).map_err(|error| {
             Status::unavailable(format!("owner's address {address:?} is not valid: {error}"))
         })?;
         let client = RecentClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let service: RecentService = Arc::new(RemoteIngester(client));
+
         let announced = announced();
         remote.retain(|known, _| announced.contains(known));
         remote.insert(address.to_owned(), Arc::clone(&service));

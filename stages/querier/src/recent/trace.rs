@@ -67,7 +67,7 @@ impl RecentQuery for RecentTraceQuery {
         part: RecentTracePart,
     ) -> Result<(TraceAnswer, bool), Status> {
         answer.metrics.spans += part.spans;
-        let more = answer.push(part.traces_data);
-        Ok((answer, more))
+        let needs_more = answer.push(part.traces_data);
+        Ok((answer, needs_more))
     }
 }

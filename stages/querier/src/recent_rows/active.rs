@@ -17,6 +17,7 @@ use crate::search::RecentSpans;
 /// For this query, ingesters of every version send the start and the duration of each span.
 const QUERY: &str = "{ } | max_over_time(duration)";
 
+/// Keeps only the times and the traces of each batch.
 struct NoteTimes<'a>(&'a WorkBudget);
 
 /// When those spans of a tenant ran that started before `end`.
@@ -29,14 +30,8 @@ pub(super) async fn find(
 ) -> Result<RecentSpans, JobError> {
     let kind = Some(Kind::Series(SeriesKind { step: end, intervals: 1, ..SeriesKind::default() }));
     let search = Search { tenant, query: QUERY.into(), start: 0, end, kind };
-    let query = RowsQuery {
-        search,
-        read_start: 0,
-        read_end: 0,
-        share: TraceShare::ALL,
-        budget,
-        sink: &NoteTimes(budget),
-    };
+
+    let query = RowsQuery { search, near: None, share: TraceShare::ALL, budget, sink: &NoteTimes(budget) };
     sources.find(&query, from).await?.answer.rows
 }
 

@@ -55,20 +55,25 @@ struct Compressed {
 
 /// The two halves of a share that exceeds its memory; the error if it is another one, or the share is the smallest.
 pub(super) fn halves(share: TraceShare, error: JobError) -> Result<[TraceShare; 2], JobError> {
-    match share.parts() {
-        (number, of) if of < SHARES_MAX && error.lacks_memory() => {
-            Ok([0, 1].map(|half| TraceShare::new(2 * number + half, 2 * of)))
-        }
-        _ => Err(error),
+    let (number, shares) = share.parts();
+    if shares >= SHARES_MAX || !error.lacks_memory() {
+        return Err(error);
     }
+
+    Ok([TraceShare::new(2 * number, 2 * shares), TraceShare::new(2 * number + 1, 2 * shares)])
 }
 
 impl RowSink for KeepShare<'_> {
     type Rows = ShareRows;
 
     fn empty(&self) -> ShareRows {
-        let (plain, memory) = (Some(self.keep.empty()), self.keep.memory.empty(Part::Tail));
-        ShareRows { share: self.share, left_out: Vec::new(), plain, compressed: Vec::new(), memory }
+        ShareRows {
+            share: self.share,
+            left_out: Vec::new(),
+            plain: Some(self.keep.empty()),
+            compressed: Vec::new(),
+            memory: self.keep.memory.empty(Part::Tail),
+        }
     }
 
     async fn add(
@@ -78,9 +83,13 @@ impl RowSink for KeepShare<'_> {
         runs: TraceRuns,
     ) -> Result<ShareRows, JobError> {
         let runs = Arc::new(runs);
-        if rows.plain.as_mut().is_none_or(|plain| self.keep.push(plain, &batch, &runs).is_err()) {
-            self.compress(&mut rows, Some(ScanUnit::Recent(batch, runs))).await?;
+        if let Some(plain) = &mut rows.plain
+            && self.keep.push(plain, &batch, &runs).is_ok()
+        {
+            return Ok(rows);
         }
+
+        self.compress(&mut rows, Some(ScanUnit::Recent(batch, runs))).await?;
         Ok(rows)
     }
 }
@@ -88,17 +97,24 @@ impl RowSink for KeepShare<'_> {
 impl KeepShare<'_> {
     /// Adds the rows of another tenant.
     pub(super) async fn join(&self, mut all: ShareRows, mut more: ShareRows) -> Result<ShareRows, JobError> {
-        if let (Some(plain), Some(other)) = (&mut all.plain, &mut more.plain) {
-            if self.keep.join(plain, std::mem::replace(other, self.keep.empty())).is_ok() {
+        if let Some(plain) = &mut all.plain
+            && let Some(other) = &mut more.plain
+        {
+            // Even if they exceed the limit, `plain` has the rows of both afterwards.
+            let other = std::mem::replace(other, self.keep.empty());
+            if self.keep.join(plain, other).is_ok() {
                 return Ok(all);
             }
         } else {
             self.compress(&mut more, None).await?;
         }
+
         // Only the smaller share is complete in both.
         if more.left_out.len() > all.left_out.len() {
-            (all.share, all.left_out) = (more.share, more.left_out);
+            all.share = more.share;
+            all.left_out = more.left_out;
         }
+
         all.compressed.extend(more.compressed);
         all.memory.merge(more.memory);
         self.compress(&mut all, None).await?;
@@ -107,11 +123,13 @@ impl KeepShare<'_> {
 
     /// Divides compressed rows into shares that probably fit into memory, descending.
     pub(super) fn divide(&self, rows: &ShareRows) -> Vec<TraceShare> {
-        let bytes: usize = rows.compressed.iter().map(|batch| batch.stream_bytes).sum();
-        let needed = (bytes + bytes / DECODED_MORE_ONE_IN).div_ceil(self.keep.bytes_max.max(1));
-        let (number, of) = rows.share.parts();
-        let parts = needed.next_power_of_two().min((SHARES_MAX / of) as usize) as u32;
-        (0..parts).rev().map(|part| TraceShare::new(number * parts + part, of * parts)).collect()
+        let stream_bytes: usize = rows.compressed.iter().map(|batch| batch.stream_bytes).sum();
+        let decoded_bytes = stream_bytes + stream_bytes / DECODED_MORE_ONE_IN;
+        let parts_needed = decoded_bytes.div_ceil(self.keep.bytes_max.max(1));
+
+        let (number, shares) = rows.share.parts();
+        let parts = parts_needed.next_power_of_two().min((SHARES_MAX / shares) as usize) as u32;
+        (0..parts).rev().map(|part| TraceShare::new(number * parts + part, shares * parts)).collect()
     }
 
     /// The compressed rows that belong to a share.
@@ -129,30 +147,38 @@ impl KeepShare<'_> {
 
     /// Compresses the plain rows and `added`. Then halves the share until its rows fit.
     async fn compress(&self, rows: &mut ShareRows, added: Option<ScanUnit>) -> Result<(), JobError> {
-        let (plain, share) = (rows.plain.take().unwrap_or_else(|| self.keep.empty()), rows.share);
+        let plain = rows.plain.take().unwrap_or_else(|| self.keep.empty());
         rows.memory.merge(plain.memory);
+
+        let share = rows.share;
         for unit in plain.units.into_iter().chain(added) {
             let ScanUnit::Recent(batch, runs) = unit else { unreachable!("only recent data is kept") };
-            rows.compressed
-                .extend(compute(self.budget, move || compress(streams(batch, &runs, share)?)).await?);
+            let compressed = compute(self.budget, move || compress(streams(batch, &runs, share)?)).await?;
+            rows.compressed.extend(compressed);
         }
+
         while let Err(error) = self.reserve(rows) {
             let [first, second] = halves(rows.share, error)?;
             rows.share = first;
             rows.left_out.push(second);
+
             for batch in std::mem::take(&mut rows.compressed) {
-                rows.compressed.extend(compute(self.budget, move || compress(batch.streams(first)?)).await?);
+                let compressed = compute(self.budget, move || compress(batch.streams(first)?)).await?;
+                rows.compressed.extend(compressed);
             }
         }
         Ok(())
     }
 
     fn reserve(&self, rows: &mut ShareRows) -> Result<(), JobError> {
-        let bytes = rows.compressed.iter().map(|batch| batch.zstd.len()).sum();
         let KeepRows { bytes_max, memory } = *self.keep;
+
         // Decompressing a share needs memory, too.
-        let has_room = memory.used(Part::Tail).saturating_add(bytes_max) <= memory.most(Part::Tail);
-        if bytes > if has_room { self.compressed_bytes_max } else { bytes_max } {
+        let has_free_memory = memory.used(Part::Tail).saturating_add(bytes_max) <= memory.most(Part::Tail);
+        let limit = if has_free_memory { self.compressed_bytes_max } else { bytes_max };
+
+        let bytes = rows.compressed.iter().map(|batch| batch.zstd.len()).sum();
+        if bytes > limit {
             return Err(JobError::TooMuch { bytes_max });
         }
         Ok(rows.memory.resize(bytes)?)
@@ -163,6 +189,7 @@ impl Compressed {
     /// The rows of a share. CPU-bound.
     fn streams(&self, share: TraceShare) -> Result<Vec<Bytes>, JobError> {
         let stream = zstd::bulk::decompress(&self.zstd, self.stream_bytes).map_err(failed)?;
+
         let mut all = Vec::new();
         for (batch, runs) in decode(stream.into())? {
             all.extend(streams(batch, &runs, share)?);
@@ -173,8 +200,13 @@ impl Compressed {
 
 /// The rows of a share as IPC streams. Unlike taken rows, they keep no buffer of the batch in memory. CPU-bound.
 fn streams(mut batch: RecordBatch, runs: &TraceRuns, share: TraceShare) -> Result<Vec<Bytes>, JobError> {
-    let traces: Vec<u32> =
-        (0..).zip(runs.ids()).filter(|(_, id)| share.has(id)).map(|(trace, _)| trace).collect();
+    let mut traces = Vec::new();
+    for (trace, id) in runs.ids().iter().enumerate() {
+        if share.has(id) {
+            traces.push(trace as u32);
+        }
+    }
+
     if traces.len() < runs.len() {
         batch = take_record_batch(&batch, &UInt32Array::from(runs.rows_of_all(&traces))).map_err(failed)?;
     }

@@ -5,7 +5,7 @@
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use tonic::{Request, Status};
-use vivace_model::scan::{TraceRuns, TraceShare};
+use vivace_model::scan::{TimeRange, TraceRuns, TraceShare};
 use vivace_model::{Offset, WorkBudget};
 use vivace_proto::internal::{PartStream, RecentColumnsPart, RecentColumnsRequest, RecentService, Search};
 use vivace_spans::{decode_batches, trace_runs};
@@ -17,9 +17,8 @@ use crate::recent::{RecentQuery, RecentStart};
 /// A search of the recent data of one tenant.
 pub(super) struct RowsQuery<'a, S> {
     pub(super) search: Search,
-    /// The time range to read, as in `SearchJob`.
-    pub(super) read_start: u64,
-    pub(super) read_end: u64,
+    /// For full traces: the time whose spans are read; none: any time.
+    pub(super) near: Option<TimeRange>,
     /// Only these traces.
     pub(super) share: TraceShare,
     pub(super) budget: &'a WorkBudget,
@@ -62,13 +61,16 @@ impl<S: RowSink> RecentQuery for RowsQuery<'_, S> {
         from: RecentStart,
     ) -> Result<PartStream<RecentColumnsPart>, Status> {
         let (share, shares) = self.share.parts();
+        // In the message, both are 0 for any time.
+        let (read_start, read_end) = self.near.as_ref().map_or((0, 0), |near| (near.start.0, near.end.0));
+
         let request = RecentColumnsRequest {
             search: Some(self.search.clone()),
             partition: from.partition.0,
             from_offset: from.offset.0,
             incarnation: from.incarnation,
-            read_start: self.read_start,
-            read_end: self.read_end,
+            read_start,
+            read_end,
             share,
             shares,
         };
@@ -89,23 +91,27 @@ impl<S: RowSink> RecentQuery for RowsQuery<'_, S> {
         if part.arrow.is_empty() {
             return Ok((answer, true));
         }
+
         let batches = self.budget.run(part.arrow.len(), move || decode(part.arrow)).await?;
         for (batch, runs) in batches.into_iter().filter(|(batch, _)| batch.num_rows() > 0) {
             let Ok(rows) = answer.rows else { return Ok((answer, false)) };
             answer.added += batch.num_rows() as u64;
             answer.rows = self.sink.add(rows, batch, runs).await;
         }
-        let more = answer.rows.is_ok();
-        Ok((answer, more))
+
+        let needs_more = answer.rows.is_ok();
+        Ok((answer, needs_more))
     }
 }
 
 /// The batches of a part, and their traces. CPU-bound.
 pub(super) fn decode(arrow: Bytes) -> Result<Vec<(RecordBatch, TraceRuns)>, JobError> {
     let batches = decode_batches(arrow).map_err(|error| JobError::Recent(error.to_string()))?;
-    let with_runs = batches.into_iter().map(|batch| {
+
+    let mut with_runs = Vec::with_capacity(batches.len());
+    for batch in batches {
         let runs = trace_runs(&batch).map_err(|error| JobError::Recent(error.to_string()))?;
-        Ok((batch, runs))
-    });
-    with_runs.collect()
+        with_runs.push((batch, runs));
+    }
+    Ok(with_runs)
 }

@@ -16,7 +16,7 @@ pub(super) trait RowSink: Sync {
     /// The rows, or what was made of them.
     type Rows: Send;
 
-    /// No rows.
+    /// The result before any rows were added.
     fn empty(&self) -> Self::Rows;
 
     /// Adds rows that are sorted by trace and start.
@@ -68,7 +68,7 @@ impl KeepRows<'_> {
     pub(super) fn join(&self, all: &mut KeptRows, more: KeptRows) -> Result<(), JobError> {
         all.units.extend(more.units);
         all.memory.merge(more.memory);
-        self.check(all.memory.bytes())
+        self.check_limit(all.memory.bytes())
     }
 
     /// Adds a batch, if it fits.
@@ -79,13 +79,14 @@ impl KeepRows<'_> {
         runs: &Arc<TraceRuns>,
     ) -> Result<(), JobError> {
         let bytes = rows.footprint.add(batch) + runs.memory_bytes();
-        self.check(rows.memory.bytes() + bytes)?;
+        self.check_limit(rows.memory.bytes() + bytes)?;
+
         rows.memory.grow(bytes)?;
         rows.units.push(ScanUnit::Recent(batch.clone(), Arc::clone(runs)));
         Ok(())
     }
 
-    const fn check(&self, bytes: usize) -> Result<(), JobError> {
+    const fn check_limit(&self, bytes: usize) -> Result<(), JobError> {
         if bytes > self.bytes_max { Err(JobError::TooMuch { bytes_max: self.bytes_max }) } else { Ok(()) }
     }
 }

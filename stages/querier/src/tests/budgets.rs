@@ -9,11 +9,11 @@ use vivace_compute::ComputeThreads;
 use vivace_memory::{Governor, Part, Shares};
 
 use super::fixture::{FakeIngester, Fixture};
-use super::search_jobs::{Made, columns, job, made, series, store, traces, with_recent};
+use super::search_fixture::{TestSpan, columns, job, series, store, test_span, traces, with_recent};
 use crate::Config;
 
 /// A querier with an ingester that has these spans.
-async fn with_spans(config: Config, spans: Vec<Made>) -> Fixture {
+async fn with_spans(config: Config, spans: Vec<TestSpan>) -> Fixture {
     let ingester = FakeIngester::of_columns(move |_| Ok(columns(&spans, 0)));
     let fixture = Fixture::new(config, &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
@@ -23,7 +23,8 @@ async fn with_spans(config: Config, spans: Vec<Made>) -> Fixture {
 #[tokio::test(start_paused = true)]
 async fn a_job_that_takes_too_long_ends_and_names_the_setting() {
     let config = Config { job_cpu_max: Duration::from_nanos(1), ..Config::default() };
-    let fixture = with_spans(config, vec![made(1, 1, 0, 1, "a")]).await;
+    let fixture = with_spans(config, vec![test_span(1, 1, 0, 1, "a")]).await;
+
     let search = traces("{ name =~ `a|b` }", 10);
     let refused = fixture.search(with_recent(job(&search, &[]))).await.unwrap_err();
     assert_eq!(refused.code(), Code::OutOfRange);
@@ -36,6 +37,7 @@ async fn a_search_that_takes_an_owner_too_long_is_not_retried_on_the_log() {
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append(&[&[(1, "a")]]).await;
+
     let refused = fixture.search(with_recent(job(&traces("{ }", 10), &[]))).await.unwrap_err();
     assert_eq!((refused.code(), refused.message()), (Code::OutOfRange, "it takes too long"));
 }
@@ -52,11 +54,14 @@ async fn a_cancelled_job_releases_its_threads() {
         });
         String::leak(letters.collect())
     };
-    let spans = (1..=200).map(|id| made(1, id, 0, 1, text(id))).collect();
+
+    let spans = (1..=200).map(|id| test_span(1, id, 0, 1, text(id))).collect();
     let config = Config { job_cpu_max: Duration::MAX, ..Config::default() };
     let fixture = Arc::new(with_spans(config, spans).await);
+
     let patterns: Vec<_> = (0..60).map(|number| format!("name =~ `.*u.{{200}}{number}`")).collect();
     let search = traces(&format!("{{ {} }}", patterns.join(" || ")), 10);
+
     let threads = ComputeThreads::of_process();
     {
         let search = fixture.search(with_recent(job(&search, &[])));
@@ -70,6 +75,7 @@ async fn a_cancelled_job_releases_its_threads() {
             () = works => {}
         }
     }
+
     while threads.busy() > 0 {
         tokio::task::yield_now().await;
     }
@@ -80,12 +86,14 @@ async fn jobs_that_read_blocks_leave_the_memory_for_messages_to_others() {
     // Messages of one job, and a few rows that jobs keep.
     let shares = [(Part::Tail, 5 << 20, 0), (Part::Decode, 1 << 20, 0), (Part::Groups, 1 << 20, 0)];
     let memory = Governor::new(Shares::exact(7 << 20, &shares));
-    let spans = vec![made(1, 1, 0, 1, "a"), made(1, 2, 1, 2, "b")];
+
+    let spans = vec![test_span(1, 1, 0, 1, "a"), test_span(1, 2, 1, 2, "b")];
     let stored = spans.clone();
     let ingester = FakeIngester::of_columns(move |_| Ok(columns(&spans, 0)));
     let fixture = Fixture::within(Arc::clone(&memory), Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     let block = store(&fixture, "block", &stored, 100).await;
+
     let counting = series("{ } | count_over_time()");
     for search in [&counting, &traces("{ }", 10), &traces("{ } >> { }", 10)] {
         let decoded = memory.reserve(Part::Decode, 1 << 20).unwrap();
@@ -93,6 +101,7 @@ async fn jobs_that_read_blocks_leave_the_memory_for_messages_to_others() {
             Box::pin(fixture.search(with_recent(job(search, std::slice::from_ref(&block)))));
         let early = timeout(Duration::from_secs(1), &mut reads_block).await;
         assert!(early.is_err(), "it waits for memory to read the block: {early:?}");
+
         fixture.search(with_recent(job(&counting, &[]))).await.unwrap();
         drop(decoded);
         reads_block.await.unwrap();

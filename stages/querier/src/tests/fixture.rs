@@ -1,3 +1,5 @@
+//! A querier with a log and a store in memory, and ingesters that answer by a script.
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -110,6 +112,7 @@ impl Recent for FakeIngester {
             requests.push(request.clone());
             requests.len() - 1
         };
+
         tokio::time::sleep(self.delay).await;
         let parts = (self.script)(number, &request)?;
         Ok(Response::new(stream::iter(parts).map(Ok).boxed()))
@@ -158,16 +161,21 @@ impl Fixture {
         let in_memory = MemoryLog::new(1);
         let handle = in_memory.handle();
         let log: SharedLog = in_memory;
-        for (name, partitions, retention) in
-            [(SPANS, 4, Retention::Time(Duration::from_secs(3600))), (OWNERS, 1, Retention::Compacted)]
-        {
-            let spec = TopicSpec { name: name.into(), partitions, replication: 1, retention };
-            log.ensure_topic(&spec).await.unwrap();
-        }
+        let topic = |name: &str, partitions, retention| TopicSpec {
+            name: name.into(),
+            partitions,
+            replication: 1,
+            retention,
+        };
+        log.ensure_topic(&topic(SPANS, 4, Retention::Time(Duration::from_secs(3600)))).await.unwrap();
+        log.ensure_topic(&topic(OWNERS, 1, Retention::Compacted)).await.unwrap();
         let reader = BlockReader::new(Arc::clone(&store), reader, vivace_block::Metrics::default());
-        let recent = ingesters.iter().fold(RecentServices::default(), |services, (address, ingester)| {
-            services.with_local(*address, Arc::clone(ingester) as _)
-        });
+
+        let mut recent = RecentServices::default();
+        for (address, ingester) in ingesters {
+            recent = recent.with_local(*address, Arc::clone(ingester) as _);
+        }
+
         let metrics = Metrics::new(&mut Registry::default());
         let dependencies = Dependencies {
             blocks: Arc::new(reader),
@@ -180,8 +188,10 @@ impl Fixture {
             metrics: metrics.clone(),
         };
         let querier = Querier::new(config, dependencies);
+
         let mut tasks = JoinSet::new();
-        let (running, ready) = (querier.clone(), Readiness::default().check("querier"));
+        let running = querier.clone();
+        let ready = Readiness::default().check("querier");
         tasks.spawn(async move {
             running.run(ready, CancellationToken::new()).await.unwrap();
         });
@@ -203,6 +213,7 @@ impl Fixture {
             value: owner.map(|owner| owner.to_value()).unwrap_or_default().into(),
         };
         self.log.append(OWNERS, vec![record]).await.unwrap();
+
         // Lets the querier read it.
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -212,7 +223,7 @@ impl Fixture {
         self.append_values(records.iter().map(|spans| encoded(spans))).await;
     }
 
-    /// Appends records.
+    /// Appends a record for each value.
     pub(super) async fn append_values(&self, values: impl IntoIterator<Item = Bytes>) {
         let record = |value| NewRecord { partition: PARTITION, key: None, headers: vec![], value };
         self.log.append(SPANS, values.into_iter().map(record).collect()).await.unwrap();

@@ -1,9 +1,11 @@
+//! Which source answers for recent data: the owner, a new owner, or the log.
+
 use std::time::Duration;
 
 use tokio::time::Instant;
 use tonic::{Code, Status};
 use vivace_log::memory::Faults;
-use vivace_model::Offset;
+use vivace_model::{ByteSize, Offset};
 use vivace_proto::internal::RecentSource;
 use vivace_proto::internal::trace_job::Source;
 
@@ -17,11 +19,13 @@ async fn the_owner_answers() {
     let ingester = FakeIngester::new(|_, _| Ok(vec![part("a", 5), part("b", 5)]));
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
+
     let started = Instant::now();
     let answered = fixture.recent(2).await.unwrap();
     assert_eq!(answered.names, ["a", "b"]);
     assert_eq!((answered.through, answered.metrics.spans), (5, 2));
     assert_eq!(started.elapsed(), Duration::ZERO);
+
     let request = ingester.requests.lock()[0].clone();
     assert_eq!((request.tenant.as_str(), request.partition, request.from_offset), ("single-tenant", 3, 2));
     assert_eq!(request.trace_id, TRACE);
@@ -32,6 +36,7 @@ async fn a_stale_view_is_passed_on() {
     let ingester = FakeIngester::new(|_, _| Err(Status::failed_precondition("offset 2 is no boundary")));
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
+
     let status = fixture.recent(2).await.unwrap_err();
     assert_eq!(status.code(), Code::FailedPrecondition);
     assert!(status.message().contains("offset 2 is no boundary"), "{}", status.message());
@@ -42,6 +47,7 @@ async fn a_stale_view_is_passed_on() {
 async fn without_an_owner_the_log_is_read_from_exactly_the_requested_offset() {
     let fixture = Fixture::new(Config::default(), &[]).await;
     fixture.append(&[&[(7, "a")], &[(7, "b")], &[(8, "other")], &[(7, "c"), (8, "other")]]).await;
+
     let started = Instant::now();
     let answered = fixture.recent(1).await.unwrap();
     assert_eq!((answered.names, answered.through), (vec!["b".into(), "c".into()], 4));
@@ -52,6 +58,7 @@ async fn without_an_owner_the_log_is_read_from_exactly_the_requested_offset() {
     let answered = fixture.recent(3).await.unwrap();
     assert_eq!((answered.names, answered.through), (vec!["c".into(), "d".into()], 5));
     assert_eq!(started.elapsed(), Duration::ZERO, "the wait for an owner is over");
+
     let answered = fixture.recent(5).await.unwrap();
     assert_eq!((answered.names.len(), answered.through), (0, 5));
 }
@@ -62,6 +69,7 @@ async fn the_wait_ends_when_a_new_owner_comes() {
     let new = FakeIngester::new(|_, _| Ok(vec![part("new", 0)]));
     let fixture = Fixture::new(Config::default(), &[("old", &old), ("new", &new)]).await;
     fixture.announce(Some("old")).await;
+
     let started = Instant::now();
     let (answered, ()) = tokio::join!(fixture.recent(0), async {
         tokio::time::sleep(Duration::from_millis(500)).await;
@@ -69,6 +77,7 @@ async fn the_wait_ends_when_a_new_owner_comes() {
         tokio::time::sleep(Duration::from_millis(500)).await;
         fixture.announce(Some("new")).await;
     });
+
     assert_eq!(answered.unwrap().names, ["new"]);
     assert!(started.elapsed() < WAIT, "{:?}", started.elapsed());
     assert_eq!((old.request_count(), new.request_count()), (1, 1));
@@ -81,6 +90,7 @@ async fn an_owner_that_does_not_answer_is_replaced_by_the_log() {
         let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
         fixture.announce(Some("local")).await;
         fixture.append(&[&[(7, "a")]]).await;
+
         for _ in 0..2 {
             let answered = fixture.recent(0).await.unwrap();
             assert_eq!((answered.names, answered.through), (vec!["a".into()], 1), "{code:?}");
@@ -96,15 +106,19 @@ async fn an_owner_that_is_gone_is_not_waited_for_again() {
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append(&[&[(7, "a")]]).await;
+
     let requests_after_queries = async || {
         for _ in 0..3 {
             assert_eq!(fixture.recent(0).await.unwrap().names, ["a"]);
         }
         ingester.request_count()
     };
+
     assert_eq!(requests_after_queries().await, 1);
+
     tokio::time::sleep(Duration::from_secs(15)).await;
     assert_eq!(requests_after_queries().await, 2, "the network may be back");
+
     fixture.announce(Some("local")).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(requests_after_queries().await, 3, "it has announced itself again");
@@ -117,7 +131,9 @@ async fn an_owner_that_rejects_the_query_is_not_replaced_by_the_log() {
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append(&[&[(7, "a")]]).await;
+
     let started = Instant::now();
+
     let status = fixture.recent(0).await.unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::InvalidArgument, "integer division by zero"));
     assert_eq!((ingester.request_count(), started.elapsed()), (1, Duration::ZERO));
@@ -139,6 +155,7 @@ async fn an_owner_that_hangs_or_sends_nothing_counts_as_gone() {
     let hangs = FakeIngester::slow(Duration::from_secs(3600), |_, _| Ok(vec![part("late", 1)]));
     let silent = FakeIngester::new(|_, _| Ok(vec![]));
     let torn = FakeIngester::new(|_, _| Ok(vec![part("x", 1), part("y", 2)]));
+
     for ingester in [hangs, silent, torn] {
         let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
         fixture.announce(Some("local")).await;
@@ -155,12 +172,14 @@ async fn without_the_end_of_the_log_there_is_no_answer_unless_configured() {
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append(&[&[(7, "a")], &[(7, "b")]]).await;
+
     let faults = Faults { watermarks_failed: 1.0, ..Faults::default() };
     fixture.handle.set_faults(faults);
     let started = Instant::now();
     let status = fixture.recent(0).await.unwrap_err();
     assert_eq!(status.code(), Code::Unavailable, "{}", status.message());
     assert!(started.elapsed() <= Config::default().log_end_wait, "{:?}", started.elapsed());
+
     let (answered, ()) = tokio::join!(fixture.recent(0), async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         fixture.handle.set_faults(Faults::default());
@@ -209,6 +228,7 @@ async fn an_owner_that_is_behind_is_asked_again() {
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append(&[&[(7, "a")], &[(7, "b")]]).await;
+
     let answered = fixture.recent(0).await.unwrap();
     assert_eq!((answered.names, answered.through), (vec!["complete".into()], 2));
     assert_eq!(ingester.request_count(), 3);
@@ -220,6 +240,7 @@ async fn records_that_an_owner_lacks_come_from_the_log() {
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append(&[&[(7, "a")], &[(7, "b")], &[(7, "c")]]).await;
+
     let started = Instant::now();
     let answered = fixture.recent(0).await.unwrap();
     assert_eq!(answered.names, ["owned", "b", "c"]);
@@ -233,6 +254,7 @@ async fn the_owner_can_be_bypassed() {
     let fixture = Fixture::new(Config::default(), &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append(&[&[(7, "a")]]).await;
+
     let source = RecentSource { partition: PARTITION.0, from_offset: 0, log_only: true, incarnation: None };
     let answered = fixture.run(Source::Recent(source)).await.unwrap();
     assert_eq!((answered.names, ingester.request_count()), (vec!["a".into()], 0));
@@ -240,11 +262,12 @@ async fn the_owner_can_be_bypassed() {
 
 #[tokio::test(start_paused = true)]
 async fn an_answer_beyond_the_limit_is_truncated_and_marked() {
-    let fixture =
-        Fixture::new(Config { job_bytes_max: vivace_model::ByteSize(150), ..Config::default() }, &[]).await;
+    let config = Config { job_bytes_max: ByteSize(150), ..Config::default() };
+    let fixture = Fixture::new(config, &[]).await;
     // Different spans, because duplicates count once.
     let names = ["a", "b", "c"].map(|letter| letter.repeat(70));
     fixture.append(&[&[(7, &names[0])], &[(7, &names[1])], &[(7, &names[2])]]).await;
+
     let answered = fixture.recent(0).await.unwrap();
     assert_eq!(answered.names, names[..1]);
     assert!(answered.metrics.truncated);

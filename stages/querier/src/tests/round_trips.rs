@@ -13,7 +13,7 @@ use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, TagNamesKind, TagValuesKind};
 
 use super::fixture::Fixture;
-use super::search_jobs::{job, made, run, series, store, traces};
+use super::search_fixture::{job, run, series, store, test_span, traces};
 use crate::Config;
 
 const ROUND_TRIP: Duration = Duration::from_secs(1);
@@ -33,9 +33,10 @@ pub(super) async fn on_bucket_with(config: Config) -> Fixture {
 
 #[tokio::test(start_paused = true)]
 async fn a_job_reads_its_row_groups_at_the_same_time_and_each_with_one_request() {
-    let spans =
-        (1..=ROW_GROUPS).flat_map(|id| [made(id, 1, 0, id.into(), "a"), made(id, 2, 1, id.into(), "z")]);
+    let spans = (1..=ROW_GROUPS)
+        .flat_map(|id| [test_span(id, 1, 0, id.into(), "a"), test_span(id, 2, 1, id.into(), "z")]);
     let spans: Vec<_> = spans.collect();
+
     let tags = |kind| Search { kind: Some(kind), ..traces("{ }", 1) };
     for (search, round_trips_max) in [
         (series("{ } | rate() by (resource.service.name)"), 3),
@@ -46,11 +47,15 @@ async fn a_job_reads_its_row_groups_at_the_same_time_and_each_with_one_request()
         (traces("{ name = `rare` }", 20), 7),
     ] {
         let fixture = on_bucket().await;
-        let (blocks, began) = ([store(&fixture, "block", &spans, 2).await], Instant::now());
+        let blocks = [store(&fixture, "block", &spans, 2).await];
+
+        let began = Instant::now();
         let (_, metrics, _) = run(&fixture, job(&search, &blocks)).await;
         let round_trips = began.elapsed().as_secs() / ROUND_TRIP.as_secs();
+
         assert_eq!(metrics.row_groups_inspected + metrics.row_groups_skipped, u64::from(ROW_GROUPS));
         assert!(round_trips <= round_trips_max, "{round_trips} round trips for {search:?}");
+
         // The end of the file, and the metadata of eight row groups at a time.
         let requests = metrics.costs.unwrap().store_requests;
         assert!(requests <= u64::from(1 + ROW_GROUPS / 8 + ROW_GROUPS), "{requests} requests for {search:?}");

@@ -13,27 +13,29 @@ use vivace_proto::internal::{
 use vivace_spans::BlockConfig;
 
 use super::fixture::{FakeIngester, Fixture};
-use super::search_jobs::{
-    Made, SECOND, START, columns, counted, encoded, found, ids, job, made, run, series, store, store_as,
-    traces, with_recent,
+use super::search_fixture::{
+    SECOND, START, TestSpan, columns, counted, encoded, found, ids, job, run, series, store, store_as,
+    test_span, traces, with_recent,
 };
 use crate::Config;
 
 /// Random traces from a seed.
-fn random_spans(mut seed: u64) -> Vec<Made> {
+fn random_spans(mut seed: u64) -> Vec<TestSpan> {
     let mut dice = move |sides: u64| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (seed >> 33) % sides
     };
+
     let mut spans = Vec::new();
     for trace in 1..40 {
-        let (count, begin) = (1 + dice(11) as u8, dice(1000));
+        let count = 1 + dice(11) as u8;
+        let begin = dice(1000);
         for id in 1..=count {
             let parent = if id == 1 || dice(12) == 0 { 0 } else { 1 + dice(u64::from(id) - 1) as u8 };
             let name = ["a", "b", "c", "d"][dice(4) as usize];
             let service = ["shop", "cart", "bank"][dice(3) as usize];
             let start = begin + u64::from(id) + dice(3);
-            spans.push(Made { service, ..made(trace, id, parent, start, name) });
+            spans.push(TestSpan { service, ..test_span(trace, id, parent, start, name) });
         }
     }
     spans
@@ -54,26 +56,30 @@ const FULL_TRACE_QUERIES: [&str; 12] = [
     "{ span.number = 11 } << { name = `b` }",
 ];
 
-async fn sliced(fixture: &Fixture, path: &str, spans: &[Made], slice_rows: usize) -> ScanBlock {
+async fn sliced(fixture: &Fixture, path: &str, spans: &[TestSpan], slice_rows: usize) -> ScanBlock {
     store_as(fixture, path, spans, &BlockConfig { slice_rows, ..BlockConfig::default() }, BlockLayout::ByTime)
         .await
 }
 
 /// A job as the query-frontend plans it, for a range in seconds.
 fn ranged(search: Search, range: &Range<u64>, blocks: &[ScanBlock]) -> SearchJob {
-    let (start, end, slack) = (START + range.start * SECOND, START + range.end * SECOND, 1800 * SECOND);
+    let start = START + range.start * SECOND;
+    let end = START + range.end * SECOND;
+    let slack = 1800 * SECOND;
+
     let out_of_range = OutOfRangeBlocks {
         long: slack / 2,
         slack_without_root: 48 * slack,
         arriving_since: u64::MAX,
         ..OutOfRangeBlocks::default()
     };
+
     let job = job(&Search { start, end, ..search }, blocks);
     SearchJob { read_start: start - slack, read_end: end + slack, out_of_range: Some(out_of_range), ..job }
 }
 
 /// Blocks of 500 seconds each. In one trace of three, some spans are ten minutes early or late.
-fn scattered(seed: u64) -> Vec<Vec<Made>> {
+fn scattered(seed: u64) -> Vec<Vec<TestSpan>> {
     let mut blocks = vec![Vec::new(); 5];
     for mut span in random_spans(seed) {
         span.start += if span.trace % 3 == 0 { 600 * (u64::from(span.id) % 3) } else { 600 };
@@ -86,9 +92,12 @@ fn scattered(seed: u64) -> Vec<Vec<Made>> {
 #[tokio::test]
 async fn the_newest_full_traces_are_the_first_of_all_in_each_layout() {
     for seed in 0..2 {
-        let (fixture, parts) = (Fixture::new(Config::default(), &[]).await, scattered(seed));
+        let fixture = Fixture::new(Config::default(), &[]).await;
+        let parts = scattered(seed);
         let whole = [store(&fixture, "whole", &parts.concat(), 100_000).await];
-        let (mut by_time, mut by_id) = (Vec::new(), Vec::new());
+
+        let mut by_time = Vec::new();
+        let mut by_id = Vec::new();
         for (number, spans) in parts.iter().enumerate() {
             by_time.push(sliced(&fixture, &format!("by time {number}"), spans, 12).await);
             let config = BlockConfig { row_group_rows_max: 25, ..BlockConfig::default() };
@@ -96,6 +105,7 @@ async fn the_newest_full_traces_are_the_first_of_all_in_each_layout() {
                 store_as(&fixture, &format!("by id {number}"), spans, &config, BlockLayout::ById).await,
             );
         }
+
         for range in [0..3000, 200..700, 900..1200, 1700..2300] {
             for query in FULL_TRACE_QUERIES {
                 let all = found(&fixture, ranged(traces(query, 100), &range, &whole)).await.traces;
@@ -105,6 +115,7 @@ async fn the_newest_full_traces_are_the_first_of_all_in_each_layout() {
                     assert!(newest.more || all.len() <= limit, "{query}, {range:?}, seed {seed}");
                 }
             }
+
             let count = |blocks| ranged(series("{ name = `a` } << { } | count_over_time()"), &range, blocks);
             assert_eq!(counted(&fixture, count(&by_time)).await, counted(&fixture, count(&whole)).await);
         }
@@ -112,12 +123,14 @@ async fn the_newest_full_traces_are_the_first_of_all_in_each_layout() {
 }
 
 /// A trace every ten seconds, of a root and its child.
-fn steady() -> Vec<Made> {
-    let trace = |trace: u8| {
-        [(1, 0, "a"), (2, 1, "b")]
-            .map(|(id, parent, name)| made(trace, id, parent, 10 * u64::from(trace), name))
-    };
-    (1..=240).flat_map(trace).collect()
+fn steady() -> Vec<TestSpan> {
+    let mut spans = Vec::new();
+    for trace in 1..=240 {
+        let start = 10 * u64::from(trace);
+        spans.push(test_span(trace, 1, 0, start, "a"));
+        spans.push(test_span(trace, 2, 1, start, "b"));
+    }
+    spans
 }
 
 /// The traces of a job and its metrics, with empty caches. Slices have ten traces.
@@ -129,6 +142,7 @@ async fn first_answer(
     let fixture = Fixture::new(Config::default(), &[]).await;
     let config = BlockConfig { row_group_rows_max: 20, ..BlockConfig::default() };
     let block = store_as(&fixture, "block", &steady(), &config, layout).await;
+
     match run(&fixture, ranged(search, &range, &[block])).await {
         (Found::Traces(found), metrics, _) => (found.traces, metrics),
         (_, metrics, _) => (Vec::new(), metrics),
@@ -157,6 +171,7 @@ async fn trace_ids_are_read_only_for_results_that_name_traces() {
         let (_, metrics) = first_answer(search, 0..3000, BlockLayout::ByTime).await;
         (metrics.spans_inspected, metrics.traces_inspected)
     };
+
     assert_eq!(inspected(traces("{ name = `a` }", 1000)).await, (480, 240));
     assert_eq!(inspected(traces("{ name = `a` && span.number = 2 }", 1000)).await, (480, 0));
     assert_eq!(inspected(series("{ name = `a` } | count_over_time()")).await, (480, 0));
@@ -166,8 +181,10 @@ async fn trace_ids_are_read_only_for_results_that_name_traces() {
 #[tokio::test]
 async fn pages_that_are_ruled_out_change_no_answer_and_no_summary() {
     for seed in 0..3 {
-        let (fixture, parts) = (Fixture::new(Config::default(), &[]).await, scattered(seed));
-        let (mut whole, mut paged) = (Vec::new(), Vec::new());
+        let fixture = Fixture::new(Config::default(), &[]).await;
+        let parts = scattered(seed);
+        let mut whole = Vec::new();
+        let mut paged = Vec::new();
         for (number, spans) in parts.iter().enumerate() {
             whole.push(store(&fixture, &format!("whole {number}"), spans, 100_000).await);
             // Traces have up to 11 spans, so many go on in a page that is not read.
@@ -176,6 +193,7 @@ async fn pages_that_are_ruled_out_change_no_answer_and_no_summary() {
                 store_as(&fixture, &format!("paged {number}"), spans, &config, BlockLayout::ByTime).await,
             );
         }
+
         for query in [
             "{ span.number > 9 }",
             "{ status = error }",
@@ -191,11 +209,14 @@ async fn pages_that_are_ruled_out_change_no_answer_and_no_summary() {
                 assert!(!expected.traces.is_empty(), "{query}, seed {seed}");
                 assert_eq!(found(&fixture, search(&paged)).await, expected, "{query}, seed {seed}");
             }
+
             let inspected = run(&fixture, job(&traces(query, 100), &paged)).await.1.spans_inspected;
             assert!(inspected <= parts.concat().len() as u64, "{query}, seed {seed}");
+
             let count = |blocks| job(&series(&format!("{query} | count_over_time() by (trace:id)")), blocks);
             assert_eq!(counted(&fixture, count(&paged)).await, counted(&fixture, count(&whole)).await);
         }
+
         let inspected = async |blocks| {
             run(&fixture, job(&series("{ span.number > 9 } | rate()"), blocks)).await.1.spans_inspected
         };
@@ -206,9 +227,10 @@ async fn pages_that_are_ruled_out_change_no_answer_and_no_summary() {
 #[tokio::test]
 async fn a_trace_is_found_by_a_row_before_or_after_the_range() {
     let fixture = Fixture::new(Config::default(), &[]).await;
-    let others = [made(100, 3, 2, 1900, "late"), made(101, 3, 2, 300, "early")];
+    let others = [test_span(100, 3, 2, 1900, "late"), test_span(101, 3, 2, 300, "early")];
     let blocks =
         [sliced(&fixture, "steady", &steady(), 20).await, sliced(&fixture, "others", &others, 1).await];
+
     for (query, trace) in [("{ name = `late` } << { }", 100), ("{ name = `early` } << { }", 101)] {
         assert_eq!(ids(&found(&fixture, ranged(traces(query, 1), &(900..1200), &blocks)).await), [trace]);
     }
@@ -217,12 +239,16 @@ async fn a_trace_is_found_by_a_row_before_or_after_the_range() {
 #[tokio::test]
 async fn a_job_says_if_it_has_not_followed_all_traces_without_a_root() {
     let fixture = Fixture::new(Config::default(), &[]).await;
-    let out_of_range = sliced(&fixture, "far", &[made(1, 1, 0, 100, "a")], 100).await.block.unwrap();
+    let out_of_range = sliced(&fixture, "far", &[test_span(1, 1, 0, 100, "a")], 100).await.block.unwrap();
+
     for (count, rows, is_partial) in [(256_u16, 3_000_000, false), (257, 1, false), (257, 3_000_000, true)] {
-        let child = |number: u16| Made { series: (number >> 8) as u8, ..made(number as u8, 2, 1, 9000, "b") };
-        let near =
-            sliced(&fixture, &format!("near {count}"), &(1..=count).map(child).collect::<Vec<_>>(), 100)
-                .await;
+        let child = |number: u16| TestSpan {
+            series: (number >> 8) as u8,
+            ..test_span(number as u8, 2, 1, 9000, "b")
+        };
+        let children: Vec<_> = (1..=count).map(child).collect();
+        let near = sliced(&fixture, &format!("near {count}"), &children, 100).await;
+
         let mut job = ranged(series("{ } > { name = `b` } | count_over_time()"), &(8000..10_000), &[near]);
         let block = Some(BlockRef { rows, ..out_of_range.clone() });
         job.out_of_range.as_mut().unwrap().blocks.push(OutOfRangeBlock {
@@ -237,15 +263,17 @@ async fn a_job_says_if_it_has_not_followed_all_traces_without_a_root() {
 #[tokio::test]
 async fn an_earlier_fragment_that_is_read_ahead_hides_no_trace() {
     // Trace 9 fills the answer, until its first span is found. Then trace 5 is the newest.
-    let newest = [made(1, 1, 0, 900, "x"), made(2, 1, 0, 800, "x"), made(9, 2, 1, 700, "a")];
+    let newest = [test_span(1, 1, 0, 900, "x"), test_span(2, 1, 0, 800, "x"), test_span(9, 2, 1, 700, "a")];
     let mut parts: Vec<_> = newest.into_iter().map(|span| vec![span]).collect();
-    parts.push(vec![made(9, 1, 0, 100, "a"), made(8, 1, 0, 700, "x")]);
-    parts.push(vec![made(5, 1, 0, 500, "a")]);
+    parts.push(vec![test_span(9, 1, 0, 100, "a"), test_span(8, 1, 0, 700, "x")]);
+    parts.push(vec![test_span(5, 1, 0, 500, "a")]);
+
     let fixture = Fixture::new(Config::default(), &[]).await;
     let mut blocks = Vec::new();
     for (number, spans) in parts.iter().enumerate() {
         blocks.push(store(&fixture, &number.to_string(), spans, 100).await);
     }
+
     assert_eq!(ids(&found(&fixture, job(&traces("{ name = `a` }", 1), &blocks)).await), [5]);
 }
 
@@ -291,12 +319,14 @@ async fn traces_whose_ids_do_not_fit_are_searched_in_parts_with_the_same_results
 async fn full_trace_searches_do_not_depend_on_how_traces_are_split() {
     for seed in 0..3 {
         let spans = random_spans(seed);
-        let place = |index: usize| (index as u64 * 7 + seed * 3 + index as u64 / 5) % 5;
-        let at = |part: u64| -> Vec<Made> {
-            let there = spans.iter().enumerate().filter(|(index, _)| place(*index) == part);
-            there.map(|(_, made)| made.clone()).collect()
+        let part_of = |index: usize| (index as u64 * 7 + seed * 3 + index as u64 / 5) % 5;
+        let spans_of = |part: u64| -> Vec<TestSpan> {
+            let in_part = spans.iter().enumerate().filter(|(index, _)| part_of(*index) == part);
+            in_part.map(|(_, span)| span.clone()).collect()
         };
-        let (recent, tail) = (at(3), at(4));
+
+        let recent = spans_of(3);
+        let tail = spans_of(4);
         let answered = recent.clone();
         let ingester = FakeIngester::of_columns(move |_| Ok(columns(&answered, 1)));
         let config = Config {
@@ -308,12 +338,14 @@ async fn full_trace_searches_do_not_depend_on_how_traces_are_split() {
         let fixture = Fixture::new(config, &[("local", &ingester)]).await;
         fixture.announce(Some("local")).await;
         fixture.append_values([encoded(&recent), encoded(&tail)]).await;
+
         let one = store(&fixture, "one", &spans, 100_000).await;
         let small = store(&fixture, "small", &spans, 5).await;
         let mut cut = Vec::new();
         for block in 0..3 {
-            cut.push(store(&fixture, &format!("cut {block}"), &at(block), 7).await);
+            cut.push(store(&fixture, &format!("cut {block}"), &spans_of(block), 7).await);
         }
+
         for (start, end) in [(0, 0), (START + 300 * SECOND, START + 700 * SECOND)] {
             for query in FULL_TRACE_QUERIES {
                 let search_job =
@@ -338,6 +370,7 @@ async fn a_cancelled_search_releases_its_permit() {
     let config = Config { jobs_max: 1, jobs_waiting_max: 0, ..Config::default() };
     let fixture = super::round_trips::on_bucket_with(config).await;
     let block = store(&fixture, "block", &random_spans(1), 5).await;
+
     for _ in 0..3 {
         let cancelled =
             fixture.search(job(&series("{ } >> { } | count_over_time()"), std::slice::from_ref(&block)));
@@ -345,6 +378,7 @@ async fn a_cancelled_search_releases_its_permit() {
         assert!(futures::poll!(&mut cancelled).is_pending());
         drop(cancelled);
     }
+
     found(&fixture, job(&traces("{ } >> { }", 5), &[block])).await;
 }
 
@@ -352,9 +386,10 @@ async fn a_cancelled_search_releases_its_permit() {
 #[tokio::test]
 async fn an_earlier_fragment_does_not_hide_where_the_list_was_cut() {
     let fixture = Fixture::new(Config::default(), &[]).await;
-    let newer = [made(1, 2, 1, 100, "a"), made(2, 1, 0, 90, "a"), made(3, 1, 0, 120, "b")];
-    let older = [made(1, 1, 0, 50, "a"), made(4, 1, 0, 110, "b")];
+    let newer = [test_span(1, 2, 1, 100, "a"), test_span(2, 1, 0, 90, "a"), test_span(3, 1, 0, 120, "b")];
+    let older = [test_span(1, 1, 0, 50, "a"), test_span(4, 1, 0, 110, "b")];
     let blocks = [sliced(&fixture, "newer", &newer, 10).await, sliced(&fixture, "older", &older, 10).await];
+
     let newest = found(&fixture, job(&traces("{ name = `a` }", 1), &blocks)).await;
     let start = newest.traces[0].summary.as_ref().map(|summary| summary.start);
     assert_eq!((newest.traces[0].trace_id[0], newest.more, start), (1, true, Some(START + 100 * SECOND)));

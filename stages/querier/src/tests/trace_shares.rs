@@ -11,7 +11,9 @@ use vivace_proto::internal::search_job_part::Found;
 use vivace_proto::internal::{JointSearch, RecentColumnsPart, RecentColumnsRequest, Search, SearchJob};
 
 use super::fixture::{FakeIngester, Fixture};
-use super::search_jobs::{Made, columns_in_parts, counted, encoded, job, made, series, traces, with_recent};
+use super::search_fixture::{
+    TestSpan, columns_in_parts, counted, encoded, job, series, test_span, traces, with_recent,
+};
 use crate::Config;
 
 /// Less than the chains take even when they are compressed.
@@ -20,15 +22,15 @@ fn tiny() -> ByteSize {
 }
 
 /// Forty traces, each a chain of ten spans.
-fn chains() -> Vec<Made> {
+fn chains() -> Vec<TestSpan> {
     let spans =
-        |trace| (1..=10).map(move |id| made(trace, id, id - 1, u64::from(trace) + u64::from(id), "a"));
+        |trace| (1..=10).map(move |id| test_span(trace, id, id - 1, u64::from(trace) + u64::from(id), "a"));
     (5..=200).step_by(5).flat_map(spans).collect()
 }
 
 /// A part for each trace.
-fn columns(spans: &[Made], through: u64) -> Vec<RecentColumnsPart> {
-    let traces = spans.chunk_by(|a, b| a.trace == b.trace);
+fn columns(spans: &[TestSpan], through: u64) -> Vec<RecentColumnsPart> {
+    let traces = spans.chunk_by(|left, right| left.trace == right.trace);
     traces.flat_map(|trace| columns_in_parts(trace, through, usize::MAX)).collect()
 }
 
@@ -42,10 +44,11 @@ fn ingester(asked: impl Fn(&RecentColumnsRequest) + Send + Sync + 'static) -> Ar
     FakeIngester::of_columns(move |request| {
         asked(request);
         let share = TraceShare::new(request.share, request.shares);
-        let own: Vec<_> = chains().into_iter().filter(|made| share.has(&[made.trace; 16])).collect();
+        let spans: Vec<_> = chains().into_iter().filter(|span| share.has(&[span.trace; 16])).collect();
+
         // An ingester says up to where its answer is complete even if that is empty.
         let end = RecentColumnsPart { through_offset: 1, ..RecentColumnsPart::default() };
-        Ok(if own.is_empty() { vec![end] } else { columns(&own, 1) })
+        Ok(if spans.is_empty() { vec![end] } else { columns(&spans, 1) })
     })
 }
 
@@ -54,14 +57,17 @@ async fn search(limit: Option<ByteSize>, searches: &[Search]) -> (Vec<Found>, Ve
     let asked: Arc<Mutex<Vec<u32>>> = Arc::default();
     let shares = Arc::clone(&asked);
     let ingester = ingester(move |request| shares.lock().push(request.shares));
+
     let default = Config { catch_up_wait: Duration::ZERO, ..Config::default() };
     let config =
         Config { search_recent_bytes_max: limit.unwrap_or(default.search_recent_bytes_max), ..default };
     let fixture = Fixture::new(config, &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
+
     // The ingester lacks the second record.
-    let newer = [made(5, 11, 10, 16, "b"), made(200, 11, 10, 211, "b")];
+    let newer = [test_span(5, 11, 10, 16, "b"), test_span(200, 11, 10, 211, "b")];
     fixture.append_values([encoded(&chains()), encoded(&newer)]).await;
+
     let mut found = Vec::new();
     for search in searches {
         let parts = fixture.search(with_recent(job(search, &[]))).await.unwrap();
@@ -77,13 +83,16 @@ async fn traces_are_searched_share_by_share_if_they_take_too_much_memory() {
         series("{ span.number = 7 } >> { } | count_over_time() by (name)"),
         traces("{ span.number = 1 } >> { name = `b` }", 100),
     ];
+
     let (expected, asked) = search(None, &searches).await;
     assert_eq!(asked, [1, 1]);
     let Found::Traces(both) = &expected[1] else { panic!("{expected:?}") };
     assert_eq!(both.traces.len(), 2);
+
     let (found, asked) = search(Some(half()), &searches).await;
     assert_eq!(found, expected);
     assert_eq!(asked, [1, 1], "their rows fit compressed");
+
     let (found, asked) = search(Some(tiny()), &searches).await;
     assert_eq!(found, expected);
     assert!(asked.iter().any(|shares| *shares > 1), "{asked:?}");
@@ -92,18 +101,21 @@ async fn traces_are_searched_share_by_share_if_they_take_too_much_memory() {
 #[tokio::test]
 async fn a_trace_of_several_tenants_is_complete_in_its_share() {
     let ingester = FakeIngester::of_columns(|request| {
-        let (share, tenant) =
-            (TraceShare::new(request.share, request.shares), &request.search.as_ref().unwrap().tenant);
-        let is_own = |made: &Made| share.has(&[made.trace; 16]) && (made.id == 1) == (tenant == "roots");
-        let own: Vec<_> = chains().into_iter().filter(is_own).collect();
-        Ok(if own.is_empty() { vec![RecentColumnsPart::default()] } else { columns(&own, 0) })
+        let share = TraceShare::new(request.share, request.shares);
+        let tenant = &request.search.as_ref().unwrap().tenant;
+        let is_asked_for =
+            |span: &TestSpan| share.has(&[span.trace; 16]) && (span.id == 1) == (tenant == "roots");
+        let spans: Vec<_> = chains().into_iter().filter(is_asked_for).collect();
+        Ok(if spans.is_empty() { vec![RecentColumnsPart::default()] } else { columns(&spans, 0) })
     });
+
     for (limit, tenants) in
         [(half(), ["roots", "rest"]), (tiny(), ["roots", "rest"]), (tiny(), ["rest", "roots"])]
     {
         let config = Config { search_recent_bytes_max: limit, ..Config::default() };
         let fixture = Fixture::new(config, &[("local", &ingester)]).await;
         fixture.announce(Some("local")).await;
+
         let job = with_recent(job(&series("{ span.number = 1 } >> { } | count_over_time()"), &[]));
         let joint = Some(JointSearch { search: job.search, tenants: tenants.map(str::to_owned).into() });
         assert_eq!(counted(&fixture, SearchJob { search: None, joint, ..job }).await, 40 * 9);
@@ -114,14 +126,18 @@ async fn a_trace_of_several_tenants_is_complete_in_its_share() {
 async fn only_the_memory_for_messages_is_reserved_between_shares() {
     let memory = Governor::unlimited();
     let reserved: Arc<Mutex<Vec<usize>>> = Arc::default();
-    let (governor, seen) = (Arc::clone(&memory), Arc::clone(&reserved));
+    let governor = Arc::clone(&memory);
+    let seen = Arc::clone(&reserved);
     let ingester = ingester(move |_| seen.lock().push(governor.used(Part::Tail)));
+
     let config = Config { search_recent_bytes_max: tiny(), ..Config::default() };
     let fixture = Fixture::within(memory, config, &[("local", &ingester)]).await;
     fixture.announce(Some("local")).await;
     fixture.append_values([encoded(&chains())]).await;
+
     let search = traces("{ span.number = 1 } >> { span.number = 2 }", 100);
     fixture.search(with_recent(job(&search, &[]))).await.unwrap();
+
     let reserved = reserved.lock();
     assert!(reserved.len() > 1, "all traces, then those that did not fit: {reserved:?}");
     assert!(reserved.iter().all(|bytes| *bytes == 4 << 20), "{reserved:?}");

@@ -8,9 +8,9 @@ use futures::{StreamExt, TryStreamExt, stream};
 use vivace_traceql::Collector;
 
 use super::Evaluation;
+use super::filter_batch::{FilterBatch, rows_in_unit};
 use crate::JobError;
-use crate::search::filter_batch::{FilterBatch, rows_in_unit};
-use crate::search::scan_unit::ScanUnit;
+use crate::search::scan_units::ScanUnit;
 
 /// Where the rows of a filter batch came from.
 #[derive(Debug)]
@@ -34,6 +34,7 @@ impl Evaluation {
             let ids = self.read_ids(&batches[batch], &rows).await?;
             Ok::<_, JobError>((batch, rows, ids))
         });
+
         let mut reads = reads.buffered(self.concurrent).boxed();
         while let Some((batch, rows, ids)) = reads.try_next().await? {
             collector.add_exemplars(batch, &rows, &ids)?;
@@ -42,8 +43,11 @@ impl Evaluation {
     }
 
     async fn read_ids(&self, batch: &ExemplarBatch, rows: &[u32]) -> Result<RecordBatch, JobError> {
-        let (ExemplarBatch { unit, read }, columns) = (batch, self.plan.exemplar_columns());
-        let permit = self.permit(unit.read_bytes(columns, None).await?.estimated).await?;
-        unit.read(columns, Some(&rows_in_unit(rows, read.as_deref())), &permit).await
+        let columns = self.plan.exemplar_columns();
+        let bytes = batch.unit.read_bytes(columns, None).await?;
+        let permit = self.permit(bytes.estimated).await?;
+
+        let rows = rows_in_unit(rows, batch.read.as_deref());
+        batch.unit.read(columns, Some(&rows), &permit).await
     }
 }

@@ -3,13 +3,14 @@
 
 use std::ops::Range;
 
+use vivace_model::scan::Projection;
 use vivace_model::schema::TRACE_ID;
 use vivace_traceql::{PlanKind, Selected};
 
 use super::Evaluation;
+use super::filter_batch::FilterBatch;
 use crate::JobError;
-use crate::search::filter_batch::FilterBatch;
-use crate::search::scan_unit::{PinnedUnit, ScanUnit};
+use crate::search::scan_units::{PinnedUnit, ScanUnit};
 
 /// Output columns of up to this size, compressed and decompressed, are read before a span is known to match.
 const SPECULATIVE_BYTES_MAX: usize = 1 << 20;
@@ -26,16 +27,19 @@ impl Evaluation {
         if !self.reads.is_remote() {
             return Ok(());
         }
+
         let mut columns = vec![self.filter_columns(unit)];
-        if let (PlanKind::Series { .. } | PlanKind::TagValues { .. } | PlanKind::Draw, Some(output)) =
-            (self.plan.kind(), &self.output_columns)
+        let reads_output_of_each_match =
+            matches!(self.plan.kind(), PlanKind::Series { .. } | PlanKind::TagValues { .. } | PlanKind::Draw);
+        if reads_output_of_each_match
+            && let Some(output) = &self.output_columns
             && pinned.stored_bytes(output)? <= SPECULATIVE_BYTES_MAX
         {
             columns.push(output);
         }
-        pinned
-            .prefetch(&columns, by_trace || self.plan.output_columns().fixed.contains(TRACE_ID), pages)
-            .await
+
+        let with_trace_ids = by_trace || self.plan.output_columns().fixed.contains(TRACE_ID);
+        pinned.prefetch(&columns, with_trace_ids, pages).await
     }
 
     /// Before the filter of a few traces: all columns of their rows.
@@ -45,10 +49,8 @@ impl Evaluation {
         pinned: &PinnedUnit,
         rows: Option<&[Range<usize>]>,
     ) -> Result<(), JobError> {
-        match self.output_columns.as_ref().filter(|_| self.reads.is_remote()) {
-            Some(output) => pinned.prefetch(&[self.filter_columns(unit), output], false, rows).await,
-            None => Ok(()),
-        }
+        let Some(output) = self.remote_output_columns() else { return Ok(()) };
+        pinned.prefetch(&[self.filter_columns(unit), output], false, rows).await
     }
 
     /// After the filter: the output columns. A list reads them later, for the few traces that it keeps.
@@ -58,16 +60,26 @@ impl Evaluation {
         selected: &[Selected],
         pinned: &PinnedUnit,
     ) -> Result<(), JobError> {
-        let Some(output) = self.output_columns.as_ref().filter(|_| self.reads.is_remote()) else {
-            return Ok(());
-        };
-        let is_all = selected.iter().any(|selected| selected.rows.len() == filter.unit.rows());
-        match self.plan.kind() {
-            PlanKind::Traces { .. } => Ok(()),
-            PlanKind::TagNames { .. } if is_all && filter.unit.attribute_names(output).await?.is_some() => {
-                Ok(())
+        let Some(output) = self.remote_output_columns() else { return Ok(()) };
+
+        let all_rows_match = selected.iter().any(|selected| selected.rows.len() == filter.unit.rows());
+        let is_needed = match self.plan.kind() {
+            PlanKind::Traces { .. } => false,
+            // The metadata of the unit may have the names of all its attributes.
+            PlanKind::TagNames { .. } if all_rows_match => {
+                filter.unit.attribute_names(output).await?.is_none()
             }
-            _ => pinned.prefetch(&[output], false, filter.read.as_deref()).await,
+            _ => true,
+        };
+
+        if is_needed {
+            pinned.prefetch(&[output], false, filter.read.as_deref()).await?;
         }
+        Ok(())
+    }
+
+    /// The output columns, if they take a request of their own to a bucket.
+    const fn remote_output_columns(&self) -> Option<&Projection> {
+        if self.reads.is_remote() { self.output_columns.as_ref() } else { None }
     }
 }

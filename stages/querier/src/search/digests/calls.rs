@@ -1,0 +1,249 @@
+//! Answers a metrics query from the calls that digests have counted.
+//! Guarantee: each time of the range is counted or a gap. An hour is a gap if a span that it lacks ran near it, or
+//! belongs to one of its open traces.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use futures::{StreamExt, TryStreamExt, stream};
+use tracing::debug;
+use vivace_block::BlockScan;
+use vivace_digest::calls::{
+    ActiveTimes, DIMENSIONS, FAR_SLACK, OpenTraces, TraceKey, decode, touched_watches,
+};
+use vivace_digest::{SectionKind, SectionReader};
+use vivace_job::Outcome;
+use vivace_model::nanos;
+use vivace_proto::internal::{Calls, CallsDay, CallsPage, JobCosts, SearchJobMetrics, Watch, WatchedBlock};
+use vivace_traceql::rollup::{HOUR, RollupCollector};
+
+use super::{counted, reported};
+use crate::compute::compute;
+use crate::search::Search;
+use crate::search::scan_units::path_of;
+use crate::{JobError, costs};
+
+/// The pages of as many days as fit into this size are read at once.
+const READ_BYTES_MAX: usize = 16 << 20;
+/// About the memory for the times of a row group.
+const TIMES_BYTES: usize = 1 << 20;
+/// About the memory for the open traces of a day, and the trace ids that are compared with them.
+const OPEN_BYTES: usize = 4 << 20;
+
+/// When the spans of recent data ran, and their traces.
+#[derive(Debug, Default)]
+pub(crate) struct RecentSpans {
+    pub(crate) active: ActiveTimes,
+    pub(crate) traces: Vec<TraceKey>,
+}
+
+/// A block, and the watches during whose time it has spans.
+struct TouchingBlock {
+    path: String,
+    scan: BlockScan,
+    watches: Vec<Watch>,
+}
+
+/// The pages that were read of one day's section.
+struct DayPages {
+    section: SectionReader,
+    /// Each with its hour.
+    pages: Vec<(u64, Bytes)>,
+}
+
+/// The hours that were counted so far.
+struct Sum {
+    collector: RollupCollector,
+    /// The end of the last one.
+    end: u64,
+}
+
+impl Search<'_> {
+    /// The series of the hours that are still valid. The job is declined if calls do not answer the query.
+    pub(crate) async fn calls(
+        &self,
+        mut calls: Calls,
+        recent: &RecentSpans,
+    ) -> Result<(Outcome, SearchJobMetrics), JobError> {
+        let mut metrics = SearchJobMetrics::default();
+
+        let stale = self.stale_hours(&mut calls, recent, &mut metrics).await?;
+        for day in &mut calls.days {
+            day.pages.retain(|page| !stale.contains(&page.hour));
+        }
+
+        let outcome = match self.count_calls(&calls.days, calls.layer as usize, &mut metrics).await {
+            // The days have more spans than a job of blocks, so only a scan shows whether the query is too large.
+            Err(JobError::Search(error)) => {
+                debug!(%error, "calls do not answer a query; its blocks are read instead");
+                Outcome::declined()
+            }
+            result => result?,
+        };
+        Ok((outcome, metrics))
+    }
+
+    /// The hours whose calls may be wrong, because of spans that came after they were counted. It takes the blocks
+    /// and times to check out of `calls`.
+    async fn stale_hours(
+        &self,
+        calls: &mut Calls,
+        recent: &RecentSpans,
+        metrics: &mut SearchJobMetrics,
+    ) -> Result<BTreeSet<u64>, JobError> {
+        let checks = stream::iter(std::mem::take(&mut calls.watched)).map(|block| self.check_block(block));
+        let blocks: Vec<_> = checks.buffered(self.config.blocks_concurrent_max).boxed().try_collect().await?;
+        let in_recent = recent.active.touched(std::mem::take(&mut calls.watched_in_recent));
+
+        // A span near an hour makes it stale. One that is further away does so only if it is of an open trace.
+        let mut stale = BTreeSet::new();
+        let mut maybe_continued = BTreeSet::new();
+        for watch in blocks.iter().flat_map(|block| &block.watches).chain(&in_recent) {
+            if watch.open_only {
+                maybe_continued.insert(watch.hour);
+            } else {
+                stale.insert(watch.hour);
+            }
+        }
+
+        for day in &calls.days {
+            let open =
+                open_trace_pages(day, |hour| maybe_continued.contains(&hour) && !stale.contains(&hour));
+            if open.pages.is_empty() {
+                continue;
+            }
+
+            // A scan finds the rest of these traces only if its range reaches that far.
+            let far_hours = nanos(FAR_SLACK) / HOUR;
+            for hour in self.continued_hours(&open, &blocks, recent, metrics).await? {
+                stale.extend(hour..=hour.saturating_add(far_hours));
+            }
+        }
+
+        for block in blocks {
+            JobCosts::add(&mut metrics.costs, costs::of_block(block.scan.stats()));
+        }
+        Ok(stale)
+    }
+
+    /// Opens a block that the calls lack, and finds out during which of its watches it has spans.
+    async fn check_block(&self, watched: WatchedBlock) -> Result<TouchingBlock, JobError> {
+        let block = watched.block.unwrap_or_default();
+        let path = path_of(&block)?;
+        let _permit = self.memory.scan_permit(self.reads, TIMES_BYTES).await?;
+
+        let failed = |error| JobError::of_block(&block.path, error);
+        let scan = self.blocks.open(&path, block.bytes).await.map_err(failed)?;
+        let watches = touched_watches(&scan, watched.times).await.map_err(failed)?;
+        Ok(TouchingBlock { path: block.path, scan, watches })
+    }
+
+    /// The hours whose open traces go on in the blocks or in recent data; all if the pages of these cannot be read.
+    async fn continued_hours(
+        &self,
+        open: &CallsDay,
+        blocks: &[TouchingBlock],
+        recent: &RecentSpans,
+        metrics: &mut SearchJobMetrics,
+    ) -> Result<BTreeSet<u64>, JobError> {
+        let _permit = self.memory.scan_permit(self.reads, OPEN_BYTES).await?;
+        let hours: BTreeSet<_> = open.pages.iter().map(|page| page.hour).collect();
+        let Some(DayPages { section, pages }) = self.read_day(open).await else { return Ok(hours) };
+        JobCosts::add(&mut metrics.costs, costs::of_block(section.stats()));
+
+        let open = compute(self.plan.budget(), move || Ok(OpenTraces::new(pages))).await?;
+        let mut continued: BTreeSet<_> =
+            recent.traces.iter().flat_map(|trace| open.hours_of(*trace)).collect();
+
+        for TouchingBlock { path, scan, watches } in blocks {
+            let watched: BTreeSet<_> = watches.iter().map(|watch| watch.hour).collect();
+            if !watched.is_disjoint(&hours) {
+                let found = open.hours_in(scan).await.map_err(|error| JobError::of_block(path, error))?;
+                continued.extend(found.intersection(&watched));
+            }
+        }
+        Ok(continued)
+    }
+
+    async fn count_calls(
+        &self,
+        days: &[CallsDay],
+        layer: usize,
+        metrics: &mut SearchJobMetrics,
+    ) -> Result<Outcome, JobError> {
+        let Some(collector) = RollupCollector::new(&self.plan, &DIMENSIONS, self.group_limit()) else {
+            return Ok(Outcome::declined());
+        };
+        let mut sum = Sum { collector, end: 0 };
+
+        let day_bytes = days.iter().map(stored_bytes).fold(1, usize::max);
+        let days_at_once = READ_BYTES_MAX.div_ceil(day_bytes).min(self.config.blocks_concurrent_max);
+        for days in days.chunks(days_at_once) {
+            // A decoded page takes about as much as a compressed day.
+            let _permit = self.memory.scan_permit(self.reads, (days.len() + 1) * day_bytes).await?;
+            let read = join_all(days.iter().map(|day| self.read_day(day))).await;
+
+            for day in read.into_iter().flatten() {
+                metrics.bytes_read += day.section.stats().bytes;
+                JobCosts::add(&mut metrics.costs, costs::of_block(day.section.stats()));
+
+                let memory = Arc::clone(&self.memory);
+                let add = move || {
+                    sum.add(day, layer)?;
+                    memory.reserve_groups(sum.collector.bytes())?;
+                    Ok(sum)
+                };
+                sum = compute(self.plan.budget(), add).await?;
+            }
+        }
+
+        sum.collector.add_gap(&(sum.end..u64::MAX));
+        compute(self.plan.budget(), move || Ok(counted(sum.collector))).await
+    }
+
+    /// None after a failure, which is counted and logged.
+    async fn read_day(&self, day: &CallsDay) -> Option<DayPages> {
+        let section = SectionReader::open(self.blocks, day.section.as_ref()?, SectionKind::Calls).ok()?;
+        let ranges: Vec<_> = day.pages.iter().map(|page| page.start..page.end).collect();
+        let contents = reported(&section, section.parts(&ranges).await)?;
+
+        let pages = day.pages.iter().map(|page| page.hour).zip(contents).collect();
+        Some(DayPages { section, pages })
+    }
+}
+
+/// The pages that list the open traces of some hours of a day.
+fn open_trace_pages(day: &CallsDay, is_needed: impl Fn(u64) -> bool) -> CallsDay {
+    let needed = day.pages.iter().filter(|page| is_needed(page.hour));
+    let pages =
+        needed.map(|page| CallsPage { start: page.open_start, end: page.open_end, ..*page }).collect();
+    CallsDay { section: day.section.clone(), pages }
+}
+
+fn stored_bytes(day: &CallsDay) -> usize {
+    day.pages.iter().map(|page| page.end.saturating_sub(page.start) as usize).sum()
+}
+
+impl Sum {
+    /// Adds the hours of a day. The time between them is a gap, and so is the hour of an invalid page.
+    fn add(&mut self, day: DayPages, layer: usize) -> Result<(), JobError> {
+        let DayPages { section, pages } = day;
+
+        for (hour, page) in pages {
+            let start = hour.saturating_mul(HOUR);
+            let is_in_order = start >= self.end;
+
+            match decode(&page, layer) {
+                Some(rollup) if is_in_order => {
+                    self.collector.add_gap(&(self.end..start));
+                    self.collector.add(&rollup)?;
+                    self.end = start.saturating_add(HOUR);
+                }
+                _ => section.report_fallback(&section.damaged("a page of calls is invalid")),
+            }
+        }
+        Ok(())
+    }
+}
