@@ -12,8 +12,8 @@ mod keys;
 mod lookup;
 mod names;
 mod pages;
-mod seen;
 mod tags;
+mod time_bounds;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +21,9 @@ use vivace_model::scan::{Projection, TimeRange};
 use vivace_model::schema::{AttributeScope, DURATION_NANOS, EVENTS, LINKS, START_TIME};
 use vivace_proto::internal::FoundTags;
 
-use self::keys::{INTRINSICS, Omissions};
+use self::keys::{INTRINSICS, OMISSIONS_BYTES, Omissions};
 pub use self::lookup::ValueLookup;
-use self::names::Names;
+use self::names::{Names, Page};
 pub(crate) use self::pages::join_names;
 pub use self::tags::TagLookup;
 use crate::hash_index::{self, IndexBuilder, Location};
@@ -37,6 +37,7 @@ const FEW_ROW_GROUPS: usize = 2;
 pub(crate) struct AttributesBuilder {
     index: IndexBuilder,
     omissions: Omissions,
+    /// None if the digest gets no section of names.
     names: Option<Names>,
 }
 
@@ -48,48 +49,62 @@ impl AttributesBuilder {
 
 impl SectionBuilder for AttributesBuilder {
     fn projection(&self) -> Projection {
-        let intrinsics = INTRINSICS.into_iter().map(|(_, column)| column);
-        let fixed = intrinsics.chain([START_TIME, DURATION_NANOS, EVENTS, LINKS]).collect();
+        let mut fixed = BTreeSet::from([START_TIME, DURATION_NANOS, EVENTS, LINKS]);
+        fixed.extend(INTRINSICS.map(|(_, column)| column));
         Projection { fixed, scopes: AttributeScope::ALL.into(), ..Projection::default() }
     }
 
     fn add(&mut self, group: &RowGroup) -> Result<(), DigestError> {
         let attributes = distinct::attributes(group).map_err(DigestError::build)?;
+
         let hashes = entries::hashes(attributes.as_ref(), group.batch.num_rows(), &mut self.omissions);
         self.index.add(Location { block: group.block, row_group: group.number }, hashes);
-        match (&mut self.names, &attributes) {
-            (Some(names), Some(attributes)) => names.add_row_group(attributes),
-            (Some(names), None) => names.set_incomplete(),
-            (None, _) => {}
+
+        if let Some(names) = &mut self.names {
+            match &attributes {
+                Some(attributes) => names.add_row_group(attributes),
+                None => names.set_incomplete(),
+            }
         }
         Ok(())
     }
 
     fn finish(self: Box<Self>, writer: &mut DigestWriter) -> Result<(), DigestError> {
-        let header = self.index.finish(writer);
-        writer.end_section(SectionKind::Values, [&self.omissions.0, header.as_slice()].concat());
+        let index_header = self.index.finish(writer);
+        writer.end_section(SectionKind::Values, values_header(self.omissions, &index_header));
+
         if let Some(names) = self.names {
-            pages::write(&pages::encode(names)?, writer);
+            let pages = pages::encode(names)?;
+            pages::write(&pages, writer);
         }
         Ok(())
     }
 }
 
-/// Joins indexes of values.
+/// Writes and ends the index of values, from those of other digests.
 pub(crate) async fn join_values(inputs: &[JoinInput], writer: &mut DigestWriter) -> Result<(), DigestError> {
     let mut omissions = Omissions::default();
     for input in inputs {
-        omissions.merge(split_header(&input.section)?.0);
+        let (omissions_of_input, _) = split_values_header(&input.section)?;
+        omissions.merge(omissions_of_input);
     }
-    let header = hash_index::join(inputs, omissions.0.len(), writer).await?;
-    writer.end_section(SectionKind::Values, [&omissions.0, header.as_slice()].concat());
+
+    let index_header = hash_index::join(inputs, OMISSIONS_BYTES, writer).await?;
+    writer.end_section(SectionKind::Values, values_header(omissions, &index_header));
     Ok(())
 }
 
-fn split_header(values: &SectionReader) -> Result<(Omissions, &[u8]), DigestError> {
-    let (omissions, index) =
-        values.header().split_first_chunk().ok_or_else(|| values.damaged("its header is cut off"))?;
-    Ok((Omissions(*omissions), index))
+/// The header of the section of values: the omissions, followed by the header of the hash index.
+fn values_header(omissions: Omissions, index_header: &[u8]) -> Vec<u8> {
+    [omissions.0.as_slice(), index_header].concat()
+}
+
+/// The inverse of [`values_header`].
+fn split_values_header(values: &SectionReader) -> Result<(Omissions, &[u8]), DigestError> {
+    let Some((omissions, index_header)) = values.header().split_first_chunk() else {
+        return Err(values.damaged("its header is cut off"));
+    };
+    Ok((Omissions(*omissions), index_header))
 }
 
 /// The row groups in which a row may meet the condition. Patterns and ranges are tested on the `names` of the same
@@ -102,33 +117,58 @@ pub async fn row_groups(
     values: &SectionReader,
     names: Option<&SectionReader>,
 ) -> Result<BTreeSet<Location>, DigestError> {
-    let (first, second) = lookup.rounds();
-    let found = one_round(first, values, names).await?;
-    match second.filter(|_| found.len() > FEW_ROW_GROUPS) {
-        Some(second) => Ok(&found & &one_round(second, values, names).await?),
-        None => Ok(found),
+    let (rarest, others) = lookup.split_by_rarity();
+    let found = look_up(rarest, values, names).await?;
+
+    let Some(others) = others else { return Ok(found) };
+    if found.len() <= FEW_ROW_GROUPS {
+        return Ok(found);
     }
+
+    let found_by_others = look_up(others, values, names).await?;
+    Ok(found.intersection(&found_by_others).copied().collect())
 }
 
-async fn one_round(
+/// Looks up all leaves of a lookup together, and combines their row groups.
+async fn look_up(
     lookup: ValueLookup,
     values: &SectionReader,
     names: Option<&SectionReader>,
 ) -> Result<BTreeSet<Location>, DigestError> {
-    let (omissions, header) = split_header(values)?;
-    let (numbers, mut pages) = (Vec::from_iter(lookup.pages()), BTreeMap::new());
-    if let Some(names) = names.filter(|_| !numbers.is_empty()) {
-        let read = pages::read(names, &numbers).await?;
-        pages.extend(numbers.into_iter().zip(read.unwrap_or_default()));
-    }
-    let (leaves, lookup) = vivace_compute::run(move || (lookup.hashes(&pages, &omissions), lookup)).await;
-    let hashes = Vec::from_iter(BTreeSet::from_iter(leaves.concat()));
-    let found = hash_index::find(values, header, &hashes).await?;
+    let (omissions, index_header) = split_values_header(values)?;
+    let pages = read_pages_for(&lookup, names).await?;
+    let (hashes_by_leaf, lookup) =
+        vivace_compute::run(move || (lookup.hashes(&pages, &omissions), lookup)).await;
+
+    let mut hashes = hashes_by_leaf.concat();
+    hashes.sort_unstable();
+    hashes.dedup();
+    let locations = hash_index::find(values, index_header, &hashes).await?;
+
     let combine = move || {
-        let found: BTreeMap<_, _> = hashes.into_iter().zip(found).collect();
-        lookup.combine(leaves.iter().map(|leaf| leaf.iter().flat_map(|hash| &found[hash]).copied().collect()))
+        let by_hash: BTreeMap<u64, Vec<Location>> = hashes.into_iter().zip(locations).collect();
+        let row_groups_of_leaf = |hashes: &Vec<u64>| -> BTreeSet<Location> {
+            hashes.iter().flat_map(|hash| &by_hash[hash]).copied().collect()
+        };
+        lookup.combine(hashes_by_leaf.iter().map(row_groups_of_leaf))
     };
     Ok(vivace_compute::run(combine).await)
+}
+
+/// The pages of names that the patterns and ranges of a lookup need, by their numbers. There are none if the names are
+/// unknown.
+async fn read_pages_for(
+    lookup: &ValueLookup,
+    names: Option<&SectionReader>,
+) -> Result<BTreeMap<usize, Page>, DigestError> {
+    let Some(names) = names else { return Ok(BTreeMap::new()) };
+    let numbers = Vec::from_iter(lookup.pages());
+    if numbers.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+
+    let pages = pages::read(names, &numbers).await?.unwrap_or_default();
+    Ok(numbers.into_iter().zip(pages).collect())
 }
 
 /// The tags of the digest's spans that ran during the range, unsorted. None if the blocks have to be read.
@@ -140,9 +180,11 @@ pub async fn tags(
     names: &SectionReader,
     range: &TimeRange,
 ) -> Result<Option<FoundTags>, DigestError> {
-    let Some(page) = pages::read(names, &[lookup.page()]).await?.and_then(|mut pages| pages.pop()) else {
-        return Ok(None);
-    };
-    let (lookup, range) = (lookup.clone(), range.clone());
-    vivace_compute::run(move || lookup.answer(page, &range)).await.map_err(|error| names.damaged(error))
+    let pages = pages::read(names, &[lookup.page()]).await?;
+    let Some(page) = pages.and_then(|mut pages| pages.pop()) else { return Ok(None) };
+
+    let lookup = lookup.clone();
+    let range = range.clone();
+    let answer = vivace_compute::run(move || lookup.answer(page, &range)).await;
+    answer.map_err(|error| names.damaged(error))
 }

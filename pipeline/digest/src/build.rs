@@ -9,7 +9,7 @@ use vivace_model::scan::Projection;
 
 use crate::{
     DigestError, DigestFolder, DigestId, DigestMeta, DigestWriter, JoinInput, Relocation, RowGroup,
-    SectionBuilder, SectionKind, SectionReader, attributes,
+    SectionBuilder, SectionKind, SectionReader, attributes, rollups, trace_ids,
 };
 
 /// A smaller block is read with one request.
@@ -28,23 +28,28 @@ pub async fn build(
 ) -> Result<DigestMeta, DigestError> {
     let mut builders = Builders::new(kinds);
     for (position, block) in (0..).zip(blocks) {
-        let scan = match block.bytes {
-            ..=IN_MEMORY_BYTES_MAX => reader.open_in_memory(&block.path(), block.bytes).await?,
-            _ => reader.open(&block.path(), block.bytes).await?,
+        let scan = if block.bytes <= IN_MEMORY_BYTES_MAX {
+            reader.open_in_memory(&block.path(), block.bytes).await?
+        } else {
+            reader.open(&block.path(), block.bytes).await?
         };
         for number in 0..scan.row_groups() {
             builders = builders.add(&scan, position, number).await?;
         }
     }
-    builders.finish(folder.writer(id, blocks.iter().map(|block| block.id).collect())).await
+
+    let block_ids = blocks.iter().map(|block| block.id).collect();
+    builders.finish(folder.writer(id, block_ids)).await
 }
 
-/// Computes sections in one pass over row groups.
-pub(crate) struct Builders(Vec<Box<dyn SectionBuilder>>);
+/// Computes sections in one pass over row groups. Its methods take it by value, because it moves to a compute thread.
+pub(crate) struct Builders {
+    builders: Vec<Box<dyn SectionBuilder>>,
+}
 
 impl Builders {
     pub(crate) fn new(kinds: &[SectionKind]) -> Self {
-        Self(kinds.iter().filter_map(|kind| kind.builder(kinds)).collect())
+        Self { builders: kinds.iter().filter_map(|kind| kind.builder(kinds)).collect() }
     }
 
     /// Adds a row group of the block that has this position in the digest.
@@ -55,19 +60,37 @@ impl Builders {
         number: usize,
     ) -> Result<Self, DigestError> {
         let mut projection = Projection::default();
-        self.0.iter().for_each(|builder| projection.merge(&builder.projection()));
+        for builder in &self.builders {
+            projection.merge(&builder.projection());
+        }
+
+        // Trace ids and columns are fetched together, and their bytes are kept while the row group is pinned.
         let pinned = scan.pin(number).await?;
-        pinned.prefetch(&[&projection], true, None).await?;
+        let with_trace_ids = true;
+        pinned.prefetch(&[&projection], with_trace_ids, None).await?;
         let columns = Box::pin(scan.encoded_columns(number, &projection));
         let (runs, (batch, encoded)) = try_join(scan.runs(number), columns).await?;
         drop(pinned);
+
         let group = RowGroup { block, number: number as u32, batch, encoded, runs };
-        vivace_compute::run(move || self.0.iter_mut().try_for_each(|it| it.add(&group)).map(|()| self)).await
+        vivace_compute::run(move || {
+            for builder in &mut self.builders {
+                builder.add(&group)?;
+            }
+            Ok(self)
+        })
+        .await
     }
 
+    /// Writes all sections, and completes the file.
     pub(crate) async fn finish(self, mut writer: DigestWriter) -> Result<DigestMeta, DigestError> {
-        let write = move || self.0.into_iter().try_for_each(|it| it.finish(&mut writer)).map(|()| writer);
-        vivace_compute::run(write).await?.finish().await
+        let write_sections = move || -> Result<DigestWriter, DigestError> {
+            for builder in self.builders {
+                builder.finish(&mut writer)?;
+            }
+            Ok(writer)
+        };
+        vivace_compute::run(write_sections).await?.finish().await
     }
 }
 
@@ -81,19 +104,23 @@ pub async fn join(
     id: DigestId,
     digests: &[Arc<DigestMeta>],
 ) -> Result<DigestMeta, DigestError> {
-    let (mut join, mut blocks) = (Join::default(), Vec::new());
+    let mut join = Join::default();
+    let mut blocks = Vec::new();
     for digest in digests {
-        let start = blocks.len() as u32;
+        let first_position = blocks.len() as u32;
         blocks.extend(&digest.blocks);
-        let relocation = Relocation::Blocks(start..blocks.len() as u32);
+        let relocation = Relocation::Blocks(first_position..blocks.len() as u32);
         join.add(folder, reader, digest, &SectionKind::OF_BLOCKS, &relocation)?;
     }
+
     join.write(folder.writer(id, blocks)).await
 }
 
 /// The sections that are joined into a digest.
 #[derive(Default)]
-pub(crate) struct Join(Vec<(SectionKind, JoinInput)>);
+pub(crate) struct Join {
+    inputs: Vec<(SectionKind, JoinInput)>,
+}
 
 impl Join {
     /// Adds these sections of a digest.
@@ -106,34 +133,46 @@ impl Join {
         relocation: &Relocation,
     ) -> Result<(), DigestError> {
         for &kind in kinds {
-            let lacking = || DigestError::damaged(&folder.path(digest.id), "it lacks a section");
-            let section =
-                SectionReader::open(reader, &folder.section(digest, kind).ok_or_else(lacking)?, kind)?;
-            self.0.push((kind, JoinInput { section, relocation: relocation.clone() }));
+            let Some(section) = folder.section(digest, kind) else {
+                return Err(DigestError::damaged(&folder.path(digest.id), "it lacks a section"));
+            };
+            let section = SectionReader::open(reader, &section, kind)?;
+            self.inputs.push((kind, JoinInput { section, relocation: relocation.clone() }));
         }
         Ok(())
     }
 
+    /// Writes the joined sections, and completes the file.
     pub(crate) async fn write(mut self, mut writer: DigestWriter) -> Result<DigestMeta, DigestError> {
-        let sections = async {
-            for kind in SectionKind::OF_BLOCKS {
-                let inputs: Vec<_> = self.0.extract_if(.., |it| it.0 == kind).map(|it| it.1).collect();
-                kind.join(&inputs, &mut writer).await?;
-            }
-            Ok(())
-        };
-        let written = sections.await;
-        writer.finish_if(written).await
+        let written = self.write_sections(&mut writer).await;
+        writer.finish_or_abort(written).await
+    }
+
+    async fn write_sections(&mut self, writer: &mut DigestWriter) -> Result<(), DigestError> {
+        for kind in SectionKind::OF_BLOCKS {
+            let inputs = self.take_inputs(kind);
+            kind.join(&inputs, writer).await?;
+        }
+        Ok(())
+    }
+
+    fn take_inputs(&mut self, kind: SectionKind) -> Vec<JoinInput> {
+        let of_kind = self.inputs.extract_if(.., |(input_kind, _)| *input_kind == kind);
+        of_kind.map(|(_, input)| input).collect()
     }
 }
 
 impl SectionKind {
-    /// The builder of the section; none if that of another section writes it, too.
-    fn builder(self, all: &[Self]) -> Option<Box<dyn SectionBuilder>> {
+    /// The builder of this section, in a digest with the sections `all_kinds`.
+    fn builder(self, all_kinds: &[Self]) -> Option<Box<dyn SectionBuilder>> {
         match self {
-            Self::TraceIds => Some(Box::<crate::trace_ids::TraceIdsBuilder>::default()),
-            Self::Values => Some(Box::new(attributes::AttributesBuilder::new(all.contains(&Self::Names)))),
-            Self::Rollups => Some(Box::new(crate::rollups::RollupsBuilder::new())),
+            Self::TraceIds => Some(Box::<trace_ids::TraceIdsBuilder>::default()),
+            Self::Values => {
+                let with_names = all_kinds.contains(&Self::Names);
+                Some(Box::new(attributes::AttributesBuilder::new(with_names)))
+            }
+            Self::Rollups => Some(Box::new(rollups::RollupsBuilder::new())),
+            // The builder of values also writes the names. Calls are counted from full traces, by `calls::Update`.
             Self::Names | Self::Calls => None,
         }
     }
@@ -141,10 +180,10 @@ impl SectionKind {
     /// Writes and ends the section, from those of other digests.
     async fn join(self, inputs: &[JoinInput], writer: &mut DigestWriter) -> Result<(), DigestError> {
         match self {
-            Self::TraceIds => crate::trace_ids::join(inputs, writer).await,
+            Self::TraceIds => trace_ids::join(inputs, writer).await,
             Self::Values => attributes::join_values(inputs, writer).await,
             Self::Names => attributes::join_names(inputs, writer).await,
-            Self::Rollups => crate::rollups::join(inputs, writer).await,
+            Self::Rollups => rollups::join(inputs, writer).await,
             Self::Calls => Err(DigestError::build("calls cannot be joined")),
         }
     }

@@ -4,10 +4,15 @@
 //! update: which hours ─► fragments: their row groups ─► count: full traces ─► table ─► day: pages and header
 //! ```
 //!
-//! A parent may be in any block, so these digests go by the time of spans, not by blocks.
-//! Guarantee: an hour counts only while its sources are live, no other span ran near it (`hour`), and none of its open
-//! traces went on (`open`).
+//! A parent may be in any block, so these digests go by the time of spans, not by blocks. Spans that arrive after an
+//! hour was counted can therefore make it *stale*. Queries scan a stale hour until the compactor has counted it again.
+//!
+//! Guarantee: the counts of an hour are used only while
+//! - the blocks that they were counted from are live,
+//! - no other span ran near the hour (`hour`, `active_times`), and
+//! - none of its open traces has got another span (`open`).
 
+mod active_times;
 mod count;
 mod day;
 mod error;
@@ -15,10 +20,12 @@ mod fragments;
 mod hour;
 mod open;
 mod table;
+mod tree;
 mod update;
 
+pub use self::active_times::{ActiveTimes, touched_watches};
 pub use self::day::{Day, decode};
-pub use self::hour::{ActiveTimes, FAR_SLACK, Hour, OPEN_PAGE, SLACK, touched_watches};
+pub use self::hour::{FAR_SLACK, Hour, OPEN_PAGE, SLACK};
 pub use self::open::{OpenTraces, TraceKey};
 pub use self::table::{DIMENSIONS, layer_for};
 pub use self::update::Update;

@@ -13,13 +13,14 @@ use crate::{DigestId, DigestMeta, SectionKind};
 
 /// A catalog with more JSON counts as damaged.
 const JSON_BYTES_MAX: u64 = 64 << 20;
+const ZSTD_LEVEL: i32 = 1;
 
 /// The digests of a tenant and partition. It may be out of date: only the ledger says which blocks are live.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Catalog {
-    /// Those that queries may use.
+    /// The digests that queries may use.
     pub digests: Vec<Arc<DigestMeta>>,
-    /// Those that were replaced, and stay for queries with an older catalog.
+    /// The digests that were replaced. Their files stay for queries with an older catalog.
     pub retired: Vec<RetiredDigest>,
 }
 
@@ -35,7 +36,7 @@ pub struct RetiredDigest {
 /// Blocks, divided by the digest that answers for them.
 #[derive(Clone, Debug, Default)]
 pub struct Cover {
-    /// No two of these digests share a live block.
+    /// The usable digests with their blocks. No two of them share a live block.
     pub covered: Vec<Covered>,
     /// The blocks without a usable digest, in the order given.
     pub rest: Vec<Arc<BlockMeta>>,
@@ -52,6 +53,15 @@ pub struct Covered {
     pub blocks: Vec<(u32, Arc<BlockMeta>)>,
 }
 
+/// Which digest of a [`Cover`] answers for a block.
+#[derive(Clone, Copy)]
+struct Assignment {
+    /// An index in [`Cover::covered`].
+    covered: usize,
+    /// The position of the block in that digest.
+    position: u32,
+}
+
 impl Catalog {
     /// Divides live blocks among the digests that have a `section` of this kind. An index is usable for any of its
     /// blocks; any other section only if `is_live` holds for all of them.
@@ -62,23 +72,35 @@ impl Catalog {
         is_live: impl Fn(BlockId) -> bool,
         section: impl Fn(&DigestMeta) -> Option<DigestSection>,
     ) -> Cover {
-        let wanted: HashSet<_> = blocks.iter().map(|block| block.id).collect();
-        let (mut cover, mut places) = (Cover::default(), HashMap::new());
+        let requested: HashSet<BlockId> = blocks.iter().map(|block| block.id).collect();
+        let mut cover = Cover::default();
+        let mut assignments: HashMap<BlockId, Assignment> = HashMap::new();
+
         for digest in &self.digests {
-            let is_usable = digest.blocks.iter().any(|id| wanted.contains(id))
-                && digest
-                    .blocks
-                    .iter()
-                    .all(|id| !places.contains_key(id) && (kind.is_index() || is_live(*id)));
-            if is_usable && let Some(section) = section(digest) {
-                let number = cover.covered.len();
-                places.extend(digest.blocks.iter().zip(0..).map(|(id, position)| (*id, (number, position))));
-                cover.covered.push(Covered { digest: Arc::clone(digest), section, blocks: Vec::new() });
+            if !digest.blocks.iter().any(|id| requested.contains(id)) {
+                continue;
             }
+            // If two digests answered for one block, its spans would count twice.
+            if digest.blocks.iter().any(|id| assignments.contains_key(id)) {
+                continue;
+            }
+            if !kind.is_index() && !digest.blocks.iter().all(|id| is_live(*id)) {
+                continue;
+            }
+            let Some(section) = section(digest) else { continue };
+
+            let covered = cover.covered.len();
+            for (position, id) in (0..).zip(&digest.blocks) {
+                assignments.insert(*id, Assignment { covered, position });
+            }
+            cover.covered.push(Covered { digest: Arc::clone(digest), section, blocks: Vec::new() });
         }
+
         for block in blocks {
-            match places.get(&block.id) {
-                Some(&(number, position)) => cover.covered[number].blocks.push((position, block)),
+            match assignments.get(&block.id) {
+                Some(&Assignment { covered, position }) => {
+                    cover.covered[covered].blocks.push((position, block))
+                }
                 None => cover.rest.push(block),
             }
         }
@@ -87,20 +109,24 @@ impl Catalog {
 
     /// Retires the digests `old`, and adds `new`.
     pub fn replace(&mut self, old: &[DigestId], new: Option<DigestMeta>, now: UnixNanos) {
-        let old = self.digests.extract_if(.., |digest| old.contains(&digest.id));
-        self.retired.extend(old.map(|digest| RetiredDigest { id: digest.id, since: now }));
-        self.digests.extend(new.map(Arc::new));
+        for digest in self.digests.extract_if(.., |digest| old.contains(&digest.id)) {
+            self.retired.push(RetiredDigest { id: digest.id, since: now });
+        }
+        if let Some(new) = new {
+            self.digests.push(Arc::new(new));
+        }
     }
 
     /// Approximate memory use.
     #[must_use]
     pub fn memory_bytes(&self) -> usize {
-        let digests: usize = self.digests.iter().map(|digest| digest.memory_bytes()).sum();
-        size_of::<Self>() + digests + self.retired.capacity() * size_of::<RetiredDigest>()
+        let digest_bytes: usize = self.digests.iter().map(|digest| digest.memory_bytes()).sum();
+        let retired_bytes = self.retired.capacity() * size_of::<RetiredDigest>();
+        size_of::<Self>() + digest_bytes + retired_bytes
     }
 
     pub(crate) fn encode(&self) -> io::Result<Vec<u8>> {
-        let mut compressor = zstd::bulk::Compressor::new(1)?;
+        let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
         compressor.include_checksum(true)?;
         compressor.compress(&serde_json::to_vec(self)?)
     }

@@ -17,6 +17,9 @@ use crate::build::{Builders, Join, build};
 use crate::hash_index::Location;
 use crate::{DigestError, DigestFolder, DigestId, DigestMeta, Relocation, SectionKind};
 
+/// The relocation of sections that were computed from the output itself: it is the only block of the new digest.
+const IN_PLACE: Relocation = Relocation::Blocks(0..1);
+
 /// An input of a merge that dropped no row and had one output.
 #[derive(Clone, Debug)]
 pub struct MergedInput {
@@ -40,51 +43,70 @@ pub async fn derive(
     inputs: &[MergedInput],
 ) -> Result<DigestMeta, DigestError> {
     let scan = reader.open(&output.path(), output.bytes).await?;
-    let (relocations, rewritten) = relocations(&scan, inputs)?;
-    let (mut join, mut kinds) = (Join::default(), SectionKind::OF_BLOCKS.to_vec());
-    let in_place = Relocation::Blocks(0..1);
-    // A merge changes one dimension: a server span stops being a root when it meets a client span with the same id, as
-    // Zipkin sends them.
-    if roots(&scan, &rewritten).await? != rewritten_roots(reader, inputs).await? {
-        kinds.retain(|kind| *kind != SectionKind::Rollups);
-        add_block(&mut join, reader, output, &[SectionKind::Rollups], &in_place).await?;
+    let OutputLayout { relocations, rewritten } = OutputLayout::of(&scan, inputs)?;
+    let mut join = Join::default();
+    let mut kinds_from_inputs = SectionKind::OF_BLOCKS.to_vec();
+
+    // A merge can change one dimension of rollups: a server span stops being a root when it meets a client span with
+    // the same id, as Zipkin sends them. Then the rollups of the inputs do not add up to those of the output.
+    let roots_after = count_roots(&scan, &rewritten).await?;
+    let roots_before = count_rewritten_roots(reader, inputs).await?;
+    if roots_after != roots_before {
+        kinds_from_inputs.retain(|kind| *kind != SectionKind::Rollups);
+        add_block(&mut join, reader, output, &[SectionKind::Rollups], &IN_PLACE).await?;
     }
+
     for (input, relocation) in inputs.iter().zip(&relocations) {
         match &input.digest {
-            Some(digest) => join.add(folder, reader, digest, &kinds, relocation)?,
-            None => add_block(&mut join, reader, &input.block, &kinds, relocation).await?,
+            Some(digest) => join.add(folder, reader, digest, &kinds_from_inputs, relocation)?,
+            None => add_block(&mut join, reader, &input.block, &kinds_from_inputs, relocation).await?,
         }
     }
+
+    // The inputs contribute index entries only for copied row groups, so the others are indexed from their rows.
     let mut builders = Builders::new(&SectionKind::INDEXES);
     for number in rewritten {
         builders = builders.add(&scan, 0, number).await?;
     }
     let (scratch, scratch_reader) = DigestFolder::in_memory();
     let indexes = builders.finish(scratch.writer(id, Vec::new())).await?;
-    join.add(&scratch, &scratch_reader, &indexes, &SectionKind::INDEXES, &in_place)?;
+    join.add(&scratch, &scratch_reader, &indexes, &SectionKind::INDEXES, &IN_PLACE)?;
+
     join.write(folder.writer(id, vec![output.id])).await
 }
 
-/// Where the copies of each input are in the output, and its other row groups.
-fn relocations(
-    output: &BlockScan,
-    inputs: &[MergedInput],
-) -> Result<(Vec<Relocation>, BTreeSet<usize>), DigestError> {
-    let (mut by_first_row, mut rows) = (BTreeMap::new(), 0);
-    for number in 0..output.row_groups() {
-        by_first_row.insert(rows, number);
-        rows += output.rows(number) as u64;
+/// Where the row groups of a merge's output come from.
+struct OutputLayout {
+    /// For each input: the numbers that its copied row groups have in the output.
+    relocations: Vec<Relocation>,
+    /// The row groups of the output that are not copies.
+    rewritten: BTreeSet<usize>,
+}
+
+impl OutputLayout {
+    fn of(output: &BlockScan, inputs: &[MergedInput]) -> Result<Self, DigestError> {
+        let mut by_first_row = BTreeMap::new();
+        let mut first_row = 0;
+        for number in 0..output.row_groups() {
+            by_first_row.insert(first_row, number);
+            first_row += output.rows(number) as u64;
+        }
+
+        // Each copy is taken out of the map, so the rewritten row groups remain.
+        let mut relocations = Vec::new();
+        for input in inputs {
+            let mut new_numbers = BTreeMap::new();
+            for (&old_number, first_row) in &input.copies {
+                let Some(new_number) = by_first_row.remove(first_row) else {
+                    return Err(DigestError::build("a copy is no row group of the output"));
+                };
+                new_numbers.insert(Location { block: 0, row_group: old_number as u32 }, new_number as u32);
+            }
+            relocations.push(Relocation::RowGroups(new_numbers));
+        }
+
+        Ok(Self { relocations, rewritten: by_first_row.into_values().collect() })
     }
-    let mut moved = |(number, first_row): (&usize, &u64)| {
-        Some((Location { block: 0, row_group: *number as u32 }, by_first_row.remove(first_row)? as u32))
-    };
-    let of_input = |input: &MergedInput| {
-        Some(Relocation::RowGroups(input.copies.iter().map(&mut moved).collect::<Option<_>>()?))
-    };
-    let relocations = inputs.iter().map(of_input).collect::<Option<_>>();
-    let relocations =
-        relocations.ok_or_else(|| DigestError::build("a copy is no row group of the output"))?;
-    Ok((relocations, by_first_row.into_values().collect()))
 }
 
 /// Computes sections of a block in memory, and adds them to the join.
@@ -100,23 +122,26 @@ async fn add_block(
     join.add(&scratch, &scratch_reader, &digest, kinds, relocation)
 }
 
-/// The root spans of the row groups that were not copied.
-async fn rewritten_roots(reader: &BlockReader, inputs: &[MergedInput]) -> Result<usize, BlockError> {
-    let mut count = 0;
+/// Counts the root spans in those row groups of the inputs that were not copied.
+async fn count_rewritten_roots(reader: &BlockReader, inputs: &[MergedInput]) -> Result<usize, BlockError> {
+    let mut roots = 0;
     for MergedInput { block, copies, .. } in inputs {
         let scan = reader.open(&block.path(), block.bytes).await?;
         let rewritten = (0..scan.row_groups()).filter(|number| !copies.contains_key(number)).collect();
-        count += roots(&scan, &rewritten).await?;
+        roots += count_roots(&scan, &rewritten).await?;
     }
-    Ok(count)
+    Ok(roots)
 }
 
-async fn roots(scan: &BlockScan, row_groups: &BTreeSet<usize>) -> Result<usize, BlockError> {
+async fn count_roots(scan: &BlockScan, row_groups: &BTreeSet<usize>) -> Result<usize, BlockError> {
     let projection = Projection { fixed: [NESTED_SET_PARENT].into(), ..Projection::default() };
-    let mut count = 0;
+
+    let mut roots = 0;
     for &number in row_groups {
         let batch = scan.columns(number, &projection, None).await?;
-        count += numbers::<Int32Type>(&batch, NESTED_SET_PARENT)?.iter().filter(|it| **it < 0).count();
+        let parents = numbers::<Int32Type>(&batch, NESTED_SET_PARENT)?;
+        // In the nested set, the parent of a root is negative.
+        roots += parents.iter().filter(|parent| parent.is_negative()).count();
     }
-    Ok(count)
+    Ok(roots)
 }

@@ -48,7 +48,7 @@ pub enum DigestError {
 }
 
 impl DigestError {
-    /// A section could not be computed.
+    /// Wraps the reason why a section could not be computed.
     pub fn build(source: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self::Build(Arc::from(source.into()))
     }
@@ -57,6 +57,7 @@ impl DigestError {
         Self::Damaged { path: path.clone(), reason: reason.to_string() }
     }
 
+    /// Wraps an error of the store. A missing file has its own variant, because a retry does not bring it back.
     pub(crate) fn store(path: &Path, source: object_store::Error) -> Self {
         match source {
             object_store::Error::NotFound { .. } => Self::Missing { path: path.clone() },

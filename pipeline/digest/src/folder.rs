@@ -19,8 +19,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::{Catalog, DigestError, DigestId, DigestMeta, DigestWriter, SectionKind};
 
-const CATALOG: &str = "catalog.json.zst";
-const SUFFIX: &str = ".digest";
+const CATALOG_FILE: &str = "catalog.json.zst";
+const DIGEST_SUFFIX: &str = ".digest";
 
 /// The folder with the digests of a tenant and partition.
 #[derive(Clone, Debug)]
@@ -29,21 +29,15 @@ pub struct DigestFolder {
     path: Path,
 }
 
-fn partition_folder(topic: &str, partition: Partition) -> Path {
-    Path::from_iter(["digests", topic, &partition.to_string()])
-}
-
 impl DigestFolder {
     /// Bytes of one request when a file is verified.
     pub const VERIFY_BYTES: u64 = 8 << 20;
 
-    /// Makes no request.
+    /// Names the folder, without a request.
     #[must_use]
     pub fn new(store: &Arc<dyn ObjectStore>, topic: &str, partition: Partition, tenant: &TenantId) -> Self {
-        Self {
-            store: Arc::clone(store),
-            path: partition_folder(topic, partition).join(format!("tenant={tenant}")),
-        }
+        let path = partition_folder(topic, partition).join(format!("tenant={tenant}"));
+        Self { store: Arc::clone(store), path }
     }
 
     /// An empty folder in memory, and a reader for it.
@@ -66,16 +60,17 @@ impl DigestFolder {
         let path = partition_folder(topic, partition);
         let listed = store.list_with_delimiter(Some(&path)).await;
         let folders = listed.map_err(|error| DigestError::store(&path, error))?.common_prefixes;
-        // No other character of a tenant is percent-encoded.
-        let tenant =
-            |folder: &Path| folder.filename()?.strip_prefix("tenant=")?.replace("%2A", "*").parse().ok();
-        Ok(folders.iter().filter_map(tenant).collect())
+        Ok(folders.iter().filter_map(tenant_of_folder).collect())
     }
 
     /// The path of a digest.
     #[must_use]
     pub fn path(&self, id: DigestId) -> Path {
-        self.path.clone().join(format!("{id}{SUFFIX}"))
+        self.path.clone().join(format!("{id}{DIGEST_SUFFIX}"))
+    }
+
+    fn catalog_path(&self) -> Path {
+        self.path.clone().join(CATALOG_FILE)
     }
 
     /// What a reader needs to know of a section; none if the digest lacks it.
@@ -98,50 +93,54 @@ impl DigestFolder {
 
     /// Reads the catalog. It is empty if there is none.
     pub async fn catalog(&self) -> Result<Catalog, DigestError> {
-        let path = self.path.clone().join(CATALOG);
-        let file = match async { self.store.get(&path).await?.bytes().await }.await {
+        let path = self.catalog_path();
+        let read = async { self.store.get(&path).await?.bytes().await };
+        let file = match read.await {
             Ok(file) => file,
             Err(object_store::Error::NotFound { .. }) => return Ok(Catalog::default()),
             Err(error) => return Err(DigestError::store(&path, error)),
         };
+
         let decoded = vivace_compute::run_over(file.len(), move || Catalog::decode(&file)).await;
         decoded.map_err(|error| DigestError::damaged(&path, error))
     }
 
     /// Overwrites the catalog, or deletes it if it is empty.
     pub async fn save(&self, catalog: &Catalog) -> Result<(), DigestError> {
-        let path = self.path.clone().join(CATALOG);
+        let path = self.catalog_path();
         if *catalog == Catalog::default() {
             return self.delete_file(&path).await;
         }
+
         let file = catalog.encode().map_err(DigestError::build)?;
-        self.store.put(&path, file.into()).await.map(drop).map_err(|error| DigestError::store(&path, error))
+        self.store.put(&path, file.into()).await.map_err(|error| DigestError::store(&path, error))?;
+        Ok(())
     }
 
     /// The digests that have a file, whether the catalog lists them or not.
     pub async fn files(&self) -> Result<BTreeSet<DigestId>, DigestError> {
-        let files = self.store.list(Some(&self.path)).try_collect::<Vec<_>>().await;
-        let files = files.map_err(|error| DigestError::store(&self.path, error))?;
-        Ok(files
-            .iter()
-            .filter_map(|file| file.location.filename()?.strip_suffix(SUFFIX)?.parse().ok())
-            .collect())
+        let listed = self.store.list(Some(&self.path)).try_collect::<Vec<_>>().await;
+        let files = listed.map_err(|error| DigestError::store(&self.path, error))?;
+        Ok(files.iter().filter_map(|file| id_of_file(&file.location)).collect())
     }
 
     /// Reads the whole file of a digest, and fails if it is missing or damaged.
     pub async fn verify(&self, digest: &DigestMeta) -> Result<(), DigestError> {
-        let (path, mut hasher) = (self.path(digest.id), Box::<Xxh3>::default());
-        let failed = |error| DigestError::store(&path, error);
-        let bytes = self.store.head(&path).await.map_err(failed)?.size;
-        for start in (0..bytes).step_by(Self::VERIFY_BYTES as usize) {
-            let range = start..bytes.min(start + Self::VERIFY_BYTES);
-            hasher.update(&self.store.get_range(&path, range).await.map_err(failed)?);
+        let path = self.path(digest.id);
+        let store_error = |error| DigestError::store(&path, error);
+        let file_bytes = self.store.head(&path).await.map_err(store_error)?.size;
+
+        let mut hasher = Box::<Xxh3>::default();
+        for start in (0..file_bytes).step_by(Self::VERIFY_BYTES as usize) {
+            let end = file_bytes.min(start + Self::VERIFY_BYTES);
+            let chunk = self.store.get_range(&path, start..end).await.map_err(store_error)?;
+            hasher.update(&chunk);
         }
-        if hasher.digest() == digest.checksum {
-            Ok(())
-        } else {
-            Err(DigestError::damaged(&path, "wrong checksum"))
+
+        if hasher.digest() != digest.checksum {
+            return Err(DigestError::damaged(&path, "wrong checksum"));
         }
+        Ok(())
     }
 
     /// Deletes the file of a digest, if it exists.
@@ -149,24 +148,29 @@ impl DigestFolder {
         self.delete_file(&self.path(id)).await
     }
 
-    /// Deletes all digests except those that the catalog lists with blocks to `keep` only. Returns how many it deleted.
+    /// Deletes every digest, unless the catalog lists it and `keep` holds for all its blocks. Returns how many it
+    /// deleted. A damaged catalog lists nothing.
     pub async fn purge(&self, keep: impl Fn(BlockId) -> bool) -> Result<usize, DigestError> {
-        let mut files = self.files().await?;
-        let stored = match self.catalog().await {
+        let mut to_delete = self.files().await?;
+        let old_catalog = match self.catalog().await {
+            Ok(catalog) => Some(catalog),
             Err(DigestError::Damaged { .. }) => None,
-            read => Some(read?),
+            Err(error) => return Err(error),
         };
-        let mut digests = stored.clone().unwrap_or_default().digests;
-        digests.retain(|digest| digest.blocks.iter().all(|block| keep(*block)));
-        files.retain(|id| digests.iter().all(|digest| digest.id != *id));
-        let catalog = Catalog { digests, retired: Vec::new() };
-        if stored.as_ref() != Some(&catalog) {
-            self.save(&catalog).await?;
+
+        let mut kept = old_catalog.clone().unwrap_or_default().digests;
+        kept.retain(|digest| digest.blocks.iter().all(|block| keep(*block)));
+        to_delete.retain(|id| kept.iter().all(|digest| digest.id != *id));
+
+        // The catalog is saved first, so that it never lists a deleted file.
+        let new_catalog = Catalog { digests: kept, retired: Vec::new() };
+        if old_catalog.as_ref() != Some(&new_catalog) {
+            self.save(&new_catalog).await?;
         }
-        for id in &files {
+        for id in &to_delete {
             self.delete(*id).await?;
         }
-        Ok(files.len())
+        Ok(to_delete.len())
     }
 
     async fn delete_file(&self, path: &Path) -> Result<(), DigestError> {
@@ -175,6 +179,22 @@ impl DigestFolder {
             Err(error) => Err(DigestError::store(path, error)),
         }
     }
+}
+
+fn partition_folder(topic: &str, partition: Partition) -> Path {
+    Path::from_iter(["digests", topic, &partition.to_string()])
+}
+
+/// None if the folder is not that of a tenant.
+fn tenant_of_folder(folder: &Path) -> Option<TenantId> {
+    let encoded = folder.filename()?.strip_prefix("tenant=")?;
+    // No other character of a tenant is percent-encoded.
+    encoded.replace("%2A", "*").parse().ok()
+}
+
+/// None if the file is not a digest.
+fn id_of_file(file: &Path) -> Option<DigestId> {
+    file.filename()?.strip_suffix(DIGEST_SUFFIX)?.parse().ok()
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use crate::SectionKind;
 /// Digests have the same kind of id as blocks.
 pub type DigestId = BlockId;
 
-/// One digest.
+/// What the catalog knows of a digest. It locates every part, so the file needs no footer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DigestMeta {
     /// The name of its file.
@@ -24,13 +24,16 @@ pub struct DigestMeta {
     pub bytes: u64,
     /// XXH3 of the whole file.
     pub(crate) checksum: u64,
-    /// By [`SectionKind::format`].
+    /// The sections by their [`SectionKind::format`]. A newer release may have written formats that are unknown here.
     pub(crate) sections: BTreeMap<String, SectionMeta>,
 }
 
+/// Where a section and its parts are.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SectionMeta {
+    /// The bytes of the section in the file.
     pub(crate) range: Range<u64>,
+    /// Locates the parts of the section. Each kind of section has its own encoding.
     #[serde(serialize_with = "to_base64", deserialize_with = "from_base64")]
     pub(crate) header: Bytes,
 }
@@ -45,11 +48,12 @@ impl DigestMeta {
     /// Whether this version reads all of its sections.
     #[must_use]
     pub fn has_known_formats(&self) -> bool {
-        let kinds = SectionKind::OF_BLOCKS.into_iter().chain([SectionKind::Calls]);
-        kinds.filter(|kind| self.has(*kind)).count() == self.sections.len()
+        let all_kinds = SectionKind::OF_BLOCKS.into_iter().chain([SectionKind::Calls]);
+        let known_sections = all_kinds.filter(|kind| self.has(*kind)).count();
+        known_sections == self.sections.len()
     }
 
-    /// The header of a section.
+    /// The header of a section; none if the digest lacks the section.
     #[must_use]
     pub fn header(&self, kind: SectionKind) -> Option<&Bytes> {
         self.sections.get(kind.format()).map(|section| &section.header)
@@ -57,9 +61,12 @@ impl DigestMeta {
 
     /// Approximate memory use.
     pub(crate) fn memory_bytes(&self) -> usize {
+        /// About the memory of the map of sections, without their headers.
         const MAP_BYTES: usize = 1024;
-        let headers: usize = self.sections.values().map(|section| section.header.len()).sum();
-        MAP_BYTES + self.blocks.capacity() * size_of::<BlockId>() + headers
+
+        let header_bytes: usize = self.sections.values().map(|section| section.header.len()).sum();
+        let block_id_bytes = self.blocks.capacity() * size_of::<BlockId>();
+        MAP_BYTES + block_id_bytes + header_bytes
     }
 }
 
@@ -68,5 +75,7 @@ fn to_base64<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S::Er
 }
 
 fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
-    BASE64_STANDARD.decode(String::deserialize(deserializer)?).map(Bytes::from).map_err(de::Error::custom)
+    let encoded = String::deserialize(deserializer)?;
+    let bytes = BASE64_STANDARD.decode(encoded).map_err(de::Error::custom)?;
+    Ok(Bytes::from(bytes))
 }

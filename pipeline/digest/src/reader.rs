@@ -25,6 +25,7 @@ const LOGGED_MAX: usize = 1024;
 pub struct SectionReader {
     reader: BlockReader,
     path: Path,
+    /// The bytes of the section in the file.
     range: Range<u64>,
     header: Bytes,
     stats: Arc<Mutex<ReadStats>>,
@@ -40,13 +41,15 @@ impl SectionReader {
         section: &DigestSection,
         kind: SectionKind,
     ) -> Result<Self, DigestError> {
+        let path = Path::parse(&section.path).unwrap_or_else(|_| section.path.as_str().into());
         let opened = Self {
             reader: reader.clone(),
-            path: Path::parse(&section.path).unwrap_or_else(|_| section.path.as_str().into()),
+            path,
             range: section.start..section.end.max(section.start),
             header: section.header.clone(),
             stats: Arc::default(),
         };
+
         if section.format != kind.format() {
             let error =
                 DigestError::UnknownFormat { path: opened.path.clone(), format: section.format.clone() };
@@ -82,25 +85,34 @@ impl SectionReader {
         if ranges.iter().any(|range| range.start > range.end || range.end > self.bytes()) {
             return Err(self.damaged("a part lies outside of its section"));
         }
-        let start = self.range.start;
-        let ranges: Vec<_> = ranges.iter().map(|range| start + range.start..start + range.end).collect();
-        let (read, stats) = self.reader.digest_ranges(&self.path, self.range.end, &ranges).await;
+
+        let section_start = self.range.start;
+        let file_ranges: Vec<_> =
+            ranges.iter().map(|range| section_start + range.start..section_start + range.end).collect();
+        let (read, stats) = self.reader.digest_ranges(&self.path, self.range.end, &file_ranges).await;
+        self.add_stats(stats);
+
         let parts = read.map_err(|error| match error {
             BlockError::Missing { path } => DigestError::Missing { path },
             BlockError::Read { path, source } => DigestError::Store { path, source },
             _ => self.damaged("it is shorter than it should be"),
-        });
-        {
-            let mut total = self.stats.lock();
-            total.bytes += stats.bytes;
-            total.costs += stats.costs;
+        })?;
+        parts.into_iter().zip(&file_ranges).map(|(part, file_range)| self.verify(part, file_range)).collect()
+    }
+
+    fn add_stats(&self, stats: ReadStats) {
+        let mut total = self.stats.lock();
+        total.bytes += stats.bytes;
+        total.costs += stats.costs;
+    }
+
+    /// Compares a part with the checksum at its end, and returns it without the checksum.
+    fn verify(&self, mut part: Bytes, file_range: &Range<u64>) -> Result<Bytes, DigestError> {
+        let stored_checksum = part.split_off(part.len().saturating_sub(CHECKSUM_BYTES));
+        if *stored_checksum != checksum(&self.path, file_range.start, &part) {
+            return Err(self.damaged(format!("wrong checksum of bytes {file_range:?}")));
         }
-        let verify = |(mut part, range): (Bytes, Range<u64>)| {
-            let stored = part.split_off(part.len().saturating_sub(CHECKSUM_BYTES));
-            let intact = *stored == checksum(&self.path, range.start, &part);
-            intact.then_some(part).ok_or_else(|| self.damaged(format!("wrong checksum of bytes {range:?}")))
-        };
-        parts?.into_iter().zip(ranges).map(verify).collect()
+        Ok(part)
     }
 
     /// The error for bytes of this section that cannot be decoded.
@@ -111,6 +123,7 @@ impl SectionReader {
     /// Counts that a query reads blocks because of this error, and logs it once for each digest.
     pub fn report_fallback(&self, error: &DigestError) {
         self.reader.count_digest_fallback(error.reason());
+
         let mut logged = LOGGED.lock();
         if logged.len() < LOGGED_MAX && logged.insert(self.path.clone()) {
             warn!(error = causes(error), "failed to read a digest; queries read its blocks instead");

@@ -1,4 +1,4 @@
-//! The interface of what computes sections from rows.
+//! The trait of the builders that compute sections from rows, and their input.
 
 use std::sync::Arc;
 
@@ -18,9 +18,9 @@ pub(crate) struct RowGroup {
     pub(crate) number: u32,
     /// The columns that the builders have asked for.
     pub(crate) batch: RecordBatch,
-    /// Attribute columns that they have asked for only by scope, and that the batch lacks.
+    /// Attribute columns that the builders have asked for only by scope. They stay encoded, and the batch lacks them.
     pub(crate) encoded: Vec<(FieldRef, EncodedColumn)>,
-    /// Its traces.
+    /// The id and the rows of each trace.
     pub(crate) runs: Arc<TraceRuns>,
 }
 
@@ -28,8 +28,10 @@ pub(crate) struct RowGroup {
 pub(crate) trait SectionBuilder: Send {
     /// The columns that it needs.
     fn projection(&self) -> Projection;
+
     /// Adds the next row group.
     fn add(&mut self, group: &RowGroup) -> Result<(), DigestError>;
+
     /// Writes and ends its sections.
     fn finish(self: Box<Self>, writer: &mut DigestWriter) -> Result<(), DigestError>;
 }

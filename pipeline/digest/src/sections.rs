@@ -19,7 +19,7 @@ pub enum SectionKind {
 impl SectionKind {
     /// The sections that are a function of the digest's blocks alone.
     pub const OF_BLOCKS: [Self; 4] = [Self::TraceIds, Self::Values, Self::Names, Self::Rollups];
-    /// Those of them that name row groups.
+    /// The sections that lead to row groups.
     pub const INDEXES: [Self; 2] = [Self::TraceIds, Self::Values];
 
     /// The name and version. Any change of a section's bytes or meaning needs a new version.
@@ -34,7 +34,7 @@ impl SectionKind {
         }
     }
 
-    /// Whether the section tells its blocks apart, so that it stays usable when some of them are gone.
+    /// Whether each entry of the section names its block, so that it stays usable when other blocks are gone.
     #[must_use]
     pub const fn is_index(self) -> bool {
         matches!(self, Self::TraceIds | Self::Values)

@@ -18,24 +18,31 @@ pub async fn digest_blocks(
     blocks_max: usize,
 ) -> Result<(), DigestError> {
     let reader = BlockReader::new(Arc::clone(store), ReaderConfig::default(), Metrics::default());
+
+    // The ids must differ from those of earlier calls, so they depend on the state and on `blocks_max`.
     let mut millis = state.sequence() << 20;
     let mut next_id = || {
         millis += 1;
         DigestId::new(UnixNanos(millis * 1_000_000), [blocks_max as u8; 10])
     };
-    for blocks in state.live().by_tenant() {
-        let folder = DigestFolder::new(store, state.topic(), state.partition(), &blocks[0].tenant);
+
+    for tenant_blocks in state.live().by_tenant() {
+        let folder = DigestFolder::new(store, state.topic(), state.partition(), &tenant_blocks[0].tenant);
         let mut catalog = Catalog::default();
-        for blocks in blocks.chunks(blocks_max) {
+
+        for blocks in tenant_blocks.chunks(blocks_max) {
             let mut digests = Vec::new();
-            for block in blocks.chunks(1) {
-                digests.push(Arc::new(
-                    build(&folder, &reader, next_id(), block, &SectionKind::OF_BLOCKS).await?,
-                ));
+            for block in blocks {
+                let block = std::slice::from_ref(block);
+                let digest = build(&folder, &reader, next_id(), block, &SectionKind::OF_BLOCKS).await?;
+                digests.push(Arc::new(digest));
             }
-            catalog.digests.push(Arc::new(join(&folder, &reader, next_id(), &digests).await?));
+            let joined = join(&folder, &reader, next_id(), &digests).await?;
+            catalog.digests.push(Arc::new(joined));
         }
+
         folder.save(&catalog).await?;
+        // The catalog lists only the joined digests, so this deletes their inputs.
         folder.purge(|_| true).await?;
     }
     Ok(())
@@ -49,6 +56,8 @@ pub async fn section(
     let (folder, reader) = DigestFolder::in_memory();
     let mut writer = folder.writer(DigestId::new(UnixNanos(0), [0; 10]), Vec::new());
     write(&mut writer).await?;
-    let section = folder.section(&writer.finish().await?, kind);
-    SectionReader::open(&reader, &section.ok_or_else(|| DigestError::build("no such section"))?, kind)
+    let digest = writer.finish().await?;
+
+    let section = folder.section(&digest, kind).ok_or_else(|| DigestError::build("no such section"))?;
+    SectionReader::open(&reader, &section, kind)
 }

@@ -18,33 +18,40 @@ pub fn hash(id: &[u8; 16]) -> u64 {
 /// If the digest is missing or damaged, or the store fails.
 pub async fn find(section: &SectionReader, ids: &[[u8; 16]]) -> Result<Vec<Location>, DigestError> {
     let hashes: Vec<u64> = ids.iter().map(hash).collect();
-    let mut locations = hash_index::find(section, section.header(), &hashes).await?.concat();
+    let locations_by_hash = hash_index::find(section, section.header(), &hashes).await?;
+
+    let mut locations = locations_by_hash.concat();
     locations.sort_unstable();
     locations.dedup();
     Ok(locations)
 }
 
+/// Builds the section.
 #[derive(Debug, Default)]
-pub(crate) struct TraceIdsBuilder(IndexBuilder);
+pub(crate) struct TraceIdsBuilder {
+    index: IndexBuilder,
+}
 
 impl SectionBuilder for TraceIdsBuilder {
     fn projection(&self) -> Projection {
+        // Every row group comes with its trace ids, so no column is needed.
         Projection::default()
     }
 
     fn add(&mut self, group: &RowGroup) -> Result<(), DigestError> {
         let location = Location { block: group.block, row_group: group.number };
-        self.0.add(location, group.runs.ids().iter().map(hash));
+        self.index.add(location, group.runs.ids().iter().map(hash));
         Ok(())
     }
 
     fn finish(self: Box<Self>, writer: &mut DigestWriter) -> Result<(), DigestError> {
-        let header = self.0.finish(writer);
+        let header = self.index.finish(writer);
         writer.end_section(SectionKind::TraceIds, header);
         Ok(())
     }
 }
 
+/// Writes and ends the section, from those of other digests.
 pub(crate) async fn join(inputs: &[JoinInput], writer: &mut DigestWriter) -> Result<(), DigestError> {
     let header = hash_index::join(inputs, 0, writer).await?;
     writer.end_section(SectionKind::TraceIds, header);

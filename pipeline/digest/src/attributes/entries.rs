@@ -1,60 +1,88 @@
 //! Chooses the values of a row group that the index gets.
 //! Guarantee: for each attribute, the index has all values of the row group, or says that it does not.
+//!
+//! Each distinct value takes an entry, and a row group has two budgets of entries, which grow with its rows: one for
+//! keys that suggest ids, and a smaller one for all others. If the values of an attribute exceed what is left, they
+//! are not indexed.
 
 use vivace_model::scan::is_id_key;
 
-use super::distinct::{Attributes, Distinct, Scalar};
-use super::keys::{KeyHash, NOTHING_INDEXED, Name, Omissions};
+use super::distinct::{Attributes, DistinctValues, Scalar};
+use super::keys::{AttributeName, KeyHash, NOTHING_INDEXED, Omissions};
 
-/// Attributes whose keys do not suggest ids share one entry for this many rows. Those of ids share one for each row.
-const ROWS_PER_ENTRY: usize = 4;
-/// Smaller row groups may have as many entries as one of this size.
+/// The budget for ids is one entry for each row. The general budget is one entry for this many rows.
+const ROWS_PER_GENERAL_ENTRY: usize = 4;
+/// A smaller row group gets the budgets of one with this many rows.
 const ROWS_MIN: usize = 2048;
-/// Numbers with more values than this are measurements, unless their key says otherwise. They come last.
+/// Numbers with more values than this are measurements, unless their key suggests ids. Ids with up to this many values
+/// use the general budget while it lasts.
 const FEW_VALUES: usize = 256;
 
-/// The hashes of a row group; `attributes` is none if they are unknown. Attributes with fewer values come first.
+/// The hashes that the index gets for a row group; `attributes` is none if they are unknown. Hashes that stand for
+/// values which are not indexed are also added to `omissions`.
 pub(super) fn hashes(
     attributes: Option<&Attributes<'_>>,
     rows: usize,
     omissions: &mut Omissions,
 ) -> Vec<u64> {
     let rows = rows.max(ROWS_MIN);
-    let (mut left_for_ids, mut left) = (rows, rows / ROWS_PER_ENTRY);
-    let Some(attributes) = attributes.filter(|attributes| attributes.len() <= left) else {
+    let mut id_budget = rows;
+    let mut general_budget = rows / ROWS_PER_GENERAL_ENTRY;
+
+    // Each key takes an entry, too, so a row group with too many keys is not indexed at all.
+    let Some(attributes) = attributes.filter(|attributes| attributes.len() <= general_budget) else {
         omissions.insert(NOTHING_INDEXED);
         return vec![NOTHING_INDEXED];
     };
-    let mut named: Vec<_> =
-        attributes.iter().filter_map(|(it, values)| Some((Name::of(it)?, values))).collect();
-    named.sort_by_cached_key(|(name, it)| (!is_id_key(&name.key) && is_measurement(it), it.values.len()));
+
     let mut hashes = Vec::new();
-    for (name, Distinct { values, left_out, .. }) in named {
+    for (name, distinct) in by_priority(attributes) {
         let key = KeyHash::of(&name.key);
-        let left = if values.len() > FEW_VALUES.min(left) && is_id_key(&name.key) {
-            &mut left_for_ids
-        } else {
-            &mut left
-        };
         hashes.push(key.present());
-        if left_out.is_some() || values.len() > *left {
+
+        let value_count = distinct.values.len();
+        let has_few_values = value_count <= FEW_VALUES.min(general_budget);
+        let budget =
+            if !has_few_values && is_id_key(&name.key) { &mut id_budget } else { &mut general_budget };
+
+        if distinct.left_out.is_some() || value_count > *budget {
             omissions.insert(key.not_indexed());
             hashes.push(key.not_indexed());
-            continue;
+        } else {
+            *budget -= value_count;
+            hashes.extend(distinct.values.iter().map(|(value, _)| hash_of(key, value)));
         }
-        *left -= values.len();
-        hashes.extend(values.iter().map(|(value, _)| match value {
-            Scalar::Bool(flag) => key.flag(*flag),
-            Scalar::Int(number) => key.number(*number as f64),
-            Scalar::Float(bits) => key.number(f64::from_bits(*bits)),
-            Scalar::Text(text) => key.text(text),
-        }));
     }
     hashes
 }
 
-fn is_measurement(Distinct { values, .. }: &Distinct<'_>) -> bool {
-    values.len() > FEW_VALUES && !values.iter().any(|(value, _)| matches!(value, Scalar::Text(_)))
+/// The attributes in the order in which they use the budgets: those with fewer values first, and measurements last.
+fn by_priority<'a, 'b>(attributes: &'a Attributes<'b>) -> Vec<(AttributeName, &'a DistinctValues<'b>)> {
+    let mut named = Vec::new();
+    for (target, distinct) in attributes {
+        if let Some(name) = AttributeName::of(target) {
+            named.push((name, distinct));
+        }
+    }
+
+    named.sort_by_cached_key(|(name, distinct)| (is_measurement(name, distinct), distinct.values.len()));
+    named
+}
+
+fn is_measurement(name: &AttributeName, distinct: &DistinctValues<'_>) -> bool {
+    if is_id_key(&name.key) || distinct.values.len() <= FEW_VALUES {
+        return false;
+    }
+    distinct.values.iter().all(|(value, _)| !matches!(value, Scalar::Text(_)))
+}
+
+fn hash_of(key: KeyHash, value: &Scalar<'_>) -> u64 {
+    match value {
+        Scalar::Bool(flag) => key.with_bool(*flag),
+        Scalar::Int(number) => key.with_number(*number as f64),
+        Scalar::Float(bits) => key.with_number(f64::from_bits(*bits)),
+        Scalar::Text(text) => key.with_text(text),
+    }
 }
 
 #[cfg(test)]
@@ -63,18 +91,27 @@ mod tests {
     use vivace_traceql::ast::Target;
 
     use super::*;
-    use crate::attributes::seen::Seen;
+    use crate::attributes::time_bounds::TimeBounds;
+
+    /// Adds an attribute of spans with the values from 0 to `value_count - 1`.
+    fn add(attributes: &mut Attributes<'_>, key: &str, value_count: i64) {
+        let values = (0..value_count).map(|value| (Scalar::Int(value), TimeBounds::EMPTY)).collect();
+        let target = Target::Scoped(AttributeScope::Span, key.into());
+        attributes.insert(target, DistinctValues { values, ..DistinctValues::default() });
+    }
 
     #[test]
     fn ids_of_a_small_row_group_are_indexed_when_other_keys_have_used_their_entries() {
-        let attribute = |key: String, count: i64| {
-            let values = (0..count).map(|value| (Scalar::Int(value), Seen::NEVER)).collect();
-            (Target::Scoped(AttributeScope::Span, key.into()), Distinct { values, ..Distinct::default() })
-        };
-        let others = (0..20).map(|number| attribute(format!("size{number}"), 50));
-        let attributes = others.chain([attribute("order.id".into(), 100)]).collect();
-        let (found, key) =
-            (hashes(Some(&attributes), 1500, &mut Omissions::default()), KeyHash::of("order.id"));
-        assert!(found.contains(&key.number(99.0)) && !found.contains(&key.not_indexed()));
+        let mut attributes = Attributes::new();
+        for number in 0..20 {
+            add(&mut attributes, &format!("size{number}"), 50);
+        }
+        add(&mut attributes, "order.id", 100);
+
+        let indexed = hashes(Some(&attributes), 1500, &mut Omissions::default());
+
+        let key = KeyHash::of("order.id");
+        assert!(indexed.contains(&key.with_number(99.0)));
+        assert!(!indexed.contains(&key.not_indexed()));
     }
 }

@@ -17,31 +17,43 @@ pub(super) const INTRINSICS: [(Intrinsic, &str); 5] = [
 ];
 
 /// The scope of [`INTRINSICS`].
-pub(super) const INTRINSIC: &str = "intrinsic";
+pub(super) const INTRINSIC_SCOPE: &str = "intrinsic";
 
 /// The hash of row groups of which nothing is indexed.
 pub(super) const NOTHING_INDEXED: u64 = 0x9e37_79b9_7f4a_7c15;
 
-/// An attribute.
+/// Strings and numbers have different seeds, so that equal bytes give different hashes.
+const TEXT_SEED: u64 = 1;
+const NUMBER_SEED: u64 = 2;
+/// This many leading bits of a value's hash do not depend on its key. Entries are sorted by hash, so one request finds
+/// a value under any number of keys.
+const VALUE_ONLY_BITS: u32 = 24;
+/// A float is exact for all integers below this.
+const EXACT_INTEGERS_END: u64 = 1 << f64::MANTISSA_DIGITS;
+
+/// The scope and the key of an attribute, as digests store them.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Name {
+pub(super) struct AttributeName {
     pub(super) scope: Cow<'static, str>,
     pub(super) key: String,
 }
 
-impl Name {
-    /// None if it has no scope, or if digests do not have it.
+impl AttributeName {
+    /// None if the attribute has no scope, or if digests do not have it.
     pub(super) fn of(target: &Target) -> Option<Self> {
-        let (scope, key): (_, &str) = match target {
-            Target::Scoped(AttributeScope::Resource, key) => ("resource", key),
-            Target::Scoped(AttributeScope::Span, key) => ("span", key),
-            Target::Scoped(AttributeScope::Instrumentation, key) => ("instrumentation", key),
-            Target::Event(key) => ("event", key),
-            Target::Link(key) => ("link", key),
-            Target::Intrinsic(own) => (INTRINSIC, INTRINSICS.iter().find(|(it, _)| it == own)?.1),
-            Target::Unscoped(_) => return None,
-        };
-        Some(Self { scope: scope.into(), key: key.into() })
+        let name = |scope: &'static str, key: &str| Some(Self { scope: scope.into(), key: key.into() });
+        match target {
+            Target::Scoped(AttributeScope::Resource, key) => name("resource", key),
+            Target::Scoped(AttributeScope::Span, key) => name("span", key),
+            Target::Scoped(AttributeScope::Instrumentation, key) => name("instrumentation", key),
+            Target::Event(key) => name("event", key),
+            Target::Link(key) => name("link", key),
+            Target::Intrinsic(intrinsic) => {
+                let (_, column) = INTRINSICS.into_iter().find(|(candidate, _)| candidate == intrinsic)?;
+                name(INTRINSIC_SCOPE, column)
+            }
+            Target::Unscoped(_) => None,
+        }
     }
 }
 
@@ -64,48 +76,62 @@ impl KeyHash {
         !self.0
     }
 
-    /// Programs send `17` as a string, too, and searches ask for both. So both have one hash.
-    pub(super) fn text(self, text: &str) -> u64 {
+    /// The hash of row groups in which the key has this string.
+    pub(super) fn with_text(self, text: &str) -> u64 {
+        // Programs send `17` as a string, too, and searches ask for both. So both have one hash.
         match text.parse::<i64>() {
-            Ok(number) if number.unsigned_abs() < 1 << f64::MANTISSA_DIGITS => self.number(number as f64),
-            _ => self.with(xxh3_64_with_seed(text.as_bytes(), 1)),
+            Ok(number) if number.unsigned_abs() < EXACT_INTEGERS_END => self.with_number(number as f64),
+            _ => self.with_value_hash(xxh3_64_with_seed(text.as_bytes(), TEXT_SEED)),
         }
     }
 
-    /// Conditions have numbers as floats. Both zeros are equal.
-    pub(super) fn number(self, number: f64) -> u64 {
-        self.with(xxh3_64_with_seed(&(number + 0.0).to_le_bytes(), 2))
+    /// The hash of row groups in which the key has this number. Conditions have all numbers as floats.
+    pub(super) fn with_number(self, number: f64) -> u64 {
+        // Both zeros are equal, and the addition turns the negative one into the positive one.
+        let normalized = number + 0.0;
+        self.with_value_hash(xxh3_64_with_seed(&normalized.to_le_bytes(), NUMBER_SEED))
     }
 
-    pub(super) fn flag(self, flag: bool) -> u64 {
-        self.text(if flag { "true" } else { "false" })
+    /// The hash of row groups in which the key has this boolean.
+    pub(super) fn with_bool(self, flag: bool) -> u64 {
+        self.with_text(if flag { "true" } else { "false" })
     }
 
-    /// The first 24 bits depend on the value alone, so that one request finds it under any number of keys.
-    const fn with(self, value: u64) -> u64 {
-        value ^ (self.0 >> 24)
+    const fn with_value_hash(self, value_hash: u64) -> u64 {
+        value_hash ^ (self.0 >> VALUE_ONLY_BITS)
     }
 }
+
+/// The size of [`Omissions`]. It has 256 bits, so one byte of a hash chooses one of them.
+pub(super) const OMISSIONS_BYTES: usize = 32;
 
 /// A Bloom filter of the hashes that stand for values which are not indexed. It is in the catalog, and saves the
 /// request for such a hash.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Omissions(pub(super) [u8; 32]);
+pub(super) struct Omissions(pub(super) [u8; OMISSIONS_BYTES]);
 
 impl Omissions {
+    const BITS_PER_HASH: usize = 4;
+
     pub(super) fn insert(&mut self, hash: u64) {
-        Self::bits(hash).for_each(|(byte, bit)| self.0[byte] |= bit);
+        for (index, mask) in Self::bits_of(hash) {
+            self.0[index] |= mask;
+        }
     }
 
     pub(super) fn may_have(&self, hash: u64) -> bool {
-        Self::bits(hash).all(|(byte, bit)| self.0[byte] & bit != 0)
+        Self::bits_of(hash).all(|(index, mask)| self.0[index] & mask != 0)
     }
 
     pub(super) fn merge(&mut self, other: Self) {
-        self.0.iter_mut().zip(other.0).for_each(|(own, other)| *own |= other);
+        for (byte, other_byte) in self.0.iter_mut().zip(other.0) {
+            *byte |= other_byte;
+        }
     }
 
-    fn bits(hash: u64) -> impl Iterator<Item = (usize, u8)> {
-        hash.to_le_bytes().into_iter().take(4).map(|bit| (usize::from(bit / 8), 1 << (bit % 8)))
+    /// The bits that a hash sets, each as the index of a byte and a mask.
+    fn bits_of(hash: u64) -> impl Iterator<Item = (usize, u8)> {
+        let bit_numbers = hash.to_le_bytes().into_iter().take(Self::BITS_PER_HASH);
+        bit_numbers.map(|bit| (usize::from(bit / 8), 1 << (bit % 8)))
     }
 }

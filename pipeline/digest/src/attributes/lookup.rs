@@ -6,38 +6,49 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_model::scan::{Condition, ScanColumn, Test, is_id_key};
 use vivace_model::schema::EVENTS;
-use vivace_proto::internal::LabelValue;
 use vivace_proto::internal::label_value::Value;
 use vivace_traceql::Lists;
 use vivace_traceql::ast::{Intrinsic, Target};
 
-use super::keys::{INTRINSIC, INTRINSICS, KeyHash, NOTHING_INDEXED, Name, Omissions};
+use super::keys::{AttributeName, INTRINSIC_SCOPE, INTRINSICS, KeyHash, NOTHING_INDEXED, Omissions};
 use super::names::{Page, page_of};
 use crate::hash_index::Location;
 
-/// A larger alternative is not looked up. An unscoped attribute counts five times.
+/// A disjunction with more leaves is not looked up. An unscoped attribute has five, one for each scope.
 const LEAVES_MAX: usize = 512;
-/// If more values of a key pass a test, the row groups with the key are taken.
-const PASSING_MAX: usize = 4;
+/// If more values of a key pass a test, all row groups with the key are taken instead of looking up each value.
+const PASSING_VALUES_MAX: usize = 4;
 
 /// The part of a condition that the index of values can test.
 #[derive(Clone, Debug)]
-pub struct ValueLookup(Node);
+pub struct ValueLookup {
+    root: Node,
+}
 
 #[derive(Clone, Debug)]
 enum Node {
-    /// Not empty.
+    /// A conjunction. It has at least one part.
     All(Vec<Self>),
+    /// A disjunction.
     Any(Vec<Self>),
-    Leaf(Name, Test),
+    Leaf(Leaf),
 }
 
-/// How rare a value probably is.
+/// A test of one attribute.
+#[derive(Clone, Debug)]
+struct Leaf {
+    name: AttributeName,
+    test: Test,
+}
+
+/// How rare the matches of a condition probably are, from the most common to the rarest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Rarity {
+    /// A test other than equality, or a value that many spans share, like those of a resource.
     Common,
-    /// A given value of a span or an event.
+    /// A given value of a span, an event or a link.
     Unknown,
+    /// A given value of a key that suggests ids.
     Id,
 }
 
@@ -45,136 +56,208 @@ impl ValueLookup {
     /// None if the index can rule out nothing.
     #[must_use]
     pub fn of(condition: &Condition) -> Option<Self> {
-        Node::of(condition).map(Self)
+        Node::of(condition).map(|root| Self { root })
     }
 
     /// Whether it asks for a given value of a key that suggests ids.
     #[must_use]
     pub fn is_for_id(&self) -> bool {
-        self.0.rarity() == Rarity::Id
+        self.root.rarity() == Rarity::Id
     }
 
-    /// Lookups that must both hold. The first has the rarest values, and most often makes the second needless.
-    pub(super) fn rounds(&self) -> (Self, Option<Self>) {
-        let Node::All(parts) = &self.0 else { return (self.clone(), None) };
-        let rarest = self.0.rarity();
-        let (first, rest): (Vec<_>, _) = parts.iter().cloned().partition(|part| part.rarity() == rarest);
-        (Self(Node::All(first)), (!rest.is_empty()).then_some(Self(Node::All(rest))))
+    /// Splits it into lookups that must both hold. The first has the rarest values, and most often makes the second
+    /// needless.
+    pub(super) fn split_by_rarity(&self) -> (Self, Option<Self>) {
+        let Node::All(parts) = &self.root else { return (self.clone(), None) };
+
+        let rarity = self.root.rarity();
+        let (rarest, others): (Vec<Node>, Vec<Node>) =
+            parts.iter().cloned().partition(|part| part.rarity() == rarity);
+
+        let first = Self { root: Node::All(rarest) };
+        if others.is_empty() {
+            return (first, None);
+        }
+        (first, Some(Self { root: Node::All(others) }))
     }
 
     /// The pages of names with the values that patterns and ranges are tested on.
     pub(super) fn pages(&self) -> BTreeSet<usize> {
-        let tested = self.0.leaves().into_iter().filter(|(_, test)| needs_values(test));
-        tested.map(|(name, _)| page_of(&name.key)).collect()
+        let leaves = self.root.leaves().into_iter().filter(|leaf| leaf.needs_stored_values());
+        leaves.map(|leaf| page_of(&leaf.name.key)).collect()
     }
 
     /// For each leaf, the hashes of which a row group with a match has at least one.
     pub(super) fn hashes(&self, pages: &BTreeMap<usize, Page>, omissions: &Omissions) -> Vec<Vec<u64>> {
-        let of_leaf = |(name, test): (&Name, &Test)| {
-            let key = KeyHash::of(&name.key);
-            let values = match test {
-                _ if needs_values(test) => {
-                    pages.get(&page_of(&name.key)).and_then(|it| passing(it, name, test))
-                }
-                // The index has the elements of a list, and not its JSON.
-                Test::Text(text) => (Lists::equal_to(text) == Lists::Elements).then(|| vec![key.text(text)]),
-                Test::Between(least, most) => Some(vec![key.number(*least), key.number(*most)]),
-                Test::Bool(flag) => Some(vec![key.flag(*flag)]),
-                Test::Exists | Test::TextMatches(_) => None,
-            };
-            let markers = match &values {
-                Some(values) if values.is_empty() => Vec::new(),
-                Some(_) => vec![NOTHING_INDEXED, key.not_indexed()],
-                None => vec![NOTHING_INDEXED],
-            };
-            let mut hashes = values.unwrap_or_else(|| vec![key.present()]);
-            hashes.extend(markers.into_iter().filter(|marker| omissions.may_have(*marker)));
-            hashes
-        };
-        self.0.leaves().into_iter().map(of_leaf).collect()
+        self.root.leaves().into_iter().map(|leaf| leaf.hashes(pages, omissions)).collect()
     }
 
     /// The row groups of the lookup, from those of each leaf in the order of [`Self::hashes`].
-    pub(super) fn combine(&self, mut leaves: impl Iterator<Item = BTreeSet<Location>>) -> BTreeSet<Location> {
-        self.0.combine(&mut leaves)
+    pub(super) fn combine(
+        &self,
+        mut by_leaf: impl Iterator<Item = BTreeSet<Location>>,
+    ) -> BTreeSet<Location> {
+        self.root.combine(&mut by_leaf)
     }
 }
 
 impl Node {
+    /// None if the index can rule out nothing.
     fn of(condition: &Condition) -> Option<Self> {
         match condition {
             Condition::Always => None,
             Condition::All(parts) => {
+                // Without one of its parts, a conjunction only rules out less.
                 let parts: Vec<_> = parts.iter().filter_map(Self::of).collect();
                 (!parts.is_empty()).then_some(Self::All(parts))
             }
             Condition::Any(parts) => {
+                // A disjunction needs all its parts, because any of them may match.
                 let any = Self::Any(parts.iter().map(Self::of).collect::<Option<_>>()?);
                 (any.leaves().len() <= LEAVES_MAX).then_some(any)
             }
             Condition::Leaf(column, test) => {
-                let target = match column {
-                    ScanColumn::Fixed(name) => {
-                        Target::Intrinsic(INTRINSICS.iter().find(|(_, column)| column == name)?.0)
-                    }
-                    ScanColumn::EventName => Target::Intrinsic(Intrinsic::EventName),
-                    ScanColumn::Attribute(scope, key) => Target::Scoped(*scope, key.as_str().into()),
-                    ScanColumn::ElementAttribute(EVENTS, key) => Target::Event(key.as_str().into()),
-                    ScanColumn::ElementAttribute(_, key) => Target::Link(key.as_str().into()),
-                };
-                Some(Self::Leaf(Name::of(&target.with_common_name())?, test.clone()))
+                let target = target_of(column)?.with_common_name();
+                Some(Self::Leaf(Leaf { name: AttributeName::of(&target)?, test: test.clone() }))
             }
         }
     }
 
-    fn leaves(&self) -> Vec<(&Name, &Test)> {
+    /// Its leaves, from left to right.
+    fn leaves(&self) -> Vec<&Leaf> {
         match self {
             Self::All(parts) | Self::Any(parts) => parts.iter().flat_map(Self::leaves).collect(),
-            Self::Leaf(name, test) => vec![(name, test)],
+            Self::Leaf(leaf) => vec![leaf],
         }
     }
 
+    /// The rarity of its rarest leaf.
     fn rarity(&self) -> Rarity {
-        let of_leaf = |(name, test): (&Name, &Test)| match &*name.scope {
-            _ if !test.is_equality() => Rarity::Common,
-            _ if is_id_key(&name.key) => Rarity::Id,
-            "resource" | "instrumentation" | INTRINSIC => Rarity::Common,
-            _ => Rarity::Unknown,
-        };
-        self.leaves().into_iter().map(of_leaf).max().unwrap_or(Rarity::Common)
+        self.leaves().into_iter().map(Leaf::rarity).max().unwrap_or(Rarity::Common)
     }
 
-    fn combine(&self, leaves: &mut impl Iterator<Item = BTreeSet<Location>>) -> BTreeSet<Location> {
+    /// Takes the row groups of each of its leaves from `by_leaf`, and combines them.
+    fn combine(&self, by_leaf: &mut impl Iterator<Item = BTreeSet<Location>>) -> BTreeSet<Location> {
         let combined = match self {
-            Self::All(parts) => parts.iter().map(|part| part.combine(leaves)).reduce(|all, own| &all & &own),
-            Self::Any(parts) => parts.iter().map(|part| part.combine(leaves)).reduce(|all, own| &all | &own),
-            Self::Leaf(..) => leaves.next(),
+            Self::All(parts) => {
+                let by_part = parts.iter().map(|part| part.combine(by_leaf));
+                by_part.reduce(|intersection, row_groups| &intersection & &row_groups)
+            }
+            Self::Any(parts) => {
+                let by_part = parts.iter().map(|part| part.combine(by_leaf));
+                by_part.reduce(|union, row_groups| &union | &row_groups)
+            }
+            Self::Leaf(_) => by_leaf.next(),
         };
         combined.unwrap_or_default()
     }
 }
 
-fn needs_values(test: &Test) -> bool {
-    !test.is_equality() && !matches!(test, Test::Exists)
+impl Leaf {
+    fn rarity(&self) -> Rarity {
+        if !self.test.is_equality() {
+            return Rarity::Common;
+        }
+        if is_id_key(&self.name.key) {
+            return Rarity::Id;
+        }
+        match &*self.name.scope {
+            "resource" | "instrumentation" | INTRINSIC_SCOPE => Rarity::Common,
+            _ => Rarity::Unknown,
+        }
+    }
+
+    /// Whether it is a pattern or a range. These have no hash, so they are tested on the values that the section of
+    /// names has.
+    fn needs_stored_values(&self) -> bool {
+        !self.test.is_equality() && !matches!(self.test, Test::Exists)
+    }
+
+    /// The hashes of which a row group with a match has at least one.
+    fn hashes(&self, pages: &BTreeMap<usize, Page>, omissions: &Omissions) -> Vec<u64> {
+        let key = KeyHash::of(&self.name.key);
+        let value_hashes = self.value_hashes(key, pages);
+        let knows_values = value_hashes.is_some();
+
+        // If the matching values are unknown, every row group with the key may have a match.
+        let mut hashes = value_hashes.unwrap_or_else(|| vec![key.present()]);
+        if hashes.is_empty() {
+            // The names have all values of the key, indexed or not, and none of them matches.
+            return hashes;
+        }
+
+        // A match may also be among the values that are not indexed.
+        if omissions.may_have(NOTHING_INDEXED) {
+            hashes.push(NOTHING_INDEXED);
+        }
+        if knows_values && omissions.may_have(key.not_indexed()) {
+            hashes.push(key.not_indexed());
+        }
+        hashes
+    }
+
+    /// The hashes of the values that pass the test. None if these are unknown, or many.
+    fn value_hashes(&self, key: KeyHash, pages: &BTreeMap<usize, Page>) -> Option<Vec<u64>> {
+        if self.needs_stored_values() {
+            let page = pages.get(&page_of(&self.name.key))?;
+            return self.passing_stored_values(key, page);
+        }
+
+        match &self.test {
+            // The index has the elements of a list, and not its JSON.
+            Test::Text(text) if Lists::equal_to(text) != Lists::Elements => None,
+            Test::Text(text) => Some(vec![key.with_text(text)]),
+            // This is an equality: a large integer lies between two neighbouring floats.
+            Test::Between(least, most) => Some(vec![key.with_number(*least), key.with_number(*most)]),
+            Test::Bool(flag) => Some(vec![key.with_bool(*flag)]),
+            Test::Exists | Test::TextMatches(_) => None,
+        }
+    }
+
+    /// As [`Self::value_hashes`], for a pattern or a range.
+    fn passing_stored_values(&self, key: KeyHash, page: &Page) -> Option<Vec<u64>> {
+        let AttributeName { scope, key: key_name } = &self.name;
+        let stored = page.attributes.iter().find(|stored| stored.key == *key_name && stored.scope == *scope);
+        let Some(stored) = stored else { return Some(Vec::new()) };
+        let values = stored.decode_values().ok().flatten()?;
+
+        let mut hashes = Vec::new();
+        for value in values.into_iter().filter_map(|(value, _)| value.value) {
+            let Some(hash) = self.hash_if_passing(key, &value) else { continue };
+            hashes.push(hash);
+            if hashes.len() > PASSING_VALUES_MAX {
+                return None;
+            }
+        }
+        Some(hashes)
+    }
+
+    fn hash_if_passing(&self, key: KeyHash, value: &Value) -> Option<u64> {
+        let hash_if_in_range = |number: f64| match self.test {
+            Test::Between(least, most) if (least..=most).contains(&number) => Some(key.with_number(number)),
+            _ => None,
+        };
+
+        match (value, &self.test) {
+            (Value::Text(text), Test::TextMatches(matches)) if matches(text) => Some(key.with_text(text)),
+            (Value::Int(number), _) => hash_if_in_range(*number as f64),
+            (Value::Float(number), _) => hash_if_in_range(*number),
+            _ => None,
+        }
+    }
 }
 
-/// The hashes of the attribute's values that pass a test. None if they are unknown, or many.
-fn passing(page: &Page, name: &Name, test: &Test) -> Option<Vec<u64>> {
-    let Some(stored) = page.attributes.iter().find(|it| it.key == name.key && it.scope == name.scope) else {
-        return Some(Vec::new());
+/// The attribute that a column of a condition has; none for a fixed column that is not indexed.
+fn target_of(column: &ScanColumn) -> Option<Target> {
+    let target = match column {
+        ScanColumn::Fixed(name) => {
+            let (intrinsic, _) = INTRINSICS.into_iter().find(|(_, column)| column == name)?;
+            Target::Intrinsic(intrinsic)
+        }
+        ScanColumn::EventName => Target::Intrinsic(Intrinsic::EventName),
+        ScanColumn::Attribute(scope, key) => Target::Scoped(*scope, key.as_str().into()),
+        ScanColumn::ElementAttribute(EVENTS, key) => Target::Event(key.as_str().into()),
+        ScanColumn::ElementAttribute(_, key) => Target::Link(key.as_str().into()),
     };
-    let key = KeyHash::of(&name.key);
-    let number = |number: f64| {
-        matches!(test, Test::Between(least, most) if (*least..=*most).contains(&number))
-            .then(|| key.number(number))
-    };
-    let hash = |(value, _): (LabelValue, _)| match (value.value?, test) {
-        (Value::Text(text), Test::TextMatches(matches)) => matches(&text).then(|| key.text(&text)),
-        (Value::Int(value), _) => number(value as f64),
-        (Value::Float(value), _) => number(value),
-        _ => None,
-    };
-    let hashes: Vec<_> =
-        stored.decode_values().ok()??.into_iter().filter_map(hash).take(PASSING_MAX + 1).collect();
-    (hashes.len() <= PASSING_MAX).then_some(hashes)
+    Some(target)
 }

@@ -10,48 +10,54 @@ use vivace_model::{BlockId, UnixNanos};
 use vivace_proto::internal::Watch;
 use vivace_traceql::rollup::Rollup;
 
-use super::hour::{FAR_SLACK, Hour, OPEN_PAGE, around};
+use super::hour::{FAR_SLACK, Hour, LogPosition, PAGES_PER_HOUR, time_of_hours};
 use super::table::LAYERS;
 use crate::rollups::page;
 use crate::{DigestError, DigestFolder, DigestId, DigestMeta, SectionKind, SectionReader};
 
-pub(super) const DAY_HOURS: u64 = 24;
+pub(super) const HOURS_PER_DAY: u64 = 24;
 
 /// The hours of one day of span time, in a tenant and partition.
 #[derive(Clone, Debug, Default)]
 pub struct Day {
     /// Days since 1970.
     pub(super) number: u64,
-    /// Ascending.
+    /// The hours that are counted or pending, ascending.
     pub hours: Vec<Hour>,
-    /// Blocks whose bounds overlap a watched time, but whose spans do not.
-    pub(super) cleared: BTreeSet<BlockId>,
+    /// Blocks whose bounds overlap an invalidation range, but whose spans were found to make no hour stale. Nobody has
+    /// to read them for that again.
+    pub(super) checked_blocks: BTreeSet<BlockId>,
 }
 
-/// An hour with the bytes of its pages.
+/// An hour with the bytes of its pages. A page that it lacks is empty.
 #[derive(Debug)]
-pub(super) struct CountedHour {
+pub(super) struct HourWithPages {
     pub(super) hour: Hour,
-    pub(super) pages: [Bytes; 3],
+    pub(super) pages: [Bytes; PAGES_PER_HOUR],
 }
 
+/// The header of the section: a [`Day`] as it is stored.
 #[derive(Message)]
-struct Header {
+struct DayHeader {
+    /// Days since 1970.
     #[prost(uint32, tag = "1")]
     day: u32,
     #[prost(message, repeated, tag = "2")]
     hours: Vec<HourHeader>,
     #[prost(string, repeated, tag = "3")]
-    cleared: Vec<String>,
+    checked_blocks: Vec<String>,
 }
 
+/// An [`Hour`] as it is stored. Times are Unix nanoseconds.
 #[derive(Message)]
 struct HourHeader {
+    /// From 0 to 23.
     #[prost(uint32, tag = "1")]
-    hour: u32,
+    hour_of_day: u32,
     /// Positions in the digest's blocks.
     #[prost(uint32, repeated, tag = "2")]
     sources: Vec<u32>,
+    /// This and `offset` are [`Hour::counted_until`].
     #[prost(uint32, tag = "3")]
     incarnation: u32,
     #[prost(uint64, tag = "4")]
@@ -62,116 +68,151 @@ struct HourHeader {
     #[prost(uint64, repeated, tag = "6")]
     pages: Vec<u64>,
     #[prost(uint32, tag = "7")]
-    recounts: u32,
+    invalidations: u32,
     #[prost(uint64, optional, tag = "8")]
-    due: Option<u64>,
+    count_at: Option<u64>,
     #[prost(uint64, tag = "9")]
     unanswered_until: u64,
     #[prost(uint64, optional, tag = "10")]
-    review: Option<u64>,
+    recount_at: Option<u64>,
 }
 
 impl Day {
-    /// None if the digest has no valid section of calls.
+    /// The day that a digest has counted; none if the digest has no valid section of calls.
     #[must_use]
     pub fn of(digest: &DigestMeta) -> Option<Self> {
-        let Header { day, hours, cleared } =
-            Header::decode(digest.header(SectionKind::Calls)?.clone()).ok()?;
-        let hour = |it: HourHeader| {
-            let pages = it.pages.as_chunks().0;
-            Some(Hour {
-                number: u64::from(day) * DAY_HOURS + u64::from(it.hour),
-                sources: it
-                    .sources
-                    .iter()
-                    .map(|at| digest.blocks.get(*at as usize).copied())
-                    .collect::<Option<_>>()?,
-                seen: (it.incarnation, it.offset),
-                has_orphans: it.has_orphans,
-                pages: std::array::from_fn(|at| pages.get(at).map_or(0..0, |&[start, end]| start..end)),
-                recounts: it.recounts,
-                due: it.due.map(UnixNanos),
-                unanswered_until: UnixNanos(it.unanswered_until),
-                review: it.review.map(UnixNanos),
-            })
-        };
+        let encoded = digest.header(SectionKind::Calls)?;
+        let header = DayHeader::decode(encoded.clone()).ok()?;
+
+        let number = u64::from(header.day);
+        let hours = header.hours.iter().map(|hour| hour.to_hour(number, &digest.blocks));
+        let checked_blocks = header.checked_blocks.iter().map(|id| id.parse().ok());
         Some(Self {
-            number: day.into(),
-            hours: hours.into_iter().map(hour).collect::<Option<_>>()?,
-            cleared: cleared.iter().map(|id| id.parse().ok()).collect::<Option<_>>()?,
+            number,
+            hours: hours.collect::<Option<_>>()?,
+            checked_blocks: checked_blocks.collect::<Option<_>>()?,
         })
     }
 
-    /// The spans by which a live block would make hours stale.
+    /// The invalidation ranges that the spans of a live block must be checked against: a span that ran during one of
+    /// them makes its hour stale. There are none if the block's metadata or an earlier check rule that out.
     pub fn watched_in(&self, block: &BlockMeta) -> impl Iterator<Item = Watch> {
-        let may_matter =
-            block.overlaps(&around(&self.all_hours(), FAR_SLACK)) && !self.cleared.contains(&block.id);
-        let hours = if may_matter { &self.hours[..] } else { &[] };
+        let is_near = block.overlaps(&time_of_hours(&self.all_hours(), FAR_SLACK));
+        let needs_check = is_near && !self.checked_blocks.contains(&block.id);
+
+        let hours = if needs_check { self.hours.as_slice() } else { &[] };
         hours.iter().flat_map(|hour| hour.watched_in(block))
     }
 
-    pub(super) const fn all_hours(&self) -> Range<u64> {
-        self.number * DAY_HOURS..(self.number + 1) * DAY_HOURS
+    /// Whether the spans of a live block must be read to know that they make no hour stale.
+    pub(super) fn must_check(&self, block: &BlockMeta) -> bool {
+        self.watched_in(block).next().is_some()
     }
 
-    /// Its hours with their pages.
-    pub(super) async fn read(&self, section: &SectionReader) -> Result<Vec<CountedHour>, DigestError> {
-        let mut hours: Vec<_> = self.hours.iter().cloned().map(CountedHour::from).collect();
-        for layer in 0..=OPEN_PAGE {
-            let stored: Vec<_> = hours.iter_mut().filter(|it| !it.hour.pages[layer].is_empty()).collect();
-            let ranges: Vec<_> = stored.iter().map(|it| it.hour.pages[layer].clone()).collect();
-            for (hour, page) in stored.into_iter().zip(section.parts(&ranges).await?) {
-                hour.pages[layer] = page;
+    /// The numbers of its 24 hours, since 1970.
+    pub(super) const fn all_hours(&self) -> Range<u64> {
+        self.number * HOURS_PER_DAY..(self.number + 1) * HOURS_PER_DAY
+    }
+
+    /// Reads the pages of its hours.
+    pub(super) async fn read(&self, section: &SectionReader) -> Result<Vec<HourWithPages>, DigestError> {
+        let mut hours: Vec<_> = self.hours.iter().cloned().map(HourWithPages::without_pages).collect();
+
+        for page in 0..PAGES_PER_HOUR {
+            let with_page: Vec<_> =
+                hours.iter_mut().filter(|entry| !entry.hour.pages[page].is_empty()).collect();
+            let ranges: Vec<_> = with_page.iter().map(|entry| entry.hour.pages[page].clone()).collect();
+            let parts = section.parts(&ranges).await?;
+            for (entry, bytes) in with_page.into_iter().zip(parts) {
+                entry.pages[page] = bytes;
             }
         }
         Ok(hours)
     }
 
-    /// Stores the digest of this day with these hours. The pages of a layer are neighbours, so one request reads them.
+    /// Stores the digest of this day with these hours. Its blocks are the sources of all hours.
     pub(super) async fn write(
         &self,
-        hours: &[CountedHour],
+        hours: &[HourWithPages],
         folder: &DigestFolder,
         id: DigestId,
     ) -> Result<DigestMeta, DigestError> {
-        let blocks =
-            Vec::from_iter(hours.iter().flat_map(|it| &it.hour.sources).copied().collect::<BTreeSet<_>>());
-        let header = |CountedHour { hour, .. }: &CountedHour| HourHeader {
-            hour: (hour.number % DAY_HOURS) as u32,
-            sources: hour
-                .sources
-                .iter()
-                .map(|id| blocks.partition_point(|other| other < id) as u32)
-                .collect(),
-            incarnation: hour.seen.0,
-            offset: hour.seen.1,
-            has_orphans: hour.has_orphans,
-            pages: Vec::new(),
-            recounts: hour.recounts,
-            due: hour.due.map(|time| time.0),
-            unanswered_until: hour.unanswered_until.0,
-            review: hour.review.map(|time| time.0),
-        };
-        let mut headers: Vec<_> = hours.iter().map(header).collect();
+        let sources: BTreeSet<BlockId> =
+            hours.iter().flat_map(|entry| &entry.hour.sources).copied().collect();
+        let blocks = Vec::from_iter(sources);
+        let mut hour_headers: Vec<_> =
+            hours.iter().map(|entry| HourHeader::new(&entry.hour, &blocks)).collect();
+
+        // The pages of a layer are neighbours, so that one request reads them.
         let mut writer = folder.writer(id, blocks);
-        for layer in 0..=OPEN_PAGE {
-            for (header, CountedHour { pages, .. }) in headers.iter_mut().zip(hours) {
-                let range = if pages[layer].is_empty() { 0..0 } else { writer.append(&pages[layer]) };
-                header.pages.extend([range.start, range.end]);
+        for page in 0..PAGES_PER_HOUR {
+            for (hour_header, entry) in hour_headers.iter_mut().zip(hours) {
+                let bytes = &entry.pages[page];
+                let range = if bytes.is_empty() { 0..0 } else { writer.append(bytes) };
+                hour_header.pages.extend([range.start, range.end]);
             }
         }
-        let cleared = self.cleared.iter().map(BlockId::to_string).collect();
-        writer.end_section(
-            SectionKind::Calls,
-            Header { day: self.number as u32, hours: headers, cleared }.encode_to_vec(),
-        );
+
+        let header = DayHeader {
+            day: self.number as u32,
+            hours: hour_headers,
+            checked_blocks: self.checked_blocks.iter().map(BlockId::to_string).collect(),
+        };
+        writer.end_section(SectionKind::Calls, header.encode_to_vec());
         writer.finish().await
     }
 }
 
-impl From<Hour> for CountedHour {
-    fn from(hour: Hour) -> Self {
+impl HourWithPages {
+    pub(super) fn without_pages(hour: Hour) -> Self {
         Self { hour, pages: Default::default() }
+    }
+
+    /// See [`Hour::pending`].
+    pub(super) fn pending(number: u64, count_at: UnixNanos) -> Self {
+        Self::without_pages(Hour::pending(number, count_at))
+    }
+}
+
+impl HourHeader {
+    /// The header of an hour, still without its pages. `blocks` are those of the digest, ascending.
+    fn new(hour: &Hour, blocks: &[BlockId]) -> Self {
+        let position_of = |source: &BlockId| blocks.partition_point(|block| block < source) as u32;
+        Self {
+            hour_of_day: (hour.number % HOURS_PER_DAY) as u32,
+            sources: hour.sources.iter().map(position_of).collect(),
+            incarnation: hour.counted_until.incarnation,
+            offset: hour.counted_until.offset,
+            has_orphans: hour.has_orphans,
+            pages: Vec::new(),
+            invalidations: hour.invalidations,
+            count_at: hour.count_at.map(|time| time.0),
+            unanswered_until: hour.unanswered_until.0,
+            recount_at: hour.recount_at.map(|time| time.0),
+        }
+    }
+
+    /// None if a source is not among `blocks`, which are those of the digest.
+    fn to_hour(&self, day: u64, blocks: &[BlockId]) -> Option<Hour> {
+        let sources = self.sources.iter().map(|position| blocks.get(*position as usize).copied());
+
+        let mut pages: [Range<u64>; PAGES_PER_HOUR] = Default::default();
+        let (stored_pages, _) = self.pages.as_chunks();
+        for (page, &[start, end]) in pages.iter_mut().zip(stored_pages) {
+            *page = start..end;
+        }
+
+        Some(Hour {
+            number: day * HOURS_PER_DAY + u64::from(self.hour_of_day),
+            sources: sources.collect::<Option<_>>()?,
+            pages,
+            counted_until: LogPosition { incarnation: self.incarnation, offset: self.offset },
+            has_orphans: self.has_orphans,
+            unanswered_until: UnixNanos(self.unanswered_until),
+            count_at: self.count_at.map(UnixNanos),
+            recount_at: self.recount_at.map(UnixNanos),
+            invalidations: self.invalidations,
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! Why calls could not be counted.
 
-/// Counting calls failed. Queries go on scanning these hours.
+/// Counting calls failed. Queries keep scanning these hours.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CountError {
     #[error(transparent)]

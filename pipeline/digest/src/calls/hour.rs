@@ -1,214 +1,150 @@
-//! What the calls of an hour were counted from.
+//! What the calls of an hour were counted from, and which new spans make them stale.
 //! Owns: when they are still valid. The compactor and queries apply the same rule.
+//! Does not own: finding out whether a block has such spans (`active_times`, `open`).
+//!
+//! The rule is stated as [`Watch`] messages, because the query-frontend sends them to queriers. A watch is an
+//! invalidation range: the hour `hour` is stale if a span that it was not counted from ran during `[start, end)`. With
+//! `open_only`, only the spans of the hour's [open traces](super::OpenTraces) matter.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use arrow::array::RecordBatch;
-use arrow::datatypes::{Int64Type, TimestampNanosecondType};
-use vivace_block::{BlockError, BlockScan, merge_ranges};
 use vivace_ledger::BlockMeta;
-use vivace_model::reach::Extent;
-use vivace_model::scan::{Projection, TimeRange};
-use vivace_model::schema::{DURATION_NANOS, START_TIME};
+use vivace_model::scan::TimeRange;
 use vivace_model::{BlockId, UnixNanos};
 use vivace_proto::internal::Watch;
-use vivace_spans::{ColumnError, numbers};
 use vivace_traceql::rollup::HOUR;
 
-/// All traces are looked for this far around an hour.
+/// The other spans of every trace are looked for this far around an hour.
 pub const SLACK: Duration = Duration::from_secs(30 * 60);
-/// Traces that lack a parent, or that may go on, are looked for this far.
+/// The other spans of traces that lack a parent, or that may continue, are looked for this far.
 pub const FAR_SLACK: Duration = Duration::from_secs(24 * 3600);
 /// The position of the [open traces](super::OpenTraces) among the pages of an hour.
 pub const OPEN_PAGE: usize = 2;
-/// A row group or trace of a shorter time counts as active during all of it.
-const DENSE_MAX: Duration = Duration::from_secs(10 * 60);
-/// A longer span has a wrong time, such as an unset start. It counts as active only at both ends.
-const SPAN_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+/// An hour has a page for each layer, and then [`OPEN_PAGE`].
+pub(super) const PAGES_PER_HOUR: usize = OPEN_PAGE + 1;
 
-/// An hour of a [`Day`](super::Day).
+/// An hour of a [`Day`](super::Day). It is either counted, or pending: then it has neither sources nor pages.
 #[derive(Clone, Debug, Default)]
 pub struct Hour {
     /// Hours since 1970.
     pub number: u64,
-    /// The blocks that had spans within [`SLACK`], or other spans of its traces.
+    /// The blocks that it was counted from: those with spans within [`SLACK`], or with other spans of its traces.
     pub sources: BTreeSet<BlockId>,
-    /// The incarnation and the offset up to which the tenant had blocks.
-    pub(super) seen: (u32, u64),
+    /// Its page of each layer in the section, and [`OPEN_PAGE`]; empty if it lacks that page.
+    pub pages: [Range<u64>; PAGES_PER_HOUR],
+    /// How far the tenant's blocks reached in the log when the hour was counted.
+    pub(super) counted_until: LogPosition,
     /// Whether the parent of a span was missing.
     pub(super) has_orphans: bool,
     /// The latest end of a client or producer span without children.
     pub(super) unanswered_until: UnixNanos,
-    /// If it has more open traces than it keeps: from when on it is counted once more. It stays valid meanwhile.
-    pub(super) review: Option<UnixNanos>,
-    /// Its page of each layer in the section, and [`OPEN_PAGE`]; empty if it lacks that page.
-    pub pages: [Range<u64>; 3],
+    /// If the hour is pending: the time from which it should be counted.
+    pub(super) count_at: Option<UnixNanos>,
+    /// If it keeps only a sample of its open traces: the time from which it is counted once more, because the others
+    /// may have continued unnoticed. It stays valid meanwhile.
+    pub(super) recount_at: Option<UnixNanos>,
     /// How often it has become stale.
-    pub(super) recounts: u32,
-    /// If it is not counted: from when on it should be.
-    pub(super) due: Option<UnixNanos>,
+    pub(super) invalidations: u32,
+}
+
+/// A position in the log of a partition. Offsets start over in each incarnation, so that is compared first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LogPosition {
+    pub(super) incarnation: u32,
+    pub(super) offset: u64,
+}
+
+impl LogPosition {
+    /// The position behind the last record of a block.
+    pub(super) const fn end_of(block: &BlockMeta) -> Self {
+        Self { incarnation: block.incarnation, offset: block.offsets.end.0 }
+    }
 }
 
 impl Hour {
-    /// Its time.
+    /// An hour without counts, which should be counted from `count_at` on.
+    pub(super) fn pending(number: u64, count_at: UnixNanos) -> Self {
+        Self { number, count_at: Some(count_at), ..Self::default() }
+    }
+
+    pub(super) const fn is_counted(&self) -> bool {
+        self.count_at.is_none()
+    }
+
+    /// The time from its start to its end.
     #[must_use]
     pub fn time(&self) -> TimeRange {
-        self.around(Duration::ZERO)
+        self.time_with_slack(Duration::ZERO)
     }
 
-    /// The spans that make it stale if they arrive after it was counted.
+    pub(super) fn time_with_slack(&self, slack: Duration) -> TimeRange {
+        time_of_hours(&(self.number..self.number.saturating_add(1)), slack)
+    }
+
+    /// The invalidation ranges for spans that arrive after the hour was counted.
     pub fn watches(&self) -> impl Iterator<Item = Watch> + use<> {
-        let (near, far) = (self.around(SLACK), self.around(FAR_SLACK));
-        let start = if self.has_orphans { far.start } else { near.start };
-        let any = self.watch(start..self.unanswered_until.clamp(near.end, far.end));
-        let open = Watch { open_only: true, ..self.watch(far) };
-        std::iter::once(any).chain((!self.pages[OPEN_PAGE].is_empty()).then_some(open))
+        [Some(self.watch_of_all_traces()), self.watch_of_open_traces()].into_iter().flatten()
     }
 
-    /// Whether a block may have spans of its open traces that arrived after it was counted.
-    pub(super) fn may_go_on_in(&self, block: &BlockMeta) -> bool {
-        position_of(block) > self.seen && block.overlaps(&self.around(FAR_SLACK))
-    }
-
-    /// The spans that a live block must not have, unless its metadata show that.
+    /// The invalidation ranges that the spans of a live block must be checked against. Those that the block's metadata
+    /// rule out are left out.
     pub(super) fn watched_in(&self, block: &BlockMeta) -> impl Iterator<Item = Watch> {
-        let is_later = position_of(block) > self.seen;
-        // A replay may add spans at old offsets, so the hour and its slack are watched in every block.
-        let near = (!is_later).then(|| self.watch(self.around(SLACK)));
-        let all = self.watches().filter(move |_| is_later).chain(near);
-        all.filter(|it| {
-            self.due.is_none() && block.overlaps(&time_of(it)) && !self.sources.contains(&block.id)
+        let watches = if self.was_counted_before(block) {
+            [Some(self.watch_of_all_traces()), self.watch_of_open_traces()]
+        } else {
+            // A replay may add spans at old offsets, so the hour and its slack are checked in every block.
+            [Some(self.watch(self.time_with_slack(SLACK))), None]
+        };
+
+        watches.into_iter().flatten().filter(move |watch| {
+            self.is_counted() && block.overlaps(&time_of_watch(watch)) && !self.sources.contains(&block.id)
         })
+    }
+
+    /// Whether a block may have spans of the hour's open traces that arrived after it was counted.
+    pub(super) fn may_continue_in(&self, block: &BlockMeta) -> bool {
+        self.was_counted_before(block) && block.overlaps(&self.time_with_slack(FAR_SLACK))
+    }
+
+    /// Whether the block has records that were in no block when the hour was counted.
+    fn was_counted_before(&self, block: &BlockMeta) -> bool {
+        self.counted_until < LogPosition::end_of(block)
+    }
+
+    /// The range in which any new span makes the hour stale.
+    fn watch_of_all_traces(&self) -> Watch {
+        let near = self.time_with_slack(SLACK);
+        let far = self.time_with_slack(FAR_SLACK);
+
+        // A missing parent may have run long before its child.
+        let start = if self.has_orphans { far.start } else { near.start };
+        // The other side of a call may start as long as the call lasts.
+        let end = self.unanswered_until.clamp(near.end, far.end);
+        self.watch(start..end)
+    }
+
+    /// The range in which a new span of an open trace makes the hour stale; none if it has no open traces.
+    fn watch_of_open_traces(&self) -> Option<Watch> {
+        if self.pages[OPEN_PAGE].is_empty() {
+            return None;
+        }
+        Some(Watch { open_only: true, ..self.watch(self.time_with_slack(FAR_SLACK)) })
     }
 
     const fn watch(&self, time: TimeRange) -> Watch {
         Watch { hour: self.number, start: time.start.0, end: time.end.0, open_only: false }
     }
-
-    pub(super) fn around(&self, slack: Duration) -> TimeRange {
-        around(&(self.number..self.number.saturating_add(1)), slack)
-    }
 }
 
-/// The time of these hours, with a slack at both ends.
-pub(super) fn around(hours: &Range<u64>, slack: Duration) -> TimeRange {
-    UnixNanos(hours.start.saturating_mul(HOUR)).before(slack)
-        ..UnixNanos(hours.end.saturating_mul(HOUR)).after(slack)
+/// The time of these hours since 1970, with a slack at both ends.
+pub(super) fn time_of_hours(hours: &Range<u64>, slack: Duration) -> TimeRange {
+    let start = UnixNanos(hours.start.saturating_mul(HOUR));
+    let end = UnixNanos(hours.end.saturating_mul(HOUR));
+    start.before(slack)..end.after(slack)
 }
 
-pub(super) const fn position_of(block: &BlockMeta) -> (u32, u64) {
-    (block.incarnation, block.offsets.end.0)
-}
-
-/// Times during which spans ran. They ascend, and do not overlap.
-#[derive(Clone, Debug, Default)]
-pub struct ActiveTimes(Vec<TimeRange>);
-
-impl ActiveTimes {
-    /// Adds times, in any order.
-    fn extend(&mut self, times: impl IntoIterator<Item = TimeRange>) {
-        self.0.extend(times);
-        self.0.sort_unstable_by_key(|time| time.start);
-        self.0.dedup_by(|later, earlier| {
-            let touches = later.start <= earlier.end;
-            if touches {
-                earlier.end = earlier.end.max(later.end);
-            }
-            touches
-        });
-    }
-
-    /// Adds the times of spans.
-    ///
-    /// # Errors
-    /// If the batch lacks their starts or durations.
-    pub fn add_spans(&mut self, batch: &RecordBatch) -> Result<(), ColumnError> {
-        let starts = numbers::<TimestampNanosecondType>(batch, START_TIME)?;
-        let durations = numbers::<Int64Type>(batch, DURATION_NANOS)?;
-        // Whole seconds join into few ranges.
-        let seconds = |start, end| Extent::new(start, end, true).range();
-        let mut times = Vec::with_capacity(starts.len());
-        for (start, duration) in starts.iter().zip(durations) {
-            let start = UnixNanos(start.cast_unsigned());
-            let end = UnixNanos(start.0.saturating_add_signed(*duration));
-            if end > start.after(SPAN_MAX) {
-                times.extend([seconds(start, start), seconds(end, end)]);
-            } else {
-                times.push(seconds(start, end));
-            }
-        }
-        self.extend(times);
-        Ok(())
-    }
-
-    /// The watches during whose time a span may have run.
-    #[must_use]
-    pub fn touched(&self, mut watches: Vec<Watch>) -> Vec<Watch> {
-        watches.retain(|watch| self.overlap(&time_of(watch)));
-        watches
-    }
-
-    /// Whether a span may have run during a time.
-    pub(super) fn overlap(&self, time: &TimeRange) -> bool {
-        self.0
-            .get(self.0.partition_point(|own| own.end <= time.start))
-            .is_some_and(|own| own.start < time.end)
-    }
-}
-
-/// The watches during whose time a span of a block may have run.
-///
-/// # Errors
-/// If the block cannot be read.
-pub async fn touched_watches(scan: &BlockScan, watches: Vec<Watch>) -> Result<Vec<Watch>, BlockError> {
-    let all = watches.iter().map(time_of).reduce(|a, b| a.start.min(b.start)..a.end.max(b.end));
-    Ok(active_times(scan, &all.unwrap_or_default()).await?.touched(watches))
-}
-
-const fn time_of(watch: &Watch) -> TimeRange {
+pub(super) const fn time_of_watch(watch: &Watch) -> TimeRange {
     UnixNanos(watch.start)..UnixNanos(watch.end)
-}
-
-/// When the spans of a block ran, at least `within` a time. One span with a wrong clock stretches the bounds of its
-/// block, row group and trace over days, so wide row groups and traces are read.
-pub(super) async fn active_times(scan: &BlockScan, within: &TimeRange) -> Result<ActiveTimes, BlockError> {
-    let mut active = ActiveTimes::default();
-    for group in 0..scan.row_groups() {
-        let bounds = bounds_of(scan, group);
-        if bounds.end.since(bounds.start) <= DENSE_MAX {
-            active.extend([bounds]);
-        } else if overlap(&bounds, within) {
-            let runs = scan.runs(group).await?;
-            let (mut dense, mut wide) = (Vec::new(), Vec::new());
-            for (trace, extent) in scan.extents(group, &runs).await?.iter().enumerate() {
-                let time = extent.range();
-                if time.end.since(time.start) <= DENSE_MAX {
-                    dense.push(time.start.max(bounds.start)..time.end.min(bounds.end));
-                } else if overlap(&time, within) {
-                    wide.push(runs.rows_of(trace));
-                }
-            }
-            active.extend(dense);
-            if !wide.is_empty() {
-                let projection =
-                    Projection { fixed: [START_TIME, DURATION_NANOS].into(), ..Projection::default() };
-                active.add_spans(&scan.columns(group, &projection, Some(&merge_ranges(wide))).await?)?;
-            }
-        }
-    }
-    Ok(active)
-}
-
-/// A time that contains all spans of a row group.
-pub(super) fn bounds_of(scan: &BlockScan, group: usize) -> TimeRange {
-    match scan.start_bounds(group).zip(scan.longest(group)) {
-        Some(((first, last), longest)) => first..last.after(longest + Duration::from_nanos(1)),
-        None => UnixNanos(0)..UnixNanos(u64::MAX),
-    }
-}
-
-pub(super) fn overlap(a: &TimeRange, b: &TimeRange) -> bool {
-    a.start < b.end && b.start < a.end
 }

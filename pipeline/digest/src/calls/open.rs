@@ -1,5 +1,5 @@
 //! The open traces of hours: those that lack a parent, or the consumer of a message.
-//! They may go on at any time, so later spans are compared with them by trace id.
+//! They may continue at any time, so later spans are compared with them by trace id.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +7,12 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use vivace_block::{BlockError, BlockScan};
 
-/// An hour keeps this many. It has more if, for example, consumers begin traces of their own.
+/// An hour keeps this many open traces. It has more if, for example, consumers begin traces of their own.
 const KEPT_MAX: usize = 4096;
 /// The trace ids of this many row groups are read at once.
-const READS_MAX: usize = 4;
+const CONCURRENT_READS_MAX: usize = 4;
 
-/// Half a trace id's size. A collision only makes an hour stale.
+/// A trace id, folded to half its size. A collision only makes an hour stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TraceKey(u64);
 
@@ -21,29 +21,37 @@ impl TraceKey {
     #[must_use]
     pub const fn of(id: &[u8; 16]) -> Self {
         let id = u128::from_be_bytes(*id);
-        Self((id >> 64) as u64 ^ id as u64)
+        let high = (id >> u64::BITS) as u64;
+        let low = id as u64;
+        Self(high ^ low)
     }
 }
 
-/// Open traces with their hours, ascending.
+/// The open traces of several hours.
 #[derive(Debug)]
-pub struct OpenTraces(Vec<(TraceKey, u64)>);
+pub struct OpenTraces {
+    /// Each trace with an hour since 1970 in which it is open, ascending.
+    entries: Vec<(TraceKey, u64)>,
+}
 
 impl OpenTraces {
     /// Decodes pages, each given with its hour.
     pub fn new(pages: impl IntoIterator<Item = (u64, Bytes)>) -> Self {
-        let mut all = Vec::new();
+        let mut entries = Vec::new();
         for (hour, page) in pages {
-            all.extend(page.as_chunks().0.iter().map(|key| (TraceKey(u64::from_be_bytes(*key)), hour)));
+            let (keys, _) = page.as_chunks();
+            entries.extend(keys.iter().map(|key| (TraceKey(u64::from_be_bytes(*key)), hour)));
         }
-        all.sort();
-        Self(all)
+
+        entries.sort();
+        Self { entries }
     }
 
     /// The hours in which a trace is open.
     pub fn hours_of(&self, trace: TraceKey) -> impl Iterator<Item = u64> {
-        let from_first = &self.0[self.0.partition_point(|(key, _)| *key < trace)..];
-        from_first.iter().take_while(move |(key, _)| *key == trace).map(|(_, hour)| *hour)
+        let first = self.entries.partition_point(|(key, _)| *key < trace);
+        let of_trace = self.entries[first..].iter().take_while(move |(key, _)| *key == trace);
+        of_trace.map(|(_, hour)| *hour)
     }
 
     /// The hours in which any trace of a block is open.
@@ -52,23 +60,28 @@ impl OpenTraces {
     /// If the block cannot be read.
     pub async fn hours_in(&self, scan: &BlockScan) -> Result<BTreeSet<u64>, BlockError> {
         let reads: Vec<_> = (0..scan.row_groups()).map(|group| scan.runs(group)).collect();
-        let (mut reads, mut hours) =
-            (stream::iter(reads).buffer_unordered(READS_MAX).boxed(), BTreeSet::new());
+        let mut reads = stream::iter(reads).buffer_unordered(CONCURRENT_READS_MAX).boxed();
+
+        let mut hours = BTreeSet::new();
         while let Some(runs) = reads.try_next().await? {
-            hours.extend(runs.ids().iter().flat_map(|id| self.hours_of(TraceKey::of(id))));
+            for id in runs.ids() {
+                hours.extend(self.hours_of(TraceKey::of(id)));
+            }
         }
         Ok(hours)
     }
 }
 
-/// Collects the open traces of one hour. Of too many it keeps a sample, which still shows that a consumer catches up.
+/// Collects the open traces of one hour. If there are too many, it keeps those with the smallest keys as a sample,
+/// which still shows that a consumer catches up.
 #[derive(Debug, Default)]
-pub(super) struct OpenPage {
+pub(super) struct OpenTracesBuilder {
     keys: BTreeSet<TraceKey>,
+    /// Whether some traces were left out.
     pub(super) is_sample: bool,
 }
 
-impl OpenPage {
+impl OpenTracesBuilder {
     pub(super) fn add(&mut self, id: &[u8; 16]) {
         self.keys.insert(TraceKey::of(id));
         if self.keys.len() > KEPT_MAX {
@@ -77,6 +90,7 @@ impl OpenPage {
         }
     }
 
+    /// The page that [`OpenTraces::new`] decodes.
     pub(super) fn encode(&self) -> Bytes {
         self.keys.iter().flat_map(|key| key.0.to_be_bytes()).collect()
     }

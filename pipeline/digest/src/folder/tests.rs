@@ -11,20 +11,30 @@ fn id(number: u8) -> DigestId {
     DigestId::new(UnixNanos(0), [number; 10])
 }
 
+fn open(folder: &DigestFolder, reader: &BlockReader, digest: &DigestMeta) -> SectionReader {
+    let section = folder.section(digest, KIND).unwrap();
+    SectionReader::open(reader, &section, KIND).unwrap()
+}
+
 #[tokio::test]
-async fn a_file_that_is_uploaded_in_pieces_has_all_its_parts() {
+async fn a_file_that_is_uploaded_in_chunks_has_all_its_parts() {
     let (folder, reader) = DigestFolder::in_memory();
-    let (mut writer, mut ranges) = (folder.writer(id(1), Vec::new()), Vec::new());
+    let mut writer = folder.writer(id(1), Vec::new());
+
+    // This section is so large that the next flush begins a multipart upload.
     writer.append(&vec![0; 8 << 20]);
     writer.end_section(SectionKind::Values, "");
+
+    let mut ranges = Vec::new();
     for part in ["first", "", "last"] {
         writer.flush().await.unwrap();
         ranges.push(writer.append(part.as_bytes()));
     }
     writer.end_section(KIND, "header");
     let digest = writer.finish().await.unwrap();
+
     folder.verify(&digest).await.unwrap();
-    let section = SectionReader::open(&reader, &folder.section(&digest, KIND).unwrap(), KIND).unwrap();
+    let section = open(&folder, &reader, &digest);
     assert_eq!(section.parts(&ranges).await.unwrap(), ["first", "", "last"]);
     assert_eq!(section.stats().costs.store_requests, 1);
 }
@@ -35,17 +45,23 @@ async fn intact_parts_of_another_file_are_refused() {
     let mut writer = folder.writer(id(1), Vec::new());
     let range = writer.append(b"part");
     writer.end_section(KIND, "");
-    let other = DigestMeta { id: id(2), ..writer.finish().await.unwrap() };
+    let original = writer.finish().await.unwrap();
+
+    let copy = DigestMeta { id: id(2), ..original };
     folder.store.copy(&folder.path(id(1)), &folder.path(id(2))).await.unwrap();
-    let section = SectionReader::open(&reader, &folder.section(&other, KIND).unwrap(), KIND).unwrap();
+
+    let section = open(&folder, &reader, &copy);
     assert_eq!(section.parts(&[range]).await.unwrap_err().reason(), "damaged");
 }
 
 #[tokio::test]
 async fn a_purge_keeps_only_listed_digests_of_kept_blocks() {
-    let (store, tenant) = (DigestFolder::in_memory().0.store, "a*b!(c)'.-_".parse().unwrap());
-    let (folder, mut catalog) =
-        (DigestFolder::new(&store, "spans", Partition(3), &tenant), Catalog::default());
+    let store: Arc<dyn ObjectStore> = Arc::new(InMemory::new());
+    let tenant: TenantId = "a*b!(c)'.-_".parse().unwrap();
+    let folder = DigestFolder::new(&store, "spans", Partition(3), &tenant);
+
+    // Digest 1 is retired, 2 is kept, 3 has a block that is not kept, and 4 is not listed.
+    let mut catalog = Catalog::default();
     for (number, blocks) in [(1, vec![id(7)]), (2, vec![id(7)]), (3, vec![id(8), id(9)])] {
         let digest = folder.writer(id(number), blocks).finish().await.unwrap();
         catalog.replace(&[id(1)], Some(digest), UnixNanos(0));
@@ -53,6 +69,7 @@ async fn a_purge_keeps_only_listed_digests_of_kept_blocks() {
     folder.writer(id(4), Vec::new()).finish().await.unwrap();
     folder.save(&catalog).await.unwrap();
     assert_eq!(DigestFolder::tenants(&store, "spans", Partition(3)).await.unwrap(), [tenant].into());
+
     assert_eq!(folder.purge(|block| block != id(9)).await.unwrap(), 3);
     assert_eq!(folder.files().await.unwrap(), [id(2)].into());
     assert_eq!(folder.catalog().await.unwrap().digests, catalog.digests[..1]);

@@ -7,14 +7,17 @@ pub(super) const WIDTH_MAX: u32 = 56;
 #[derive(Debug, Default)]
 pub(super) struct BitWriter {
     bytes: Vec<u8>,
+    /// The last bits. They move to `bytes` as soon as they fill a word.
     pending: u128,
     pending_bits: u32,
 }
 
 impl BitWriter {
-    pub(super) fn fixed(&mut self, value: u64, width: u32) {
+    /// Appends the lowest `width` bits of a value.
+    pub(super) fn write_fixed(&mut self, value: u64, width: u32) {
         self.pending |= u128::from(value & mask(width)) << self.pending_bits;
         self.pending_bits += width;
+
         if self.pending_bits >= u64::BITS {
             self.bytes.extend_from_slice(&(self.pending as u64).to_le_bytes());
             self.pending >>= u64::BITS;
@@ -22,22 +25,30 @@ impl BitWriter {
         }
     }
 
-    /// A value below `2^order` takes `order + 1` bits, and each doubling takes two more.
-    pub(super) fn golomb(&mut self, value: u64, order: u32) {
-        let value = value + (1 << order);
-        let zeros = value.ilog2() - order;
-        self.fixed(1 << zeros, zeros + 1);
-        self.fixed(value, order + zeros);
+    /// Appends a value in the exponential Golomb code of this order. A value below `2^order` takes `order + 1` bits,
+    /// and each doubling takes two more.
+    pub(super) fn write_golomb(&mut self, value: u64, order: u32) {
+        let biased = value + (1 << order);
+        let zeros = biased.ilog2() - order;
+
+        // The zeros and a one give the width of the number. Its leading bit is always set, and is left out.
+        self.write_fixed(1 << zeros, zeros + 1);
+        self.write_fixed(biased, order + zeros);
     }
 
-    /// The bytes so far, counting the last one that is begun.
+    /// The bytes so far, including an incomplete last one.
     pub(super) const fn len(&self) -> usize {
-        self.bytes.len() + self.pending_bits.div_ceil(8) as usize
+        self.bytes.len() + self.pending_bytes()
     }
 
     pub(super) fn finish(mut self) -> Vec<u8> {
-        self.bytes.extend_from_slice(&self.pending.to_le_bytes()[..self.pending_bits.div_ceil(8) as usize]);
+        let pending_bytes = self.pending_bytes();
+        self.bytes.extend_from_slice(&self.pending.to_le_bytes()[..pending_bytes]);
         self.bytes
+    }
+
+    const fn pending_bytes(&self) -> usize {
+        self.pending_bits.div_ceil(8) as usize
     }
 }
 
@@ -45,6 +56,7 @@ impl BitWriter {
 #[derive(Debug)]
 pub(super) struct BitReader<'a> {
     bytes: &'a [u8],
+    /// The number of bits that were read.
     position: usize,
 }
 
@@ -53,31 +65,40 @@ impl<'a> BitReader<'a> {
         Self { bytes, position: 0 }
     }
 
-    pub(super) fn fixed(&mut self, width: u32) -> Option<u64> {
-        if width > WIDTH_MAX || self.position + width as usize > self.bytes.len() * 8 {
+    pub(super) fn read_fixed(&mut self, width: u32) -> Option<u64> {
+        let end = self.position + width as usize;
+        if width > WIDTH_MAX || end > self.bytes.len() * 8 {
             return None;
         }
+
         let value = self.peek() & mask(width);
-        self.position += width as usize;
+        self.position = end;
         Some(value)
     }
 
-    pub(super) fn golomb(&mut self, order: u32) -> Option<u64> {
+    /// The inverse of [`BitWriter::write_golomb`].
+    pub(super) fn read_golomb(&mut self, order: u32) -> Option<u64> {
         let zeros = self.peek().trailing_zeros();
-        self.fixed(zeros + 1)?;
-        Some(self.fixed(order + zeros)? + (mask(zeros) << order))
+        self.read_fixed(zeros + 1)?;
+        let lower_bits = self.read_fixed(order + zeros)?;
+
+        // This is the leading bit, `2^(order + zeros)`, less the bias of `2^order`.
+        let smallest_value_of_width = mask(zeros) << order;
+        Some(smallest_value_of_width + lower_bits)
     }
 
+    /// At least the next [`WIDTH_MAX`] bits. Those behind the last byte are zero.
     fn peek(&self) -> u64 {
         let rest = &self.bytes[self.position / 8..];
         let word = match rest.first_chunk() {
             Some(word) => u64::from_le_bytes(*word),
-            None => rest.iter().rfold(0, |word, byte| word << 8 | u64::from(*byte)),
+            None => rest.iter().rfold(0, |word, byte| (word << 8) | u64::from(*byte)),
         };
         word >> (self.position % 8)
     }
 }
 
+/// A number whose lowest `width` bits are set.
 const fn mask(width: u32) -> u64 {
     (1 << width) - 1
 }

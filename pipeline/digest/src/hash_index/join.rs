@@ -1,11 +1,13 @@
 //! Merges hash indexes into one.
-//! Guarantee: it holds a few pages of each input, the locations of one key, and 16 bytes for each page of the result.
+//! Guarantee: its memory is a few pages of each input, the locations of one key, and 16 bytes for each page of the
+//! result.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
 
+use super::header::Header;
 use super::lookup::{MALFORMED, PAGES_AT_ONCE, read_header, read_pages};
 use super::page::{Coding, Entry, Location};
 use super::write::PageWriter;
@@ -37,91 +39,134 @@ pub(crate) async fn join(
     header_start: usize,
     writer: &mut DigestWriter,
 ) -> Result<Vec<u8>, DigestError> {
-    let (mut cursors, mut keys, mut greatest) = (Vec::new(), 0_u64, Location::default());
-    for JoinInput { section, relocation } in inputs {
-        let header = read_header(section, section.header().get(header_start..).unwrap_or_default())?;
+    let mut cursors = Vec::new();
+    let mut keys = 0_u64;
+    let mut greatest = Location::default();
+    for input in inputs {
+        let header_bytes = input.section.header().get(header_start..).unwrap_or_default();
+        let header = read_header(&input.section, header_bytes)?;
+
+        // Keys that several inputs share count several times. That is good enough to choose a coding.
         keys = keys.saturating_add(header.keys);
-        match relocation {
-            Relocation::Blocks(positions) => {
-                greatest.block = greatest.block.max(positions.end.saturating_sub(1));
-                greatest.row_group |= (1 << header.coding().row_group_bits) - 1;
-            }
-            Relocation::RowGroups(numbers) => greatest.row_group |= numbers.values().max().unwrap_or(&0),
-        }
-        cursors.push(Cursor {
-            section: section.clone(),
-            relocation: relocation.clone(),
-            coding: header.coding(),
-            unread: 0..header.pages,
-            pages: VecDeque::new(),
-            entries: VecDeque::new(),
-            last_key: 0,
-        });
+        let bound = input.relocation.upper_bound(header.coding());
+        greatest.block = greatest.block.max(bound.block);
+        greatest.row_group = greatest.row_group.max(bound.row_group);
+
+        cursors.push(Cursor::new(input, &header));
     }
-    let mut pages = PageWriter::new(Coding::new(keys, greatest));
+
+    let mut output = PageWriter::new(Coding::new(keys, greatest));
     while cursors.iter().any(Cursor::has_pages) {
         for cursor in &mut cursors {
             cursor.refill().await?;
         }
-        let work = move || merge(&mut cursors, &mut pages).map(|()| (cursors, pages));
-        (cursors, pages) = vivace_compute::run(work).await?;
-        pages.drain(writer);
+
+        // The state moves to a compute thread and back.
+        let merge_fetched_pages = move || merge(&mut cursors, &mut output).map(|()| (cursors, output));
+        (cursors, output) = vivace_compute::run(merge_fetched_pages).await?;
+
+        output.append_full_pages(writer);
         writer.flush().await?;
     }
-    Ok(pages.finish(writer))
+    Ok(output.finish(writer))
+}
+
+impl Relocation {
+    /// No entry of an input with this coding gets a greater block or row group.
+    fn upper_bound(&self, coding: Coding) -> Location {
+        match self {
+            Self::Blocks(positions) => Location {
+                block: positions.end.saturating_sub(1),
+                row_group: (1 << coding.row_group_bits) - 1,
+            },
+            Self::RowGroups(numbers) => {
+                Location { block: 0, row_group: numbers.values().copied().max().unwrap_or(0) }
+            }
+        }
+    }
 }
 
 /// Writes entries until all are written, or an input has to read more pages.
-fn merge(cursors: &mut [Cursor], pages: &mut PageWriter) -> Result<(), DigestError> {
+fn merge(cursors: &mut [Cursor], output: &mut PageWriter) -> Result<(), DigestError> {
     let mut ready = Vec::new();
     loop {
-        let unfinished = cursors.iter().enumerate().filter(|(_, cursor)| cursor.has_pages());
-        let slowest = unfinished.map(|(number, cursor)| (cursor.last_key, number)).min();
-        // The last key of a page may go on in the next page.
-        let is_ready = |entry: &Entry| slowest.is_none_or(|(key, _)| entry.key < key);
-        for Cursor { entries, .. } in &mut *cursors {
-            ready.extend(entries.drain(..entries.partition_point(is_ready)));
+        let slowest = slowest_cursor(cursors);
+
+        // No input can still bring a key below the last one of the slowest. That key may continue in its next page.
+        let key_limit = slowest.map(|index| cursors[index].last_key);
+        let is_ready = |entry: &Entry| key_limit.is_none_or(|limit| entry.key < limit);
+        for cursor in &mut *cursors {
+            let ready_count = cursor.entries.partition_point(is_ready);
+            ready.extend(cursor.entries.drain(..ready_count));
         }
+
         ready.sort();
-        ready.drain(..).for_each(|entry| pages.push(entry));
-        let Some((_, number)) = slowest else { return Ok(()) };
-        let Some(page) = cursors[number].pages.pop_front() else { return Ok(()) };
-        cursors[number].decode(&page)?;
+        for entry in ready.drain(..) {
+            output.push(entry);
+        }
+
+        let Some(index) = slowest else { return Ok(()) };
+        let Some(page) = cursors[index].fetched_pages.pop_front() else { return Ok(()) };
+        cursors[index].decode(&page)?;
     }
 }
 
-/// The progress in one input: pages are read, then decoded, then written.
+/// The index of the cursor with the smallest last key, among those that have more pages.
+fn slowest_cursor(cursors: &[Cursor]) -> Option<usize> {
+    let unfinished = (0..cursors.len()).filter(|index| cursors[*index].has_pages());
+    unfinished.min_by_key(|index| cursors[*index].last_key)
+}
+
+/// The progress in one input: pages are fetched, then decoded, then written.
 struct Cursor {
     section: SectionReader,
     relocation: Relocation,
     coding: Coding,
-    unread: Range<u32>,
-    pages: VecDeque<Bytes>,
-    /// With their new locations.
+    /// The numbers of the pages that are not yet fetched.
+    unread_pages: Range<u32>,
+    /// The pages that are not yet decoded.
+    fetched_pages: VecDeque<Bytes>,
+    /// The entries that are not yet written, with their new locations.
     entries: VecDeque<Entry>,
     /// The last key that was decoded.
     last_key: u64,
 }
 
 impl Cursor {
-    fn has_pages(&self) -> bool {
-        !self.pages.is_empty() || !self.unread.is_empty()
+    fn new(input: &JoinInput, header: &Header) -> Self {
+        Self {
+            section: input.section.clone(),
+            relocation: input.relocation.clone(),
+            coding: header.coding(),
+            unread_pages: 0..header.pages,
+            fetched_pages: VecDeque::new(),
+            entries: VecDeque::new(),
+            last_key: 0,
+        }
     }
 
+    fn has_pages(&self) -> bool {
+        !self.fetched_pages.is_empty() || !self.unread_pages.is_empty()
+    }
+
+    /// Fetches the next pages if all others are decoded.
     async fn refill(&mut self) -> Result<(), DigestError> {
-        if self.pages.is_empty() && !self.unread.is_empty() {
-            let numbers: Vec<u32> = self.unread.by_ref().take(PAGES_AT_ONCE).collect();
-            self.pages = read_pages(&self.section, &numbers).await?.into();
+        if self.fetched_pages.is_empty() && !self.unread_pages.is_empty() {
+            let numbers: Vec<u32> = self.unread_pages.by_ref().take(PAGES_AT_ONCE).collect();
+            self.fetched_pages = read_pages(&self.section, &numbers).await?.into();
         }
         Ok(())
     }
 
+    /// Relocates the entries of a page, and queues them. It fails if keys descend, or if an entry names a block that
+    /// the input does not have.
     fn decode(&mut self, page: &[u8]) -> Result<(), DigestError> {
         let mut is_valid = true;
         let decoded = self.coding.decode(page, |Entry { key, location }| {
             is_valid &= self.last_key <= key;
             self.last_key = key;
-            let location = match &self.relocation {
+
+            let new_location = match &self.relocation {
                 Relocation::Blocks(positions) => {
                     let block = positions.start + location.block;
                     is_valid &= block < positions.end;
@@ -132,8 +177,12 @@ impl Cursor {
                     Location { block: 0, row_group }
                 }
             };
-            self.entries.push_back(Entry { key, location });
+            self.entries.push_back(Entry { key, location: new_location });
         });
-        decoded.filter(|()| is_valid).ok_or_else(|| self.section.damaged(MALFORMED))
+
+        if decoded.is_none() || !is_valid {
+            return Err(self.section.damaged(MALFORMED));
+        }
+        Ok(())
     }
 }

@@ -12,6 +12,13 @@ pub(super) const NUMBER_BITS_MAX: u32 = 24;
 /// A flag, the longest code of a key, and the widest location.
 const ENTRY_BYTES_MAX: usize = (2 + 2 * KEY_BITS + 2 * NUMBER_BITS_MAX).div_ceil(8) as usize;
 
+/// The first bit of an entry with a new key. The distance from the previous key and the location follow.
+const NEW_KEY: u64 = 0;
+/// The first bit of an entry that has the key of the one before. The distance between their locations follows.
+const SAME_KEY: u64 = 1;
+/// The order of the Golomb code for the distance between two locations of a key.
+const LOCATION_GAP_ORDER: u32 = 0;
+
 /// A row group of one of a digest's blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Location {
@@ -21,12 +28,14 @@ pub struct Location {
     pub row_group: u32,
 }
 
+/// Says that a row group has a hash with this key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Entry {
     pub(super) key: u64,
     pub(super) location: Location,
 }
 
+/// The part of a hash that is stored.
 pub(super) const fn key_of(hash: u64) -> u64 {
     hash >> (u64::BITS - KEY_BITS)
 }
@@ -44,8 +53,10 @@ impl Coding {
     /// For about this many distinct keys, and numbers up to those of `greatest`.
     pub(super) fn new(keys: u64, greatest: Location) -> Self {
         let width = |number: u32| u32::BITS - number.leading_zeros();
+        let average_gap: u64 = (1 << KEY_BITS) / keys.max(1);
+
         let coding = Self {
-            gap_bits: ((1 << KEY_BITS) / keys.max(1)).max(1).ilog2(),
+            gap_bits: average_gap.max(1).ilog2(),
             block_bits: width(greatest.block),
             row_group_bits: width(greatest.row_group),
         };
@@ -59,19 +70,24 @@ impl Coding {
 
     /// Passes the entries of a page to `each`, ascending. None if the page is malformed.
     pub(super) fn decode(self, page: &[u8], mut each: impl FnMut(Entry)) -> Option<()> {
-        let (count, bits) = page.split_first_chunk()?;
-        let (mut bits, mut key, mut packed) = (BitReader::new(bits), 0, 0);
-        for _ in 0..u16::from_le_bytes(*count) {
-            if bits.fixed(1)? == 1 {
-                packed += bits.golomb(0)? + 1;
+        let (entry_count, encoded_entries) = page.split_first_chunk()?;
+        let mut bits = BitReader::new(encoded_entries);
+
+        let mut key = 0;
+        let mut packed_location = 0;
+        for _ in 0..u16::from_le_bytes(*entry_count) {
+            if bits.read_fixed(1)? == SAME_KEY {
+                packed_location += bits.read_golomb(LOCATION_GAP_ORDER)? + 1;
             } else {
-                key += bits.golomb(self.gap_bits)?;
-                packed = bits.fixed(self.location_bits())?;
+                key += bits.read_golomb(self.gap_bits)?;
+                packed_location = bits.read_fixed(self.location_bits())?;
             }
-            if key >> KEY_BITS != 0 || packed >> self.location_bits() != 0 {
+
+            let is_too_wide = key >> KEY_BITS != 0 || packed_location >> self.location_bits() != 0;
+            if is_too_wide {
                 return None;
             }
-            each(Entry { key, location: self.unpack(packed) });
+            each(Entry { key, location: self.unpack(packed_location) });
         }
         Some(())
     }
@@ -80,13 +96,15 @@ impl Coding {
         self.block_bits + self.row_group_bits
     }
 
+    /// A location as one number, in the same order.
     const fn pack(self, location: Location) -> u64 {
-        (location.block as u64) << self.row_group_bits | location.row_group as u64
+        ((location.block as u64) << self.row_group_bits) | location.row_group as u64
     }
 
     const fn unpack(self, packed: u64) -> Location {
+        let block = (packed >> self.row_group_bits) as u32;
         let row_group = packed as u32 & ((1 << self.row_group_bits) - 1);
-        Location { block: (packed >> self.row_group_bits) as u32, row_group }
+        Location { block, row_group }
     }
 }
 
@@ -94,33 +112,42 @@ impl Coding {
 #[derive(Debug, Default)]
 pub(super) struct OpenPage {
     bits: BitWriter,
-    count: u16,
+    entry_count: u16,
     last: Option<Entry>,
 }
 
 impl OpenPage {
     /// Appends an entry that is greater than the last one.
     pub(super) fn push(&mut self, coding: Coding, entry: Entry) {
-        let packed = coding.pack(entry.location);
-        match self.last.replace(entry) {
-            Some(last) if last.key == entry.key => {
-                self.bits.fixed(1, 1);
-                self.bits.golomb(packed - coding.pack(last.location) - 1, 0);
-            }
-            last => {
-                self.bits.fixed(0, 1);
-                self.bits.golomb(entry.key - last.map_or(0, |last| last.key), coding.gap_bits);
-                self.bits.fixed(packed, coding.location_bits());
-            }
+        let packed_location = coding.pack(entry.location);
+        let previous = self.last.replace(entry);
+
+        if let Some(previous) = previous
+            && previous.key == entry.key
+        {
+            // The locations of a key differ, so their distance is at least 1.
+            let gap = packed_location - coding.pack(previous.location) - 1;
+            self.bits.write_fixed(SAME_KEY, 1);
+            self.bits.write_golomb(gap, LOCATION_GAP_ORDER);
+        } else {
+            let gap = entry.key - previous.map_or(0, |previous| previous.key);
+            self.bits.write_fixed(NEW_KEY, 1);
+            self.bits.write_golomb(gap, coding.gap_bits);
+            self.bits.write_fixed(packed_location, coding.location_bits());
         }
-        self.count += 1;
+        self.entry_count += 1;
     }
 
+    /// Whether another entry might not fit.
     pub(super) const fn is_full(&self) -> bool {
-        size_of::<u16>() + self.bits.len() + ENTRY_BYTES_MAX > PAGE_BYTES
+        let used_bytes = size_of_val(&self.entry_count) + self.bits.len();
+        used_bytes + ENTRY_BYTES_MAX > PAGE_BYTES
     }
 
+    /// The bytes of the page, without padding.
     pub(super) fn finish(self) -> Vec<u8> {
-        [&self.count.to_le_bytes()[..], &self.bits.finish()].concat()
+        let entry_count = self.entry_count.to_le_bytes();
+        let entries = self.bits.finish();
+        [entry_count.as_slice(), entries.as_slice()].concat()
     }
 }
