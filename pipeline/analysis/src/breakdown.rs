@@ -12,7 +12,7 @@ use vivace_traceql::rollup::HOUR;
 use crate::Scope;
 use crate::changes::presence::arrival;
 use crate::changes::series::{self, Frame, NOT_COMPARED, Series};
-use crate::changes::shifts::shifts;
+use crate::changes::shifts::{Shift, shifts};
 use crate::name::Name;
 use crate::services::is_requests_of_service;
 use crate::suggestions::SentQuery;
@@ -20,72 +20,104 @@ use crate::timeline::{Axis, millis};
 
 /// From this length on, callers are counted by hours, as digests have them.
 const HOURLY_RANGE_MIN: u64 = 12 * HOUR;
+/// The first of these keys that a resource has names its pod.
+const POD_KEYS: [&str; 3] = ["k8s.pod.name", "service.instance.id", "host.name"];
 
 /// A column of the table. Its value is that of the first of these attributes that a span has.
 #[derive(Clone, Debug)]
 pub struct By {
     attributes: Vec<Attribute>,
+    /// Whether digests have these attributes, so that no spans need to be read.
     is_digested: bool,
 }
 
-/// For each column, the index of the attribute and its value.
-type Key = Vec<Option<(usize, Name)>>;
+/// The value of a row in one column.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Cell {
+    /// Which of the column's attributes has the value.
+    attribute_index: usize,
+    value: Name,
+}
 
+/// The cells of a row. A cell is none if the spans have no attribute of its column.
+type Key = Vec<Option<Cell>>;
+
+/// Which spans are counted, and by what.
 struct Table {
     spans: Pipeline,
-    by: Vec<By>,
+    columns: Vec<By>,
     axis: Axis,
+    /// Whether the counted calls of digests may answer.
     accepts_calls: bool,
+}
+
+/// A row that has spans in the range.
+struct RankedRow<'a> {
+    key: &'a Key,
+    series: &'a Series,
+    /// Its shifts that are not over.
+    shifts: Vec<Shift>,
 }
 
 impl By {
     /// Reads `service`, `operation`, `version`, `pod`, `caller`, or an attribute with or without its scope.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
-        let invalid = |error| {
-            QueryError::Invalid(format!(
-                "by must be service, operation, version, pod, caller or an attribute: {error}"
-            ))
-        };
-        let (attributes, is_digested) = match text {
-            "service" => (vec![Attribute::service()], true),
-            "operation" => (vec![Intrinsic::Name.into()], true),
-            "version" => (vec![Attribute::resource("service.version")], true),
-            "caller" => (vec![Attribute::parent_service()], true),
-            "pod" => {
-                (["k8s.pod.name", "service.instance.id", "host.name"].map(Attribute::resource).into(), false)
-            }
-            _ => (
-                vec![
-                    Attribute::parse(text)
-                        .or_else(|_| Attribute::parse(&format!(".{text}")))
-                        .map_err(invalid)?,
-                ],
-                false,
-            ),
-        };
-        Ok(Self { attributes, is_digested })
+        let digested = |attribute| Self { attributes: vec![attribute], is_digested: true };
+        Ok(match text {
+            "service" => digested(Attribute::service()),
+            "operation" => digested(Intrinsic::Name.into()),
+            "version" => digested(Attribute::resource("service.version")),
+            "caller" => digested(Attribute::parent_service()),
+            "pod" => Self { attributes: POD_KEYS.map(Attribute::resource).into(), is_digested: false },
+            _ => Self { attributes: vec![parse_attribute(text)?], is_digested: false },
+        })
     }
 
     fn is_caller(&self) -> bool {
         self.attributes == [Attribute::parent_service()]
     }
 
-    fn value(&self, group: Group<'_>) -> Option<(usize, Name)> {
-        let mut labels = self.attributes.iter().map(|it| group.label(it)).enumerate();
-        labels.find(|(_, label)| **label != LabelKey::Nil).map(|(index, label)| (index, Name::of(label)))
+    /// The value of spans that were grouped by this column.
+    fn cell(&self, group: Group<'_>) -> Option<Cell> {
+        for (attribute_index, attribute) in self.attributes.iter().enumerate() {
+            let label = group.label(attribute);
+            if *label != LabelKey::Nil {
+                return Some(Cell { attribute_index, value: Name::of(label) });
+            }
+        }
+        None
     }
 
-    /// Those of the spans that have a value.
-    fn select(&self, spans: Pipeline, value: Option<&(usize, Name)>, is_masked: bool) -> Pipeline {
+    /// Those of the spans that have this cell.
+    fn select(&self, spans: Pipeline, cell: Option<&Cell>, is_masked: bool) -> Pipeline {
+        let Some(Cell { attribute_index, value }) = cell else {
+            return without_attributes(spans, &self.attributes);
+        };
+
         // The queries of a caller with a mask may not use `parent.`.
-        if let Some((_, name)) = value.filter(|_| is_masked && self.is_caller()) {
-            return spans.that_are(Relation::Child, &Pipeline::filter([name.is_in(&Attribute::service())]));
+        if is_masked && self.is_caller() {
+            let callers = Pipeline::filter([value.is_in(&Attribute::service())]);
+            return spans.that_are(Relation::Child, &callers);
         }
-        let absent = self.attributes.iter().take(value.map_or(usize::MAX, |it| it.0)).map(Field::is_absent);
-        absent
-            .chain(value.map(|(index, name)| name.is_in(&self.attributes[*index])))
-            .fold(spans, Pipeline::and)
+
+        let preferred = &self.attributes[..*attribute_index];
+        without_attributes(spans, preferred).and(value.is_in(&self.attributes[*attribute_index]))
     }
+}
+
+/// Reads an attribute. A name without a scope stands for any scope.
+fn parse_attribute(text: &str) -> Result<Attribute, QueryError> {
+    let attribute = Attribute::parse(text).or_else(|_| Attribute::parse(&format!(".{text}")));
+    attribute.map_err(|error| {
+        QueryError::Invalid(format!(
+            "by must be service, operation, version, pod, caller or an attribute: {error}"
+        ))
+    })
+}
+
+/// Those of the spans that have none of the attributes.
+fn without_attributes(spans: Pipeline, attributes: &[Attribute]) -> Pipeline {
+    attributes.iter().map(Field::is_absent).fold(spans, Pipeline::and)
 }
 
 /// Up to `limit` rows of these spans.
@@ -95,39 +127,57 @@ pub async fn breakdown(
     by: Vec<By>,
     limit: usize,
 ) -> Result<Breakdown, QueryError> {
-    let is_digested = is_requests_of_service(&spans) && by.iter().all(|it| it.is_digested);
-    let accepts_calls = is_digested && by.iter().any(By::is_caller);
-    let step_min = if accepts_calls && scope.nanos() >= HOURLY_RANGE_MIN { HOUR } else { 0 };
-    let axis = series::axis(&scope, step_min, is_digested && !accepts_calls);
-    let table = Table { spans, by, axis, accepts_calls };
-    let before = async {
-        let earlier = series::earlier(&scope, axis)?;
+    let table = Table::new(&scope, spans, by);
+
+    let count_earlier = async {
+        let earlier = series::earlier(&scope, table.axis)?;
         scope.optional(NOT_COMPARED, table.count(&earlier, series::means())).await
     };
-    let (rows, before) = tokio::join!(table.count(&scope, series::quantiles()), before);
-    let (mut rows, mut stored) = (rows?, BTreeMap::new());
-    if scope.is_extrapolated() {
-        stored = table.count(&scope.clone().extrapolating(false), Measures::COUNT).await?;
-    }
+    let (rows, earlier_rows) = tokio::join!(table.count(&scope, series::quantiles()), count_earlier);
+    let mut rows = rows?;
+
+    // Only the spans that are stored are evidence for a trend.
+    let stored_rows = if scope.is_extrapolated() {
+        table.count(&scope.clone().extrapolating(false), Measures::COUNT).await?
+    } else {
+        BTreeMap::new()
+    };
     let hint = table.hint(&scope, &rows).await;
+
     compute(move || {
-        Series::prepend(&mut rows, before.unwrap_or_default());
-        Series::weigh(&mut rows, &stored);
+        Series::prepend(&mut rows, earlier_rows.unwrap_or_default());
+        Series::weigh(&mut rows, &stored_rows);
         Ok(Breakdown { hint, ..table.finish(&scope, &rows, limit) })
     })
     .await
 }
 
 impl Table {
+    fn new(scope: &Scope, spans: Pipeline, columns: Vec<By>) -> Self {
+        let is_digested = is_requests_of_service(&spans) && columns.iter().all(|column| column.is_digested);
+        let accepts_calls = is_digested && columns.iter().any(By::is_caller);
+        let has_rollups = is_digested && !accepts_calls;
+
+        let step_min = if accepts_calls && scope.nanos() >= HOURLY_RANGE_MIN { HOUR } else { 0 };
+        let axis = series::axis(scope, step_min, has_rollups);
+        Self { spans, columns, axis, accepts_calls }
+    }
+
+    /// The series of each row, in the range of the scope.
     async fn count(&self, scope: &Scope, measures: Measures) -> Result<BTreeMap<Key, Series>, QueryError> {
-        let (mut aggregate, by) = (scope.aggregate(), self.by.clone());
-        (aggregate.grid, aggregate.accepts_calls) = (Some(self.axis.grid()), self.accepts_calls);
-        let attributes: Vec<_> = by.iter().flat_map(|it| it.attributes.clone()).collect();
+        let columns = self.columns.clone();
+        let attributes: Vec<_> = columns.iter().flat_map(|column| column.attributes.clone()).collect();
+
+        let mut aggregate = scope.aggregate();
+        aggregate.grid = Some(self.axis.grid());
+        aggregate.accepts_calls = self.accepts_calls;
         let all = aggregate.group(self.spans.clone(), &attributes, measures);
+
         let read = move |groups: &Groups| {
             let mut rows = BTreeMap::<Key, Series>::new();
             for group in groups.of(all) {
-                rows.entry(by.iter().map(|it| it.value(group)).collect()).or_default().add(group);
+                let key = columns.iter().map(|column| column.cell(group)).collect();
+                rows.entry(key).or_default().add(group);
             }
             rows
         };
@@ -136,48 +186,80 @@ impl Table {
 
     /// Names a similar attribute for the first column that is empty in all rows.
     async fn hint(&self, scope: &Scope, rows: &BTreeMap<Key, Series>) -> Option<String> {
-        let is_empty = |column: usize| !rows.is_empty() && rows.keys().all(|key| key[column].is_none());
-        let (_, by) = self.by.iter().enumerate().find(|(column, by)| !by.is_digested && is_empty(*column))?;
-        let text = &format!("{{ }} | select({})", by.attributes[0]);
+        let column = self.first_empty_column(rows)?;
+        let text = format!("{{ }} | select({})", column.attributes[0]);
         let query = SentQuery {
             engine: &scope.engine,
             caller: &scope.caller,
-            text,
+            text: &text,
             range: Some(scope.range.clone()),
         };
-        scope.optional("similar attributes were not looked for", query.check()).await?.problem
+
+        let check = scope.optional("similar attributes were not looked for", query.check()).await?;
+        check.problem
+    }
+
+    /// Columns that digests have are built in, so they cannot be misspelt.
+    fn first_empty_column(&self, rows: &BTreeMap<Key, Series>) -> Option<&By> {
+        if rows.is_empty() {
+            return None;
+        }
+
+        let is_empty = |index: usize| rows.keys().all(|key| key[index].is_none());
+        let mut columns = self.columns.iter().enumerate();
+        let (_, column) = columns.find(|(index, column)| !column.is_digested && is_empty(*index))?;
+        Some(column)
     }
 
     fn finish(&self, scope: &Scope, rows: &BTreeMap<Key, Series>, limit: usize) -> Breakdown {
-        let (frame, mut all) = (Frame::new(scope, self.axis, rows.values()), Series::default());
-        for (step, stats) in rows.values().flat_map(|it| &it.steps) {
-            all.steps.entry(*step).or_default().count += stats.count;
+        let frame = Frame::new(scope, self.axis, rows.values());
+        let ranked = rank(rows, &frame);
+
+        let mut all_rows = Series::default();
+        for (step, stats) in rows.values().flat_map(|series| &series.steps) {
+            all_rows.steps.entry(*step).or_default().count += stats.count;
         }
-        let mut ranked = Vec::new();
-        for (key, series) in rows.iter().filter(|(_, it)| it.total.count > 0) {
-            let lasting: Vec<_> = shifts(series, &frame).into_iter().filter(|it| !it.is_over).collect();
-            ranked.push((key, series, lasting));
-        }
-        ranked.sort_by_key(|(_, series, shifts)| {
-            (shifts.is_empty(), shifts.first().map(|it| it.kind), Reverse(series.total.count))
-        });
-        let rows = ranked.iter().take(limit).map(|(key, series, shifts)| {
-            let select = |spans, (by, value): (&By, &Option<_>)| {
-                by.select(spans, value.as_ref(), scope.caller.is_masked())
-            };
-            let spans = self.by.iter().zip(*key).fold(scope.narrow(self.spans.clone()), select);
-            Row {
-                values: key.iter().map(|value| value.as_ref().map(|(_, name)| name.text.clone())).collect(),
+
+        let mut listed = Vec::new();
+        for RankedRow { key, series, shifts } in ranked.iter().take(limit) {
+            let spans = self.spans_of(scope, key);
+            listed.push(Row {
+                values: key.iter().map(|cell| cell.as_ref().map(|cell| cell.value.text.clone())).collect(),
                 numbers: series.numbers(&frame, &spans),
-                trends: shifts.iter().map(|it| it.trend(&spans)).collect(),
-                since_ms: arrival(series, &all).map(|step| millis(self.axis.time(step))),
-            }
-        });
+                trends: shifts.iter().map(|shift| shift.trend(&spans)).collect(),
+                since_ms: arrival(series, &all_rows).map(|step| millis(self.axis.time(step))),
+            });
+        }
+
         Breakdown {
             timeline: self.axis.timeline(),
-            rows: rows.collect(),
+            rows: listed,
             more: ranked.len() > limit,
             ..Breakdown::default()
         }
     }
+
+    /// The query for the spans of a row.
+    fn spans_of(&self, scope: &Scope, key: &Key) -> Pipeline {
+        let mut spans = scope.narrow(self.spans.clone());
+        for (column, cell) in self.columns.iter().zip(key) {
+            spans = column.select(spans, cell.as_ref(), scope.caller.is_masked());
+        }
+        spans
+    }
+}
+
+/// The rows that have spans in the range. Those that have shifted come first, then those with most spans.
+fn rank<'a>(rows: &'a BTreeMap<Key, Series>, frame: &Frame) -> Vec<RankedRow<'a>> {
+    let mut ranked = Vec::new();
+    for (key, series) in rows.iter().filter(|(_, series)| series.total.count > 0) {
+        let lasting = shifts(series, frame).into_iter().filter(|shift| !shift.is_over).collect();
+        ranked.push(RankedRow { key, series, shifts: lasting });
+    }
+
+    ranked.sort_by_key(|row| {
+        let first_kind = row.shifts.first().map(|shift| shift.kind);
+        (row.shifts.is_empty(), first_kind, Reverse(row.series.total.count))
+    });
+    ranked
 }

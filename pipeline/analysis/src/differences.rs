@@ -1,11 +1,14 @@
 //! What distinguishes selected spans from the others, for the page, the terminal and agents.
-//! Owns: counting values with `compare()`. Does not own: which differences count, and their order (`ranking`).
+//! Owns: counting values with `compare()`. Does not own: which differences count, and their order (`ranking`);
+//! the sentence that sums them up (`summary`).
 
 mod operations;
 mod ranking;
+mod summary;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -16,14 +19,13 @@ use vivace_query::{Answer, Caller, ESTIMATED, Engine, QueryError, Reports, Serie
 use vivace_traceql::ast::{Body, Literal, MetricsExpr, MetricsFunction, Query};
 use vivace_traceql::{Finished, instant};
 
+use self::operations::MainOperations;
 pub use self::ranking::{AttributeCounts, rank};
+use self::summary::summary;
 use crate::Scope;
-use crate::changes::wording::percent;
 
 /// At least so many values of each attribute are ranked: those with the largest share on either side.
 const VALUES_MIN: usize = 20;
-/// The summary has so much of a value.
-const VALUE_BYTES_MAX: usize = 120;
 
 /// As [`differences`], but only among the main operations of the selection. A selection by time has all operations.
 pub async fn among_alike(
@@ -32,32 +34,51 @@ pub async fn among_alike(
     mut query: Query,
     range: Range<UnixNanos>,
 ) -> Result<Answer<Comparison>, QueryError> {
-    let (scope, text) = (Scope::new(engine, caller, range.clone()), query.to_string());
-    let compare = |scope: Scope| async move {
-        let mut among = None;
-        if let Body::Metrics(MetricsExpr::Pipeline { spans, function, .. }) = &mut query.body
-            && let MetricsFunction::Compare { selection, window: None, .. } = function
-        {
-            among = operations::of_selection(scope.clone(), spans.clone(), selection.clone()).await?;
-            among.iter().for_each(|(condition, _)| *spans = spans.clone().and(condition.clone()));
-        }
-        let mut found = scope.note(differences(engine, &scope.caller, query, range).await?);
-        if let Some((condition, name)) = among {
-            let first = if found.summary.is_empty() { "no attribute differs." } else { &found.summary };
-            (found.summary, found.among) =
-                (format!("Within {name}, {first}"), Some(format!("({condition})")));
-        }
-        Ok(found)
+    let scope = Scope::new(engine, caller, range.clone());
+    let text = query.to_string();
+
+    let analysis = |scope: Scope| async move {
+        let among = narrow_to_main_operations(&scope, &mut query).await?;
+        let answer = compare(engine, &scope.caller, query, range, among).await?;
+        Ok(scope.note(answer))
     };
-    scope.run(&text, compare).await
+    scope.run(&text, analysis).await
 }
 
 /// Runs a query that ends in `compare()`, and ranks what it has counted.
 pub async fn differences(
     engine: &Engine,
     caller: &Caller,
+    query: Query,
+    range: Range<UnixNanos>,
+) -> Result<Answer<Comparison>, QueryError> {
+    compare(engine, caller, query, range, None).await
+}
+
+/// Restricts the query to the main operations of its selection, if it has such, and returns them.
+async fn narrow_to_main_operations(
+    scope: &Scope,
+    query: &mut Query,
+) -> Result<Option<MainOperations>, QueryError> {
+    let Body::Metrics(MetricsExpr::Pipeline { spans, function, .. }) = &mut query.body else {
+        return Ok(None);
+    };
+    let MetricsFunction::Compare { selection, window: None, .. } = function else { return Ok(None) };
+
+    let main = operations::of_selection(scope, spans.clone(), selection.clone()).await?;
+    if let Some(main) = &main {
+        *spans = spans.clone().and(main.condition.clone());
+    }
+    Ok(main)
+}
+
+/// Runs the comparison. `among` has the operations to which the query was restricted.
+async fn compare(
+    engine: &Engine,
+    caller: &Caller,
     mut query: Query,
     range: Range<UnixNanos>,
+    among: Option<MainOperations>,
 ) -> Result<Answer<Comparison>, QueryError> {
     let Body::Metrics(MetricsExpr::Pipeline {
         function: MetricsFunction::Compare { selection, top_n, .. },
@@ -69,43 +90,37 @@ pub async fn differences(
     };
     *top_n = VALUES_MIN.max(*top_n);
     let selection = selection.clone();
+
     let request = SeriesRequest { instant: true, ..SeriesRequest::new(query.into(), range) };
-    let found = engine.series(caller, request, Reports::none()).await?;
+    let answer = engine.series(caller, request, Reports::none()).await?;
+
     compute(move || {
-        // Only the spans that were read are evidence.
-        let one_in = found.warnings.sampled.unwrap_or(1).max(1);
-        let attributes = counts(&found.value.finished, one_in);
+        // Only the spans that were read are evidence, so the counts of a sample are scaled up after the ranking.
+        let one_in = answer.warnings.sampled.unwrap_or(1).max(1);
+        let attributes = read_counts(&answer.value.finished, one_in);
+
         // Every span has a name.
-        let spans = attributes.get("name").map(|counts| counts.total).unwrap_or_default();
-        let mut differences = rank(attributes, spans, selection);
-        let summary = differences.first().map(|first| summary(first, spans)).unwrap_or_default();
+        let all_spans = attributes.get("name").map(|counts| counts.total).unwrap_or_default();
+        let mut differences = rank(attributes, all_spans, selection);
+        let summary = summary(differences.first(), all_spans, among.as_ref());
         scale(&mut differences, one_in);
+
+        let mut suggestions = Vec::new();
+        if answer.value.finished.sampling.sampled {
+            suggestions.push(ESTIMATED.to_owned());
+        }
+
         let comparison = Comparison {
             summary,
-            among: None,
-            spans: scaled(spans, one_in),
+            among: among.map(|main| format!("({})", main.condition)),
+            spans: scaled(all_spans, one_in),
             differences,
-            message: found.warnings.message(),
-            suggestions: Vec::from_iter(found.value.finished.sampling.sampled.then(|| ESTIMATED.to_owned())),
+            message: answer.warnings.message(),
+            suggestions,
         };
-        Ok(found.map(|_| comparison))
+        Ok(answer.map(|_| comparison))
     })
     .await
-}
-
-fn summary(Difference { attribute, values, .. }: &Difference, all: Sides) -> String {
-    let ValueCount { text, literal, spans } = &values[0];
-    let cut = if text.len() > VALUE_BYTES_MAX { "…" } else { "" };
-    let value =
-        literal.as_ref().map(|_| format!(" = {}{cut}", &text[..text.floor_char_boundary(VALUE_BYTES_MAX)]));
-    let name =
-        ["resource.", "span."].iter().find_map(|scope| attribute.strip_prefix(scope)).unwrap_or(attribute);
-    let selected = percent(spans.selected as f64 / all.selected as f64);
-    let others = percent(spans.others as f64 / all.others as f64);
-    format!(
-        "{selected} of the selected spans have {name}{}, and {others} of the others.",
-        value.unwrap_or_default()
-    )
 }
 
 const fn scaled(spans: Sides, factor: u64) -> Sides {
@@ -114,34 +129,58 @@ const fn scaled(spans: Sides, factor: u64) -> Sides {
 
 fn scale(differences: &mut [Difference], factor: u64) {
     for Difference { values, alike, .. } in differences {
-        values.iter_mut().for_each(|value| value.spans = scaled(value.spans, factor));
+        for value in values {
+            value.spans = scaled(value.spans, factor);
+        }
         scale(alike, factor);
     }
 }
 
-/// Reads the series of `compare()`, as counts of a sample of one in so many traces.
-fn counts(finished: &Finished, one_in: u64) -> BTreeMap<String, AttributeCounts> {
+/// A value of an attribute. Values are ordered by their literals.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ValueKey<'a> {
+    attribute: &'a str,
+    literal: String,
+    text: Cow<'a, str>,
+}
+
+/// Reads the series of `compare()`, as counts of a sample of one in so many traces. Each series has one label for a
+/// value of an attribute. The label `__meta_type` names its side, and says whether it is the total of the attribute.
+fn read_counts(finished: &Finished, one_in: u64) -> BTreeMap<String, AttributeCounts> {
     let mut attributes = BTreeMap::<String, AttributeCounts>::new();
-    let mut values = BTreeMap::new();
+    let mut values = BTreeMap::<ValueKey<'_>, Sides>::new();
+
     for (labels, spans) in instant(finished) {
         let label =
-            |name: &str| labels.iter().find(|(own, _)| &**own == name).map(|(_, value)| value.plain());
-        let attribute = labels.iter().find(|(name, _)| !name.starts_with("__"));
-        let (Some(kind), Some((name, value))) = (label("__meta_type"), attribute) else { continue };
-        let counts = attributes.entry(name.to_string()).or_default();
-        counts.truncated |= label("__meta_error").is_some();
-        let sides: &mut Sides = match value {
-            _ if kind.ends_with("_total") => &mut counts.total,
-            // TraceQL has no literal for these.
-            Literal::Float(number) if !number.is_finite() => continue,
-            _ => values.entry((name, value.to_string(), value.plain())).or_default(),
+            |sought: &str| labels.iter().find(|(name, _)| &**name == sought).map(|(_, value)| value.plain());
+        let Some(series_type) = label("__meta_type") else { continue };
+        let Some((attribute, value)) = labels.iter().find(|(name, _)| !name.starts_with("__")) else {
+            continue;
         };
-        *if kind.starts_with("selection") { &mut sides.selected } else { &mut sides.others } +=
-            spans as u64 / one_in;
+
+        let counts = attributes.entry(attribute.to_string()).or_default();
+        counts.truncated |= label("__meta_error").is_some();
+
+        let sides = if series_type.ends_with("_total") {
+            &mut counts.total
+        } else if matches!(value, Literal::Float(number) if !number.is_finite()) {
+            // TraceQL has no literal for these.
+            continue;
+        } else {
+            values.entry(ValueKey { attribute, literal: value.to_string(), text: value.plain() }).or_default()
+        };
+
+        let spans_read = spans as u64 / one_in;
+        if series_type.starts_with("selection") {
+            sides.selected += spans_read;
+        } else {
+            sides.others += spans_read;
+        }
     }
-    for ((name, literal, text), spans) in values {
+
+    for (ValueKey { attribute, literal, text }, spans) in values {
         let value = ValueCount { text: text.into_owned(), literal: Some(literal), spans };
-        attributes.entry(name.to_string()).or_default().values.push(value);
+        attributes.entry(attribute.to_owned()).or_default().values.push(value);
     }
     attributes
 }

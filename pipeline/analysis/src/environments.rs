@@ -27,22 +27,27 @@ struct Environment {
 
 /// Lists the environments.
 pub async fn environments(scope: Scope) -> Result<Environments, QueryError> {
-    let (mut aggregate, by) = (scope.aggregate(), ENVIRONMENT_KEYS.map(Attribute::resource));
-    let all = aggregate.count(Pipeline::filter([]), &by);
+    let attributes = ENVIRONMENT_KEYS.map(Attribute::resource);
+    let mut aggregate = scope.aggregate();
+    let all_spans = aggregate.count(Pipeline::filter([]), &attributes);
+
     let read = move |groups: &Groups| {
-        let name = |group: Group<'_>| {
-            by.iter().find_map(|attribute| match group.label(attribute) {
-                LabelKey::Text(name) if !name.is_empty() => Some(name.to_string()),
-                _ => None,
-            })
-        };
         let mut environments = Vec::new();
-        for (name, stats) in groups.totals_by(all, name) {
+        for (name, stats) in groups.totals_by(all_spans, |group| environment_of(group, &attributes)) {
             let condition = format!("({})", condition(&name));
             environments.push(Environment { name, spans: stats.count, condition });
         }
-        environments.sort_by_key(|it| Reverse(it.spans));
+
+        environments.sort_by_key(|environment| Reverse(environment.spans));
         Environments { environments }
     };
     scope.read(aggregate, read).await
+}
+
+/// The first of the attributes that has a name, for spans that were grouped by them.
+fn environment_of(group: Group<'_>, attributes: &[Attribute]) -> Option<String> {
+    attributes.iter().find_map(|attribute| match group.label(attribute) {
+        LabelKey::Text(name) if !name.is_empty() => Some(name.to_string()),
+        _ => None,
+    })
 }

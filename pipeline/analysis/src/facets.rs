@@ -6,17 +6,17 @@ mod counts;
 mod ranking;
 
 use serde::Serialize;
-use vivace_query::{Groups, QueryError, compute};
+use vivace_query::{GroupingId, Groups, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Literal, Pipeline};
 
 use self::counts::Counts;
 use crate::Scope;
 
-/// Values of all attributes that a second pass counts, each by a grouping of its own.
+/// A second pass counts at most so many values of all attributes, each by a grouping of its own.
 const RECOUNTED_MAX: usize = 64;
 /// Each of these groupings repeats the query, and together they should fit into one pass.
 const REPEATED_BYTES_MAX: usize = 24 << 10;
-/// Longest text that a second pass counts, so that its query stays short.
+/// A second pass counts no longer string, so that its query stays short.
 const RECOUNTED_BYTES_MAX: usize = 512;
 
 /// The facets of some spans.
@@ -52,6 +52,14 @@ pub struct FacetValue {
     pub count: u64,
 }
 
+/// The groupings that count one attribute.
+struct AttributeGroupings {
+    attribute: Attribute,
+    by_value: GroupingId,
+    /// The spans that have the attribute. They are more than those of all values if jobs have dropped values.
+    present: GroupingId,
+}
+
 /// The `values` most frequent values of these attributes; without any, of the `limit` best ones. With `sample`, the
 /// best ones of many spans are estimated.
 pub async fn facets(
@@ -63,57 +71,69 @@ pub async fn facets(
     sample: bool,
 ) -> Result<Facets, QueryError> {
     let (spans, mut facets) = if attributes.is_empty() {
-        best(&scope, &selection, limit, sample).await?
+        count_best(&scope, &selection, limit, sample).await?
     } else {
-        named(&scope, &selection, attributes).await?
+        count_named(&scope, &selection, attributes).await?
     };
-    facets.iter_mut().for_each(|counts| counts.keep(values));
+
+    for counts in &mut facets {
+        counts.truncate(values);
+    }
     if facets.iter().any(|counts| counts.truncated) {
         scope.note_truncated();
     }
+
     recount(&scope, &selection, &mut facets).await?;
     Ok(Facets { spans, facets: facets.into_iter().map(Facet::of).collect() })
 }
 
 /// The number of spans, and the attributes that divide them best.
-async fn best(
+async fn count_best(
     scope: &Scope,
     selection: &Pipeline,
     limit: usize,
     sample: bool,
 ) -> Result<(u64, Vec<Counts>), QueryError> {
-    let all = scope.note(
-        scope
-            .engine
-            .value_counts(&scope.caller, scope.narrow(selection.clone()), scope.range.clone(), sample)
-            .await?,
-    );
-    let spans = all.iter().map(|counts| counts.spans).max().unwrap_or_default();
-    let all = all.into_iter().map(|counts| Counts::new(counts.attribute, counts.spans, counts.values));
-    compute(move || Ok((spans, ranking::best(all.collect(), spans, limit)))).await
+    let selection = scope.narrow(selection.clone());
+    let answer = scope.engine.value_counts(&scope.caller, selection, scope.range.clone(), sample).await?;
+    let attributes = scope.note(answer);
+
+    // Every span has a name, so the most frequent attribute counts them all.
+    let spans = attributes.iter().map(|counts| counts.spans).max().unwrap_or_default();
+
+    compute(move || {
+        let candidates =
+            attributes.into_iter().map(|counts| Counts::new(counts.attribute, counts.spans, counts.values));
+        Ok((spans, ranking::best(candidates.collect(), spans, limit)))
+    })
+    .await
 }
 
 /// The number of spans, and these attributes.
-async fn named(
+async fn count_named(
     scope: &Scope,
     selection: &Pipeline,
     attributes: Vec<Attribute>,
 ) -> Result<(u64, Vec<Counts>), QueryError> {
     let mut aggregate = scope.aggregate();
-    let all = aggregate.count(selection.clone(), &[]);
-    let count = |attribute: Attribute| {
-        let having = selection.then(&Pipeline::filter([attribute.is_present()]));
-        let by_value = aggregate.count(having.clone(), std::slice::from_ref(&attribute));
-        (attribute, aggregate.count(having, &[]), by_value)
-    };
-    let groupings: Vec<_> = attributes.into_iter().map(count).collect();
+    let all_spans = aggregate.count(selection.clone(), &[]);
+
+    let mut groupings = Vec::new();
+    for attribute in attributes {
+        let with_attribute = selection.then(&Pipeline::filter([attribute.is_present()]));
+        let by_value = aggregate.count(with_attribute.clone(), std::slice::from_ref(&attribute));
+        let present = aggregate.count(with_attribute, &[]);
+        groupings.push(AttributeGroupings { attribute, by_value, present });
+    }
+
     let read = move |groups: &Groups| {
-        let facet = |(attribute, having, by_value)| {
+        let mut facets = Vec::new();
+        for AttributeGroupings { attribute, by_value, present } in groupings {
             let values =
                 groups.of(by_value).map(|group| (group.value(&attribute), group.total().count)).collect();
-            Counts::new(attribute, groups.total(having).count, values)
-        };
-        (groups.total(all).count, groupings.into_iter().map(facet).collect())
+            facets.push(Counts::new(attribute, groups.total(present).count, values));
+        }
+        (groups.total(all_spans).count, facets)
     };
     scope.read(aggregate, read).await
 }
@@ -121,35 +141,45 @@ async fn named(
 /// Counts the values again whose counts may be too low, by the conditions that users would write. Few answers need it.
 async fn recount(scope: &Scope, selection: &Pipeline, facets: &mut [Counts]) -> Result<(), QueryError> {
     let mut inexact: Vec<_> = facets.iter_mut().filter(|counts| !counts.exact).collect();
-    let fitting = RECOUNTED_MAX.min(REPEATED_BYTES_MAX / selection.to_string().len());
-    let (share, mut aggregate, mut values) = (fitting / inexact.len().max(1), scope.aggregate(), Vec::new());
+    let groupings_max = RECOUNTED_MAX.min(REPEATED_BYTES_MAX / selection.to_string().len());
+    let values_per_facet = groupings_max / inexact.len().max(1);
+
+    let mut aggregate = scope.aggregate();
+    let mut recounts = Vec::new();
     for counts in &mut inexact {
         counts.retain(|value| !matches!(value, Literal::Text(text) if text.len() > RECOUNTED_BYTES_MAX));
-        counts.keep(share);
+        counts.truncate(values_per_facet);
+
         for (value, count) in &mut counts.values {
-            let spans = selection.then(&Pipeline::filter([counts.attribute.equals(value.clone())]));
-            values.push((aggregate.count(spans, &[]), count));
+            let with_value = selection.then(&Pipeline::filter([counts.attribute.equals(value.clone())]));
+            recounts.push((aggregate.count(with_value, &[]), count));
         }
     }
-    let groups = scope.note(scope.engine.aggregate(&scope.caller, aggregate).await?);
-    values.into_iter().for_each(|(spans, count)| *count = groups.total(spans).count);
-    inexact.into_iter().for_each(Counts::sort);
+
+    let answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
+    let groups = scope.note(answer);
+    for (grouping, count) in recounts {
+        *count = groups.total(grouping).count;
+    }
+
+    for counts in inexact {
+        counts.sort();
+    }
     Ok(())
 }
 
 impl Facet {
     fn of(counts: Counts) -> Self {
-        let value = |(value, count): (Literal, u64)| FacetValue {
+        let values = counts.values.into_iter().map(|(value, count)| FacetValue {
             value: value.plain().into_owned(),
             literal: value.to_string(),
             count,
-        };
-        let Counts { attribute, spans, values, more, .. } = counts;
+        });
         Self {
-            attribute: attribute.to_string(),
-            spans,
-            values: values.into_iter().map(value).collect(),
-            more,
+            attribute: counts.attribute.to_string(),
+            spans: counts.spans,
+            values: values.collect(),
+            more: counts.more,
         }
     }
 }

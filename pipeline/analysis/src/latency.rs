@@ -5,7 +5,7 @@ use serde::Serialize;
 use vivace_query::Stats;
 use vivace_traceql::quantile;
 
-/// All numbers are 0 if the group has no spans.
+/// The requests, errors and durations of a group. All numbers are 0 if it has no spans.
 #[derive(Debug, Serialize)]
 pub struct Latency {
     /// The number of spans.
@@ -21,9 +21,18 @@ pub struct Latency {
 impl Latency {
     /// The stats need [`Measures::latency`](vivace_query::Measures::latency).
     pub(crate) fn of(stats: &Stats) -> Self {
-        let sketch = stats.sketch().map(|(duration, count)| (duration as f64, count));
-        let of =
-            |q| (quantile(q, sketch.clone()).round() as u64).min(stats.max() as u64).max(stats.min() as u64);
-        Self { requests: stats.count, errors: stats.errors, p50: of(0.5), p95: of(0.95) }
+        Self {
+            requests: stats.count,
+            errors: stats.errors,
+            p50: bounded_quantile(stats, 0.5),
+            p95: bounded_quantile(stats, 0.95),
+        }
     }
+}
+
+/// A sketch rounds durations, so its quantile may lie beyond the shortest or the longest span.
+fn bounded_quantile(stats: &Stats, share: f64) -> u64 {
+    let sketch = stats.sketch().map(|(duration, count)| (duration as f64, count));
+    let estimate = quantile(share, sketch).round() as u64;
+    estimate.min(stats.max() as u64).max(stats.min() as u64)
 }

@@ -1,7 +1,7 @@
 //! Calls of language models: their sessions, and their tokens and cost.
 //!
 //! ```text
-//! mapping ─► dialect: attributes in use ─► calls: groupings ─► groups: joined by trace ─► sessions, usage
+//! mapping ─► dialect: attributes in use ─► calls: which spans ─► pass ─► groups: joined by trace ─► sessions, usage
 //! ```
 
 mod amount;
@@ -9,6 +9,7 @@ mod calls;
 mod dialect;
 mod groups;
 mod mapping;
+mod pass;
 mod sessions;
 mod text;
 mod totals;

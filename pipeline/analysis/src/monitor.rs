@@ -17,6 +17,9 @@ pub const STEP_MIN: Duration = Duration::from_secs(1);
 /// The longest step and window: the spans of one window are read before the time range.
 pub const WINDOW_MAX: Duration = Duration::from_secs(3600);
 
+const NANOS_PER_SECOND: f64 = 1e9;
+const NANOS_PER_MILLISECOND: f64 = 1e6;
+
 /// What the points say.
 #[derive(Clone, Copy, Debug)]
 pub enum Measure {
@@ -55,31 +58,53 @@ pub struct Series {
 #[derive(Clone, Copy, Debug)]
 struct Points {
     grid: Grid,
-    /// Intervals that each covers. The first point is at the end of the first window.
+    /// The number of intervals that each point covers. The first point is at the end of the first window.
     window: u32,
     /// The last interval is cut here.
     end: u64,
+}
+
+/// The spans in the window of one point. Intervals enter and leave it as it slides.
+#[derive(Default)]
+struct Window {
+    spans: u64,
+    errors: u64,
+    /// The number of spans for each rounded duration.
+    sketch: BTreeMap<u64, u64>,
 }
 
 impl Monitor {
     /// The series of these spans, by their labels.
     pub async fn series(self, scope: Scope, spans: Pipeline) -> Result<Vec<Series>, QueryError> {
         let points = self.points(&scope.range, scope.engine.config().metrics_points_max);
-        let (mut aggregate, mut by, measure) = (scope.aggregate(), vec![Attribute::service()], self.measure);
-        by.extend(self.by_operation.then(|| Intrinsic::Name.into()));
+        let measure = self.measure;
+        let measures = Measures {
+            errors: matches!(measure, Measure::Errors),
+            sketch: matches!(measure, Measure::Latency(_)),
+            ..Measures::COUNT
+        };
+
+        let mut by = vec![Attribute::service()];
+        if self.by_operation {
+            by.push(Intrinsic::Name.into());
+        }
+
+        let mut aggregate = scope.aggregate();
         aggregate.grid = Some(points.grid);
         aggregate.lookback = scope.range.start.since(UnixNanos(points.grid.start));
-        let (errors, sketch) = (matches!(measure, Measure::Errors), matches!(measure, Measure::Latency(_)));
-        let all = aggregate.group(spans, &by, Measures { errors, sketch, ..Measures::COUNT });
+        let all = aggregate.group(spans, &by, measures);
+
         let read = move |groups: &Groups| {
-            let mut series = BTreeMap::<Vec<String>, Vec<(u32, Stats)>>::new();
+            // Values of different types may read alike, so several groups may make one series.
+            let mut by_labels = BTreeMap::<Vec<String>, Vec<(u32, Stats)>>::new();
             for group in groups.of(all) {
-                let labels = by.iter().map(|by| group.value(by).plain().into_owned());
-                let intervals = series.entry(labels.collect()).or_default();
+                let labels = by.iter().map(|attribute| group.value(attribute).plain().into_owned());
+                let intervals = by_labels.entry(labels.collect()).or_default();
                 intervals.extend_from_slice(group.intervals);
                 intervals.sort_by_key(|(interval, _)| *interval);
             }
-            series
+
+            by_labels
                 .into_iter()
                 .map(|(labels, intervals)| Series { labels, intervals, measure, points })
                 .collect()
@@ -89,47 +114,89 @@ impl Monitor {
 
     /// The step grows by whole seconds if there would be more than about `points_max`.
     fn points(&self, range: &Range<UnixNanos>, points_max: u64) -> Points {
-        let nanoseconds = |duration: Duration| duration.clamp(STEP_MIN, WINDOW_MAX).as_nanos() as u64;
-        let (start, end, window) = (range.start.0, range.end.0, nanoseconds(self.window));
-        let least = (end - start + window).div_ceil(points_max).next_multiple_of(nanoseconds(STEP_MIN));
-        let step = nanoseconds(self.step).max(least);
-        let (first, last, window) = (start.div_ceil(step), end.div_ceil(step), (window / step).max(1));
-        let before = first.saturating_sub(window);
-        let grid = Grid { start: before * step, step, intervals: (last - before) as u32 };
+        let start = range.start.0;
+        let end = range.end.0;
+        let window_nanos = clamped_nanos(self.window);
+
+        let nanos_read = end - start + window_nanos;
+        let shortest_step = nanos_read.div_ceil(points_max).next_multiple_of(clamped_nanos(STEP_MIN));
+        let step = clamped_nanos(self.step).max(shortest_step);
+
+        // From here on, times are counted in steps.
+        let window = (window_nanos / step).max(1);
+        let first_point = start.div_ceil(step);
+        let last_point = end.div_ceil(step);
+        let first_interval = first_point.saturating_sub(window);
+
+        let grid =
+            Grid { start: first_interval * step, step, intervals: (last_point - first_interval) as u32 };
         Points { grid, window: window as u32, end }
     }
+}
+
+/// A step or a window within their limits.
+fn clamped_nanos(duration: Duration) -> u64 {
+    duration.clamp(STEP_MIN, WINDOW_MAX).as_nanos() as u64
 }
 
 impl Series {
     /// Time and value of each point. Without spans there is no share and no quantile, and so no point: Jaeger UI would
     /// count NaN as 0 in its averages.
     pub fn points(&self) -> Vec<(UnixNanos, f64)> {
-        let Points { grid, window, end } = self.points;
-        let (mut entering, mut leaving) =
-            (self.intervals.iter().peekable(), self.intervals.iter().peekable());
-        // These describe the spans in the window.
-        let (mut count, mut errors, mut sketch) = (0, 0, BTreeMap::<u64, u64>::new());
-        let point = |last| {
-            let first = last + 1 - window;
+        let Points { grid, window: window_length, end } = self.points;
+        let mut entering = self.intervals.iter().peekable();
+        let mut leaving = self.intervals.iter().peekable();
+        let mut window = Window::default();
+
+        let mut points = Vec::new();
+        for last in window_length - 1..grid.intervals {
+            let first = last + 1 - window_length;
             while let Some((_, stats)) = entering.next_if(|(interval, _)| *interval <= last) {
-                (count, errors) = (count + stats.count, errors + stats.errors);
-                stats.sketch().for_each(|(nanos, spans)| *sketch.entry(nanos).or_default() += spans);
+                window.add(stats);
             }
             while let Some((_, stats)) = leaving.next_if(|(interval, _)| *interval < first) {
-                (count, errors) = (count - stats.count, errors - stats.errors);
-                stats.sketch().for_each(|(nanos, spans)| *sketch.entry(nanos).or_default() -= spans);
+                window.remove(stats);
             }
-            let time = grid.timestamp(last).min(end);
-            let seconds = (time - (grid.start + u64::from(first) * grid.step)) as f64 / 1e9;
-            let value = match self.measure {
-                Measure::Calls => count as f64 / seconds,
-                Measure::Errors => errors as f64 / count as f64,
-                Measure::Latency(q) => {
-                    quantile(q, sketch.iter().map(|(nanos, spans)| (*nanos as f64, *spans))) / 1e6
-                }
-            };
-            (!value.is_nan()).then_some((UnixNanos(time), value))
-        };
-        (window - 1..grid.intervals).filter_map(point).collect()
+
+            let window_start = grid.start + u64::from(first) * grid.step;
+            let window_end = grid.timestamp(last).min(end);
+            let seconds = (window_end - window_start) as f64 / NANOS_PER_SECOND;
+
+            let value = window.value(self.measure, seconds);
+            if !value.is_nan() {
+                points.push((UnixNanos(window_end), value));
+            }
+        }
+        points
+    }
+}
+
+impl Window {
+    fn add(&mut self, stats: &Stats) {
+        self.spans += stats.count;
+        self.errors += stats.errors;
+        for (nanos, spans) in stats.sketch() {
+            *self.sketch.entry(nanos).or_default() += spans;
+        }
+    }
+
+    fn remove(&mut self, stats: &Stats) {
+        self.spans -= stats.count;
+        self.errors -= stats.errors;
+        for (nanos, spans) in stats.sketch() {
+            *self.sketch.entry(nanos).or_default() -= spans;
+        }
+    }
+
+    /// Without spans, a share or a quantile is NaN.
+    fn value(&self, measure: Measure, seconds: f64) -> f64 {
+        match measure {
+            Measure::Calls => self.spans as f64 / seconds,
+            Measure::Errors => self.errors as f64 / self.spans as f64,
+            Measure::Latency(share) => {
+                let sketch = self.sketch.iter().map(|(nanos, spans)| (*nanos as f64, *spans));
+                quantile(share, sketch) / NANOS_PER_MILLISECOND
+            }
+        }
     }
 }

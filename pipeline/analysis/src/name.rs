@@ -12,7 +12,7 @@ pub(crate) struct Name {
     value: LabelKey,
 }
 
-/// The names that an answer has given.
+/// The names that an answer has used so far.
 #[derive(Default)]
 pub(crate) struct UniqueNames(HashSet<String>);
 
@@ -30,10 +30,14 @@ impl Name {
 impl UniqueNames {
     /// The name if it is still free, otherwise `name (kind)`, `name (kind 2)`, ….
     pub(crate) fn give(&mut self, name: &str, kind: &str) -> String {
-        let (mut unique, mut tries) = (name.to_owned(), 0);
+        let mut unique = name.to_owned();
+        let mut collisions = 0;
         while !self.0.insert(unique.clone()) {
-            tries += 1;
-            unique = if tries == 1 { format!("{name} ({kind})") } else { format!("{name} ({kind} {tries})") };
+            collisions += 1;
+            unique = match collisions {
+                1 => format!("{name} ({kind})"),
+                _ => format!("{name} ({kind} {collisions})"),
+            };
         }
         unique
     }

@@ -25,15 +25,22 @@ pub async fn peers(
     nanos: i64,
 ) -> Result<Peers, QueryError> {
     let mut conditions = vec![Attribute::service().equals(service), Intrinsic::Name.equals(name)];
-    conditions.extend(kind.map(|kind| Intrinsic::Kind.equals(kind)));
-    let (mut aggregate, spans) = (scope.aggregate(), Pipeline::filter(conditions.clone()));
-    let (query, all) =
-        (scope.narrow(spans.clone()).to_string(), aggregate.group(spans, &[], Measures::latency()));
+    if let Some(kind) = kind {
+        conditions.push(Intrinsic::Kind.equals(kind));
+    }
+    let peer_spans = Pipeline::filter(conditions.clone());
+    let query = scope.narrow(peer_spans.clone()).to_string();
+
     conditions.push(Intrinsic::Duration.op(BinaryOp::Less, Literal::Duration(nanos)));
-    let faster = aggregate.count(Pipeline::filter(conditions), &[]);
+    let faster_spans = Pipeline::filter(conditions);
+
+    let mut aggregate = scope.aggregate();
+    let all = aggregate.group(peer_spans, &[], Measures::latency());
+    let faster = aggregate.count(faster_spans, &[]);
+
     let read = move |groups: &Groups| {
-        let Latency { requests: peers, p50, p95, .. } = Latency::of(&groups.total(all));
-        Peers { peers, faster: groups.total(faster).count, p50, p95, query }
+        let Latency { requests, p50, p95, .. } = Latency::of(&groups.total(all));
+        Peers { peers: requests, faster: groups.total(faster).count, p50, p95, query }
     };
     scope.read(aggregate, read).await
 }

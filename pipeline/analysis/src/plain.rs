@@ -25,6 +25,7 @@ impl Serialize for Plain<'_> {
             Some(Value::BoolValue(value)) => value.serialize(out),
             Some(Value::IntValue(value)) => value.serialize(out),
             Some(Value::DoubleValue(value)) if value.is_finite() => value.serialize(out),
+            // JSON has no number for NaN or infinity.
             Some(Value::DoubleValue(value)) => out.collect_str(value),
             Some(Value::BytesValue(bytes)) => BASE64_STANDARD.encode(bytes).serialize(out),
             Some(Value::ArrayValue(list)) => out.collect_seq(list.values.iter().map(Some).map(Plain)),
@@ -35,7 +36,7 @@ impl Serialize for Plain<'_> {
 
 impl Serialize for Attributes<'_> {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        out.collect_map(self.0.iter().map(|it| (&it.key, Plain(it.value.as_ref()))))
+        out.collect_map(self.0.iter().map(|attribute| (&attribute.key, Plain(attribute.value.as_ref()))))
     }
 }
 
@@ -51,7 +52,8 @@ pub fn attributes_of(resource: &ResourceSpans) -> &[KeyValue] {
 
 /// The value of an attribute, if it is a string.
 pub(crate) fn text<'a>(attributes: &'a [KeyValue], key: &str) -> Option<&'a str> {
-    match attributes.iter().find(|it| it.key == key)?.value.as_ref()?.value.as_ref()? {
+    let attribute = attributes.iter().find(|attribute| attribute.key == key)?;
+    match attribute.value.as_ref()?.value.as_ref()? {
         Value::StringValue(text) => Some(text),
         _ => None,
     }
@@ -59,10 +61,14 @@ pub(crate) fn text<'a>(attributes: &'a [KeyValue], key: &str) -> Option<&'a str>
 
 /// The status of a span, and its message.
 pub fn status_of(span: &Span) -> (Status, &str) {
-    span.status.as_ref().map_or((Status::Unset, ""), |it| (Status::from_number(it.code), &it.message))
+    match &span.status {
+        Some(status) => (Status::from_number(status.code), &status.message),
+        None => (Status::Unset, ""),
+    }
 }
 
 /// A time in UTC, to the microsecond.
 pub(crate) fn rfc_3339(at: UnixNanos) -> String {
-    format!("{:.6}", jiff::Timestamp::from_nanosecond(at.0.into()).expect("64 bits end in the year 2554"))
+    let timestamp = jiff::Timestamp::from_nanosecond(at.0.into()).expect("64 bits end in the year 2554");
+    format!("{timestamp:.6}")
 }

@@ -13,6 +13,8 @@ use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 
 /// The attribute of today's semantic conventions, and the older one.
 pub(crate) const ENVIRONMENT_KEYS: [&str; 2] = ["deployment.environment.name", "deployment.environment"];
+/// An optional part of an answer may take the timeout of the query, divided by this.
+const OPTIONAL_TIMEOUT_DIVISOR: u32 = 3;
 
 /// The condition that a span belongs to an environment.
 pub fn is_in_environment(name: &str) -> FieldExpr {
@@ -67,8 +69,11 @@ impl Scope {
     {
         let admitted = |caller| Box::pin(analysis(Self { caller, ..self.clone() }));
         let value = self.engine.as_one_query(&self.caller, name, admitted).await?;
-        let emptied = Answer::new(self.is_extrapolated());
-        Ok(std::mem::replace(&mut *self.notes.lock(), emptied).map(|_| value))
+
+        // The answer takes the notes, but callers may still ask whether it is extrapolated.
+        let empty_notes = Answer::new(self.is_extrapolated());
+        let notes = std::mem::replace(&mut *self.notes.lock(), empty_notes);
+        Ok(notes.map(|_| value))
     }
 
     /// Whether the numbers of the analysis are estimates, because some spans stood for others.
@@ -76,10 +81,12 @@ impl Scope {
         self.notes.lock().value
     }
 
+    /// The length of the range, in seconds.
     pub(crate) fn seconds(&self) -> f64 {
         self.range.end.since(self.range.start).as_secs_f64()
     }
 
+    /// The length of the range, in nanoseconds.
     pub(crate) const fn nanos(&self) -> u64 {
         self.range.end.0.saturating_sub(self.range.start.0)
     }
@@ -87,7 +94,11 @@ impl Scope {
     /// The longest range that the caller may aggregate.
     pub(crate) fn nanos_max(&self) -> u64 {
         let limit = self.engine.settings_for(&self.caller).metrics_range_max;
-        u64::try_from(limit.as_nanos()).ok().filter(|nanos| *nanos > 0).unwrap_or(u64::MAX)
+        match u64::try_from(limit.as_nanos()) {
+            // Zero means that there is no limit.
+            Ok(0) | Err(_) => u64::MAX,
+            Ok(nanos) => nanos,
+        }
     }
 
     /// Another time, as part of the same answer.
@@ -97,7 +108,10 @@ impl Scope {
 
     /// Those of the spans that belong to its environment. Aggregates do this by themselves.
     pub(crate) fn narrow(&self, spans: Pipeline) -> Pipeline {
-        self.environment.iter().cloned().fold(spans, Pipeline::and)
+        match &self.environment {
+            Some(environment) => spans.and(environment.clone()),
+            None => spans,
+        }
     }
 
     /// Runs a part that the answer can do without. If it fails or takes too long, the answer names the `loss`.
@@ -106,13 +120,18 @@ impl Scope {
         loss: &str,
         part: impl Future<Output = Result<T, QueryError>>,
     ) -> Option<T> {
-        let reason = match tokio::time::timeout(self.engine.query_timeout(&self.caller) / 3, part).await {
+        let timeout = self.engine.query_timeout(&self.caller) / OPTIONAL_TIMEOUT_DIVISOR;
+        let reason = match tokio::time::timeout(timeout, part).await {
             Ok(Ok(value)) => return Some(value),
             Ok(Err(error)) => error.to_string(),
             Err(_) => "that took too long".to_owned(),
         };
-        let noted = &mut self.notes.lock().warnings.truncated;
-        *noted = Some(noted.iter().fold(format!("{loss}: {reason}"), |new, old| format!("{old}; {new}")));
+
+        let mut notes = self.notes.lock();
+        notes.warnings.truncated = Some(match notes.warnings.truncated.take() {
+            Some(earlier) => format!("{earlier}; {loss}: {reason}"),
+            None => format!("{loss}: {reason}"),
+        });
         None
     }
 
@@ -130,7 +149,8 @@ impl Scope {
         aggregate: Aggregate,
         read: impl FnOnce(&Groups) -> T + Send + 'static,
     ) -> Result<T, QueryError> {
-        self.read_answer(self.engine.aggregate(&self.caller, aggregate).await?, read).await
+        let answer = self.engine.aggregate(&self.caller, aggregate).await?;
+        self.read_answer(answer, read).await
     }
 
     /// The same for an aggregate that has run.
@@ -141,6 +161,8 @@ impl Scope {
     ) -> Result<T, QueryError> {
         let groups = self.note(answer);
         self.notes.lock().value |= groups.is_extrapolated();
+
+        // The result is made of the groups, so it keeps their memory until the answer is encoded.
         let (result, memory) = compute(move || Ok((read(&groups), groups.into_memory()))).await?;
         self.notes.lock().memory.merge(memory.into());
         Ok(result)
@@ -153,9 +175,12 @@ impl Scope {
         time: Range<u64>,
         spans_max: usize,
     ) -> Result<Sample, QueryError> {
-        let range = UnixNanos(time.start.max(time.end.saturating_sub(self.nanos_max())))..UnixNanos(time.end);
+        let earliest_start = time.end.saturating_sub(self.nanos_max());
+        let range = UnixNanos(time.start.max(earliest_start))..UnixNanos(time.end);
         let query = Query::from(self.narrow(Pipeline::filter([spans]))).into();
-        Ok(self.note(self.engine.sample(&self.caller, SampleRequest { query, range, spans_max }).await?))
+
+        let answer = self.engine.sample(&self.caller, SampleRequest { query, range, spans_max }).await?;
+        Ok(self.note(answer))
     }
 
     /// Takes over the warnings, costs and memory of an answer.

@@ -10,16 +10,16 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
-use vivace_query::{Groups, QueryError};
+use vivace_query::{Groups, QueryError, Stats};
 use vivace_traceql::ast::{Attribute, Pipeline, Relation};
 
-use self::children::Children;
+use self::children::{Children, ChildrenGroupings, ServicePair};
 use self::targets::Target;
 use crate::name::{Name, UniqueNames};
 use crate::services::{Service, ServiceGroupings};
 use crate::{Latency, Scope};
 
-/// Nodes that are no services; a crawler calls countless hosts.
+/// A map has at most so many nodes that are no services: a crawler calls countless hosts.
 const TARGETS_MAX: usize = 200;
 
 /// The calls of a time range.
@@ -61,107 +61,163 @@ pub struct Edge {
     query: String,
 }
 
+/// Adds nodes and edges to a map, and gives each node a name of its own.
+struct MapBuilder<'a> {
+    scope: &'a Scope,
+    groupings: &'a ServiceGroupings,
+    nodes: Vec<Node>,
+    edges: Vec<Edge>,
+    names: UniqueNames,
+    /// The name of each service's node.
+    service_nodes: BTreeMap<Name, String>,
+}
+
 /// The map of services, and of what they call.
 pub async fn service_map(scope: Scope) -> Result<ServiceMap, QueryError> {
     // All groupings share one pass over the full traces.
-    let (mut aggregate, reader) = (scope.aggregate(), scope.clone());
-    let children = Children::group(&mut aggregate);
-    let (groupings, calls) = (ServiceGroupings::new(&mut aggregate), targets::group_calls(&mut aggregate));
+    let mut aggregate = scope.aggregate();
+    let children_groupings = ChildrenGroupings::new(&mut aggregate);
+    let service_groupings = ServiceGroupings::new(&mut aggregate);
+    let calls = targets::group_calls(&mut aggregate);
     let answer = scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?;
+
+    // The groups that a truncated answer lacks may be those of calls without a name.
     let may_have_urls = answer.warnings.truncated.is_some() || targets::has_unnamed(&answer.value, calls);
     let url_hosts = if may_have_urls { url_hosts::targets(&scope).await? } else { Vec::new() };
+
+    let map_scope = scope.clone();
     let read = move |groups: &Groups| {
-        let children = children(groups);
-        let mut map = ServiceMap { seconds: scope.seconds(), nodes: Vec::new(), edges: Vec::new() };
-        let (mut names, mut services) = (UniqueNames::default(), BTreeMap::new());
-        for service in groupings.services(groups, &mut names) {
-            services.insert(service.value.clone(), map.add_service(service));
-        }
-        for ((from, to), edge) in children.edges(&scope) {
-            // The spans of a caller may have started before the range.
-            let [from, to] = [from, to].map(|name| {
-                let idle = || map.add_service(groupings.service(name.clone(), &[], &mut names));
-                services.entry(name.clone()).or_insert_with(idle).clone()
-            });
-            map.edges.push(Edge { from, to, ..edge });
-        }
+        let children = children_groupings.read(groups);
         let mut targets = targets::targets(groups, calls, &children.answered);
         targets.extend(url_hosts);
-        targets.sort_by_key(|target| Reverse(target.calls.count));
-        if targets.len() > TARGETS_MAX {
-            scope.note_truncated();
-        }
-        for mut target in targets.into_iter().take(TARGETS_MAX) {
-            target.conditions.extend(scope.environment.clone());
-            map.add_target(names.give(&target.name, target.kind), target, &services);
-        }
-        map.edges.sort_by_key(|edge| Reverse(edge.latency.requests));
-        map
+
+        let mut map = MapBuilder::new(&map_scope, &service_groupings);
+        map.add_services(groups);
+        map.add_calls_between_services(&children);
+        map.add_targets(targets);
+        map.finish()
     };
-    reader.read_answer(answer, read).await
+    scope.read_answer(answer, read).await
 }
 
 /// Only the edges between services, those with most requests first.
 pub async fn dependencies(scope: Scope) -> Result<Vec<Edge>, QueryError> {
     let mut aggregate = scope.aggregate();
-    let read = Children::group(&mut aggregate);
-    let children =
-        scope.read_answer(scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?, read).await?;
-    let mut edges: Vec<_> = children.edges(&scope).map(|(_, edge)| edge).collect();
+    let groupings = ChildrenGroupings::new(&mut aggregate);
+    let answer = scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?;
+    let children = scope.read_answer(answer, move |groups| groupings.read(groups)).await?;
+
+    let mut edges = Vec::new();
+    for (services, calls) in &children.calls {
+        edges.push(Edge::between(&scope, services, calls, &children));
+    }
     edges.sort_by_key(|edge| Reverse(edge.latency.requests));
     Ok(edges)
 }
 
-impl ServiceMap {
-    /// Returns the name of the node.
-    fn add_service(&mut self, Service { name, latency, query, .. }: Service) -> String {
-        self.nodes.push(Node { name: name.clone(), kind: "service", latency, query });
-        name
+impl<'a> MapBuilder<'a> {
+    fn new(scope: &'a Scope, groupings: &'a ServiceGroupings) -> Self {
+        Self {
+            scope,
+            groupings,
+            nodes: Vec::new(),
+            edges: Vec::new(),
+            names: UniqueNames::default(),
+            service_nodes: BTreeMap::new(),
+        }
     }
 
-    fn add_target(&mut self, name: String, target: Target, services: &BTreeMap<Name, String>) {
+    fn add_services(&mut self, groups: &Groups) {
+        for service in self.groupings.services(groups, &mut self.names) {
+            self.add_service(service);
+        }
+    }
+
+    fn add_service(&mut self, service: Service) {
+        let Service { name, latency, query, value, .. } = service;
+        self.service_nodes.insert(value, name.clone());
+        self.nodes.push(Node { name, kind: "service", latency, query });
+    }
+
+    fn add_calls_between_services(&mut self, children: &Children) {
+        for (services, calls) in &children.calls {
+            let from = self.node_of(&services.caller);
+            let to = self.node_of(&services.callee);
+            self.edges.push(Edge { from, to, ..Edge::between(self.scope, services, calls, children) });
+        }
+    }
+
+    /// The name of a service's node. It may have to be added: the spans of a caller may have started before the range.
+    fn node_of(&mut self, service: &Name) -> String {
+        if !self.service_nodes.contains_key(service) {
+            let without_requests = self.groupings.service(service.clone(), &[], &mut self.names);
+            self.add_service(without_requests);
+        }
+        self.service_nodes[service].clone()
+    }
+
+    /// Adds the targets with most calls.
+    fn add_targets(&mut self, mut targets: Vec<Target>) {
+        targets.sort_by_key(|target| Reverse(target.calls.count));
+        if targets.len() > TARGETS_MAX {
+            self.scope.note_truncated();
+        }
+
+        for target in targets.into_iter().take(TARGETS_MAX) {
+            self.add_target(target);
+        }
+    }
+
+    fn add_target(&mut self, mut target: Target) {
+        let name = self.names.give(&target.name, target.kind);
+        target.conditions.extend(self.scope.environment.clone());
+
         for (caller, calls) in &target.callers {
             // A caller is missing only if groups were dropped, which the answer says.
-            let Some(from) = services.get(caller).cloned() else { continue };
-            let conditions =
-                [caller.is_in(&Attribute::service())].into_iter().chain(target.conditions.clone());
-            let query = Pipeline::filter(conditions).to_string();
+            let Some(from) = self.service_nodes.get(caller) else { continue };
+
+            let mut conditions = vec![caller.is_in(&Attribute::service())];
+            conditions.extend_from_slice(&target.conditions);
             self.edges.push(Edge {
-                from,
+                from: from.clone(),
                 to: name.clone(),
                 queued: false,
                 latency: Latency::of(calls),
-                query,
+                query: Pipeline::filter(conditions).to_string(),
             });
         }
+
         let query = Pipeline::filter(target.conditions).to_string();
         self.nodes.push(Node { name, kind: target.kind, latency: Latency::of(&target.calls), query });
     }
+
+    fn finish(mut self) -> ServiceMap {
+        self.edges.sort_by_key(|edge| Reverse(edge.latency.requests));
+        ServiceMap { seconds: self.scope.seconds(), nodes: self.nodes, edges: self.edges }
+    }
 }
 
-impl Children {
-    fn edges(&self, scope: &Scope) -> impl Iterator<Item = (&(Name, Name), Edge)> {
-        self.calls.iter().map(move |(services @ (from, to), calls)| {
-            let callee = to.is_in(&Attribute::service());
-            // The queries of a caller with a mask may not use `parent.`.
-            let spans = if scope.caller.is_masked() {
-                let callers = Pipeline::filter([from.is_in(&Attribute::service())]);
-                Pipeline::filter([callee]).that_are(Relation::Child, &callers)
-            } else {
-                Pipeline::filter([callee, from.is_in(&Attribute::parent_service())])
-            };
-            let queued = self.consumed.get(services).is_some_and(|spans| spans.count * 2 > calls.count);
-            let (from, to) = (from.text.clone(), to.text.clone());
-            (
-                services,
-                Edge {
-                    from,
-                    to,
-                    queued,
-                    latency: Latency::of(calls),
-                    query: scope.narrow(spans).to_string(),
-                },
-            )
-        })
+impl Edge {
+    /// The edge for the calls from one service to another. Its ends have the plain names of the services.
+    fn between(scope: &Scope, services: &ServicePair, calls: &Stats, children: &Children) -> Self {
+        let ServicePair { caller, callee } = services;
+        let is_callee = callee.is_in(&Attribute::service());
+
+        // The queries of a caller with a mask may not use `parent.`.
+        let spans = if scope.caller.is_masked() {
+            let callers = Pipeline::filter([caller.is_in(&Attribute::service())]);
+            Pipeline::filter([is_callee]).that_are(Relation::Child, &callers)
+        } else {
+            Pipeline::filter([is_callee, caller.is_in(&Attribute::parent_service())])
+        };
+
+        let consumers = children.consumers.get(services).map_or(0, |consumers| consumers.count);
+        Self {
+            from: caller.text.clone(),
+            to: callee.text.clone(),
+            queued: consumers * 2 > calls.count,
+            latency: Latency::of(calls),
+            query: scope.narrow(spans).to_string(),
+        }
     }
 }

@@ -32,6 +32,7 @@ pub struct Service {
     pub latency: Latency,
     series: Vec<u64>,
     pub(crate) query: String,
+    /// The value of `service.name`, with its type.
     #[serde(skip)]
     pub(crate) value: Name,
 }
@@ -41,8 +42,10 @@ pub type Operation = (String, Kind);
 
 /// The groupings that find services and measure their requests.
 pub(crate) struct ServiceGroupings {
-    all: GroupingId,
+    /// All spans, so that a service without requests is found, too.
+    all_spans: GroupingId,
     requests: GroupingId,
+    /// The length of each service's series.
     points: usize,
     environment: Option<FieldExpr>,
 }
@@ -56,56 +59,86 @@ pub enum Parts {
     Step(u64),
 }
 
-/// Parts of a time range at most.
+/// A time range has at most so many parts.
 pub const POINTS_MAX: u32 = 500;
+/// Meeting at whole minutes may change the length of a part by one in so many.
+const ALIGNMENT_ERROR_ONE_IN: u64 = 100;
 
 impl Parts {
     fn grid(self, start: u64, end: u64) -> Result<Grid, QueryError> {
-        if let Some(grid) = self.at_minutes(start, end) {
+        if let Some(grid) = self.aligned_to_minutes(start, end) {
             return Ok(grid);
         }
-        let (start, step, intervals) = match self {
-            Self::Equal(points) => (start, end.saturating_sub(start).div_ceil(points.into()), points.into()),
-            Self::Step(step) => (start / step * step, step, end.div_ceil(step).saturating_sub(start / step)),
-        };
-        if intervals > u64::from(POINTS_MAX) {
-            let message = format!("step is too small: a series would have more than {POINTS_MAX} points");
-            return Err(QueryError::Invalid(message));
+
+        match self {
+            Self::Equal(points) => {
+                let intervals = u64::from(points);
+                let step = end.saturating_sub(start).div_ceil(intervals);
+                checked_grid(start, step, intervals)
+            }
+            Self::Step(step) => {
+                let first = start / step;
+                let intervals = end.div_ceil(step).saturating_sub(first);
+                checked_grid(first * step, step, intervals)
+            }
         }
-        Ok(Grid { start, step, intervals: intervals as u32 })
     }
 
     /// Equal parts that meet at whole minutes, if that changes the length of none by more than a hundredth. One more
     /// interval has the rest of the last part.
-    fn at_minutes(self, start: u64, end: u64) -> Option<Grid> {
+    fn aligned_to_minutes(self, start: u64, end: u64) -> Option<Grid> {
         let Self::Equal(points @ 2..=POINTS_MAX) = self else { return None };
-        let (length, parts) = (end.saturating_sub(start), u64::from(points));
+        let length = end.saturating_sub(start);
+        let parts = u64::from(points);
         let step = (length / parts + MINUTE / 2) / MINUTE * MINUTE;
-        let grid = Grid { start: start / MINUTE * MINUTE, step, intervals: points + 1 };
-        (length.abs_diff(step.saturating_mul(parts)) + MINUTE <= step / 100).then_some(grid)
+
+        // The last part takes up the rounding of all steps, and up to a minute by which the start moves.
+        let largest_error = length.abs_diff(step.saturating_mul(parts)) + MINUTE;
+        if largest_error > step / ALIGNMENT_ERROR_ONE_IN {
+            return None;
+        }
+        Some(Grid { start: start / MINUTE * MINUTE, step, intervals: points + 1 })
     }
+}
+
+fn checked_grid(start: u64, step: u64, intervals: u64) -> Result<Grid, QueryError> {
+    if intervals > u64::from(POINTS_MAX) {
+        let message = format!("step is too small: a series would have more than {POINTS_MAX} points");
+        return Err(QueryError::Invalid(message));
+    }
+    Ok(Grid { start, step, intervals: intervals as u32 })
 }
 
 /// The services, each with its requests in the parts of the range.
 pub async fn services(scope: Scope, parts: Parts) -> Result<Services, QueryError> {
     let mut aggregate = scope.aggregate();
     aggregate.grid = Some(parts.grid(scope.range.start.0, scope.range.end.0)?);
+
     let mut groupings = ServiceGroupings::new(&mut aggregate);
     if let Parts::Equal(points) = parts {
+        // A grid that is aligned to minutes has one more interval than the series has points.
         groupings.points = points as usize;
     }
+
     let read = move |groups: &Groups| groupings.services(groups, &mut UniqueNames::default());
-    Ok(Services { seconds: scope.seconds(), services: scope.read(aggregate, read).await? })
+    let services = scope.read(aggregate, read).await?;
+    Ok(Services { seconds: scope.seconds(), services })
 }
 
 /// The operations of these spans, the most frequent first.
 pub async fn operations(scope: Scope, spans: Pipeline) -> Result<Vec<(Operation, Latency)>, QueryError> {
     let mut aggregate = scope.aggregate();
-    let all = aggregate.group(spans, &operation_attributes(), Measures::latency());
+    let by_operation = aggregate.group(spans, &operation_attributes(), Measures::latency());
+
     let read = move |groups: &Groups| {
-        let mut rows: Vec<_> =
-            groups.of(all).map(|group| (operation(group), Latency::of(&group.total()))).collect();
-        rows.sort_by_cached_key(|((name, kind), it)| (Reverse(it.requests), name.clone(), kind.name()));
+        let mut rows = Vec::new();
+        for group in groups.of(by_operation) {
+            rows.push((operation_of(group), Latency::of(&group.total())));
+        }
+
+        rows.sort_by_cached_key(|((name, kind), latency)| {
+            (Reverse(latency.requests), name.clone(), kind.name())
+        });
         rows
     };
     scope.read(aggregate, read).await
@@ -113,20 +146,27 @@ pub async fn operations(scope: Scope, spans: Pipeline) -> Result<Vec<(Operation,
 
 /// The same without numbers. This is a lookup of names, so the limit of metrics queries does not apply to its range.
 pub async fn operation_names(scope: Scope, spans: Pipeline) -> Result<BTreeSet<Operation>, QueryError> {
+    // The limit does not count the lookback, so all but the last nanosecond of the range becomes lookback.
     let mut aggregate = scope.aggregate();
     aggregate.range.start = scope.range.end.before(Duration::from_nanos(1));
     aggregate.lookback = aggregate.range.start.since(scope.range.start);
-    let all = aggregate.count(spans, &operation_attributes());
-    scope.read(aggregate, move |groups| groups.of(all).map(operation).collect()).await
+
+    let by_operation = aggregate.count(spans, &operation_attributes());
+    scope.read(aggregate, move |groups| groups.of(by_operation).map(operation_of).collect()).await
 }
 
 fn operation_attributes() -> [Attribute; 2] {
     [Intrinsic::Name.into(), Intrinsic::Kind.into()]
 }
 
-fn operation(group: Group<'_>) -> Operation {
-    let [name, kind] = operation_attributes().map(|attribute| group.value(&attribute));
-    (name.plain().into_owned(), if let Literal::Kind(kind) = kind { kind } else { Kind::Unspecified })
+/// The operation of spans that were grouped by [`operation_attributes`].
+fn operation_of(group: Group<'_>) -> Operation {
+    let name = group.value(&Intrinsic::Name.into()).plain().into_owned();
+    let kind = match group.value(&Intrinsic::Kind.into()) {
+        Literal::Kind(kind) => kind,
+        _ => Kind::Unspecified,
+    };
+    (name, kind)
 }
 
 /// The service of spans that were grouped by it.
@@ -134,10 +174,14 @@ pub(crate) fn service_of(group: Group<'_>) -> Name {
     Name::of(group.label(&Attribute::service()))
 }
 
-/// Servers, consumers and roots are requests. Only roots have a negative parent.
+/// The condition that a span is the root of its trace. Only roots have a negative parent.
+pub(crate) fn is_root() -> FieldExpr {
+    Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)
+}
+
+/// Servers, consumers and roots are requests.
 pub(crate) fn is_request() -> FieldExpr {
-    let [server, consumer] = [Kind::Server, Kind::Consumer].map(|kind| Intrinsic::Kind.equals(kind));
-    FieldExpr::any([server, consumer, Intrinsic::NestedSetParent.op(BinaryOp::Less, 0)])
+    FieldExpr::any([Intrinsic::Kind.equals(Kind::Server), Intrinsic::Kind.equals(Kind::Consumer), is_root()])
 }
 
 /// The requests of a service.
@@ -147,17 +191,19 @@ pub fn requests_of(service: &str) -> Pipeline {
 
 /// Whether the spans are the [`requests_of`] some service.
 pub(crate) fn is_requests_of_service(spans: &Pipeline) -> bool {
-    let Some(FieldExpr::Binary { left, .. }) = spans.as_filter() else { return false };
-    let FieldExpr::Binary { right, .. } = &**left else { return false };
-    matches!(&**right, FieldExpr::Literal(Literal::Text(name)) if *spans == requests_of(name))
+    let Some(FieldExpr::Binary { left: first_condition, .. }) = spans.as_filter() else { return false };
+    let FieldExpr::Binary { right: value, .. } = &**first_condition else { return false };
+    let FieldExpr::Literal(Literal::Text(service)) = &**value else { return false };
+    *spans == requests_of(service)
 }
 
 impl ServiceGroupings {
+    /// Adds the groupings to an aggregate.
     pub(crate) fn new(aggregate: &mut Aggregate) -> Self {
-        let by = [Attribute::service()];
+        let by_service = [Attribute::service()];
         Self {
-            all: aggregate.count(Pipeline::filter([]), &by),
-            requests: aggregate.group(Pipeline::filter([is_request()]), &by, Measures::latency()),
+            all_spans: aggregate.count(Pipeline::filter([]), &by_service),
+            requests: aggregate.group(Pipeline::filter([is_request()]), &by_service, Measures::latency()),
             points: aggregate.grid.map_or(1, |grid| grid.intervals as usize),
             environment: aggregate.within.clone(),
         }
@@ -165,22 +211,40 @@ impl ServiceGroupings {
 
     /// The services, those with most requests first.
     pub(crate) fn services(&self, groups: &Groups, names: &mut UniqueNames) -> Vec<Service> {
-        let mut all: BTreeMap<_, _> = groups.of(self.all).map(|group| (service_of(group), &[][..])).collect();
-        all.extend(groups.of(self.requests).map(|group| (service_of(group), group.intervals)));
-        let mut services: Vec<_> =
-            all.into_iter().map(|(value, requests)| self.service(value, requests, names)).collect();
+        let mut requests_by_service = BTreeMap::<Name, &[(u32, Stats)]>::new();
+        for group in groups.of(self.all_spans) {
+            requests_by_service.insert(service_of(group), &[]);
+        }
+        for group in groups.of(self.requests) {
+            requests_by_service.insert(service_of(group), group.intervals);
+        }
+
+        let mut services: Vec<_> = requests_by_service
+            .into_iter()
+            .map(|(value, requests)| self.service(value, requests, names))
+            .collect();
         services.sort_by_key(|service| Reverse(service.latency.requests));
         services
     }
 
+    /// A service that has these requests in the intervals of the grid.
     pub(crate) fn service(&self, value: Name, requests: &[(u32, Stats)], names: &mut UniqueNames) -> Service {
         let mut series = vec![0; self.points];
         for (interval, stats) in requests {
-            series[(*interval as usize).min(self.points - 1)] += stats.count;
+            let point = (*interval as usize).min(self.points - 1);
+            series[point] += stats.count;
         }
-        let latency = Latency::of(&requests.iter().map(|(_, stats)| stats).sum());
-        let conditions = [value.is_in(&Attribute::service()), is_request()];
-        let query = Pipeline::filter(conditions.into_iter().chain(self.environment.clone())).to_string();
-        Service { name: names.give(&value.text, "service"), latency, series, query, value }
+        let total: Stats = requests.iter().map(|(_, stats)| stats).sum();
+
+        let mut conditions = vec![value.is_in(&Attribute::service()), is_request()];
+        conditions.extend(self.environment.clone());
+
+        Service {
+            name: names.give(&value.text, "service"),
+            latency: Latency::of(&total),
+            series,
+            query: Pipeline::filter(conditions).to_string(),
+            value,
+        }
     }
 }

@@ -1,11 +1,12 @@
 //! Tells people why their query failed or found nothing, and what they may have meant.
 //!
 //! ```text
-//! invalid   ─► syntax_errors ─► repair: habits of other languages ─► misspellings: names and values that exist
+//! invalid   ─► syntax_errors ─► repair: syntax of other languages ─► misspellings: names and values that exist
 //! an answer ─► lints: valid but suspicious ─► empty: which part matches nothing ─► misspellings
 //! ```
 //!
-//! Owns: the sentences, and the queries that they suggest. Does not own: where an API shows them.
+//! Owns: the sentences, and the queries that they suggest. The checks collect `findings` as data, and `reasons` words
+//! them at the end. Does not own: where an API shows them.
 //! Guarantee: it knows only what `lookups` finds as the caller, within a limit of queries and of time. It never fails:
 //! what it cannot find out, it does not say. A query that it suggests is valid.
 
@@ -16,6 +17,7 @@ mod lints;
 mod lookups;
 mod misspellings;
 pub(crate) mod names;
+mod reasons;
 mod repair;
 mod syntax_errors;
 #[cfg(test)]
@@ -33,15 +35,13 @@ use vivace_query::{QueryError, compute};
 use vivace_runtime::caught;
 use vivace_traceql::{ParseError, Series, parse};
 
-use self::findings::Findings;
+use self::findings::{Correction, Findings};
 pub use self::lookups::SentQuery;
-use self::lookups::{Lookups, computed};
+use self::lookups::{Lookups, QUERY_BYTES_MAX, computed};
 pub use self::names::similar;
+use self::syntax_errors::Guess;
+pub use self::syntax_errors::SEE_DOCS;
 
-/// The end of all advice.
-pub const SEE_DOCS: &str = " See docs/guides/traceql.md for examples.";
-/// Longer queries are written by programs, and are not examined.
-const QUERY_BYTES_MAX: usize = 2 << 10;
 /// How long the lookups for requested suggestions may take.
 const LOOKUPS_WAIT: Duration = Duration::from_secs(3);
 /// How long an error waits for names and values. Nobody has asked for them.
@@ -63,8 +63,9 @@ impl Outcome<'_> {
     pub fn is_empty(self) -> bool {
         match self {
             Self::Count(count) => count == 0,
-            Self::Series(all) => {
-                all.iter().flat_map(|series| &series.samples).all(|sample| *sample == 0.0 || sample.is_nan())
+            Self::Series(series) => {
+                let mut samples = series.iter().flat_map(|series| &series.samples);
+                samples.all(|sample| *sample == 0.0 || sample.is_nan())
             }
         }
     }
@@ -74,30 +75,37 @@ impl<'a> SentQuery<'a> {
     /// Sentences on an answer that is empty, or whose query is suspicious; the likeliest reason first. Other answers
     /// have none, and cost no lookup.
     pub fn suggestions(self, outcome: Outcome<'a>) -> BoxFuture<'a, Vec<String>> {
-        let find = best_effort(async move {
-            let text = examined(self.text)?;
-            let mut findings = Findings::new(computed(move || parse(&text).ok()).await?);
+        let sentences = best_effort(async move {
+            let text = examinable(self.text)?;
+            let query = computed(move || parse(&text).ok()).await?;
+            let mut findings = Findings::new(query);
             let mut lookups = Lookups::new(self, LOOKUPS_WAIT);
+
             lints::check(&mut lookups, &mut findings).await;
             if outcome.is_empty() {
                 empty::explain(&mut lookups, &mut findings).await;
             } else if let Outcome::Series(series) = outcome {
                 lints::check_groups(&mut lookups, &mut findings, series).await;
             }
+
             computed(move || Some(findings.sentences())).await
         });
-        Box::pin(async { find.await.unwrap_or_default() })
+        Box::pin(async { sentences.await.unwrap_or_default() })
     }
 
     /// Adds advice to the error that the query is not valid TraceQL. Other errors stay as they are.
     pub fn with_advice(self, error: QueryError) -> BoxFuture<'a, QueryError> {
         Box::pin(async move {
             let QueryError::Unparsed { problem, .. } = error else { return error };
-            let (text, mut lookups) = (self.text, Lookups::new(self, ADVICE_WAIT));
-            let guess =
-                best_effort(async { syntax_errors::guess(&mut lookups, examined(text)?).await }).await;
-            let problem = syntax_errors::problem(text, problem);
-            QueryError::Unparsed { problem, advice: syntax_errors::advice(text, guess) }
+
+            let text = self.text;
+            let mut lookups = Lookups::new(self, ADVICE_WAIT);
+            let guess = guess_query(&mut lookups, text).await;
+
+            QueryError::Unparsed {
+                problem: syntax_errors::problem(text, problem),
+                advice: syntax_errors::advice(text, guess.as_ref()),
+            }
         })
     }
 
@@ -105,10 +113,12 @@ impl<'a> SentQuery<'a> {
     pub fn check(self) -> BoxFuture<'a, Result<QueryCheck, QueryError>> {
         let Self { engine, caller, text, range } = self;
         engine.as_one_query(caller, "check", move |caller| async move {
-            let owned = text.to_owned();
-            let parsed = compute(move || Ok(parse(&owned))).await?;
+            let owned_text = text.to_owned();
+            let parsed = compute(move || Ok(parse(&owned_text))).await?;
+
             let mut lookups = Lookups::new(SentQuery { engine, caller: &caller, text, range }, LOOKUPS_WAIT);
-            lookups.sample = lookups.range.clone();
+            lookups.sample_whole_range();
+
             Ok(match parsed {
                 Ok(query) => check_valid(lookups, text, Findings::new(query)).await,
                 Err(error) => check_invalid(lookups, text, error).await,
@@ -118,30 +128,38 @@ impl<'a> SentQuery<'a> {
 }
 
 async fn check_valid(mut lookups: Lookups<'_>, text: &str, mut findings: Findings) -> QueryCheck {
-    let find = async move {
-        examined(text)?;
+    let correct = async move {
+        examinable(text)?;
         lints::check(&mut lookups, &mut findings).await;
         misspellings::check(&mut lookups, &mut findings).await;
         computed(move || findings.correction()).await
     };
-    let (problem, correction) = best_effort(find).await.unzip();
-    QueryCheck { valid: true, problem, position: None, correction }
+
+    match best_effort(correct).await {
+        Some(Correction { problem, query }) => {
+            QueryCheck { valid: true, problem: Some(problem), position: None, correction: Some(query) }
+        }
+        None => QueryCheck { valid: true, problem: None, position: None, correction: None },
+    }
 }
 
 async fn check_invalid(mut lookups: Lookups<'_>, text: &str, error: ParseError) -> QueryCheck {
-    let (message, position) = match error {
-        ParseError::Syntax { position: at, message } => {
-            (message, Some(QueryPosition { line: at.line, column: at.column }))
-        }
-        ParseError::Invalid { message } => (message, None),
-    };
-    let guess = best_effort(async { syntax_errors::guess(&mut lookups, examined(text)?).await }).await;
-    let note = guess.as_ref().map_or("", |it| it.note);
-    let problem = format!("{}. {note}", syntax_errors::problem(text, message)).trim_end().to_owned();
-    QueryCheck { valid: false, problem: Some(problem), position, correction: guess.map(|it| it.query) }
+    let position =
+        error.position().map(|position| QueryPosition { line: position.line, column: position.column });
+    let (ParseError::Syntax { message, .. } | ParseError::Invalid { message }) = error;
+
+    let guess = guess_query(&mut lookups, text).await;
+    let problem = syntax_errors::problem_with_note(text, message, guess.as_ref());
+    QueryCheck { valid: false, problem: Some(problem), position, correction: guess.map(|guess| guess.query) }
 }
 
-fn examined(query: &str) -> Option<String> {
+/// The query that an invalid one was meant to be, if that is found in time.
+async fn guess_query(lookups: &mut Lookups<'_>, text: &str) -> Option<Guess> {
+    best_effort(async { syntax_errors::guess(lookups, examinable(text)?).await }).await
+}
+
+/// A copy of the query for another thread; none if it is too long to be examined.
+fn examinable(query: &str) -> Option<String> {
     (query.len() <= QUERY_BYTES_MAX).then(|| query.to_owned())
 }
 
@@ -150,9 +168,13 @@ fn best_effort<T>(work: impl Future<Output = Option<T>>) -> impl Future<Output =
     // Boxed: its state is large, and few queries need it.
     let work = timeout(WORK_WAIT, Box::pin(work));
     async {
-        let done = caught(work)
-            .await
-            .inspect_err(|panicked| error!(error = %panicked, "making suggestions panicked"));
-        done.ok()?.ok()?
+        match caught(work).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(_timed_out)) => None,
+            Err(panicked) => {
+                error!(error = %panicked, "making suggestions panicked");
+                None
+            }
+        }
     }
 }

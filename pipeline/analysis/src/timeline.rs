@@ -8,33 +8,42 @@ use vivace_model::UnixNanos;
 use vivace_traceql::Grid;
 use vivace_traceql::rollup::{HOUR, MINUTE};
 
+const MILLISECOND: u64 = 1_000_000;
 pub(crate) const SECOND: u64 = 1_000_000_000;
 pub(crate) const DAY: u64 = 24 * HOUR;
 /// The lengths of steps. Each divides a day; longer ones are whole days.
 const STEPS: [u64; 10] =
     [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, 2 * HOUR, 4 * HOUR, 8 * HOUR];
+/// A range has about so many steps at most.
 const POINTS_MAX: u64 = 120;
 
 /// The steps of a range, and of some time before it. They are numbered from the earliest on.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Axis {
+    /// The length of a step, in nanoseconds.
     pub(crate) step: u64,
     /// The number of steps before that in which the range starts.
     pub(crate) earlier: usize,
+    /// The start of the earliest step.
     origin: u64,
+    /// The end of the range, which may cut the last step.
     end: u64,
 }
 
 pub(crate) const fn millis(nanos: u64) -> u64 {
-    nanos / 1_000_000
+    nanos / MILLISECOND
 }
 
 impl Axis {
     /// The shortest steps that are at least `step_min` long, and not too many.
     pub(crate) fn new(range: &Range<UnixNanos>, step_min: u64) -> Self {
-        let (start, end) = (range.start.0, range.end.0.max(range.start.0));
-        let least = (end - start).div_ceil(POINTS_MAX).max(step_min);
-        let step = STEPS.into_iter().find(|step| *step >= least).unwrap_or(least.next_multiple_of(DAY));
+        let start = range.start.0;
+        let end = range.end.0.max(start);
+
+        let shortest = (end - start).div_ceil(POINTS_MAX).max(step_min);
+        let whole_days = shortest.next_multiple_of(DAY);
+        let step = STEPS.into_iter().find(|step| *step >= shortest).unwrap_or(whole_days);
+
         Self { step, earlier: 0, origin: start / step * step, end }
     }
 
@@ -44,6 +53,7 @@ impl Axis {
         Self { earlier: self.earlier + steps as usize, origin: self.origin - steps * self.step, ..self }
     }
 
+    /// The number of all steps, also of those before the range.
     pub(crate) const fn len(self) -> usize {
         (self.end - self.origin).div_ceil(self.step) as usize
     }
@@ -58,22 +68,27 @@ impl Axis {
         self.origin.saturating_add(self.step.saturating_mul(step as u64)).min(self.end)
     }
 
+    /// The step in which a time lies.
     pub(crate) const fn step_of(self, time: u64) -> usize {
         (time.saturating_sub(self.origin) / self.step) as usize
     }
 
+    /// The time that these steps cover.
     pub(crate) fn times(self, steps: &Range<usize>) -> Range<u64> {
         self.time(steps.start)..self.time(steps.end)
     }
 
+    /// How long these steps last.
     pub(crate) fn nanos(self, steps: &Range<usize>) -> u64 {
         self.time(steps.end).saturating_sub(self.time(steps.start))
     }
 
+    /// All steps, as the intervals of an aggregate.
     pub(crate) const fn grid(self) -> Grid {
         Grid { start: self.origin, step: self.step, intervals: self.len() as u32 }
     }
 
+    /// The steps of the range itself, as answers describe them.
     pub(crate) fn timeline(self) -> Timeline {
         Timeline {
             start_ms: millis(self.time(self.earlier)),

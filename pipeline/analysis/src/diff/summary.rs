@@ -7,7 +7,7 @@ use serde::Serialize;
 use vivace_traceql::ast::Status;
 
 use super::pairs::Tree;
-use super::{Milliseconds, Patch, has_drifted};
+use super::patch::{Milliseconds, Patch};
 use crate::plain::status_of;
 
 /// The totals of a diff.
@@ -40,49 +40,92 @@ struct Totals {
     removed: usize,
 }
 
+/// A number of both traces.
 #[derive(Debug, Default, Serialize)]
 struct Sides<T> {
     base: T,
     compare: T,
 }
 
+/// One of the two traces.
+#[derive(Clone, Copy)]
+enum Side {
+    Base,
+    Compare,
+}
+
 impl<T> Sides<T> {
-    const fn of(&mut self, side: usize) -> &mut T {
-        if side == 0 { &mut self.base } else { &mut self.compare }
+    const fn get_mut(&mut self, side: Side) -> &mut T {
+        match side {
+            Side::Base => &mut self.base,
+            Side::Compare => &mut self.compare,
+        }
     }
 }
 
 impl<'a> Summary<'a> {
-    pub(super) fn of(trees: &[Tree<'a>; 2], patch: &Patch<'a>) -> Self {
-        let [modified, added, removed] = [&patch.modified, &patch.added, &patch.removed].map(Vec::len);
-        let mut totals = Totals { modified, added, removed, ..Totals::default() };
-        let mut services = BTreeMap::<_, Totals>::new();
-        for (side, tree) in trees.iter().enumerate() {
+    pub(super) fn of(base: &Tree<'a>, compare: &Tree<'a>, patch: &Patch<'a>) -> Self {
+        let mut totals = Totals {
+            modified: patch.modified.len(),
+            added: patch.added.len(),
+            removed: patch.removed.len(),
+            ..Totals::default()
+        };
+        let mut by_service = BTreeMap::<&str, Totals>::new();
+
+        for (side, tree) in [(Side::Base, base), (Side::Compare, compare)] {
             for (row, node) in tree.spans().iter().enumerate() {
+                let (status, _) = status_of(node.data.span);
                 let self_time = tree.self_time(row);
-                for totals in [&mut totals, services.entry(node.data.service).or_default()] {
-                    *totals.spans.of(side) += 1;
-                    *totals.errors.of(side) += usize::from(status_of(node.data.span).0 == Status::Error);
-                    let Milliseconds(sum) = totals.self_time_ms.of(side);
-                    *sum = sum.saturating_add(self_time);
-                }
+                totals.add_span(side, status, self_time);
+                by_service.entry(node.data.service).or_default().add_span(side, status, self_time);
             }
         }
-        patch.modified.iter().for_each(|span| services.entry(span.service).or_default().modified += 1);
-        patch.added.iter().for_each(|span| services.entry(span.service).or_default().added += 1);
-        patch.removed.iter().for_each(|span| services.entry(span.service).or_default().removed += 1);
-        services.retain(|_, own| {
-            own.modified + own.added + own.removed > 0
-                || has_drifted([own.self_time_ms.base, own.self_time_ms.compare])
-        });
-        let changed_services = services.keys().copied().collect();
+
+        for entry in &patch.modified {
+            by_service.entry(entry.service).or_default().modified += 1;
+        }
+        for entry in &patch.added {
+            by_service.entry(entry.service).or_default().added += 1;
+        }
+        for entry in &patch.removed {
+            by_service.entry(entry.service).or_default().removed += 1;
+        }
+        by_service.retain(|_, totals| totals.has_changed());
+
+        let changed_services = by_service.keys().copied().collect();
         let mut services: Vec<_> =
-            services.into_iter().map(|(name, totals)| Service { name, totals }).collect();
-        services.sort_by_key(|it| {
-            Reverse(it.totals.self_time_ms.base.0.abs_diff(it.totals.self_time_ms.compare.0))
-        });
-        let [base, compare] =
-            trees.each_ref().map(Tree::time_range).map(|time| Milliseconds(time.end - time.start));
-        Self { duration_ms: Sides { base, compare }, totals, changed_services, services }
+            by_service.into_iter().map(|(name, totals)| Service { name, totals }).collect();
+        services.sort_by_key(|service| Reverse(service.totals.self_time_change()));
+
+        let duration_ms = Sides { base: duration(base), compare: duration(compare) };
+        Self { duration_ms, totals, changed_services, services }
     }
+}
+
+impl Totals {
+    fn add_span(&mut self, side: Side, status: Status, self_time: u64) {
+        *self.spans.get_mut(side) += 1;
+        if status == Status::Error {
+            *self.errors.get_mut(side) += 1;
+        }
+
+        let Milliseconds(sum) = self.self_time_ms.get_mut(side);
+        *sum = sum.saturating_add(self_time);
+    }
+
+    fn has_changed(&self) -> bool {
+        let changed_spans = self.modified + self.added + self.removed;
+        changed_spans > 0 || self.self_time_ms.base.has_drifted_to(self.self_time_ms.compare)
+    }
+
+    /// By how many nanoseconds the self time has grown or shrunk.
+    const fn self_time_change(&self) -> u64 {
+        self.self_time_ms.base.0.abs_diff(self.self_time_ms.compare.0)
+    }
+}
+
+fn duration(tree: &Tree<'_>) -> Milliseconds {
+    let time = tree.time_range();
+    Milliseconds(time.end - time.start)
 }

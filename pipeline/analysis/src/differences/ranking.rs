@@ -9,6 +9,7 @@ use vivace_traceql::ast::{Attribute, FieldExpr, Intrinsic, Target};
 use crate::suggestions::conditions::attributes_of;
 use crate::suggestions::names::key;
 
+/// A difference lists at most so many values.
 const VALUES_MAX: usize = 4;
 /// The least difference of two shares that is reported.
 const GAP_MIN: f64 = 0.02;
@@ -16,6 +17,9 @@ const GAP_MIN: f64 = 0.02;
 const ID_GAP_MIN: f64 = 0.1;
 /// The G statistic that chance reaches for one value in a thousand.
 const SIGNIFICANT: f64 = 10.83;
+/// What the score of a difference counts if it is more likely a consequence than a cause.
+const WEAK_FACTOR: f64 = 0.5;
+
 /// The endings of attributes that identify a connection, a thread or a single request.
 const INCIDENTAL: [&str; 8] = [
     ".port",
@@ -57,6 +61,20 @@ const FAMILIAR: [&str; 9] = [
     ".user.id",
 ];
 
+/// How well people know an attribute. Of those with equal scores, the best known comes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Familiarity {
+    /// It is the name of the service, which comes before everything.
+    Service,
+    /// It is the span's name or status message.
+    Description,
+    /// It has the ending with this index in [`FAMILIAR`].
+    Listed(usize),
+    /// It is the name of something else.
+    OtherName,
+    Other,
+}
+
 /// How often an attribute and its values occur.
 #[derive(Debug, Default)]
 pub struct AttributeCounts {
@@ -77,27 +95,51 @@ pub fn rank(
     if all.selected == 0 || all.others == 0 {
         return Vec::new();
     }
+
     let selected_by = attributes_of(&mut selection);
-    let is_candidate =
-        |name: &str| !ends_with(name, &INCIDENTAL) && !selected_by.iter().any(|by| restates(name, by));
-    let candidates = attributes.into_iter().filter(|(name, _)| is_candidate(name));
-    let mut ranked: Vec<_> = candidates.filter_map(|(name, counts)| difference(name, counts, all)).collect();
-    let weighted = |Difference { attribute, values, .. }: &Difference| {
-        let is_weak = STRUCTURAL.contains(&attribute.as_str())
-            || ends_with(attribute, &DERIVED)
-            || values[0].literal.is_none();
-        score(values[0].spans, all) * if is_weak { 0.5 } else { 1.0 }
-    };
-    let strangeness = |it: &Difference| {
-        let other = FAMILIAR.len() + usize::from(!it.attribute.to_lowercase().ends_with("name"));
-        match it.attribute.as_str() {
-            "name" | "statusMessage" => (0, true),
-            name => (FAMILIAR.iter().position(|ending| ends_with(name, &[ending])).unwrap_or(other), false),
+    let mut ranked = Vec::new();
+    for (name, counts) in attributes {
+        let is_candidate =
+            !ends_with(&name, &INCIDENTAL) && !selected_by.iter().any(|by| restates(&name, by));
+        if is_candidate && let Some(difference) = difference(name, counts, all) {
+            ranked.push(difference);
         }
-    };
-    ranked.sort_by(|a, b| {
-        weighted(b).total_cmp(&weighted(a)).then_with(|| strangeness(a).cmp(&strangeness(b)))
+    }
+
+    ranked.sort_by(|left, right| {
+        let by_score = weighted_score(right, all).total_cmp(&weighted_score(left, all));
+        by_score.then_with(|| familiarity(&left.attribute).cmp(&familiarity(&right.attribute)))
     });
+    fold_alike(ranked)
+}
+
+/// The score of the value that differs most, or less if the attribute is hardly a cause.
+fn weighted_score(difference: &Difference, all: Sides) -> f64 {
+    let Difference { attribute, values, .. } = difference;
+    let first = &values[0];
+
+    let differs_by_presence = first.literal.is_none();
+    let is_weak =
+        STRUCTURAL.contains(&attribute.as_str()) || ends_with(attribute, &DERIVED) || differs_by_presence;
+    let factor = if is_weak { WEAK_FACTOR } else { 1.0 };
+    score(first.spans, all) * factor
+}
+
+fn familiarity(attribute: &str) -> Familiarity {
+    if matches!(attribute, "name" | "statusMessage") {
+        return Familiarity::Description;
+    }
+
+    match FAMILIAR.iter().position(|ending| ends_with(attribute, &[ending])) {
+        Some(0) => Familiarity::Service,
+        Some(index) => Familiarity::Listed(index),
+        None if attribute.to_lowercase().ends_with("name") => Familiarity::OtherName,
+        None => Familiarity::Other,
+    }
+}
+
+/// Puts each difference below the first one whose first value has the same counts.
+fn fold_alike(ranked: Vec<Difference>) -> Vec<Difference> {
     let mut folded: Vec<Difference> = Vec::new();
     for difference in ranked {
         match folded.iter_mut().find(|first| first.values[0].spans == difference.values[0].spans) {
@@ -110,13 +152,20 @@ pub fn rank(
 
 /// Whether the attribute `name` only repeats that spans were selected by `by`.
 fn restates(name: &str, by: &Attribute) -> bool {
-    let is_outcome = |name: &str| name == "status" || ends_with(name, &OUTCOMES);
+    if by.parent {
+        return false;
+    }
+
     let is_same = match &by.target {
         Target::Intrinsic(intrinsic) => Intrinsic::from_name(name) == Some(*intrinsic),
-        Target::Unscoped(key) => name.split_once('.').is_some_and(|(_, own)| own == &**key),
+        Target::Unscoped(key) => name.split_once('.').is_some_and(|(_, unscoped)| unscoped == &**key),
         scoped => scoped.to_string() == name,
     };
-    !by.parent && (is_same || (is_outcome(key(by)) && is_outcome(name)))
+    is_same || (is_outcome(key(by)) && is_outcome(name))
+}
+
+fn is_outcome(name: &str) -> bool {
+    name == "status" || ends_with(name, &OUTCOMES)
 }
 
 /// Whether the last words of a name are one of these endings, whatever separates them.
@@ -125,28 +174,30 @@ fn ends_with(name: &str, endings: &[&str]) -> bool {
     endings.iter().any(|ending| words.ends_with(ending))
 }
 
+/// The values of an attribute that differ, or else its presence. None if nothing differs.
 fn difference(attribute: String, counts: AttributeCounts, all: Sides) -> Option<Difference> {
     let AttributeCounts { total, mut values, truncated } = counts;
-    let listed: u64 = values.iter().map(|value| sum(value.spans)).sum();
-    let gap_min = if listed < sum(total) / 2 { ID_GAP_MIN } else { GAP_MIN };
+    let listed_spans: u64 = values.iter().map(|value| sum(value.spans)).sum();
+    let has_unlisted_values = listed_spans < sum(total);
+    let looks_like_id = listed_spans < sum(total) / 2;
+    let gap_min = if looks_like_id { ID_GAP_MIN } else { GAP_MIN };
+
     values.retain(|value| {
         // A missing message only repeats that the span has not failed.
         let is_no_message = attribute == "statusMessage" && value.text.is_empty();
-        let is_unique = listed < sum(total) && sum(value.spans) == 1;
+        let is_unique = has_unlisted_values && sum(value.spans) == 1;
         !is_no_message && !is_unique && differs(value.spans, all, gap_min)
     });
-    if values.is_empty() && differs(total, all, gap_min) {
+    if values.is_empty() {
+        if !differs(total, all, gap_min) {
+            return None;
+        }
         values.push(ValueCount { text: "any value".into(), literal: None, spans: total });
     }
-    values.sort_by(|a, b| score(b.spans, all).total_cmp(&score(a.spans, all)));
+
+    values.sort_by(|left, right| score(right.spans, all).total_cmp(&score(left.spans, all)));
     values.truncate(VALUES_MAX);
-    (!values.is_empty()).then(|| Difference {
-        attribute,
-        values,
-        everywhere: total == all,
-        truncated,
-        alike: Vec::new(),
-    })
+    Some(Difference { attribute, values, everywhere: total == all, truncated, alike: Vec::new() })
 }
 
 const fn sum(spans: Sides) -> u64 {
@@ -158,18 +209,26 @@ fn gap(spans: Sides, all: Sides) -> f64 {
     spans.selected as f64 / all.selected as f64 - spans.others as f64 / all.others as f64
 }
 
-/// What the selected spans have says more about them than what they lack.
+/// What the selected spans have says more about them than what they lack, which counts half.
 fn score(spans: Sides, all: Sides) -> f64 {
-    gap(spans, all).max(-gap(spans, all) / 2.0)
+    let gap = gap(spans, all);
+    gap.max(-gap / 2.0)
 }
 
+/// Whether the shares of both sides differ by at least `gap_min`, and hardly by chance.
 fn differs(spans: Sides, all: Sides, gap_min: f64) -> bool {
+    let gap = gap(spans, all);
     // One span among several is no pattern, however rare its value is.
-    let is_single = spans.selected == 1 && all.selected > 1 && gap(spans, all) > 0.0;
-    // A G-test. A z-test would take a few spans with a rare value for significant.
-    let apart = log_likelihood(spans.selected, all.selected) + log_likelihood(spans.others, all.others);
-    let statistic = 2.0 * (apart - log_likelihood(sum(spans), sum(all)));
-    !is_single && gap(spans, all).abs() >= gap_min && statistic >= SIGNIFICANT
+    let is_single = spans.selected == 1 && all.selected > 1 && gap > 0.0;
+
+    !is_single && gap.abs() >= gap_min && g_statistic(spans, all) >= SIGNIFICANT
+}
+
+/// The statistic of a G-test. A z-test would take a few spans with a rare value for significant.
+fn g_statistic(spans: Sides, all: Sides) -> f64 {
+    let separate = log_likelihood(spans.selected, all.selected) + log_likelihood(spans.others, all.others);
+    let pooled = log_likelihood(sum(spans), sum(all));
+    2.0 * (separate - pooled)
 }
 
 /// The log-likelihood of `hits` among `all`, if their share is the true probability.

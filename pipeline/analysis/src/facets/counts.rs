@@ -12,38 +12,32 @@ const WHOLE_MAX: f64 = (1_u64 << 53) as f64;
 /// The values of an attribute.
 pub(super) struct Counts {
     pub(super) attribute: Attribute,
-    /// Spans that have it.
+    /// The number of spans that have it.
     pub(super) spans: u64,
-    /// With their spans, the most frequent first.
+    /// Each value with its number of spans, the most frequent first.
     pub(super) values: Vec<(Literal, u64)>,
     /// Values were left out.
     pub(super) more: bool,
     /// Jobs dropped values, perhaps frequent ones.
     pub(super) truncated: bool,
-    /// If not, conditions may find more spans than were counted.
+    /// Whether conditions find the spans that were counted. Otherwise, they may find more.
     pub(super) exact: bool,
 }
 
 impl Counts {
     pub(super) fn new(attribute: Attribute, spans: u64, counted: Vec<(Literal, u64)>) -> Self {
-        let truncated = counted.iter().map(|(_, count)| count).sum::<u64>() < spans;
+        let spans_counted: u64 = counted.iter().map(|(_, count)| count).sum();
+        let truncated = spans_counted < spans;
+
         // A condition also finds the elements of lists.
         let lists = counted.iter().filter(|(value, _)| value.plain().starts_with('[')).count();
-        let exact = !truncated && !may_repeat(&attribute) && (lists == 0 || lists == counted.len());
-        let mut by_literal = BTreeMap::new();
-        for (value, count) in counted {
-            let value = match value {
-                // `= 1` finds 1.0, too.
-                Literal::Float(number) if number.fract() == 0.0 && number.abs() <= WHOLE_MAX => {
-                    Literal::Int(number as i64)
-                }
-                value => value,
-            };
-            by_literal.entry(value.to_string()).or_insert((value, 0)).1 += count;
-        }
-        let values = by_literal.into_values().collect();
+        let mixes_lists_and_scalars = lists > 0 && lists < counted.len();
+        let exact = !truncated && !may_repeat(&attribute) && !mixes_lists_and_scalars;
+
+        let values = merge_equal_values(counted);
         let mut counts = Self { attribute, spans, values, more: truncated, truncated, exact };
-        // TraceQL cannot write these.
+
+        // TraceQL has no literal for NaN or infinity.
         counts.retain(|value| !matches!(value, Literal::Float(number) if !number.is_finite()));
         counts.sort();
         counts
@@ -55,9 +49,9 @@ impl Counts {
     }
 
     /// Keeps the first values.
-    pub(super) fn keep(&mut self, most: usize) {
-        self.more |= self.values.len() > most;
-        self.values.truncate(most);
+    pub(super) fn truncate(&mut self, values_max: usize) {
+        self.more |= self.values.len() > values_max;
+        self.values.truncate(values_max);
     }
 
     /// Keeps the values that pass a test.
@@ -66,6 +60,24 @@ impl Counts {
         self.values.retain(|(value, _)| passes(value));
         self.more |= self.values.len() < before;
     }
+}
+
+/// Adds up the values that one condition finds, in the order of their literals.
+fn merge_equal_values(counted: Vec<(Literal, u64)>) -> Vec<(Literal, u64)> {
+    let mut by_literal = BTreeMap::new();
+    for (value, count) in counted {
+        let value = match value {
+            // `= 1` finds 1.0, too.
+            Literal::Float(number) if number.fract() == 0.0 && number.abs() <= WHOLE_MAX => {
+                Literal::Int(number as i64)
+            }
+            value => value,
+        };
+
+        let (_, total) = by_literal.entry(value.to_string()).or_insert((value, 0));
+        *total += count;
+    }
+    by_literal.into_values().collect()
 }
 
 /// Whether events or links may have it, or several indexes. A span is counted for its first only, and found by any.

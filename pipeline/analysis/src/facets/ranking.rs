@@ -1,45 +1,72 @@
 //! Chooses the attributes that divide spans best, by the counts of their values alone.
 
+use std::cmp::Ordering;
+
 use vivace_traceql::FACET_VALUES_MAX;
 use vivace_traceql::ast::Literal;
 
 use super::counts::Counts;
 
 /// These come first, whatever their values.
-const ALWAYS: [&str; 4] = ["resource.service.name", "name", "status", "kind"];
+const PINNED: [&str; 4] = ["resource.service.name", "name", "status", "kind"];
 /// It comes next, if it tells more than the service does.
 const VERSION: &str = "resource.service.version";
-/// The values that a person takes in. An attribute is worth less if many spans have others.
-const GLANCE: usize = 8;
-/// Mean length of the values that still fit into a list.
+/// A person takes in so many values at a glance. An attribute is worth less if many spans have others.
+const TOP_VALUES: usize = 8;
+/// Values that are longer on average do not fit into a list.
 const TEXT_CHARS_MAX: u64 = 60;
 /// A value with so many hexadecimal digits in a row, dashes aside, is an id.
 const ID_DIGITS_MIN: usize = 16;
-/// An attribute that fewer than one in N spans have divides nothing.
+/// An attribute that fewer than one in so many spans have divides nothing.
 const RARE_ONE_IN: u64 = 1000;
 /// What an attribute is still worth if it mostly follows from another: once for each chosen one of its family.
-const FOLLOWS_FACTOR: f64 = 0.25;
+const CORRELATED_FACTOR: f64 = 0.25;
+/// What it is worth that some spans have an attribute and others do not, compared with different values.
+const ABSENCE_WEIGHT: f64 = 0.1;
+
+/// An attribute that may still be chosen.
+struct Candidate {
+    counts: Counts,
+    score: f64,
+}
 
 /// The best `limit` attributes of `spans` spans, in order.
-pub(super) fn best(all: Vec<Counts>, spans: u64, limit: usize) -> Vec<Counts> {
-    let place = |counts: &Counts| ALWAYS.iter().position(|name| **name == *counts.attribute.written);
-    let (mut chosen, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|counts| place(counts).is_some());
-    chosen.sort_by_key(place);
+pub(super) fn best(attributes: Vec<Counts>, spans: u64, limit: usize) -> Vec<Counts> {
+    let mut chosen = Vec::new();
+    let mut candidates = Vec::new();
+    for counts in attributes {
+        if pinned_position(&counts).is_some() {
+            chosen.push(counts);
+        } else if is_useful(&counts, spans) {
+            candidates.push(Candidate { score: score(&counts, spans), counts });
+        }
+    }
+    chosen.sort_by_key(pinned_position);
     chosen.truncate(limit);
-    let useful = others.into_iter().filter(|counts| is_useful(counts, spans));
-    let mut candidates: Vec<_> = useful.map(|counts| (score(&counts, spans), counts)).collect();
+
     while chosen.len() < limit {
-        candidates.retain(|(_, counts)| !chosen.iter().any(|other| says_the_same(counts, other)));
-        // Of equal ones, the one with the shortest name is the plainest.
-        candidates.sort_by(|(a, first), (b, second)| {
-            a.total_cmp(b).then(second.attribute.written.len().cmp(&first.attribute.written.len()))
-        });
-        let Some((_, next)) = candidates.pop() else { break };
-        let others = candidates.iter_mut().filter(|(_, counts)| family(counts) == family(&next));
-        others.for_each(|(score, _)| *score *= FOLLOWS_FACTOR);
+        candidates.retain(|candidate| !chosen.iter().any(|counts| divide_alike(&candidate.counts, counts)));
+        candidates.sort_by(worst_first);
+        let Some(Candidate { counts: next, .. }) = candidates.pop() else { break };
+
+        for candidate in &mut candidates {
+            if family(&candidate.counts) == family(&next) {
+                candidate.score *= CORRELATED_FACTOR;
+            }
+        }
         chosen.push(next);
     }
     chosen
+}
+
+fn pinned_position(counts: &Counts) -> Option<usize> {
+    PINNED.iter().position(|name| **name == *counts.attribute.written)
+}
+
+/// Of candidates with equal scores, the one with the shortest name is the plainest, and so the best.
+fn worst_first(left: &Candidate, right: &Candidate) -> Ordering {
+    let name_length = |candidate: &Candidate| candidate.counts.attribute.written.len();
+    left.score.total_cmp(&right.score).then(name_length(right).cmp(&name_length(left)))
 }
 
 /// Whether it is not rare, no constant, no id, no port, no measurement and no long text.
@@ -47,21 +74,24 @@ fn is_useful(counts: &Counts, spans: u64) -> bool {
     if counts.attribute.written.ends_with(".port") {
         return false;
     }
+
     let values = &counts.values;
-    let constant = values.iter().any(|(_, count)| *count == spans);
-    let countless = counts.more || values.len() > FACET_VALUES_MAX;
-    let mostly_unique = values.len() > 2 && values.len() as u64 * 3 > counts.spans * 2;
+    let is_rare = counts.spans * RARE_ONE_IN < spans;
+    let is_constant = values.iter().any(|(_, count)| *count == spans);
+    let has_too_many_values = counts.more || values.len() > FACET_VALUES_MAX;
+    // There are more than two values for every three spans.
+    let is_mostly_unique = values.len() > 2 && values.len() as u64 * 3 > counts.spans * 2;
+
     let chars: u64 = values.iter().map(|(value, count)| value.plain().chars().count() as u64 * count).sum();
-    let unreadable = chars > TEXT_CHARS_MAX * counts.spans || values.iter().all(|(value, _)| is_id(value));
-    !(counts.spans * RARE_ONE_IN < spans || constant || countless || mostly_unique || unreadable)
+    let is_unreadable = chars > TEXT_CHARS_MAX * counts.spans || values.iter().all(|(value, _)| is_id(value));
+
+    !(is_rare || is_constant || has_too_many_values || is_mostly_unique || is_unreadable)
 }
 
 fn is_id(value: &Literal) -> bool {
-    let digits = |part: &str| part.bytes().filter(u8::is_ascii_hexdigit).count();
-    value
-        .plain()
-        .split(|c: char| !c.is_ascii_hexdigit() && c != '-')
-        .any(|part| digits(part) >= ID_DIGITS_MIN)
+    let text = value.plain();
+    let mut runs = text.split(|character: char| !character.is_ascii_hexdigit() && character != '-');
+    runs.any(|run| run.bytes().filter(u8::is_ascii_hexdigit).count() >= ID_DIGITS_MIN)
 }
 
 /// From 0 to 1: high if it covers many spans, and a few values share them evenly.
@@ -69,17 +99,22 @@ fn score(counts: &Counts, spans: u64) -> f64 {
     if *counts.attribute.written == *VERSION {
         return 1.0;
     }
-    // An empty text says no more than a missing one.
-    let said = counts.values.iter().filter(|(value, _)| !value.plain().is_empty());
-    let said: Vec<_> = said.map(|(_, count)| *count as f64).collect();
-    let covered = said.iter().sum::<f64>().max(1.0);
+
+    // An empty string says no more than a missing one.
+    let non_empty = counts.values.iter().filter(|(value, _)| !value.plain().is_empty());
+    let frequencies: Vec<_> = non_empty.map(|(_, count)| *count as f64).collect();
+
+    let covered = frequencies.iter().sum::<f64>().max(1.0);
     let coverage = covered / spans as f64;
-    let at_a_glance = said.iter().take(GLANCE).sum::<f64>() / covered;
-    // How often two spans that have it differ in it. That some have it and others do not is worth a little, too.
-    let diversity = 1.0 - said.iter().map(|count| (count / covered).powi(2)).sum::<f64>();
+    let top_share = frequencies.iter().take(TOP_VALUES).sum::<f64>() / covered;
+    // This is how often two spans that have the attribute differ in it.
+    let diversity = 1.0 - frequencies.iter().map(|count| (count / covered).powi(2)).sum::<f64>();
+
     // A library follows from the service and name.
-    let factor = if counts.attribute.written.starts_with("instrumentation") { FOLLOWS_FACTOR } else { 1.0 };
-    factor * coverage.sqrt() * at_a_glance.powi(2) * (diversity + 0.1 * (1.0 - coverage))
+    let is_library = counts.attribute.written.starts_with("instrumentation");
+    let factor = if is_library { CORRELATED_FACTOR } else { 1.0 };
+
+    factor * coverage.sqrt() * top_share.powi(2) * (diversity + ABSENCE_WEIGHT * (1.0 - coverage))
 }
 
 /// The namespace of an attribute of the span, such as `http`, or else its scope.
@@ -89,14 +124,20 @@ fn family(counts: &Counts) -> Option<&str> {
 }
 
 /// Whether both have the same counts, and hardly by chance: then they divide the spans in the same way.
-fn says_the_same(a: &Counts, b: &Counts) -> bool {
-    let counts = |of: &Counts| of.values.iter().map(|(_, count)| *count).collect::<Vec<_>>();
-    let even = a.values.len() > 1 && a.values.windows(2).all(|pair| pair[0].1 == pair[1].1);
-    a.values.len() == b.values.len()
-        && counts(a) == counts(b)
-        && (!even || (of_resource(a) && of_resource(b)))
+fn divide_alike(left: &Counts, right: &Counts) -> bool {
+    if !spans_by_value(left).eq(spans_by_value(right)) {
+        return false;
+    }
+
+    // Unrelated attributes of spans may both divide them evenly.
+    let is_even = left.values.len() > 1 && spans_by_value(left).min() == spans_by_value(left).max();
+    !is_even || (is_of_resource(left) && is_of_resource(right))
 }
 
-fn of_resource(counts: &Counts) -> bool {
+fn spans_by_value(counts: &Counts) -> impl Iterator<Item = u64> {
+    counts.values.iter().map(|(_, spans)| *spans)
+}
+
+fn is_of_resource(counts: &Counts) -> bool {
     counts.attribute.written.starts_with("resource.")
 }

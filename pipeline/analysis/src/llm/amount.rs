@@ -8,20 +8,26 @@ use super::mapping::Meaning;
 /// The amount of this meaning; none if the value has no valid one.
 pub(super) fn amount_of(meaning: Meaning, value: &Literal) -> Option<f64> {
     let text = value.plain();
-    let amount = text.trim().parse().ok().or_else(|| of_details(meaning, &serde_json::from_str(&text).ok()?));
-    amount.filter(|amount| (0.0..f64::INFINITY).contains(amount))
+    let amount = match text.trim().parse() {
+        Ok(number) => number,
+        Err(_) => of_details(meaning, &serde_json::from_str(&text).ok()?)?,
+    };
+    (0.0..f64::INFINITY).contains(&amount).then_some(amount)
 }
 
 /// Langfuse's details have a key for each kind of token, such as `input` and `input_cached_tokens`, and count no token
 /// twice. They may also be OpenAI's usage, whose inner objects have parts of the outer numbers.
 fn of_details(meaning: Meaning, details: &Map<String, Value>) -> Option<f64> {
     let exactly = |key: &str| details.get(key).and_then(Value::as_f64);
-    let with_inner = details.iter().chain(details.values().filter_map(Value::as_object).flatten());
+    let inner_entries = details.values().filter_map(Value::as_object).flatten();
+    let with_inner = details.iter().chain(inner_entries);
+
     match meaning {
         Meaning::InputTokens => exactly("prompt_tokens").or_else(|| sum(details, &["input", "cache"])),
         Meaning::CachedInputTokens => sum(with_inner, &["cached", "cache_read"]),
         Meaning::CacheWriteTokens => sum(with_inner, &["cache_creation", "cache_write"]),
         Meaning::OutputTokens => exactly("completion_tokens").or_else(|| sum(details, &["output"])),
+        // Every key contains the empty word.
         _ => exactly("total").or_else(|| sum(details, &[""])),
     }
 }

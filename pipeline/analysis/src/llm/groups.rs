@@ -10,32 +10,56 @@ use vivace_traceql::LabelKey;
 use super::totals::Totals;
 use crate::name::Name;
 
-/// Nodes of trees, and tables of hashes, are at least half full.
-const ROOM: usize = 2;
+/// Nodes of trees, and hash tables, are at least half full.
+const OVERHEAD_FACTOR: usize = 2;
 
-/// A trace, and the number of a name. The trace is all zeros where traces do not matter.
-pub(super) type Key = (TraceId, Option<u32>);
+/// The index of a name in [`CallGroups`].
+pub(super) type NameId = u32;
+
+/// Identifies the spans of a trace that have the same name of their own, or none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PartKey {
+    /// It is all zeros where traces do not matter.
+    pub(super) trace: TraceId,
+    pub(super) name: Option<NameId>,
+}
 
 /// The calls of one name.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CallGroup {
     pub(super) totals: Totals,
+    /// The earliest start of its spans.
     pub(super) first: UnixNanos,
+    /// The latest end of its spans.
     pub(super) last: UnixNanos,
     pub(super) traces: u32,
-    /// A bit for each filter that one of its traces matches.
-    pub(super) matches: u8,
+    pub(super) matches: Matches,
+}
+
+/// The filters that some trace of a group matches.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Matches {
+    /// The search of the request.
+    pub(super) search: bool,
+    /// The filter on prompts and answers.
+    pub(super) text: bool,
+}
+
+/// The earliest span of a trace that has a name.
+#[derive(Debug)]
+struct Owner {
+    start: UnixNanos,
+    name: NameId,
 }
 
 /// What the aggregates so far have found.
 #[derive(Debug, Default)]
 pub(super) struct CallGroups {
-    numbers: HashMap<Arc<Name>, u32>,
+    name_ids: HashMap<Arc<Name>, NameId>,
     names: Vec<Arc<Name>>,
     name_bytes: usize,
-    parts: BTreeMap<Key, CallGroup>,
-    /// By trace: start and name of its earliest span that has a name.
-    owners: BTreeMap<TraceId, (UnixNanos, u32)>,
+    parts: BTreeMap<PartKey, CallGroup>,
+    owners: BTreeMap<TraceId, Owner>,
 }
 
 impl Default for CallGroup {
@@ -45,71 +69,99 @@ impl Default for CallGroup {
             first: UnixNanos(u64::MAX),
             last: UnixNanos(0),
             traces: 0,
-            matches: 0,
+            matches: Matches::default(),
         }
     }
 }
 
+impl CallGroup {
+    /// Extends its time so that it includes these two.
+    pub(super) fn extend_time(&mut self, first: UnixNanos, last: UnixNanos) {
+        self.first = self.first.min(first);
+        self.last = self.last.max(last);
+    }
+}
+
+impl Matches {
+    const fn add(&mut self, other: Self) {
+        self.search |= other.search;
+        self.text |= other.text;
+    }
+}
+
 impl CallGroups {
-    /// The number of the first value that is a name.
-    pub(super) fn name<'a>(&mut self, values: impl Iterator<Item = &'a LabelKey>) -> Option<u32> {
-        let name =
-            values.filter(|value| **value != LabelKey::Nil).map(Name::of).find(|it| !it.text.is_empty())?;
-        if let Some(number) = self.numbers.get(&name) {
-            return Some(*number);
+    /// The id of the first value that is a name. A new name gets the next id.
+    pub(super) fn intern<'a>(&mut self, values: impl Iterator<Item = &'a LabelKey>) -> Option<NameId> {
+        let mut names = values.filter(|value| **value != LabelKey::Nil).map(Name::of);
+        let name = names.find(|name| !name.text.is_empty())?;
+        if let Some(id) = self.name_ids.get(&name) {
+            return Some(*id);
         }
-        // With the group that it becomes.
-        self.name_bytes += 2 * name.text.len() + ROOM * size_of::<(Name, Name, CallGroup)>();
-        let (name, number) = (Arc::new(name), self.names.len() as u32);
-        self.numbers.insert(Arc::clone(&name), number);
+
+        // This includes the group that the name becomes.
+        self.name_bytes += 2 * name.text.len() + OVERHEAD_FACTOR * size_of::<(Name, Name, CallGroup)>();
+
+        let id = self.names.len() as NameId;
+        let name = Arc::new(name);
+        self.name_ids.insert(Arc::clone(&name), id);
         self.names.push(name);
-        Some(number)
+        Some(id)
     }
 
     /// The spans of a trace that have the same name of their own.
-    pub(super) fn part(&mut self, key: Key) -> &mut CallGroup {
+    pub(super) fn part(&mut self, key: PartKey) -> &mut CallGroup {
         self.parts.entry(key).or_default()
     }
 
-    /// Notes a span that has a name.
-    pub(super) fn add_owner(&mut self, trace: TraceId, name: u32, start: UnixNanos) {
-        let (names, known) = (&self.names, self.owners.entry(trace).or_insert((start, name)));
-        if (start, &names[name as usize]) < (known.0, &names[known.1 as usize]) {
-            *known = (start, name);
+    /// Notes a span that has a name. Of spans that start together, the one whose name sorts first owns the trace.
+    pub(super) fn add_owner(&mut self, trace: TraceId, name: NameId, start: UnixNanos) {
+        let owner = self.owners.entry(trace).or_insert(Owner { start, name });
+        let by_name = || self.names[name as usize].cmp(&self.names[owner.name as usize]);
+        if start.cmp(&owner.start).then_with(by_name).is_lt() {
+            *owner = Owner { start, name };
         }
     }
 
-    /// Notes that a trace matches the filter with this number. Only the parts so far learn it.
-    pub(super) fn add_matching(&mut self, trace: TraceId, filter: usize) {
-        for (_, part) in self.parts.range_mut((trace, None)..=(trace, Some(u32::MAX))) {
-            part.matches |= 1 << filter;
+    /// Notes that a trace matches a filter. Only the parts so far learn it.
+    pub(super) fn add_matches(&mut self, trace: TraceId, matches: Matches) {
+        let first = PartKey { trace, name: None };
+        let last = PartKey { trace, name: Some(NameId::MAX) };
+        for (_, part) in self.parts.range_mut(first..=last) {
+            part.matches.add(matches);
         }
     }
 
     /// Estimated bytes of memory.
     pub(super) fn bytes(&self) -> usize {
-        let parts = self.parts.len() * size_of::<(Key, CallGroup)>();
-        let traces = self.owners.len() * size_of::<(TraceId, UnixNanos, u32)>();
-        self.name_bytes + ROOM * (parts + traces)
+        let part_bytes = self.parts.len() * size_of::<(PartKey, CallGroup)>();
+        let owner_bytes = self.owners.len() * size_of::<(TraceId, Owner)>();
+        self.name_bytes + OVERHEAD_FACTOR * (part_bytes + owner_bytes)
     }
 
     /// The groups that have calls, in no order. That without a name has the calls that belong to no other.
     pub(super) fn finish(self) -> Vec<(Option<Arc<Name>>, CallGroup)> {
-        let mut groups: HashMap<Option<u32>, CallGroup> = HashMap::new();
-        for (&(trace, own), part) in &self.parts {
-            let name = own.or_else(|| self.owners.get(&trace).map(|(_, name)| *name));
+        let mut groups = HashMap::<Option<NameId>, CallGroup>::new();
+        for (key, part) in &self.parts {
+            let name = key.name.or_else(|| self.owners.get(&key.trace).map(|owner| owner.name));
             let group = groups.entry(name).or_default();
             group.totals.add(&part.totals);
-            (group.first, group.last) = (group.first.min(part.first), group.last.max(part.last));
-            group.traces += u32::from(own == name || !self.parts.contains_key(&(trace, name)));
-            group.matches |= part.matches;
+            group.extend_time(part.first, part.last);
+            group.matches.add(part.matches);
+
+            // If the trace also has a part with the inherited name, that part counts the trace.
+            let is_inherited = name != key.name;
+            if !is_inherited || !self.parts.contains_key(&PartKey { trace: key.trace, name }) {
+                group.traces += 1;
+            }
         }
+
         // What cached tokens save can exceed the rest by errors of rounding, or in a partial answer.
         for cost in groups.values_mut().filter_map(|group| group.totals.cost.as_mut()) {
             *cost = cost.max(0.0);
         }
-        let name = |number: u32| Arc::clone(&self.names[number as usize]);
+
+        let name_of = |id: NameId| Arc::clone(&self.names[id as usize]);
         let used = groups.into_iter().filter(|(_, group)| group.totals.is_used());
-        used.map(|(number, group)| (number.map(name), group)).collect()
+        used.map(|(id, group)| (id.map(name_of), group)).collect()
     }
 }

@@ -9,7 +9,7 @@ use vivace_model::causes;
 use vivace_runtime::{from_yaml, read_file};
 use vivace_traceql::ast::{Attribute, Target};
 
-/// Names that a file may add to one list. Each becomes a part of queries, which have limits.
+/// A file may add so many names to one list. Each becomes a part of queries, which have limits.
 const ADDED_MAX: usize = 16;
 
 /// Names of attributes, and prices. The default has the built-in names, and no prices.
@@ -44,7 +44,7 @@ pub enum Meaning {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Price {
     pub(crate) input: Option<f64>,
-    /// None: as other input.
+    /// None: the price of other input.
     pub(crate) cached_input: Option<f64>,
     /// None: the price of other input.
     pub(crate) cache_write: Option<f64>,
@@ -54,6 +54,7 @@ pub(crate) struct Price {
 /// Attributes as queries have them.
 type Lists = BTreeMap<Meaning, Vec<String>>;
 
+/// What an operator adds to the built-in mapping.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct File {
@@ -64,8 +65,11 @@ struct File {
 impl Default for LlmMapping {
     fn default() -> Self {
         let lists: Lists = from_yaml(include_str!("attributes.yaml")).expect("tests read the built-in names");
-        let parsed = |names: Vec<String>| names.iter().map(|name| attribute(name)).collect();
-        let attributes = lists.into_iter().map(|(meaning, names)| (meaning, parsed(names))).collect();
+
+        let mut attributes = BTreeMap::new();
+        for (meaning, names) in lists {
+            attributes.insert(meaning, names.iter().map(|name| attribute(name)).collect());
+        }
         Self { attributes, prices: BTreeMap::new() }
     }
 }
@@ -79,6 +83,7 @@ impl LlmMapping {
         if path.as_os_str().is_empty() {
             return Ok(Self::default());
         }
+
         let mapping = read_file(path).map_err(|error| causes(&error)).and_then(|text| Self::parse(&text));
         mapping.map_err(|problem| format!("VIVACE_QUERY_FRONTEND_LLM_FILE={}: {problem}", path.display()))
     }
@@ -86,33 +91,30 @@ impl LlmMapping {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let File { attributes, prices } = from_yaml::<Option<File>>(text)?.unwrap_or_default();
         let mut mapping = Self { prices: prices.unwrap_or_default(), ..Self::default() };
-        for (model, Price { input, cached_input, cache_write, output }) in &mapping.prices {
-            if [input, cached_input, cache_write, output]
-                .into_iter()
-                .flatten()
-                .any(|it| !(0.0..f64::INFINITY).contains(it))
-            {
-                return Err(format!("the prices of {model} must be numbers of at least 0"));
-            }
-            for (name, price) in [("cached_input", cached_input), ("cache_write", cache_write)] {
-                if price.is_some() && input.is_none() {
-                    return Err(format!("{model} has a price for {name}, so it needs one for input"));
-                }
-            }
+
+        for (model, price) in &mapping.prices {
+            price.validate(model)?;
         }
-        for (meaning, added) in attributes.unwrap_or_default() {
-            if added.len() > ADDED_MAX || added.iter().any(|name| name.trim().is_empty()) {
+
+        for (meaning, names) in attributes.unwrap_or_default() {
+            if names.len() > ADDED_MAX || names.iter().any(|name| name.trim().is_empty()) {
                 return Err(format!("a list of attributes must have at most {ADDED_MAX} names, none empty"));
             }
-            let names = mapping.attributes.entry(meaning).or_default();
-            let built_in = std::mem::take(names);
-            for name in added.iter().map(|name| attribute(name)).chain(built_in) {
-                if !names.contains(&name) {
-                    names.push(name);
-                }
-            }
+            mapping.prepend(meaning, &names);
         }
         Ok(mapping)
+    }
+
+    /// Puts names before the built-in ones. Each attribute stays in the list once.
+    fn prepend(&mut self, meaning: Meaning, names: &[String]) {
+        let list = self.attributes.entry(meaning).or_default();
+        let built_in = std::mem::take(list);
+
+        for attribute in names.iter().map(|name| attribute(name)).chain(built_in) {
+            if !list.contains(&attribute) {
+                list.push(attribute);
+            }
+        }
     }
 
     /// The attributes that say something. The first that a span has counts.
@@ -120,16 +122,32 @@ impl LlmMapping {
         self.attributes.get(&meaning).map_or(&[], Vec::as_slice)
     }
 
-    /// The price of a model: that of its name, or else of the longest start of it that is followed by `*`.
+    /// The price of a model: that of its name, or else of the longest prefix of it that is followed by `*`.
     pub(crate) fn price(&self, model: &str) -> Option<Price> {
-        let by_start = || {
-            let starts =
-                self.prices.iter().filter_map(|(name, price)| Some((name.strip_suffix('*')?, price)));
-            let longest =
-                starts.filter(|(start, _)| model.starts_with(start)).max_by_key(|(start, _)| start.len());
-            longest.map(|(_, price)| price)
-        };
-        self.prices.get(model).or_else(by_start).copied()
+        if let Some(price) = self.prices.get(model) {
+            return Some(*price);
+        }
+
+        let by_prefix = self.prices.iter().filter_map(|(name, price)| Some((name.strip_suffix('*')?, price)));
+        let matching = by_prefix.filter(|(prefix, _)| model.starts_with(prefix));
+        let (_, price) = matching.max_by_key(|(prefix, _)| prefix.len())?;
+        Some(*price)
+    }
+}
+
+impl Price {
+    fn validate(&self, model: &str) -> Result<(), String> {
+        let prices = [self.input, self.cached_input, self.cache_write, self.output];
+        if prices.iter().flatten().any(|price| !(0.0..f64::INFINITY).contains(price)) {
+            return Err(format!("the prices of {model} must be numbers of at least 0"));
+        }
+
+        for (name, price) in [("cached_input", self.cached_input), ("cache_write", self.cache_write)] {
+            if price.is_some() && self.input.is_none() {
+                return Err(format!("{model} has a price for {name}, so it needs one for input"));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -152,10 +170,16 @@ mod tests {
         let file = "attributes: { session: [thread id, resource.chat, session.id] }";
         let mapping = LlmMapping::parse(file).unwrap();
         let names: Vec<_> = mapping.attributes(Meaning::Session).iter().map(ToString::to_string).collect();
+
         let first = ["span.\"thread id\"", "resource.chat", "span.session.id", "span.gen_ai.conversation.id"];
         assert_eq!(names[..4], first);
         assert_eq!(names.len(), LlmMapping::default().attributes(Meaning::Session).len() + 2);
-        assert!(LlmMapping::parse("# nothing yet\n").is_ok() && LlmMapping::parse("prices:\n").is_ok());
+    }
+
+    #[test]
+    fn a_file_may_be_empty() {
+        assert!(LlmMapping::parse("# nothing yet\n").is_ok());
+        assert!(LlmMapping::parse("prices:\n").is_ok());
     }
 
     #[test]
@@ -179,6 +203,7 @@ mod tests {
             let error = LlmMapping::parse(file).unwrap_err();
             assert!(error.contains(problem), "{file}: {error}");
         }
+
         let error = LlmMapping::load(Path::new("missing.yaml")).unwrap_err();
         assert!(error.starts_with("VIVACE_QUERY_FRONTEND_LLM_FILE=missing.yaml: "), "{error}");
     }

@@ -1,6 +1,5 @@
 //! Sessions: the traces that have the same id of a conversation, and their calls of models.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use serde::Serialize;
@@ -9,7 +8,7 @@ use vivace_traceql::ast::{FieldExpr, Pipeline};
 
 use super::calls::{By, Counting, count};
 use super::dialect::Dialect;
-use super::groups::{CallGroup, CallGroups};
+use super::groups::{CallGroup, CallGroups, Matches};
 use super::mapping::{LlmMapping, Meaning};
 use super::text;
 use super::totals::Totals;
@@ -64,20 +63,34 @@ pub async fn sessions(
     mapping: Arc<LlmMapping>,
     request: SessionsRequest<'_>,
 ) -> Result<Sessions, QueryError> {
-    let text = request.text.filter(|text| !text.trim().is_empty());
-    let saying = text.map(|text| text::filter(mapping.attributes(Meaning::Text), text)).transpose()?;
-    let (matching, text_query) = (request.query, saying.as_ref().map(Pipeline::to_string));
-    let (limit, filters) = (request.limit, matching.iter().chain(&saying).count());
-    let finish = move |groups: CallGroups, dialect: &Dialect| {
-        let named = groups.finish().into_iter().filter_map(|(name, group)| Some((name?, group)));
-        let mut all: Vec<_> =
-            named.filter(|(_, group)| group.matches.count_ones() as usize == filters).collect();
-        all.sort_unstable_by(|a, b| (Reverse(a.1.last), &a.0).cmp(&(Reverse(b.1.last), &b.0)));
-        let sessions =
-            all.iter().take(limit).map(|(name, group)| Session::new(name, group, dialect)).collect();
-        Sessions { sessions, more: all.len() > limit, text_query }
+    let text_filter = match request.text {
+        Some(text) if !text.trim().is_empty() => Some(text::filter(mapping.attributes(Meaning::Text), text)?),
+        _ => None,
     };
-    count(&scope, mapping, Counting { by: By::Session, within: None, matching, saying }, finish).await
+    let text_query = text_filter.as_ref().map(Pipeline::to_string);
+    let required = Matches { search: request.query.is_some(), text: text_filter.is_some() };
+    let limit = request.limit;
+
+    let finish = move |groups: CallGroups, dialect: &Dialect| {
+        let mut found = Vec::new();
+        for (name, group) in groups.finish() {
+            if let Some(name) = name
+                && group.matches == required
+            {
+                found.push((name, group));
+            }
+        }
+        found.sort_unstable_by(|(left_name, left), (right_name, right)| {
+            right.last.cmp(&left.last).then_with(|| left_name.cmp(right_name))
+        });
+
+        let sessions =
+            found.iter().take(limit).map(|(name, group)| Session::new(name, group, dialect)).collect();
+        Sessions { sessions, more: found.len() > limit, text_query }
+    };
+
+    let counting = Counting { by: By::Session, within: None, search: request.query, text_filter };
+    count(&scope, mapping, counting, finish).await
 }
 
 impl Session {

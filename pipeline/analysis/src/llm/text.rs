@@ -16,28 +16,45 @@ pub(super) fn filter(attributes: &[Attribute], text: &str) -> Result<Pipeline, Q
     if text.chars().count() > CHARS_MAX {
         return Err(QueryError::Invalid(format!("text must have at most {CHARS_MAX} characters")));
     }
+
     let words: Vec<String> =
         text.split_whitespace().map(|word| word.chars().map(spellings).collect()).collect();
     let pattern = format!("(?i).*{}.*", words.join(BLANKS));
-    Ok(Pipeline::filter([FieldExpr::any(attributes.iter().map(|it| it.op(BinaryOp::Matches, &*pattern)))]))
+
+    let conditions = attributes.iter().map(|attribute| attribute.op(BinaryOp::Matches, &*pattern));
+    Ok(Pipeline::filter([FieldExpr::any(conditions)]))
 }
 
 /// The pattern of a character. Encoders of JSON may write all but letters and digits of ASCII after a backslash, or as
 /// `\u00fc`, and JSON may be within JSON.
-fn spellings(own: char) -> String {
-    if own.is_ascii_alphanumeric() {
-        return own.to_string();
+fn spellings(character: char) -> String {
+    if character.is_ascii_alphanumeric() {
+        return character.to_string();
     }
-    let mut cases: Vec<char> = [own].into_iter().chain(own.to_lowercase().take(1)).collect();
-    cases.extend(Some(own.to_uppercase()).filter(|upper| upper.len() == 1).into_iter().flatten());
-    cases.sort_unstable();
-    cases.dedup();
-    let mut pattern = format!(r"(?:\\*\x{{{:x}}}", u32::from(own));
-    for case in cases {
+
+    let mut pattern = format!(r"(?:\\*\x{{{:x}}}", u32::from(character));
+    // `(?i)` does not know the case of an escaped character, so each case needs an alternative.
+    for case in cases(character) {
         pattern.push('|');
         for unit in case.encode_utf16(&mut [0; 2]) {
             write!(pattern, r"\\+u{unit:04x}").expect("a string takes all text");
         }
     }
     pattern + ")"
+}
+
+/// The character as it is, in lower case and in upper case, each once.
+fn cases(character: char) -> Vec<char> {
+    let mut cases = vec![character];
+    cases.extend(character.to_lowercase().take(1));
+
+    // The upper case of some letters has several, as `SS` for `ß`.
+    let upper = character.to_uppercase();
+    if upper.len() == 1 {
+        cases.extend(upper);
+    }
+
+    cases.sort_unstable();
+    cases.dedup();
+    cases
 }

@@ -36,8 +36,8 @@ pub struct Totals {
 impl Totals {
     /// An amount of calls. Without `price`, the calls say their cost themselves.
     pub(super) fn of_amount(meaning: Meaning, amount: f64, price: Option<Price>) -> Self {
-        let (mut totals, tokens) = (Self::default(), amount as u64);
-        let cost = |price: Option<f64>| price.map(|price| amount * price / PRICED_TOKENS);
+        let tokens = amount as u64;
+        let mut totals = Self::default();
         match meaning {
             Meaning::InputTokens => totals.input_tokens = tokens,
             Meaning::CachedInputTokens => totals.cached_input_tokens = tokens,
@@ -45,31 +45,39 @@ impl Totals {
             Meaning::OutputTokens => totals.output_tokens = tokens,
             _ => return Self { cost: Some(amount), ..totals },
         }
-        let Some(Price { input, cached_input, cache_write, output }) = price else { return totals };
-        if matches!(meaning, Meaning::CachedInputTokens | Meaning::CacheWriteTokens) {
-            // They are paid as input, too.
-            let own = if meaning == Meaning::CacheWriteTokens { cache_write } else { cached_input };
-            return Self { cost: cost(own.zip(input).map(|(own, full)| own - full)), ..totals };
+        let Some(price) = price else { return totals };
+
+        // The tokens of a cache are paid as input, too, so they add only the difference.
+        let surcharge = |cache_price: Option<f64>| Some(cache_price? - price.input?);
+        let unit_price = match meaning {
+            Meaning::InputTokens => price.input,
+            Meaning::CachedInputTokens => surcharge(price.cached_input),
+            Meaning::CacheWriteTokens => surcharge(price.cache_write),
+            _ => price.output,
+        };
+        totals.cost = unit_price.map(|unit_price| amount * unit_price / PRICED_TOKENS);
+
+        if totals.cost.is_none() && matches!(meaning, Meaning::InputTokens | Meaning::OutputTokens) {
+            totals.unpriced_tokens = tokens;
         }
-        let cost = cost(if meaning == Meaning::InputTokens { input } else { output });
-        Self { cost, unpriced_tokens: if cost.is_none() { tokens } else { 0 }, ..totals }
+        totals
     }
 
     pub(super) fn add(&mut self, other: &Self) {
-        for (own, other) in [
-            (&mut self.calls, other.calls),
-            (&mut self.errors, other.errors),
-            (&mut self.input_tokens, other.input_tokens),
-            (&mut self.cached_input_tokens, other.cached_input_tokens),
-            (&mut self.cache_write_tokens, other.cache_write_tokens),
-            (&mut self.output_tokens, other.output_tokens),
-            (&mut self.unpriced_tokens, other.unpriced_tokens),
-        ] {
-            *own = own.saturating_add(other);
+        self.calls = self.calls.saturating_add(other.calls);
+        self.errors = self.errors.saturating_add(other.errors);
+        self.input_tokens = self.input_tokens.saturating_add(other.input_tokens);
+        self.cached_input_tokens = self.cached_input_tokens.saturating_add(other.cached_input_tokens);
+        self.cache_write_tokens = self.cache_write_tokens.saturating_add(other.cache_write_tokens);
+        self.output_tokens = self.output_tokens.saturating_add(other.output_tokens);
+        self.unpriced_tokens = self.unpriced_tokens.saturating_add(other.unpriced_tokens);
+
+        if let Some(added) = other.cost {
+            self.cost = Some(self.cost.map_or(added, |cost| cost + added));
         }
-        self.cost = self.cost.into_iter().chain(other.cost).reduce(|own, other| own + other);
     }
 
+    /// The tokens of prompts and answers.
     pub(super) const fn tokens(&self) -> u64 {
         self.input_tokens.saturating_add(self.output_tokens)
     }

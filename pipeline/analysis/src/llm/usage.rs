@@ -1,6 +1,6 @@
 //! Tokens and cost by model, service, user or session.
 
-use std::cmp::Reverse;
+use std::cmp::Ordering;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -70,19 +70,33 @@ pub async fn usage(
     request: UsageRequest,
 ) -> Result<Usage, QueryError> {
     let UsageRequest { by, query, limit } = request;
+
     let finish = move |groups: CallGroups, _: &Dialect| {
-        let mut all: Vec<_> = groups.finish().into_iter().map(|(name, group)| (name, group.totals)).collect();
-        all.sort_unstable_by(|(a_name, a), (b_name, b)| {
-            let by_cost = b.cost.unwrap_or_default().total_cmp(&a.cost.unwrap_or_default());
-            by_cost.then_with(|| (Reverse(a.tokens()), a_name).cmp(&(Reverse(b.tokens()), b_name)))
+        let mut ranked: Vec<_> =
+            groups.finish().into_iter().map(|(name, group)| (name, group.totals)).collect();
+        ranked.sort_unstable_by(|(left_name, left), (right_name, right)| {
+            most_used_first(left, right).then_with(|| left_name.cmp(right_name))
         });
+
         let mut total = Totals::default();
-        all.iter().for_each(|(_, totals)| total.add(totals));
-        let more = all.len() > limit;
-        let rows = all.into_iter().take(limit);
-        let groups =
-            rows.map(|(name, totals)| Row { name: name.map(|name| name.text.clone()), totals }).collect();
-        Usage { groups, more, total }
+        for (_, totals) in &ranked {
+            total.add(totals);
+        }
+
+        let more = ranked.len() > limit;
+        let rows = ranked
+            .into_iter()
+            .take(limit)
+            .map(|(name, totals)| Row { name: name.map(|name| name.text.clone()), totals });
+        Usage { groups: rows.collect(), more, total }
     };
-    count(&scope, mapping, Counting { by, within: query, matching: None, saying: None }, finish).await
+
+    let counting = Counting { by, within: query, search: None, text_filter: None };
+    count(&scope, mapping, counting, finish).await
+}
+
+/// Orders by cost, and then by tokens.
+fn most_used_first(left: &Totals, right: &Totals) -> Ordering {
+    let by_cost = right.cost.unwrap_or_default().total_cmp(&left.cost.unwrap_or_default());
+    by_cost.then_with(|| right.tokens().cmp(&left.tokens()))
 }

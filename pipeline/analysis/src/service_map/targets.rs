@@ -12,12 +12,14 @@ use crate::name::Name;
 use crate::services::service_of;
 
 const DATABASE: &str = "database";
+const QUEUE: &str = "queue";
 pub(super) const EXTERNAL: &str = "external";
+
 /// The first of these attributes that a call has names its target, and says what kind that is.
 const NAMING: [(&str, &str); 6] = [
     ("db.system.name", DATABASE),
     ("db.system", DATABASE),
-    ("messaging.system", "queue"),
+    ("messaging.system", QUEUE),
     ("service.peer.name", EXTERNAL),
     ("peer.service", EXTERNAL),
     ("server.address", EXTERNAL),
@@ -35,101 +37,140 @@ pub(super) struct Target {
     pub(super) callers: BTreeMap<Name, Stats>,
 }
 
-/// Name and kind of a target.
-pub(super) type Key = (String, &'static str);
-/// An index in [`NAMING`], and a value of that attribute.
-type Naming = (usize, Name);
+/// What tells a target from others.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TargetKey {
+    name: String,
+    kind: &'static str,
+}
+
+/// A value of one of the naming attributes.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Naming {
+    /// The index of the attribute in [`NAMING`].
+    index: usize,
+    value: Name,
+}
 
 fn is_call() -> FieldExpr {
-    FieldExpr::any([Kind::Client, Kind::Producer].map(|kind| Intrinsic::Kind.equals(kind)))
+    FieldExpr::any([Intrinsic::Kind.equals(Kind::Client), Intrinsic::Kind.equals(Kind::Producer)])
 }
 
 /// The conditions for client spans that have none of the naming attributes.
-pub(super) fn unnamed_calls() -> impl Iterator<Item = FieldExpr> {
-    [Intrinsic::Kind.equals(Kind::Client)].into_iter().chain(ATTRIBUTES.iter().map(Field::is_absent))
+pub(super) fn unnamed_calls() -> Vec<FieldExpr> {
+    let mut conditions = vec![Intrinsic::Kind.equals(Kind::Client)];
+    conditions.extend(ATTRIBUTES.iter().map(Field::is_absent));
+    conditions
 }
 
-/// Counts the calls that have children, in groups for [`key_of`].
+/// Counts the calls that have children, in groups for [`target_of`].
 pub(super) fn count_answered(aggregate: &mut Aggregate) -> GroupingId {
-    aggregate
-        .count(Pipeline::filter([is_call(), Intrinsic::ChildCount.op(BinaryOp::Greater, 0)]), &*ATTRIBUTES)
+    let has_children = Intrinsic::ChildCount.op(BinaryOp::Greater, 0);
+    aggregate.count(Pipeline::filter([is_call(), has_children]), &*ATTRIBUTES)
 }
 
 /// Groups the calls for [`targets`].
 pub(super) fn group_calls(aggregate: &mut Aggregate) -> GroupingId {
-    let by = [&ATTRIBUTES[..], &[Attribute::service()]].concat();
+    let mut by = ATTRIBUTES.to_vec();
+    by.push(Attribute::service());
     aggregate.group(Pipeline::filter([is_call()]), &by, Measures::latency())
 }
 
 /// Whether some calls have none of the naming attributes.
 pub(super) fn has_unnamed(groups: &Groups, calls: GroupingId) -> bool {
-    groups.of(calls).any(|group| key_of(group).is_none())
+    groups.of(calls).any(|group| target_of(group).is_none())
 }
 
 /// All databases, and what else leaves most of its calls without a child.
-pub(super) fn targets(groups: &Groups, calls: GroupingId, answered: &BTreeMap<Key, Stats>) -> Vec<Target> {
-    let (mut all, mut conditions) = (BTreeMap::<Key, BTreeMap<_, _>>::new(), Conditions::default());
-    for ((key, caller), stats) in
-        groups.totals_by(calls, |group| Some((conditions.add(group)?, service_of(group))))
-    {
-        all.entry(key).or_default().insert(caller, stats);
+pub(super) fn targets(
+    groups: &Groups,
+    calls: GroupingId,
+    answered: &BTreeMap<TargetKey, Stats>,
+) -> Vec<Target> {
+    let mut conditions = Conditions::default();
+    let by_target_and_caller = groups.totals_by(calls, |group| {
+        let target = conditions.add(group)?;
+        Some((target, service_of(group)))
+    });
+
+    let mut callers_by_target = BTreeMap::<TargetKey, BTreeMap<Name, Stats>>::new();
+    for ((target, caller), stats) in by_target_and_caller {
+        callers_by_target.entry(target).or_default().insert(caller, stats);
     }
-    let target = |(key, callers): (Key, BTreeMap<Name, Stats>)| {
+
+    let mut targets = Vec::new();
+    for (target, callers) in callers_by_target {
         let calls: Stats = callers.values().sum();
-        let is_silent =
-            key.1 == DATABASE || answered.get(&key).is_none_or(|some| some.count * 2 < calls.count);
-        is_silent.then(|| Target {
-            conditions: conditions.of(&key),
-            name: key.0,
-            kind: key.1,
-            calls,
-            callers,
-        })
-    };
-    all.into_iter().filter_map(target).collect()
+        let is_mostly_unanswered =
+            answered.get(&target).is_none_or(|answered| answered.count * 2 < calls.count);
+
+        if target.kind == DATABASE || is_mostly_unanswered {
+            let conditions = conditions.of(&target);
+            targets.push(Target { name: target.name, kind: target.kind, conditions, calls, callers });
+        }
+    }
+    targets
 }
 
 /// The naming attributes that these calls have.
 fn namings(calls: Group<'_>) -> impl Iterator<Item = Naming> {
-    let values = ATTRIBUTES.iter().map(move |attribute| calls.label(attribute)).enumerate();
-    values.filter(|(_, value)| **value != LabelKey::Nil).map(|(index, value)| (index, Name::of(value)))
+    ATTRIBUTES.iter().enumerate().filter_map(move |(index, attribute)| match calls.label(attribute) {
+        LabelKey::Nil => None,
+        label => Some(Naming { index, value: Name::of(label) }),
+    })
 }
 
 /// The target of these calls.
-pub(super) fn key_of(calls: Group<'_>) -> Option<Key> {
-    namings(calls).next().map(|(index, name)| (name.text, NAMING[index].1))
+pub(super) fn target_of(calls: Group<'_>) -> Option<TargetKey> {
+    let first = namings(calls).next()?;
+    let (_, kind) = NAMING[first.index];
+    Some(TargetKey { name: first.value.text, kind })
 }
 
 /// Makes the shortest conditions that tell the calls of targets apart.
 #[derive(Default)]
 struct Conditions {
-    namings: BTreeMap<Key, BTreeSet<Naming>>,
+    /// What names each target in its calls.
+    namings: BTreeMap<TargetKey, BTreeSet<Naming>>,
     /// The attributes that come first in some calls with this value.
     preceding: BTreeMap<Naming, BTreeSet<usize>>,
 }
 
 impl Conditions {
     /// Takes note of calls, and returns their target.
-    fn add(&mut self, calls: Group<'_>) -> Option<Key> {
-        let (key, mut namings) = (key_of(calls)?, namings(calls));
+    fn add(&mut self, calls: Group<'_>) -> Option<TargetKey> {
+        let target = target_of(calls)?;
+
+        let mut namings = namings(calls);
         let first = namings.next()?;
         for later in namings {
-            self.preceding.entry(later).or_default().insert(first.0);
+            self.preceding.entry(later).or_default().insert(first.index);
         }
-        self.namings.entry(key.clone()).or_default().insert(first);
-        Some(key)
+
+        self.namings.entry(target.clone()).or_default().insert(first);
+        Some(target)
     }
 
-    fn of(&self, key: &Key) -> Vec<FieldExpr> {
-        let alternative = |naming @ (index, name): &Naming| {
-            let absent =
-                self.preceding.get(naming).into_iter().flatten().map(|it| ATTRIBUTES[*it].is_absent());
-            [name.is_in(&ATTRIBUTES[*index])].into_iter().chain(absent).collect::<Vec<_>>()
+    /// The conditions that the calls of a target meet, and no other spans.
+    fn of(&self, target: &TargetKey) -> Vec<FieldExpr> {
+        let namings = self.namings.get(target).into_iter().flatten();
+        let mut alternatives: Vec<_> = namings.map(|naming| self.named_by(naming)).collect();
+
+        let mut conditions = if alternatives.len() == 1 {
+            alternatives.remove(0)
+        } else {
+            vec![FieldExpr::any(alternatives.into_iter().map(FieldExpr::all))]
         };
-        let alternatives: Vec<_> = self.namings.get(key).into_iter().flatten().map(alternative).collect();
-        match alternatives.as_slice() {
-            [only] => [only, &[is_call()][..]].concat(),
-            _ => vec![FieldExpr::any(alternatives.into_iter().map(FieldExpr::all)), is_call()],
+        conditions.push(is_call());
+        conditions
+    }
+
+    /// The conditions that a call has this value, and that no other attribute names its target instead.
+    fn named_by(&self, naming: &Naming) -> Vec<FieldExpr> {
+        let mut conditions = vec![naming.value.is_in(&ATTRIBUTES[naming.index])];
+        if let Some(preceding) = self.preceding.get(naming) {
+            conditions.extend(preceding.iter().map(|index| ATTRIBUTES[*index].is_absent()));
         }
+        conditions
     }
 }

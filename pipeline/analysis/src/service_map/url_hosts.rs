@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use vivace_model::conventions::host_of;
-use vivace_query::{Groups, Measures, QueryError};
+use vivace_query::{GroupingId, Groups, Measures, QueryError};
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Pipeline};
 
 use super::targets::{EXTERNAL, Target, unnamed_calls};
@@ -12,77 +12,121 @@ use crate::Scope;
 use crate::services::service_of;
 
 const URL: &str = "http.url";
-/// Samples, and the URLs that each job returns for one.
+/// At most so many samples are taken.
 const ROUNDS_MAX: usize = 6;
+/// Each job returns so many URLs for a sample.
 const URLS_PER_JOB: usize = 200;
+/// Each host needs groupings of its own.
 const HOSTS_MAX: usize = 45;
+/// DNS allows no longer name.
 const HOST_BYTES_MAX: usize = 253;
+
+/// The groupings that count the calls to one host.
+struct HostGroupings {
+    host: String,
+    by_caller: GroupingId,
+    /// The calls without a child.
+    unanswered: GroupingId,
+}
+
+/// The hosts of some URLs.
+struct HostSample {
+    hosts: BTreeSet<String>,
+    /// Whether jobs have left out other URLs.
+    is_truncated: bool,
+}
 
 /// The hosts that leave most of their calls without a child.
 pub(super) async fn targets(scope: &Scope) -> Result<Vec<Target>, QueryError> {
-    let (hosts, mut aggregate) = (hosts(scope).await?, scope.aggregate());
+    let hosts = find_hosts(scope).await?;
+
+    let mut aggregate = scope.aggregate();
     aggregate.accepts_calls = true;
-    let group = |host: &String| {
-        let childless = calls_to(host).into_iter().chain([Intrinsic::ChildCount.op(BinaryOp::Less, 1)]);
-        let all =
-            aggregate.group(Pipeline::filter(calls_to(host)), &[Attribute::service()], Measures::latency());
-        (all, aggregate.count(Pipeline::filter(childless), &[]))
-    };
-    let groupings: Vec<_> = hosts.iter().map(group).collect();
+    let mut groupings = Vec::new();
+    for host in hosts {
+        let mut conditions = calls_to(&host);
+        let calls = Pipeline::filter(conditions.clone());
+        let by_caller = aggregate.group(calls, &[Attribute::service()], Measures::latency());
+
+        conditions.push(Intrinsic::ChildCount.op(BinaryOp::Less, 1));
+        let unanswered = aggregate.count(Pipeline::filter(conditions), &[]);
+        groupings.push(HostGroupings { host, by_caller, unanswered });
+    }
+
     let read = move |groups: &Groups| {
-        let target = |(name, (grouping, childless)): (String, _)| {
-            let (childless, calls) = (groups.total(childless).count, groups.total(grouping));
-            let callers = groups.totals_by(grouping, |group| Some(service_of(group)));
-            (childless * 2 > calls.count).then(|| Target {
-                conditions: calls_to(&name),
-                name,
-                kind: EXTERNAL,
-                calls,
-                callers,
-            })
-        };
-        hosts.into_iter().zip(groupings).filter_map(target).collect()
+        let mut targets = Vec::new();
+        for HostGroupings { host, by_caller, unanswered } in groupings {
+            let calls = groups.total(by_caller);
+            if groups.total(unanswered).count * 2 > calls.count {
+                let callers = groups.totals_by(by_caller, |group| Some(service_of(group)));
+                targets.push(Target {
+                    conditions: calls_to(&host),
+                    name: host,
+                    kind: EXTERNAL,
+                    calls,
+                    callers,
+                });
+            }
+        }
+        targets
     };
-    scope.read_answer(scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?, read).await
+    let answer = scope.engine.aggregate_by_periods(&scope.caller, aggregate).await?;
+    scope.read_answer(answer, read).await
 }
 
 /// Each round samples the URLs of the hosts that are still unknown, until a sample is complete.
-async fn hosts(scope: &Scope) -> Result<Vec<String>, QueryError> {
-    let (mut hosts, mut has_more) = (BTreeSet::new(), true);
+async fn find_hosts(scope: &Scope) -> Result<Vec<String>, QueryError> {
+    let mut hosts = BTreeSet::new();
+    let mut has_more = true;
     for _ in 0..ROUNDS_MAX {
-        let (mut aggregate, url) = (scope.aggregate(), Attribute::span(URL));
-        let known = pattern(&hosts.iter().map(String::as_str).collect::<Vec<_>>());
-        let unknown = [url.op(BinaryOp::Matches, "[a-z]+://.*"), url.op(BinaryOp::NotMatches, known)];
-        let calls = Pipeline::filter(unknown.into_iter().chain(unnamed_calls()));
-        let urls = aggregate.count(calls, std::slice::from_ref(&url));
-        aggregate.job_groups_max = Some(URLS_PER_JOB);
-        aggregate.accepts_calls = true;
-        let mut sample = scope.engine.aggregate(&scope.caller, aggregate).await?;
-        has_more = sample.warnings.truncated.take().is_some();
-        let read = move |groups: &Groups| {
-            let all = groups.of(urls).map(|group| host_of(&group.value(&url).plain()).to_owned());
-            all.filter(|host| (1..=HOST_BYTES_MAX).contains(&host.len())).collect::<BTreeSet<_>>()
-        };
-        hosts.extend(scope.read_answer(sample, read).await?);
+        let sample = sample_other_hosts(scope, &hosts).await?;
+        hosts.extend(sample.hosts);
+        has_more = sample.is_truncated;
+
         if !has_more || hosts.len() > HOSTS_MAX {
             break;
         }
     }
+
     if has_more || hosts.len() > HOSTS_MAX {
         scope.note_truncated();
     }
     Ok(hosts.into_iter().take(HOSTS_MAX).collect())
 }
 
+async fn sample_other_hosts(scope: &Scope, known: &BTreeSet<String>) -> Result<HostSample, QueryError> {
+    let url = Attribute::span(URL);
+    let known_urls = pattern(known.iter().map(String::as_str));
+    let mut conditions =
+        vec![url.op(BinaryOp::Matches, "[a-z]+://.*"), url.op(BinaryOp::NotMatches, known_urls)];
+    conditions.extend(unnamed_calls());
+
+    let mut aggregate = scope.aggregate();
+    aggregate.job_groups_max = Some(URLS_PER_JOB);
+    aggregate.accepts_calls = true;
+    let by_url = aggregate.count(Pipeline::filter(conditions), std::slice::from_ref(&url));
+
+    let mut answer = scope.engine.aggregate(&scope.caller, aggregate).await?;
+    // A sample is meant to be truncated, so the map does not warn of it.
+    let is_truncated = answer.warnings.truncated.take().is_some();
+
+    let read = move |groups: &Groups| {
+        let hosts = groups.of(by_url).map(|group| host_of(&group.value(&url).plain()).to_owned());
+        let hosts = hosts.filter(|host| (1..=HOST_BYTES_MAX).contains(&host.len())).collect();
+        HostSample { hosts, is_truncated }
+    };
+    scope.read_answer(answer, read).await
+}
+
+/// The conditions for the calls that name this host in their URL only.
 fn calls_to(host: &str) -> Vec<FieldExpr> {
-    [Attribute::span(URL).op(BinaryOp::Matches, pattern(&[host]))]
-        .into_iter()
-        .chain(unnamed_calls())
-        .collect()
+    let mut conditions = vec![Attribute::span(URL).op(BinaryOp::Matches, pattern([host]))];
+    conditions.extend(unnamed_calls());
+    conditions
 }
 
 /// Matches the URLs of these hosts.
-fn pattern(hosts: &[&str]) -> Literal {
-    let hosts = hosts.iter().map(|host| regex::escape(host)).collect::<Vec<_>>().join("|");
+fn pattern<'a>(hosts: impl IntoIterator<Item = &'a str>) -> Literal {
+    let hosts = hosts.into_iter().map(regex::escape).collect::<Vec<_>>().join("|");
     Literal::Text(format!("[a-z]+://([^/?#]*@)?({hosts})(:[0-9]*)?([/?#].*)?").into())
 }

@@ -3,41 +3,39 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
 use vivace_model::UnixNanos;
 use vivace_traceql::ast::{
-    BinaryOp, Body, Field, FieldExpr, Literal, MetricsExpr, Pipeline, Relation, SecondStage, SpansetExpr,
-    SpansetOp, Stage,
+    Attribute, BinaryOp, Body, Field, FieldExpr, Literal, MetricsExpr, Pipeline, Relation, SecondStage,
+    SpansetExpr, SpansetOp, Stage,
 };
 
-use super::conditions::{Condition, filters, functions, measured, operands, pipelines};
+use super::conditions::{ALWAYS, Condition, filters, functions, measured, operands, pipelines};
 use super::findings::{Finding, Findings};
 use super::lookups::Lookups;
-use super::misspellings::{correct_names, names_without, of_name, of_value};
-use super::values::{PART_BYTES_MIN, unmatched};
-use super::written::matching;
+use super::misspellings::{check_name, check_value, correct_names, names_if_unknown};
+use super::reasons::{Age, Reason};
+use super::values::PART_BYTES_MIN;
+use super::written::containing_text;
 
 /// How far back a query is tried again.
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// A span that starts more than this after now is from the future.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
+/// Adds the first reason that is found, from the most general to the most specific.
 pub(super) async fn explain(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Option<()> {
     let Some(newest) = lookups.newest(Pipeline::filter([]), lookups.range.clone()).await? else {
-        findings.say(no_spans(lookups).await);
+        findings.report(why_no_spans(lookups).await);
         return Some(());
     };
-    let present = lookups.engine.now().after(CLOCK_SKEW);
-    let start = lookups.range.as_ref().map_or(UnixNanos(0), |range| range.start);
-    // One span of a sender whose clock is wrong says nothing about the others.
-    let usual = match start < present && present < newest {
-        true => lookups.newest(Pipeline::filter([]), Some(present.before(DAY).max(start)..present)).await,
-        false => None,
-    };
-    lookups.sample_at(usual.flatten().unwrap_or(newest));
+
+    let sample_time = sample_time(lookups, newest).await;
+    lookups.sample_at(sample_time);
     if findings.has_changes() {
+        // A lint has corrected the query, which explains the empty answer.
         return Some(());
     }
+
     check_conditions(lookups, findings).await?;
     if findings.is_empty() {
         check_filters(lookups, findings).await?;
@@ -48,46 +46,48 @@ pub(super) async fn explain(lookups: &mut Lookups<'_>, findings: &mut Findings) 
     if findings.is_empty() {
         check_functions(lookups, findings).await;
     }
-    if findings.is_empty()
-        && let Body::Metrics(MetricsExpr::Stage { stage: SecondStage::Filter(op, value), .. }) =
-            findings.original().body
-    {
-        findings.say(format!("Spans match, but `{op} {value}` keeps no value of their series."));
+    if findings.is_empty() {
+        check_second_stage(findings);
     }
+
     if !findings.has_changes() {
         check_other_times(lookups, findings).await?;
     }
     Some(())
 }
 
-/// The sentence for a range without any span.
-async fn no_spans(lookups: &mut Lookups<'_>) -> String {
-    let newest = match lookups.range {
+/// The time whose names and values are looked at: that of the newest trace, unless it is from the future. One span of
+/// a sender whose clock is wrong says nothing about the others.
+async fn sample_time(lookups: &mut Lookups<'_>, newest: UnixNanos) -> UnixNanos {
+    let present = lookups.engine.now().after(CLOCK_SKEW);
+    let start = lookups.range.as_ref().map_or(UnixNanos(0), |range| range.start);
+    if newest <= present || present <= start {
+        return newest;
+    }
+
+    let last_day = present.before(DAY).max(start)..present;
+    let newest_until_now = lookups.newest(Pipeline::filter([]), Some(last_day)).await;
+    newest_until_now.flatten().unwrap_or(newest)
+}
+
+/// The reason for a range without any span.
+async fn why_no_spans(lookups: &mut Lookups<'_>) -> Reason {
+    let newest_of_all_times = match lookups.range {
         Some(_) => lookups.newest(Pipeline::filter([]), None).await,
         None => Some(None),
     };
-    let masked = lookups.caller.is_masked();
-    let none = if masked {
-        "This credential sees no span of this time range."
-    } else {
-        "This time range has no spans."
-    };
-    match newest {
-        None => none.to_owned(),
-        Some(Some(time)) => format!("{none} The newest trace began {}.", when(time, lookups.engine.now())),
-        Some(None) if masked => {
-            "This credential sees some spans only, and there are none of these.".to_owned()
+
+    let is_masked = lookups.caller.is_masked();
+    match newest_of_all_times {
+        None => Reason::EmptyRange { is_masked, newest_trace: None },
+        Some(Some(time)) => {
+            Reason::EmptyRange { is_masked, newest_trace: Some(Age { time, now: lookups.engine.now() }) }
         }
+        Some(None) if is_masked => Reason::AllHidden,
         Some(None) if lookups.engine.has_tenants() => {
-            let names: Vec<_> = lookups.caller.tenants().iter().map(ToString::to_string).collect();
-            format!(
-                "The tenant \"{}\" has no spans. Do senders name another one in X-Scope-OrgID?",
-                names.join("|")
-            )
+            Reason::EmptyTenants(lookups.caller.tenants().iter().map(ToString::to_string).collect())
         }
-        Some(None) => {
-            "Vivace has no spans yet: docs/guides/send-traces.md shows how to send some.".to_owned()
-        }
+        Some(None) => Reason::NoSpansYet,
     }
 }
 
@@ -96,52 +96,81 @@ async fn check_conditions(lookups: &mut Lookups<'_>, findings: &mut Findings) ->
     let mut original = findings.original();
     for filter in filters(&mut original) {
         for required in operands(BinaryOp::And, filter) {
-            if *required == FieldExpr::Literal(Literal::Bool(true)) || lookups.matches(required).await? {
+            if *required == ALWAYS || lookups.matches(required).await? {
                 continue;
             }
+
             for condition in operands(BinaryOp::Or, required) {
-                let plain = || Finding { reason: unmatched(condition), better: None };
-                findings.add(condition, why_unmatched(lookups, condition).await.unwrap_or_else(plain));
+                let finding = match why_unmatched(lookups, condition).await {
+                    Some(finding) => finding,
+                    None => Finding { reason: Reason::Unmatched(condition.clone()), better: None },
+                };
+                findings.add(condition, finding);
             }
         }
     }
     Some(())
 }
 
+/// Why no span meets a condition, if more can be said than that.
 async fn why_unmatched(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<Finding> {
     if let FieldExpr::Attribute(attribute) = expr {
-        let better = attribute.is_present();
-        let reason = format!("`{attribute}` alone asks whether its value is true.");
-        return lookups.matches(&better).await?.then_some(Finding { reason, better: Some(better) });
+        return if_matching(lookups, attribute.is_present(), Reason::BareAttribute(attribute.clone())).await;
     }
+
     let condition = Condition::of(expr)?;
-    if let Some(names) = names_without(lookups, &condition.attribute).await {
-        return Some(of_name(lookups, names, &condition).await);
+    if let Some(names) = names_if_unknown(lookups, &condition.attribute).await {
+        return Some(check_name(lookups, names, &condition).await);
     }
-    if let (BinaryOp::Matches, Literal::Text(pattern)) = (condition.op, &condition.value) {
-        let part = if pattern.contains('|') { format!("({pattern})") } else { pattern.to_string() };
-        let part = part.trim_start_matches(".*").trim_end_matches(".*");
-        for (wider, reason) in [
-            (format!(".*{part}.*"), "`=~` must match the whole text, not a part of it."),
-            (format!("(?i).*{part}.*"), "`=~` must match the whole text, and tells upper from lower case."),
-        ] {
-            let better = condition.attribute.op(BinaryOp::Matches, Literal::Text(wider.into()));
-            if better != *expr && lookups.matches(&better).await == Some(true) {
-                return Some(Finding { reason: reason.to_owned(), better: Some(better) });
-            }
-        }
-    }
-    let finding = of_value(lookups, expr).await;
-    // There may be more values than a lookup returns, or longer ones.
-    if let (BinaryOp::Equal, Literal::Text(text)) = (condition.op, &condition.value)
-        && text.len() >= PART_BYTES_MIN
-        && finding.as_ref().is_none_or(|finding| finding.better.is_none())
-        && let Some(better) = matching(&condition.attribute, BinaryOp::Equal, &format!("*{text}*"), '*')
-        && lookups.matches(&better).await == Some(true)
+
+    if condition.op == BinaryOp::Matches
+        && let Literal::Text(pattern) = &condition.value
+        && let Some(finding) = widen_pattern(lookups, &condition.attribute, pattern).await
     {
-        return Some(Finding { reason: "`=` compares the whole text.".to_owned(), better: Some(better) });
+        return Some(finding);
+    }
+
+    let finding = check_value(lookups, expr).await;
+    let is_corrected = finding.as_ref().is_some_and(|finding| finding.better.is_some());
+
+    // There may be more values than a lookup returns, or longer ones.
+    if !is_corrected
+        && condition.op == BinaryOp::Equal
+        && let Literal::Text(text) = &condition.value
+        && text.len() >= PART_BYTES_MIN
+        && let Some(contains) = containing_text(&condition.attribute, BinaryOp::Equal, text)
+        && let Some(partial) = if_matching(lookups, contains, Reason::PartialText).await
+    {
+        return Some(partial);
     }
     finding
+}
+
+/// Tries whether a pattern matches a part of some value, first as it is, then in any case.
+async fn widen_pattern(lookups: &mut Lookups<'_>, attribute: &Attribute, pattern: &str) -> Option<Finding> {
+    let grouped = if pattern.contains('|') { format!("({pattern})") } else { pattern.to_owned() };
+    let part = grouped.trim_start_matches(".*").trim_end_matches(".*");
+
+    for (wider, reason) in [
+        (format!(".*{part}.*"), Reason::PartialPattern),
+        (format!("(?i).*{part}.*"), Reason::PartialPatternInOtherCase),
+    ] {
+        if wider == pattern {
+            continue;
+        }
+
+        let better = attribute.op(BinaryOp::Matches, wider.as_str());
+        if let Some(finding) = if_matching(lookups, better, reason).await {
+            return Some(finding);
+        }
+    }
+    None
+}
+
+/// The finding that suggests another condition, if a span meets that.
+async fn if_matching(lookups: &mut Lookups<'_>, better: FieldExpr, reason: Reason) -> Option<Finding> {
+    let matches = lookups.matches(&better).await?;
+    matches.then_some(Finding { reason, better: Some(better) })
 }
 
 /// Conditions that each match, but never on one span.
@@ -149,20 +178,22 @@ async fn check_filters(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Op
     let mut original = findings.original();
     for filter in filters(&mut original) {
         let required = operands(BinaryOp::And, filter);
-        if required.len() < 2 || lookups.matches(filter).await? {
+        let conditions = required.len();
+        if conditions < 2 || lookups.matches(filter).await? {
             continue;
         }
-        let all = if required.len() == 2 { "both" } else { "all of them" };
-        let reason =
-            format!("Each condition of `{{ {filter} }}` matches some spans, but no span matches {all}.");
-        let apart = required.into_iter().cloned().map(SpansetExpr::Filter).reduce(|left, right| {
+
+        let on_one_span = SpansetExpr::Filter(filter.clone());
+        let in_one_trace = required.into_iter().cloned().map(SpansetExpr::Filter).reduce(|left, right| {
             SpansetExpr::Binary { op: SpansetOp::And, left: Box::new(left), right: Box::new(right) }
         })?;
-        let together = SpansetExpr::Filter(filter.clone());
-        if replace_if_found(lookups, findings, &together, apart).await {
-            findings.changed(format!("{reason} Different spans of one trace do."));
+        let match_in_one_trace = replace_if_found(lookups, findings, &on_one_span, in_one_trace).await;
+
+        let reason = Reason::NeverOnOneSpan { filter: filter.clone(), conditions, match_in_one_trace };
+        if match_in_one_trace {
+            findings.report_change(reason);
         } else {
-            findings.say(reason);
+            findings.report(reason);
         }
     }
     Some(())
@@ -170,20 +201,19 @@ async fn check_filters(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Op
 
 /// Filters that each match, and an operator or a stage that leaves nothing of them.
 async fn check_stages(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Option<()> {
-    let mut original = findings.original();
-    let stages = pipelines(&mut original).into_iter().next()?.stages.clone();
+    let stages = first_pipeline(findings)?.stages;
     for (index, stage) in stages.iter().enumerate() {
+        // The checks before have shown that a single filter matches.
         let is_checked = index == 0 && matches!(stage, Stage::Spansets(SpansetExpr::Filter(_)));
         if is_checked || lookups.finds(Pipeline { stages: stages[..=index].to_vec() }).await? {
             continue;
         }
+
         match stage {
             Stage::Spansets(spansets @ SpansetExpr::Binary { .. }) => {
-                unrelated(lookups, findings, spansets).await
+                check_relation(lookups, findings, spansets).await
             }
-            _ => {
-                findings.say(format!("Spans match, but `{stage}` keeps none of them."));
-            }
+            _ => findings.report(Reason::StageKeepsNothing(stage.clone())),
         }
         break;
     }
@@ -191,88 +221,112 @@ async fn check_stages(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Opt
 }
 
 /// Tries what people mean when an operator between filters finds nothing.
-async fn unrelated(lookups: &mut Lookups<'_>, findings: &mut Findings, spansets: &SpansetExpr) {
+async fn check_relation(lookups: &mut Lookups<'_>, findings: &mut Findings, spansets: &SpansetExpr) {
     let SpansetExpr::Binary { op, left, right } = spansets else { return };
-    let (children, other_way) =
-        ("`>` and `<` look one level away only.", "The spans are related the other way round.");
-    let others: &[_] = match op {
-        SpansetOp::Structural { relation, negated: false, .. } => match relation {
-            Relation::Child => &[(Relation::Descendant, children), (Relation::Ancestor, other_way)],
-            Relation::Parent => &[(Relation::Ancestor, children), (Relation::Descendant, other_way)],
-            Relation::Descendant => &[(Relation::Ancestor, other_way)],
-            Relation::Ancestor => &[(Relation::Descendant, other_way)],
-            Relation::Sibling => &[],
-        },
-        _ => &[],
-    };
-    let union = matches!(op, SpansetOp::Structural { union: true, .. });
-    for (relation, reason) in others {
-        let op = SpansetOp::Structural { relation: *relation, negated: false, union };
-        let other = SpansetExpr::Binary { op, left: left.clone(), right: right.clone() };
-        if replace_if_found(lookups, findings, spansets, other).await {
-            return findings.changed((*reason).to_owned());
+
+    if let SpansetOp::Structural { relation, negated: false, union } = *op {
+        for (relation, reason) in alternatives(relation) {
+            let op = SpansetOp::Structural { relation, negated: false, union };
+            let alternative = SpansetExpr::Binary { op, left: left.clone(), right: right.clone() };
+            if replace_if_found(lookups, findings, spansets, alternative).await {
+                findings.report_change(reason);
+                return;
+            }
         }
     }
-    findings.say(format!("Spans match, but no trace has them as `{op}` asks."));
+    findings.report(Reason::Unrelated(*op));
 }
 
-/// Replaces a whole stage of the query by another, if that finds something.
+/// The relations that somebody may have meant instead, the likeliest first.
+fn alternatives(relation: Relation) -> Vec<(Relation, Reason)> {
+    match relation {
+        Relation::Child => {
+            vec![
+                (Relation::Descendant, Reason::NotDirectlyRelated),
+                (Relation::Ancestor, Reason::RelatedInReverse),
+            ]
+        }
+        Relation::Parent => {
+            vec![
+                (Relation::Ancestor, Reason::NotDirectlyRelated),
+                (Relation::Descendant, Reason::RelatedInReverse),
+            ]
+        }
+        Relation::Descendant => vec![(Relation::Ancestor, Reason::RelatedInReverse)],
+        Relation::Ancestor => vec![(Relation::Descendant, Reason::RelatedInReverse)],
+        Relation::Sibling => Vec::new(),
+    }
+}
+
+/// Replaces the first stage of a pipeline by another, if that finds something. Returns whether it did.
 async fn replace_if_found(
     lookups: &mut Lookups<'_>,
     findings: &mut Findings,
     old: &SpansetExpr,
     new: SpansetExpr,
 ) -> bool {
-    let mut first_stages = pipelines(&mut findings.meant).into_iter().filter_map(|it| it.stages.first_mut());
     let old = Stage::Spansets(old.clone());
-    let Some(stage) = first_stages.find(|stage| **stage == old) else { return false };
     let new = Stage::Spansets(new);
-    let found = lookups.finds(Pipeline { stages: vec![new.clone()] }).await == Some(true);
-    if found {
+
+    let mut first_stages =
+        pipelines(&mut findings.meant).into_iter().filter_map(|pipeline| pipeline.stages.first_mut());
+    let Some(stage) = first_stages.find(|stage| **stage == old) else { return false };
+
+    let is_found = lookups.finds(Pipeline { stages: vec![new.clone()] }).await == Some(true);
+    if is_found {
         *stage = new;
     }
-    found
+    is_found
 }
 
 /// Functions of an attribute that no span has as a number.
 async fn check_functions(lookups: &mut Lookups<'_>, findings: &mut Findings) {
-    for series in functions(&mut findings.original()) {
+    let mut original = findings.original();
+    for series in functions(&mut original) {
         let MetricsExpr::Pipeline { function, .. } = series else { continue };
         let name = function.name();
         let Some(attribute) = measured(function) else { continue };
+
         if lookups.values(attribute).await.is_some_and(|values| values.are_strings()) {
-            findings.say(format!("`{attribute}` is a string, and {name}() needs a number."));
+            findings.report(Reason::MeasuresString { attribute: attribute.clone(), function: name });
         } else {
             correct_names(lookups, findings).await;
         }
     }
 }
 
+/// A comparison after a metrics function, when nothing before it is wrong.
+fn check_second_stage(findings: &mut Findings) {
+    if let Body::Metrics(MetricsExpr::Stage { stage: SecondStage::Filter(op, value), .. }) =
+        findings.original().body
+    {
+        findings.report(Reason::ComparisonKeepsNothing { op, value });
+    }
+}
+
 /// Whether the same spans are there in the last day.
 async fn check_other_times(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Option<()> {
-    let (range, now) = (lookups.range.clone()?, lookups.engine.now());
+    let range = lookups.range.clone()?;
+    let now = lookups.engine.now();
+    let last_day = now.before(DAY)..now;
+
     // Without a finding, spans of the range match, and a function has made nothing of them.
-    if findings.is_empty() || (range.start <= now.before(DAY) && range.end >= now) {
+    let covers_last_day = range.start <= last_day.start && range.end >= last_day.end;
+    if findings.is_empty() || covers_last_day {
         return Some(());
     }
-    let search = pipelines(&mut findings.original()).into_iter().next()?.clone();
-    let time = lookups.newest(search, Some(now.before(DAY)..now)).await??;
+
+    let search = first_pipeline(findings)?;
+    let time = lookups.newest(search, Some(last_day)).await.flatten()?;
     if !range.contains(&time) {
-        findings.say(format!(
-            "It matches outside of this time range: the newest such trace began {}.",
-            when(time, now)
-        ));
+        findings.report(Reason::MatchesAtOtherTime(Age { time, now }));
     }
     Some(())
 }
 
-/// `3 hours ago, at 2026-01-31T12:00:00Z`.
-fn when(time: UnixNanos, now: UnixNanos) -> String {
-    let seconds = time.as_secs().abs_diff(now.as_secs());
-    let units = [("day", 86_400), ("hour", 3600), ("minute", 60)];
-    let (unit, size) = units.into_iter().find(|(_, size)| seconds >= 2 * size).unwrap_or(("second", 1));
-    let (count, plural) = (seconds / size, if seconds == 1 { "" } else { "s" });
-    let at =
-        Timestamp::from_second(time.as_secs().cast_signed()).expect("64 bits of nanoseconds end in 2554");
-    format!("{count} {unit}{plural} {}, at {at}", if time > now { "from now" } else { "ago" })
+/// The first pipeline of the query as it was sent.
+fn first_pipeline(findings: &Findings) -> Option<Pipeline> {
+    let mut original = findings.original();
+    let first = pipelines(&mut original).into_iter().next()?;
+    Some(first.clone())
 }

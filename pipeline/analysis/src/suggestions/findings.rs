@@ -4,15 +4,15 @@ use vivace_traceql::ast::{FieldExpr, Query};
 use vivace_traceql::parse;
 
 use super::conditions::comparisons;
+use super::reasons::Reason;
 
-/// Suggestions of one answer.
+/// An answer has at most so many suggestions.
 const SENTENCES_MAX: usize = 4;
 
 /// What is wrong with a condition.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Finding {
-    /// Whole sentences.
-    pub(super) reason: String,
+    pub(super) reason: Reason,
     /// The condition that was probably meant.
     pub(super) better: Option<FieldExpr>,
 }
@@ -23,69 +23,111 @@ pub(super) struct Findings {
     original: Query,
     /// The query as it was probably meant.
     pub(super) meant: Query,
-    /// The last change of `meant` has its reason at this index.
+    entries: Vec<Entry>,
+}
+
+#[derive(Debug)]
+struct Entry {
+    reason: Reason,
+    /// Whether [`Findings::meant`] was changed for this reason.
+    is_change: bool,
+}
+
+/// The reasons in words.
+struct Worded {
+    sentences: Vec<String>,
+    /// The index of the last sentence that explains a change.
     last_change: Option<usize>,
-    reasons: Vec<String>,
+}
+
+/// A corrected query, and why it was corrected.
+pub(super) struct Correction {
+    pub(super) problem: String,
+    pub(super) query: String,
 }
 
 impl Findings {
     pub(super) fn new(original: Query) -> Self {
-        Self { meant: original.clone(), original, last_change: None, reasons: Vec::new() }
+        Self { meant: original.clone(), original, entries: Vec::new() }
     }
 
+    /// A copy of the query as it was sent.
     pub(super) fn original(&self) -> Query {
         self.original.clone()
     }
 
     pub(super) const fn is_empty(&self) -> bool {
-        self.reasons.is_empty()
+        self.entries.is_empty()
     }
 
-    pub(super) const fn has_changes(&self) -> bool {
-        self.last_change.is_some()
+    pub(super) fn has_changes(&self) -> bool {
+        self.entries.iter().any(|entry| entry.is_change)
     }
 
-    /// Adds a reason, and returns its index.
-    pub(super) fn say(&mut self, reason: String) -> usize {
-        self.reasons.iter().position(|known| *known == reason).unwrap_or_else(|| {
-            self.reasons.push(reason);
-            self.reasons.len() - 1
-        })
+    /// Adds a reason that has no correction.
+    pub(super) fn report(&mut self, reason: Reason) {
+        self.entries.push(Entry { reason, is_change: false });
     }
 
     /// Adds the reason of a change of `meant`.
-    pub(super) fn changed(&mut self, reason: String) {
-        self.last_change = Some(self.say(reason)).max(self.last_change);
+    pub(super) fn report_change(&mut self, reason: Reason) {
+        self.entries.push(Entry { reason, is_change: true });
     }
 
     /// Adds what is wrong with a condition, and corrects it wherever the query has it.
-    pub(super) fn add(&mut self, condition: &FieldExpr, Finding { reason, better }: Finding) {
-        let Some(better) = better else {
-            self.say(reason);
+    pub(super) fn add(&mut self, condition: &FieldExpr, finding: Finding) {
+        let Some(better) = finding.better else {
+            self.report(finding.reason);
             return;
         };
-        for own in comparisons(&mut self.meant).into_iter().filter(|own| *own == condition) {
-            own.clone_from(&better);
+
+        for comparison in comparisons(&mut self.meant) {
+            if comparison == condition {
+                comparison.clone_from(&better);
+            }
         }
-        self.changed(reason);
+        self.report_change(finding.reason);
     }
 
-    /// The reasons. One of them ends with the query that was meant.
-    pub(super) fn sentences(mut self) -> Vec<String> {
-        self.reasons.truncate(SENTENCES_MAX);
-        if let (Some(index), Some(question)) =
-            (self.last_change, printed(&self.meant).as_deref().map(did_you_mean))
-        {
-            self.reasons[index.min(SENTENCES_MAX - 1)].extend([" ", &question]);
-        }
-        self.reasons
+    /// The reasons. The query that was meant follows the last one that explains a change.
+    pub(super) fn sentences(self) -> Vec<String> {
+        let Worded { sentences, last_change } = self.worded();
+        let Some(last_change) = last_change else { return sentences };
+        let Some(query) = printed(&self.meant) else { return sentences };
+
+        let with_query = sentences.into_iter().enumerate().map(|(index, sentence)| {
+            if index == last_change { format!("{sentence} {}", did_you_mean(&query)) } else { sentence }
+        });
+        with_query.collect()
     }
 
-    /// The reasons, and the corrected query; none if nothing was corrected.
-    pub(super) fn correction(mut self) -> Option<(String, String)> {
-        self.last_change?;
-        self.reasons.truncate(SENTENCES_MAX);
-        Some((self.reasons.join(" "), printed(&self.meant)?))
+    /// None if nothing was corrected.
+    pub(super) fn correction(self) -> Option<Correction> {
+        if !self.has_changes() {
+            return None;
+        }
+        Some(Correction { problem: self.worded().sentences.join(" "), query: printed(&self.meant)? })
+    }
+
+    /// Words the first reasons. Those that read alike become one sentence.
+    fn worded(&self) -> Worded {
+        let mut sentences = Vec::new();
+        let mut last_change = None;
+        for Entry { reason, is_change } in &self.entries {
+            let sentence = reason.to_string();
+            let index = sentences.iter().position(|known| *known == sentence).unwrap_or(sentences.len());
+            if index == sentences.len() {
+                sentences.push(sentence);
+            }
+
+            if *is_change {
+                // If its own sentence is left out, the last one stands for it.
+                last_change = last_change.max(Some(index.min(SENTENCES_MAX - 1)));
+            }
+        }
+
+        sentences.truncate(SENTENCES_MAX);
+        Worded { sentences, last_change }
     }
 }
 
@@ -98,8 +140,51 @@ pub(super) fn did_you_mean(query: &str) -> String {
 pub(super) fn printed(query: &Query) -> Option<String> {
     let printed = query.to_string();
     let valid = parse(&printed).ok()?;
+
     // People write `{ }`, but a string must keep its contents.
     let short = printed.replace("{ true }", "{ }");
     let is_same = short == printed || parse(&short) == Ok(valid);
     Some(if is_same { short } else { printed })
+}
+
+#[cfg(test)]
+mod tests {
+    use vivace_traceql::ast::Literal;
+
+    use super::*;
+
+    fn findings() -> Findings {
+        Findings::new(parse("{ duration > 1s }").unwrap())
+    }
+
+    fn without_unit(number: i64) -> Reason {
+        Reason::DurationWithoutUnit(Literal::Int(number))
+    }
+
+    #[test]
+    fn equal_reasons_are_worded_once_and_the_query_follows_the_last_change() {
+        let mut findings = findings();
+        findings.report(Reason::PartialText);
+        findings.report(Reason::RelatedInReverse);
+        findings.report_change(Reason::PartialText);
+
+        let expected = [
+            "`=` compares the whole text. Did you mean `{ duration > 1s }`?",
+            "The spans are related the other way round.",
+        ];
+        assert_eq!(findings.sentences(), expected);
+    }
+
+    #[test]
+    fn the_query_is_suggested_even_if_its_reason_is_left_out() {
+        let mut findings = findings();
+        for number in 1..=4 {
+            findings.report(without_unit(number));
+        }
+        findings.report_change(without_unit(5));
+
+        let sentences = findings.sentences();
+        assert_eq!(sentences.len(), SENTENCES_MAX);
+        assert_eq!(sentences[3], format!("{} Did you mean `{{ duration > 1s }}`?", without_unit(4)));
+    }
 }

@@ -13,6 +13,7 @@ use super::findings::{Finding, Findings};
 use super::lookups::{Lookups, computed};
 use super::misspellings::correct_names;
 use super::names::Names;
+use super::reasons::Reason;
 use super::written::{Written, duration};
 
 /// A larger duration without a unit is meant as nanoseconds.
@@ -22,81 +23,101 @@ const UNITLESS_MAX: f64 = 100_000.0;
 pub(super) async fn check(lookups: &mut Lookups<'_>, findings: &mut Findings) {
     let mut original = findings.original();
     for expr in comparisons(&mut original) {
-        if let Some(finding) = of_condition(lookups, expr).await {
+        if let Some(finding) = check_condition(lookups, expr).await {
             findings.add(expr, finding);
         }
     }
-    for reason in aggregates_without_unit(&mut findings.meant) {
-        findings.changed(reason);
+
+    for reason in correct_aggregates(&mut findings.meant) {
+        findings.report_change(reason);
     }
-    if let Some(reason) = findings.meant.hints.iter_mut().find_map(sample_without_share) {
-        findings.changed(reason);
+
+    let mut hints = findings.meant.hints.iter_mut();
+    if let Some(reason) = hints.find_map(|(name, value)| correct_sample(name, value)) {
+        findings.report_change(reason);
     }
 }
 
-/// The engine ignores such a hint. `sample=7` may mean 7 %.
-fn sample_without_share((name, value): &mut (String, Literal)) -> Option<String> {
-    let number = value.plain().parse::<f64>().unwrap_or(0.0);
+/// Corrects a hint for a sample whose value is no share, as the engine ignores it. `sample=7` may mean 7 %.
+fn correct_sample(hint: &str, value: &mut Literal) -> Option<Reason> {
     let is_valid =
         matches!(value, Literal::Bool(_) | Literal::Int(1) | Literal::Float(f64::MIN_POSITIVE..=1.0));
-    if is_valid || !SAMPLE_HINTS.contains(&name.as_str()) {
+    if is_valid || !SAMPLE_HINTS.contains(&hint) {
         return None;
     }
-    let reason = format!("`{name}={value}` is ignored: a sample is `true`, or a share between 0 and 1.");
-    *value =
-        if number > 1.0 && number <= 100.0 { Literal::Float(number / 100.0) } else { Literal::Bool(true) };
-    Some(reason)
+
+    let number = value.plain().parse::<f64>().unwrap_or(0.0);
+    let is_percent = number > 1.0 && number <= 100.0;
+    let better = if is_percent { Literal::Float(number / 100.0) } else { Literal::Bool(true) };
+
+    let ignored = std::mem::replace(value, better);
+    Some(Reason::IgnoredSample { hint: hint.to_owned(), value: ignored })
 }
 
-async fn of_condition(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<Finding> {
+async fn check_condition(lookups: &mut Lookups<'_>, expr: &FieldExpr) -> Option<Finding> {
     let Condition { attribute, op, value } = Condition::of(expr)?;
-    let (reason, names) = match (&attribute.target, &value) {
-        (Target::Intrinsic(Intrinsic::Status), Literal::Int(100..600)) => {
-            let reason = "`status` is error, ok or unset, not the code of an HTTP response.".to_owned();
-            (reason, lookups.names().await)
-        }
-        _ if attribute.is_duration() => (without_unit(&value)?, None),
-        _ => return None,
+    let is_http_code_as_status =
+        attribute.target == Target::Intrinsic(Intrinsic::Status) && matches!(value, Literal::Int(100..600));
+
+    let reason = if is_http_code_as_status {
+        Reason::HttpCodeAsStatus
+    } else if attribute.is_duration() && lacks_unit(&value) {
+        Reason::DurationWithoutUnit(value.clone())
+    } else {
+        return None;
     };
+
+    // Only a code of HTTP needs the names, to find its attribute.
+    let names = if is_http_code_as_status { lookups.names().await } else { None };
     let names = names.unwrap_or_else(|| Arc::new(Names::of(&[])));
+
     let better = computed(move || Written::of(&value).compared(&attribute, op, &names)).await;
     Some(Finding { reason, better })
 }
 
 /// Gives a unit to those such as `avg(duration) > 1`, and returns the reasons.
-fn aggregates_without_unit(query: &mut Query) -> Vec<String> {
-    let correct = |stage: &mut Stage| match stage {
-        Stage::ScalarFilter {
-            left: ScalarExpr::Aggregate(_, Some(FieldExpr::Attribute(attribute))),
-            right: ScalarExpr::Literal(value),
-            ..
-        } if attribute.is_duration() => {
-            let reason = without_unit(value)?;
-            *value = duration(&value.plain())?;
-            Some(reason)
-        }
-        _ => None,
-    };
-    pipelines(query).into_iter().flat_map(|pipeline| &mut pipeline.stages).filter_map(correct).collect()
+fn correct_aggregates(query: &mut Query) -> Vec<Reason> {
+    let stages = pipelines(query).into_iter().flat_map(|pipeline| &mut pipeline.stages);
+    stages.filter_map(correct_aggregate).collect()
 }
 
-fn without_unit(value: &Literal) -> Option<String> {
+fn correct_aggregate(stage: &mut Stage) -> Option<Reason> {
+    let Stage::ScalarFilter { left, right, .. } = stage else { return None };
+    let ScalarExpr::Aggregate(_, Some(FieldExpr::Attribute(attribute))) = left else { return None };
+    let ScalarExpr::Literal(value) = right else { return None };
+    if !attribute.is_duration() || !lacks_unit(value) {
+        return None;
+    }
+
+    let with_unit = duration(&value.plain())?;
+    let without_unit = std::mem::replace(value, with_unit);
+    Some(Reason::DurationWithoutUnit(without_unit))
+}
+
+/// Whether a value is a number that is too small to be meant as nanoseconds.
+fn lacks_unit(value: &Literal) -> bool {
     let number = match value {
         Literal::Int(number) => *number as f64,
         Literal::Float(number) => *number,
-        _ => return None,
+        _ => return false,
     };
-    (number > 0.0 && number < UNITLESS_MAX)
-        .then(|| format!("A duration without a unit is in nanoseconds: {value} means {value}ns."))
+    number > 0.0 && number < UNITLESS_MAX
 }
 
 /// Corrects names if no series has a value for an attribute of `by (…)`.
-pub(super) async fn check_groups(lookups: &mut Lookups<'_>, findings: &mut Findings, all: &[Series]) {
-    let labels = || all.iter().flat_map(|series| &series.labels).filter(|(_, value)| *value != Literal::Nil);
-    let is_absent = |by: &Attribute| labels().all(|(name, _)| *name != by.written);
-    let lacks_label =
-        |it: &mut MetricsExpr| matches!(it, MetricsExpr::Pipeline { by, .. } if by.iter().any(is_absent));
-    if functions(&mut findings.meant).into_iter().any(lacks_label) {
+pub(super) async fn check_groups(lookups: &mut Lookups<'_>, findings: &mut Findings, series: &[Series]) {
+    let has_empty_label = functions(&mut findings.meant).into_iter().any(|function| match function {
+        MetricsExpr::Pipeline { by, .. } => by.iter().any(|attribute| !has_label(series, attribute)),
+        _ => false,
+    });
+
+    if has_empty_label {
         correct_names(lookups, findings).await;
     }
+}
+
+/// Whether any of the series has a value for the attribute.
+fn has_label(series: &[Series], attribute: &Attribute) -> bool {
+    let mut labels = series.iter().flat_map(|series| &series.labels);
+    labels.any(|(name, value)| *name == attribute.written && *value != Literal::Nil)
 }

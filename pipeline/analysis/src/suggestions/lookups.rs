@@ -17,14 +17,18 @@ use vivace_traceql::ast::{Attribute, FieldExpr, Literal, Pipeline, Query};
 use super::names::Names;
 use super::values::Values;
 
-/// Queries for the suggestions of one request.
+/// Longer queries are written by programs, and are not examined.
+pub(super) const QUERY_BYTES_MAX: usize = 2 << 10;
+/// The suggestions for one request take at most so many queries.
 const LOOKUPS_MAX: usize = 20;
-/// Names of each scope, and values of an attribute, among which a similar one is looked for.
+/// A similar name is looked for among so many of each scope, and a similar value among so many of its attribute.
 const TAGS_MAX: u32 = 1000;
 /// Longer values are left out.
 const VALUE_BYTES_MAX: usize = 512;
 /// Names and values come from this much time.
 const SAMPLE: Duration = Duration::from_secs(3600);
+/// The sample goes on for so long after the time at which it is taken.
+const SAMPLE_MARGIN: Duration = Duration::from_secs(60);
 
 /// A query as its caller has sent it.
 #[derive(Clone, Debug)]
@@ -45,34 +49,43 @@ pub(super) struct Lookups<'a> {
     pub(super) caller: &'a Caller,
     pub(super) range: Option<Range<UnixNanos>>,
     deadline: Instant,
-    left: usize,
+    lookups_left: usize,
     /// Where names and values come from; none: the newest data.
-    pub(super) sample: Option<Range<UnixNanos>>,
+    sample: Option<Range<UnixNanos>>,
+    /// The names in the sample, once they were looked up.
     names: Option<Arc<Names>>,
 }
 
 impl<'a> Lookups<'a> {
-    pub(super) fn new(SentQuery { engine, caller, range, .. }: SentQuery<'a>, wait: Duration) -> Self {
+    pub(super) fn new(query: SentQuery<'a>, wait: Duration) -> Self {
+        let SentQuery { engine, caller, range, .. } = query;
         Self {
             engine,
             caller,
             range,
             deadline: Instant::now() + wait,
-            left: LOOKUPS_MAX,
+            lookups_left: LOOKUPS_MAX,
             sample: None,
             names: None,
         }
     }
 
+    /// Takes names and values from all of the range.
+    pub(super) fn sample_whole_range(&mut self) {
+        self.sample.clone_from(&self.range);
+    }
+
     /// Takes names and values from the part of the range that is around this time.
     pub(super) fn sample_at(&mut self, time: UnixNanos) {
         let Range { start, end } = self.range.clone().unwrap_or(UnixNanos(0)..UnixNanos(u64::MAX));
+
         // A trace may begin before the range.
-        let end = time.max(start).after(Duration::from_secs(60)).min(end);
-        self.sample = Some(end.before(SAMPLE).max(start)..end);
+        let sample_end = time.max(start).after(SAMPLE_MARGIN).min(end);
+        let sample_start = sample_end.before(SAMPLE).max(start);
+        self.sample = Some(sample_start..sample_end);
     }
 
-    /// The start of the newest trace that a search finds, if it finds one.
+    /// The start of the newest trace that a search finds. `Some(None)` means that there certainly is none.
     pub(super) async fn newest(
         &mut self,
         spans: Pipeline,
@@ -81,15 +94,18 @@ impl<'a> Lookups<'a> {
         let query = Query::from(spans).into();
         let request = SearchRequest { query, order: TraceOrder::Newest, limit: 1, spans_max: 1, range };
         let found = self.bounded(self.engine.search(self.caller, request, Reports::none())).await?;
+
         match found.value.first() {
             Some(trace) => Some(Some(UnixNanos(trace.summary.as_ref()?.start))),
-            None => (!found.warnings.lacks_spans()).then_some(None),
+            None if found.warnings.lacks_spans() => None,
+            None => Some(None),
         }
     }
 
     /// Whether a search finds anything in the caller's range.
     pub(super) async fn finds(&mut self, spans: Pipeline) -> Option<bool> {
-        Some(self.newest(spans, self.range.clone()).await?.is_some())
+        let newest = self.newest(spans, self.range.clone()).await?;
+        Some(newest.is_some())
     }
 
     /// Whether a span of the caller's range matches.
@@ -111,7 +127,9 @@ impl<'a> Lookups<'a> {
         let Answer { value: found, warnings, .. } = self.tags(Tags::Values(attribute.clone())).await?;
         let count = found.values.len();
         let all: Vec<_> = found.values.into_iter().filter_map(|value| literal(value.value?)).collect();
-        Some(Values { complete: !warnings.lacks_spans() && !found.truncated && all.len() == count, all })
+
+        let complete = !warnings.lacks_spans() && !found.truncated && all.len() == count;
+        Some(Values { all, complete })
     }
 
     async fn tags(&mut self, tags: Tags) -> Option<Answer<FoundTags>> {
@@ -119,8 +137,13 @@ impl<'a> Lookups<'a> {
         self.bounded(self.engine.tags(self.caller, request, Reports::none())).await
     }
 
+    /// Runs a lookup, if the limits of queries and of time allow it.
     async fn bounded<T>(&mut self, lookup: impl Future<Output = Result<T, QueryError>>) -> Option<T> {
-        self.left = self.left.checked_sub(1).filter(|_| Instant::now() < self.deadline)?;
+        if self.lookups_left == 0 || Instant::now() >= self.deadline {
+            return None;
+        }
+        self.lookups_left -= 1;
+
         let found = timeout_at(self.deadline, lookup).await.ok()?;
         found.inspect_err(|error| debug!(%error, "a lookup for suggestions failed")).ok()
     }
@@ -133,6 +156,7 @@ pub(super) async fn computed<T: Send + 'static>(
     compute(move || Ok(work())).await.ok()?
 }
 
+/// The value as a constant of queries; none if no suggestion needs it, or could write it.
 fn literal(value: Value) -> Option<Literal> {
     match value {
         Value::Text(text) => (text.len() <= VALUE_BYTES_MAX).then(|| Literal::Text(text.into())),

@@ -9,6 +9,10 @@ use vivace_traceql::ast::{Attribute, Intrinsic, Target};
 
 /// Longer strings are not compared letter by letter.
 const SPELLED_BYTES_MAX: usize = 100;
+/// A typo makes a string at most so many bytes longer or shorter.
+const LENGTH_DIFFERENCE_MAX: usize = 3;
+/// Without one letter, these intrinsics are too short for [`similar`], which allows no typo in three letters.
+const SHORT_INTRINSICS: [&str; 2] = ["kind", "name"];
 
 /// What languages put before the key of an attribute.
 const PREFIXES: [&str; 11] = [
@@ -52,6 +56,7 @@ const SYNONYMS: [&[&str]; 7] = [
 pub(super) struct Names(Vec<Attribute>);
 
 impl Names {
+    /// The names that a lookup has found. `resource.service.name` is always among them.
     pub(super) fn of(scopes: &[FoundTagScope]) -> Self {
         let mut all = vec![Attribute::service()];
         for FoundTagScope { name, tags } in scopes {
@@ -63,41 +68,50 @@ impl Names {
                 "link" => Target::Link,
                 _ => continue,
             };
+
             let short = tags.iter().filter(|key| (1..=SPELLED_BYTES_MAX).contains(&key.len()));
             all.extend(short.map(|key| Attribute::new(target(key.as_str().into()))));
         }
         Self(all)
     }
 
+    /// Whether some span has the attribute.
     pub(super) fn has(&self, attribute: &Attribute) -> bool {
         match &attribute.target {
             Target::Intrinsic(_) => true,
             Target::Unscoped(sought) => self.with_key(sought).is_some(),
-            target => self.0.iter().any(|own| own.target == *target),
+            target => self.0.iter().any(|known| known.target == *target),
         }
     }
 
+    /// The first attribute with this key, in any scope.
     pub(super) fn with_key(&self, sought: &str) -> Option<Attribute> {
-        self.0.iter().find(|own| key(own) == sought).cloned()
+        self.0.iter().find(|known| key(known) == sought).cloned()
     }
 
     /// The attribute or intrinsic that a name stands for, whatever its spelling, scope and version.
     pub(super) fn like(&self, written: &str) -> Option<Attribute> {
         let sought = without_scope(written);
-        let spelled = letters(sought);
-        if spelled.is_empty() {
+        let sought_letters = letters(sought);
+        if sought_letters.is_empty() {
             return None;
         }
-        let same_letters = || self.0.iter().find(|own| letters(key(own)) == spelled).cloned();
+
+        // The most certain way comes first.
         self.with_key(sought)
             .or_else(|| intrinsic(&letters(written)))
-            .or_else(same_letters)
-            .or_else(|| intrinsic(&spelled))
-            .or_else(|| self.synonym(|word| letters(word) == spelled))
+            .or_else(|| self.with_letters(&sought_letters))
+            .or_else(|| intrinsic(&sought_letters))
+            .or_else(|| self.synonym(|word| letters(word) == sought_letters))
             .or_else(|| self.with_words(sought))
             .or_else(|| self.misspelt(sought))
     }
 
+    fn with_letters(&self, sought_letters: &str) -> Option<Attribute> {
+        self.0.iter().find(|known| letters(key(known)) == sought_letters).cloned()
+    }
+
+    /// An attribute that means the same as a word of [`SYNONYMS`] that matches.
     fn synonym(&self, matches: impl Fn(&str) -> bool) -> Option<Attribute> {
         let group = SYNONYMS.iter().find(|group| group.iter().any(|word| matches(word)))?;
         group.iter().find_map(|word| self.with_key(word))
@@ -105,24 +119,27 @@ impl Names {
 
     /// The shortest name that has all words of this one, in their order.
     fn with_words(&self, sought: &str) -> Option<Attribute> {
-        let sought = words(sought);
-        let has_all = |own: &&Attribute| {
-            let mut own = words(key(own)).into_iter();
-            sought.iter().all(|word| own.any(|own| own == *word))
+        let sought_words = words(sought);
+        let has_all = |known: &&Attribute| {
+            // Each search goes on where the one before has ended.
+            let mut known_words = words(key(known)).into_iter();
+            sought_words.iter().all(|sought_word| known_words.any(|word| word == *sought_word))
         };
-        self.0.iter().filter(has_all).min_by_key(|own| words(key(own)).len()).cloned()
+        self.0.iter().filter(has_all).min_by_key(|known| words(key(known)).len()).cloned()
     }
 
+    /// The attribute, intrinsic or synonym of which the name is a typo.
     fn misspelt(&self, sought: &str) -> Option<Attribute> {
-        let keys = self.0.iter().map(key).chain(Intrinsic::tag_names()).chain(SYNONYMS.concat());
-        // `similar` allows no typo in three letters.
-        let lacks_letter =
-            |name: &&str| (0..name.len()).any(|at| [&name[..at], &name[at + 1..]].concat() == sought);
-        let near = similar(sought, &keys.collect::<Vec<_>>())
-            .or_else(|| ["kind", "name"].into_iter().find(lacks_letter))?;
-        self.with_key(near)
-            .or_else(|| intrinsic(&letters(near)))
-            .or_else(|| self.synonym(|word| word == near))
+        let mut candidates: Vec<_> = self.0.iter().map(key).collect();
+        candidates.extend(Intrinsic::tag_names());
+        candidates.extend(SYNONYMS.concat());
+
+        let meant = similar(sought, &candidates)
+            .or_else(|| SHORT_INTRINSICS.into_iter().find(|name| lacks_one_letter(sought, name)))?;
+
+        self.with_key(meant)
+            .or_else(|| intrinsic(&letters(meant)))
+            .or_else(|| self.synonym(|word| word == meant))
     }
 }
 
@@ -134,42 +151,71 @@ pub(crate) fn key(attribute: &Attribute) -> &str {
     }
 }
 
+/// Whether it is `service.name`, in any scope.
+pub(super) fn is_service_name(attribute: &Attribute) -> bool {
+    key(attribute) == "service.name"
+}
+
+/// A name without all its [`PREFIXES`].
 pub(super) fn without_scope(written: &str) -> &str {
-    PREFIXES.iter().find_map(|prefix| written.strip_prefix(prefix)).map_or(written, without_scope)
+    match PREFIXES.iter().find_map(|prefix| written.strip_prefix(prefix)) {
+        Some(rest) => without_scope(rest),
+        None => written,
+    }
 }
 
 /// The one of `known` that `typed` is a typo of. Other digits are no typo: they name something else.
 pub fn similar<'k>(typed: &str, known: &[&'k str]) -> Option<&'k str> {
-    let digits = |text: &str| text.chars().filter(char::is_ascii_digit).collect::<String>();
-    let sorted = |text: &str| {
-        let mut all: Vec<_> = letters(text).chars().collect();
-        all.sort_unstable();
-        all
-    };
     if typed.len() > SPELLED_BYTES_MAX || letters(typed).is_empty() {
         return None;
     }
-    let is_close = |other: &&str| other.len().abs_diff(typed.len()) <= 3 && digits(other) == digits(typed);
+
+    let is_close = |name: &&str| {
+        name.len().abs_diff(typed.len()) <= LENGTH_DIFFERENCE_MAX && digits(name) == digits(typed)
+    };
     let close: Vec<_> = known.iter().copied().filter(is_close).collect();
-    let by = |same: &dyn Fn(&str) -> bool| close.iter().copied().find(|other| same(other));
-    by(&|other| letters(other) == letters(typed))
+
+    let same_letters = close.iter().copied().find(|name| letters(name) == letters(typed));
+    same_letters
         .or_else(|| nearest(typed, &close))
         .or_else(|| nearest(&typed.to_lowercase(), &close))
-        .or_else(|| by(&|other| sorted(other) == sorted(typed)))
+        .or_else(|| close.iter().copied().find(|name| sorted_letters(name) == sorted_letters(typed)))
 }
 
-fn intrinsic(spelled: &str) -> Option<Attribute> {
-    let named = Intrinsic::tag_names().into_iter().find(|name| letters(name) == spelled);
-    let alias = || INTRINSICS.iter().find(|(_, names)| names.contains(&spelled)).map(|(it, _)| *it);
-    named.and_then(Intrinsic::from_name).or_else(alias).map(Attribute::from)
+/// Whether `typed` is `name` without one of its letters. The name must be ASCII.
+fn lacks_one_letter(typed: &str, name: &str) -> bool {
+    (0..name.len()).any(|index| [&name[..index], &name[index + 1..]].concat() == typed)
+}
+
+/// The intrinsic whose name, or whose name in another tool, has these [`letters`].
+fn intrinsic(sought_letters: &str) -> Option<Attribute> {
+    let name = Intrinsic::tag_names().into_iter().find(|name| letters(name) == sought_letters);
+    if let Some(intrinsic) = name.and_then(Intrinsic::from_name) {
+        return Some(intrinsic.into());
+    }
+
+    let (intrinsic, _) = INTRINSICS.into_iter().find(|(_, aliases)| aliases.contains(&sought_letters))?;
+    Some(intrinsic.into())
 }
 
 /// Letters and digits alone, in lower case.
 fn letters(text: &str) -> String {
-    text.chars().filter(|char| char.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+    text.chars().filter(|character| character.is_alphanumeric()).flat_map(char::to_lowercase).collect()
 }
 
+/// They are the same for strings in which letters are swapped.
+fn sorted_letters(text: &str) -> Vec<char> {
+    let mut sorted: Vec<_> = letters(text).chars().collect();
+    sorted.sort_unstable();
+    sorted
+}
+
+fn digits(text: &str) -> String {
+    text.chars().filter(char::is_ascii_digit).collect()
+}
+
+/// The words in lower case, whatever separates them.
 fn words(text: &str) -> Vec<String> {
-    let words = text.split(|char: char| !char.is_alphanumeric());
+    let words = text.split(|character: char| !character.is_alphanumeric());
     words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
 }

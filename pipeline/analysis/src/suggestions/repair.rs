@@ -4,182 +4,207 @@
 mod filters;
 mod functions;
 mod tokens;
+mod vocabulary;
 
-use std::sync::Arc;
-
-use vivace_traceql::ast::{BinaryOp, FieldExpr, Literal, Query};
+use vivace_traceql::ast::{BinaryOp, Query};
 use vivace_traceql::parse;
 
 use self::functions::{BY, function};
-use self::tokens::{Class, Token, bracketed, cut, find, source, tokens};
-use super::conditions::joined;
-use super::names::{Names, similar};
-use super::values::Values;
+use self::tokens::{Token, TokenKind, bracketed, cut, find, source, starts_with, tokenize};
+pub(super) use self::vocabulary::Vocabulary;
+use super::conditions::{ALWAYS, joined};
+use super::names::similar;
 
 /// Nobody types more, and each may be compared with all names.
 const TOKENS_MAX: usize = 120;
+/// It stands for the `{` of a counted repetition, as in `a{1000}`, while a text is repaired.
 const DISGUISED_BRACE: char = '⦃';
 /// The functions that have no other names in other languages.
 const KEYWORDS: [&str; 3] = ["coalesce", "compare", "with"];
-
-/// What the spans of the caller have.
-#[derive(Debug)]
-pub(super) struct Known {
-    pub(super) names: Arc<Names>,
-    pub(super) services: Values,
-    pub(super) operations: Values,
-}
 
 /// A valid query.
 #[derive(Debug)]
 pub(super) struct Repaired {
     pub(super) query: Query,
     /// The text also had an order or a limit.
-    pub(super) has_left_out: bool,
+    pub(super) drops_order_or_limit: bool,
 }
 
-pub(super) fn repair(text: &str, known: &Known) -> Option<Repaired> {
+/// The query that a text was probably meant to be.
+pub(super) fn repair(text: &str, vocabulary: &Vocabulary) -> Option<Repaired> {
     // Guesses are parsed many times, and counted repetitions may take long to compile, so they are disguised.
-    let disguise = |(at, char): (usize, char)| {
-        let is_repetition = char == '{' && text[at + 1..].starts_with(|next: char| next.is_ascii_digit());
-        if is_repetition { DISGUISED_BRACE } else { char }
+    let disguised = disguise_repetitions(text);
+    if disguised == text {
+        return repair_without_repetitions(text, vocabulary);
+    }
+    if text.contains(DISGUISED_BRACE) {
+        return None;
+    }
+
+    let repaired = repair_without_repetitions(&disguised, vocabulary)?;
+    let restored = repaired.query.to_string().replace(DISGUISED_BRACE, "{");
+    Some(Repaired { query: parse(&restored).ok()?, ..repaired })
+}
+
+fn disguise_repetitions(text: &str) -> String {
+    let disguise = |(offset, character): (usize, char)| {
+        let is_repetition =
+            character == '{' && text[offset + 1..].starts_with(|next: char| next.is_ascii_digit());
+        if is_repetition { DISGUISED_BRACE } else { character }
     };
-    let disguised: String = text.char_indices().map(disguise).collect();
-    if disguised != text {
-        let repaired = repair(&disguised, known).filter(|_| !text.contains(DISGUISED_BRACE))?;
-        let query = parse(&repaired.query.to_string().replace(DISGUISED_BRACE, "{")).ok()?;
-        return Some(Repaired { query, ..repaired });
-    }
+    text.char_indices().map(disguise).collect()
+}
+
+fn repair_without_repetitions(text: &str, vocabulary: &Vocabulary) -> Option<Repaired> {
     if let Some(query) = with_quoted_hints(text) {
-        return Some(Repaired { query, has_left_out: false });
+        return Some(Repaired { query, drops_order_or_limit: false });
     }
-    // Copied from JSON or from a shell.
-    let is_escaped = text.matches('"').count() == text.matches("\\\"").count();
-    let text = if is_escaped { text.replace("\\\"", "\"") } else { text.to_owned() };
-    let mut all = tokens(text.trim().trim_end_matches([';', '?']));
-    for at in 1..all.len() {
-        if all[at].is(&["("])
-            && let Some(keyword) = similar(all[at - 1].written, &KEYWORDS)
-        {
-            all[at - 1].written = keyword;
-        }
-    }
-    if let [only] = &all[..]
-        && only.class == Class::Quoted
+
+    let text = unescape_quotes(text);
+    let mut tokens = tokenize(text.trim().trim_end_matches([';', '?']));
+    correct_keywords(&mut tokens);
+
+    // The whole query may be in quotes.
+    if let [only] = &tokens[..]
+        && only.kind == TokenKind::Quoted
         && only.written.contains(['{', '='])
     {
-        return repair(&only.text(), known);
+        return repair(&only.text(), vocabulary);
     }
-    let end = find(&all, |at, _| at > 0 && is_order_or_limit(&all[at - 1..]));
-    let kept = Some(&all[..end.unwrap_or(all.len())]).filter(|kept| kept.len() <= TOKENS_MAX)?;
-    let text = match kept {
-        [first, rest @ ..] if first.is(&["select"]) => known.sql(rest)?,
-        [first, second, ..] if function(first).is_some() && second.is(&["(", "by"]) => known.promql(kept)?,
-        _ => known.traceql(kept)?,
+
+    let order_or_limit = find(&tokens, |index, _| index > 0 && is_order_or_limit(&tokens[index - 1..]));
+    let kept = &tokens[..order_or_limit.unwrap_or(tokens.len())];
+    if kept.len() > TOKENS_MAX {
+        return None;
+    }
+
+    let traceql = match kept {
+        [first, rest @ ..] if first.is(&["select"]) => vocabulary.sql(rest)?,
+        [first, second, ..] if function(first).is_some() && second.is(&["(", "by"]) => {
+            vocabulary.promql(kept)?
+        }
+        _ => vocabulary.traceql(kept)?,
     };
-    Some(Repaired { query: parse(&text).ok()?, has_left_out: end.is_some() })
+    Some(Repaired { query: parse(&traceql).ok()?, drops_order_or_limit: order_or_limit.is_some() })
 }
 
 /// The query, if all that it lacks are the quotes of a word in `with(…)`.
 fn with_quoted_hints(text: &str) -> Option<Query> {
-    let (before, word) = text.trim_end().strip_suffix(')')?.rsplit_once('=')?;
-    let query = parse(&format!("{before}=\"{}\")", word.trim())).ok()?;
-    let is_word = word.trim().chars().all(char::is_alphabetic);
+    let (before, value) = text.trim_end().strip_suffix(')')?.rsplit_once('=')?;
+    let value = value.trim();
+    let query = parse(&format!("{before}=\"{value}\")")).ok()?;
+
+    let is_word = value.chars().all(char::is_alphabetic);
     (is_word && !query.hints.is_empty()).then_some(query)
 }
 
-impl Known {
-    /// What follows `select`.
-    fn sql(&self, tokens: &[Token<'_>]) -> Option<String> {
-        let (selection, by) = cut(tokens, &BY);
-        let (columns, condition) = cut(selection, &["where"]);
-        let filter = self.filter(condition.get(1..).unwrap_or_default())?;
-        let Some(call) = calls(columns).next() else { return Some(format!("{{ {filter} }}")) };
-        Some(format!(
-            "{{ {filter} }} | {} {}",
-            self.metrics(&call[0], bracketed(&call[1..])?.0)?,
-            self.grouping(by)?
-        ))
-    }
+/// If all quotes are escaped, the text was copied from JSON or from a shell.
+fn unescape_quotes(text: &str) -> String {
+    let all_are_escaped = text.matches('"').count() == text.matches("\\\"").count();
+    if all_are_escaped { text.replace("\\\"", "\"") } else { text.to_owned() }
+}
 
-    /// `sum by (a) (rate(metric{b="c"}[5m]))`. The name of the metric says nothing about spans.
-    fn promql(&self, tokens: &[Token<'_>]) -> Option<String> {
-        let group_after = |at: usize| bracketed(&tokens[at..]).map(|(inside, _)| inside);
-        let labels = tokens.iter().position(|token| token.is(&["{"])).and_then(group_after);
-        let filter = self.filter(labels.unwrap_or_default())?;
-        let quantile = calls(tokens).find(|call| function(&call[0]) == Some("quantile"));
-        let call = quantile.or_else(|| calls(tokens).last())?;
-        let metrics = self.metrics(&call[0], cut(bracketed(&call[1..])?.0, &[",", "{", "(", "["]).0)?;
-        let by = tokens
-            .iter()
-            .position(|token| token.is(&["by"]))
-            .map(|at| group_after(at + 1).unwrap_or(&tokens[at + 1..]));
-        let by: Vec<_> = by.unwrap_or_default().iter().filter(|token| !token.is(&["le"])).copied().collect();
-        let by = Some(self.attributes(&by)?).filter(|by| !by.is_empty()).map(|by| format!("by ({by})"));
-        Some(format!("{{ {filter} }} | {metrics} {}", by.unwrap_or_default()))
-    }
-
-    /// Filters in braces with operators between them, and stages.
-    fn traceql(&self, tokens: &[Token<'_>]) -> Option<String> {
-        let (mut text, mut rest) = (String::new(), tokens);
-        match tokens.iter().position(|token| !token.is(&["("])).map(|at| &tokens[at..])? {
-            [brace, ..] if brace.is(&["{"]) => {}
-            // `q={…}` of a URL, or the name of a metric.
-            [_, equals, brace, ..] if equals.is(&["="]) && brace.is(&["{"]) => rest = &tokens[2..],
-            [_, brace, ..] if brace.is(&["{"]) => rest = tokens.get(1..)?,
-            _ => rest = self.braces(tokens, &mut text)?,
+/// Corrects the typos of [`KEYWORDS`] that are followed by a bracket.
+fn correct_keywords(tokens: &mut [Token<'_>]) {
+    for index in 1..tokens.len() {
+        if tokens[index].is(&["("])
+            && let Some(keyword) = similar(tokens[index - 1].written, &KEYWORDS)
+        {
+            tokens[index - 1].written = keyword;
         }
-        let mut open = 0;
+    }
+}
+
+impl Vocabulary {
+    /// Translates what follows `select`.
+    fn sql(&self, tokens: &[Token<'_>]) -> Option<String> {
+        let (selection, group_by) = cut(tokens, &BY);
+        let (columns, where_clause) = cut(selection, &["where"]);
+        let filter = self.filter(where_clause.get(1..).unwrap_or_default())?;
+
+        let Some(call) = calls(columns).next() else { return Some(format!("{{ {filter} }}")) };
+        let metrics = self.metrics(call.name, call.arguments)?;
+        let grouping = self.grouping(group_by)?;
+        Some(format!("{{ {filter} }} | {metrics} {grouping}"))
+    }
+
+    /// Translates `sum by (a) (rate(metric{b="c"}[5m]))`. The name of the metric says nothing about spans.
+    fn promql(&self, tokens: &[Token<'_>]) -> Option<String> {
+        let brace = tokens.iter().position(|token| token.is(&["{"]));
+        let matchers = brace.and_then(|brace| bracketed(&tokens[brace..])).map(|(inside, _)| inside);
+        let filter = self.filter(matchers.unwrap_or_default())?;
+
+        // A quantile is the outermost function. Otherwise, the innermost one says what is measured.
+        let quantile = calls(tokens).find(|call| function(call.name) == Some("quantile"));
+        let call = quantile.or_else(|| calls(tokens).last())?;
+        let (first_argument, _) = cut(call.arguments, &[",", "{", "(", "["]);
+        let metrics = self.metrics(call.name, first_argument)?;
+
+        let attributes = self.attributes(&grouping_labels(tokens))?;
+        let grouping = if attributes.is_empty() { String::new() } else { format!("by ({attributes})") };
+        Some(format!("{{ {filter} }} | {metrics} {grouping}"))
+    }
+
+    /// Translates filters in braces with operators between them, and stages.
+    fn traceql(&self, tokens: &[Token<'_>]) -> Option<String> {
+        let mut text = String::new();
+
+        let first_unbracketed = tokens.iter().position(|token| !token.is(&["("]))?;
+        let mut rest = match &tokens[first_unbracketed..] {
+            [brace, ..] if brace.is(&["{"]) => tokens,
+            // `q={…}` of a URL, or the name of a metric.
+            [_, equals, brace, ..] if equals.is(&["="]) && brace.is(&["{"]) => &tokens[2..],
+            [_, brace, ..] if brace.is(&["{"]) => &tokens[1..],
+            _ => self.add_filter(tokens, &mut text)?,
+        };
+
+        let mut open_brackets = 0;
         while let Some((first, after)) = rest.split_first() {
-            let next_is_filter = after.iter().find(|it| !it.is(&["("])).is_some_and(|it| it.is(&["{"]));
             rest = match first.written.to_lowercase().as_str() {
-                "{" => self.braces(after, &mut text)?,
+                "{" => self.add_filter(after, &mut text)?,
+                // These three are superfluous.
                 "}" => after,
-                ")" if open == 0 => after,
+                ")" if open_brackets == 0 => after,
                 "|" if after.is_empty() => after,
-                "|" if !next_is_filter => self.add_stage(after, &mut text)?,
+
+                "|" if !begins_filter(after) => self.add_stage(after, &mut text)?,
                 _ if begins_stage(rest) => self.add_stage(rest, &mut text)?,
                 word => {
-                    open = open + usize::from(word == "(") - usize::from(word == ")");
-                    let operator = match word {
-                        "and" | "," => "&&",
-                        "&" if next_is_filter => "&&",
-                        "or" => "||",
-                        // With the `>` that follows: `->` for descendants.
-                        "-" if after.first().is_some_and(|next| next.is(&[">"])) => ">",
-                        _ => first.written,
-                    };
-                    text.extend([if first.spaced { " " } else { "" }, operator]);
+                    match word {
+                        "(" => open_brackets += 1,
+                        ")" => open_brackets -= 1,
+                        _ => {}
+                    }
+                    if first.spaced {
+                        text.push(' ');
+                    }
+                    text.push_str(spanset_operator(word, after).unwrap_or(first.written));
                     after
                 }
             };
         }
-        Some(text + &")".repeat(open))
+        Some(text + &")".repeat(open_brackets))
     }
 
     /// Adds the filter that the tokens begin with, and returns the rest. Its closing brace may be missing or early.
-    fn braces<'t, 'a>(&self, tokens: &'t [Token<'a>], text: &mut String) -> Option<&'t [Token<'a>]> {
-        let ends = |tokens: &[Token<'_>]| {
-            let is_end = |at: usize, token: &Token<'_>| {
-                token.is(&["}"]) || (token.is(&["|"]) && begins_stage(&tokens[at + 1..]))
-            };
-            // A brace also ends brackets that were left open.
-            let first_brace = tokens.iter().position(|token| token.is(&["{", "}"]));
-            first_brace.filter(|at| tokens[*at].is(&["}"])).into_iter().chain(find(tokens, is_end)).min()
-        };
-        let (inside, rest) = tokens.split_at(ends(tokens).unwrap_or(tokens.len()));
+    fn add_filter<'t, 'a>(&self, tokens: &'t [Token<'a>], text: &mut String) -> Option<&'t [Token<'a>]> {
+        let (inside, mut rest) = tokens.split_at(filter_length(tokens));
         let mut filter = self.filter(inside)?;
-        let mut rest = if rest.first().is_some_and(|it| it.is(&["}"])) { &rest[1..] } else { rest };
-        if let [and, more @ ..] = rest
-            && and.is(&["and", "&&", "where"])
-            && more.first().is_some_and(|next| next.class == Class::Word)
-        {
-            let (more, after) = more.split_at(ends(more).unwrap_or(more.len()));
-            let both = [filter, self.filter(more)?]
-                .into_iter()
-                .filter(|it| *it != FieldExpr::Literal(Literal::Bool(true)));
-            (filter, rest) = (joined(BinaryOp::And, both)?, after);
+        if starts_with(rest, &["}"]) {
+            rest = &rest[1..];
         }
+
+        // `{ a } and b`
+        if let [conjunction, more @ ..] = rest
+            && conjunction.is(&["and", "&&", "where"])
+            && more.first().is_some_and(|next| next.kind == TokenKind::Word)
+        {
+            let (outside, after) = more.split_at(filter_length(more));
+            let both = [filter, self.filter(outside)?];
+            filter = joined(BinaryOp::And, both.into_iter().filter(|condition| *condition != ALWAYS))?;
+            rest = after;
+        }
+
         text.push_str(&format!("{{ {filter} }}"));
         Some(rest)
     }
@@ -187,35 +212,97 @@ impl Known {
     /// Adds the stage that the tokens begin with, and returns the rest.
     fn add_stage<'t, 'a>(&self, tokens: &'t [Token<'a>], text: &mut String) -> Option<&'t [Token<'a>]> {
         let (stage, rest) = cut(tokens, &["|", ")"]);
-        // The groups of series belong to their function.
         let has_series = text.contains("rate()") || text.contains("_over_time(");
-        if has_series && stage.first()?.is(&BY) {
-            text.extend([" ", &self.grouping(stage)?]);
-        } else if has_series && parse(&format!("{{ }} | rate() | {}", source(stage))).is_ok() {
-            text.extend([" | ", &source(stage)]);
+
+        let addition = if has_series && stage.first()?.is(&BY) {
+            // The groups of series belong to their function.
+            format!(" {}", self.grouping(stage)?)
+        } else if has_series && is_second_stage(stage) {
+            format!(" | {}", source(stage))
         } else {
-            text.extend([" | ", &self.stage(stage)?]);
-        }
+            format!(" | {}", self.stage(stage)?)
+        };
+
+        text.push_str(&addition);
         Some(rest)
+    }
+}
+
+/// The labels of PromQL's `by`, without the buckets of a histogram.
+fn grouping_labels<'a>(tokens: &[Token<'a>]) -> Vec<Token<'a>> {
+    let Some(by) = tokens.iter().position(|token| token.is(&["by"])) else { return Vec::new() };
+    let after = &tokens[by + 1..];
+    let labels = bracketed(after).map_or(after, |(inside, _)| inside);
+    labels.iter().filter(|token| !token.is(&["le"])).copied().collect()
+}
+
+/// The operator of TraceQL for a word between filters, if it is spelt otherwise. `after` has the following tokens.
+fn spanset_operator(word: &str, after: &[Token<'_>]) -> Option<&'static str> {
+    match word {
+        "and" | "," => Some("&&"),
+        "&" if begins_filter(after) => Some("&&"),
+        "or" => Some("||"),
+        // With the `>` that follows: `->` for descendants.
+        "-" if starts_with(after, &[">"]) => Some(">"),
+        _ => None,
+    }
+}
+
+/// How many of the tokens belong to a filter: those before its closing brace, or before the next stage.
+fn filter_length(tokens: &[Token<'_>]) -> usize {
+    let is_end = |index: usize, token: &Token<'_>| {
+        token.is(&["}"]) || (token.is(&["|"]) && begins_stage(&tokens[index + 1..]))
+    };
+    let end = find(tokens, is_end).unwrap_or(tokens.len());
+
+    // A brace also ends brackets that were left open.
+    match tokens.iter().position(|token| token.is(&["{", "}"])) {
+        Some(first_brace) if tokens[first_brace].is(&["}"]) => end.min(first_brace),
+        _ => end,
     }
 }
 
 /// Whether the tokens after the first say how many results there are, or in which order.
 fn is_order_or_limit(tokens: &[Token<'_>]) -> bool {
     let [before, word, next, ..] = tokens else { return false };
-    (word.is(&["order", "sort"]) && next.is(&["by"]))
-        || (word.is(&["limit", "head", "take"]) && next.written.parse::<u32>().is_ok())
-        || (before.is(&["|"]) && word.is(&["sort", "sort_desc", "limit"]))
+
+    let is_order = word.is(&["order", "sort"]) && next.is(&["by"]);
+    let is_limit = word.is(&["limit", "head", "take"]) && next.written.parse::<u32>().is_ok();
+    let is_such_stage = before.is(&["|"]) && word.is(&["sort", "sort_desc", "limit"]);
+    is_order || is_limit || is_such_stage
+}
+
+/// Whether the tokens are valid as they are after a metrics function.
+fn is_second_stage(tokens: &[Token<'_>]) -> bool {
+    parse(&format!("{{ }} | rate() | {}", source(tokens))).is_ok()
+}
+
+/// Whether a brace comes next, opening brackets aside.
+fn begins_filter(tokens: &[Token<'_>]) -> bool {
+    let first_unbracketed = tokens.iter().find(|token| !token.is(&["("]));
+    first_unbracketed.is_some_and(|token| token.is(&["{"]))
 }
 
 fn begins_stage(tokens: &[Token<'_>]) -> bool {
-    tokens
-        .first()
-        .is_some_and(|first| first.is(&BY) || first.is(&["stats", "compare"]) || function(first).is_some())
+    let Some(first) = tokens.first() else { return false };
+    first.is(&BY) || first.is(&["stats", "compare"]) || function(first).is_some()
 }
 
-/// The tokens from each call of a function on.
-fn calls<'t, 'a>(tokens: &'t [Token<'a>]) -> impl Iterator<Item = &'t [Token<'a>]> {
-    let starts = (0..tokens.len()).map(|at| &tokens[at..]);
-    starts.filter(|rest| matches!(rest, [name, open, ..] if open.is(&["("]) && function(name).is_some()))
+/// A function and what is in its brackets.
+struct Call<'t, 'a> {
+    name: &'t Token<'a>,
+    arguments: &'t [Token<'a>],
+}
+
+/// The calls of functions among the tokens, also those within others.
+fn calls<'t, 'a>(tokens: &'t [Token<'a>]) -> impl Iterator<Item = Call<'t, 'a>> {
+    tokens.iter().enumerate().filter_map(|(index, name)| {
+        let after = &tokens[index + 1..];
+        if !starts_with(after, &["("]) || function(name).is_none() {
+            return None;
+        }
+
+        let (arguments, _) = bracketed(after)?;
+        Some(Call { name, arguments })
+    })
 }

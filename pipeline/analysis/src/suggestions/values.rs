@@ -1,14 +1,15 @@
 //! Compares a condition with the values that its attribute has.
 
-use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Literal, Target};
+use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Literal};
 
 use super::conditions::Condition;
 use super::findings::Finding;
-use super::names::{key, similar};
-use super::written::{constant, in_hundred, matching};
+use super::names::similar;
+use super::reasons::Reason;
+use super::written::{constant, in_status_class, matching};
 use crate::pattern::escaped;
 
-/// Values that a suggestion lists.
+/// A suggestion lists at most so many values.
 const EXAMPLES_MAX: usize = 8;
 /// Longer strings are no examples.
 const EXAMPLE_BYTES_MAX: usize = 60;
@@ -24,12 +25,14 @@ pub(super) struct Values {
 }
 
 impl Values {
+    /// Those that are strings.
     pub(super) fn texts(&self) -> Vec<&str> {
         self.all.iter().filter_map(text_of).collect()
     }
 
-    fn all_are(&self, is: impl Fn(&Literal) -> bool) -> bool {
-        !self.all.is_empty() && self.all.iter().all(is)
+    /// Whether there are some, and all pass the test.
+    fn all_are(&self, test: impl Fn(&Literal) -> bool) -> bool {
+        !self.all.is_empty() && self.all.iter().all(test)
     }
 
     pub(super) fn are_strings(&self) -> bool {
@@ -39,94 +42,105 @@ impl Values {
     /// What is wrong with the value of a condition, if these show it.
     pub(super) fn check(&self, condition: &Condition) -> Option<Finding> {
         let Condition { attribute, op, value } = condition;
+        let has_no_strings = self.all_are(|known| text_of(known).is_none());
+
         match value {
-            Literal::Nil => None,
-            Literal::Text(text) if self.all_are(|own| text_of(own).is_none()) => {
-                Some(self.no_text(condition, text))
-            }
+            Literal::Text(text) if has_no_strings => Some(self.needless_quotes(condition, text)),
             Literal::Text(text) if *op == BinaryOp::Equal && !self.all.contains(value) => {
-                self.other_text(attribute, text)
+                self.unknown_text(attribute, text)
             }
-            Literal::Text(_) => None,
-            _ => self.are_strings().then(|| Finding {
-                reason: format!("`{attribute}` is a string, so its value needs quotes."),
-                better: Some(attribute.op(*op, Literal::Text(value.plain().into()))),
+            Literal::Text(_) | Literal::Nil => None,
+            _ if self.are_strings() => Some(Finding {
+                reason: Reason::NeedsQuotes(attribute.clone()),
+                better: Some(attribute.op(*op, &*value.plain())),
             }),
+            _ => None,
         }
     }
 
-    fn no_text(&self, Condition { attribute, op, .. }: &Condition, text: &str) -> Finding {
-        let what = if self.all_are(Literal::is_number) { "a number" } else { "true or false" };
-        let op = match op {
+    /// The finding for a string that is compared with numbers or booleans.
+    fn needless_quotes(&self, condition: &Condition, text: &str) -> Finding {
+        let attribute = &condition.attribute;
+        let reason = if self.all_are(Literal::is_number) {
+            Reason::IsNumber(attribute.clone())
+        } else {
+            Reason::IsBoolean(attribute.clone())
+        };
+
+        let op = match condition.op {
             BinaryOp::Matches => BinaryOp::Equal,
             BinaryOp::NotMatches => BinaryOp::NotEqual,
-            other => *other,
+            other => other,
         };
-        let plain = || Some(attribute.op(op, constant(&text.to_lowercase())?));
-        let better = in_hundred(attribute, op, text).or_else(plain);
-        Finding { reason: format!("`{attribute}` is {what}, not a string."), better }
+        let unquoted = || Some(attribute.op(op, constant(&text.to_lowercase())?));
+        Finding { reason, better: in_status_class(attribute, op, text).or_else(unquoted) }
     }
 
-    fn other_text(&self, attribute: &Attribute, text: &str) -> Option<Finding> {
-        let wildcard = ['*', '%'].into_iter().find(|it| text.starts_with(*it) || text.ends_with(*it));
+    /// The finding for a string that is none of these, if it resembles some.
+    fn unknown_text(&self, attribute: &Attribute, text: &str) -> Option<Finding> {
+        let wildcard =
+            ['*', '%'].into_iter().find(|wildcard| text.starts_with(*wildcard) || text.ends_with(*wildcard));
         if let Some(wildcard) = wildcard {
             let better = matching(attribute, BinaryOp::Equal, &text.replace(".*", "*"), wildcard);
-            return Some(Finding {
-                reason: "`=` knows no wildcards; `=~` takes a regular expression.".into(),
-                better,
-            });
+            return Some(Finding { reason: Reason::WildcardInEquality, better });
         }
-        let (texts, lower) = (self.texts(), text.to_lowercase());
-        let is = |other: &str| attribute.equals(other);
-        let having =
-            texts.iter().filter(|own| text.len() >= PART_BYTES_MIN && own.to_lowercase().contains(&lower));
-        let having: Vec<_> = having.collect();
-        // `checkout` for `checkout-service`.
-        let is_word_of_it = |own: &&&str| lower.split(['-', '_', '.', ' ']).any(|word| word == **own);
-        let better = match (similar(text, &texts), &having[..]) {
-            (Some(own), _) => is(own),
-            (None, [own]) if self.complete && own.len() <= EXAMPLE_BYTES_MAX => is(own),
-            (None, [_, ..]) => {
-                let case = if having.iter().any(|own| own.contains(text)) { "" } else { "(?i)" };
-                let pattern = format!("{case}.*{}.*", escaped(text));
-                attribute.op(BinaryOp::Matches, Literal::Text(pattern.into()))
+
+        let better = self.resembling(attribute, text)?;
+        Some(Finding { reason: Reason::Unmatched(attribute.equals(text)), better: Some(better) })
+    }
+
+    /// The condition for the values of which the string is a typo or a part, or for one that is a word of it.
+    fn resembling(&self, attribute: &Attribute, text: &str) -> Option<FieldExpr> {
+        let known = self.texts();
+        if let Some(meant) = similar(text, &known) {
+            return Some(attribute.equals(meant));
+        }
+
+        let lower = text.to_lowercase();
+        let contains_it =
+            |value: &&str| text.len() >= PART_BYTES_MIN && value.to_lowercase().contains(&lower);
+        let containing: Vec<&str> = known.iter().copied().filter(contains_it).collect();
+
+        match containing[..] {
+            [] => {
+                // `checkout` for `checkout-service`.
+                let is_word = |value: &str| lower.split(['-', '_', '.', ' ']).any(|word| word == value);
+                let word = known.into_iter().find(|value| value.len() >= PART_BYTES_MIN && is_word(value))?;
+                Some(attribute.equals(word))
             }
-            (None, []) => is(texts.iter().filter(|own| own.len() >= PART_BYTES_MIN).find(is_word_of_it)?),
-        };
-        Some(Finding { reason: unmatched(&is(text)), better: Some(better) })
+            [only] if self.complete && only.len() <= EXAMPLE_BYTES_MAX => Some(attribute.equals(only)),
+            _ => {
+                let has_same_case = containing.iter().any(|value| value.contains(text));
+                let flags = if has_same_case { "" } else { "(?i)" };
+                let pattern = format!("{flags}.*{}.*", escaped(text));
+                Some(attribute.op(BinaryOp::Matches, pattern.as_str()))
+            }
+        }
     }
 
-    /// A sentence that shows some of them.
-    pub(super) fn examples(&self, attribute: &Attribute) -> Option<String> {
-        let mut shown: Vec<_> = self.all.iter().filter(|it| it.plain().len() <= EXAMPLE_BYTES_MAX).collect();
-        shown.sort_by(|a, b| number_of(a).total_cmp(&number_of(b)));
-        let (first, last) = (shown.first()?, shown.last()?);
-        if shown.len() > EXAMPLES_MAX && self.complete && self.all_are(Literal::is_number) {
-            return Some(format!("Recent values are from {first} to {last}."));
-        }
-        let what = match (&attribute.target, key(attribute)) {
-            (Target::Intrinsic(Intrinsic::Name), _) => "names",
-            (Target::Intrinsic(Intrinsic::RootServiceName), _) | (_, "service.name") => "services",
-            _ => "values",
-        };
-        let listed: Vec<_> = shown.iter().take(EXAMPLES_MAX).map(ToString::to_string).collect();
-        let more = if self.complete && listed.len() == self.all.len() { "" } else { " and more" };
-        Some(format!("Recent {what} are {}{more}.", listed.join(", ")))
-    }
-}
+    /// The reason that shows some of them; none if all are too long.
+    pub(super) fn examples(&self, attribute: &Attribute) -> Option<Reason> {
+        let mut short: Vec<_> =
+            self.all.iter().filter(|value| value.plain().len() <= EXAMPLE_BYTES_MAX).collect();
+        short.sort_by(|left, right| number_of(left).total_cmp(&number_of(right)));
+        let lowest = *short.first()?;
+        let highest = *short.last()?;
 
-/// The sentence for a condition that no span meets.
-pub(super) fn unmatched(expr: &FieldExpr) -> String {
-    match Condition::of(expr) {
-        Some(Condition { attribute, op: BinaryOp::Equal, value }) if key(&attribute) == "service.name" => {
-            format!("No spans come from the service {value}.")
+        if short.len() > EXAMPLES_MAX && self.complete && self.all_are(Literal::is_number) {
+            return Some(Reason::RecentRange { lowest: lowest.clone(), highest: highest.clone() });
         }
-        _ => format!("No span matches `{expr}`."),
+
+        let values: Vec<_> = short.into_iter().take(EXAMPLES_MAX).cloned().collect();
+        let has_more = !self.complete || values.len() < self.all.len();
+        Some(Reason::RecentValues { attribute: attribute.clone(), values, has_more })
     }
 }
 
 fn text_of(value: &Literal) -> Option<&str> {
-    if let Literal::Text(text) = value { Some(text) } else { None }
+    match value {
+        Literal::Text(text) => Some(text),
+        _ => None,
+    }
 }
 
 /// Strings are all equal in this, so they stay in their order.

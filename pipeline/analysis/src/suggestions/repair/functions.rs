@@ -3,12 +3,12 @@
 use vivace_traceql::ast::{Attribute, Intrinsic};
 use vivace_traceql::parse;
 
-use super::Known;
 use super::tokens::{Token, bracketed, cut, source, split};
+use super::vocabulary::Vocabulary;
 use crate::suggestions::names::similar;
 use crate::suggestions::written::duration;
 
-/// What functions are called, and the ones of TraceQL that they stand for.
+/// Each function of TraceQL, and what it is called in any language.
 const FUNCTIONS: [(&str, &[&str]); 11] = [
     ("rate", &["rate", "irate"]),
     ("count", &["count", "count_over_time", "increase"]),
@@ -25,28 +25,63 @@ const FUNCTIONS: [(&str, &[&str]); 11] = [
 /// The first words of a grouping.
 pub(super) const BY: [&str; 3] = ["by", "group", "groupby"];
 const COMPARISONS: [&str; 6] = [">", ">=", "<", "<=", "=", "!="];
+/// The quantile of a function that names none.
+const DEFAULT_QUANTILE: f64 = 0.95;
+const MEDIAN: f64 = 0.5;
 
 /// The function that a word stands for.
 pub(super) fn function(token: &Token<'_>) -> Option<&'static str> {
-    let names: Vec<_> = FUNCTIONS.iter().flat_map(|(_, names)| *names).copied().collect();
+    let word = token.written.to_lowercase();
     // `name` is no typo for `mean`.
-    let word = Some(token.written.to_lowercase()).filter(|word| Intrinsic::from_name(word).is_none())?;
-    let name = if percent(&word).is_some() { "quantile" } else { similar(&word, &names)? };
-    FUNCTIONS.iter().find(|(_, names)| names.contains(&name)).map(|(function, _)| *function)
+    if Intrinsic::from_name(&word).is_some() {
+        return None;
+    }
+    if percentile(&word).is_some() {
+        return Some("quantile");
+    }
+
+    let all_names: Vec<_> = FUNCTIONS.iter().flat_map(|(_, names)| *names).copied().collect();
+    let name = similar(&word, &all_names)?;
+    let (function, _) = FUNCTIONS.iter().find(|(_, names)| names.contains(&name))?;
+    Some(function)
 }
 
 /// 95 for `p95`.
-fn percent(word: &str) -> Option<f64> {
-    word.strip_prefix('p').filter(|digits| digits.starts_with(|it: char| it.is_ascii_digit()))?.parse().ok()
+fn percentile(word: &str) -> Option<f64> {
+    let number = word.strip_prefix('p')?;
+    // `pinf` would be a number, too.
+    if !number.starts_with(|first: char| first.is_ascii_digit()) {
+        return None;
+    }
+    number.parse().ok()
 }
 
-impl Known {
-    /// A stage, without its `|`.
+/// The quantiles that the name and the arguments of a function ask for, each from 0 to 1.
+fn quantiles(name: &Token<'_>, arguments: &[Token<'_>]) -> Vec<f64> {
+    let mut numbers = Vec::from_iter(percentile(&name.written.to_lowercase()));
+    numbers
+        .extend(arguments.iter().filter_map(|token| token.written.trim_end_matches('%').parse::<f64>().ok()));
+    if numbers.is_empty() {
+        numbers.push(if name.is(&["median"]) { MEDIAN } else { DEFAULT_QUANTILE });
+    }
+
+    for number in &mut numbers {
+        if *number > 1.0 {
+            // A percentage is rounded to six places, as 99.9 / 100 is not 0.999.
+            *number = (*number * 1e4).round() / 1e6;
+        }
+    }
+    numbers
+}
+
+impl Vocabulary {
+    /// Translates a stage, without its `|`.
     pub(super) fn stage(&self, tokens: &[Token<'_>]) -> Option<String> {
         let written = source(tokens);
         if parse(&format!("{{ }} | {written}")).is_ok() {
             return Some(written);
         }
+
         let (first, rest) = tokens.split_first()?;
         if first.is(&BY) {
             return self.grouping(tokens);
@@ -55,60 +90,84 @@ impl Known {
             return self.stage(rest);
         }
         if first.is(&["compare"]) {
-            let braces = bracketed(rest).filter(|_| rest.get(1).is_some_and(|it| it.is(&["{"])));
-            let (filter, more) = braces.and_then(|(inside, _)| bracketed(inside)).unwrap_or((rest, &[]));
-            return Some(format!("compare({{ {} }}{})", self.filter(filter)?, source(more)));
+            return self.comparison(rest);
         }
-        let Some(function) = function(first) else {
-            // `| where …`, and LogQL's `|= "error"`.
-            let condition = if first.is(&["where", "filter", "=", "~"]) { rest } else { tokens };
-            return Some(format!("{{ {} }}", self.filter(condition)?));
-        };
+        if let Some(function) = function(first) {
+            return self.call(function, first, rest);
+        }
+
+        // `| where …`, and LogQL's `|= "error"`.
+        let condition = if first.is(&["where", "filter", "=", "~"]) { rest } else { tokens };
+        Some(format!("{{ {} }}", self.filter(condition)?))
+    }
+
+    /// Translates what follows `compare`. Its selection may lack its braces.
+    fn comparison(&self, tokens: &[Token<'_>]) -> Option<String> {
+        if let Some((arguments, _)) = bracketed(tokens)
+            && tokens.get(1).is_some_and(|token| token.is(&["{"]))
+            && let Some((selection, other_arguments)) = bracketed(arguments)
+        {
+            return Some(format!("compare({{ {} }}{})", self.filter(selection)?, source(other_arguments)));
+        }
+        Some(format!("compare({{ {} }})", self.filter(tokens)?))
+    }
+
+    /// Translates a stage that begins with `name`, which stands for `function`. `rest` has the other tokens.
+    fn call(&self, function: &str, name: &Token<'_>, rest: &[Token<'_>]) -> Option<String> {
         let (call, after) = cut(rest, &[&BY[..], &COMPARISONS].concat());
         let arguments = bracketed(call).map_or(call, |(inside, _)| inside);
+        let is_over_time = name.written.contains('_');
+
         match (function, after) {
             ("select", []) => Some(format!("select({})", self.attributes(arguments)?)),
             ("topk" | "bottomk", []) => Some(format!("{function}({})", source(arguments))),
             ("count" | "avg" | "min" | "max" | "sum", [op, value @ ..])
-                if op.is(&COMPARISONS) && !first.written.contains('_') =>
+                if op.is(&COMPARISONS) && !is_over_time =>
             {
-                let (of, value) = (self.measured(arguments), source(value));
-                Some(match function {
-                    "count" => format!("count() {} {value}", op.written),
-                    _ if of.is_duration() => format!("{function}({of}) {} {}", op.written, duration(&value)?),
-                    _ => format!("{function}({of}) {} {value}", op.written),
-                })
+                self.scalar_filter(function, arguments, op.written, &source(value))
             }
-            _ => Some(format!("{} {}", self.metrics(first, arguments)?, self.grouping(after)?)),
+            _ => Some(format!("{} {}", self.metrics(name, arguments)?, self.grouping(after)?)),
         }
     }
 
-    /// The function that makes series.
+    /// Translates a stage such as `avg(duration) > 1s`.
+    fn scalar_filter(
+        &self,
+        function: &str,
+        arguments: &[Token<'_>],
+        op: &str,
+        value: &str,
+    ) -> Option<String> {
+        if function == "count" {
+            return Some(format!("count() {op} {value}"));
+        }
+
+        let attribute = self.measured(arguments);
+        if attribute.is_duration() {
+            return Some(format!("{function}({attribute}) {op} {}", duration(value)?));
+        }
+        Some(format!("{function}({attribute}) {op} {value}"))
+    }
+
+    /// Translates the function that makes series.
     pub(super) fn metrics(&self, name: &Token<'_>, arguments: &[Token<'_>]) -> Option<String> {
         // Series are summed already: `sum(rate())`.
-        if let [inner, rest @ ..] = arguments
-            && function(inner).is_some()
-            && let Some((arguments, _)) = bracketed(rest)
+        if let [inner_name, rest @ ..] = arguments
+            && function(inner_name).is_some()
+            && let Some((inner_arguments, _)) = bracketed(rest)
         {
-            return self.metrics(inner, arguments);
+            return self.metrics(inner_name, inner_arguments);
         }
-        let of = self.measured(arguments);
+
+        let attribute = self.measured(arguments);
         Some(match function(name)? {
             "rate" => "rate()".to_owned(),
             "count" => "count_over_time()".to_owned(),
             "quantile" => {
-                let numbers =
-                    arguments.iter().filter_map(|token| token.written.trim_end_matches('%').parse().ok());
-                let numbers: Vec<f64> =
-                    percent(&name.written.to_lowercase()).into_iter().chain(numbers).collect();
-                let default = if name.is(&["median"]) { [0.5] } else { [0.95] };
-                let numbers = if numbers.is_empty() { &default[..] } else { &numbers };
-                // Rounded, as 99.9 / 100 is not 0.999.
-                let share = |number: &f64| if *number > 1.0 { (number * 1e4).round() / 1e6 } else { *number };
-                let shares: Vec<_> = numbers.iter().map(|number| share(number).to_string()).collect();
-                format!("quantile_over_time({of}, {})", shares.join(", "))
+                let quantiles: Vec<_> = quantiles(name, arguments).iter().map(f64::to_string).collect();
+                format!("quantile_over_time({attribute}, {})", quantiles.join(", "))
             }
-            other => format!("{other}_over_time({of})"),
+            other => format!("{other}_over_time({attribute})"),
         })
     }
 
@@ -118,19 +177,25 @@ impl Known {
         named.unwrap_or_else(|| Attribute::from(Intrinsic::Duration))
     }
 
-    /// `by (a, b)` and what follows it, or what follows a function that has none.
+    /// Translates `by (a, b)` and what follows it, or what follows a function that has none.
     pub(super) fn grouping(&self, tokens: &[Token<'_>]) -> Option<String> {
-        let start = tokens.iter().take_while(|token| token.is(&BY)).count();
-        if start == 0 {
+        // `group by` has two words.
+        let keywords = tokens.iter().take_while(|token| token.is(&BY)).count();
+        if keywords == 0 {
             return Some(source(tokens));
         }
-        let (list, after) =
-            bracketed(&tokens[start..]).unwrap_or_else(|| cut(&tokens[start..], &COMPARISONS));
+
+        let rest = &tokens[keywords..];
+        let (list, after) = bracketed(rest).unwrap_or_else(|| cut(rest, &COMPARISONS));
         Some(format!("by ({}) {}", self.attributes(list)?, source(after)))
     }
 
+    /// Translates a list of attributes with commas between them.
     pub(super) fn attributes(&self, list: &[Token<'_>]) -> Option<String> {
-        let names = split(list, &[","]).into_iter().map(|name| Some(self.attribute(name)?.to_string()));
-        Some(names.collect::<Option<Vec<_>>>()?.join(", "))
+        let mut names = Vec::new();
+        for name in split(list, &[","]) {
+            names.push(self.attribute(name)?.to_string());
+        }
+        Some(names.join(", "))
     }
 }

@@ -2,14 +2,22 @@
 
 use vivace_traceql::ast::Intrinsic;
 
+/// The characters that open a string, and those that may close it.
 const QUOTES: [(&str, &str); 5] =
     [("\"", "\"”“"), ("“”„", "“”\""), ("'‘’‚", "'’‘"), ("`", "`"), ("«»", "«»")];
-const SINGLE: &str = "{}()[],;:";
-const COMPARING: &str = "=!<>~";
-const JOINING: &str = "&|";
+/// A string that this closes has no escapes.
+const RAW_QUOTE: &str = "`";
+/// Each of these characters is a token of its own.
+const PUNCTUATION: &str = "{}()[],;:";
+/// A run of these characters is one token, as is a run of the next.
+const COMPARISON_CHARS: &str = "=!<>~";
+const LOGICAL_CHARS: &str = "&|";
+
+const OPENING_BRACKETS: [&str; 3] = ["(", "[", "{"];
+const CLOSING_BRACKETS: [&str; 3] = [")", "]", "}"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Class {
+pub(super) enum TokenKind {
     /// Also numbers, and names with dots.
     Word,
     Quoted,
@@ -19,7 +27,7 @@ pub(super) enum Class {
 /// A part of a string.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Token<'a> {
-    pub(super) class: Class,
+    pub(super) kind: TokenKind,
     pub(super) written: &'a str,
     /// Blanks are before it.
     pub(super) spaced: bool,
@@ -33,69 +41,83 @@ impl Token<'_> {
 
     /// Without its quotes. A backslash stays, unless it escapes a quote or another one.
     pub(super) fn text(&self) -> String {
-        let Some(closers) = closers(self.written).filter(|_| self.class == Class::Quoted) else {
+        let Some(closers) = closing_quotes(self.written).filter(|_| self.kind == TokenKind::Quoted) else {
             return self.written.to_owned();
         };
+
         let inner = &self.written[self.written.ceil_char_boundary(1)..];
-        let inner = inner.strip_suffix(|char| closers.contains(char)).unwrap_or(inner);
-        if closers == "`" {
+        let inner = inner.strip_suffix(|last| closers.contains(last)).unwrap_or(inner);
+        if closers == RAW_QUOTE {
             return inner.to_owned();
         }
+
         let unescaped = |part: &str| part.replace("\\\"", "\"").replace("\\'", "'").replace("\\n", "\n");
         inner.split("\\\\").map(unescaped).collect::<Vec<_>>().join("\\")
     }
 }
 
-pub(super) fn tokens(text: &str) -> Vec<Token<'_>> {
-    let (mut all, mut rest) = (Vec::new(), text);
+pub(super) fn tokenize(text: &str) -> Vec<Token<'_>> {
+    let mut tokens = Vec::new();
+    let mut rest = text;
     loop {
-        let start = rest.trim_start();
-        let Some(first) = start.chars().next() else { return all };
-        let run = |of: &str| start.find(|char| !of.contains(char)).unwrap_or(start.len());
-        let (class, length) = match closers(start) {
-            Some(closers) => (Class::Quoted, quoted_length(start, closers)),
-            None if SINGLE.contains(first) => (Class::Symbol, 1),
-            None if COMPARING.contains(first) => (Class::Symbol, run(COMPARING)),
-            None if JOINING.contains(first) => (Class::Symbol, run(JOINING)),
-            None => (Class::Word, word_length(start)),
+        let trimmed = rest.trim_start();
+        let Some(first) = trimmed.chars().next() else { return tokens };
+
+        let (kind, length) = match closing_quotes(trimmed) {
+            Some(closers) => (TokenKind::Quoted, quoted_length(trimmed, closers)),
+            None if PUNCTUATION.contains(first) => (TokenKind::Symbol, 1),
+            None if COMPARISON_CHARS.contains(first) => {
+                (TokenKind::Symbol, run_length(trimmed, COMPARISON_CHARS))
+            }
+            None if LOGICAL_CHARS.contains(first) => (TokenKind::Symbol, run_length(trimmed, LOGICAL_CHARS)),
+            None => (TokenKind::Word, word_length(trimmed)),
         };
-        all.push(Token { class, written: &start[..length], spaced: start.len() < rest.len() });
-        rest = &start[length..];
+
+        tokens.push(Token { kind, written: &trimmed[..length], spaced: trimmed.len() < rest.len() });
+        rest = &trimmed[length..];
     }
 }
 
 /// What ends the quoted text that begins here, if one does.
-fn closers(text: &str) -> Option<&'static str> {
+fn closing_quotes(text: &str) -> Option<&'static str> {
     let first = text.chars().next()?;
     QUOTES.iter().find(|(openers, _)| openers.contains(first)).map(|(_, closers)| *closers)
 }
 
-/// A string without its closing quote ends where its condition seems to.
+/// The length of the start of the text that has only these characters.
+fn run_length(text: &str, characters: &str) -> usize {
+    text.find(|character| !characters.contains(character)).unwrap_or(text.len())
+}
+
+/// The length of the string that the text begins with, including its quotes.
 fn quoted_length(text: &str, closers: &str) -> usize {
-    let mut escaped = false;
-    for (at, char) in text.char_indices().skip(1) {
-        if !escaped && closers.contains(char) {
-            return at + char.len_utf8();
+    let mut is_escaped = false;
+    for (offset, character) in text.char_indices().skip(1) {
+        if !is_escaped && closers.contains(character) {
+            return offset + character.len_utf8();
         }
-        escaped = !escaped && char == '\\' && closers != "`";
+        is_escaped = !is_escaped && character == '\\' && closers != RAW_QUOTE;
     }
+
+    // A string without its closing quote ends where its condition seems to.
     let end = ["&&", "||", "}"].iter().filter_map(|end| text.find(end)).min().unwrap_or(text.len());
     text[..end].trim_end().len()
 }
 
+/// The length of the word that the text begins with. Some words have a character that otherwise ends one.
 fn word_length(text: &str) -> usize {
-    let ends = |char: char| {
-        char.is_whitespace() || [SINGLE, COMPARING, JOINING, "\""].iter().any(|of| of.contains(char))
-    };
-    let end_from = |start: usize| text[start..].find(ends).map_or(text.len(), |length| start + length);
+    let end_from = |start: usize| text[start..].find(ends_word).map_or(text.len(), |length| start + length);
     let end = end_from(0);
-    match text[end..].chars().next() {
+    let (word, rest) = text.split_at(end);
+
+    match rest.chars().next() {
+        // `span:id`
         Some(':') if Intrinsic::from_name(&text[..end_from(end + 1)]).is_some() => end_from(end + 1),
-        Some('"') if text[..end].ends_with('.') => end + quoted_length(&text[end..], "\""),
+        // `span."a b"`
+        Some('"') if word.ends_with('.') => end + quoted_length(rest, "\""),
         // `1,5s`
         Some(',')
-            if text[..end].parse::<u32>().is_ok()
-                && text[end + 1..].starts_with(|it: char| it.is_ascii_digit()) =>
+            if word.parse::<u32>().is_ok() && rest[1..].starts_with(|next: char| next.is_ascii_digit()) =>
         {
             let longer = end_from(end + 1);
             if text[..longer].ends_with('s') { longer } else { end }
@@ -104,10 +126,27 @@ fn word_length(text: &str) -> usize {
     }
 }
 
+fn ends_word(character: char) -> bool {
+    let is_symbol =
+        [PUNCTUATION, COMPARISON_CHARS, LOGICAL_CHARS].iter().any(|symbols| symbols.contains(character));
+    character.is_whitespace() || character == '"' || is_symbol
+}
+
 /// The text that they came from, with single blanks.
 pub(super) fn source(tokens: &[Token<'_>]) -> String {
-    let parts = tokens.iter().flat_map(|token| [if token.spaced { " " } else { "" }, token.written]);
-    parts.collect::<String>().trim_start().to_owned()
+    let mut text = String::new();
+    for token in tokens {
+        if token.spaced && !text.is_empty() {
+            text.push(' ');
+        }
+        text.push_str(token.written);
+    }
+    text
+}
+
+/// Whether the first token is one of these words or symbols.
+pub(super) fn starts_with(tokens: &[Token<'_>], any: &[&str]) -> bool {
+    tokens.first().is_some_and(|first| first.is(any))
 }
 
 /// The index of the first token outside of brackets for which `sought` holds.
@@ -117,38 +156,56 @@ pub(super) fn find(tokens: &[Token<'_>], mut sought: impl FnMut(usize, &Token<'_
         if depth == 0 && sought(index, token) {
             return Some(index);
         }
-        depth = (depth + usize::from(token.is(&["(", "[", "{"])))
-            .saturating_sub(token.is(&[")", "]", "}"]).into());
+
+        if token.is(&OPENING_BRACKETS) {
+            depth += 1;
+        } else if token.is(&CLOSING_BRACKETS) {
+            depth = depth.saturating_sub(1);
+        }
     }
     None
 }
 
 /// What is before the first of the words outside of brackets, and the rest with that word.
 pub(super) fn cut<'t, 'a>(tokens: &'t [Token<'a>], words: &[&str]) -> (&'t [Token<'a>], &'t [Token<'a>]) {
-    tokens.split_at(find(tokens, |_, token| token.is(words)).unwrap_or(tokens.len()))
+    let index = find(tokens, |_, token| token.is(words));
+    tokens.split_at(index.unwrap_or(tokens.len()))
 }
 
 /// The parts between the separators outside of brackets, without empty ones.
 pub(super) fn split<'t, 'a>(tokens: &'t [Token<'a>], separators: &[&str]) -> Vec<&'t [Token<'a>]> {
-    let (mut parts, mut rest) = (Vec::new(), tokens);
+    let mut parts = Vec::new();
+    let mut rest = tokens;
     while !rest.is_empty() {
-        // The `and` of `between 1 and 2` separates nothing.
-        let mut between = false;
-        let end = find(rest, |_, token| {
-            let is_bound = between && token.is(&["and"]);
-            between = token.is(&["between"]) || (between && !is_bound);
-            !is_bound && token.is(separators)
-        });
-        let (part, after) = rest.split_at(end.unwrap_or(rest.len()));
-        parts.extend((!part.is_empty()).then_some(part));
-        rest = after.get(1..).unwrap_or_default();
+        let end = find_separator(rest, separators).unwrap_or(rest.len());
+        if end > 0 {
+            parts.push(&rest[..end]);
+        }
+        rest = rest.get(end + 1..).unwrap_or_default();
     }
     parts
 }
 
+/// The index of the first separator outside of brackets. The `and` of `between 1 and 2` separates nothing.
+fn find_separator(tokens: &[Token<'_>], separators: &[&str]) -> Option<usize> {
+    let mut is_in_between = false;
+    find(tokens, |_, token| {
+        if is_in_between && token.is(&["and"]) {
+            is_in_between = false;
+            return false;
+        }
+
+        is_in_between |= token.is(&["between"]);
+        token.is(separators)
+    })
+}
+
 /// What is in the brackets that the tokens begin with, and what follows them. The closing one may be missing.
 pub(super) fn bracketed<'t, 'a>(tokens: &'t [Token<'a>]) -> Option<(&'t [Token<'a>], &'t [Token<'a>])> {
-    let (_, rest) = tokens.split_first().filter(|(first, _)| first.is(&["(", "[", "{"]))?;
-    let (inside, after) = cut(rest, &[")", "]", "}"]);
-    Some((inside, after.get(1..).unwrap_or_default()))
+    if !starts_with(tokens, &OPENING_BRACKETS) {
+        return None;
+    }
+
+    let (inside, from_closing) = cut(&tokens[1..], &CLOSING_BRACKETS);
+    Some((inside, from_closing.get(1..).unwrap_or_default()))
 }

@@ -1,0 +1,61 @@
+//! The sentence that sums up a comparison.
+
+use vivace_api::differences::{Difference, Sides, ValueCount};
+use vivace_model::counted;
+
+use super::operations::MainOperations;
+use crate::changes::wording::percent;
+
+/// The summary has so much of a value.
+const VALUE_BYTES_MAX: usize = 120;
+
+/// Says what the first difference is, and among which operations. It is empty if there is neither.
+pub(super) fn summary(
+    first: Option<&Difference>,
+    all_spans: Sides,
+    among: Option<&MainOperations>,
+) -> String {
+    match (among, first) {
+        (None, None) => String::new(),
+        (None, Some(first)) => format!("{}.", shares(first, all_spans)),
+        (Some(main), None) => format!("Within {}, no attribute differs.", operations(main)),
+        (Some(main), Some(first)) => format!("Within {}, {}.", operations(main), shares(first, all_spans)),
+    }
+}
+
+/// `80 % of the selected spans have zone = a, and 5 % of the others`
+fn shares(difference: &Difference, all_spans: Sides) -> String {
+    let value = &difference.values[0];
+    let selected = percent(value.spans.selected as f64 / all_spans.selected as f64);
+    let others = percent(value.spans.others as f64 / all_spans.others as f64);
+
+    let property = property(&difference.attribute, value);
+    format!("{selected} of the selected spans have {property}, and {others} of the others")
+}
+
+/// `zone = a`, or only `zone` for any value.
+fn property(attribute: &str, value: &ValueCount) -> String {
+    let name =
+        attribute.strip_prefix("resource.").or_else(|| attribute.strip_prefix("span.")).unwrap_or(attribute);
+    if value.literal.is_none() {
+        return name.to_owned();
+    }
+
+    let shown = &value.text[..value.text.floor_char_boundary(VALUE_BYTES_MAX)];
+    let ellipsis = if shown.len() < value.text.len() { "…" } else { "" };
+    format!("{name} = {shown}{ellipsis}")
+}
+
+/// `checkout GET /cart`, or `3 operations (85 % of the selection)`.
+fn operations(main: &MainOperations) -> String {
+    let name = match &main.operations[..] {
+        [only] => format!("{} {}", only.service.text, only.name.text),
+        several => counted(several.len(), "operation"),
+    };
+    if main.covered_spans >= main.selected_spans {
+        return name;
+    }
+
+    let covered_percent = u128::from(main.covered_spans) * 100 / u128::from(main.selected_spans);
+    format!("{name} ({covered_percent} % of the selection)")
+}

@@ -1,0 +1,252 @@
+//! What can be wrong with a valid query, as data, and the sentences for it.
+//! Owns: all wording of reasons. The checks make a [`Reason`], and `findings` words it when they are done.
+
+use std::fmt::{self, Display, Formatter};
+
+use jiff::Timestamp;
+use vivace_model::{UnixNanos, counted};
+use vivace_traceql::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Literal, SpansetOp, Stage, Target};
+
+use super::conditions::Condition;
+use super::names::{is_service_name, key};
+
+/// The units of an age, each with its seconds. An age has the first of which it is at least two.
+const UNITS: [(&str, u64); 3] = [("day", 86_400), ("hour", 3600), ("minute", 60)];
+
+/// Why a query has found nothing, or is hardly meant. It displays as whole sentences.
+#[derive(Debug)]
+pub(super) enum Reason {
+    /// The time range has no spans that the caller may see.
+    EmptyRange { is_masked: bool, newest_trace: Option<Age> },
+    /// The caller's mask hides the spans of all times.
+    AllHidden,
+    /// These tenants have no spans at any time.
+    EmptyTenants(Vec<String>),
+    /// An installation without tenants has no spans at any time.
+    NoSpansYet,
+    /// The query finds a trace outside of its time range.
+    MatchesAtOtherTime(Age),
+
+    /// A hint such as `sample` has a value that the engine ignores.
+    IgnoredSample { hint: String, value: Literal },
+    /// `status = 500`
+    HttpCodeAsStatus,
+    /// `duration > 500`
+    DurationWithoutUnit(Literal),
+
+    /// No span has the attribute.
+    UnknownAttribute { attribute: Attribute, meant: Option<Attribute> },
+    /// `{ span.key }`
+    BareAttribute(Attribute),
+    /// No span meets the condition.
+    Unmatched(FieldExpr),
+    /// A string is compared with something else.
+    NeedsQuotes(Attribute),
+    /// A number is compared with a string.
+    IsNumber(Attribute),
+    /// A boolean is compared with a string.
+    IsBoolean(Attribute),
+    /// `name = "GET*"`
+    WildcardInEquality,
+    /// `=` has a part of a value.
+    PartialText,
+    /// `=~` matches a part of a value.
+    PartialPattern,
+    /// `=~` matches a part of a value in another case.
+    PartialPatternInOtherCase,
+    /// The attribute has many numbers, between these two.
+    RecentRange { lowest: Literal, highest: Literal },
+    /// The attribute has these values.
+    RecentValues { attribute: Attribute, values: Vec<Literal>, has_more: bool },
+
+    /// Each of the conditions of a filter matches, but never on the same span.
+    NeverOnOneSpan { filter: FieldExpr, conditions: usize, match_in_one_trace: bool },
+    /// The stages before this one find spans.
+    StageKeepsNothing(Stage),
+    /// The spans are related, but further apart than parent and child.
+    NotDirectlyRelated,
+    /// The ancestors are descendants.
+    RelatedInReverse,
+    /// No trace has the spans of both sides as the operator asks.
+    Unrelated(SpansetOp),
+    /// A metrics function measures a string.
+    MeasuresString { attribute: Attribute, function: &'static str },
+    /// A comparison after a metrics function drops all values.
+    ComparisonKeepsNothing { op: BinaryOp, value: Literal },
+
+    /// Two reasons that belong together, and so count as one suggestion.
+    Both(Box<Self>, Box<Self>),
+}
+
+/// A time as it is seen from now. It displays as `3 hours ago, at 2026-01-31T12:00:00Z`.
+#[derive(Debug)]
+pub(super) struct Age {
+    pub(super) time: UnixNanos,
+    pub(super) now: UnixNanos,
+}
+
+impl Reason {
+    /// This reason, followed by another.
+    pub(super) fn and(self, next: Self) -> Self {
+        Self::Both(Box::new(self), Box::new(next))
+    }
+}
+
+impl Display for Reason {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::EmptyRange { is_masked, newest_trace } => {
+                write_empty_range(f, *is_masked, newest_trace.as_ref())
+            }
+            Self::AllHidden => {
+                f.write_str("This credential sees some spans only, and there are none of these.")
+            }
+            Self::EmptyTenants(tenants) => {
+                let names = tenants.join("|");
+                write!(
+                    f,
+                    "The tenant \"{names}\" has no spans. Do senders name another one in X-Scope-OrgID?"
+                )
+            }
+            Self::NoSpansYet => {
+                f.write_str("Vivace has no spans yet: docs/guides/send-traces.md shows how to send some.")
+            }
+            Self::MatchesAtOtherTime(age) => {
+                write!(f, "It matches outside of this time range: the newest such trace began {age}.")
+            }
+
+            Self::IgnoredSample { hint, value } => {
+                write!(f, "`{hint}={value}` is ignored: a sample is `true`, or a share between 0 and 1.")
+            }
+            Self::HttpCodeAsStatus => {
+                f.write_str("`status` is error, ok or unset, not the code of an HTTP response.")
+            }
+            Self::DurationWithoutUnit(value) => {
+                write!(f, "A duration without a unit is in nanoseconds: {value} means {value}ns.")
+            }
+
+            Self::UnknownAttribute { attribute, meant } => {
+                write_unknown_attribute(f, attribute, meant.as_ref())
+            }
+            Self::BareAttribute(attribute) => {
+                write!(f, "`{attribute}` alone asks whether its value is true.")
+            }
+            Self::Unmatched(condition) => write_unmatched(f, condition),
+            Self::NeedsQuotes(attribute) => {
+                write!(f, "`{attribute}` is a string, so its value needs quotes.")
+            }
+            Self::IsNumber(attribute) => write!(f, "`{attribute}` is a number, not a string."),
+            Self::IsBoolean(attribute) => write!(f, "`{attribute}` is true or false, not a string."),
+            Self::WildcardInEquality => {
+                f.write_str("`=` knows no wildcards; `=~` takes a regular expression.")
+            }
+            Self::PartialText => f.write_str("`=` compares the whole text."),
+            Self::PartialPattern => f.write_str("`=~` must match the whole text, not a part of it."),
+            Self::PartialPatternInOtherCase => {
+                f.write_str("`=~` must match the whole text, and tells upper from lower case.")
+            }
+            Self::RecentRange { lowest, highest } => {
+                write!(f, "Recent values are from {lowest} to {highest}.")
+            }
+            Self::RecentValues { attribute, values, has_more } => {
+                write_recent_values(f, attribute, values, *has_more)
+            }
+
+            Self::NeverOnOneSpan { filter, conditions, match_in_one_trace } => {
+                let all = if *conditions == 2 { "both" } else { "all of them" };
+                write!(
+                    f,
+                    "Each condition of `{{ {filter} }}` matches some spans, but no span matches {all}."
+                )?;
+                if *match_in_one_trace {
+                    f.write_str(" Different spans of one trace do.")?;
+                }
+                Ok(())
+            }
+            Self::StageKeepsNothing(stage) => write!(f, "Spans match, but `{stage}` keeps none of them."),
+            Self::NotDirectlyRelated => f.write_str("`>` and `<` look one level away only."),
+            Self::RelatedInReverse => f.write_str("The spans are related the other way round."),
+            Self::Unrelated(op) => write!(f, "Spans match, but no trace has them as `{op}` asks."),
+            Self::MeasuresString { attribute, function } => {
+                write!(f, "`{attribute}` is a string, and {function}() needs a number.")
+            }
+            Self::ComparisonKeepsNothing { op, value } => {
+                write!(f, "Spans match, but `{op} {value}` keeps no value of their series.")
+            }
+
+            Self::Both(first, second) => write!(f, "{first} {second}"),
+        }
+    }
+}
+
+fn write_empty_range(f: &mut Formatter<'_>, is_masked: bool, newest_trace: Option<&Age>) -> fmt::Result {
+    if is_masked {
+        f.write_str("This credential sees no span of this time range.")?;
+    } else {
+        f.write_str("This time range has no spans.")?;
+    }
+
+    match newest_trace {
+        Some(age) => write!(f, " The newest trace began {age}."),
+        None => Ok(()),
+    }
+}
+
+fn write_unknown_attribute(
+    f: &mut Formatter<'_>,
+    attribute: &Attribute,
+    meant: Option<&Attribute>,
+) -> fmt::Result {
+    match meant {
+        Some(meant) if matches!(meant.target, Target::Intrinsic(_)) => {
+            write!(f, "No span has an attribute `{attribute}`; `{meant}` is built in.")
+        }
+        Some(meant) if key(meant) == key(attribute) => {
+            write!(f, "No span has `{attribute}`; it is in another scope, as `{meant}`.")
+        }
+        Some(meant) => write!(f, "No span has `{attribute}`, but there is `{meant}`."),
+        None => write!(f, "No span has the attribute `{attribute}`."),
+    }
+}
+
+fn write_unmatched(f: &mut Formatter<'_>, condition: &FieldExpr) -> fmt::Result {
+    match Condition::of(condition) {
+        Some(Condition { attribute, op: BinaryOp::Equal, value }) if is_service_name(&attribute) => {
+            write!(f, "No spans come from the service {value}.")
+        }
+        _ => write!(f, "No span matches `{condition}`."),
+    }
+}
+
+fn write_recent_values(
+    f: &mut Formatter<'_>,
+    attribute: &Attribute,
+    values: &[Literal],
+    has_more: bool,
+) -> fmt::Result {
+    let noun = match attribute.target {
+        Target::Intrinsic(Intrinsic::Name) => "names",
+        Target::Intrinsic(Intrinsic::RootServiceName) => "services",
+        _ if is_service_name(attribute) => "services",
+        _ => "values",
+    };
+    let list = values.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let more = if has_more { " and more" } else { "" };
+
+    write!(f, "Recent {noun} are {list}{more}.")
+}
+
+impl Display for Age {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let seconds = self.time.as_secs().abs_diff(self.now.as_secs());
+        let distance = match UNITS.into_iter().find(|(_, unit_seconds)| seconds >= 2 * unit_seconds) {
+            Some((unit, unit_seconds)) => counted(seconds / unit_seconds, unit),
+            None => counted(seconds, "second"),
+        };
+        let direction = if self.time > self.now { "from now" } else { "ago" };
+
+        let timestamp = Timestamp::from_second(self.time.as_secs().cast_signed());
+        let timestamp = timestamp.expect("64 bits of nanoseconds end in 2554");
+        write!(f, "{distance} {direction}, at {timestamp}")
+    }
+}
