@@ -17,6 +17,7 @@ mod measure;
 mod memory;
 mod output;
 mod period;
+mod plan;
 mod progress;
 mod query;
 mod response;

@@ -21,7 +21,7 @@ use super::period::{Period, page_range, parameters};
 use super::series::{self, MetricsQuery};
 use super::suggestions;
 use super::terminal::{Terminal, printable};
-use crate::{filter, times};
+use crate::{filter, plan, times};
 
 /// Spans of each trace that a query in TraceQL shows.
 const SPANS_DEFAULT: u32 = 3;
@@ -68,9 +68,13 @@ pub struct QueryOptions {
     /// Interval of a metrics query, such as `30s`; by default it fits the period.
     #[arg(long, value_parser = times::period)]
     step: Option<Duration>,
+    /// Do not run the query: show what it would read, and what would make it cheaper.
+    // A comparison is several queries, and each is made from the results of those before.
+    #[arg(long, conflicts_with = "compare")]
+    plan: bool,
 }
 
-/// Runs the query and renders the result; also returns its URL on the web page.
+/// Runs the query and renders the result, or only its plan; also returns the result's URL on the web page.
 pub(super) async fn run(
     api: &Api,
     mut options: QueryOptions,
@@ -79,32 +83,43 @@ pub(super) async fn run(
     let now = SystemClock.now();
     let (traceql, is_written) = translate(api, &mut options, now).await?;
     let options = &options;
+
     // The parsed query decides between a search and a metrics request.
     let query = vivace_traceql::parse(&traceql)?;
     if let Body::Metrics(_) = query.body {
         ensure!(!options.slowest, "--slowest orders traces, but this query returns series: leave it out");
+
         let range = options.period.range_or_hour(now)?;
         let page = api.page(&["search"], &page_parameters(&traceql, options, &range));
         let limit = usize::try_from(options.limit).unwrap_or(usize::MAX);
         let alike = options.compare.is_some();
         let query = MetricsQuery { text: &traceql, query, range, step: options.step, now, limit, alike };
+
+        if options.plan {
+            return Ok((series::show_plan(api, &query, terminal).await?, None));
+        }
         return Ok((series::run(api, &query, terminal).await?, page));
     }
+
     // A search for the slowest cannot stop early.
     let range =
         if options.slowest { Some(options.period.range_or_hour(now)?) } else { options.period.range(now)? };
-    let mut parameters = parameters(range.as_ref());
-    parameters.push(("q", traceql.clone()));
-    parameters.push(("limit", options.limit.to_string()));
-    parameters.push(("spss", options.spans.unwrap_or(SPANS_DEFAULT).to_string()));
-    parameters.extend(order(options));
+    let mut parameters = search_parameters(&traceql, options, range.as_ref());
+
+    // Words try several attributes and types on purpose, which the server would take for mistakes.
+    let has_words = !is_written && !options.query.is_empty();
+    if !has_words && !api.json {
+        parameters.push(suggestions::parameter());
+    }
+
+    if options.plan {
+        return Ok((plan::run(api, &["search"], &parameters, terminal).await?, None));
+    }
     if api.json {
         api.print_json(&["api", "search"], &parameters).await?;
         return Ok((String::new(), None));
     }
-    // Words try several attributes and types on purpose, which the server would take for mistakes.
-    let has_words = !is_written && !options.query.is_empty();
-    parameters.extend((!has_words).then(suggestions::parameter));
+
     let mut answer = api.search(&parameters).await?;
     if has_words && answer.traces.is_empty() {
         answer.suggestions.push(match trace_ids_of(&options.query).first() {
@@ -112,13 +127,24 @@ pub(super) async fn run(
             None => "One span must match all words. `vivace services` lists the services.".into(),
         });
     }
+
     let failures = failures::fetch(api, &answer.traces).await;
     let spans = options.spans.unwrap_or(if is_written { SPANS_DEFAULT } else { u32::from(traceql != ALL) });
     let table = Table { terminal, spans: spans as usize, attributes: is_written, now, failures };
-    let shown =
-        traces(&answer, options, &suggestions::searched(api, &traceql, range.as_ref(), terminal), &table);
+    let searched = suggestions::searched(api, &traceql, range.as_ref(), terminal);
+    let shown = traces(&answer, options, &searched, &table);
+
     let range = range.unwrap_or(with_traces(options.period.range_or_hour(now)?, &answer));
     Ok((shown, api.page(&["search"], &page_parameters(&traceql, options, &range))))
+}
+
+fn search_parameters(traceql: &str, options: &QueryOptions, range: Option<&Range<UnixNanos>>) -> Parameters {
+    let mut parameters = parameters(range);
+    parameters.push(("q", traceql.to_owned()));
+    parameters.push(("limit", options.limit.to_string()));
+    parameters.push(("spss", options.spans.unwrap_or(SPANS_DEFAULT).to_string()));
+    parameters.extend(order(options));
+    parameters
 }
 
 /// The TraceQL of all arguments, and whether they had some. Words may also set the order and the period.
@@ -213,10 +239,74 @@ fn traces(answer: &SearchResponse, options: &QueryOptions, searched: &str, table
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use axum::http::Uri;
+    use clap::Parser;
     use serde_json::json;
+    use vivace_api::differences::Comparison;
 
     use super::*;
+    use crate::Options;
+    use crate::api::QUERY_API;
     use crate::response::message;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        query: QueryOptions,
+        #[command(flatten)]
+        options: Options,
+    }
+
+    /// The requests that a command sends to a server whose answers are empty.
+    async fn requests_of(arguments: &[&str]) -> Vec<Uri> {
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let recorded = Arc::clone(&requests);
+        let record = move |uri: Uri| {
+            let is_comparison = uri.path().ends_with("differences");
+            let answer = if is_comparison { json!(Comparison::default()) } else { json!({}) };
+            recorded.lock().unwrap().push(uri);
+            std::future::ready(answer.to_string())
+        };
+
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let endpoint = listener.local_addr().unwrap().to_string();
+        let server = axum::serve(listener, axum::Router::new().fallback(record));
+
+        let common = ["query", "--end", "1800000000", "--endpoint", &endpoint];
+        let command = Command::try_parse_from(common.iter().chain(arguments)).unwrap();
+        let api = Api::new(QUERY_API, &command.options).unwrap();
+        tokio::select! {
+            shown = Box::pin(run(&api, command.query, Terminal::default())) => drop(shown.unwrap()),
+            ended = server => panic!("{ended:?}"),
+        }
+
+        requests.lock().unwrap().clone()
+    }
+
+    #[tokio::test]
+    async fn a_plan_is_asked_for_in_place_of_the_query_and_with_its_parameters() {
+        let cases: [(&[&str], &str); 6] = [
+            (&["{ status = error }", "--limit", "5"], "/api/plan/search"),
+            (&["{ status = error }", "--json"], "/api/plan/search"),
+            (&["checkout", "slow"], "/api/plan/search"),
+            (&["{ } | rate()", "--errors"], "/api/plan/metrics/query_range"),
+            (&["{ } | rate()", "--step", "5m", "--json"], "/api/plan/metrics/query_range"),
+            (&["{ } | compare({ status = error })"], "/api/plan/metrics/query"),
+        ];
+
+        for (arguments, route) in cases {
+            let mut of_query = requests_of(arguments).await;
+            let mut of_plan = requests_of(&[arguments, &["--plan"]].concat()).await;
+            let query = of_query.pop().unwrap();
+            let plan = of_plan.pop().unwrap();
+
+            assert_eq!(plan.path(), route);
+            assert_eq!(plan.query(), query.query());
+            assert_eq!(of_plan, of_query, "words are looked up in the same way");
+        }
+    }
 
     #[test]
     fn a_list_says_what_it_lacks() {

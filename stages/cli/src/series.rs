@@ -11,13 +11,13 @@ use vivace_model::UnixNanos;
 use vivace_traceql::ast::{Body, MetricsExpr, MetricsFunction, Query};
 use vivace_traceql::{Grid, default_step};
 
-use super::api::{Api, UnknownRoute};
+use super::api::{Api, Parameters, UnknownRoute};
 use super::chart::{self, Series};
 use super::measure::Unit;
 use super::period::parameters;
 use super::response::attributes;
 use super::terminal::{Line, Style, Terminal};
-use super::{compare, suggestions};
+use super::{compare, plan, suggestions};
 
 /// SDKs send spans every 5 s by default, so an interval lacks some until this long after its end.
 const ARRIVAL_NANOS: u64 = 5_000_000_000;
@@ -51,31 +51,58 @@ struct View {
     limit: usize,
 }
 
+impl MetricsQuery<'_> {
+    /// The parameters of its request, but for the step.
+    fn parameters(&self, api: &Api) -> Parameters {
+        let mut parameters = parameters(Some(&self.range));
+        parameters.push(("q", self.text.to_owned()));
+
+        if self.alike {
+            parameters.push(("alike", "true".to_owned()));
+        }
+        if !api.json {
+            // A suggestion says so if spans were sampled.
+            parameters.extend([suggestions::parameter(), ("extrapolate", "true".to_owned())]);
+        }
+
+        parameters
+    }
+
+    /// Whether it asks for ranked differences instead of series. A chart for each value of each attribute would take
+    /// thousands of lines.
+    fn asks_for_differences(&self, api: &Api) -> bool {
+        let is_comparison = matches!(
+            self.query.body,
+            Body::Metrics(MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. })
+        );
+        self.alike || (is_comparison && !api.json)
+    }
+
+    fn step_nanos(&self) -> u64 {
+        let given = self.step.and_then(|step| u64::try_from(step.as_nanos()).ok());
+        given.unwrap_or_else(|| default_step(self.range.end.0 - self.range.start.0))
+    }
+
+    fn step_parameter(&self) -> (&'static str, String) {
+        ("step", Duration::from_nanos(self.step_nanos()).as_secs_f64().to_string())
+    }
+}
+
 /// Runs a metrics query and renders the result.
 pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal) -> Result<String> {
     let MetricsQuery { text, query, range, now, limit, .. } = asked;
-    let mut parameters = parameters(Some(range));
-    parameters.push(("q", (*text).to_owned()));
-    if asked.alike {
-        parameters.push(("alike", "true".to_owned()));
-        if api.json {
-            api.print_json(&DIFFERENCES, &parameters).await?;
-            return Ok(String::new());
-        }
-    }
-    if !api.json {
-        // A suggestion says so if spans were sampled.
-        parameters.extend([suggestions::parameter(), ("extrapolate", "true".to_owned())]);
-    }
+    let mut parameters = asked.parameters(api);
     let notes = |is_empty: bool, message: &str, sentences: &[String]| {
         let searched = is_empty.then(|| suggestions::searched(api, text, Some(range), terminal));
         searched.unwrap_or_default() + &partial(message, terminal) + &suggestions::of(sentences, terminal)
     };
-    if !api.json
-        && let Body::Metrics(MetricsExpr::Pipeline { function: MetricsFunction::Compare { .. }, .. }) =
-            query.body
-    {
-        // A chart for each value of each attribute would take thousands of lines.
+
+    if asked.asks_for_differences(api) {
+        if api.json {
+            api.print_json(&DIFFERENCES, &parameters).await?;
+            return Ok(String::new());
+        }
+
         match api.json::<Comparison>(&DIFFERENCES, &parameters).await {
             Ok(found) => {
                 let message = found.message.as_deref().unwrap_or_default();
@@ -89,20 +116,35 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
             Err(error) => return Err(error),
         }
     }
-    let step = asked.step.and_then(|step| u64::try_from(step.as_nanos()).ok());
-    let step = step.unwrap_or_else(|| default_step(range.end.0 - range.start.0));
-    parameters.push(("step", Duration::from_nanos(step).as_secs_f64().to_string()));
+
+    parameters.push(asked.step_parameter());
     let path = ["api", "metrics", "query_range"];
     if api.json {
         api.print_json(&path, &parameters).await?;
         return Ok(String::new());
     }
+
     let response: MetricsResponse = api.json(&path, &parameters).await?;
-    let is_empty = response.series.iter().flat_map(|series| &series.samples).all(|it| it.value.0 == 0.0);
+    let mut samples = response.series.iter().flat_map(|series| &series.samples);
+    let is_empty = samples.all(|sample| sample.value.0 == 0.0);
     let notes = notes(is_empty, &response.message, &response.suggestions);
-    let grid = Grid::range(range.start.0, range.end.0, step);
+
+    let grid = Grid::range(range.start.0, range.end.0, asked.step_nanos());
     let view = View { unit: Unit::of(query), grid, now: *now, limit: *limit };
     Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes)
+}
+
+/// Renders the plan of the request that [`run`] would send.
+pub(super) async fn show_plan(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal) -> Result<String> {
+    let mut parameters = asked.parameters(api);
+
+    // The server ranks differences by one instant query.
+    if asked.asks_for_differences(api) {
+        return plan::run(api, &["metrics", "query"], &parameters, terminal).await;
+    }
+
+    parameters.push(asked.step_parameter());
+    plan::run(api, &["metrics", "query_range"], &parameters, terminal).await
 }
 
 /// The line that says how exact quantiles are; empty if there are none, or the response says it itself.

@@ -13,6 +13,7 @@ mod large_spans;
 mod layout;
 mod manual;
 mod memory;
+mod plan;
 mod real_traces;
 mod receivers;
 mod redact;
