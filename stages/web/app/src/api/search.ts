@@ -3,7 +3,8 @@
 import type { Range } from "../address";
 import { inEnvironment } from "../environment";
 import type { Report } from "../load";
-import { ApiError, during, request } from "./http";
+import { ApiError, during, getJson, type Params, request } from "./http";
+import type { Plan } from "./plan";
 import type { KeyValue } from "./values";
 
 export interface FoundSpan {
@@ -55,17 +56,16 @@ async function* lines(response: Response): AsyncGenerator<string> {
   }
 }
 
-export async function search(
-  { range, ...params }: Search,
-  signal: AbortSignal,
-  report?: Report<Found>,
-): Promise<Found> {
-  const response = await request(
-    "search",
-    { ...params, q: inEnvironment(params.q), ...during(range), spss: 1 },
-    signal,
-    "application/x-ndjson",
-  );
+function paramsOf({ range, ...params }: Search): Params {
+  return { ...params, q: inEnvironment(params.q), ...during(range), spss: 1 };
+}
+
+export function searchPlan(question: Search, signal: AbortSignal): Promise<Plan> {
+  return getJson("plan/search", paramsOf(question), signal);
+}
+
+export async function search(question: Search, signal: AbortSignal, report?: Report<Found>): Promise<Found> {
+  const response = await request("search", paramsOf(question), signal, "application/x-ndjson");
   let answer: Found | undefined;
   for await (const line of lines(response)) {
     const found: Found = JSON.parse(line);

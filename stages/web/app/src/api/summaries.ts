@@ -3,6 +3,7 @@
 import { param, type Range } from "../address";
 import { inEnvironment } from "../environment";
 import { during, getJson, type Params } from "./http";
+import type { Plan } from "./plan";
 import type { KeyValue } from "./values";
 
 /** An answer that may be partial; `message` says why. */
@@ -117,4 +118,5 @@ export const serviceMap = ask<ServiceMap>("metrics/service-map", { extrapolate: 
 export const differences = ask<Comparison>("metrics/differences");
 export const peers = ask<Peers>("metrics/peers");
 export const overTime = evaluate<OverTime>("metrics/query_range");
+export const overTimePlan = evaluate<Plan>("plan/metrics/query_range");
 export const instant = evaluate<Instant>("metrics/query");

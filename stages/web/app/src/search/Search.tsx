@@ -3,7 +3,7 @@
 import { createEffect, createSignal, type JSX, Match, on, Show, Switch } from "solid-js";
 import { href, hrefWith, param, range } from "../address";
 import { hasCode } from "../api/http";
-import { type Found, type Search as SearchRequest, search } from "../api/search";
+import { type Found, type Search as SearchRequest, search, searchPlan } from "../api/search";
 import { facets } from "../api/summaries";
 import { isExplained } from "../box/check";
 import { Durations } from "../charts/Heatmap";
@@ -18,6 +18,7 @@ import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial, Waiting } from "../ui/states";
 import { Facets } from "./Facets";
 import { Histogram } from "./Histogram";
+import { createPlannedLoad, WithPlan } from "./PlanNote";
 import { Results } from "./Results";
 import { Scatter } from "./Scatter";
 import { createSeries, Series } from "./Series";
@@ -85,9 +86,10 @@ function Traces(): JSX.Element {
   const [step, setStep] = createSignal(0);
   createEffect(on(query, () => setStep(0)));
   const limit = (): number => (isScatter() ? POINTS : (LIMITS[step()] ?? POINTS));
-  const found = createLoad<SearchRequest, Found>(
+  const found = createPlannedLoad<SearchRequest, Found>(
     () => ({ q: withColumns(query()), order: order(), range: range(), limit: limit(), hints: "true" }),
     search,
+    searchPlan,
   );
   const summary = createLoad(
     () => ({ q: query(), range: range() }),
@@ -99,69 +101,71 @@ function Traces(): JSX.Element {
     traces < limit() ? counted(traces, "trace") : `The ${count(traces)} ${order()} traces`;
   return (
     <Show when={!isExplained(found.error())} fallback={<Invalid />}>
-      <Loaded load={found} doing="Searching">
-        {(answer) => (
-          <Show
-            when={answer().traces.length}
-            fallback={
-              <>
-                <Partial message={answer().message} />
-                <Nothing sentences={answer().hints} />
-              </>
-            }
-          >
-            <div class="search">
-              <section>
-                <Partial message={answer().message} />
-                <Suggestions sentences={answer().hints} notice />
-                <Show
-                  when={isCounted()}
-                  fallback={
-                    <p class="notice" data-state="partial">
-                      This time is too long for counts and facets. The traces are exact.
-                    </p>
-                  }
-                >
-                  <div class="overview">
-                    <Histogram query={query()} spans={summary.value()?.spans} />
-                    <Durations query={query()} range={range()} height={124} />
-                  </div>
-                </Show>
-                <div class="heading">
-                  <h2 aria-live="polite">{title(answer().traces.length)}</h2>
-                  <Choices
-                    label="Order"
-                    choices={[
-                      { label: "Newest", href: hrefWith({ order: undefined }), on: order() === "newest" },
-                      { label: "Slowest", href: hrefWith({ order: "slowest" }), on: order() === "slowest" },
-                    ]}
-                  />
-                  <Choices
-                    label="Form"
-                    choices={[
-                      { label: "Table", href: hrefWith({ view: undefined }), on: !isScatter() },
-                      { label: "Scatter", href: hrefWith({ view: "scatter" }), on: isScatter() },
-                    ]}
-                  />
-                </div>
-                <div classList={{ stale: found.loading() }}>
-                  <Show when={!isScatter()} fallback={<Scatter traces={answer().traces} query={query()} />}>
-                    <Results traces={answer().traces} query={query()} isSlowest={order() === "slowest"} />
-                    <Show when={answer().traces.length >= limit() && step() < LIMITS.length - 1}>
-                      <button type="button" class="link next" onClick={() => setStep(step() + 1)}>
-                        Show more
-                      </button>
-                    </Show>
+      <WithPlan load={found}>
+        <Loaded load={found} doing="Searching">
+          {(answer) => (
+            <Show
+              when={answer().traces.length}
+              fallback={
+                <>
+                  <Partial message={answer().message} />
+                  <Nothing sentences={answer().hints} />
+                </>
+              }
+            >
+              <div class="search">
+                <section>
+                  <Partial message={answer().message} />
+                  <Suggestions sentences={answer().hints} notice />
+                  <Show
+                    when={isCounted()}
+                    fallback={
+                      <p class="notice" data-state="partial">
+                        This time is too long for counts and facets. The traces are exact.
+                      </p>
+                    }
+                  >
+                    <div class="overview">
+                      <Histogram query={query()} spans={summary.value()?.spans} />
+                      <Durations query={query()} range={range()} height={124} />
+                    </div>
                   </Show>
-                </div>
-              </section>
-              <Show when={isCounted()}>
-                <Facets load={summary} query={query()} />
-              </Show>
-            </div>
-          </Show>
-        )}
-      </Loaded>
+                  <div class="heading">
+                    <h2 aria-live="polite">{title(answer().traces.length)}</h2>
+                    <Choices
+                      label="Order"
+                      choices={[
+                        { label: "Newest", href: hrefWith({ order: undefined }), on: order() === "newest" },
+                        { label: "Slowest", href: hrefWith({ order: "slowest" }), on: order() === "slowest" },
+                      ]}
+                    />
+                    <Choices
+                      label="Form"
+                      choices={[
+                        { label: "Table", href: hrefWith({ view: undefined }), on: !isScatter() },
+                        { label: "Scatter", href: hrefWith({ view: "scatter" }), on: isScatter() },
+                      ]}
+                    />
+                  </div>
+                  <div classList={{ stale: found.loading() }}>
+                    <Show when={!isScatter()} fallback={<Scatter traces={answer().traces} query={query()} />}>
+                      <Results traces={answer().traces} query={query()} isSlowest={order() === "slowest"} />
+                      <Show when={answer().traces.length >= limit() && step() < LIMITS.length - 1}>
+                        <button type="button" class="link next" onClick={() => setStep(step() + 1)}>
+                          Show more
+                        </button>
+                      </Show>
+                    </Show>
+                  </div>
+                </section>
+                <Show when={isCounted()}>
+                  <Facets load={summary} query={query()} />
+                </Show>
+              </div>
+            </Show>
+          )}
+        </Loaded>
+      </WithPlan>
     </Show>
   );
 }
@@ -170,7 +174,9 @@ function Metrics(): JSX.Element {
   const series = createSeries(query);
   return (
     <Show when={!isExplained(series.error())} fallback={<Invalid />}>
-      <Series load={series} />
+      <WithPlan load={series}>
+        <Series load={series} />
+      </WithPlan>
     </Show>
   );
 }

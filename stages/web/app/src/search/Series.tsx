@@ -3,38 +3,44 @@
 import { createMemo, Index, type JSX, Show } from "solid-js";
 import { type Range, range } from "../address";
 import type { Heatmap as Cells } from "../api/heatmap";
-import { type OverTime, overTime } from "../api/summaries";
+import type { Params } from "../api/http";
+import { type OverTime, overTime, overTimePlan } from "../api/summaries";
 import { attribute } from "../api/values";
 import { Heatmap } from "../charts/Heatmap";
 import { offersOfPart } from "../charts/Offer";
 import { Plot, stepFor } from "../charts/Plot";
 import { colorIndex } from "../colors";
 import { counted } from "../format";
-import { createLoad, type Load } from "../load";
+import type { Load } from "../load";
 import { filterOf, queryOf } from "../query/conditions";
 import { paint } from "../theme";
 import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
+import { createPlannedLoad, type PlannedLoad } from "./PlanNote";
 import { formatOf, functionOf, nameOf } from "./units";
 
 /** More lines cannot be told apart. */
 const LINES_MAX = 10;
 const ROWS_MAX = 200;
 
-interface Answered extends OverTime {
+interface Question {
   q: string;
   range: Range;
   stepMs: number;
 }
 
-export function createSeries(query: () => string): Load<Answered> {
-  return createLoad(
+interface Answered extends OverTime, Question {}
+
+function paramsOf({ q, stepMs }: Question): Params {
+  // A suggestion says so if spans were sampled.
+  return { q, step: `${stepMs / 1000}s`, exemplars: 1, hints: "true", extrapolate: "true" };
+}
+
+export function createSeries(query: () => string): PlannedLoad<Answered> {
+  return createPlannedLoad<Question, Answered>(
     () => ({ q: query(), range: range(), stepMs: stepFor(range(), 120) }),
-    async (asked, signal) => {
-      // A suggestion says so if spans were sampled.
-      const params = { q: asked.q, step: `${asked.stepMs / 1000}s`, exemplars: 1, hints: "true", extrapolate: "true" };
-      return { ...asked, ...(await overTime(asked.range, params, signal)) };
-    },
+    async (asked, signal) => ({ ...asked, ...(await overTime(asked.range, paramsOf(asked), signal)) }),
+    (asked, signal) => overTimePlan(asked.range, paramsOf(asked), signal),
   );
 }
 
