@@ -1,18 +1,25 @@
 //! How requests differ from a baseline, and why:
 //!
 //! ```text
-//! two samples ─► requests ─► time, calls, errors, silence, traffic ─► candidates ─► who, tree ─► report
+//! two samples ─► requests ─► time, calls, errors, silence, traffic ─► candidates ─► ranking ─► who, tree, headline
+//!                                                                                            ─► wording ─► report
 //! ```
 //!
 //! Owns: which samples a question needs. Does not own: drawing them, masks and limits (the engine).
-//! Guarantee: the answer is a pure function of the question and its samples.
+//! Guarantee: the answer is a pure function of the question and its samples. What was found is a typed value (`fact`)
+//! until `wording` puts it into words, and nothing changes those words afterwards.
 
+mod call_site;
 mod calls;
 mod candidate;
 mod errors;
+mod fact;
+mod headline;
+mod outlined_trace;
 mod overlap;
 mod queries;
 mod question;
+mod ranking;
 mod report;
 mod requests;
 mod silence;
@@ -23,7 +30,7 @@ mod time;
 mod traffic;
 mod tree;
 mod who;
-mod words;
+mod wording;
 
 use std::sync::Arc;
 
@@ -44,18 +51,21 @@ pub async fn explain(
     question: Question,
 ) -> Result<Answer<Explanation>, QueryError> {
     question.validate()?;
+
     let work = |caller: Caller| async move {
-        let (mut answer, mut samples) = (Answer::new(()), Vec::new());
+        let mut answer = Answer::new(());
+        let mut samples = Vec::new();
         for Selection { filter, range } in question.selections() {
             let request = SampleRequest::new(Query::of_filter(Some(filter)).into(), range);
             let sample = engine.sample(&caller, SampleRequest { spans_max: SPANS_MAX, ..request }).await?;
             let sample = engine.follow_links(&caller, answer.absorb(sample)).await?;
             samples.push(answer.absorb(sample));
         }
+
         compute(move || {
             let message = answer.warnings.message();
-            Ok(answer
-                .map(|()| Explanation { message, ..report::report(&question, &samples, caller.is_masked()) }))
+            let explanation = report::report(&question, &samples, caller.is_masked());
+            Ok(answer.map(|()| Explanation { message, ..explanation }))
         })
         .await
     };

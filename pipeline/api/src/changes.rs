@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::explain::SentencePart;
+
 /// Query parameters of `/api/explain`.
 pub type ExplainParameters = BTreeMap<String, String>;
 
@@ -48,16 +50,20 @@ pub struct Change {
     pub kind: ChangeKind,
     /// Whether it does harm, and is not over.
     pub trouble: bool,
-    /// Its source.
+    /// The service in which it began.
     pub service: String,
     /// The operation that changed most; none if it is about the whole service.
     pub operation: Option<String>,
     /// Such as "orders GET /orders is 5.2 times slower". It begins with the service and the operation.
     pub summary: String,
+    /// The summary in parts. Earlier releases send none.
+    pub summary_parts: Vec<SentencePart>,
     /// The part of the summary that says how much, such as "5.2 times slower".
     pub figure: String,
     /// Whole sentences with the numbers, the version and the affected services.
     pub detail: String,
+    /// The detail in parts. Earlier releases send none.
+    pub detail_parts: Vec<SentencePart>,
     /// When it began, which may be before the range.
     pub since_ms: u64,
     /// When it ended.
@@ -102,12 +108,12 @@ pub enum ChangeKind {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Service {
-    /// Its name.
+    /// Its `service.name`.
     pub name: String,
     /// Its requests.
     #[serde(flatten)]
     pub numbers: Numbers,
-    /// Its steps, the worst first, also those that another service causes.
+    /// Its lasting changes, the worst first, also those that another service causes.
     pub trends: Vec<Trend>,
     /// The end of the last step with spans, if it is silent or has none in the range.
     pub last_seen_ms: Option<u64>,
@@ -151,7 +157,7 @@ pub struct Curves {
     pub p95: Vec<Option<u64>>,
 }
 
-/// A step that lasts, in a few words for a table.
+/// A change that is not over, in a few words for a table.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Trend {
@@ -169,7 +175,7 @@ pub struct Trend {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Version {
-    /// The value.
+    /// The value, such as `1.5.0`.
     pub name: String,
     /// The step in which it arrived; none if it ran from the first data on.
     pub since_ms: Option<u64>,
@@ -204,7 +210,7 @@ pub struct Row {
     /// Its spans.
     #[serde(flatten)]
     pub numbers: Numbers,
-    /// Its steps, the worst first. Empty if it is as before.
+    /// Its lasting changes, the worst first. Empty if it is as before.
     pub trends: Vec<Trend>,
     /// The step in which the values first occurred; none if they did from the first data on.
     pub since_ms: Option<u64>,

@@ -11,8 +11,11 @@
 //!
 //! Without a baseline, the answer describes the mean request. All strings are plain text, and may come from spans.
 
+mod sentence;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::sentence::{PartKind, SentencePart};
 use crate::differences::Comparison;
 
 /// How requests differ from a baseline, and why.
@@ -21,6 +24,8 @@ use crate::differences::Comparison;
 pub struct Explanation {
     /// The answer in one sentence, without a full stop.
     pub summary: String,
+    /// The same sentence in parts. Earlier releases send none.
+    pub summary_parts: Vec<SentencePart>,
     /// What kind of answer it is.
     pub verdict: Verdict,
     /// The requests that were asked about.
@@ -67,9 +72,9 @@ pub enum Verdict {
 pub struct Side {
     /// TraceQL that finds them.
     pub query: String,
-    /// Milliseconds since the epoch.
+    /// The start of their time range, in milliseconds since the epoch.
     pub start_ms: u64,
-    /// Milliseconds since the epoch.
+    /// The end of their time range, in milliseconds since the epoch.
     pub end_ms: u64,
     /// How many there are. It is an estimate if `sampled` is less.
     pub requests: u64,
@@ -91,6 +96,8 @@ pub struct Finding {
     pub service: String,
     /// One sentence with numbers. It has neither `detail` nor `who`.
     pub summary: String,
+    /// The same sentence in parts. Earlier releases send none.
+    pub summary_parts: Vec<SentencePart>,
     /// The statement or the error message that the sentence is about.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
@@ -170,9 +177,9 @@ pub struct Who {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Example {
-    /// In hex.
+    /// The id of the trace, in hex.
     pub trace_id: String,
-    /// In hex.
+    /// The id of the span, in hex.
     pub span_id: String,
 }
 
@@ -180,7 +187,7 @@ pub struct Example {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Suspect {
-    /// Its name.
+    /// Its `service.name`.
     pub service: String,
     /// Its part of the evidence, from 0 to 1.
     pub score: f64,
@@ -200,9 +207,9 @@ pub struct Node {
     pub name: String,
     /// Whether requests do not wait for it, as behind a queue. Its time is then no part of their duration.
     pub background: bool,
-    /// In the window.
+    /// Its calls, time and errors in the window.
     pub window: NodeValues,
-    /// In the baseline.
+    /// The same in the baseline, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub baseline: Option<NodeValues>,
 }

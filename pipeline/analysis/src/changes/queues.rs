@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
-use vivace_query::{QueryError, compute};
+use vivace_query::{QueryError, Sample, compute};
 use vivace_trace::OutlineFlags;
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
 use vivace_traceql::rollup::MINUTE;
 
 use super::series::Frame;
-use super::shifts::{LASTING, SPANS_MIN, Shift};
+use super::shifts::{BASELINE_NANOS_MIN, BASELINE_SPANS_MIN, DURATION_MIN, Shift};
 use super::survey::{Survey, Symptom};
 use crate::Scope;
 use crate::name::Name;
@@ -24,98 +24,148 @@ const RECENT: u64 = 2 * MINUTE;
 /// The sizes of the samples of that time, and of the time before it.
 const RECENT_SPANS_MAX: usize = 3000;
 const EARLIER_SPANS_MAX: usize = 10_000;
-/// A consumer is behind if most of so many recent messages waited so long, and so many times longer than 90 % did.
+/// A consumer is behind if most of at least so many recent messages waited so long.
 const MESSAGES_MIN: usize = 5;
 const WAIT_MIN: u64 = SECOND;
+/// They must also have waited so many times longer than this percentile of the usual waits.
 const FACTOR_MIN: u64 = 3;
+const USUAL_PERCENTILE: usize = 90;
+const MEDIAN: usize = 50;
 
-/// When a consumer took each message, and the nanoseconds that it had waited. They are in time order.
-type Waits = Vec<(u64, u64)>;
+/// An operation that consumes messages.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Consumer {
+    service: Name,
+    operation: Name,
+}
+
+/// The time that one message spent in its queue. Lists of them are in time order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Wait {
+    consumed_at: u64,
+    nanos: u64,
+}
 
 /// The consumers that are behind at the end of the range.
 pub(super) async fn backlogs(scope: &Scope, survey: &Survey) -> Result<Vec<Symptom>, QueryError> {
-    let (frame, consumers) = (&survey.frame, &survey.counts.consumers);
+    let frame = &survey.frame;
+    let services = &survey.counts.consumers;
     let Range { start, end } = frame.axis.times(&frame.active);
-    let border = end.min(frame.settled).saturating_sub(RECENT);
-    if consumers.is_empty() || border <= start {
+    let recent_start = end.min(frame.settled).saturating_sub(RECENT);
+    if services.is_empty() || recent_start <= start {
         return Ok(Vec::new());
     }
-    let only = consumers.first().filter(|_| consumers.len() == 1).map(|it| it.is_in(&Attribute::service()));
-    let mut recent = waits(scope, only, border..end, RECENT_SPANS_MAX).await?;
-    recent.retain(|_, waits| waits.len() >= MESSAGES_MIN && percentile(waits, 50) >= WAIT_MIN);
+
+    let only_service = services.first().filter(|_| services.len() == 1);
+    let of_service = only_service.map(|service| service.is_in(&Attribute::service()));
+    let mut recent = sample_waits(scope, of_service, recent_start..end, RECENT_SPANS_MAX).await?;
+    recent.retain(|_, waits| waits.len() >= MESSAGES_MIN && percentile(waits, MEDIAN) >= WAIT_MIN);
     if recent.is_empty() {
         return Ok(Vec::new());
     }
-    let names = FieldExpr::any(recent.keys().map(|[_, name]| name.is_in(&Intrinsic::Name.into())));
+
+    let operations = recent.keys().map(|consumer| consumer.operation.is_in(&Intrinsic::Name.into()));
+    let of_operations = FieldExpr::any(operations);
+    let earlier_start = start.max(end.saturating_sub(DAY));
     let earlier =
-        waits(scope, Some(names), start.max(end.saturating_sub(DAY))..border, EARLIER_SPANS_MAX).await?;
-    let symptom = |(consumer, recent): ([Name; 2], Waits)| {
-        let (shift, [service, operation]) = (growth(earlier.get(&consumer)?, &recent, frame)?, consumer);
-        Some(Symptom { service, operation: Some(operation), shift })
-    };
-    Ok(recent.into_iter().filter_map(symptom).collect())
+        sample_waits(scope, Some(of_operations), earlier_start..recent_start, EARLIER_SPANS_MAX).await?;
+
+    let mut symptoms = Vec::new();
+    for (consumer, recent_waits) in recent {
+        if let Some(earlier_waits) = earlier.get(&consumer)
+            && let Some(shift) = growth(earlier_waits, &recent_waits, frame)
+        {
+            symptoms.push(Symptom { service: consumer.service, operation: Some(consumer.operation), shift });
+        }
+    }
+    Ok(symptoms)
 }
 
-/// A sample of waits, by the service and the name of their consumer.
-async fn waits(
+/// A sample of the waits before the consumers that meet a condition.
+async fn sample_waits(
     scope: &Scope,
     condition: Option<FieldExpr>,
     time: Range<u64>,
     spans_max: usize,
-) -> Result<BTreeMap<[Name; 2], Waits>, QueryError> {
+) -> Result<BTreeMap<Consumer, Vec<Wait>>, QueryError> {
     let consumers = FieldExpr::all(condition.into_iter().chain([Intrinsic::Kind.equals(Kind::Consumer)]));
     let sample = scope.sample(consumers, time, spans_max).await?;
-    let mut sample = scope.note(scope.engine.follow_links(&scope.caller, sample).await?);
-    compute(move || {
-        let mut all = BTreeMap::<_, Waits>::new();
-        sample.traces.iter_mut().for_each(|trace| trace.matched.sort_unstable());
-        for trace in &sample.traces {
-            let outline = outline(&sample, trace);
-            for (row, wait) in outline.tree.spans().iter().enumerate() {
-                if wait.data.has(OutlineFlags::WAIT) && trace.matched.binary_search(&!wait.id).is_ok() {
-                    let consumer = [outline.service(row), &outline.names[wait.data.name as usize]];
-                    let consumer = consumer.map(|it| Name::of(&LabelKey::Text(it.into())));
-                    all.entry(consumer).or_default().push((wait.end, wait.duration()));
-                }
-            }
-        }
-        all.values_mut().for_each(|waits| waits.sort_unstable());
-        Ok(all)
-    })
-    .await
+    let sample = scope.note(scope.engine.follow_links(&scope.caller, sample).await?);
+    compute(move || Ok(waits_by_consumer(sample))).await
 }
 
-fn percentile(waits: &[(u64, u64)], percent: usize) -> u64 {
-    let mut nanos: Vec<_> = waits.iter().map(|(_, nanos)| *nanos).collect();
+fn waits_by_consumer(mut sample: Sample) -> BTreeMap<Consumer, Vec<Wait>> {
+    for trace in &mut sample.traces {
+        trace.matched.sort_unstable();
+    }
+
+    let name = |text: &str| Name::of(&LabelKey::Text(text.into()));
+    let mut waits = BTreeMap::<Consumer, Vec<Wait>>::new();
+    for trace in &sample.traces {
+        let outline = outline(&sample, trace);
+        for (position, row) in outline.tree.spans().iter().enumerate() {
+            // A wait is no span, so the outline gives it the id of its consumer with all bits inverted.
+            let consumer_id = !row.id;
+            if row.data.has(OutlineFlags::WAIT) && trace.matched.binary_search(&consumer_id).is_ok() {
+                let consumer = Consumer {
+                    service: name(outline.service(position)),
+                    operation: name(&outline.names[row.data.name as usize]),
+                };
+                waits.entry(consumer).or_default().push(Wait { consumed_at: row.end, nanos: row.duration() });
+            }
+        }
+    }
+
+    for waits_of_consumer in waits.values_mut() {
+        waits_of_consumer.sort_unstable();
+    }
+    waits
+}
+
+/// In nanoseconds; 0 without waits.
+fn percentile(waits: &[Wait], percent: usize) -> u64 {
+    let mut nanos: Vec<_> = waits.iter().map(|wait| wait.nanos).collect();
     nanos.sort_unstable();
     nanos.get(nanos.len() * percent / 100).copied().unwrap_or(0)
 }
 
 /// Compares the recent waits with the first quarter of the earlier ones.
-fn growth(earlier: &[(u64, u64)], recent: &[(u64, u64)], frame: &Frame) -> Option<Shift> {
-    let (usual, all) =
-        (earlier.get(..(earlier.len() / 4).max(SPANS_MIN as usize))?, [earlier, recent].concat());
-    let (limit, after) = (percentile(usual, 90).saturating_mul(FACTOR_MIN), percentile(recent, 50));
-    // It began where long waits outnumber the others most, counting from the end.
-    let leads = all[usual.len()..].iter().rev().scan(0, |lead, &(time, nanos)| {
-        *lead += if nanos > limit { 1 } else { -1 };
-        Some((*lead, time))
-    });
-    let ((_, since), axis) = (leads.max()?, frame.axis);
-    if after <= limit || recent.last()?.0.saturating_sub(since) < LASTING {
+fn growth(earlier: &[Wait], recent: &[Wait], frame: &Frame) -> Option<Shift> {
+    let usual_count = (earlier.len() / 4).max(BASELINE_SPANS_MIN as usize);
+    let usual = earlier.get(..usual_count)?;
+    let long_wait = percentile(usual, USUAL_PERCENTILE).saturating_mul(FACTOR_MIN);
+    let recent_median = percentile(recent, MEDIAN);
+
+    let all = [earlier, recent].concat();
+    let since = start_of_long_waits(&all[usual_count..], long_wait)?;
+    let lasted = recent.last()?.consumed_at.saturating_sub(since);
+    if recent_median <= long_wait || lasted < DURATION_MIN {
         return None;
     }
-    let (last_usual, _) = *all.iter().rfind(|(time, _)| *time < since)?;
-    let steps = all.chunk_by(|a, b| axis.step_of(a.0) == axis.step_of(b.0));
+
+    let last_usual = all.iter().rfind(|wait| wait.consumed_at < since)?.consumed_at;
+    let step_of = |wait: &Wait| frame.axis.step_of(wait.consumed_at);
+    let steps = all.chunk_by(|left, right| step_of(left) == step_of(right));
     Some(Shift {
         kind: ChangeKind::Queue,
         time: since..frame.range.end,
         is_over: false,
         window: since..frame.range.end,
-        baseline: last_usual.saturating_sub(10 * MINUTE)..last_usual,
-        before: percentile(usual, 50) as f64,
-        after: after as f64,
-        excess: after as f64,
-        waits: steps.map(|step| (step[0].0, percentile(step, 50))).collect(),
+        baseline: last_usual.saturating_sub(BASELINE_NANOS_MIN)..last_usual,
+        before: percentile(usual, MEDIAN) as f64,
+        after: recent_median as f64,
+        excess: recent_median as f64,
+        waits: steps.map(|step| (step[0].consumed_at, percentile(step, MEDIAN))).collect(),
     })
+}
+
+/// The time from which on the waits above `long_wait` outnumber the others most; of several such times, the latest.
+fn start_of_long_waits(waits: &[Wait], long_wait: u64) -> Option<u64> {
+    let mut lead = 0;
+    let mut best = None;
+    for wait in waits.iter().rev() {
+        lead += if wait.nanos > long_wait { 1 } else { -1 };
+        best = best.max(Some((lead, wait.consumed_at)));
+    }
+    best.map(|(_, time)| time)
 }

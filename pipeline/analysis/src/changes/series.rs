@@ -13,14 +13,28 @@ use vivace_traceql::rollup::{HOUR, MINUTE};
 use crate::timeline::{Axis, DAY, SECOND};
 use crate::{Latency, Scope};
 
+pub(super) const NANOS_PER_SECOND: f64 = 1e9;
 /// SDKs and collectors send in batches, so the spans of this last time are still arriving.
-const ARRIVING: u64 = 15 * SECOND;
+const EXPORT_DELAY: u64 = 15 * SECOND;
+/// A step is complete if spans are still arriving for at most one part in so many of it.
+const UNSETTLED_ONE_IN: u64 = 20;
+/// A step that the end of the range cuts has a rate if at least one part in so many of it is left.
+const CUT_STEP_ONE_IN: u64 = 4;
 
+/// Longer ranges can show a daily pattern.
+const SHORT_RANGE_MAX: u64 = 2 * HOUR;
+/// A short range is compared with so many times its length, up to this time, but at least with its own length.
+const SHORT_LOOKBACK_FACTOR: u64 = 3;
+const SHORT_LOOKBACK_MAX: u64 = 45 * MINUTE;
+const WEEK: u64 = 7 * DAY;
+
+/// What an answer says if the time before the range could not be read.
 pub(crate) const NOT_COMPARED: &str = "the range is not compared with the time before it";
 
-/// The steps that have spans.
+/// The spans of a group over time.
 #[derive(Debug, Default)]
 pub(crate) struct Series {
+    /// Only the steps that have spans.
     pub(crate) steps: BTreeMap<usize, Stats>,
     /// The spans of the range itself, which may start within a step.
     pub(crate) total: Stats,
@@ -36,6 +50,7 @@ pub(crate) struct Frame {
     pub(crate) active: Range<usize>,
     /// The spans before this time have arrived.
     pub(crate) settled: u64,
+    /// The range that was asked for.
     pub(crate) range: Range<u64>,
     /// The number of series.
     pub(crate) series: usize,
@@ -55,13 +70,19 @@ pub(crate) fn quantiles() -> Measures {
 /// The steps of the range, and of the time that it is compared with. With rollups, a range that is long enough to show
 /// a daily pattern is compared with the day before.
 pub(crate) fn axis(scope: &Scope, step_min: u64, has_rollups: bool) -> Axis {
-    let (axis, length) = (Axis::new(&scope.range, step_min), scope.nanos());
-    let lookback = match length {
-        _ if length <= 2 * HOUR => (3 * length).min(45 * MINUTE).max(length),
-        _ if has_rollups && !scope.caller.is_masked() => length.min(7 * DAY) + DAY,
-        _ => length.min(DAY),
+    let length = scope.nanos();
+    let lookback = if length <= SHORT_RANGE_MAX {
+        (SHORT_LOOKBACK_FACTOR * length).min(SHORT_LOOKBACK_MAX).max(length)
+    } else if has_rollups && !scope.caller.is_masked() {
+        length.min(WEEK) + DAY
+    } else {
+        length.min(DAY)
     };
-    axis.looking_back(lookback.min(scope.nanos_max().saturating_sub(axis.step)))
+
+    // The query for the earlier time also has a part of the step in which the range starts.
+    let axis = Axis::new(&scope.range, step_min);
+    let lookback_max = scope.nanos_max().saturating_sub(axis.step);
+    axis.looking_back(lookback.min(lookback_max))
 }
 
 /// The scope of the steps before the range; none if there are none.
@@ -81,9 +102,11 @@ impl Series {
 
     /// Adds the steps of series that lie before the range.
     pub(crate) fn prepend<K: Ord>(all: &mut BTreeMap<K, Self>, earlier: BTreeMap<K, Self>) {
-        for (key, series) in earlier {
-            let steps = &mut all.entry(key).or_default().steps;
-            series.steps.iter().for_each(|(step, stats)| steps.entry(*step).or_default().add(stats));
+        for (key, earlier_series) in earlier {
+            let series = all.entry(key).or_default();
+            for (step, stats) in &earlier_series.steps {
+                series.steps.entry(*step).or_default().add(stats);
+            }
         }
     }
 
@@ -91,10 +114,13 @@ impl Series {
     pub(crate) fn weigh<K: Ord>(all: &mut BTreeMap<K, Self>, stored: &BTreeMap<K, Self>) {
         for (key, series) in &mut *all {
             series.weight =
-                stored.get(key).map(|it| series.total.count as f64 / it.total.count.max(1) as f64);
+                stored.get(key).map(|stored| series.total.count as f64 / stored.total.count.max(1) as f64);
         }
-        let largest = all.values().filter_map(|it| it.weight).reduce(f64::max);
-        all.values_mut().for_each(|it| it.weight = it.weight.or(largest));
+
+        let largest = all.values().filter_map(|series| series.weight).reduce(f64::max);
+        for series in all.values_mut() {
+            series.weight = series.weight.or(largest);
+        }
     }
 
     /// The stored spans behind a count. Only these are evidence.
@@ -104,10 +130,13 @@ impl Series {
 
     /// From its first to its last step.
     pub(crate) fn active(&self) -> Range<usize> {
-        let ends = self.steps.keys().next().zip(self.steps.keys().next_back());
-        ends.map_or(0..0, |(first, last)| *first..last + 1)
+        match (self.steps.keys().next(), self.steps.keys().next_back()) {
+            (Some(first), Some(last)) => *first..last + 1,
+            _ => 0..0,
+        }
     }
 
+    /// The number of spans in these steps.
     pub(crate) fn count(&self, steps: Range<usize>) -> u64 {
         self.steps.range(steps).map(|(_, stats)| stats.count).sum()
     }
@@ -117,48 +146,74 @@ impl Series {
         frame.seconds(step).map(|seconds| self.count(step..step + 1) as f64 / seconds)
     }
 
-    /// It needs the measures of [`quantiles`].
+    /// Its totals and curves. It needs the measures of [`quantiles`].
     pub(crate) fn numbers(&self, frame: &Frame, spans: &Pipeline) -> Numbers {
+        let Latency { requests, errors, p50, p95 } = Latency::of(&self.total);
+        Numbers {
+            requests,
+            rate: frame.mean_rate(requests),
+            errors,
+            p50,
+            p95,
+            max: self.total.max() as u64,
+            curves: self.curves(frame),
+            query: spans.to_string(),
+        }
+    }
+
+    fn curves(&self, frame: &Frame) -> Curves {
         let mut curves = Curves::default();
         for step in frame.axis.shown() {
-            let stats = self.steps.get(&step).filter(|it| it.count > 0 && it.sketch().next().is_some());
-            let latency = stats.map(Latency::of);
             curves.rate.push(self.rate(step, frame).map(rounded));
-            curves.error_share.push(stats.map(|it| rounded(it.errors as f64 / it.count as f64)));
-            curves.p50.push(latency.as_ref().map(|it| it.p50));
-            curves.p95.push(latency.map(|it| it.p95));
+
+            // The first step may have only spans from before the range, which are counted without quantiles.
+            let stats =
+                self.steps.get(&step).filter(|stats| stats.count > 0 && stats.sketch().next().is_some());
+            curves.error_share.push(stats.map(|stats| rounded(stats.errors as f64 / stats.count as f64)));
+
+            let latency = stats.map(Latency::of);
+            curves.p50.push(latency.as_ref().map(|latency| latency.p50));
+            curves.p95.push(latency.map(|latency| latency.p95));
         }
-        let Latency { requests, errors, p50, p95 } = Latency::of(&self.total);
-        let (rate, max) = (frame.mean_rate(requests), self.total.max() as u64);
-        Numbers { requests, rate, errors, p50, p95, max, curves, query: spans.to_string() }
+        curves
     }
 }
 
 impl Frame {
     pub(crate) fn new<'a>(scope: &Scope, axis: Axis, all: impl ExactSizeIterator<Item = &'a Series>) -> Self {
         let series = all.len();
-        let all = all.map(Series::active).filter(|it| !it.is_empty());
-        let active = all.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)).unwrap_or_default();
-        let settled = scope.engine.now().0.saturating_sub(ARRIVING).min(scope.range.end.0);
-        Self { axis, active, settled, range: scope.range.start.0..scope.range.end.0, series }
+        let active = all
+            .map(Series::active)
+            .filter(|steps| !steps.is_empty())
+            .reduce(|left, right| left.start.min(right.start)..left.end.max(right.end))
+            .unwrap_or_default();
+
+        let range = scope.range.start.0..scope.range.end.0;
+        let settled = scope.engine.now().0.saturating_sub(EXPORT_DELAY).min(range.end);
+        Self { axis, active, settled, range, series }
     }
 
     /// The rate of the spans of the range, since the first data.
     pub(crate) fn mean_rate(&self, spans: u64) -> f64 {
         let start = self.range.start.max(self.axis.time(self.active.start));
-        spans as f64 * 1e9 / self.range.end.saturating_sub(start).max(1) as f64
+        let nanos = self.range.end.saturating_sub(start).max(1);
+        spans as f64 * NANOS_PER_SECOND / nanos as f64
     }
 
-    /// The length of a step, if its count is complete. The data may have begun within its first step.
+    /// The length of a step, if its count is complete.
     pub(crate) fn seconds(&self, step: usize) -> Option<f64> {
         let Range { start, end } = self.axis.times(&(step..step + 1));
-        let is_complete = end.saturating_sub(self.settled) <= (end - start) / 20;
-        (step > self.active.start && is_complete && end - start >= self.axis.step / 4)
-            .then(|| (end - start) as f64 / 1e9)
+        let nanos = end - start;
+
+        // The data may have begun within its first step.
+        let is_after_first_data = step > self.active.start;
+        let has_arrived = end.saturating_sub(self.settled) <= nanos / UNSETTLED_ONE_IN;
+        let is_long_enough = nanos >= self.axis.step / CUT_STEP_ONE_IN;
+        (is_after_first_data && has_arrived && is_long_enough).then(|| nanos as f64 / NANOS_PER_SECOND)
     }
 }
 
-/// More digits would only make curves longer to send.
+/// To six decimals. More would only make curves longer to send.
 pub(crate) fn rounded(value: f64) -> f64 {
     (value * 1e6).round() / 1e6
 }

@@ -7,59 +7,85 @@ use super::survey::Symptom;
 
 /// A callee accounts for its caller's delay or errors if it has at least this share of them.
 const SHARE_MIN: f64 = 0.3;
+/// If a larger share of a caller's requests fail, hardly any reach its callees.
+const OUTAGE_ERROR_SHARE: f64 = 0.9;
 
-/// The index of each symptom's source, which may be itself. The symptoms are ordered, the worst first.
+/// Says whether the one symptom of a pair follows from the other.
+type Rule = fn(&Pair<'_>) -> bool;
+/// The strongest evidence first.
+const RULES: [Rule; 3] = [is_passed_on, is_side_effect, is_sibling];
+
+/// The position of each symptom's source, which may be itself. The symptoms are ordered, the worst first.
 pub(super) fn sources(symptoms: &[Symptom], calls: &Calls) -> Vec<usize> {
     let mut sources: Vec<_> = (0..symptoms.len()).collect();
-    for rule in [is_passed_on, is_side_effect, is_sibling] {
+    for rule in RULES {
+        // The mildest symptoms get a cause first, so of two that could explain each other, the worse is the source.
         for effect in (0..symptoms.len()).rev() {
-            let is_cause = |cause: &usize| {
-                sources[effect] == effect
-                    && sources[*cause] != effect
-                    && symptoms[effect].shift.is_during(&symptoms[*cause].shift)
-                    && rule(&Pair {
-                        symptoms,
-                        calls,
-                        effect,
-                        cause: *cause,
-                        is_source: sources[*cause] == *cause,
-                    })
+            if sources[effect] != effect {
+                continue;
+            }
+
+            let is_cause = |cause: usize| {
+                let pair =
+                    Pair { symptoms, calls, effect, cause, is_cause_a_source: sources[cause] == cause };
+                let would_be_circle = sources[cause] == effect;
+                !would_be_circle && symptoms[effect].shift.is_during(&symptoms[cause].shift) && rule(&pair)
             };
-            if let Some(source) = (0..symptoms.len()).find(is_cause).map(|cause| sources[cause]) {
-                sources.iter_mut().filter(|it| **it == effect).for_each(|it| *it = source);
+            let Some(cause) = (0..symptoms.len()).find(|cause| is_cause(*cause)) else { continue };
+
+            // All that was traced to the effect has the source of its cause, too.
+            let new_source = sources[cause];
+            for source in &mut sources {
+                if *source == effect {
+                    *source = new_source;
+                }
             }
         }
     }
     sources
 }
 
-/// Two symptoms of the same time.
+/// Two symptoms of the same time, by their positions.
 struct Pair<'a> {
     symptoms: &'a [Symptom],
     calls: &'a Calls,
     effect: usize,
     cause: usize,
     /// Whether the cause has no cause itself.
-    is_source: bool,
+    is_cause_a_source: bool,
 }
 
 impl Pair<'_> {
-    fn both(&self) -> (&Symptom, &Symptom) {
-        (&self.symptoms[self.effect], &self.symptoms[self.cause])
+    fn effect(&self) -> &Symptom {
+        &self.symptoms[self.effect]
+    }
+
+    fn cause(&self) -> &Symptom {
+        &self.symptoms[self.cause]
     }
 
     fn waits_for_cause(&self) -> bool {
-        self.calls.above.get(&(self.effect, self.cause)) == Some(&true)
+        self.calls.waits_for(self.effect, self.cause)
     }
 
     fn is_called_by_cause(&self) -> bool {
-        self.calls.above.contains_key(&(self.cause, self.effect))
+        self.calls.is_above(self.cause, self.effect)
+    }
+
+    /// Whether both are about the same operation, or one is about the whole service of the other.
+    fn has_same_requests(&self) -> bool {
+        let has_same_operation = match (&self.effect().operation, &self.cause().operation) {
+            (Some(of_effect), Some(of_cause)) => of_effect == of_cause,
+            _ => true,
+        };
+        self.effect().service == self.cause().service && has_same_operation
     }
 }
 
 /// The same kind of symptom in a caller or callee.
 fn is_passed_on(pair: &Pair<'_>) -> bool {
-    let (Symptom { shift: effect, .. }, Symptom { shift: cause, .. }) = pair.both();
+    let effect = &pair.effect().shift;
+    let cause = &pair.cause().shift;
     match (effect.kind, cause.kind) {
         (Slower, Slower) | (Errors, Errors) => {
             pair.waits_for_cause() && cause.excess >= SHARE_MIN * effect.excess
@@ -73,22 +99,22 @@ fn is_passed_on(pair: &Pair<'_>) -> bool {
 
 /// Timeouts, retries, calls in a loop, and the work that failed requests no longer reach.
 fn is_side_effect(pair: &Pair<'_>) -> bool {
-    let ((effect, cause), calls) = (pair.both(), pair.calls);
-    let is_same = effect.service == cause.service
-        && effect.operation.as_ref().zip(cause.operation.as_ref()).is_none_or(|(a, b)| a == b);
-    let is_related = is_same || calls.together.contains(&(pair.effect, pair.cause));
-    let is_unanswered = pair.waits_for_cause() && calls.unanswered.contains(&pair.effect);
-    match (effect.shift.kind, cause.shift.kind) {
-        (Errors | Slower, Silent) => is_unanswered,
-        (Errors, Slower) => pair.waits_for_cause() && pair.is_source,
-        (Slower, Errors) => is_same || pair.waits_for_cause(),
-        (MoreTraffic, Errors) => is_same && calls.callers.contains_key(&pair.effect),
+    let calls = pair.calls;
+    match (pair.effect().shift.kind, pair.cause().shift.kind) {
+        (Errors | Slower, Silent) => pair.waits_for_cause() && calls.unanswered.contains(&pair.effect),
+        (Errors, Slower) => pair.waits_for_cause() && pair.is_cause_a_source,
+        (Slower, Errors) => pair.has_same_requests() || pair.waits_for_cause(),
+        (MoreTraffic, Errors) => pair.has_same_requests() && calls.callers_of(pair.effect).next().is_some(),
         (MoreTraffic, Slower) => pair.is_called_by_cause(),
-        (LessTraffic, Errors | Slower) => is_related,
-        (Queue, Errors | Slower) | (LessTraffic, Queue) => is_same,
+        (LessTraffic, Errors | Slower) => {
+            pair.has_same_requests() || calls.share_a_trace(pair.effect, pair.cause)
+        }
+        (Queue, Errors | Slower) | (LessTraffic, Queue) => pair.has_same_requests(),
         (Silent, Errors) => {
-            let is_missed = |above: &usize| calls.above.get(&(*above, pair.effect)) == Some(&true);
-            pair.is_called_by_cause() && cause.shift.after > 0.9 && !calls.unanswered.iter().any(is_missed)
+            // If its callers get no answers, the silent service is down, and their errors are the effect.
+            let is_called_in_vain =
+                calls.unanswered.iter().any(|caller| calls.waits_for(*caller, pair.effect));
+            pair.is_called_by_cause() && pair.cause().shift.after > OUTAGE_ERROR_SHARE && !is_called_in_vain
         }
         _ => false,
     }
@@ -96,10 +122,12 @@ fn is_side_effect(pair: &Pair<'_>) -> bool {
 
 /// Another operation of the service, or another service that fell silent at the same time.
 fn is_sibling(pair: &Pair<'_>) -> bool {
-    let (effect, cause) = pair.both();
-    let fell_silent = effect.shift.kind == Silent && effect.shift.time == cause.shift.time;
-    pair.is_source
+    let effect = pair.effect();
+    let cause = pair.cause();
+    let fell_silent_together = effect.shift.kind == Silent && effect.shift.time == cause.shift.time;
+
+    pair.is_cause_a_source
         && effect.shift.kind == cause.shift.kind
         && cause.shift.is_during(&effect.shift)
-        && (effect.service == cause.service || fell_silent)
+        && (effect.service == cause.service || fell_silent_together)
 }

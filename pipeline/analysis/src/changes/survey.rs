@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_api::changes::{ChangeKind, Version};
-use vivace_query::{Groups, Measures, QueryError};
+use vivace_query::{Group, Groups, Measures, QueryError, compute};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
 
 use super::presence::{arrival, silence};
 use super::series::{self, Frame, Series};
-use super::shifts::{SPANS_MIN, Shift, is_traffic, shifts};
+use super::shifts::{BASELINE_SPANS_MIN, Shift, is_traffic, shifts};
 use crate::Scope;
 use crate::name::Name;
 use crate::services::{is_request, service_of};
@@ -27,11 +27,15 @@ pub(super) struct Survey {
 pub(super) struct Counts {
     pub(super) spans: BTreeMap<Name, Series>,
     pub(super) requests: BTreeMap<Name, Series>,
-    pub(super) operations: BTreeMap<Name, BTreeMap<Name, Series>>,
+    /// The requests of each operation.
+    pub(super) operations: SeriesByServiceAndValue,
     /// The services with consumer spans in the range.
     pub(super) consumers: BTreeSet<Name>,
-    versions: BTreeMap<Name, BTreeMap<Name, Series>>,
+    /// The spans of each version.
+    versions: SeriesByServiceAndValue,
 }
+
+type SeriesByServiceAndValue = BTreeMap<Name, BTreeMap<Name, Series>>;
 
 /// A shift of a service, or of one of its operations.
 #[derive(Clone, Debug)]
@@ -42,73 +46,89 @@ pub(super) struct Symptom {
 }
 
 impl Symptom {
+    /// The condition for the spans of its service and operation.
     pub(super) fn condition(&self) -> FieldExpr {
-        let operation = self.operation.iter().map(|it| it.is_in(&Intrinsic::Name.into()));
-        FieldExpr::all([self.service.is_in(&Attribute::service())].into_iter().chain(operation))
+        let mut conditions = vec![self.service.is_in(&Attribute::service())];
+        if let Some(operation) = &self.operation {
+            conditions.push(operation.is_in(&Intrinsic::Name.into()));
+        }
+        FieldExpr::all(conditions)
     }
 }
 
 impl Counts {
+    /// Counts the requests of all services, or of `only` one, with these measures.
     async fn of(
         scope: &Scope,
         axis: Axis,
         only: Option<&str>,
         measures: Measures,
     ) -> Result<Self, QueryError> {
-        let (service, name) = (Attribute::service(), Attribute::from(Intrinsic::Name));
-        let (version, mut aggregate) = (Attribute::resource("service.version"), scope.aggregate());
+        let service = Attribute::service();
+        let version = Attribute::resource("service.version");
+        let kind = Attribute::from(Intrinsic::Kind);
+        let operation = Attribute::from(Intrinsic::Name);
+        let requests =
+            Pipeline::filter(only.map(|name| service.equals(name)).into_iter().chain([is_request()]));
+
+        let mut aggregate = scope.aggregate();
         aggregate.grid = Some(axis.grid());
-        let filter = Pipeline::filter(only.map(|it| service.equals(it)).into_iter().chain([is_request()]));
-        // The other services tell whether one is silent, or all spans are late.
-        let spans = aggregate.count(Pipeline::filter([]), &[service.clone(), version.clone()]);
-        let requests = aggregate.group(filter.clone(), &[service.clone(), Intrinsic::Kind.into()], measures);
-        let operations = aggregate.group(filter, &[service, name.clone()], series::means());
+        // The spans of the other services tell whether one is silent, or all spans are late.
+        let spans_by_version = aggregate.count(Pipeline::filter([]), &[service.clone(), version.clone()]);
+        let requests_by_kind = aggregate.group(requests.clone(), &[service.clone(), kind.clone()], measures);
+        let requests_by_operation = aggregate.group(requests, &[service, operation.clone()], series::means());
+
         let read = move |groups: &Groups| {
             let mut counts = Self::default();
-            groups.of(spans).for_each(|it| counts.spans.entry(service_of(it)).or_default().add(it));
-            groups.of(requests).for_each(|it| counts.requests.entry(service_of(it)).or_default().add(it));
-            let consumers = groups
-                .of(requests)
-                .filter(|it| *it.label(&Intrinsic::Kind.into()) == LabelKey::Kind(Kind::Consumer));
-            counts.consumers.extend(consumers.map(service_of));
-            for (all, grouping, by) in
-                [(&mut counts.versions, spans, version), (&mut counts.operations, operations, name)]
-            {
-                for group in groups.of(grouping).filter(|it| *it.label(&by) != LabelKey::Nil) {
-                    all.entry(service_of(group))
-                        .or_default()
-                        .entry(Name::of(group.label(&by)))
-                        .or_default()
-                        .add(group);
+            for group in groups.of(spans_by_version) {
+                counts.spans.entry(service_of(group)).or_default().add(group);
+                add_by_value(&mut counts.versions, group, &version);
+            }
+            for group in groups.of(requests_by_kind) {
+                counts.requests.entry(service_of(group)).or_default().add(group);
+                if *group.label(&kind) == LabelKey::Kind(Kind::Consumer) {
+                    counts.consumers.insert(service_of(group));
                 }
+            }
+            for group in groups.of(requests_by_operation) {
+                add_by_value(&mut counts.operations, group, &operation);
             }
             counts
         };
         scope.read(aggregate, read).await
     }
 
+    /// Sets the weights of extrapolated counts from those of the `stored` spans.
     fn weigh(&mut self, stored: &Self) {
         Series::weigh(&mut self.spans, &stored.spans);
         Series::weigh(&mut self.requests, &stored.requests);
-        for (all, stored) in
-            [(&mut self.operations, &stored.operations), (&mut self.versions, &stored.versions)]
-        {
-            stored
-                .iter()
-                .for_each(|(service, it)| Series::weigh(all.entry(service.clone()).or_default(), it));
+        for (service, operations) in &stored.operations {
+            Series::weigh(self.operations.entry(service.clone()).or_default(), operations);
+        }
+        for (service, versions) in &stored.versions {
+            Series::weigh(self.versions.entry(service.clone()).or_default(), versions);
         }
     }
 
+    /// Adds the counts of the time before the range.
     fn prepend(&mut self, earlier: Self) {
         Series::prepend(&mut self.spans, earlier.spans);
         Series::prepend(&mut self.requests, earlier.requests);
-        for (all, earlier) in
-            [(&mut self.operations, earlier.operations), (&mut self.versions, earlier.versions)]
-        {
-            earlier
-                .into_iter()
-                .for_each(|(service, it)| Series::prepend(all.entry(service).or_default(), it));
+        for (service, operations) in earlier.operations {
+            Series::prepend(self.operations.entry(service).or_default(), operations);
         }
+        for (service, versions) in earlier.versions {
+            Series::prepend(self.versions.entry(service).or_default(), versions);
+        }
+    }
+}
+
+/// Adds a group to the series of its service and its value of an attribute, if it has one.
+fn add_by_value(all: &mut SeriesByServiceAndValue, group: Group<'_>, attribute: &Attribute) {
+    let value = group.label(attribute);
+    if *value != LabelKey::Nil {
+        let of_service = all.entry(service_of(group)).or_default();
+        of_service.entry(Name::of(value)).or_default().add(group);
     }
 }
 
@@ -120,16 +140,25 @@ impl Survey {
             scope.optional(series::NOT_COMPARED, Counts::of(&earlier, axis, only, series::means())).await
         };
         let (counts, before) = tokio::join!(Counts::of(scope, axis, only, series::quantiles()), before);
-        let (mut counts, mut stored) = (counts?, Counts::default());
-        if scope.is_extrapolated() {
-            stored = Counts::of(&scope.clone().extrapolating(false), axis, only, Measures::COUNT).await?;
-        }
-        let (scope, only) = (scope.clone(), only.map(str::to_owned));
-        vivace_query::compute(move || {
+        let mut counts = counts?;
+
+        let stored = if scope.is_extrapolated() {
+            Counts::of(&scope.clone().extrapolating(false), axis, only, Measures::COUNT).await?
+        } else {
+            Counts::default()
+        };
+
+        let scope = scope.clone();
+        let only = only.map(str::to_owned);
+        compute(move || {
             counts.prepend(before.unwrap_or_default());
             counts.weigh(&stored);
+
+            // The frame needs the spans of all services.
             let frame = Frame::new(&scope, axis, counts.spans.values());
-            counts.spans.retain(|name, _| only.as_ref().is_none_or(|only| *only == name.text));
+            if let Some(only) = only {
+                counts.spans.retain(|service, _| service.text == only);
+            }
             Ok(Self { frame, counts })
         })
         .await
@@ -140,54 +169,94 @@ impl Survey {
     }
 
     fn symptoms_of(&self, service: &Name, spans: &Series) -> Vec<Symptom> {
-        let symptom = |operation: Option<&Name>, shift| Symptom {
-            service: service.clone(),
-            operation: operation.cloned(),
-            shift,
-        };
-        let (mut found, mut named, none) = (Vec::new(), 0, Series::default());
-        for (operation, series) in self.counts.operations.get(service).into_iter().flatten() {
-            found.extend(shifts(series, &self.frame).into_iter().map(|it| symptom(Some(operation), it)));
-            named += Some(series.count(series.active())).filter(|count| *count >= SPANS_MIN).unwrap_or(0);
+        let no_requests = Series::default();
+        let requests = self.counts.requests.get(service).unwrap_or(&no_requests);
+
+        let mut symptoms = Vec::new();
+        for (operation, series) in self.operations_of(service) {
+            for shift in shifts(series, &self.frame) {
+                symptoms.push(Symptom {
+                    service: service.clone(),
+                    operation: Some(operation.clone()),
+                    shift,
+                });
+            }
         }
-        let requests = self.counts.requests.get(service).unwrap_or(&none);
-        // The mean of a service moves with its mix of operations. It counts only if their names contain ids.
-        let has_ids = named < requests.count(requests.active()) / 2;
+        self.add_shifts_of_whole_service(service, requests, &mut symptoms);
+
+        let longest_request =
+            requests.steps.values().map(|stats| stats.max() as u64).max().unwrap_or_default();
+        if let Some(silence) = silence(spans, longest_request, &self.frame) {
+            end_at_silence(&mut symptoms, &silence);
+            symptoms.push(Symptom { service: service.clone(), operation: None, shift: silence });
+        }
+
+        // What began over a day before the range is no news.
+        symptoms.retain(|symptom| symptom.shift.time.start >= self.frame.range.start.saturating_sub(DAY));
+        symptoms
+    }
+
+    fn operations_of(&self, service: &Name) -> impl Iterator<Item = (&Name, &Series)> {
+        self.counts.operations.get(service).into_iter().flatten()
+    }
+
+    /// Adds the shifts that no operation shows, and puts a shift of traffic in the place of those of its operations.
+    fn add_shifts_of_whole_service(&self, service: &Name, requests: &Series, symptoms: &mut Vec<Symptom>) {
+        let has_ids_in_names = self.has_mostly_rare_operations(service, requests);
         for shift in shifts(requests, &self.frame) {
-            let is_part = |it: &Symptom| {
-                it.shift.kind == shift.kind && (it.shift.is_during(&shift) || shift.is_during(&it.shift))
+            let is_part = |symptom: &Symptom| {
+                let part = &symptom.shift;
+                part.kind == shift.kind && (part.is_during(&shift) || shift.is_during(part))
             };
-            let parts = found.iter().filter(|it| is_part(it)).count();
-            if (parts == 0 && (has_ids || shift.kind != ChangeKind::Slower))
-                || (parts > 1 && is_traffic(shift.kind))
-            {
-                found.retain(|it| !is_part(it));
-                found.push(symptom(None, shift));
+            let stands_for_service = match symptoms.iter().filter(|symptom| is_part(symptom)).count() {
+                // The mean of a service moves with its mix of operations. It counts only if their names contain ids.
+                0 => shift.kind != ChangeKind::Slower || has_ids_in_names,
+                1 => false,
+                _ => is_traffic(shift.kind),
+            };
+
+            if stands_for_service {
+                symptoms.retain(|symptom| !is_part(symptom));
+                symptoms.push(Symptom { service: service.clone(), operation: None, shift });
             }
         }
-        let longest = requests.steps.values().map(|it| it.max() as u64).max().unwrap_or_default();
-        if let Some(silence) = silence(spans, longest, &self.frame) {
-            found.retain(|it| it.shift.is_over || it.shift.kind != ChangeKind::LessTraffic);
-            for Symptom { shift, .. } in found.iter_mut().filter(|it| !it.shift.is_over) {
-                (shift.is_over, shift.time.end) = (true, silence.time.start.max(shift.time.start));
-            }
-            found.push(symptom(None, silence));
-        }
-        found.retain(|it| it.shift.time.start >= self.frame.range.start.saturating_sub(DAY));
-        found
+    }
+
+    /// Whether most requests of a service belong to operations that are too rare to have a baseline.
+    fn has_mostly_rare_operations(&self, service: &Name, requests: &Series) -> bool {
+        let counts = self.operations_of(service).map(|(_, series)| series.count(series.active()));
+        let of_frequent_operations: u64 = counts.filter(|count| *count >= BASELINE_SPANS_MIN).sum();
+        of_frequent_operations < requests.count(requests.active()) / 2
     }
 
     /// The versions of a service in the range, the newest last.
     pub(super) fn versions(&self, service: &Name) -> Vec<Version> {
-        let time = |step| millis(self.frame.axis.time(step));
-        let all = self.counts.versions.get(service).into_iter().flatten();
-        let version = |(name, series): (&Name, &Series)| Version {
-            name: name.text.clone(),
-            since_ms: self.counts.spans.get(service).and_then(|all| arrival(series, all)).map(time),
-            last_seen_ms: time(series.active().end),
-        };
-        let mut versions: Vec<_> = all.filter(|(_, it)| it.total.count > 0).map(version).collect();
-        versions.sort_by_key(|it| (it.since_ms, it.last_seen_ms));
+        let start_ms_of = |step| millis(self.frame.axis.time(step));
+        let all_spans = self.counts.spans.get(service);
+
+        let mut versions = Vec::new();
+        for (name, spans) in self.counts.versions.get(service).into_iter().flatten() {
+            if spans.total.count > 0 {
+                versions.push(Version {
+                    name: name.text.clone(),
+                    since_ms: all_spans.and_then(|all| arrival(spans, all)).map(start_ms_of),
+                    last_seen_ms: start_ms_of(spans.active().end),
+                });
+            }
+        }
+
+        versions.sort_by_key(|version| (version.since_ms, version.last_seen_ms));
         versions
+    }
+}
+
+/// A silence takes the place of a lasting loss of traffic, and ends the other symptoms of its service.
+fn end_at_silence(symptoms: &mut Vec<Symptom>, silence: &Shift) {
+    symptoms.retain(|symptom| symptom.shift.is_over || symptom.shift.kind != ChangeKind::LessTraffic);
+    for Symptom { shift, .. } in symptoms {
+        if !shift.is_over {
+            shift.is_over = true;
+            shift.time.end = silence.time.start.max(shift.time.start);
+        }
     }
 }

@@ -1,132 +1,165 @@
-//! Puts shifts into words, and into questions for `/api/explain`. Clients add the times, in their own time zone.
+//! Puts changes into words. Clients add the times, in their own time zone.
+//! Guarantee: no other file of `changes` writes a sentence, and each sentence is made once, from typed values.
 
 use std::collections::BTreeSet;
-use std::ops::Range;
 
-use vivace_api::changes::{ChangeKind, ExplainParameters, Trend};
+use vivace_api::changes::{ChangeKind, Trend};
+use vivace_api::explain::PartKind;
 use vivace_model::counted;
 use vivace_trace::outline::duration;
 use vivace_traceql::ast::Pipeline;
 
+use super::incident::Incident;
+use super::phrase::{Phrase, phrase};
+use super::question::question;
 use super::shifts::Shift;
 use super::survey::Symptom;
-use crate::timeline::{SECOND, millis};
+use crate::timeline::millis;
 
-/// A sentence names so many services.
+/// A sentence names so many services, and counts the others.
 const NAMES_MAX: usize = 3;
+/// From this factor on, a slowdown is written as a factor, not in percent.
+const TIMES_SLOWER_MIN: f64 = 2.0;
+/// While there are any requests, their loss must not be rounded to 100 %.
+const LOSS_SHARE_MAX: f64 = 0.99;
+const DECIMALS_MAX: f64 = 6.0;
 
 impl Shift {
-    /// How much has changed.
-    pub(super) fn figure(&self) -> String {
-        let factor = self.after / self.before.max(f64::EPSILON);
-        match self.kind {
-            ChangeKind::Errors => format!("{} errors", percent(self.after)),
-            ChangeKind::Slower if self.before < 1.0 => format!("{} slower", duration(self.after as u64)),
-            ChangeKind::Slower if factor < 2.0 => format!("{} slower", percent(factor - 1.0)),
-            ChangeKind::Slower => format!("{} times slower", number(factor)),
-            ChangeKind::Queue => format!("{} behind its queue", duration(self.after as u64)),
-            ChangeKind::MoreTraffic => format!("{} times the requests", number(factor)),
-            ChangeKind::LessTraffic if self.after == 0.0 => "no requests".into(),
-            ChangeKind::LessTraffic => format!("{} fewer requests", percent((1.0 - factor).min(0.99))),
-            _ => "no spans".into(),
-        }
-    }
-
-    /// Such as "is 5.2 times slower".
-    pub(super) fn predicate(&self) -> String {
-        let (present, past) = match self.kind {
-            ChangeKind::Errors => ("has", "had"),
-            ChangeKind::Slower | ChangeKind::Queue => ("is", "was"),
-            ChangeKind::Silent => ("has sent", "sent"),
-            _ => ("gets", "got"),
-        };
-        format!("{} {}", if self.is_over { past } else { present }, self.figure())
-    }
-
-    /// A sentence with the level before it.
-    pub(super) fn comparison(&self) -> String {
-        let Self { before, after, .. } = *self;
-        match self.kind {
-            ChangeKind::Errors if before == 0.0 => "None failed before.".into(),
-            ChangeKind::Errors => format!("{} failed before.", percent(before)),
-            ChangeKind::Slower => {
-                format!("The mean rose from {} to {}.", duration(before as u64), duration(after as u64))
-            }
-            ChangeKind::Queue => {
-                format!("Messages waited about {} before.", duration(before as u64))
-            }
-            ChangeKind::Silent => format!("It sent {} a second before.", number(before)),
-            _ => format!("The rate went from {} to {} a second.", number(before), number(after)),
-        }
-    }
-
+    /// The shift in a few words, for a row of these requests.
     pub(crate) fn trend(&self, requests: &Pipeline) -> Trend {
-        let explain = question(requests, &self.window, &self.baseline);
-        Trend { kind: self.kind, figure: self.figure(), since_ms: millis(self.time.start), explain }
+        Trend {
+            kind: self.kind,
+            figure: figure(self),
+            since_ms: millis(self.time.start),
+            explain: question(requests, &self.window, &self.baseline),
+        }
     }
 }
 
-impl Symptom {
-    /// Such as "orders GET /orders".
-    pub(super) fn subject(&self) -> String {
-        self.operation.iter().fold(self.service.text.clone(), |service, it| format!("{service} {}", it.text))
-    }
+/// `orders GET /orders is 5.2 times slower`.
+pub(super) fn summary(source: &Symptom) -> Phrase {
+    let subject = Phrase::of(PartKind::Subject, subject(source).text());
+    phrase![subject, " ", verb(&source.shift), " ", Phrase::of(PartKind::Figure, figure(&source.shift))]
 }
 
-/// Asks how requests differ between two times. Only a single filter can select requests.
-pub(super) fn question(requests: &Pipeline, window: &Range<u64>, baseline: &Range<u64>) -> ExplainParameters {
-    let times = [
-        ("start", window.start),
-        ("end", window.end),
-        ("baselineStart", baseline.start),
-        ("baselineEnd", baseline.end),
-    ];
-    let times = times.map(|(name, nanos)| (name.to_owned(), nanos.div_ceil(SECOND).to_string()));
-    times.into_iter().chain(requests.as_filter().map(|_| ("q".into(), requests.to_string()))).collect()
+/// `orders runs version 1.5.0`.
+pub(super) fn summary_of_deploy(service: &str, version: &str) -> Phrase {
+    phrase![Phrase::of(PartKind::Subject, service), " runs version ", Phrase::of(PartKind::Figure, version)]
 }
 
-/// Sentences about what else a source has changed.
-pub(super) fn consequences(source: &Symptom, effects: &[&Symptom]) -> Vec<String> {
-    let (own, others): (Vec<&Symptom>, Vec<_>) = effects.iter().partition(|it| it.service == source.service);
-    let (same, siblings): (Vec<&Symptom>, Vec<_>) =
-        own.into_iter().partition(|it| it.operation.is_none() || it.operation == source.operation);
-    let same = same.iter().filter(|it| it.shift.kind != source.shift.kind);
-    let mut sentences: Vec<_> = same.map(|it| format!("It {}, too.", it.shift.predicate())).collect();
-    let siblings: BTreeSet<_> = siblings.iter().map(|it| &it.operation).collect();
-    if !siblings.is_empty() {
-        sentences.push(format!("{} changed with it.", counted(siblings.len(), "other operation")));
+/// Whole sentences about the version, the level before, and what else has changed.
+pub(super) fn detail(incident: &Incident<'_>) -> Phrase {
+    let source = &incident.source.shift;
+    let version = incident.version.map(|version| format!("It began with version {version}. "));
+    let mut detail = phrase![version, level_before(source)];
+    for sentence in consequences(incident) {
+        detail = phrase![detail, " ", sentence];
     }
-    let (silent, affected): (Vec<&Symptom>, Vec<_>) =
-        others.into_iter().partition(|it| it.shift.kind == ChangeKind::Silent);
-    let failing = affected.iter().find(|it| it.shift.kind == ChangeKind::Errors);
-    if let Some(it) = failing.filter(|_| source.shift.kind != ChangeKind::Errors) {
-        sentences.push(format!("{} {} with it.", it.subject(), it.shift.predicate()));
+    detail
+}
+
+/// A sentence for each kind of consequence that an incident has.
+fn consequences(incident: &Incident<'_>) -> Vec<Phrase> {
+    let mut sentences = Vec::new();
+    for shift in &incident.side_effects {
+        sentences.push(phrase!["It ", predicate(shift), ", too."]);
     }
-    let verb = if source.shift.is_over { "affected" } else { "affects" };
+    if !incident.other_operations.is_empty() {
+        let operations = counted(incident.other_operations.len(), "other operation");
+        sentences.push(phrase![operations, " changed with it."]);
+    }
+
+    if let Some(errors) = incident.errors_elsewhere {
+        sentences.push(phrase![subject(errors), " ", predicate(&errors.shift), " with it."]);
+    }
+    if let Some(services) = list(&incident.affected_services) {
+        let affects = if incident.source.shift.is_over { "affected" } else { "affects" };
+        sentences.push(phrase!["This ", affects, " ", services, "."]);
+    }
+    if let Some(services) = list(&incident.silent_services) {
+        sentences.push(phrase![services, " fell silent with it."]);
+    }
+    if let Some(services) = list(&incident.healthy_callers) {
+        sentences.push(phrase!["It was called by ", services, "."]);
+    }
     sentences
-        .extend(list(affected.iter().map(|it| &*it.service.text)).map(|it| format!("This {verb} {it}.")));
-    sentences.extend(
-        list(silent.iter().map(|it| &*it.service.text)).map(|it| format!("{it} fell silent with it.")),
-    );
-    sentences
 }
 
-/// "a, b and c"; none without names.
-pub(super) fn list<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
-    let names = Vec::from_iter(names.collect::<BTreeSet<_>>());
-    Some(match names.split_last()? {
-        (only, []) => (*only).to_owned(),
-        (last, others) if others.len() <= NAMES_MAX => format!("{} and {last}", others.join(", ")),
-        _ => format!("{} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX),
+/// `orders GET /orders`.
+fn subject(symptom: &Symptom) -> Phrase {
+    let operation = symptom.operation.as_ref().map(|name| phrase![" ", Phrase::operation(&name.text)]);
+    phrase![symptom.service.text.as_str(), operation]
+}
+
+/// `is 5.2 times slower`.
+fn predicate(shift: &Shift) -> String {
+    format!("{} {}", verb(shift), figure(shift))
+}
+
+const fn verb(shift: &Shift) -> &'static str {
+    let (present, past) = match shift.kind {
+        ChangeKind::Errors => ("has", "had"),
+        ChangeKind::Slower | ChangeKind::Queue => ("is", "was"),
+        ChangeKind::Silent => ("has sent", "sent"),
+        _ => ("gets", "got"),
+    };
+    if shift.is_over { past } else { present }
+}
+
+/// How much has changed: `5.2 times slower`.
+pub(super) fn figure(shift: &Shift) -> String {
+    let Shift { before, after, .. } = *shift;
+    let factor = after / before.max(f64::EPSILON);
+    match shift.kind {
+        ChangeKind::Errors => format!("{} errors", percent(after)),
+        // Spans that took no time before have no factor.
+        ChangeKind::Slower if before < 1.0 => format!("{} slower", duration(after as u64)),
+        ChangeKind::Slower if factor < TIMES_SLOWER_MIN => format!("{} slower", percent(factor - 1.0)),
+        ChangeKind::Slower => format!("{} times slower", number(factor)),
+        ChangeKind::Queue => format!("{} behind its queue", duration(after as u64)),
+        ChangeKind::MoreTraffic => format!("{} times the requests", number(factor)),
+        ChangeKind::LessTraffic if after == 0.0 => "no requests".into(),
+        ChangeKind::LessTraffic => format!("{} fewer requests", percent((1.0 - factor).min(LOSS_SHARE_MAX))),
+        _ => "no spans".into(),
+    }
+}
+
+/// A sentence with the level before a shift.
+fn level_before(shift: &Shift) -> String {
+    let Shift { before, after, .. } = *shift;
+    match shift.kind {
+        ChangeKind::Errors if before == 0.0 => "None failed before.".into(),
+        ChangeKind::Errors => format!("{} failed before.", percent(before)),
+        ChangeKind::Slower => {
+            format!("The mean rose from {} to {}.", duration(before as u64), duration(after as u64))
+        }
+        ChangeKind::Queue => format!("Messages waited about {} before.", duration(before as u64)),
+        ChangeKind::Silent => format!("It sent {} a second before.", number(before)),
+        _ => format!("The rate went from {} to {} a second.", number(before), number(after)),
+    }
+}
+
+/// `a, b and c`, or `a, b, c and 2 more`; none without names.
+fn list(names: &BTreeSet<&str>) -> Option<String> {
+    let names: Vec<&str> = names.iter().copied().collect();
+    let (last, others) = names.split_last()?;
+    Some(if others.is_empty() {
+        (*last).to_owned()
+    } else if others.len() <= NAMES_MAX {
+        format!("{} and {last}", others.join(", "))
+    } else {
+        format!("{} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX)
     })
 }
 
+/// A share from 0 to 1: `8.5 %`.
 pub(crate) fn percent(share: f64) -> String {
     format!("{} %", number(100.0 * share))
 }
 
 /// With two significant digits, or as a whole number.
 pub(crate) fn number(value: f64) -> String {
-    let scale = 10_f64.powf((1.0 - value.log10().floor()).clamp(0.0, 6.0));
+    let decimals = (1.0 - value.log10().floor()).clamp(0.0, DECIMALS_MAX);
+    let scale = 10_f64.powf(decimals);
     ((value * scale).round() / scale).to_string()
 }

@@ -1,70 +1,127 @@
 //! Finds operations that make more, fewer or other calls: loops, retries, new and missing calls, and early ends.
+//! A run is one call of the calling operation.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use vivace_api::explain::{Finding, FindingKind, NodeKind};
-use vivace_trace::span_tree::{CLOCK_RESOLUTION, CONSUMER, SERVER};
+use vivace_api::explain::{FindingKind, NodeKind};
+use vivace_trace::span_tree::{CLOCK_RESOLUTION, CONSUMER};
 
-use super::candidate::{Candidate, Groups, MINOR};
+use super::call_site::CallSite;
+use super::candidate::{Candidate, Cohorts, MINOR, NEGLIGIBLE};
 use super::errors::commonest_reason;
+use super::fact::{CallCount, CallPattern, EarlyEnd, Fact};
 use super::overlap;
-use super::requests::{BEFORE, NOW, Requests};
-use super::statistics::{Observations, Shift, is_enough, mean, quantile, ratio, weight};
-use super::words::{action, from, number, percent, signed, time};
+use super::requests::Requests;
+use super::statistics::{
+    BASELINE, Delta, MAJORITY, Observation, Observations, ROUNDING_ERROR, WINDOW, has_enough_requests,
+    is_yes, mean, mean_value, quantile, ratio, share_where, total_weight,
+};
 
 /// The most frequent callees of an operation that are tested. Names with ids in them would make the work quadratic.
 const CALLEES_MAX: usize = 40;
+/// A run has unusually many or few calls if it lies beyond these quantiles of the baseline.
+const MANY_CALLS_QUANTILE: f64 = 0.95;
+const FEW_CALLS_QUANTILE: f64 = 0.05;
 /// A change matters if this share of an operation's runs have it, or if it is this share of the mean duration.
 const SHARE_MIN: f64 = 0.05;
 /// The same for messages without a consumer: the newest are still on their way.
-const UNCONSUMED_MIN: f64 = 0.25;
+const UNCONSUMED_SHARE_MIN: f64 = 0.25;
 /// More calls that are this share of the mean duration count even against a small baseline.
-const DOMINANT: f64 = 0.5;
+const DOMINANT_SHARE: f64 = 0.5;
+/// The affected runs have a loop if they make a call so many times on average.
+const LOOP_REPEATS_MIN: f64 = 1.5;
+/// The impact that a request with retries adds. It is that of a request that fails.
+const RETRY_IMPACT: f64 = 2.0;
+/// Runs that end early make at least so many calls fewer on average.
+const SKIPPED_CALLS_MIN: f64 = 0.5;
 
-/// The runs of one operation, and their calls to one place.
-struct Edge<'a> {
-    requests: &'a Requests<'a>,
-    /// The calls that each call makes, by start.
-    children: &'a [Vec<usize>],
-    runs: &'a [usize],
+/// The runs of one operation, and their calls to one call site.
+struct Edge<'a, 'r> {
+    requests: &'r Requests<'a>,
+    /// For each call, the calls that it makes, by start.
+    children: &'r [Vec<usize>],
+    runs: &'r [usize],
+    /// The call site that is called.
     target: usize,
     calls: Vec<usize>,
 }
 
-pub(super) fn changes(requests: &Requests<'_>) -> Vec<Candidate> {
-    let mut children = vec![Vec::new(); requests.calls.len()];
-    for (position, call) in requests.calls.iter().enumerate() {
-        if let Some(parent) = call.parent.filter(|_| requests.places[call.place].kind != NodeKind::Queue) {
-            children[parent].push(position);
-        }
-    }
+pub(super) fn changes<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
+    let children = children_by_call(requests);
+
     let mut candidates = Vec::new();
-    for runs in requests.calls_at.iter().filter(|runs| requests.place_of(runs[0]).kind != NodeKind::Between) {
-        let mut callees = BTreeMap::<usize, Vec<usize>>::new();
-        for &call in runs.iter().flat_map(|run| &children[*run]) {
-            callees.entry(requests.calls[call].target).or_default().push(call);
+    for (site, runs) in requests.sites.iter().zip(&requests.calls_by_site) {
+        // The only child of such a client is its server. If that is missing, it is a silence or an error.
+        if site.is_between_services() {
+            continue;
         }
-        let edge = |(target, calls)| Edge { requests, children: &children, runs, target, calls };
-        let mut edges: Vec<_> = callees.into_iter().map(edge).collect();
-        edges.sort_by_key(|edge| std::cmp::Reverse(edge.calls.len()));
-        edges.truncate(CALLEES_MAX);
-        let mut found: Vec<_> = edges.iter().filter_map(Edge::count).collect();
-        let is_missing = |it: &mut Candidate| it.finding.kind == FindingKind::MissingCall;
-        let end =
-            edges.iter().filter_map(Edge::early_end).max_by(|a, b| a.evidence().total_cmp(&b.evidence()));
-        if let Some(mut end) = end {
-            if end.finding.significant {
-                end.finding.change_ms = found.extract_if(.., is_missing).map(|it| it.finding.change_ms).sum();
-            }
-            found.push(end);
-        }
-        candidates.append(&mut found);
+        candidates.extend(changes_of_operation(&edges(requests, &children, runs)));
         candidates.extend(overlap::change(requests, runs, &children));
     }
     candidates
 }
 
-impl Edge<'_> {
+/// For each call, the calls that it makes. Waits in queues are none.
+fn children_by_call(requests: &Requests<'_>) -> Vec<Vec<usize>> {
+    let mut children = vec![Vec::new(); requests.calls.len()];
+    for (position, call) in requests.calls.iter().enumerate() {
+        if let Some(parent) = call.parent
+            && requests.sites[call.site].kind != NodeKind::Queue
+        {
+            children[parent].push(position);
+        }
+    }
+    children
+}
+
+/// The edges from the runs of an operation to its most frequent callees.
+fn edges<'a, 'r>(
+    requests: &'r Requests<'a>,
+    children: &'r [Vec<usize>],
+    runs: &'r [usize],
+) -> Vec<Edge<'a, 'r>> {
+    let mut calls_by_target = BTreeMap::<usize, Vec<usize>>::new();
+    for &call in runs.iter().flat_map(|run| &children[*run]) {
+        calls_by_target.entry(requests.calls[call].target).or_default().push(call);
+    }
+
+    let mut edges: Vec<_> = calls_by_target
+        .into_iter()
+        .map(|(target, calls)| Edge { requests, children, runs, target, calls })
+        .collect();
+    edges.sort_by_key(|edge| Reverse(edge.calls.len()));
+    edges.truncate(CALLEES_MAX);
+    edges
+}
+
+/// The changed numbers of calls of one operation, and its likeliest early end.
+fn changes_of_operation<'a>(edges: &[Edge<'a, '_>]) -> Vec<Candidate<'a>> {
+    let mut candidates: Vec<_> = edges.iter().filter_map(Edge::count_change).collect();
+
+    let early_ends = edges.iter().filter_map(Edge::early_end);
+    if let Some(mut early_end) = early_ends.max_by(|left, right| left.evidence().total_cmp(&right.evidence()))
+    {
+        // An early end explains the calls that are missing, so it takes their place and their time.
+        if early_end.is_significant {
+            let missing = candidates.extract_if(.., |candidate| candidate.kind() == FindingKind::MissingCall);
+            early_end.change_ms = missing.map(|candidate| candidate.change_ms).sum();
+        }
+        candidates.push(early_end);
+    }
+    candidates
+}
+
+impl<'a> Edge<'a, '_> {
+    fn caller(&self) -> CallSite<'a> {
+        self.requests.site_of(self.runs[0])
+    }
+
+    fn callee(&self) -> CallSite<'a> {
+        self.requests.sites[self.target]
+    }
+
+    /// The calls of one run to the callee.
     fn calls_of(&self, run: usize) -> impl Iterator<Item = usize> {
         self.children[run].iter().copied().filter(|call| self.requests.calls[*call].target == self.target)
     }
@@ -74,174 +131,199 @@ impl Edge<'_> {
         self.runs.iter().copied().filter(|run| !self.requests.calls[*run].failed).collect()
     }
 
-    /// The change in the number of calls for each run.
-    fn count(&self) -> Option<Candidate> {
-        let (requests, place) = (self.requests, self.requests.places[self.target]);
-        let count = |runs: &[usize]| requests.observe(runs, |run| self.calls_of(run).count() as f64);
-        let sides = count(self.runs);
-        let is_more = Shift::of_means(&sides).change() > 0.0;
-        let sides = if is_more { sides } else { count(&self.successful_runs()) };
-        let means = Shift::of_means(&sides);
-        if sides[NOW].is_empty() || means.change().abs() < 1e-9 || (means.change() > 0.0) != is_more {
+    /// The number of calls of each run that counts, and how its mean has changed. None if it has not.
+    fn call_counts(&self) -> Option<(Observations, Delta)> {
+        let count = |runs: &[usize]| self.requests.observe(runs, |run| self.calls_of(run).count() as f64);
+
+        let of_all_runs = count(self.runs);
+        let is_more = Delta::of_means(&of_all_runs).change() > 0.0;
+        let sides = if is_more { of_all_runs } else { count(&self.successful_runs()) };
+
+        let means = Delta::of_means(&sides);
+        let is_unchanged = sides[WINDOW].is_empty() || means.change().abs() < ROUNDING_ERROR;
+        let is_only_due_to_failures = (means.change() > 0.0) != is_more;
+        if is_unchanged || is_only_due_to_failures {
             return None;
         }
-        let beyond = |limit: f64| move |count: f64| if is_more { count > limit } else { count < limit };
-        let usual = quantile(&sides[BEFORE], if is_more { 0.95 } else { 0.05 })?.value;
-        let unusual = Shift::of_shares(&sides, beyond(usual));
-        let groups = Groups::new(&sides, beyond(if unusual.is_clear { usual } else { means.before }));
+        Some((sides, means))
+    }
+
+    /// The change in the number of calls for each run.
+    fn count_change(&self) -> Option<Candidate<'a>> {
+        let requests = self.requests;
+        let (sides, means) = self.call_counts()?;
+        let is_more = means.change() > 0.0;
+
+        let is_beyond =
+            |count: f64, threshold: f64| if is_more { count > threshold } else { count < threshold };
+        let usual_quantile = if is_more { MANY_CALLS_QUANTILE } else { FEW_CALLS_QUANTILE };
+        let usual_count = quantile(&sides[BASELINE], usual_quantile)?.value;
+        let unusual_share = Delta::of_shares(&sides, |count| is_beyond(count, usual_count));
+        let threshold = if unusual_share.is_clear { usual_count } else { means.before };
+        let cohorts = Cohorts::new(&sides, |count| is_beyond(count, threshold));
+
         let change_ms = self.change_ms(&sides, means);
-        let cost = requests.relative(change_ms.abs());
-        let matters = match place.span_kind {
-            CONSUMER if !is_more => -means.change() >= UNCONSUMED_MIN * means.before,
-            // Internal spans come and go with instrumentation.
-            ..SERVER => cost >= SHARE_MIN,
-            _ => unusual.change() >= SHARE_MIN || cost >= SHARE_MIN || means.now == 0.0,
-        };
+        let cost = requests.share_of_duration(change_ms.abs());
+
         // Which calls a request makes depends on its input, so a few requests do not show that a call is absent.
-        let is_known = is_enough(&sides[if is_more { BEFORE } else { NOW }]) || (is_more && cost >= DOMINANT);
-        let finding = Finding {
-            service: requests.place_of(self.runs[0]).service.into(),
-            detail: place.detail(),
-            significant: matters && is_known && (means.is_clear || unusual.is_clear),
-            figure: if change_ms == 0.0 {
-                format!("{} → {}", number(means.before), number(means.now))
-            } else {
-                signed(change_ms)
-            },
-            change_ms,
-            ..Finding::default()
-        };
-        let reach =
-            ratio(weight(&sides[NOW]), requests.population[NOW]).min(1.0) * means.change().abs().min(1.0);
-        let impact = MINOR * MINOR * reach + if is_more { cost } else { MINOR * cost };
-        let (score, calls) = (means.score.max(unusual.score), self.calls.clone());
-        let mut candidate = Candidate { finding, score, impact, calls, groups, ..Candidate::default() };
-        match is_more {
-            true => self.word_more(&mut candidate, means),
-            false => self.word_fewer(&mut candidate, means),
+        let side_with_fewer_calls = &sides[if is_more { BASELINE } else { WINDOW }];
+        let is_absence_known =
+            has_enough_requests(side_with_fewer_calls) || (is_more && cost >= DOMINANT_SHARE);
+        let is_clear = means.is_clear || unusual_share.is_clear;
+        let is_significant = self.matters(means, unusual_share, cost) && is_absence_known && is_clear;
+
+        let reach = requests.calls_per_request(&sides[WINDOW]).min(1.0) * means.change().abs().min(1.0);
+        let mut impact = NEGLIGIBLE * reach + if is_more { cost } else { MINOR * cost };
+
+        let pattern =
+            if is_more { self.pattern_of_more(means, &cohorts) } else { self.pattern_of_fewer(means) };
+        if matches!(pattern, CallPattern::Retries { .. }) {
+            // Retries tell of the failures, too, so they come before the finding of those.
+            impact += RETRY_IMPACT * requests.share_with(&cohorts.affected);
         }
-        Some(candidate)
+
+        let count = CallCount { caller: self.caller(), callee: self.callee(), calls_per_run: means, pattern };
+        Some(Candidate {
+            fact: Fact::CallCount(count),
+            service: self.suspect(pattern),
+            is_significant,
+            change_ms,
+            score: means.score.max(unusual_share.score),
+            impact,
+            calls: self.calls.clone(),
+            conditions: Vec::new(),
+            cohorts,
+        })
+    }
+
+    /// Whether the change is large enough to be significant. `cost` is its share of the mean duration.
+    fn matters(&self, means: Delta, unusual_share: Delta, cost: f64) -> bool {
+        let callee = self.callee();
+        if callee.span_kind == CONSUMER && means.change() < 0.0 {
+            -means.change() >= UNCONSUMED_SHARE_MIN * means.before
+        } else if callee.is_internal() {
+            // Internal spans come and go with instrumentation.
+            cost >= SHARE_MIN
+        } else {
+            unusual_share.change() >= SHARE_MIN || cost >= SHARE_MIN || means.now == 0.0
+        }
     }
 
     /// What the other number of calls adds to the mean request. That each call is slower is another finding.
-    fn change_ms(&self, sides: &Observations, counts: Shift) -> f64 {
-        let total = |run| self.calls_of(run).map(|call| self.requests.calls[call].total_ms).sum();
-        let [now, before] = sides.each_ref().map(|side| mean(side, |it| total(it.call)));
-        let at_old_speed = counts.change() * ratio(before, counts.before);
-        let per_run = match counts.change() > 0.0 {
-            true if counts.before == 0.0 => now,
-            true => at_old_speed.min(now - before).max(0.0),
-            false => at_old_speed,
+    fn change_ms(&self, sides: &Observations, counts: Delta) -> f64 {
+        let ms_of_calls = |run: &Observation| -> f64 {
+            self.calls_of(run.call).map(|call| self.requests.calls[call].total_ms).sum()
         };
-        per_run * ratio(weight(&sides[NOW]), self.requests.population[NOW])
+        let ms_now = mean(&sides[WINDOW], ms_of_calls);
+        let ms_before = mean(&sides[BASELINE], ms_of_calls);
+
+        let change_at_old_speed = counts.change() * ratio(ms_before, counts.before);
+        let change_per_run = if counts.change() <= 0.0 {
+            change_at_old_speed
+        } else if counts.before == 0.0 {
+            ms_now
+        } else {
+            change_at_old_speed.min(ms_now - ms_before).max(0.0)
+        };
+        change_per_run * self.requests.calls_per_request(&sides[WINDOW])
     }
 
-    fn word_more(&self, candidate: &mut Candidate, means: Shift) {
-        let (requests, Candidate { finding, clause, groups, impact, .. }) = (self.requests, candidate);
-        let (caller, place) = (requests.place_of(self.runs[0]), requests.places[self.target]);
-        let [calls, _] = requests.observe(&self.calls, |call| requests.calls[call].ms());
-        let (service, name, action) = (caller.service, caller.name, action(caller, place));
-        let (each, earlier) = (time(mean(&calls, |it| it.value)), from(means.now, means.before, number));
-        let repeats = mean(&groups.affected, |it| it.value);
-        let share = ratio(weight(&groups.affected), weight(&groups.affected) + weight(&groups.spared));
-        let runs =
-            if share > 0.95 { format!("each {name}") } else { format!("{} of {name}", percent(share)) };
-        let retries = |run| self.calls_of(run).any(|call| requests.calls[call].is_retried);
-        finding.kind = FindingKind::MoreCalls;
-        if mean(&groups.affected, |it| retries(it.call).into()) > 0.5 {
-            let failed = percent(mean(&calls, |it| requests.calls[it.call].failed.into()));
-            *clause = format!(
-                "{service} retries: it {action} {} times for each {name}, {earlier}",
-                number(means.now)
-            );
-            finding.summary = format!("{clause}, and {failed} of the calls fail.");
-            finding.detail = commonest_reason(requests, &calls).or_else(|| place.detail());
-            finding.service = if place.kind == NodeKind::Between { place.peer } else { service }.into();
-            // The sentence tells of the failures, too, so it comes before their own finding.
-            *impact += 2.0 * requests.share_with(&groups.affected);
-        } else if repeats >= 1.5 {
-            let order = if mean(&groups.affected, |it| self.is_serial(it.call).into()) > 0.5 {
-                " in a row"
-            } else {
-                ""
+    fn pattern_of_more(&self, means: Delta, cohorts: &Cohorts) -> CallPattern<'a> {
+        let requests = self.requests;
+        let affected_runs = &cohorts.affected;
+        let [calls, _] = requests.observe_durations(&self.calls);
+
+        if share_where(affected_runs, |run| self.has_retries(run.call)) > MAJORITY {
+            return CallPattern::Retries {
+                failed_share: share_where(&calls, |observation| requests.calls[observation.call].failed),
+                reason: commonest_reason(requests, &calls),
             };
-            let earlier = if means.before == 0.0 { "which is new".into() } else { earlier };
-            *clause = format!("{service} {action} {} times", number(repeats));
-            finding.summary = format!("{clause}{order} in {runs}, {earlier}; each call takes {each}.");
+        }
+
+        let ms_per_call = mean_value(&calls);
+        let repeats = mean_value(affected_runs);
+        let affected_weight = total_weight(affected_runs);
+        let share_of_runs = ratio(affected_weight, affected_weight + total_weight(&cohorts.unaffected));
+        if repeats >= LOOP_REPEATS_MIN {
+            let is_serial = share_where(affected_runs, |run| self.is_serial(run.call)) > MAJORITY;
+            CallPattern::Loop { share_of_runs, repeats, is_serial, ms_per_call }
         } else if means.before == 0.0 {
-            finding.kind = FindingKind::NewCall;
-            *clause = format!(
-                "{service} now {}",
-                if place.kind == NodeKind::Statement { "runs a new query" } else { &action }
-            );
-            finding.summary = format!("{clause} in {runs}; the call takes {each}.");
+            CallPattern::New { share_of_runs, ms_per_call }
         } else {
-            *clause = format!("{service} {action} more often");
-            finding.summary = format!("{clause}: {} times for each {name}, {earlier}.", number(means.now));
+            CallPattern::MoreOften
         }
     }
 
-    fn word_fewer(&self, Candidate { finding, clause, .. }: &mut Candidate, means: Shift) {
-        let (caller, place) = (self.requests.place_of(self.runs[0]), self.requests.places[self.target]);
-        let (service, name, action) = (caller.service, caller.name, action(caller, place));
-        finding.kind = FindingKind::MissingCall;
-        if place.span_kind == CONSUMER {
-            let share = percent(1.0 - means.now / means.before);
-            finding.service = place.service.into();
-            *clause =
-                format!("{} has no span for {share} of the messages of {service} {name}", place.service);
-            finding.summary = format!("{clause}: they still wait, or their spans are missing.");
+    fn pattern_of_fewer(&self, means: Delta) -> CallPattern<'a> {
+        if self.callee().span_kind == CONSUMER {
+            CallPattern::Unconsumed
         } else if means.now == 0.0 {
-            *clause = format!(
-                "{service} no longer {}",
-                if place.kind == NodeKind::Statement { "runs a query" } else { &action }
-            );
-            finding.summary = format!("{clause} in {name}.");
+            CallPattern::Gone
         } else {
-            let earlier = from(means.now, means.before, number);
-            *clause = format!("{service} {action} less often");
-            finding.summary = format!("{clause}: {} times for each {name}, {earlier}.", number(means.now));
+            CallPattern::LessOften
         }
     }
 
+    /// The service to look at: the caller, unless the callee refuses calls or leaves messages.
+    fn suspect(&self, pattern: CallPattern<'_>) -> &'a str {
+        let callee = self.callee();
+        match pattern {
+            CallPattern::Retries { .. } if callee.is_between_services() => callee.peer,
+            CallPattern::Unconsumed => callee.service,
+            _ => self.caller().service,
+        }
+    }
+
+    fn has_retries(&self, run: usize) -> bool {
+        self.calls_of(run).any(|call| self.requests.calls[call].is_retried)
+    }
+
+    /// Whether each call of a run begins only after the one before has ended.
     fn is_serial(&self, run: usize) -> bool {
         let times = || self.calls_of(run).map(|call| &self.requests.calls[call].time);
-        times().zip(times().skip(1)).all(|(a, b)| a.end.saturating_sub(b.start) < CLOCK_RESOLUTION)
+        let mut neighbours = times().zip(times().skip(1));
+        neighbours.all(|(earlier, later)| earlier.end.saturating_sub(later.start) < CLOCK_RESOLUTION)
     }
 
     /// Runs that stop after this call, but went on before. Its answer is the likely cause, even without a status.
-    fn early_end(&self) -> Option<Candidate> {
+    fn early_end(&self) -> Option<Candidate<'a>> {
         let requests = self.requests;
-        let (caller, place) = (requests.place_of(self.runs[0]), requests.places[self.target]);
+        let callee = self.callee();
+
         let mut runs = self.successful_runs();
         runs.retain(|run| self.calls_of(*run).next().is_some());
-        let is_last = |run: usize| self.calls_of(run).last() == self.children[run].last().copied();
-        let sides = requests.observe(&runs, |run| is_last(run).into());
-        let (ends, groups) = (Shift::of_shares(&sides, |it| it > 0.0), Groups::new(&sides, |it| it > 0.0));
-        let [now, before] = [&groups.affected, &groups.baseline]
-            .map(|runs| mean(runs, |it| self.children[it.call].len() as f64));
-        let skipped = mean(&groups.baseline, |it| {
-            let calls = self.children[it.call].iter().rev().map(|call| &requests.calls[*call]);
-            let later = calls.take_while(|call| call.target != self.target);
-            ratio(later.map(|call| call.ms()).sum(), requests.calls[it.call].ms())
-        });
+        let ends_with_call = |run: usize| self.calls_of(run).last() == self.children[run].last().copied();
+        let sides = requests.observe_whether(&runs, ends_with_call);
+        let share_of_runs = Delta::of_shares(&sides, is_yes);
+        let cohorts = Cohorts::new(&sides, is_yes);
+
         // The same calls in another order are no early end, nor is the lack of a trivial last step.
-        if ends.change().min(skipped) < SHARE_MIN || now > before - 0.5 || place.span_kind == CONSUMER {
+        let mean_calls = |runs: &[Observation]| mean(runs, |run| self.children[run.call].len() as f64);
+        let has_same_calls =
+            mean_calls(&cohorts.affected) > mean_calls(&cohorts.baseline) - SKIPPED_CALLS_MIN;
+        let skipped_share = mean(&cohorts.baseline, |run| self.share_after_last_call(run.call));
+        let is_trivial = share_of_runs.change().min(skipped_share) < SHARE_MIN;
+        if is_trivial || has_same_calls || callee.span_kind == CONSUMER {
             return None;
         }
-        let clause =
-            format!("{} ends {} early, after it {}", caller.service, caller.name, action(caller, place));
-        let earlier = from(ends.now, ends.before, percent);
-        let finding = Finding {
-            kind: FindingKind::MissingCall,
-            service: if place.kind == NodeKind::Between { place.peer } else { place.service }.into(),
-            summary: format!("{clause}: {} of the time, {earlier}.", percent(ends.now)),
-            detail: place.detail(),
-            significant: ends.is_clear && is_enough(&sides[NOW]),
-            figure: format!("{} end", percent(ends.now)),
-            ..Finding::default()
-        };
-        let (impact, calls) = (requests.share_with(&sides[NOW]) * ends.change(), self.calls.clone());
-        Some(Candidate { finding, clause, score: ends.score, impact, calls, groups, ..Candidate::default() })
+
+        Some(Candidate {
+            fact: Fact::EarlyEnd(EarlyEnd { caller: self.caller(), last_callee: callee, share_of_runs }),
+            service: callee.serving_service(),
+            is_significant: share_of_runs.is_clear && has_enough_requests(&sides[WINDOW]),
+            change_ms: 0.0,
+            score: share_of_runs.score,
+            impact: requests.share_with(&sides[WINDOW]) * share_of_runs.change(),
+            calls: self.calls.clone(),
+            conditions: Vec::new(),
+            cohorts,
+        })
+    }
+
+    /// The share of a run's duration that its calls take which follow the last one to the callee.
+    fn share_after_last_call(&self, run: usize) -> f64 {
+        let last_first = self.children[run].iter().rev().map(|call| &self.requests.calls[*call]);
+        let later_calls = last_first.take_while(|call| call.target != self.target);
+        ratio(later_calls.map(|call| call.ms()).sum(), self.requests.calls[run].ms())
     }
 }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use vivace_api::explain::NodeKind;
 use vivace_model::conventions::attribute_keys;
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::{
@@ -17,79 +16,141 @@ use crate::plain::{status_of, text};
 
 /// Most characters that a condition quotes from either end of a string.
 const CHARS_MAX: usize = 200;
+const EXCEPTION_MESSAGE: &str = "exception.message";
 
 /// The spans of a candidate, within the requests that `scope` selects. None if it is about all requests.
 pub(super) fn spans(
     requests: &Requests<'_>,
-    candidate: &Candidate,
+    candidate: &Candidate<'_>,
     scope: Option<FieldExpr>,
 ) -> Option<Pipeline> {
     let calls = &candidate.calls;
-    let first = &requests.calls[*calls.first()?];
-    let (place, target) = (requests.places[first.place], requests.places[first.target]);
-    let spans = sources(requests, calls);
-    let services = calls.iter().map(|call| Some(requests.place_of(*call).service));
-    let mut conditions = Vec::from_iter(common(Attribute::service(), services));
-    conditions.extend(Kind::ALL.get(usize::from(place.span_kind)).map(|kind| Intrinsic::Kind.equals(*kind)));
-    conditions.extend(common(Intrinsic::Name, spans.iter().map(|span| Some(&*span.name))));
-    // A label comes from the first of these attributes.
-    let labelled = spans.first().filter(|span| span.name != first.label);
-    if let Some(key) =
-        labelled.and_then(|span| attribute_keys().find(|key| text(&span.attributes, key).is_some()))
-    {
-        conditions.extend(common(Attribute::span(key), spans.iter().map(|span| text(&span.attributes, key))));
+    if calls.is_empty() {
+        return None;
     }
+
+    let mut conditions = call_site_conditions(requests, calls);
     conditions.extend(candidate.conditions.iter().cloned());
-    let is_request =
-        |call: &usize| requests.calls[requests.request_of(*call).calls.start].id == requests.calls[*call].id;
-    let are_requests = 2 * calls.iter().filter(|call| is_request(call)).count() > calls.len();
-    conditions.extend(scope.clone().filter(|scope| are_requests && !conditions.contains(scope)));
-    let (found, servers) =
-        (Pipeline::filter(conditions), Pipeline::filter([Attribute::service().equals(target.peer)]));
-    let found = match calls.iter().filter(|call| requests.calls[**call].lacks_server()).count() {
-        0 if target.kind == NodeKind::Between && !target.peer.is_empty() => {
-            found.that_are(Relation::Parent, &servers)
+
+    // A span is not its own descendant, so requests must meet the scope themselves.
+    let mut ancestor = None;
+    if let Some(scope) = scope {
+        if !are_mostly_requests(requests, calls) {
+            ancestor = Some(Pipeline::filter([scope]));
+        } else if !conditions.contains(&scope) {
+            conditions.push(scope);
         }
-        count if count == calls.len() => found.that_are_not(Relation::Parent, &servers),
-        _ => found,
-    };
-    Some(match scope {
-        Some(scope) if !are_requests => found.that_are(Relation::Descendant, &Pipeline::filter([scope])),
-        _ => found,
+    }
+
+    let spans = with_or_without_servers(requests, calls, Pipeline::filter(conditions));
+    Some(match ancestor {
+        Some(ancestor) => spans.that_are(Relation::Descendant, &ancestor),
+        None => spans,
     })
 }
 
-/// A condition for the error message that these calls share.
-pub(super) fn message_of(requests: &Requests<'_>, calls: &[usize]) -> Option<FieldExpr> {
-    let (spans, key) = (sources(requests, calls), "exception.message");
-    let exceptions =
-        spans.iter().map(|span| span.events.iter().rev().find_map(|it| text(&it.attributes, key)));
-    common(Intrinsic::StatusMessage, spans.iter().map(|span| Some(status_of(span).1)))
-        .or_else(|| common(Attribute::new(Target::Event(key.into())), exceptions))
+/// Conditions for the service, the kind, the name and the label that these calls share. There is at least one call.
+fn call_site_conditions(requests: &Requests<'_>, calls: &[usize]) -> Vec<FieldExpr> {
+    let first_call = &requests.calls[calls[0]];
+    let spans = visible_spans(requests, calls);
+    let mut conditions = Vec::new();
+
+    let services = calls.iter().map(|call| Some(requests.site_of(*call).service));
+    conditions.extend(shared_value(Attribute::service(), services));
+
+    if let Some(kind) = Kind::ALL.get(usize::from(requests.sites[first_call.site].span_kind)) {
+        conditions.push(Intrinsic::Kind.equals(*kind));
+    }
+
+    let names = spans.iter().map(|span| Some(span.name.as_str()));
+    conditions.extend(shared_value(Intrinsic::Name, names));
+
+    // A label that is not the name of the span comes from the first of these attributes.
+    if let Some(first_span) = spans.first()
+        && first_span.name != first_call.label
+        && let Some(key) = attribute_keys().find(|key| text(&first_span.attributes, key).is_some())
+    {
+        let values = spans.iter().map(|span| text(&span.attributes, key));
+        conditions.extend(shared_value(Attribute::span(key), values));
+    }
+    conditions
 }
 
-fn sources<'a>(requests: &Requests<'a>, calls: &[usize]) -> Vec<&'a Span> {
-    calls.iter().filter_map(|call| Some(requests.calls[*call].source?.0)).collect()
+/// Whether most of the calls have the span of their request.
+fn are_mostly_requests(requests: &Requests<'_>, calls: &[usize]) -> bool {
+    let is_request = |call: usize| {
+        let root = requests.request_of(call).calls.start;
+        requests.calls[root].span_id == requests.calls[call].span_id
+    };
+    2 * calls.iter().filter(|call| is_request(**call)).count() > calls.len()
 }
 
-/// The one value, or else the words with which all values begin and end: spans outside the sample have other ids.
-fn common<'a>(field: impl Field, values: impl Iterator<Item = Option<&'a str>>) -> Option<FieldExpr> {
+/// Of clients, it keeps those with a span of their server if all calls have one, and those without if none has.
+fn with_or_without_servers(requests: &Requests<'_>, calls: &[usize], spans: Pipeline) -> Pipeline {
+    let target = requests.sites[requests.calls[calls[0]].target];
+    let servers = Pipeline::filter([Attribute::service().equals(target.peer)]);
+
+    let without_server = calls.iter().filter(|call| requests.calls[**call].lacks_server()).count();
+    if without_server == 0 && target.is_between_services() && !target.peer.is_empty() {
+        spans.that_are(Relation::Parent, &servers)
+    } else if without_server == calls.len() {
+        spans.that_are_not(Relation::Parent, &servers)
+    } else {
+        spans
+    }
+}
+
+/// A condition for the error message that these calls share: that of their status, or else of their last exception.
+pub(super) fn shared_error_message(requests: &Requests<'_>, calls: &[usize]) -> Option<FieldExpr> {
+    let spans = visible_spans(requests, calls);
+
+    let status_messages = spans.iter().map(|span| {
+        let (_, message) = status_of(span);
+        Some(message)
+    });
+    if let Some(condition) = shared_value(Intrinsic::StatusMessage, status_messages) {
+        return Some(condition);
+    }
+
+    let exception_messages = spans
+        .iter()
+        .map(|span| span.events.iter().rev().find_map(|event| text(&event.attributes, EXCEPTION_MESSAGE)));
+    shared_value(Attribute::new(Target::Event(EXCEPTION_MESSAGE.into())), exception_messages)
+}
+
+fn visible_spans<'a>(requests: &Requests<'a>, calls: &[usize]) -> Vec<&'a Span> {
+    calls.iter().filter_map(|call| requests.calls[*call].source).map(|source| source.span).collect()
+}
+
+/// A condition for the one value, or else for the words with which all values begin and end. None if one is absent.
+fn shared_value<'a>(field: impl Field, values: impl Iterator<Item = Option<&'a str>>) -> Option<FieldExpr> {
     let values: BTreeSet<&str> = values.collect::<Option<_>>()?;
-    let first = *values.first().filter(|it| !it.is_empty())?;
+    let first = *values.first().filter(|value| !value.is_empty())?;
     if values.len() == 1 && first.len() <= 2 * CHARS_MAX {
         return Some(field.equals(first));
     }
-    let start = values.iter().map(|it| shared_bytes(first.chars(), it.chars())).min()?;
-    let end = values
+
+    let prefix_bytes = values.iter().map(|value| shared_bytes(first.chars(), value.chars())).min()?;
+    let backwards_to_prefix = |value: &'a str| value[prefix_bytes..].chars().rev();
+    let suffix_bytes = values
         .iter()
-        .map(|it| shared_bytes(first[start..].chars().rev(), it[start..].chars().rev()))
+        .map(|value| shared_bytes(backwards_to_prefix(first), backwards_to_prefix(value)))
         .min()?;
-    let start = escaped(first[..start].trim_end_matches(char::is_alphanumeric));
-    let end = escaped(first[first.len() - end..].trim_start_matches(char::is_alphanumeric));
-    let flags = if values.iter().any(|it| it.contains('\n')) { "(?s)" } else { "" };
-    (start.len() + end.len() > 0).then(|| field.op(BinaryOp::Matches, &*format!("{flags}{start}.*{end}")))
+
+    // A word that the values share only in part may be an id, and spans outside the sample have other ids.
+    let prefix = escaped(first[..prefix_bytes].trim_end_matches(char::is_alphanumeric));
+    let suffix = escaped(first[first.len() - suffix_bytes..].trim_start_matches(char::is_alphanumeric));
+    if prefix.is_empty() && suffix.is_empty() {
+        return None;
+    }
+
+    let flags = if values.iter().any(|value| value.contains('\n')) { "(?s)" } else { "" };
+    let pattern = format!("{flags}{prefix}.*{suffix}");
+    Some(field.op(BinaryOp::Matches, pattern.as_str()))
 }
 
-fn shared_bytes(a: impl Iterator<Item = char>, b: impl Iterator<Item = char>) -> usize {
-    a.zip(b).take(CHARS_MAX).take_while(|(a, b)| a == b).map(|(a, _)| a.len_utf8()).sum()
+/// The bytes of the first characters that two strings share.
+fn shared_bytes(left: impl Iterator<Item = char>, right: impl Iterator<Item = char>) -> usize {
+    let shared = left.zip(right).take(CHARS_MAX).take_while(|(left, right)| left == right);
+    shared.map(|(letter, _)| letter.len_utf8()).sum()
 }

@@ -20,7 +20,7 @@ pub struct Question {
     pub baseline_requests: Option<FieldExpr>,
     /// The time of the baseline. Default: the window.
     pub baseline_range: Option<Range<UnixNanos>>,
-    /// Nanoseconds. With the window, they are a box in a heatmap.
+    /// The durations of the requests, in nanoseconds. With the window, they are a box in a heatmap.
     pub durations: Option<Range<u64>>,
 }
 
@@ -32,30 +32,28 @@ pub(super) struct Selection {
 
 impl Question {
     pub(super) fn validate(&self) -> Result<(), QueryError> {
-        let problem = match &self.baseline_range {
-            _ if self.durations.as_ref().is_some_and(Range::is_empty) => {
-                "minDuration must be below maxDuration"
-            }
-            Some(range) if range.is_empty() => "the baseline must start before it ends",
-            _ => return Ok(()),
-        };
-        Err(QueryError::Invalid(problem.into()))
+        if self.durations.as_ref().is_some_and(Range::is_empty) {
+            return Err(QueryError::Invalid("minDuration must be below maxDuration".into()));
+        }
+        if self.baseline_range.as_ref().is_some_and(Range::is_empty) {
+            return Err(QueryError::Invalid("the baseline must start before it ends".into()));
+        }
+        Ok(())
     }
 
     /// The window, then the baseline if there is one.
     pub(super) fn selections(&self) -> Vec<Selection> {
         let requests = self.requests.clone().unwrap_or_else(roots);
-        let bounds = self
-            .durations
-            .iter()
-            .flat_map(|it| [(BinaryOp::GreaterOrEqual, it.start), (BinaryOp::Less, it.end)]);
-        let bounds = bounds.filter_map(|(op, nanos)| {
-            let nanos = i64::try_from(nanos).ok().filter(|nanos| *nanos > 0)?;
-            Some(Intrinsic::Duration.op(op, Literal::Duration(nanos)))
-        });
-        let filter = FieldExpr::all([requests.clone()].into_iter().chain(bounds));
-        let mut selections = vec![Selection { filter, range: self.range.clone() }];
-        if self.baseline_requests.is_some() || self.baseline_range.is_some() || self.durations.is_some() {
+
+        let mut conditions = vec![requests.clone()];
+        if let Some(durations) = &self.durations {
+            conditions.extend(duration_bound(BinaryOp::GreaterOrEqual, durations.start));
+            conditions.extend(duration_bound(BinaryOp::Less, durations.end));
+        }
+        let mut selections =
+            vec![Selection { filter: FieldExpr::all(conditions), range: self.range.clone() }];
+
+        if self.compares_groups() || self.baseline_range.is_some() {
             selections.push(Selection {
                 filter: self.baseline_requests.clone().unwrap_or(requests),
                 range: self.baseline_range.as_ref().unwrap_or(&self.range).clone(),
@@ -66,21 +64,41 @@ impl Question {
 
     /// Whether a request that was sampled for the baseline lies in the box, or in a window within the baseline's time.
     pub(super) fn excludes_from_baseline(&self, start: u64, duration: u64) -> bool {
-        let surrounds = |it: &Range<UnixNanos>| it.start < self.range.start || it.end > self.range.end;
-        let is_selected = match &self.durations {
+        if self.baseline_requests.is_some() || !self.range.contains(&UnixNanos(start)) {
+            return false;
+        }
+
+        let reaches_beyond_window =
+            |baseline: &Range<UnixNanos>| baseline.start < self.range.start || baseline.end > self.range.end;
+        match &self.durations {
             Some(durations) => durations.contains(&duration),
-            None => self.baseline_range.as_ref().is_some_and(surrounds),
-        };
-        is_selected && self.baseline_requests.is_none() && self.range.contains(&UnixNanos(start))
+            None => self.baseline_range.as_ref().is_some_and(reaches_beyond_window),
+        }
+    }
+
+    /// Whether the sides differ in more than their time: by their filters, or by a box in a heatmap.
+    pub(super) const fn compares_groups(&self) -> bool {
+        self.baseline_requests.is_some() || self.durations.is_some()
     }
 
     /// Whether the sides are the same requests at separate times. Only then do their numbers tell of traffic.
     pub(super) fn compares_times(&self) -> bool {
-        let is_apart = |it: &Range<UnixNanos>| it.end <= self.range.start || it.start >= self.range.end;
-        self.baseline_requests.is_none()
-            && self.durations.is_none()
-            && self.baseline_range.as_ref().is_some_and(is_apart)
+        let is_apart_from_window = |baseline: &Range<UnixNanos>| {
+            baseline.end <= self.range.start || baseline.start >= self.range.end
+        };
+        !self.compares_groups() && self.baseline_range.as_ref().is_some_and(is_apart_from_window)
     }
+
+    /// Whether it is about some requests only, so that the queries of its findings must select them, too.
+    pub(super) const fn narrows_requests(&self) -> bool {
+        self.requests.is_some() || self.durations.is_some()
+    }
+}
+
+/// None for an open end of a box, which is 0 or too large for TraceQL.
+fn duration_bound(op: BinaryOp, nanos: u64) -> Option<FieldExpr> {
+    let nanos = i64::try_from(nanos).ok().filter(|nanos| *nanos > 0)?;
+    Some(Intrinsic::Duration.op(op, Literal::Duration(nanos)))
 }
 
 /// The requests of a question that names none.
@@ -90,7 +108,7 @@ pub fn roots() -> FieldExpr {
 
 /// The time of a named baseline.
 pub fn earlier(name: &str, window: &Range<UnixNanos>) -> Result<Option<Range<UnixNanos>>, QueryError> {
-    let by = match name {
+    let offset = match name {
         "none" => return Ok(None),
         "before" => window.end.since(window.start),
         "yesterday" => DAY,
@@ -100,7 +118,7 @@ pub fn earlier(name: &str, window: &Range<UnixNanos>) -> Result<Option<Range<Uni
             return Err(QueryError::Invalid(advice));
         }
     };
-    Ok(Some(window.start.before(by)..window.end.before(by)))
+    Ok(Some(window.start.before(offset)..window.end.before(offset)))
 }
 
 /// Parses a query that selects requests; none if it is blank.
@@ -108,7 +126,9 @@ pub fn filter(text: &str) -> Result<Option<FieldExpr>, QueryError> {
     if text.trim().is_empty() {
         return Ok(None);
     }
-    filter_of(&vivace_traceql::parse(text).map_err(|error| QueryError::Invalid(error.to_string()))?)
+
+    let query = vivace_traceql::parse(text).map_err(|error| QueryError::Invalid(error.to_string()))?;
+    filter_of(&query)
 }
 
 /// The condition of a query that selects requests; none for `{ }`.
@@ -116,6 +136,7 @@ pub fn filter_of(query: &Query) -> Result<Option<FieldExpr>, QueryError> {
     let advice = r#"requests are selected by a span filter, such as { resource.service.name = "orders" }"#;
     let invalid = || Err(QueryError::Invalid(advice.into()));
     let Body::Spans(pipeline) = &query.body else { return invalid() };
+
     let mut conditions = Vec::new();
     for stage in &pipeline.stages {
         match stage {

@@ -1,265 +1,211 @@
-//! Makes the answer from two samples: which candidates are reported and in what order, the suspects, the headline.
+//! Makes the answer from the samples: which candidates are reported, and the query, examples and who of each.
 
-use std::collections::{BTreeMap, HashSet};
-
-use vivace_api::explain::{Example, Explanation, Finding, FindingKind, Side, Suspect, Verdict};
-use vivace_model::counted;
+use vivace_api::differences::Comparison;
+use vivace_api::explain::{Example, Explanation, Finding, Side};
+use vivace_model::UnixNanos;
 use vivace_query::Sample;
 use vivace_traceql::ast::Query;
 
-use super::candidate::{Candidate, Groups};
+use super::candidate::{Candidate, Cohorts};
+use super::headline::Headline;
+use super::outlined_trace::OutlinedTrace;
 use super::question::{Question, Selection};
-use super::requests::{BEFORE, NOW, Requests, Shaped};
-use super::statistics::{Observation, REQUESTS_MIN, SIGNIFICANT, Shift, is_enough, quantile, ratio};
+use super::requests::Requests;
+use super::statistics::{BASELINE, MEDIAN, Observation, WINDOW, quantile, ratio};
 use super::tree::Tree;
-use super::{calls, errors, queries, silence, time, traffic, who, words};
+use super::who::{self, Attribution};
+use super::{queries, ranking, wording};
 
 const FINDINGS_MAX: usize = 8;
 /// Findings that may be chance fill the list up to this length, if they have this score and impact.
 const DOUBTFUL_MAX: usize = 3;
-const SCORE_MIN: f64 = 2.0;
-const IMPACT_MIN: f64 = 0.02;
-const SUSPECTS_MAX: usize = 10;
-/// A finding of this score and impact is the headline even if it rests on too few requests.
-const LIKELY: (f64, f64) = (3.0, 0.1);
+const DOUBTFUL_SCORE_MIN: f64 = 2.0;
+const DOUBTFUL_IMPACT_MIN: f64 = 0.02;
+
+/// What all findings of an answer are made from.
+struct Report<'a> {
+    question: &'a Question,
+    selections: &'a [Selection],
+    requests: &'a Requests<'a>,
+    tree: &'a Tree,
+    totals: TotalChanges,
+}
+
+/// What all candidates together add to the mean duration, and take from it. Neither is negative.
+#[derive(Clone, Copy)]
+struct TotalChanges {
+    slower_ms: f64,
+    faster_ms: f64,
+}
 
 /// `samples` are those of the question's selections.
 pub(super) fn report(question: &Question, samples: &[Sample], is_masked: bool) -> Explanation {
-    let sides = samples.iter().enumerate();
-    let traces: Vec<_> = sides
-        .flat_map(|(side, it)| it.traces.iter().map(move |trace| Shaped::new(it, trace, side)))
-        .collect();
-    let (requests, selections) = (&Requests::new(question, &traces, is_masked), question.selections());
-    let mut candidates = candidates(question, requests);
-    let mut answer = Explanation {
-        window: side(requests, NOW, &selections[NOW]),
-        baseline: selections.get(BEFORE).map(|selection| side(requests, BEFORE, selection)),
-        suspects: suspects(&candidates),
-        rest_ms: requests.mean_ms[NOW] - requests.mean_ms[BEFORE],
-        ..Explanation::default()
-    };
-    let sum = |sign: f64| candidates.iter().map(|it| (sign * it.finding.change_ms).max(0.0)).sum::<f64>();
-    let (slower, faster) = (sum(1.0), sum(-1.0));
-    candidates.retain(|it| it.finding.significant || (it.score >= SCORE_MIN && it.impact >= IMPACT_MIN));
-    let significant = candidates.iter().filter(|it| it.finding.significant).count();
-    let is_compared = requests.population[BEFORE] > 0.0;
+    let mut traces = Vec::new();
+    for (side, sample) in samples.iter().enumerate() {
+        traces.extend(sample.traces.iter().map(|trace| OutlinedTrace::new(sample, trace, side)));
+    }
+    let requests = Requests::new(question, &traces, is_masked);
+    let selections = question.selections();
+    let window = describe_side(&requests, WINDOW, &selections[WINDOW]);
+    let baseline = selections.get(BASELINE).map(|selection| describe_side(&requests, BASELINE, selection));
+
+    // Suspects and shares count all candidates, also those that are not reported.
+    let mut candidates = ranking::candidates(question, &requests);
+    let suspects = ranking::suspects(&candidates);
+    let totals = TotalChanges::of(&candidates);
+    let significant = candidates.iter().filter(|candidate| candidate.is_significant).count();
+    candidates.retain(is_worth_reporting);
+    let is_compared = requests.population[BASELINE] > 0.0;
     candidates.truncate(if is_compared {
         significant.clamp(DOUBTFUL_MAX, FINDINGS_MAX)
     } else {
         FINDINGS_MAX
     });
-    let marked = candidates.iter().filter_map(|it| it.calls.first().copied());
-    let tree = Tree::new(requests, answer.baseline.is_some(), marked);
-    for candidate in &candidates {
-        let change_ms = candidate.finding.change_ms;
-        let (who, attributes) = who::who(requests, &candidate.groups, &selections[NOW].filter);
-        if answer.findings.is_empty() {
-            answer.attributes = attributes;
-        }
-        // Calls of the window come first, so this is the baseline only for calls that are gone.
-        let side = candidate.calls.first().map_or(NOW, |call| requests.request_of(*call).side);
-        let is_narrowed = question.requests.is_some() || question.durations.is_some();
-        let spans = queries::spans(requests, candidate, is_narrowed.then(|| selections[side].filter.clone()));
-        let [example, baseline_example] = examples(requests, &candidate.groups);
-        answer.rest_ms -= change_ms;
-        answer.findings.push(Finding {
-            share: ratio(change_ms.abs(), if change_ms < 0.0 { faster } else { slower }),
-            // A silence that began at one time is that of the whole service.
-            who: who.filter(|_| candidate.finding.since_ms.is_none()),
-            query: spans.map_or_else(|| answer.window.query.clone(), |spans| Query::from(spans).to_string()),
-            example,
-            baseline_example,
-            nodes: tree.rows_of(&candidate.calls),
-            ..candidate.finding.clone()
-        });
-    }
-    (answer.verdict, answer.summary) = verdict(requests, &answer, candidates.first());
-    Explanation { tree: tree.nodes, notes: notes(samples, significant), ..answer }
-}
 
-/// The likeliest cause first.
-fn candidates(question: &Question, requests: &Requests<'_>) -> Vec<Candidate> {
-    let mut all = errors::changes(requests);
-    if question.baseline_requests.is_some() || question.durations.is_some() {
-        for Candidate { finding, clause, .. } in &mut all {
-            for sentence in [&mut finding.summary, clause] {
-                sentence.insert_str(0, "In the selected requests, ");
-            }
-        }
-    }
-    if requests.population[BEFORE] == 0.0 {
-        all.extend(time::parts(requests));
-    } else if requests.population[NOW] > 0.0 {
-        all.extend(
-            [time::changes, calls::changes, silence::changes].into_iter().flat_map(|find| find(requests)),
-        );
-        all.extend(traffic::mix(requests));
-    }
-    if question.compares_times() {
-        all.extend(traffic::rate(requests));
-        all.extend(traffic::stop(requests, &question.range));
-    }
-    if !all.iter().any(|it| it.finding.significant) {
-        accept_small_slowdowns(requests, &mut all);
-    }
-    // A service that fails fast has not become faster.
-    let failing =
-        all.iter().map(|it| &it.finding).filter(|it| it.significant && it.kind == FindingKind::Errors);
-    let failing: HashSet<String> = failing.map(|it| it.service.clone()).collect();
-    all.retain(|it| it.finding.kind != FindingKind::Faster || !failing.contains(&it.finding.service));
-    all.sort_by(|a, b| {
-        b.finding.significant.cmp(&a.finding.significant).then(b.evidence().total_cmp(&a.evidence()))
-    });
-    all
-}
+    let marked_calls = candidates.iter().filter_map(|candidate| candidate.calls.first().copied());
+    let tree = Tree::new(&requests, baseline.is_some(), marked_calls);
 
-fn durations(requests: &Requests<'_>) -> Shift {
-    Shift::of_means(&requests.observe(&requests.tops(), |top| requests.calls[top].ms()))
-}
+    let report = Report { question, selections: &selections, requests: &requests, tree: &tree, totals };
+    let (attributions, attributes) = report.attributions(&candidates);
+    let mut findings = Vec::new();
+    let mut rest_ms = requests.mean_ms[WINDOW] - requests.mean_ms[BASELINE];
+    for (candidate, who) in candidates.iter().zip(&attributions) {
+        findings.push(report.finding(candidate, who.as_ref()));
+        rest_ms -= candidate.change_ms;
+    }
 
-/// If requests are clearly slower, many small slowdowns matter together, although none does alone.
-fn accept_small_slowdowns(requests: &Requests<'_>, candidates: &mut [Candidate]) {
-    let durations = durations(requests);
-    for Candidate { finding, score, .. } in candidates {
-        let is_slowdown =
-            matches!(finding.kind, FindingKind::Slower | FindingKind::Waiting) && finding.change_ms > 0.0;
-        finding.significant =
-            durations.is_clear && durations.change() > 0.0 && is_slowdown && *score >= SIGNIFICANT;
+    let who_of_first = attributions.first().and_then(Option::as_ref);
+    let headline = Headline::new(&requests, &window, baseline.as_ref(), candidates.first(), who_of_first);
+    let summary = wording::headline(&headline);
+    Explanation {
+        summary: summary.text(),
+        summary_parts: summary.into_parts(),
+        verdict: headline.verdict(),
+        window,
+        baseline,
+        findings,
+        rest_ms,
+        suspects,
+        tree: tree.nodes,
+        attributes,
+        notes: wording::notes(samples, significant.saturating_sub(FINDINGS_MAX)),
+        message: None,
     }
 }
 
-fn side(requests: &Requests<'_>, side: usize, selection: &Selection) -> Side {
-    let failed = requests.of(side).filter(|it| it.failed).map(|it| it.trace.weight).sum();
+fn is_worth_reporting(candidate: &Candidate<'_>) -> bool {
+    candidate.is_significant
+        || (candidate.score >= DOUBTFUL_SCORE_MIN && candidate.impact >= DOUBTFUL_IMPACT_MIN)
+}
+
+fn describe_side(requests: &Requests<'_>, side: usize, selection: &Selection) -> Side {
+    let failed = requests.of_side(side).filter(|request| request.failed);
+    let failed_weight = failed.map(|request| request.trace.weight).sum();
     Side {
-        query: Query::of_filter(Some(selection.filter.clone())).to_string(),
+        query: query_of(selection),
         start_ms: selection.range.start.as_millis(),
         end_ms: selection.range.end.as_millis(),
         requests: requests.population[side].round() as u64,
-        sampled: requests.of(side).count() as u64,
+        sampled: requests.of_side(side).count() as u64,
         mean_ms: requests.mean_ms[side],
-        error_share: ratio(failed, requests.population[side]),
+        error_share: ratio(failed_weight, requests.population[side]),
     }
 }
 
-fn suspects(candidates: &[Candidate]) -> Vec<Suspect> {
-    let mut services = BTreeMap::<&str, f64>::new();
-    for candidate in candidates {
-        *services.entry(&candidate.finding.service).or_default() += candidate.evidence();
-    }
-    let total = services.values().sum();
-    let suspect =
-        |(service, evidence): (&str, f64)| Suspect { service: service.into(), score: ratio(evidence, total) };
-    let mut suspects: Vec<_> = services.into_iter().map(suspect).collect();
-    suspects.sort_by(|a, b| b.score.total_cmp(&a.score));
-    suspects.truncate(SUSPECTS_MAX);
-    suspects
+fn query_of(selection: &Selection) -> String {
+    Query::of_filter(Some(selection.filter.clone())).to_string()
 }
 
-/// The operation whose requests have most of these calls.
-fn main_operation(requests: &Requests<'_>, calls: &[Observation]) -> Option<usize> {
-    let mut operations = BTreeMap::<usize, f64>::new();
-    calls
-        .iter()
-        .for_each(|it| *operations.entry(requests.all[it.request].operation).or_default() += it.weight);
-    operations.into_iter().max_by(|a, b| a.1.total_cmp(&b.1)).map(|(operation, _)| operation)
-}
-
-/// The median affected call, and the median call of the baseline, in requests of the same operation.
-fn examples(requests: &Requests<'_>, groups: &Groups) -> [Option<Example>; 2] {
-    let operation = main_operation(requests, &groups.affected);
-    let [_, usual] = requests.observe(&requests.tops(), |top| requests.calls[top].ms());
-    [&groups.affected, if groups.baseline.is_empty() { &usual } else { &groups.baseline }].map(|calls| {
-        let mut alike = calls.clone();
-        alike.retain(|it| Some(requests.all[it.request].operation) == operation);
-        alike.sort_by(|a, b| requests.all[a.request].ms.total_cmp(&requests.all[b.request].ms));
-        let median = quantile(&alike, 0.5).or_else(|| quantile(calls, 0.5))?;
-        Some(Example {
-            trace_id: hex::encode(requests.all[median.request].trace.id.as_bytes()),
-            span_id: format!("{:016x}", requests.calls[median.call].id),
-        })
-    })
-}
-
-fn verdict(requests: &Requests<'_>, answer: &Explanation, first: Option<&Candidate>) -> (Verdict, String) {
-    let (sampled, mean) = (answer.window.sampled, words::time(answer.window.mean_ms));
-    match (&answer.baseline, first.zip(answer.findings.first())) {
-        (_, Some((first, finding))) if finding.significant => {
-            (Verdict::Changed, headline(requests, first, finding))
-        }
-        _ if sampled == 0 => (Verdict::TooFew, "There are no such requests in this time range".into()),
-        (None, _) => {
-            let largest = first.map(|first| format!("; {}", first.clause)).unwrap_or_default();
-            (Verdict::Described, format!("The mean request takes {mean}{largest}"))
-        }
-        (Some(baseline), _) if sampled.min(baseline.sampled) < REQUESTS_MIN as u64 => {
-            let counts = format!("{sampled} in the window, and {} in the baseline", baseline.sampled);
-            (Verdict::TooFew, format!("There are too few requests to tell: {counts}"))
-        }
-        (_, Some((Candidate { score, impact, groups, clause, .. }, _)))
-            if *score >= LIKELY.0
-                && *impact >= LIKELY.1
-                && !(is_enough(&groups.affected) && is_enough(&groups.baseline)) =>
-        {
-            (
-                Verdict::TooFew,
-                format!("Too few requests show it to be sure, but the likeliest change is: {clause}"),
-            )
-        }
-        (Some(baseline), _) => {
-            let means = format!("the mean request takes {mean}, against {}", words::time(baseline.mean_ms));
-            match durations(requests).is_clear {
-                true => (Verdict::Changed, format!("No single cause was found, but {means}")),
-                false => (Verdict::Unchanged, format!("Nothing has clearly changed: {means}")),
+impl Report<'_> {
+    /// The value that accounts for each candidate, and the ranking of attributes for the first one.
+    fn attributions(&self, candidates: &[Candidate<'_>]) -> (Vec<Option<Attribution>>, Comparison) {
+        let mut attributions = Vec::new();
+        let mut attributes_of_first = Comparison::default();
+        for candidate in candidates {
+            let (who, attributes) =
+                who::who(self.requests, &candidate.cohorts, &self.selections[WINDOW].filter);
+            if attributions.is_empty() {
+                attributes_of_first = attributes;
             }
+
+            // A silence that began at one time is that of the whole service.
+            let is_of_whole_service = candidate.fact.onset().is_some();
+            attributions.push(if is_of_whole_service { None } else { who });
+        }
+        (attributions, attributes_of_first)
+    }
+
+    fn finding(&self, candidate: &Candidate<'_>, who: Option<&Attribution>) -> Finding {
+        let operation = self.requests.main_operation(&candidate.cohorts.affected);
+        let words = wording::finding(candidate);
+        Finding {
+            kind: candidate.kind(),
+            service: candidate.service.into(),
+            summary: words.summary.text(),
+            summary_parts: words.summary.into_parts(),
+            detail: words.detail,
+            significant: candidate.is_significant,
+            figure: words.figure,
+            change_ms: candidate.change_ms,
+            share: self.totals.share_of(candidate.change_ms),
+            since_ms: candidate.fact.onset().map(|onset| UnixNanos(onset.nanos).as_millis()),
+            who: who.map(wording::who),
+            query: self.query(candidate),
+            example: self.example(&candidate.cohorts.affected, operation),
+            baseline_example: self.baseline_example(&candidate.cohorts, operation),
+            nodes: self.tree.rows_of(&candidate.calls),
         }
     }
-}
 
-/// What users notice, the cause, and who.
-fn headline(requests: &Requests<'_>, candidate: &Candidate, finding: &Finding) -> String {
-    let (clause, service) = (&candidate.clause, &finding.service);
-    let cause = match (&finding.who, clause.strip_prefix(&format!("{service} "))) {
-        (Some(who), Some(rest)) if who.attribute == "resource.service.version" => {
-            format!("{service} {} {rest}", who.value)
+    /// TraceQL for the spans of a candidate. One that is about all requests gets that of the window.
+    fn query(&self, candidate: &Candidate<'_>) -> String {
+        // Calls of the window come first, so this is the baseline only for calls that are gone.
+        let side = candidate.calls.first().map_or(WINDOW, |call| self.requests.request_of(*call).side);
+        let scope = self.question.narrows_requests().then(|| self.selections[side].filter.clone());
+
+        match queries::spans(self.requests, candidate, scope) {
+            Some(spans) => Query::from(spans).to_string(),
+            None => query_of(&self.selections[WINDOW]),
         }
-        (Some(who), _) => format!("{clause} ({} = {})", who::key_of(&who.attribute), who.value),
-        (None, _) => clause.clone(),
-    };
-    let operation = main_operation(requests, &candidate.groups.affected);
-    match operation.and_then(|operation| effect(requests, operation, finding)) {
-        Some(effect) => format!("{effect}, because {cause}"),
-        None => cause,
+    }
+
+    /// A call of the baseline, or one of its requests if it has no such call.
+    fn baseline_example(&self, cohorts: &Cohorts, operation: Option<usize>) -> Option<Example> {
+        if !cohorts.baseline.is_empty() {
+            return self.example(&cohorts.baseline, operation);
+        }
+
+        let root_calls = self.requests.observe_durations(&self.requests.root_calls());
+        self.example(&root_calls[BASELINE], operation)
+    }
+
+    /// The median of those calls that belong to requests of the operation, or else of all.
+    fn example(&self, calls: &[Observation], operation: Option<usize>) -> Option<Example> {
+        let request_of = |observation: &Observation| &self.requests.all[observation.request];
+
+        // Among calls with the same value, the duration of their requests decides.
+        let mut of_operation = calls.to_vec();
+        of_operation.retain(|call| Some(request_of(call).operation) == operation);
+        of_operation.sort_by(|left, right| request_of(left).ms.total_cmp(&request_of(right).ms));
+
+        let median = quantile(&of_operation, MEDIAN).or_else(|| quantile(calls, MEDIAN))?;
+        Some(Example {
+            trace_id: hex::encode(request_of(&median).trace.id.as_bytes()),
+            span_id: format!("{:016x}", self.requests.calls[median.call].span_id),
+        })
     }
 }
 
-/// What a finding does to the requests of an operation, unless its own sentence says so.
-fn effect(requests: &Requests<'_>, operation: usize, finding: &Finding) -> Option<String> {
-    let (name, mut tops) = (requests.places[operation].name, requests.tops());
-    tops.retain(|top| requests.calls[*top].place == operation);
-    let ms = Shift::of_means(&requests.observe(&tops, |top| requests.calls[top].ms()));
-    let is_cause = ms.before > 0.0 && ms.change() * finding.change_ms > 0.0;
-    if !is_cause || matches!(finding.kind, FindingKind::Errors | FindingKind::Mix | FindingKind::Queue) {
-        return None;
+impl TotalChanges {
+    fn of(candidates: &[Candidate<'_>]) -> Self {
+        Self {
+            slower_ms: candidates.iter().map(|candidate| candidate.change_ms.max(0.0)).sum(),
+            faster_ms: candidates.iter().map(|candidate| (-candidate.change_ms).max(0.0)).sum(),
+        }
     }
-    let failed =
-        Shift::of_shares(&requests.observe(&tops, |top| requests.calls[top].failed.into()), |it| it > 0.0);
-    let failures = match failed.is_clear && failed.change() > 0.0 {
-        true => format!(" fails in {} of requests, and", words::percent(failed.now)),
-        false => String::new(),
-    };
-    let direction = if ms.change() > 0.0 { "longer" } else { "less" };
-    Some(format!("{name}{failures} takes {} {direction}", words::time(ms.change())))
-}
 
-fn notes(samples: &[Sample], significant: usize) -> Vec<String> {
-    let sampled = samples.iter().zip(["Window", "Baseline"]).filter(|(sample, _)| !sample.complete);
-    let mut notes: Vec<_> = sampled.map(|(sample, name)| format!("{name}: {}", sample.describe())).collect();
-    if samples.iter().any(|sample| sample.link_weight > 1.0) {
-        notes.push("Waits in queues are estimated from a part of the span links.".into());
+    /// The part that one change has of all changes in its direction.
+    fn share_of(self, change_ms: f64) -> f64 {
+        ratio(change_ms.abs(), if change_ms < 0.0 { self.faster_ms } else { self.slower_ms })
     }
-    if significant > FINDINGS_MAX {
-        notes
-            .push(format!("The list leaves out {}.", counted(significant - FINDINGS_MAX, "smaller finding")));
-    }
-    notes
 }

@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use vivace_api::explain::{Finding, FindingKind, NodeKind};
-use vivace_model::UnixNanos;
-
-use super::candidate::{Candidate, Groups};
-use super::requests::{NOW, Requests};
-use super::statistics::Shift;
-use super::words::{clock, from, percent};
+use super::candidate::{Candidate, Cohorts};
+use super::fact::{Fact, Onset, Silence};
+use super::requests::Requests;
+use super::statistics::{BASELINE, Delta, WINDOW, is_yes};
 use crate::timeline::SECOND;
 
 /// The spans of the newest calls may still be in the batch of an exporter.
@@ -18,53 +15,64 @@ const SHARE_MIN: f64 = 0.05;
 /// After a longer time without any sampled call, the start of a silence is not known.
 const GAP_MAX: u64 = 10 * SECOND;
 
-pub(super) fn changes(requests: &Requests<'_>) -> Vec<Candidate> {
-    let mut starts = requests.of(NOW).map(|request| request.start);
-    let (Some(first), Some(last)) = (starts.next(), starts.next_back()) else { return Vec::new() };
-    let settled = last - EXPORT_DELAY.min((last - first) / 4);
-    let mut callees = BTreeMap::<&str, Vec<usize>>::new();
+pub(super) fn changes<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
+    let mut starts = requests.of_side(WINDOW).map(|request| request.start);
+    let Some(first_start) = starts.next() else { return Vec::new() };
+    let Some(last_start) = starts.next_back() else { return Vec::new() };
+
+    // A short window loses at most its last quarter.
+    let exported_until = last_start - EXPORT_DELAY.min((last_start - first_start) / 4);
+
+    let mut answered_calls = BTreeMap::<&str, Vec<usize>>::new();
     for (position, call) in requests.calls.iter().enumerate() {
-        let (target, request) = (requests.places[call.target], &requests.all[call.request]);
-        if target.kind == NodeKind::Between
-            && !call.failed
-            && (request.side != NOW || request.start <= settled)
-        {
-            callees.entry(target.peer).or_default().push(position);
+        let target = requests.sites[call.target];
+        let request = &requests.all[call.request];
+        let is_exported = request.side == BASELINE || request.start <= exported_until;
+        if target.is_between_services() && !call.failed && is_exported {
+            answered_calls.entry(target.peer).or_default().push(position);
         }
     }
-    callees.into_iter().filter_map(|(service, calls)| silence(requests, service, &calls)).collect()
+
+    answered_calls.into_iter().filter_map(|(service, calls)| silence(requests, service, &calls)).collect()
 }
 
-fn silence(requests: &Requests<'_>, service: &str, calls: &[usize]) -> Option<Candidate> {
-    let sides = requests.observe(calls, |call| requests.calls[call].lacks_server().into());
-    let (shift, groups) = (Shift::of_shares(&sides, |it| it > 0.0), Groups::new(&sides, |it| it > 0.0));
-    let caller = requests.place_of(groups.affected.first().filter(|_| shift.change() > 0.0)?.call).service;
-    let starts = |silent: bool| {
-        let calls = calls.iter().map(|call| &requests.calls[*call]);
-        calls.filter(move |call| call.lacks_server() == silent).map(|call| call.time.start)
-    };
-    let last_span = starts(false).max().unwrap_or(0);
-    let later = || starts(true).filter(|start| *start > last_span);
-    let since = later().min().filter(|_| 2 * later().count() > starts(true).count());
-    let clause = match since {
-        Some(since) => {
-            let doubt = if since - last_span > GAP_MAX { " or earlier" } else { "" };
-            format!("{service} has sent no spans since {}{doubt}", clock(since))
-        }
-        None => {
-            let earlier = from(shift.now, shift.before, percent);
-            format!("{service} sends no spans for {} of its calls, {earlier}", percent(shift.now))
-        }
-    };
-    let finding = Finding {
-        kind: FindingKind::Silent,
-        service: service.into(),
-        summary: format!("{clause}; {caller} still calls it, and gets answers."),
-        significant: shift.is_clear && (since.is_some() || shift.change() >= SHARE_MIN),
-        figure: "silent".into(),
-        since_ms: since.map(|since| UnixNanos(since).as_millis()),
-        ..Finding::default()
-    };
-    let (impact, calls) = (requests.share_with(&sides[NOW]) * shift.change(), groups.affected_calls());
-    Some(Candidate { finding, clause, score: shift.score, impact, calls, groups, ..Candidate::default() })
+/// `calls` are those that the service has answered.
+fn silence<'a>(requests: &Requests<'a>, service: &'a str, calls: &[usize]) -> Option<Candidate<'a>> {
+    let sides = requests.observe_whether(calls, |call| requests.calls[call].lacks_server());
+    let silent_share = Delta::of_shares(&sides, is_yes);
+    if silent_share.change() <= 0.0 {
+        return None;
+    }
+
+    let cohorts = Cohorts::new(&sides, is_yes);
+    let caller = requests.site_of(cohorts.affected.first()?.call).service;
+    let since = onset(requests, calls);
+    Some(Candidate {
+        fact: Fact::Silence(Silence { service, caller, silent_share, since }),
+        service,
+        is_significant: silent_share.is_clear && (since.is_some() || silent_share.change() >= SHARE_MIN),
+        change_ms: 0.0,
+        score: silent_share.score,
+        impact: requests.share_with(&sides[WINDOW]) * silent_share.change(),
+        calls: cohorts.affected_calls(),
+        conditions: Vec::new(),
+        cohorts,
+    })
+}
+
+/// The first call after the last span of the service, if most calls without its span come after that one.
+fn onset(requests: &Requests<'_>, calls: &[usize]) -> Option<Onset> {
+    let calls = calls.iter().map(|call| &requests.calls[*call]);
+    let starts_with_span = calls.clone().filter(|call| !call.lacks_server()).map(|call| call.time.start);
+    let starts_without_span = calls.filter(|call| call.lacks_server()).map(|call| call.time.start);
+
+    let last_span = starts_with_span.max().unwrap_or(0);
+    let later_starts = starts_without_span.clone().filter(|start| *start > last_span);
+    let are_most_later = 2 * later_starts.clone().count() > starts_without_span.count();
+    if !are_most_later {
+        return None;
+    }
+
+    let nanos = later_starts.min()?;
+    Some(Onset { nanos, may_be_earlier: nanos - last_span > GAP_MAX })
 }

@@ -1,222 +1,287 @@
-//! Finds places at which each call takes more or less time: in an operation, between two services, in a queue.
+//! Finds call sites at which each call takes more or less time: in an operation, between two services, in a queue.
 //! Self time tells whether a call has changed, and the critical path how much that matters.
 
 use std::collections::BTreeMap;
 
-use vivace_api::explain::{Finding, FindingKind, NodeKind};
+use vivace_api::explain::{FindingKind, NodeKind};
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
 
-use super::candidate::{Candidate, Groups, MINOR};
-use super::requests::{BEFORE, NOW, Place, Requests};
-use super::statistics::{Observation, SIGNIFICANT, Shift, mean, quantile, ratio, weight};
-use super::words::{from, number, opening, percent, signed, spends, time};
+use super::candidate::{Candidate, Cohorts, MINOR, NEGLIGIBLE};
+use super::fact::{DelayCause, Fact, SlowCalls, TimeChange, TimeSpent};
+use super::requests::{NANOS_PER_MS, Requests};
+use super::statistics::{
+    BASELINE, Delta, MAJORITY, Observation, Observations, SIGNIFICANT_SCORE, WINDOW, mean, mean_value,
+    quantile, ratio, share_where,
+};
 
-/// A call is slow if it takes this many times the 90th percentile of the faster side.
+/// A call is slow if it takes [`SLOW_FACTOR`] times this quantile of the faster side.
+const USUAL_QUANTILE: f64 = 0.9;
 const SLOW_FACTOR: f64 = 2.0;
+/// From this share on, the slow calls are too many to be told apart from the mean.
+const SLOW_SHARE_MAX: f64 = 0.6;
 /// A change matters from this share of the duration of the requests that have the call.
 const SHARE_MIN: f64 = 0.1;
 /// The same for work that requests do not wait for.
 const BACKGROUND_SHARE_MIN: f64 = 0.5;
-/// Two links share a delay if the smaller is this share of the larger.
-const ALIKE: f64 = 0.25;
+/// Two links share a delay if the smaller delay is this share of the larger.
+const SHARED_DELAY_MIN: f64 = 0.25;
 
-/// The change of each call at a place.
-struct Change<'a> {
-    place: Place<'a>,
-    means: Shift,
-    candidate: Candidate,
+/// The change of each call site that both sides have.
+pub(super) fn changes<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
+    let groups = comparable_calls(requests);
+    let mut candidates: Vec<_> = groups.iter().filter_map(|calls| change(requests, calls)).collect();
+    blame_links(&mut candidates);
+    explain_queues(&mut candidates);
+    candidates
 }
 
-pub(super) fn changes(requests: &Requests<'_>) -> Vec<Candidate> {
-    let mut changes: Vec<_> = alike(requests).iter().filter_map(|calls| change(requests, calls)).collect();
-    blame_links(&mut changes);
-    explain_queues(&mut changes);
-    changes.into_iter().map(|change| change.candidate).collect()
+/// Without a baseline: what each call site adds to the mean request.
+pub(super) fn parts<'a>(requests: &Requests<'a>) -> Vec<Candidate<'a>> {
+    comparable_calls(requests).into_iter().filter_map(|calls| part(requests, calls)).collect()
 }
 
-/// Without a baseline: what each place adds to the mean request.
-pub(super) fn parts(requests: &Requests<'_>) -> Vec<Candidate> {
-    let part = |calls: Vec<usize>| {
-        let sides = requests.observe(&calls, |call| requests.calls[call].self_ms);
-        let (now, place) = (&sides[NOW], requests.place_of(sides[NOW].first()?.call));
-        let per_request = ratio(weight(now), requests.population[NOW]);
-        let (each, ms) = (mean(now, |it| it.value), per_request * awaited_ms(requests, now));
-        let (share, repeats) = (requests.relative(ms), ratio(per_request, requests.share_with(now)));
-        let repeats =
-            if repeats < 1.5 { String::new() } else { format!(", {} times in a request", number(repeats)) };
-        let (figure, impact, effect) = match ms > 0.0 {
-            true => (ms, share, format!("{} of all time", percent(share))),
-            false => (
-                each,
-                MINOR * requests.relative(per_request * each).min(1.0),
-                "requests do not wait for it".into(),
-            ),
-        };
-        let clause = format!("{}{repeats}", spends(place, &time(each)));
-        let finding = Finding {
-            service: place.service.into(),
-            summary: format!("{}: {effect}.", opening(place, clause.clone())),
-            detail: place.detail(),
-            figure: time(figure),
-            change_ms: ms,
-            ..Finding::default()
-        };
-        let groups = Groups::new(&sides, |_| true);
-        Some(Candidate { finding, clause, score: SIGNIFICANT, impact, calls, groups, ..Candidate::default() })
-    };
-    alike(requests).into_iter().filter_map(part).collect()
-}
-
-/// The calls of each place. All calls between two services are one group, as they cross the same network.
-fn alike(requests: &Requests<'_>) -> Vec<Vec<usize>> {
+/// The calls of each call site. All calls between two services are one group, as they cross the same network.
+fn comparable_calls(requests: &Requests<'_>) -> Vec<Vec<usize>> {
     let mut groups = BTreeMap::<_, Vec<usize>>::new();
-    for (number, (place, calls)) in requests.places.iter().zip(&requests.calls_at).enumerate() {
-        let key = (place.service, place.peer, (place.kind != NodeKind::Between).then_some(number));
-        groups.entry(key).or_default().extend(calls);
+    for (position, site) in requests.sites.iter().enumerate() {
+        let single_site = (!site.is_between_services()).then_some(position);
+        let group = groups.entry((site.service, site.peer, single_site)).or_default();
+        group.extend(&requests.calls_by_site[position]);
     }
-    groups.values_mut().for_each(|calls| calls.sort_unstable());
+
+    for calls in groups.values_mut() {
+        calls.sort_unstable();
+    }
     groups.into_values().collect()
+}
+
+fn part<'a>(requests: &Requests<'a>, calls: Vec<usize>) -> Option<Candidate<'a>> {
+    let sides = requests.observe(&calls, |call| requests.calls[call].self_ms);
+    let window = &sides[WINDOW];
+    let site = requests.site_of(window.first()?.call);
+
+    let calls_per_request = requests.calls_per_request(window);
+    let ms_per_call = mean_value(window);
+    let ms_per_request = calls_per_request * awaited_ms(requests, window);
+    let share_of_duration = (ms_per_request > 0.0).then(|| requests.share_of_duration(ms_per_request));
+    let impact = match share_of_duration {
+        Some(share) => share,
+        None => MINOR * requests.share_of_duration(calls_per_request * ms_per_call).min(1.0),
+    };
+
+    let repeats = ratio(calls_per_request, requests.share_with(window));
+    Some(Candidate {
+        fact: Fact::TimeSpent(TimeSpent { site, ms_per_call, repeats, share_of_duration }),
+        service: site.service,
+        is_significant: false,
+        change_ms: ms_per_request,
+        score: SIGNIFICANT_SCORE,
+        impact,
+        calls,
+        conditions: Vec::new(),
+        cohorts: Cohorts::all_affected(&sides),
+    })
 }
 
 /// How long a request waits for one of these calls itself.
 fn awaited_ms(requests: &Requests<'_>, calls: &[Observation]) -> f64 {
-    mean(calls, |it| requests.calls[it.call].critical_ms * f64::from(!requests.calls[it.call].background))
+    mean(calls, |observation| {
+        let call = &requests.calls[observation.call];
+        if call.is_background { 0.0 } else { call.critical_ms }
+    })
 }
 
-fn change<'a>(requests: &Requests<'a>, calls: &[usize]) -> Option<Change<'a>> {
+/// The calls that are much slower than usual.
+/// A fault in a part of the traffic makes the mean uncertain, but shows in their share.
+struct Tail {
+    /// A call that takes longer is slow.
+    slow_ms: f64,
+    slow_share: Delta,
+    /// Whether the share of slow calls has clearly moved in the same direction as the mean.
+    confirms_mean: bool,
+    /// Whether the slow calls account for most of a slowdown.
+    explains_slowdown: bool,
+}
+
+impl Tail {
+    /// None if a side has no calls.
+    fn of(sides: &Observations, means: Delta) -> Option<Self> {
+        let usual_now = quantile(&sides[WINDOW], USUAL_QUANTILE)?;
+        let usual_before = quantile(&sides[BASELINE], USUAL_QUANTILE)?;
+        let is_slower = means.change() > 0.0;
+        let usual_ms = if is_slower { usual_before.value } else { usual_now.value };
+
+        let slow_ms = SLOW_FACTOR * usual_ms;
+        let slow_share = Delta::of_shares(sides, |ms| ms > slow_ms);
+        let confirms_mean = slow_share.is_clear && (slow_share.change() > 0.0) == is_slower;
+
+        let ms_in_slow_calls =
+            mean(&sides[WINDOW], |call| if call.value > slow_ms { call.value } else { 0.0 });
+        let explains_slowdown = confirms_mean && is_slower && ms_in_slow_calls > means.change() / 2.0;
+        Some(Self { slow_ms, slow_share, confirms_mean, explains_slowdown })
+    }
+}
+
+/// What the change of some calls does to the requests.
+struct Cost {
+    /// What it adds to the mean duration of all requests.
+    change_ms: f64,
+    is_background: bool,
+    impact: f64,
+    /// Whether it is large enough to be significant.
+    matters: bool,
+}
+
+impl Cost {
+    fn of(
+        requests: &Requests<'_>,
+        sides: &Observations,
+        means: Delta,
+        tail: &Tail,
+        cohorts: &Cohorts,
+    ) -> Self {
+        let [window, baseline] = sides;
+        let calls_per_request = requests.calls_per_request(window);
+        let reach = requests.share_with(window);
+
+        // A call that has only moved onto the critical path has added nothing itself.
+        let awaited_change = awaited_ms(requests, window) - awaited_ms(requests, baseline);
+        let change_ms =
+            calls_per_request * awaited_change.clamp(means.change().min(0.0), means.change().max(0.0));
+
+        // Background work adds nothing to the duration, so its size is the change of its self time.
+        let is_background =
+            share_where(window, |observed| requests.calls[observed.call].is_background) > MAJORITY;
+        let size_ms = if is_background { calls_per_request * means.change() } else { change_ms };
+        let impact = if is_background {
+            reach * ratio(size_ms.abs(), size_ms.abs() + requests.mean_ms[WINDOW])
+        } else {
+            requests.share_of_duration(size_ms.abs())
+        };
+
+        let mean_request_ms = |calls: &[Observation]| mean(calls, |call| requests.all[call.request].ms);
+        let request_ms = mean_request_ms(window).max(mean_request_ms(baseline));
+        let share_min = if is_background { BACKGROUND_SHARE_MIN } else { SHARE_MIN };
+        let matters_on_average = ratio(size_ms * means.change().signum(), reach) >= share_min * request_ms;
+        let matters_to_affected =
+            tail.explains_slowdown && ratio(size_ms, requests.share_with(&cohorts.affected)) >= request_ms;
+
+        Self { change_ms, is_background, impact, matters: matters_on_average || matters_to_affected }
+    }
+}
+
+fn change<'a>(requests: &Requests<'a>, calls: &[usize]) -> Option<Candidate<'a>> {
+    let site = requests.site_of(calls[0]);
     let sides = requests.observe(calls, |call| requests.calls[call].self_ms);
-    let ([now, before], place) = (&sides, requests.place_of(calls[0]));
-    let means = Shift::of_means(&sides);
+    let means = Delta::of_means(&sides);
     let is_slower = means.change() > 0.0;
-    let usual = [quantile(now, 0.9)?, quantile(before, 0.9)?][if is_slower { BEFORE } else { NOW }];
-    // A fault in a part of the traffic makes the mean uncertain, but shows in the share of slow calls.
-    let slow = Shift::of_shares(&sides, |ms| ms > SLOW_FACTOR * usual.value);
-    let has_tail = slow.is_clear && (slow.change() > 0.0) == is_slower;
-    let slow_ms = mean(now, |it| it.value * f64::from(it.value > SLOW_FACTOR * usual.value));
-    let is_partial = has_tail && is_slower && slow_ms > means.change() / 2.0;
-    let limit = if is_partial { SLOW_FACTOR * usual.value } else { means.now.midpoint(means.before) };
-    let groups = Groups::new(&sides, |ms| (ms > limit) == is_slower);
+    let tail = Tail::of(&sides, means)?;
 
-    let per_request = ratio(weight(now), requests.population[NOW]);
-    // A call that has only moved onto the critical path has added nothing itself.
-    let awaited = awaited_ms(requests, now) - awaited_ms(requests, before);
-    let change_ms = per_request * awaited.clamp(means.change().min(0.0), means.change().max(0.0));
-    let is_background = mean(now, |it| requests.calls[it.call].background.into()) > 0.5;
-    let reach = requests.share_with(now);
-    let (size, share_min, impact) = match (is_background, per_request * means.change()) {
-        (true, ms) => (ms, BACKGROUND_SHARE_MIN, reach * ratio(ms.abs(), ms.abs() + requests.mean_ms[NOW])),
-        (false, _) => (change_ms, SHARE_MIN, requests.relative(change_ms.abs())),
-    };
-    let duration = sides.iter().map(|side| mean(side, |it| requests.all[it.request].ms)).fold(0.0, f64::max);
-    let matters = ratio(size * means.change().signum(), reach) >= share_min * duration
-        || (is_partial && ratio(size, requests.share_with(&groups.affected)) >= duration);
+    let threshold_ms = if tail.explains_slowdown { tail.slow_ms } else { means.now.midpoint(means.before) };
+    let cohorts = Cohorts::new(&sides, |ms| (ms > threshold_ms) == is_slower);
+    let cost = Cost::of(requests, &sides, means, &tail, &cohorts);
 
-    let clause =
-        spends(place, &format!("{} {}", time(means.change()), if is_slower { "more" } else { "less" }));
-    let mut summary = format!(
-        "{}: {}, {}",
-        opening(place, clause.clone()),
-        time(means.now),
-        from(means.now, means.before, time)
-    );
-    if is_partial && slow.now < 0.6 {
-        summary += &format!(
-            "; {} of the calls take {}",
-            percent(slow.now),
-            time(mean(&groups.affected, |it| it.value))
-        );
+    // A wait in a queue is no span, so a query cannot ask for its length.
+    let mut conditions = Vec::new();
+    if is_slower && site.kind != NodeKind::Queue {
+        conditions.push(slower_than(requests, &sides[WINDOW], threshold_ms));
     }
-    let finding = Finding {
-        kind: if is_slower { slowdown_at(place) } else { FindingKind::Faster },
-        service: place.service.into(),
-        summary: summary + ".",
-        detail: place.detail(),
-        significant: matters && (means.is_clear || has_tail),
-        figure: signed(if is_background { means.change() } else { change_ms }),
-        change_ms,
-        ..Finding::default()
+
+    let share = tail.slow_share.now;
+    let are_few_slow = tail.explains_slowdown && share < SLOW_SHARE_MAX;
+    let change = TimeChange {
+        site,
+        ms_per_call: means,
+        is_background: cost.is_background,
+        delays_requests: cost.change_ms > NEGLIGIBLE * means.change(),
+        slow_calls: are_few_slow.then(|| SlowCalls { share, ms_per_call: mean_value(&cohorts.affected) }),
+        cause: None,
     };
-    let candidate = Candidate {
-        finding,
-        clause,
-        score: means.score.max(slow.score),
-        impact: if is_slower { impact } else { impact * MINOR * MINOR },
-        calls: now.iter().map(|it| it.call).collect(),
-        conditions: Vec::from_iter(
-            (is_slower && place.kind != NodeKind::Queue).then(|| above(requests, now, limit)),
-        ),
-        groups,
-    };
-    Some(Change { place, means, candidate })
+    Some(Candidate {
+        fact: Fact::TimeChange(change),
+        service: site.service,
+        is_significant: cost.matters && (means.is_clear || tail.confirms_mean),
+        change_ms: cost.change_ms,
+        score: means.score.max(tail.slow_share.score),
+        impact: if is_slower { cost.impact } else { cost.impact * MINOR * MINOR },
+        calls: sides[WINDOW].iter().map(|observation| observation.call).collect(),
+        conditions,
+        cohorts,
+    })
 }
 
-const fn slowdown_at(place: Place<'_>) -> FindingKind {
-    match place.kind {
-        NodeKind::Between => FindingKind::Waiting,
-        NodeKind::Queue => FindingKind::Queue,
-        _ => FindingKind::Slower,
-    }
-}
+/// The condition for a self time above a threshold, which is rounded down to two digits.
+fn slower_than(requests: &Requests<'_>, calls: &[Observation], threshold_ms: f64) -> FieldExpr {
+    let nanos = (threshold_ms * NANOS_PER_MS) as i64;
+    let second_digit = 10_i64.pow(nanos.max(10).ilog10() - 1);
+    let rounded = nanos / second_digit * second_digit;
 
-/// The condition for a self time above a limit, which is rounded down to two digits.
-fn above(requests: &Requests<'_>, calls: &[Observation], ms: f64) -> FieldExpr {
-    let nanos = (ms * 1e6) as i64;
-    let unit = 10_i64.pow(nanos.max(10).ilog10() - 1);
-    // The duration is cheaper to search.
-    let are_leaves = calls.iter().all(|it| it.value >= requests.calls[it.call].ms());
+    // The duration is cheaper to search, and for leaves it is the self time.
+    let are_leaves =
+        calls.iter().all(|observation| observation.value >= requests.calls[observation.call].ms());
     let field = if are_leaves || requests.is_masked { Intrinsic::Duration } else { Intrinsic::SelfTime };
-    field.op(BinaryOp::Greater, Literal::Duration(nanos / unit * unit))
+    field.op(BinaryOp::Greater, Literal::Duration(rounded))
 }
 
 /// A delay between two services counts for the one that is called, unless more of the caller's links have it.
-fn blame_links(changes: &mut [Change<'_>]) {
+fn blame_links(candidates: &mut [Candidate<'_>]) {
+    // For each service, the delays of all its links, the largest first.
     let mut delays = BTreeMap::<&str, Vec<f64>>::new();
-    for Change { place, means, .. } in changes.iter().filter(|it| it.place.kind == NodeKind::Between) {
-        for service in [place.service, place.peer] {
-            delays.entry(service).or_default().push(means.change());
+    for candidate in &*candidates {
+        if let Fact::TimeChange(change) = &candidate.fact
+            && change.site.is_between_services()
+        {
+            delays.entry(change.site.service).or_default().push(change.ms_per_call.change());
+            delays.entry(change.site.peer).or_default().push(change.ms_per_call.change());
         }
     }
-    delays.values_mut().for_each(|delays| delays.sort_by(|a, b| b.total_cmp(a)));
-    for Change { place, means, candidate } in
-        changes.iter_mut().filter(|it| it.candidate.finding.kind == FindingKind::Waiting)
-    {
+    for delays_of_service in delays.values_mut() {
+        delays_of_service.sort_by(|left, right| right.total_cmp(left));
+    }
+
+    for candidate in candidates {
+        let Fact::TimeChange(change) = &mut candidate.fact else { continue };
+        if change.kind() != FindingKind::Waiting {
+            continue;
+        }
+
+        let delay_min = SHARED_DELAY_MIN * change.ms_per_call.change();
+        let slow_links = |service: &str| delays[service].partition_point(|ms| *ms >= delay_min);
         // One link of one is weaker evidence than five of five.
-        let [(links, caller), (_, callee)] = [place.service, place.peer].map(|service| {
-            let links = delays[service].partition_point(|ms| *ms >= ALIKE * means.change());
-            (links, links as f64 / (delays[service].len() + 1) as f64)
-        });
-        let (service, cause) = match links > 1 && caller > callee {
-            true => (place.service, "Other links are slow, too, so look at the network or the CPU of"),
-            false => (place.peer, "That is the network, or a queue in front of"),
-        };
-        candidate.finding.service = service.into();
-        candidate.finding.summary += &format!(" {cause} {service}.");
+        let suspicion = |service: &str| slow_links(service) as f64 / (delays[service].len() + 1) as f64;
+
+        let caller = change.site.service;
+        let callee = change.site.peer;
+        if slow_links(caller) > 1 && suspicion(caller) > suspicion(callee) {
+            candidate.service = caller;
+            change.cause = Some(DelayCause::Caller);
+        } else {
+            candidate.service = callee;
+            change.cause = Some(DelayCause::Callee);
+        }
     }
 }
 
-/// A queue grows if its consumer is slow, so its sentence names the consumer's largest slowdown.
-fn explain_queues(changes: &mut [Change<'_>]) {
-    let mut slowdowns = BTreeMap::new();
-    changes.sort_by(|a, b| a.candidate.impact.total_cmp(&b.candidate.impact));
-    for Change { place, means, candidate: Candidate { finding, impact, .. } } in &*changes {
-        if finding.significant && matches!(finding.kind, FindingKind::Slower | FindingKind::Waiting) {
-            slowdowns.insert(place.service, (*place, *means, *impact));
+/// A queue grows if its consumer is slow, so it gets the consumer's largest slowdown as its cause, and ranks above it.
+fn explain_queues(candidates: &mut [Candidate<'_>]) {
+    // In this order, the largest slowdown of each service is inserted last.
+    candidates.sort_by(|left, right| left.impact.total_cmp(&right.impact));
+    let mut largest_slowdowns = BTreeMap::new();
+    for candidate in &*candidates {
+        let Fact::TimeChange(change) = &candidate.fact else { continue };
+        if candidate.is_significant && matches!(change.kind(), FindingKind::Slower | FindingKind::Waiting) {
+            let cause = DelayCause::SlowConsumer { site: change.site, ms_per_call: change.ms_per_call };
+            largest_slowdowns.insert(change.site.service, (cause, candidate.impact));
         }
     }
-    for Change { place, means, candidate } in
-        changes.iter_mut().filter(|it| it.candidate.finding.kind == FindingKind::Queue)
-    {
-        let Candidate { finding, clause, impact, .. } = candidate;
-        *clause = opening(*place, spends(*place, &time(means.now)));
-        finding.summary = format!("{clause}, {}", from(means.now, means.before, time));
-        if let Some((slow, means, more)) = slowdowns.get(place.service) {
-            let cause = format!(", as {}", spends(*slow, &time(means.now)));
-            finding.summary += &format!("{cause}, {}", from(means.now, means.before, time));
-            finding.detail = slow.detail();
-            *clause += &cause;
-            *impact += more;
+
+    for candidate in candidates {
+        let Fact::TimeChange(change) = &mut candidate.fact else { continue };
+        if change.kind() == FindingKind::Queue
+            && let Some(&(cause, impact)) = largest_slowdowns.get(change.site.service)
+        {
+            change.cause = Some(cause);
+            candidate.impact += impact;
         }
-        let is_awaited = finding.change_ms > MINOR * MINOR * means.change();
-        finding.summary += if is_awaited { "." } else { ". Their senders do not wait for that." };
     }
 }

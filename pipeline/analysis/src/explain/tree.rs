@@ -5,33 +5,40 @@ use std::collections::{BTreeSet, HashMap};
 
 use vivace_api::explain::{Node, NodeKind, NodeValues};
 
-use super::requests::{BEFORE, NOW, Requests};
-use super::words;
+use super::requests::Requests;
+use super::statistics::{BASELINE, WINDOW};
+use super::wording;
 
 /// The largest rows that are kept. The others are joined below their parents.
 const ROWS_MAX: usize = 150;
-/// The branch above the operations.
-const TOP: usize = 0;
+/// The branch above the operations. It has no row.
+const ROOT: usize = 0;
 
 pub(super) struct Tree {
+    /// The rows, depth first.
     pub(super) nodes: Vec<Node>,
     /// The position of each call's row, unless that was joined.
-    rows: Vec<Option<usize>>,
+    row_of_call: Vec<Option<usize>>,
 }
 
-/// The calls with the same places from the request down.
+/// The calls that have the same call sites from the request down.
 #[derive(Default)]
 struct Branch {
     parent: usize,
     /// None for joined rows.
-    place: Option<usize>,
-    background: bool,
+    site: Option<usize>,
+    is_background: bool,
+    /// Its means in the window and in the baseline.
     values: [NodeValues; 2],
     /// The time of its subtree. It is never more than that of its parent.
     size: f64,
-    /// The nanoseconds from the start of their parents to that of its calls, and their number.
-    offsets: (f64, f64),
+    /// The sum of the nanoseconds by which its calls start after their parents.
+    start_offsets: f64,
+    sampled_calls: f64,
 }
+
+/// The children of each branch that has any.
+type Children = HashMap<usize, Vec<usize>>;
 
 impl Tree {
     /// The rows of the `marked` calls are kept, even if they are small.
@@ -40,99 +47,142 @@ impl Tree {
         has_baseline: bool,
         marked: impl Iterator<Item = usize>,
     ) -> Self {
-        let (mut branches, branch_of) = merge(requests);
-        marked.for_each(|call| branches[branch_of[call]].size += requests.mean_ms[NOW]);
-        let mut children = prune(&mut branches);
-        let (mut nodes, mut positions) = (Vec::new(), HashMap::new());
-        let mut stack = vec![(TOP, 0)];
-        while let Some((number, depth)) = stack.pop() {
-            let order = |child: &usize| match &branches[*child] {
-                Branch { place: None, .. } => f64::INFINITY,
-                branch if number == TOP => -branch.size,
-                Branch { offsets: (sum, count), .. } => sum / count,
-            };
-            let mut below = children.remove(&number).unwrap_or_default();
-            below.sort_by(|a, b| order(b).total_cmp(&order(a)));
-            stack.extend(below.into_iter().map(|child| (child, depth + usize::from(number != TOP))));
-            if number != TOP {
-                let Branch { place, background, values, .. } = branches[number];
-                let place = place.map(|place| requests.places[place]);
-                positions.insert(number, nodes.len());
-                nodes.push(Node {
-                    depth,
-                    kind: place.map_or(NodeKind::Rest, |place| place.kind),
-                    service: place.map_or("", |place| place.service).into(),
-                    name: place.map_or_else(|| "smaller operations".into(), words::row),
-                    background,
-                    window: values[NOW],
-                    baseline: has_baseline.then_some(values[BEFORE]),
-                });
-            }
+        let (mut branches, branch_of_call) = merge(requests);
+        for call in marked {
+            branches[branch_of_call[call]].size += requests.mean_ms[WINDOW];
         }
-        Self { nodes, rows: branch_of.iter().map(|branch| positions.get(branch).copied()).collect() }
+        add_sizes_to_parents(&mut branches);
+        let mut children = prune(&mut branches);
+
+        let mut nodes = Vec::new();
+        let mut row_of_branch = HashMap::new();
+        let mut stack = vec![(ROOT, 0)];
+        while let Some((position, depth)) = stack.pop() {
+            if position != ROOT {
+                row_of_branch.insert(position, nodes.len());
+                nodes.push(branches[position].node(requests, depth, has_baseline));
+            }
+
+            // The stack returns the last child first.
+            let mut below = children.remove(&position).unwrap_or_default();
+            below.sort_by(|left, right| branches[*right].order().total_cmp(&branches[*left].order()));
+            let child_depth = if position == ROOT { 0 } else { depth + 1 };
+            stack.extend(below.into_iter().map(|child| (child, child_depth)));
+        }
+
+        let row_of_call = branch_of_call.iter().map(|branch| row_of_branch.get(branch).copied()).collect();
+        Self { nodes, row_of_call }
     }
 
+    /// The rows of these calls, in order.
     pub(super) fn rows_of(&self, calls: &[usize]) -> Vec<usize> {
-        calls.iter().filter_map(|call| self.rows[*call]).collect::<BTreeSet<_>>().into_iter().collect()
+        let rows: BTreeSet<_> = calls.iter().filter_map(|call| self.row_of_call[*call]).collect();
+        rows.into_iter().collect()
+    }
+}
+
+impl Branch {
+    /// Orders siblings: operations by their size, the largest first; calls by their mean start; joined rows last.
+    fn order(&self) -> f64 {
+        if self.site.is_none() {
+            f64::INFINITY
+        } else if self.parent == ROOT {
+            -self.size
+        } else {
+            self.start_offsets / self.sampled_calls
+        }
+    }
+
+    fn node(&self, requests: &Requests<'_>, depth: usize, has_baseline: bool) -> Node {
+        let site = self.site.map(|site| requests.sites[site]);
+        Node {
+            depth,
+            kind: site.map_or(NodeKind::Rest, |site| site.kind),
+            service: site.map_or("", |site| site.service).into(),
+            name: wording::row_name(site),
+            background: self.is_background,
+            window: self.values[WINDOW],
+            baseline: has_baseline.then_some(self.values[BASELINE]),
+        }
     }
 }
 
 /// The branches, parents first, and the branch of each call.
 fn merge(requests: &Requests<'_>) -> (Vec<Branch>, Vec<usize>) {
-    let (mut branches, mut numbers) = (vec![Branch::default()], HashMap::new());
-    let mut branch_of: Vec<usize> = Vec::with_capacity(requests.calls.len());
+    let mut branches = vec![Branch::default()];
+    let mut positions = HashMap::new();
+    let mut branch_of_call: Vec<usize> = Vec::with_capacity(requests.calls.len());
+
     for call in &requests.calls {
-        let (parent, background) = (call.parent.map_or(TOP, |parent| branch_of[parent]), call.background);
-        let number = *numbers.entry((parent, call.place, background)).or_insert_with(|| {
-            branches.push(Branch { parent, place: Some(call.place), background, ..Branch::default() });
+        let parent = call.parent.map_or(ROOT, |parent| branch_of_call[parent]);
+        let is_background = call.is_background;
+        let position = *positions.entry((parent, call.site, is_background)).or_insert_with(|| {
+            branches.push(Branch { parent, site: Some(call.site), is_background, ..Branch::default() });
             branches.len() - 1
         });
-        branch_of.push(number);
-        let (branch, request) = (&mut branches[number], &requests.all[call.request]);
-        let (values, share) = (
-            &mut branch.values[request.side],
-            call.weight * request.trace.weight / requests.population[request.side],
-        );
-        values.calls += share;
-        values.ms += share * call.critical_ms;
-        values.errors += share * f64::from(call.is_origin());
-        branch.size += share * call.critical_ms;
-        let offset =
-            call.parent.map_or(0, |it| call.time.start.saturating_sub(requests.calls[it].time.start));
-        branch.offsets = (branch.offsets.0 + offset as f64, branch.offsets.1 + 1.0);
+        branch_of_call.push(position);
+
+        let branch = &mut branches[position];
+        let request = &requests.all[call.request];
+        let calls_per_request = call.weight * request.trace.weight / requests.population[request.side];
+        let ms_per_request = calls_per_request * call.critical_ms;
+        branch.size += ms_per_request;
+
+        let values = &mut branch.values[request.side];
+        values.calls += calls_per_request;
+        values.ms += ms_per_request;
+        if call.is_error_origin() {
+            values.errors += calls_per_request;
+        }
+
+        branch.sampled_calls += 1.0;
+        if let Some(parent) = call.parent {
+            branch.start_offsets += call.time.start.saturating_sub(requests.calls[parent].time.start) as f64;
+        }
     }
-    (branches, branch_of)
+    (branches, branch_of_call)
 }
 
-/// Joins the small branches, and returns the children of those that remain.
-fn prune(branches: &mut Vec<Branch>) -> HashMap<usize, Vec<usize>> {
-    for number in (1..branches.len()).rev() {
-        let Branch { parent, size, .. } = branches[number];
+fn add_sizes_to_parents(branches: &mut [Branch]) {
+    for position in (ROOT + 1..branches.len()).rev() {
+        let Branch { parent, size, .. } = branches[position];
         branches[parent].size += size;
     }
-    let mut largest: Vec<usize> = (1..branches.len()).collect();
-    largest.sort_by(|a, b| branches[*b].size.total_cmp(&branches[*a].size));
-    let kept: BTreeSet<usize> = largest.into_iter().take(ROWS_MAX).collect();
-    let (mut children, mut rests) = (HashMap::<usize, Vec<usize>>::new(), HashMap::new());
-    let mut nearest_kept = vec![TOP];
-    for number in 1..branches.len() {
-        let Branch { parent, background, values, .. } = branches[number];
-        let above = nearest_kept[parent];
-        if kept.contains(&number) {
-            nearest_kept.push(number);
-            children.entry(above).or_default().push(number);
+}
+
+/// Joins the small branches into new ones, and returns the children of those that remain.
+fn prune(branches: &mut Vec<Branch>) -> Children {
+    let below_root = ROOT + 1..branches.len();
+    let mut largest_first: Vec<usize> = below_root.clone().collect();
+    largest_first.sort_by(|left, right| branches[*right].size.total_cmp(&branches[*left].size));
+    let kept: BTreeSet<usize> = largest_first.into_iter().take(ROWS_MAX).collect();
+
+    let mut children = Children::new();
+    let mut joined_branches = HashMap::new();
+    // For each branch, itself if it is kept, or else its nearest ancestor that is.
+    let mut nearest_kept = vec![ROOT];
+    for position in below_root {
+        let Branch { parent, is_background, values, .. } = branches[position];
+        let kept_ancestor = nearest_kept[parent];
+        if kept.contains(&position) {
+            nearest_kept.push(position);
+            children.entry(kept_ancestor).or_default().push(position);
             continue;
         }
-        nearest_kept.push(above);
-        let rest = *rests.entry((above, background)).or_insert_with(|| {
-            children.entry(above).or_default().push(branches.len());
-            branches.push(Branch { parent: above, background, ..Branch::default() });
+
+        nearest_kept.push(kept_ancestor);
+        let joined = *joined_branches.entry((kept_ancestor, is_background)).or_insert_with(|| {
+            children.entry(kept_ancestor).or_default().push(branches.len());
+            branches.push(Branch { parent: kept_ancestor, is_background, ..Branch::default() });
             branches.len() - 1
         });
-        for (sum, values) in branches[rest].values.iter_mut().zip(values) {
-            sum.calls += if above == parent { values.calls } else { 0.0 };
-            sum.ms += values.ms;
-            sum.errors += values.errors;
+        for (sums, values) in branches[joined].values.iter_mut().zip(values) {
+            // A joined row counts only the calls that the row above it makes itself.
+            if kept_ancestor == parent {
+                sums.calls += values.calls;
+            }
+            sums.ms += values.ms;
+            sums.errors += values.errors;
         }
     }
     children

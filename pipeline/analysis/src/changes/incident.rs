@@ -1,0 +1,80 @@
+//! A source of symptoms, and what else it has changed, as data. Does not own: the words for it (`wording`).
+
+use std::collections::BTreeSet;
+
+use vivace_api::changes::ChangeKind;
+
+use super::shifts::Shift;
+use super::survey::Symptom;
+use crate::name::Name;
+
+/// All that a change tells about its source.
+pub(super) struct Incident<'a> {
+    pub(super) source: &'a Symptom,
+    /// The version that arrived with it.
+    pub(super) version: Option<&'a str>,
+    /// The shifts of other kinds that the same operation has, or the service as a whole.
+    pub(super) side_effects: Vec<&'a Shift>,
+    /// The other operations of the service that changed with it.
+    pub(super) other_operations: BTreeSet<&'a Name>,
+    /// The worst errors that it causes in another service, unless it is about errors itself.
+    pub(super) errors_elsewhere: Option<&'a Symptom>,
+    /// The other services that changed with it, and still send spans.
+    pub(super) affected_services: BTreeSet<&'a str>,
+    /// The other services that fell silent with it.
+    pub(super) silent_services: BTreeSet<&'a str>,
+    /// Of a silent service: those that called it, and show no symptom.
+    pub(super) healthy_callers: BTreeSet<&'a str>,
+}
+
+impl<'a> Incident<'a> {
+    /// `effects` are the other symptoms that were traced to the source, the worst first.
+    pub(super) fn new(
+        source: &'a Symptom,
+        effects: &[&'a Symptom],
+        version: Option<&'a str>,
+        healthy_callers: BTreeSet<&'a str>,
+    ) -> Self {
+        let mut incident = Self {
+            source,
+            version,
+            side_effects: Vec::new(),
+            other_operations: BTreeSet::new(),
+            errors_elsewhere: None,
+            affected_services: BTreeSet::new(),
+            silent_services: BTreeSet::new(),
+            healthy_callers,
+        };
+
+        for effect in effects {
+            if effect.service == source.service {
+                incident.add_effect_in_same_service(effect);
+            } else {
+                incident.add_effect_in_other_service(effect);
+            }
+        }
+        incident
+    }
+
+    fn add_effect_in_same_service(&mut self, effect: &'a Symptom) {
+        if let Some(operation) = &effect.operation
+            && effect.operation != self.source.operation
+        {
+            self.other_operations.insert(operation);
+        } else if effect.shift.kind != self.source.shift.kind {
+            self.side_effects.push(&effect.shift);
+        }
+    }
+
+    fn add_effect_in_other_service(&mut self, effect: &'a Symptom) {
+        if effect.shift.kind == ChangeKind::Silent {
+            self.silent_services.insert(&effect.service.text);
+            return;
+        }
+
+        self.affected_services.insert(&effect.service.text);
+        if effect.shift.kind == ChangeKind::Errors && self.source.shift.kind != ChangeKind::Errors {
+            self.errors_elsewhere.get_or_insert(effect);
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! Words from which the wording modules of `changes` and `explain` make their sentences.
+//! Guarantee: a phrase can only be joined with others. Nothing can search or edit its words.
+
+use vivace_api::explain::{PartKind, SentencePart};
+
+/// Joins strings, phrases and optional phrases into one [`Phrase`].
+macro_rules! phrase {
+    ($($words:expr),+ $(,)?) => {
+        $crate::changes::phrase::Phrase::default()$(.and($words))+
+    };
+}
+pub(crate) use phrase;
+
+/// A sentence or a part of one, which remembers which of its words are names, figures and times.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Phrase {
+    parts: Vec<SentencePart>,
+}
+
+impl Phrase {
+    /// Words that stand for something which clients may show in their own way.
+    pub(crate) fn of(kind: PartKind, text: impl Into<String>) -> Self {
+        Self { parts: vec![SentencePart { kind, text: text.into(), time_ms: None }] }
+    }
+
+    /// The name of an operation.
+    pub(crate) fn operation(name: &str) -> Self {
+        Self::of(PartKind::Operation, name)
+    }
+
+    /// Words for a time. With `time_ms`, clients can write it in their own time zone.
+    pub(crate) fn time(text: String, time_ms: u64) -> Self {
+        Self { parts: vec![SentencePart { kind: PartKind::Time, text, time_ms: Some(time_ms) }] }
+    }
+
+    /// This phrase, followed by more words. Neighbouring plain words become one part.
+    #[must_use]
+    pub(crate) fn and(mut self, words: impl Into<Self>) -> Self {
+        for part in words.into().parts {
+            match self.parts.last_mut() {
+                Some(last) if last.kind == PartKind::Text && part.kind == PartKind::Text => {
+                    last.text.push_str(&part.text);
+                }
+                _ => self.parts.push(part),
+            }
+        }
+        self
+    }
+
+    /// The words as one string.
+    pub(crate) fn text(&self) -> String {
+        self.parts.iter().map(|part| part.text.as_str()).collect()
+    }
+
+    pub(crate) fn into_parts(self) -> Vec<SentencePart> {
+        self.parts
+    }
+}
+
+impl From<&str> for Phrase {
+    fn from(text: &str) -> Self {
+        Self::of(PartKind::Text, text)
+    }
+}
+
+impl From<String> for Phrase {
+    fn from(text: String) -> Self {
+        Self::of(PartKind::Text, text)
+    }
+}
+
+/// Optional words are left out if they are absent.
+impl<T: Into<Self>> From<Option<T>> for Phrase {
+    fn from(words: Option<T>) -> Self {
+        words.map(Into::into).unwrap_or_default()
+    }
+}

@@ -1,0 +1,241 @@
+//! What an explanation can find, as numbers and names.
+//! Does not own: how facts are found (`time`, `calls`, `errors`, …), or the words for them (`wording`).
+
+use vivace_api::explain::{FindingKind, NodeKind};
+
+use super::call_site::CallSite;
+use super::statistics::Delta;
+
+/// What a finding says.
+pub(super) enum Fact<'a> {
+    TimeSpent(TimeSpent<'a>),
+    TimeChange(TimeChange<'a>),
+    LostOverlap(LostOverlap<'a>),
+    CallCount(CallCount<'a>),
+    EarlyEnd(EarlyEnd<'a>),
+    Errors(Errors<'a>),
+    Silence(Silence<'a>),
+    RequestsStopped(RequestsStopped<'a>),
+    RequestRate(RequestRate),
+    Mix(Mix<'a>),
+}
+
+/// Without a baseline: the time that a call site takes itself.
+pub(super) struct TimeSpent<'a> {
+    pub(super) site: CallSite<'a>,
+    pub(super) ms_per_call: f64,
+    /// The number of its calls in a request that has any.
+    pub(super) repeats: f64,
+    /// Its share of the mean duration; none if requests do not wait for it.
+    pub(super) share_of_duration: Option<f64>,
+}
+
+/// The calls of a call site take more or less time themselves.
+pub(super) struct TimeChange<'a> {
+    pub(super) site: CallSite<'a>,
+    pub(super) ms_per_call: Delta,
+    /// Whether most of the calls are background work.
+    pub(super) is_background: bool,
+    /// Whether more than a negligible part of the change reaches the duration of requests.
+    pub(super) delays_requests: bool,
+    /// The calls that account for a slowdown, if the others are as fast as before.
+    pub(super) slow_calls: Option<SlowCalls>,
+    pub(super) cause: Option<DelayCause<'a>>,
+}
+
+pub(super) struct SlowCalls {
+    /// Their share of all calls.
+    pub(super) share: f64,
+    pub(super) ms_per_call: f64,
+}
+
+/// What other findings tell about a delay between two services, or in a queue.
+#[derive(Clone, Copy)]
+pub(super) enum DelayCause<'a> {
+    /// Other links of the caller are slow, too.
+    Caller,
+    /// The delay is on the way to the service that is called.
+    Callee,
+    /// The consumer of the queue has become slower at this call site.
+    SlowConsumer { site: CallSite<'a>, ms_per_call: Delta },
+}
+
+/// An operation makes calls in a row which it made in parallel.
+pub(super) struct LostOverlap<'a> {
+    pub(super) caller: CallSite<'a>,
+    /// What that adds to each run of the operation.
+    pub(super) ms_per_run: f64,
+}
+
+/// An operation makes another number of calls to one call site.
+pub(super) struct CallCount<'a> {
+    pub(super) caller: CallSite<'a>,
+    pub(super) callee: CallSite<'a>,
+    pub(super) calls_per_run: Delta,
+    pub(super) pattern: CallPattern<'a>,
+}
+
+/// In which way the number of calls has changed.
+#[derive(Clone, Copy)]
+pub(super) enum CallPattern<'a> {
+    /// Failed calls are tried again. `reason` is why most of them failed.
+    Retries {
+        failed_share: f64,
+        reason: Option<&'a str>,
+    },
+    /// A share of the runs repeats the call.
+    Loop {
+        share_of_runs: f64,
+        repeats: f64,
+        is_serial: bool,
+        ms_per_call: f64,
+    },
+    /// A share of the runs makes a call that the baseline lacks.
+    New {
+        share_of_runs: f64,
+        ms_per_call: f64,
+    },
+    MoreOften,
+    LessOften,
+    /// The window has no such call.
+    Gone,
+    /// Fewer of the messages that the operation sends have the span of a consumer.
+    Unconsumed,
+}
+
+/// Runs of an operation stop after a call, but went on before.
+pub(super) struct EarlyEnd<'a> {
+    pub(super) caller: CallSite<'a>,
+    pub(super) last_callee: CallSite<'a>,
+    pub(super) share_of_runs: Delta,
+}
+
+/// More or fewer errors begin at a call site.
+pub(super) struct Errors<'a> {
+    /// For clients whose server span is missing, this is the call site of those that have one.
+    pub(super) site: CallSite<'a>,
+    /// The statement that fails, if it is one.
+    pub(super) statement: Option<&'a str>,
+    pub(super) failed_share: Delta,
+    /// Whether the baseline has such calls, failed or not.
+    pub(super) has_baseline: bool,
+    /// Whether the question picks out the window's requests, so that the shares hold only for these.
+    pub(super) is_of_selection: bool,
+    /// The commonest message, on the side that has more errors.
+    pub(super) reason: Option<&'a str>,
+    /// Whether the call site has errors with other messages, which this fact leaves out.
+    pub(super) has_other_errors: bool,
+    /// None if the errors have become fewer.
+    pub(super) increase: Option<ErrorIncrease<'a>>,
+}
+
+/// What is known about errors that have become more.
+pub(super) struct ErrorIncrease<'a> {
+    /// The share of the requests with such an error that fail.
+    pub(super) fatal_share: f64,
+    /// Whether the calls have no span of their server.
+    pub(super) is_unanswered: bool,
+    /// The commonest message of the affected calls.
+    pub(super) reason: Option<FailureReason<'a>>,
+}
+
+pub(super) struct FailureReason<'a> {
+    pub(super) message: &'a str,
+    /// Whether all calls have this message, apart from the numbers in it.
+    pub(super) is_only_one: bool,
+}
+
+/// A service is still called and answers, but sends no spans.
+pub(super) struct Silence<'a> {
+    pub(super) service: &'a str,
+    pub(super) caller: &'a str,
+    /// The share of its calls that have no span of it.
+    pub(super) silent_share: Delta,
+    /// None if it still sends some spans.
+    pub(super) since: Option<Onset>,
+}
+
+/// The requests end long before the window does.
+pub(super) struct RequestsStopped<'a> {
+    pub(super) service: &'a str,
+    pub(super) since: Onset,
+    pub(super) per_second_before: f64,
+}
+
+/// When a silence began.
+#[derive(Clone, Copy)]
+pub(super) struct Onset {
+    pub(super) nanos: u64,
+    /// Whether the samples leave open that it began earlier.
+    pub(super) may_be_earlier: bool,
+}
+
+/// There are more or fewer requests.
+pub(super) struct RequestRate {
+    pub(super) per_second_now: f64,
+    pub(super) per_second_before: f64,
+}
+
+/// An operation has another share of the requests.
+pub(super) struct Mix<'a> {
+    pub(super) operation: CallSite<'a>,
+    pub(super) share: Delta,
+}
+
+impl Fact<'_> {
+    pub(super) fn kind(&self) -> FindingKind {
+        match self {
+            Self::TimeSpent(_) => FindingKind::Time,
+            Self::TimeChange(change) => change.kind(),
+            Self::LostOverlap(_) => FindingKind::Slower,
+            Self::CallCount(count) => count.pattern.kind(),
+            Self::EarlyEnd(_) => FindingKind::MissingCall,
+            Self::Errors(_) => FindingKind::Errors,
+            Self::Silence(_) | Self::RequestsStopped(_) => FindingKind::Silent,
+            Self::RequestRate(_) => FindingKind::Traffic,
+            Self::Mix(_) => FindingKind::Mix,
+        }
+    }
+
+    /// When it began. That is known only of a silence.
+    pub(super) const fn onset(&self) -> Option<Onset> {
+        match self {
+            Self::Silence(silence) => silence.since,
+            Self::RequestsStopped(stop) => Some(stop.since),
+            _ => None,
+        }
+    }
+}
+
+impl TimeChange<'_> {
+    pub(super) fn is_slower(&self) -> bool {
+        self.ms_per_call.change() > 0.0
+    }
+
+    pub(super) fn kind(&self) -> FindingKind {
+        if !self.is_slower() {
+            return FindingKind::Faster;
+        }
+        match self.site.kind {
+            NodeKind::Between => FindingKind::Waiting,
+            NodeKind::Queue => FindingKind::Queue,
+            _ => FindingKind::Slower,
+        }
+    }
+}
+
+impl CallPattern<'_> {
+    const fn kind(&self) -> FindingKind {
+        match self {
+            Self::Retries { .. } | Self::Loop { .. } | Self::MoreOften => FindingKind::MoreCalls,
+            Self::New { .. } => FindingKind::NewCall,
+            Self::LessOften | Self::Gone | Self::Unconsumed => FindingKind::MissingCall,
+        }
+    }
+}
+
+impl RequestRate {
+    pub(super) fn factor(&self) -> f64 {
+        self.per_second_now / self.per_second_before
+    }
+}

@@ -1,0 +1,131 @@
+//! Decides what the one sentence of an explanation says. Does not own: its words (`wording`).
+
+use vivace_api::explain::{FindingKind, Side, Verdict};
+
+use super::candidate::Candidate;
+use super::requests::Requests;
+use super::statistics::{Delta, REQUESTS_MIN, has_enough_requests, is_yes};
+use super::who::Attribution;
+
+/// A finding of this score and impact is the headline even if it rests on too few requests.
+const LIKELY_SCORE_MIN: f64 = 3.0;
+const LIKELY_IMPACT_MIN: f64 = 0.1;
+
+/// The answer of an explanation.
+pub(super) enum Headline<'a> {
+    /// The first finding is significant.
+    Cause {
+        cause: &'a Candidate<'a>,
+        who: Option<&'a Attribution>,
+        effect: Option<Effect<'a>>,
+    },
+    /// The window has no requests.
+    NoRequests,
+    /// There is no baseline.
+    Description {
+        mean_ms: f64,
+        largest: Option<&'a Candidate<'a>>,
+    },
+    /// A side has too few requests. These are the numbers of the sampled ones.
+    TooFewRequests {
+        window: u64,
+        baseline: u64,
+    },
+    /// The first finding is large, but rests on too few requests.
+    LikelyCause(&'a Candidate<'a>),
+    /// The mean has clearly changed, but no finding is significant.
+    NoSingleCause {
+        mean_ms: f64,
+        baseline_mean_ms: f64,
+    },
+    Unchanged {
+        mean_ms: f64,
+        baseline_mean_ms: f64,
+    },
+}
+
+/// What users notice of a cause, in the operation that it affects most.
+pub(super) struct Effect<'a> {
+    pub(super) operation: &'a str,
+    /// The change of the operation's mean duration.
+    pub(super) change_ms: f64,
+    /// The share of its requests that fail, if that has clearly grown.
+    pub(super) failed_share: Option<f64>,
+}
+
+impl<'a> Headline<'a> {
+    /// `first` is the first finding, and `who` the value that accounts for it.
+    pub(super) fn new(
+        requests: &Requests<'a>,
+        window: &Side,
+        baseline: Option<&Side>,
+        first: Option<&'a Candidate<'a>>,
+        who: Option<&'a Attribution>,
+    ) -> Self {
+        if let Some(cause) = first.filter(|first| first.is_significant) {
+            return Self::Cause { cause, who, effect: Effect::of(requests, cause) };
+        }
+        if window.sampled == 0 {
+            return Self::NoRequests;
+        }
+
+        let mean_ms = window.mean_ms;
+        let Some(baseline) = baseline else { return Self::Description { mean_ms, largest: first } };
+        if window.sampled.min(baseline.sampled) < REQUESTS_MIN as u64 {
+            return Self::TooFewRequests { window: window.sampled, baseline: baseline.sampled };
+        }
+        if let Some(cause) = first.filter(|first| lacks_only_requests(first)) {
+            return Self::LikelyCause(cause);
+        }
+
+        let baseline_mean_ms = baseline.mean_ms;
+        if requests.duration_delta().is_clear {
+            Self::NoSingleCause { mean_ms, baseline_mean_ms }
+        } else {
+            Self::Unchanged { mean_ms, baseline_mean_ms }
+        }
+    }
+
+    pub(super) const fn verdict(&self) -> Verdict {
+        match self {
+            Self::Cause { .. } | Self::NoSingleCause { .. } => Verdict::Changed,
+            Self::NoRequests | Self::TooFewRequests { .. } | Self::LikelyCause(_) => Verdict::TooFew,
+            Self::Description { .. } => Verdict::Described,
+            Self::Unchanged { .. } => Verdict::Unchanged,
+        }
+    }
+}
+
+/// Whether a candidate is likely, and would be sure with more requests.
+fn lacks_only_requests(candidate: &Candidate<'_>) -> bool {
+    let is_likely = candidate.score >= LIKELY_SCORE_MIN && candidate.impact >= LIKELY_IMPACT_MIN;
+    let cohorts = &candidate.cohorts;
+    is_likely && !(has_enough_requests(&cohorts.affected) && has_enough_requests(&cohorts.baseline))
+}
+
+impl<'a> Effect<'a> {
+    /// None if the finding says itself what users notice, or if the operation has not changed in its direction.
+    fn of(requests: &Requests<'a>, cause: &Candidate<'_>) -> Option<Self> {
+        if matches!(cause.kind(), FindingKind::Errors | FindingKind::Mix | FindingKind::Queue) {
+            return None;
+        }
+
+        let operation = requests.main_operation(&cause.cohorts.affected)?;
+        let mut roots = requests.root_calls();
+        roots.retain(|root| requests.calls[*root].site == operation);
+
+        let durations = Delta::of_means(&requests.observe_durations(&roots));
+        let follows_cause = durations.before > 0.0 && durations.change() * cause.change_ms > 0.0;
+        if !follows_cause {
+            return None;
+        }
+
+        let failures = requests.observe_whether(&roots, |root| requests.calls[root].failed);
+        let failed = Delta::of_shares(&failures, is_yes);
+        Some(Self {
+            operation: requests.sites[operation].name,
+            change_ms: durations.change(),
+            failed_share: (failed.is_clear && failed.change() > 0.0).then_some(failed.now),
+        })
+    }
+}

@@ -1,0 +1,165 @@
+//! A sampled trace with its outline: which rows are requests, and the call site, span and weight of each row.
+//! Does not own: the shape of a trace and the names of its rows (vivace-trace).
+
+use std::collections::{HashMap, HashSet};
+
+use vivace_api::explain::NodeKind;
+use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::trace::Span;
+use vivace_query::{Sample, SampledTrace};
+use vivace_trace::OutlineFlags;
+use vivace_trace::outline::Outline;
+use vivace_trace::span_tree::{CLIENT, CONSUMER, SERVER};
+
+use super::call_site::CallSite;
+use crate::plain::{attributes_of, spans_of};
+use crate::samples::outline;
+
+/// A sampled trace as a tree. Besides its spans, the tree has a row for each wait of a message.
+pub(super) struct OutlinedTrace<'a> {
+    pub(super) sampled: &'a SampledTrace,
+    /// Whether it was sampled for the window or for the baseline.
+    pub(super) side: usize,
+    pub(super) outline: Outline,
+    sample: &'a Sample,
+    /// The visible spans, in the order in which the outline counts them.
+    sources: Vec<Source<'a>>,
+    /// The rows of consumers and of their waits, by id.
+    message_rows: HashMap<u64, usize>,
+    retried_rows: HashSet<usize>,
+}
+
+/// A span and the attributes of its resource.
+#[derive(Clone, Copy)]
+pub(super) struct Source<'a> {
+    pub(super) span: &'a Span,
+    pub(super) resource: &'a [KeyValue],
+}
+
+impl<'a> OutlinedTrace<'a> {
+    pub(super) fn new(sample: &'a Sample, sampled: &'a SampledTrace, side: usize) -> Self {
+        let outline = outline(sample, sampled);
+
+        let mut sources = Vec::new();
+        for resource_spans in &sampled.spans.resource_spans {
+            let resource = attributes_of(resource_spans);
+            sources.extend(spans_of(resource_spans).map(|span| Source { span, resource }));
+        }
+
+        let mut message_rows = HashMap::new();
+        for (row, span) in outline.tree.spans().iter().enumerate() {
+            if span.kind == CONSUMER {
+                message_rows.insert(span.id, row);
+            }
+        }
+
+        let retried_rows = outline.attempts.iter().flatten().copied().collect();
+        Self { sampled, side, outline, sample, sources, message_rows, retried_rows }
+    }
+
+    /// The rows at which requests begin: those that match, and are not below another that does.
+    pub(super) fn request_rows(&self) -> Vec<usize> {
+        let tree = &self.outline.tree;
+        let matched: HashSet<_> = self.sampled.matched.iter().collect();
+
+        let mut rows = Vec::new();
+        let mut row = 0;
+        while let Some(span) = tree.spans().get(row) {
+            if matched.contains(&span.id) {
+                rows.push(row);
+                row = tree.subtree(row).end;
+            } else {
+                row += 1;
+            }
+        }
+        rows
+    }
+
+    pub(super) fn is_wait(&self, row: usize) -> bool {
+        self.outline.labels(row).has(OutlineFlags::WAIT)
+    }
+
+    pub(super) fn is_retried(&self, row: usize) -> bool {
+        self.retried_rows.contains(&row)
+    }
+
+    /// The wait of a consumer, or the consumer of a wait.
+    pub(super) fn counterpart(&self, row: usize) -> Option<usize> {
+        let other = *self.message_rows.get(&self.counterpart_id(row))?;
+        (self.is_wait(row) != self.is_wait(other)).then_some(other)
+    }
+
+    /// A wait is no span, so the outline gives it the id of its consumer with all bits inverted.
+    fn counterpart_id(&self, row: usize) -> u64 {
+        !self.outline.tree.spans()[row].id
+    }
+
+    /// The id of the row's span. A wait has that of its consumer.
+    pub(super) fn span_id(&self, row: usize) -> u64 {
+        if self.is_wait(row) { self.counterpart_id(row) } else { self.outline.tree.spans()[row].id }
+    }
+
+    /// How many rows a row stands for. Only some links are followed, so the wait of a linked message counts more.
+    pub(super) fn weight(&self, row: usize) -> f64 {
+        if !self.is_wait(row) {
+            return 1.0;
+        }
+
+        let linked_consumers = self.sample.sent.get(&self.sampled.id);
+        let is_linked = linked_consumers.is_some_and(|consumers| consumers.contains_key(&self.span_id(row)));
+        if is_linked { self.sample.link_weight } else { 1.0 }
+    }
+
+    /// The span of a row, unless a mask hides it. A wait has that of its consumer.
+    pub(super) fn source(&self, row: usize) -> Option<Source<'a>> {
+        let row = if self.is_wait(row) { self.counterpart(row)? } else { row };
+        let position = self.outline.sources(row).next()?;
+        self.sources.get(position).copied()
+    }
+
+    pub(super) fn call_site(&self, row: usize) -> CallSite<'_> {
+        let site = CallSite {
+            kind: NodeKind::Operation,
+            span_kind: self.outline.kind(row),
+            service: self.outline.service(row),
+            name: self.name(row),
+            peer: "",
+        };
+
+        if self.is_wait(row) {
+            CallSite { kind: NodeKind::Queue, ..site }
+        } else if site.span_kind != CLIENT {
+            site
+        } else if let Some(server) = self.server_of(row) {
+            let peer = self.outline.service(server);
+            CallSite { kind: NodeKind::Between, name: self.name(server), peer, ..site }
+        } else if self.is_statement(row) {
+            CallSite { kind: NodeKind::Statement, ..site }
+        } else {
+            site
+        }
+    }
+
+    fn name(&self, row: usize) -> &str {
+        if self.outline.labels(row).has(OutlineFlags::HIDDEN) {
+            "hidden spans"
+        } else {
+            self.outline.label(row)
+        }
+    }
+
+    /// The child that answers a client.
+    fn server_of(&self, client: usize) -> Option<usize> {
+        let service = self.outline.service(client);
+        self.outline.tree.children(client).find(|child| match self.outline.kind(*child) {
+            SERVER => true,
+            CONSUMER => false,
+            _ => self.outline.service(*child) != service,
+        })
+    }
+
+    fn is_statement(&self, row: usize) -> bool {
+        let Some(source) = self.source(row) else { return false };
+        source.span.attributes.iter().any(|attribute| attribute.key.starts_with("db."))
+    }
+}

@@ -1,0 +1,127 @@
+//! Puts an explanation into words: its headline, its findings, who is affected, its notes and the names of its rows.
+//! Guarantee: no other file of `explain` writes a sentence, and each sentence is made once, from typed values.
+
+mod findings;
+mod phrases;
+
+use vivace_api::explain::Who;
+use vivace_model::counted;
+use vivace_query::Sample;
+
+pub(super) use self::findings::finding;
+use self::phrases::time;
+use super::call_site::CallSite;
+use super::candidate::Candidate;
+use super::headline::{Effect, Headline};
+use super::who::{Attribution, Control};
+use crate::changes::phrase::{Phrase, phrase};
+use crate::changes::wording::percent;
+
+const VERSION_ATTRIBUTE: &str = "resource.service.version";
+/// From this share of the affected calls on, a value is the only one that they have.
+const ONLY_SHARE_MIN: f64 = 0.98;
+
+/// The answer in one sentence, without a full stop.
+pub(super) fn headline(headline: &Headline<'_>) -> Phrase {
+    match *headline {
+        Headline::Cause { cause, who, ref effect } => {
+            let effect = effect.as_ref().map(|effect| phrase![what_users_notice(effect), ", because "]);
+            phrase![effect, cause_and_who(cause, who)]
+        }
+        Headline::NoRequests => phrase!["There are no such requests in this time range"],
+        Headline::Description { mean_ms, largest } => {
+            let largest = largest.map(|largest| phrase!["; ", finding(largest).clause]);
+            phrase!["The mean request takes ", time(mean_ms), largest]
+        }
+        Headline::TooFewRequests { window, baseline } => {
+            let counts = format!("{window} in the window, and {baseline} in the baseline");
+            phrase!["There are too few requests to tell: ", counts]
+        }
+        Headline::LikelyCause(cause) => {
+            phrase![
+                "Too few requests show it to be sure, but the likeliest change is: ",
+                finding(cause).clause
+            ]
+        }
+        Headline::NoSingleCause { mean_ms, baseline_mean_ms } => {
+            phrase!["No single cause was found, but ", both_means(mean_ms, baseline_mean_ms)]
+        }
+        Headline::Unchanged { mean_ms, baseline_mean_ms } => {
+            phrase!["Nothing has clearly changed: ", both_means(mean_ms, baseline_mean_ms)]
+        }
+    }
+}
+
+fn both_means(mean_ms: f64, baseline_mean_ms: f64) -> String {
+    format!("the mean request takes {}, against {}", time(mean_ms), time(baseline_mean_ms))
+}
+
+/// `checkout fails in 8 % of requests, and takes 310 ms longer`.
+fn what_users_notice(effect: &Effect<'_>) -> Phrase {
+    let failures = effect.failed_share.map(|share| format!(" fails in {} of requests, and", percent(share)));
+    let direction = if effect.change_ms > 0.0 { " longer" } else { " less" };
+    phrase![Phrase::operation(effect.operation), failures, " takes ", time(effect.change_ms), direction]
+}
+
+/// A version stands right after its service: `orders 1.5.0 runs …`. Any other value follows in brackets.
+fn cause_and_who(cause: &Candidate<'_>, who: Option<&Attribution>) -> Phrase {
+    let clause = finding(cause).clause;
+    match who {
+        Some(who) if who.attribute == VERSION_ATTRIBUTE && clause.service == Some(cause.service) => {
+            phrase![cause.service, " ", who.value.as_str(), " ", clause.rest]
+        }
+        Some(who) => phrase![clause, " (", key_and_value(who), ")"],
+        None => phrase![clause],
+    }
+}
+
+/// `Only with service.version = 1.5.0: 100 % of these, 0 % of the others.`
+pub(super) fn who(who: &Attribution) -> Who {
+    let how_often = if who.affected_share >= ONLY_SHARE_MIN { "Only" } else { "Mostly" };
+    let control = match who.control {
+        Control::Unaffected => "of the others",
+        Control::Baseline => "in the baseline",
+    };
+    let shares =
+        format!("{} of these, {} {control}", percent(who.affected_share), percent(who.control_share));
+
+    Who {
+        attribute: who.attribute.clone(),
+        value: who.value.clone(),
+        condition: format!("{} = {}", who.attribute, who.literal),
+        summary: format!("{how_often} with {}: {shares}.", key_and_value(who)),
+    }
+}
+
+/// `service.version = 1.5.0`: a sentence names an attribute without its scope.
+fn key_and_value(who: &Attribution) -> String {
+    let key = who.attribute.split_once('.').map_or(who.attribute.as_str(), |(_scope, key)| key);
+    format!("{key} = {}", who.value)
+}
+
+/// What the answer cannot know. `omitted` is the number of significant findings that it has no room for.
+pub(super) fn notes(samples: &[Sample], omitted: usize) -> Vec<String> {
+    let mut notes = Vec::new();
+    for (sample, side) in samples.iter().zip(["Window", "Baseline"]) {
+        if !sample.complete {
+            notes.push(format!("{side}: {}", sample.describe()));
+        }
+    }
+
+    if samples.iter().any(|sample| sample.link_weight > 1.0) {
+        notes.push("Waits in queues are estimated from a part of the span links.".into());
+    }
+    if omitted > 0 {
+        notes.push(format!("The list leaves out {}.", counted(omitted, "smaller finding")));
+    }
+    notes
+}
+
+/// The name of a row in the mean request. One without a call site stands for small rows that were joined.
+pub(super) fn row_name(site: Option<CallSite<'_>>) -> String {
+    match site {
+        Some(site) if site.is_between_services() => format!("between {} and {}", site.service, site.peer),
+        Some(site) => site.name.to_owned(),
+        None => "smaller operations".to_owned(),
+    }
+}

@@ -1,0 +1,136 @@
+//! The phrases for numbers, times and call sites that the sentences of several findings share.
+
+use vivace_api::explain::NodeKind;
+use vivace_model::UnixNanos;
+use vivace_trace::outline::duration;
+
+use crate::changes::phrase::{Phrase, phrase};
+use crate::explain::call_site::CallSite;
+use crate::explain::fact::Onset;
+use crate::explain::requests::NANOS_PER_MS;
+use crate::explain::statistics::Delta;
+
+/// A statement without a full stop. If it begins with a service, the headline can put a version after that.
+#[derive(Clone)]
+pub(in crate::explain) struct Clause<'a> {
+    pub(super) service: Option<&'a str>,
+    /// The words after the service, or all of them.
+    pub(super) rest: Phrase,
+}
+
+/// Where a clause stands. The name of a service keeps its case in both places.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Position {
+    StartOfSentence,
+    WithinSentence,
+}
+
+impl<'a> Clause<'a> {
+    pub(super) const fn of_service(service: &'a str, predicate: Phrase) -> Self {
+        Self { service: Some(service), rest: predicate }
+    }
+
+    pub(super) const fn without_service(words: Phrase) -> Self {
+        Self { service: None, rest: words }
+    }
+
+    /// The clause with more words at its end.
+    pub(super) fn and(self, words: impl Into<Phrase>) -> Self {
+        Self { service: self.service, rest: self.rest.and(words) }
+    }
+}
+
+impl From<Clause<'_>> for Phrase {
+    fn from(clause: Clause<'_>) -> Self {
+        match clause.service {
+            Some(service) => phrase![service, " ", clause.rest],
+            None => clause.rest,
+        }
+    }
+}
+
+/// Milliseconds, without their sign.
+pub(super) fn time(ms: f64) -> String {
+    duration((ms.abs() * NANOS_PER_MS) as u64)
+}
+
+/// Milliseconds, with their sign: `+118 ms`.
+pub(super) fn signed_time(ms: f64) -> String {
+    let sign = if ms < 0.0 { '−' } else { '+' };
+    format!("{sign}{}", time(ms))
+}
+
+/// `up from 3 ms`. `write` writes a number with its unit.
+pub(super) fn up_or_down_from(now: f64, before: f64, write: fn(f64) -> String) -> String {
+    let direction = if now < before { "down" } else { "up" };
+    format!("{direction} from {}", write(before))
+}
+
+/// The same for a tested change.
+pub(super) fn from_before(delta: Delta, write: fn(f64) -> String) -> String {
+    up_or_down_from(delta.now, delta.before, write)
+}
+
+/// `since 14:40:02 UTC or earlier`.
+pub(super) fn since(onset: Onset) -> Phrase {
+    let utc = jiff::Timestamp::from_nanosecond(onset.nanos.into()).expect("64 bits end in the year 2554");
+    let clock = Phrase::time(utc.strftime("%H:%M:%S UTC").to_string(), UnixNanos(onset.nanos).as_millis());
+    phrase!["since ", clock, onset.may_be_earlier.then_some(" or earlier")]
+}
+
+/// The name of a call site's operation.
+pub(super) fn operation(site: CallSite<'_>) -> Phrase {
+    Phrase::operation(site.name)
+}
+
+/// That an amount of time is spent at a call site: `payments spends 310 ms more in POST /charge itself`.
+pub(super) fn spends<'a>(site: CallSite<'a>, amount: &str, position: Position) -> Clause<'a> {
+    let is_capital = position == Position::StartOfSentence;
+    match site.kind {
+        NodeKind::Between => {
+            let calls = if is_capital { "Calls" } else { "calls" };
+            Clause::without_service(phrase![
+                calls,
+                " spend ",
+                amount,
+                " between ",
+                site.service,
+                " and ",
+                site.peer
+            ])
+        }
+        NodeKind::Queue => {
+            let messages = if is_capital { "Messages" } else { "messages" };
+            let name = site.queue().map(|name| format!(" {name}"));
+            Clause::without_service(phrase![messages, " wait ", amount, " in the queue", name])
+        }
+        NodeKind::Statement => Clause::of_service(site.service, phrase!["waits ", amount, " for a query"]),
+        _ if site.is_external() => {
+            Clause::of_service(site.service, phrase!["waits ", amount, " for ", operation(site)])
+        }
+        _ => Clause::of_service(site.service, phrase!["spends ", amount, " in ", operation(site), " itself"]),
+    }
+}
+
+/// What a caller does to reach a callee: `calls payments POST /charge`.
+pub(super) fn reaches(caller: CallSite<'_>, callee: CallSite<'_>) -> Phrase {
+    match callee.kind {
+        NodeKind::Between => phrase!["calls ", callee.peer, " ", operation(callee)],
+        NodeKind::Statement => phrase!["runs one query"],
+        _ if callee.is_external() => phrase!["calls ", operation(callee)],
+        _ if callee.service != caller.service => phrase!["reaches ", callee.service, " ", operation(callee)],
+        _ => phrase!["runs ", operation(callee)],
+    }
+}
+
+/// The calls of a call site, as what fails: `the calls from checkout to payments POST /charge`.
+pub(super) fn calls_of(site: CallSite<'_>) -> Phrase {
+    match site.kind {
+        NodeKind::Between => {
+            phrase!["the calls from ", site.service, " to ", site.peer, " ", operation(site)]
+        }
+        NodeKind::Statement => phrase!["the runs of a query in ", site.service],
+        _ if site.is_external() => phrase!["the calls from ", site.service, " to ", operation(site)],
+        _ => phrase![site.service, " ", operation(site)],
+    }
+}
