@@ -3,11 +3,12 @@
 use std::ops::Range;
 
 use vivace_api::changes::{Change, ChangeKind, Overview};
+use vivace_api::explain::{PartKind, SentencePart};
 use vivace_model::UnixNanos;
 
 use super::api::Parameters;
 use super::period::{page_range, parameters};
-use super::terminal::{Line, Style, Terminal};
+use super::terminal::{Line, Style, Terminal, without_package};
 use crate::times::{clock, during, of_millis};
 
 pub(super) const PATH: [&str; 2] = ["api", "changes"];
@@ -56,18 +57,60 @@ impl Subject<'_> {
 
 /// A change and its time, behind a mark that is filled while it does harm.
 pub(super) fn headline(change: &Change, terminal: Terminal) -> Line {
-    let since = of_millis(change.since_ms);
-    let time = change
-        .until_ms
-        .map_or_else(|| format!("since {}", clock(since)), |it| during(&(since..of_millis(it))));
     let mark = if change.trouble {
         Line::styled(style(change.kind), "● ")
     } else {
         Line::styled(Style::Dim, "○ ")
     };
-    mark.add(Style::Bold, &terminal.short_names(&change.summary)).add(Style::Plain, &format!(" {time}"))
+
+    let since = of_millis(change.since_ms);
+    let time = match change.until_ms {
+        Some(until_ms) => during(&(since..of_millis(until_ms))),
+        None => format!("since {}", clock(since)),
+    };
+
+    let summary = sentence(&change.summary, &change.summary_parts, terminal);
+    mark.add(Style::Bold, &summary).add(Style::Plain, &format!(" {time}"))
+}
+
+/// A sentence of the server, written from its parts without the packages of its RPC methods.
+pub(super) fn sentence(text: &str, parts: &[SentencePart], terminal: Terminal) -> String {
+    // A pipe gets the whole names, and earlier releases send no parts.
+    if terminal.columns.is_none() || parts.is_empty() {
+        return text.to_owned();
+    }
+
+    let words_of = |part: &SentencePart| match part.kind {
+        PartKind::Operation | PartKind::Subject => {
+            let words: Vec<_> = part.text.split(' ').map(without_package).collect();
+            words.join(" ")
+        }
+        PartKind::Figure | PartKind::Time | PartKind::Text => part.text.clone(),
+    };
+    parts.iter().map(words_of).collect()
 }
 
 pub(super) const fn style(kind: ChangeKind) -> Style {
     if matches!(kind, ChangeKind::Errors | ChangeKind::Silent) { Style::Red } else { Style::Yellow }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_terminal_gets_operations_without_their_package() {
+        let text = "1.5.0 calls shop.v1.Cart/Get.";
+        let part = |kind, text: &str| SentencePart { kind, text: text.into(), time_ms: None };
+        let parts = [
+            part(PartKind::Text, "1.5.0 calls "),
+            part(PartKind::Operation, "shop.v1.Cart/Get"),
+            part(PartKind::Text, "."),
+        ];
+        let terminal = Terminal { colors: false, columns: Some(80) };
+
+        assert_eq!(sentence(text, &parts, terminal), "1.5.0 calls Cart/Get.");
+        assert_eq!(sentence(text, &parts, terminal.uncut()), text);
+        assert_eq!(sentence(text, &[], terminal), text, "an earlier release sends no parts");
+    }
 }

@@ -48,19 +48,6 @@ impl Terminal {
         out
     }
 
-    /// A sentence without the packages of its RPC methods. A pipe gets the whole names.
-    pub(super) fn short_names(self, sentence: &str) -> String {
-        let short = |word: &str| {
-            let name = word.trim_end_matches([' ', ',', '.', ':', ';']);
-            [without_package(name), &word[name.len()..]].concat()
-        };
-        if self.columns.is_some() {
-            sentence.split_inclusive(' ').map(short).collect()
-        } else {
-            sentence.into()
-        }
-    }
-
     /// The same terminal, for lines that must be whole: it wraps them.
     pub(super) const fn uncut(self) -> Self {
         Self { columns: None, ..self }
@@ -268,8 +255,6 @@ mod tests {
             ["shop.v1.CartService/GetCart", "CartService/GetCart", "…ice/GetCart"]
         );
         assert_eq!(shortened("SELECT shop.stock", 12), "SELECT shop…");
-        let terminal = Terminal { colors: false, columns: Some(80) };
-        assert_eq!(terminal.short_names("1.5.0 calls shop.v1.Cart/Get."), "1.5.0 calls Cart/Get.");
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Draws an explanation: its sentence, its findings, and the mean request.
 //! Guarantee: sentences are wrapped, not cut. A query stays one line, so that it can be copied.
 
-use vivace_api::explain::{Explanation, Finding, FindingKind, Node, NodeKind, NodeValues, Side};
+use vivace_api::explain::{Example, Explanation, Finding, FindingKind, Node, NodeKind, NodeValues, Side};
 use vivace_model::counted;
 
+use crate::changes::sentence;
 use crate::measure::{Unit, percent, rounded_duration};
 use crate::series::partial;
 use crate::terminal::{Line, Style, Terminal, without_package};
@@ -11,6 +12,8 @@ use crate::times::{during, of_millis};
 
 /// Deeper rows of the mean request are not indented further.
 const DEPTH_MAX: usize = 16;
+/// Stands between the figure of a finding and its sentence.
+const GAP: &str = "  ";
 
 /// Where an explanation is drawn, and how much of it.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,35 +25,33 @@ pub(super) struct Layout {
 
 impl Layout {
     pub(super) fn draw(self, explanation: &Explanation) -> String {
-        let Explanation { summary, window, baseline, findings, tree, notes, message, .. } = explanation;
+        let Explanation { summary, summary_parts, baseline, findings, tree, message, .. } = explanation;
         let mut out = String::new();
-        self.paragraph(Style::Bold, &(self.terminal.short_names(summary) + "."), &mut out);
+        let headline = sentence(summary, summary_parts, self.terminal);
+        self.paragraph(Style::Bold, &format!("{headline}."), &mut out);
+
         // Against an empty baseline, the findings only describe.
-        let is_compared = baseline.as_ref().is_some_and(|it| it.sampled > 0);
+        let is_compared = baseline.as_ref().is_some_and(|side| side.sampled > 0);
+
         // Beside a clear cause, the others only distract. A pipe gets all.
-        let significant = findings.iter().take_while(|it| it.significant).count();
+        let significant = findings.iter().take_while(|finding| finding.significant).count();
         let is_folded = significant > 0 && !self.details && self.terminal.columns.is_some();
-        let (findings, minor) = findings.split_at(if is_folded { significant } else { findings.len() });
-        let figures = findings.iter().map(|it| Line::new(&it.figure).columns()).max().unwrap_or(0);
-        for (at, finding) in findings.iter().enumerate() {
+        let (shown, folded) = findings.split_at(if is_folded { significant } else { findings.len() });
+
+        let figure_columns =
+            shown.iter().map(|finding| Line::new(&finding.figure).columns()).max().unwrap_or(0);
+        for (position, finding) in shown.iter().enumerate() {
             out.push('\n');
-            self.finding(finding, figures, is_compared, &findings[..at], &mut out);
+            self.finding(finding, figure_columns, is_compared, &shown[..position], &mut out);
         }
+
         if self.details && !tree.is_empty() {
             out.push('\n');
             self.tree(tree, is_compared, &mut out);
         }
+
         out.push('\n');
-        let sides =
-            [side("Window:", window)].into_iter().chain(baseline.as_ref().map(|it| side("Baseline:", it)));
-        sides.chain(notes.iter().cloned()).for_each(|note| self.paragraph(Style::Dim, &note, &mut out));
-        if !minor.is_empty() {
-            let more = format!(
-                "--details adds {}, queries and the mean request.",
-                counted(minor.len(), "minor finding")
-            );
-            self.paragraph(Style::Dim, &more, &mut out);
-        }
+        self.notes(explanation, folded.len(), &mut out);
         out + &partial(message.as_deref().unwrap_or_default(), self.terminal)
     }
 
@@ -62,93 +63,156 @@ impl Layout {
         self.margin().add(style, text).wrap(self.indent, self.terminal, out);
     }
 
-    /// `figures` is the width of the column of figures.
+    /// What was compared, what the answer cannot know, and how many findings were folded away.
+    fn notes(self, explanation: &Explanation, folded: usize, out: &mut String) {
+        self.paragraph(Style::Dim, &side("Window:", &explanation.window), out);
+        if let Some(baseline) = &explanation.baseline {
+            self.paragraph(Style::Dim, &side("Baseline:", baseline), out);
+        }
+        for note in &explanation.notes {
+            self.paragraph(Style::Dim, note, out);
+        }
+
+        if folded > 0 {
+            let findings = counted(folded, "minor finding");
+            self.paragraph(
+                Style::Dim,
+                &format!("--details adds {findings}, queries and the mean request."),
+                out,
+            );
+        }
+    }
+
+    /// `earlier` are the findings above it.
     fn finding(
         self,
         finding: &Finding,
-        figures: usize,
+        figure_columns: usize,
         is_compared: bool,
         earlier: &[Finding],
         out: &mut String,
     ) {
         let is_doubtful = is_compared && !finding.significant;
-        let (figure, text) = match finding.kind {
-            _ if is_doubtful => (Style::Dim, Style::Dim),
-            FindingKind::Errors | FindingKind::Silent => (Style::Red, Style::Plain),
-            _ if !is_compared || finding.change_ms < 0.0 => (Style::Plain, Style::Plain),
-            _ => (Style::Yellow, Style::Plain),
-        };
+        let text_style = if is_doubtful { Style::Dim } else { Style::Plain };
+        let figure_style = if is_doubtful { Style::Dim } else { style_of_figure(finding, is_compared) };
+        let body = Self { indent: self.indent + figure_columns + GAP.len(), ..self };
+
+        let summary = sentence(&finding.summary, &finding.summary_parts, self.terminal);
         let doubt = if is_doubtful { " This is minor, or may be chance." } else { "" };
-        let sentences = format!("  {}{doubt}", self.terminal.short_names(&finding.summary));
-        let body = Self { indent: self.indent + figures + 2, ..self };
-        let head = self.margin().add(figure, &format!("{:>figures$}", finding.figure));
-        head.add(text, &sentences).wrap(body.indent, self.terminal, out);
+        self.margin()
+            .add(figure_style, &format!("{:>figure_columns$}", finding.figure))
+            .add(text_style, &format!("{GAP}{summary}{doubt}"))
+            .wrap(body.indent, self.terminal, out);
+
         if let Some(detail) = &finding.detail {
-            body.paragraph(if is_doubtful { text } else { Style::Color(0) }, detail, out);
+            body.paragraph(if is_doubtful { Style::Dim } else { Style::Color(0) }, detail, out);
         }
         if let Some(who) = &finding.who {
-            let is_repeated = earlier.iter().flat_map(|it| &it.who).any(|it| it.summary == who.summary);
-            let short = format!("Also with {}.", who.value);
-            body.paragraph(text, if is_repeated { &short } else { &who.summary }, out);
-        }
-        let has_examples = self.details || (earlier.is_empty() && !is_doubtful);
-        let [example, baseline] = [&finding.example, &finding.baseline_example]
-            .map(|it| it.as_ref().filter(|_| has_examples).map(|it| format!("vivace trace {}", it.trace_id)));
-        let query = self.details.then(|| finding.query.clone());
-        for (label, text) in [("example", example), ("baseline", baseline), ("spans", query)] {
-            if let Some(text) = text {
-                body.margin().add(Style::Dim, &format!("{label:10}{text}")).end(self.terminal.uncut(), out);
+            let mut earlier_whos = earlier.iter().filter_map(|finding| finding.who.as_ref());
+            if earlier_whos.any(|earlier| earlier.summary == who.summary) {
+                body.paragraph(text_style, &format!("Also with {}.", who.value), out);
+            } else {
+                body.paragraph(text_style, &who.summary, out);
             }
+        }
+
+        let is_main_cause = earlier.is_empty() && !is_doubtful;
+        if self.details || is_main_cause {
+            body.example("example", finding.example.as_ref(), out);
+            body.example("baseline", finding.baseline_example.as_ref(), out);
+        }
+        if self.details {
+            body.line_to_copy("spans", &finding.query, out);
+        }
+    }
+
+    fn example(self, label: &str, example: Option<&Example>, out: &mut String) {
+        if let Some(example) = example {
+            self.line_to_copy(label, &format!("vivace trace {}", example.trace_id), out);
+        }
+    }
+
+    fn line_to_copy(self, label: &str, text: &str, out: &mut String) {
+        self.margin().add(Style::Dim, &format!("{label:10}{text}")).end(self.terminal.uncut(), out);
+    }
+
+    fn tree(self, nodes: &[Node], is_compared: bool, out: &mut String) {
+        let baseline_columns = if is_compared { "baseline  calls  " } else { "" };
+        let heading = format!("{baseline_columns}{:>8}{:>7}  the mean request", "time", "calls");
+        self.margin().add(Style::Dim, &heading).end(self.terminal, out);
+
+        let mut ancestors: Vec<&Node> = Vec::new();
+        for node in nodes {
+            ancestors.truncate(node.depth);
+            self.row(node, &ancestors, is_compared).end(self.terminal, out);
+            ancestors.push(node);
+        }
+
+        if nodes.iter().any(|node| node.background) {
+            self.paragraph(Style::Dim, "Requests do not wait for the rows with ~.", out);
         }
     }
 
     /// The numbers of a row are means over the requests of its root's operation.
-    fn tree(self, nodes: &[Node], is_compared: bool, out: &mut String) {
-        let heading =
-            format!("{}{:>8}{:>7}", if is_compared { "baseline  calls  " } else { "" }, "time", "calls");
-        self.margin().add(Style::Dim, &format!("{heading}  the mean request")).end(self.terminal, out);
-        let mut above: Vec<&Node> = Vec::new();
-        for node in nodes {
-            above.truncate(node.depth);
-            let root = above.first().copied().unwrap_or(node);
-            let before = is_compared
-                .then(|| cells(node.baseline.unwrap_or_default(), root.baseline.unwrap_or_default()));
-            let is_span = |it: &Node| matches!(it.kind, NodeKind::Operation | NodeKind::Statement);
-            let parent = above.iter().rfind(|it| is_span(it));
-            let is_entry = is_span(node) && parent.is_none_or(|it| it.service != node.service);
-            self.margin()
-                .add(Style::Dim, &before.unwrap_or_default())
-                .add(Style::Plain, &cells(node.window, root.window))
-                .add(Style::Plain, &" ".repeat(node.depth.min(DEPTH_MAX)))
-                .add(Style::Dim, if node.background { "~ " } else { "" })
-                .add(Style::Bold, &if is_entry { format!("{} ", node.service) } else { String::new() })
-                .add(if is_span(node) { Style::Plain } else { Style::Dim }, without_package(&node.name))
-                .end(self.terminal, out);
-            above.push(node);
-        }
-        if nodes.iter().any(|it| it.background) {
-            self.paragraph(Style::Dim, "Requests do not wait for the rows with ~.", out);
-        }
+    fn row(self, node: &Node, ancestors: &[&Node], is_compared: bool) -> Line {
+        let root = ancestors.first().copied().unwrap_or(node);
+        let baseline_cells = if is_compared {
+            cells(node.baseline.unwrap_or_default(), root.baseline.unwrap_or_default())
+        } else {
+            String::new()
+        };
+
+        // A service is named where the request enters it.
+        let parent = ancestors.iter().rfind(|ancestor| is_span(ancestor));
+        let enters_service = is_span(node) && parent.is_none_or(|parent| parent.service != node.service);
+        let service = if enters_service { format!("{} ", node.service) } else { String::new() };
+
+        self.margin()
+            .add(Style::Dim, &baseline_cells)
+            .add(Style::Plain, &cells(node.window, root.window))
+            .add(Style::Plain, &" ".repeat(node.depth.min(DEPTH_MAX)))
+            .add(Style::Dim, if node.background { "~ " } else { "" })
+            .add(Style::Bold, &service)
+            .add(if is_span(node) { Style::Plain } else { Style::Dim }, without_package(&node.name))
     }
 }
 
+fn style_of_figure(finding: &Finding, is_compared: bool) -> Style {
+    if matches!(finding.kind, FindingKind::Errors | FindingKind::Silent) {
+        Style::Red
+    } else if !is_compared || finding.change_ms < 0.0 {
+        Style::Plain
+    } else {
+        Style::Yellow
+    }
+}
+
+const fn is_span(node: &Node) -> bool {
+    matches!(node.kind, NodeKind::Operation | NodeKind::Statement)
+}
+
+/// The time and the calls of a row, for each request of its root's operation.
 fn cells(values: NodeValues, root: NodeValues) -> String {
-    let calls = Unit::Number.show((values.calls / root.calls * 100.0).round() / 100.0);
     let is_absent = root.calls == 0.0 || (values.calls == 0.0 && values.ms == 0.0);
-    let [time, calls] =
-        [time(values.ms / root.calls), calls].map(|it| if is_absent { "-".into() } else { it });
-    format!("{time:>8}{calls:>7}  ")
+    if is_absent {
+        return format!("{:>8}{:>7}  ", "-", "-");
+    }
+
+    let time = time(values.ms / root.calls);
+    let calls_to_two_decimals = (values.calls / root.calls * 100.0).round() / 100.0;
+    format!("{time:>8}{:>7}  ", Unit::Number.show(calls_to_two_decimals))
 }
 
 fn side(label: &str, side: &Side) -> String {
-    let range = during(&(of_millis(side.start_ms)..of_millis(side.end_ms)));
     let about = if side.sampled < side.requests { "about " } else { "" };
-    let numbers = format!(", mean {}, {} failed", time(side.mean_ms), percent(side.error_share));
-    format!(
-        "{label} {about}{} {range}{}",
-        counted(side.requests, "request"),
-        if side.sampled > 0 { &numbers } else { "" }
-    )
+    let requests = counted(side.requests, "request");
+    let range = during(&(of_millis(side.start_ms)..of_millis(side.end_ms)));
+    let numbers = if side.sampled > 0 {
+        format!(", mean {}, {} failed", time(side.mean_ms), percent(side.error_share))
+    } else {
+        String::new()
+    };
+    format!("{label} {about}{requests} {range}{numbers}")
 }
 
 fn time(millis: f64) -> String {

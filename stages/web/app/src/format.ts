@@ -90,13 +90,8 @@ export function shortName(name: string): string {
   return name.replace(/^\/?(?:[a-z][\w-]*\.)+(?=[A-Z]\w*\/\w+$)/, "");
 }
 
-/** A sentence with the short names of its spans. */
-export const withShortNames = (sentence: string): string => sentence.replace(/[\w./-]*\w/g, shortName);
-
-/** A sentence of the server, which names this time in UTC, for the chosen zone. */
-export function inOwnZone(sentence: string, millis: number | undefined): string {
-  return millis ? sentence.replace(`${utc(millis).slice(11, 19)} UTC`, time(millis)) : sentence;
-}
+/** The same for each word of a name: `POST /shop.cart.v1.CartService/GetCart` is `POST CartService/GetCart`. */
+export const withShortNames = (name: string): string => name.replace(/[\w./-]*\w/g, shortName);
 
 /** A range of Unix milliseconds: `Dec 24, 14:05:09 to 14:20:09`. */
 export function period(range: { from: number; to: number }): string {

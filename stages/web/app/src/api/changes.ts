@@ -1,6 +1,7 @@
 // What changed, and how services are doing: `pipeline/api/src/changes.rs` describes each field.
 // Times are Unix milliseconds, and durations nanoseconds.
 
+import type { SentencePart } from "./sentence";
 import { type Answer, ask, type Timeline } from "./summaries";
 
 export type { Timeline };
@@ -21,7 +22,9 @@ export interface Change extends Trend {
   service: string;
   operation: string | null;
   summary: string;
+  summaryParts?: SentencePart[];
   detail: string;
+  detailParts?: SentencePart[];
   untilMs: number | null;
   affected: string[];
   curve: Curve;

@@ -5,10 +5,12 @@ import { inEnvironment, withoutEnvironment } from "../environment";
 import { BASELINE_PARAMETERS, type Question } from "../explain/question";
 import { readTime } from "../time";
 import { during, getJson } from "./http";
+import type { SentencePart } from "./sentence";
 import type { Comparison } from "./summaries";
 
 export interface Explanation {
   summary: string;
+  summaryParts?: SentencePart[];
   verdict: "changed" | "unchanged" | "tooFew" | "described";
   window: Side;
   baseline?: Side;
@@ -35,6 +37,7 @@ export interface Finding {
   kind: string;
   service: string;
   summary: string;
+  summaryParts?: SentencePart[];
   detail?: string;
   significant: boolean;
   figure: string;

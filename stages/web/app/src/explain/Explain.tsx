@@ -8,11 +8,12 @@ import { instant } from "../api/summaries";
 import { isExplained } from "../box/check";
 import { Durations } from "../charts/Heatmap";
 import { slowestFrom } from "../compare/selection";
-import { count, inOwnZone, millis, percent, period, withShortNames } from "../format";
+import { count, millis, percent, period } from "../format";
 import { createLoad } from "../load";
 import { filterOf, withStage } from "../query/conditions";
 import { durationLiteral, nanosOf } from "../query/slow";
 import { isWords } from "../query/words";
+import { sentence } from "../sentence";
 import { Choices, Copy, useTitle } from "../ui/parts";
 import { Loaded, Partial } from "../ui/states";
 import { contextOf, Findings, searchHref } from "./Findings";
@@ -192,12 +193,12 @@ export default function Explain(): JSX.Element {
         : { question: questionOf(linked(), range(), against()), range: range(), against: against() },
     answer,
   );
-  const headline = (): string => inOwnZone(load.value()?.summary ?? "", load.value()?.findings[0]?.sinceMs);
+  const headline = (): string => sentence(load.value()?.summary ?? "", load.value()?.summaryParts);
   useTitle(() => headline() || "Explain");
   return (
     <section class="explain">
       <h1 classList={{ stale: load.loading() }} aria-live="polite">
-        {withShortNames(headline() || "What changed, and why?")}
+        {headline() || "What changed, and why?"}
       </h1>
       <div class="heading">
         <Baselines />

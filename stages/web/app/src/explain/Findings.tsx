@@ -4,7 +4,8 @@ import { For, type JSX, Show } from "solid-js";
 import { href } from "../address";
 import type { Explanation, Finding, Side } from "../api/explain";
 import { withoutEnvironment } from "../environment";
-import { change, counted, inOwnZone, withShortNames } from "../format";
+import { change, counted } from "../format";
+import { sentence } from "../sentence";
 import { Dot } from "../ui/parts";
 import { toneOf } from "./operations";
 
@@ -30,7 +31,7 @@ function Item(props: { finding: Finding; answer: Explanation }): JSX.Element {
       <div>
         <p>
           <Dot service={finding.service} />
-          {withShortNames(inOwnZone(finding.summary, finding.sinceMs))}
+          {sentence(finding.summary, finding.summaryParts)}
         </p>
         {finding.detail && <pre>{finding.detail}</pre>}
         {finding.who && (

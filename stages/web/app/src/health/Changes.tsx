@@ -1,10 +1,10 @@
 // What changed: a sentence for each change, its curve, and the link to its explanation.
 
-import { createMemo, createSignal, Index, type JSX, Show } from "solid-js";
+import { createSignal, Index, type JSX, Match, Show, Switch } from "solid-js";
 import { href } from "../address";
 import type { Change, Timeline } from "../api/changes";
 import { explainHref } from "../api/explain";
-import { withShortNames } from "../format";
+import { partsOf, sentence, wordsOf } from "../sentence";
 import { Dot } from "../ui/parts";
 import { Minute } from "./parts";
 import { Sparkline } from "./Sparkline";
@@ -15,25 +15,24 @@ const FIRST = 4;
 
 /** The server's sentence, with its subject as a link and its figure in bold. */
 function Sentence(props: { change: Change; tone: Tone }): JSX.Element {
-  const parts = createMemo(() => {
-    const { summary, service, operation, figure } = props.change;
-    const subject = [`${service} ${operation}`, service].find((it) => summary.startsWith(it)) ?? "";
-    const rest = summary.slice(subject.length);
-    const at = rest.includes(figure) ? rest.lastIndexOf(figure) : rest.length;
-    const end = at + figure.length;
-    return { subject, before: rest.slice(0, at), figure: rest.slice(at, end), after: rest.slice(end) };
-  });
   return (
     <p class="sentence">
       <Dot service={props.change.service} />
-      <Show when={parts().subject}>
-        <a href={href("service", { name: props.change.service })}>
-          <bdi>{withShortNames(parts().subject)}</bdi>
-        </a>
-      </Show>
-      {parts().before}
-      <b class={props.tone}>{parts().figure}</b>
-      {parts().after} {props.change.untilMs ? "from" : "since"} <Minute millis={props.change.sinceMs} />
+      <Index each={partsOf(props.change.summary, props.change.summaryParts)}>
+        {(part) => (
+          <Switch fallback={wordsOf(part())}>
+            <Match when={part().kind === "subject" && part().text}>
+              <a href={href("service", { name: props.change.service })}>
+                <bdi>{wordsOf(part())}</bdi>
+              </a>
+            </Match>
+            <Match when={part().kind === "figure"}>
+              <b class={props.tone}>{wordsOf(part())}</b>
+            </Match>
+          </Switch>
+        )}
+      </Index>{" "}
+      {props.change.untilMs ? "from" : "since"} <Minute millis={props.change.sinceMs} />
       <Show when={props.change.untilMs}>
         {(until) => (
           <>
@@ -57,7 +56,7 @@ export function Changes(props: { changes: Change[]; timeline: Timeline }): JSX.E
             <li data-tone={tone(change())}>
               <div>
                 <Sentence change={change()} tone={tone(change())} />
-                <p class="soft">{withShortNames(change().detail)}</p>
+                <p class="soft">{sentence(change().detail, change().detailParts)}</p>
               </div>
               <Sparkline
                 values={change().curve}

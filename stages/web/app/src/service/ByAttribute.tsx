@@ -13,6 +13,7 @@ import { deploysOf } from "../health/trouble";
 import { createLoad } from "../load";
 import { conditionsOf, withCondition } from "../query/conditions";
 import { Choices } from "../ui/parts";
+import { withCode } from "../ui/Suggestions";
 import { Loaded, Partial } from "../ui/states";
 
 const NAMED = new Map(["Operation", "Version", "Pod", "Caller"].map((label) => [label.toLowerCase(), label]));
@@ -89,7 +90,7 @@ export function ByAttribute(props: { service: ServiceHealth }): JSX.Element {
         {(answer) => (
           <div classList={{ stale: load.loading() }}>
             <Partial message={answer().message} />
-            <Show when={answer().hint}>{(hint) => <p class="notice">{hint().replaceAll("`", "")}</p>}</Show>
+            <Show when={answer().hint}>{(hint) => <p class="notice">{withCode(hint())}</p>}</Show>
             <HealthTable
               label={`Requests by ${by()}`}
               headings={[NAMED.get(by()) ?? by(), "Change", "Explain"]}

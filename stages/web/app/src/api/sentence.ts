@@ -1,0 +1,7 @@
+// The parts of the server's sentences. `pipeline/api/src/explain/sentence.rs` describes the fields.
+
+export interface SentencePart {
+  kind: "text" | "operation" | "subject" | "figure" | "time";
+  text: string;
+  timeMs?: number;
+}
