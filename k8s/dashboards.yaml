@@ -60,6 +60,10 @@ reads:
       - {title: Time until an answer begins, unit: s, quantiles: vivace_query_frontend_request_duration_seconds, by: [route]}
       - {title: Queries at work, unit: short, queries: {"{{instance}}": vivace_query_frontend_queries_running}}
       - {title: Spans looked at, unit: ops, queries: {spans: "sum(rate(vivace_query_frontend_inspected_spans_total[$__rate_interval]))"}}
+      - title: Spans by access path
+        unit: ops
+        about: "used: the path answers for them. Any other reason says why it does not, so that they are scanned."
+        queries: {"{{path}} {{reason}}": "sum by (path, reason) (rate(vivace_query_frontend_planned_spans_total[$__rate_interval]))"}
       - title: Cached answers
         unit: percentunit
         about: Share of jobs whose answer the query-frontend had already.

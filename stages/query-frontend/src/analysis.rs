@@ -124,7 +124,7 @@ async fn peers(request: ApiRequest) -> Result<Response, ApiError> {
     respond(&request, "peers", |scope| peers::peers(scope, service, name, kind, nanos)).await
 }
 
-async fn services(request: ApiRequest) -> Result<Response, ApiError> {
+pub(crate) async fn services(request: ApiRequest) -> Result<Response, ApiError> {
     let extrapolate = request.params.flag("extrapolate")?;
     let parts = match request.params.step()? {
         0 => Parts::Equal(request.params.count("points", POINTS_DEFAULT, POINTS_MAX)?),
@@ -136,12 +136,12 @@ async fn services(request: ApiRequest) -> Result<Response, ApiError> {
     respond(&request, "services", |scope| services::services(scope.extrapolating(extrapolate), parts)).await
 }
 
-async fn service_map(request: ApiRequest) -> Result<Response, ApiError> {
+pub(crate) async fn service_map(request: ApiRequest) -> Result<Response, ApiError> {
     let extrapolate = request.params.flag("extrapolate")?;
     respond(&request, "service map", |scope| service_map::service_map(scope.extrapolating(extrapolate))).await
 }
 
-async fn errors(request: ApiRequest) -> Result<Response, ApiError> {
+pub(crate) async fn errors(request: ApiRequest) -> Result<Response, ApiError> {
     let limit = request.params.count("limit", ROWS_DEFAULT, ERRORS_MAX)? as usize;
     respond(&request, "errors", |scope| errors::errors(scope, request.params.get("service"), limit)).await
 }

@@ -28,6 +28,12 @@ impl Params {
         Ok(Self(pairs))
     }
 
+    /// The same parameters, but for those of that name.
+    pub(crate) fn without(mut self, name: &str) -> Self {
+        self.0.retain(|(key, _)| key != name);
+        self
+    }
+
     /// The first parameter of that name, unless it is empty.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         let (_, value) = self.0.iter().find(|(key, _)| key == name)?;

@@ -19,12 +19,14 @@ mod encoded_response;
 mod file_handler;
 mod logfmt;
 mod outline_handlers;
+mod plan_handler;
 mod search_handlers;
 mod trace_handlers;
 
 /// Tempo's routes, and our own.
 fn table() -> Vec<Route> {
-    let own = [outline_handlers::routes(), file_handler::routes(), crate::analysis::routes()];
+    let plans = vec![("/api/plan/{*route}", get(plan_handler::plan))];
+    let own = [outline_handlers::routes(), file_handler::routes(), crate::analysis::routes(), plans];
     tempo_routes().into_iter().chain(own.into_iter().flatten()).collect()
 }
 

@@ -206,6 +206,10 @@ fn examples(path: &str) -> (bool, Vec<String>) {
             let scoped = ["resource.note", "event.note", "link.note", "instrumentation.note", "event:name"];
             (true, [values(&[".note", "name", "statusMessage"]), values(&scoped)].concat())
         }
+        "/api/plan/{*route}" => {
+            let routes = ["search", "v2/search/tags", "v2/search/tag/.note/values", "metrics/errors"];
+            (false, routes.map(|route| path.replace("{*route}", route)).to_vec())
+        }
         "/api/metrics/query_range" | "/api/metrics/query" => (true, of(&SERIES, &range)),
         _ => [super::outlines::examples, super::summaries::examples]
             .into_iter()

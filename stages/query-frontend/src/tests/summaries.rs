@@ -6,6 +6,7 @@ mod errors;
 mod explain;
 mod facets;
 mod llm;
+mod plans;
 mod refresh;
 mod rollups;
 mod sampled;

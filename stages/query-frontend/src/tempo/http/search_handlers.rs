@@ -75,8 +75,20 @@ pub(super) async fn traces(
     Extension(uncounted): Extension<Uncounted>,
     request: ApiRequest,
 ) -> Result<Response, ApiError> {
+    let stream = accepts_lines(&request.headers).then_some(uncounted);
+    search(request, stream).await
+}
+
+/// `/api/search`, in one response.
+pub(super) async fn all_traces(request: ApiRequest) -> Result<Response, ApiError> {
+    search(request, None).await
+}
+
+/// With `stream`, the answer comes in lines, and its request is counted at their end.
+async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Response, ApiError> {
     let ApiRequest { api, caller, params, headers } = request;
-    let (query, range) = (query_of(&params).await?, params.range_or_since(api.now())?);
+    let query = query_of(&params).await?;
+    let range = params.range_or_since(api.now())?;
     let requested = Suggestions::of(&params, &headers, SEARCH_PARAMETERS, others_are_tags(&params))?;
     let request = SearchRequest {
         order: trace_order(params.get("order").unwrap_or_default())?,
@@ -91,7 +103,7 @@ pub(super) async fn traces(
         let suggestions = requested.find(sent, Outcome::Count(found.value.len())).await;
         Ok::<_, QueryError>((found, suggestions))
     };
-    if accepts_lines(&headers) {
+    if let Some(uncounted) = stream {
         return Ok(search_lines::respond(api, search, uncounted.take()).await?);
     }
     let (found, suggestions) = search(Arc::clone(&api), Reports::none()).await?;
@@ -231,7 +243,7 @@ async fn find_tags(request: &ApiRequest, subject: Subject) -> Result<Answer<Foun
 }
 
 /// The tag in the rest of a path, which is decoded already.
-fn tag_of(rest: &str) -> Option<&str> {
+pub(super) fn tag_of(rest: &str) -> Option<&str> {
     rest.strip_suffix("/values").filter(|tag| !tag.is_empty())
 }
 

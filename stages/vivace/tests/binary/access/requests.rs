@@ -89,6 +89,10 @@ fn examples(route: &str, tenants: [&Words; 2], now: u64) -> Vec<Request> {
                 |word: &str| [("service", word.into()), ("name", word.into()), ("duration", "1s".into())];
             tenants.map(|words| with([&range[..], &of(&words.word)].concat())).into()
         }
+        "/api/plan/{*route}" => {
+            let plan = |request: Request| Request { path: route.replace("{*route}", "search"), ..request };
+            searches(filters).map(with).map(plan).collect()
+        }
         "/api/mcp" => tools(route, now),
         jaeger if jaeger.starts_with("/jaeger/api/") => {
             tenants.map(|words| of_jaeger(route, words, end)).into()

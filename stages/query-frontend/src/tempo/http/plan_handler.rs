@@ -1,0 +1,65 @@
+//! `/api/plan/{route}`: the plan of the request to `/api/{route}` with the same parameters.
+//! Guarantee: the handler of that route reads the parameters, so a plan is never that of another query.
+
+use std::sync::Arc;
+
+use axum::extract::Path;
+use axum::http::HeaderMap;
+use axum::response::Response;
+use vivace_api::plan::Plan;
+use vivace_query::QueryError;
+
+use super::{search_handlers, trace_handlers};
+use crate::analysis;
+use crate::error::ApiError;
+use crate::request::ApiRequest;
+use crate::response::encoded_body::encode_json;
+
+const TOO_LONG: &str = "Reads nothing, because the time range is longer than its limit.";
+const ROUTES: &str = "search, metrics/query_range, metrics/query, v2/search/tags, v2/search/tag/{tag}/values, \
+                      v2/traces/{id}, metrics/services, metrics/service-map and metrics/errors";
+
+pub(super) async fn plan(Path(route): Path<String>, request: ApiRequest) -> Result<Response, ApiError> {
+    let ApiRequest { api, caller, params, .. } = request;
+
+    let run = |caller| {
+        // Suggestions would ask further queries.
+        let params = params.without("hints");
+        let request = ApiRequest { api: Arc::clone(&api), caller, params, headers: HeaderMap::new() };
+        async { Box::pin(answer(&route, request)).await.map(drop) }
+    };
+
+    let plan = match api.engine.plan(&caller, run).await {
+        // The limits of the time range apply before anything is planned.
+        Err(ApiError(refusal @ QueryError::RangeTooLong(_))) => {
+            Plan { summary: TOO_LONG.into(), refusal: Some(refusal.to_string()), ..Plan::default() }
+        }
+        plan => plan?,
+    };
+    Ok(encode_json(plan, &api).await?)
+}
+
+async fn answer(route: &str, request: ApiRequest) -> Result<Response, ApiError> {
+    if let Some(id) = route.strip_prefix("v2/traces/") {
+        return trace_handlers::v2(Path(id.to_owned()), request).await;
+    }
+
+    let tag = route.strip_prefix("v2/search/tag/").filter(|rest| search_handlers::tag_of(rest).is_some());
+    if let Some(tag) = tag {
+        return search_handlers::tag_values_v2(Path(tag.to_owned()), request).await;
+    }
+
+    match route {
+        "search" => search_handlers::all_traces(request).await,
+        "metrics/query_range" => search_handlers::range(request).await,
+        "metrics/query" => search_handlers::instant(request).await,
+        "v2/search/tags" => search_handlers::tag_names_v2(request).await,
+        "metrics/services" => analysis::services(request).await,
+        "metrics/service-map" => analysis::service_map(request).await,
+        "metrics/errors" => analysis::errors(request).await,
+        _ => {
+            Err(QueryError::Invalid(format!("there are plans only for these routes below /api: {ROUTES}"))
+                .into())
+        }
+    }
+}

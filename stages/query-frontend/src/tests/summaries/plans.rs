@@ -1,0 +1,178 @@
+//! A plan says what its query then reads, scans nothing itself, and tells a caller with a mask nothing of the data.
+
+use vivace_api::plan::{AccessPath, Plan};
+use vivace_digest::testing::digest_blocks;
+use vivace_query::PathLabels;
+
+use super::*;
+use crate::tests::fixture::TRACE_HEX;
+
+const HOUR: u64 = 3600 * S;
+const FIRST: u64 = (NOW.0 / HOUR - 12) * HOUR;
+const SPANS: u64 = 1800;
+const BY_ROUTE: &str = "{ } | rate() by (span.http.route)";
+const BY_SERVICE: &str = "{ } | rate() by (resource.service.name)";
+
+/// A span every 12 seconds. With `has_odd_name`, one has a name that is too long for rollups.
+fn block(has_odd_name: bool) -> TracesData {
+    let span = |number: u64| Span {
+        trace_id: u128::from(number + 1).to_be_bytes().to_vec(),
+        span_id: vec![1; 8],
+        name: if has_odd_name && number == 0 { "x".repeat(2000) } else { "work".into() },
+        start_time_unix_nano: FIRST + number * 12 * S,
+        end_time_unix_nano: FIRST + number * 12 * S + 1000,
+        attributes: vec![attribute("order.id", Value::StringValue(format!("order-{number}")))],
+        ..Span::default()
+    };
+
+    let attributes = vec![attribute("service.name", Value::StringValue("cart".into()))];
+    let resource_spans = ResourceSpans {
+        resource: Some(Resource { attributes, ..Resource::default() }),
+        scope_spans: vec![ScopeSpans { spans: (0..SPANS).map(span).collect(), ..ScopeSpans::default() }],
+        ..ResourceSpans::default()
+    };
+    TracesData { resource_spans: vec![resource_spans] }
+}
+
+async fn with_digests(config: Config, block: TracesData) -> Caller {
+    let caller = Box::pin(Caller::new(config, &[block], TracesData::default())).await;
+    let fixture = &caller.fixture;
+    digest_blocks(&fixture.store, &fixture.chain(home()).load().await.unwrap(), 1).await.unwrap();
+
+    Caller { range: FIRST..FIRST + 6 * HOUR, ..caller }
+}
+
+fn series(query: &str) -> String {
+    format!("metrics/query_range?step=1h&q={}", encoded(query))
+}
+
+impl Caller {
+    async fn plan_or_error(&self, route: &str) -> Result<Plan, String> {
+        let Range { start, end } = self.range;
+        let mut request =
+            Request::get(format!("/api/plan/{route}&start={start}&end={end}")).body(Body::empty()).unwrap();
+        if let Some(mask) = self.mask {
+            request.extensions_mut().insert(Mask(Arc::new(VisibleSpans::parse(mask).unwrap())));
+        }
+
+        let (head, body) = self.fixture.router.clone().oneshot(request).await.unwrap().into_parts();
+        let body = axum::body::to_bytes(body, usize::MAX).await.unwrap();
+        if head.status == 200 {
+            Ok(serde_json::from_slice(&body).unwrap())
+        } else {
+            Err(format!("{}: {}", head.status.as_u16(), String::from_utf8_lossy(&body)))
+        }
+    }
+
+    async fn plan(&self, route: &str) -> Plan {
+        self.plan_or_error(route).await.unwrap()
+    }
+
+    fn planned_spans(&self, path: &'static str, reason: &'static str) -> u64 {
+        self.fixture.metrics.planned_spans.get_or_create(&PathLabels { path, reason }).get()
+    }
+}
+
+fn spans_of(plan: &Plan, path: AccessPath) -> u64 {
+    plan.reads.iter().find(|read| read.path == path).and_then(|read| read.spans).unwrap_or(0)
+}
+
+#[tokio::test]
+async fn a_plan_says_why_a_query_scans_and_the_counter_does_once_it_runs() {
+    let caller = with_digests(Config::default(), block(false)).await;
+
+    let plan = caller.plan(&series(BY_ROUTE)).await;
+    assert_eq!(plan.summary, "Scans about 1,800 spans, because `span.http.route` is in no rollup.");
+    assert_eq!(caller.fixture.metrics.spans_inspected.get(), 0);
+    assert_eq!(caller.planned_spans("rollups", "attribute"), 0);
+
+    caller.get(&format!("/api/{}", series(BY_ROUTE))).await;
+    assert_eq!(caller.fixture.metrics.spans_inspected.get(), SPANS);
+    assert_eq!(caller.planned_spans("rollups", "attribute"), SPANS);
+    assert_eq!(caller.planned_spans("scan", "used"), SPANS);
+
+    let plan = caller.plan(&series(BY_SERVICE)).await;
+    assert_eq!(plan.summary, "Reads rollups in place of about 1,800 spans.");
+    assert_eq!(plan.obstacles, []);
+
+    caller.get(&format!("/api/{}", series(BY_SERVICE))).await;
+    assert_eq!(caller.planned_spans("rollups", "used"), SPANS);
+}
+
+#[tokio::test]
+async fn a_plan_has_the_gaps_that_only_the_rollups_know() {
+    let caller = with_digests(Config::default(), block(true)).await;
+    let route = series("{ } | rate() by (name)");
+
+    let plan = caller.plan(&route).await;
+    assert_eq!(plan.obstacles[0].reason, "gaps");
+
+    let scanned = spans_of(&plan, AccessPath::Scan);
+    assert!((1..=SPANS / 6 + 1).contains(&scanned), "{plan:?}");
+    assert!((scanned + spans_of(&plan, AccessPath::Rollups)).abs_diff(SPANS) <= 1, "{plan:?}");
+}
+
+#[tokio::test]
+async fn every_kind_of_query_has_a_plan_that_changes_no_later_answer() {
+    let caller = with_digests(Config::default(), block(false)).await;
+    let untouched = with_digests(Config::default(), block(false)).await;
+
+    for (route, path) in [
+        (format!("search?q={}", encoded("{ span.order.id = \"order-7\" }")), AccessPath::ValueIndex),
+        ("search?q=%7B%7D&order=slowest&hints=true".into(), AccessPath::Scan),
+        (format!("metrics/query?q={}", encoded(BY_SERVICE)), AccessPath::Rollups),
+        ("v2/search/tags?".into(), AccessPath::Names),
+        ("v2/search/tag/resource.service.name/values?".into(), AccessPath::Names),
+        (format!("v2/traces/{TRACE_HEX}?"), AccessPath::TraceIdIndex),
+        ("metrics/services?points=6".into(), AccessPath::Rollups),
+        ("metrics/service-map?".into(), AccessPath::Scan),
+        ("metrics/errors?".into(), AccessPath::Recent),
+    ] {
+        let plan = caller.plan(&route).await;
+        assert!(plan.reads.iter().any(|read| read.path == path), "{route}: {plan:?}");
+
+        let mut answer = caller.get(&format!("/api/{route}")).await;
+        let mut expected = untouched.get(&format!("/api/{route}")).await;
+        answer["metrics"].take();
+        expected["metrics"].take();
+        assert_eq!(answer, expected, "{route}");
+    }
+}
+
+#[tokio::test]
+async fn a_refused_query_has_a_plan_and_an_invalid_one_has_none() {
+    let config = Config { search_bytes_max: vivace_model::ByteSize(1), ..Config::default() };
+    let caller = with_digests(config, block(false)).await;
+
+    let (status, refusal) = caller.send(&format!("/api/{}", series(BY_ROUTE))).await;
+    assert_eq!(status, 422);
+
+    let plan = caller.plan(&series(BY_ROUTE)).await;
+    assert_eq!(plan.refusal.as_deref(), Some(refusal.trim()));
+    assert_eq!(plan.obstacles[0].reason, "attribute");
+
+    for route in [series("{ } | rate("), "explain?".into()] {
+        let error = caller.plan_or_error(&route).await.unwrap_err();
+        assert!(error.starts_with("400: "), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn the_plan_for_a_caller_with_a_mask_depends_neither_on_the_data_nor_on_the_mask() {
+    let full = with_digests(Config::default(), block(true)).await;
+    let full = Caller { mask: Some("{ span.secret = 1 }"), ..full };
+
+    let empty = Caller::new(Config::default(), &[], TracesData::default()).await;
+    let empty =
+        Caller { mask: Some("{ resource.service.name = \"cart\" }"), range: full.range.clone(), ..empty };
+
+    let routes =
+        [series(BY_ROUTE), series(BY_SERVICE), "search?q=%7B%7D".into(), format!("v2/traces/{TRACE_HEX}?")];
+    for route in routes {
+        assert_eq!(full.plan(&route).await, empty.plan(&route).await, "{route}");
+    }
+
+    let plan = full.plan(&series(BY_ROUTE)).await;
+    assert_eq!(plan.summary, "Scans the spans of its time range, because `span.http.route` is in no rollup.");
+    assert_eq!(plan.reads, []);
+}
