@@ -37,6 +37,9 @@ const LAYERS: &[&[&str]] = &[
     &["vivace-bench"],
 ];
 
+/// The folders of `pipeline/`, lowest first.
+const FOLDERS: [&str; 4] = ["base", "formats", "store", "read"];
+
 fn layer(name: &str) -> Option<usize> {
     LAYERS.iter().position(|crates| crates.contains(&name))
 }
@@ -68,9 +71,39 @@ pub(crate) fn violations(path: &str, manifest: &str) -> Vec<String> {
     above.map(|used| format!("{path}: {name} must not use {used}, which is not below it")).collect()
 }
 
+/// The crates that a crate of `pipeline/` uses although they are in a higher folder. `paths` are those of all manifests.
+pub(crate) fn upward_uses(path: &str, manifest: &str, paths: &[&str]) -> Vec<String> {
+    let Some((own_folder, _)) = folder_and_name(path) else { return Vec::new() };
+    let dependencies = manifest.split("[dependencies]").nth(1).and_then(|rest| rest.split("\n[").next());
+
+    let mut found = Vec::new();
+    for (folder, name) in paths.iter().filter_map(|path| folder_and_name(path)) {
+        let is_used = dependencies.is_some_and(|lines| lines.contains(&format!("vivace-{name}.")));
+        if is_used && folder > own_folder {
+            found.push(format!("{path}: must not use vivace-{name}, which is in {}/", FOLDERS[folder]));
+        }
+    }
+    found
+}
+
+fn folder_and_name(path: &str) -> Option<(usize, &str)> {
+    let (folder, name) = path.strip_prefix("pipeline/")?.strip_suffix("/Cargo.toml")?.split_once('/')?;
+    Some((FOLDERS.iter().position(|known| *known == folder)?, name))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_use_of_a_higher_folder_is_found() {
+        let paths = ["pipeline/base/model/Cargo.toml", "pipeline/store/log/Cargo.toml"];
+        let uses = |path, manifest| upward_uses(path, manifest, &paths).len();
+
+        assert_eq!(uses(paths[1], "[dependencies]\nvivace-model.workspace = true"), 0);
+        assert_eq!(uses(paths[0], "[dependencies]\nvivace-log.workspace = true"), 1);
+        assert_eq!(uses(paths[0], "[dependencies]\n\n[dev-dependencies]\nvivace-log.workspace = true"), 0);
+    }
 
     fn found(name: &str, dependencies: &str) -> usize {
         let manifest = format!("[package]\nname = \"{name}\"\n\n[dependencies]\n{dependencies}\n");

@@ -38,6 +38,15 @@ fn crates_use_those_below_them() {
 }
 
 #[test]
+fn the_folders_of_the_pipeline_use_those_below_them() {
+    let manifests = files("toml");
+    let paths: Vec<_> = manifests.iter().map(|file| file.path.as_str()).collect();
+
+    let uses = manifests.iter().flat_map(|file| layers::upward_uses(&file.path, &file.text, &paths));
+    assert_none(&uses.collect::<Vec<_>>());
+}
+
+#[test]
 fn tasks_are_spawned_by_the_supervisor_or_for_a_reason() {
     assert_none(&spawners::violations(&files("rs")));
 }

@@ -6,11 +6,11 @@ use crate::sources::File;
 
 /// Files with a `JoinSet`, and what its tasks are.
 const SPAWNERS: &[(&str, &str)] = &[
-    ("pipeline/ledger/src/races.rs", "a test: the racing writers"),
-    ("pipeline/log/src/contract/records.rs", "a test: concurrent appends"),
-    ("pipeline/log/src/group_workers.rs", "one for each partition that a stage has"),
-    ("pipeline/runtime/src/server/connections.rs", "one for each connection"),
-    ("pipeline/runtime/src/supervisor.rs", "all tasks of the process"),
+    ("pipeline/store/ledger/src/races.rs", "a test: the racing writers"),
+    ("pipeline/store/log/src/contract/records.rs", "a test: concurrent appends"),
+    ("pipeline/store/log/src/group_workers.rs", "one for each partition that a stage has"),
+    ("pipeline/base/runtime/src/server/connections.rs", "one for each connection"),
+    ("pipeline/base/runtime/src/supervisor.rs", "all tasks of the process"),
     ("stages/distributor/src/lib.rs", "one for each port and each external topic"),
     ("stages/ingester/src/testing.rs", "a test: the ingester that is tested"),
     ("stages/probe/src/probe.rs", "one for each trace that it looks for"),

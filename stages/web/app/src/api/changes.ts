@@ -1,4 +1,4 @@
-// What changed, and how services are doing: `pipeline/api/src/changes.rs` describes each field.
+// What changed, and how services are doing: `pipeline/formats/api/src/changes.rs` describes each field.
 // Times are Unix milliseconds, and durations nanoseconds.
 
 import type { SentencePart } from "./sentence";

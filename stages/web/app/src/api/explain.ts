@@ -1,4 +1,4 @@
-// How requests differ from a baseline, and why. `pipeline/api/src/explain.rs` describes the fields.
+// How requests differ from a baseline, and why. `pipeline/formats/api/src/explain.rs` describes the fields.
 
 import { href, type Range } from "../address";
 import { inEnvironment, withoutEnvironment } from "../environment";

@@ -1,4 +1,4 @@
-// The parts of the server's sentences. `pipeline/api/src/explain/sentence.rs` describes the fields.
+// The parts of the server's sentences. `pipeline/formats/api/src/explain/sentence.rs` describes the fields.
 
 export interface SentencePart {
   kind: "text" | "operation" | "subject" | "figure" | "time";

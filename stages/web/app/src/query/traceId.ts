@@ -1,5 +1,5 @@
 // Finds a trace id in what somebody pasted: the id in any spelling, a header, a line of a log, or a URL.
-// It is the counterpart of `pipeline/input/src/id.rs`. Both are tested by its `cases.json`.
+// It is the counterpart of `pipeline/formats/input/src/id.rs`. Both are tested by its `cases.json`.
 
 import { hexOfBase64 } from "../api/values";
 

@@ -378,7 +378,7 @@ mod tests {
         named.sort_unstable();
         created.sort_unstable();
         assert_eq!(created.as_slice(), named);
-        let page = include_str!("../../../docs/reference/formats/topics.md");
+        let page = include_str!("../../../../docs/reference/formats/topics.md");
         for name in created {
             assert!(page.contains(&format!("\n| `{name}` | ")), "{name} is not in the table");
         }
