@@ -71,7 +71,7 @@ pub(crate) fn violations(path: &str, manifest: &str) -> Vec<String> {
     above.map(|used| format!("{path}: {name} must not use {used}, which is not below it")).collect()
 }
 
-/// The crates that a crate of `pipeline/` uses although they are in a higher folder. `paths` are those of all manifests.
+/// The crates that a crate of `pipeline/` uses although they are in a higher folder. `paths` names all manifests.
 pub(crate) fn upward_uses(path: &str, manifest: &str, paths: &[&str]) -> Vec<String> {
     let Some((own_folder, _)) = folder_and_name(path) else { return Vec::new() };
     let dependencies = manifest.split("[dependencies]").nth(1).and_then(|rest| rest.split("\n[").next());

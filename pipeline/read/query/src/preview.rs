@@ -14,8 +14,8 @@ impl Engine {
     /// The plan of what `query` asks of the engine for the caller that it gets. Its answers are empty or partial, and
     /// must not be used.
     ///
-    /// Digests are read, as only they can tell what is left to scan. A step that depends on the results of a scan is not
-    /// in the plan.
+    /// Digests are read, as only they can tell what is left to scan. A step that depends on the results of a scan is
+    /// not in the plan.
     pub async fn plan<E, F>(&self, caller: &Caller, query: impl FnOnce(Caller) -> F) -> Result<Plan, E>
     where
         F: Future<Output = Result<(), E>>,
@@ -50,10 +50,16 @@ pub(crate) fn plan_of(findings: Findings) -> Plan {
 
 fn plan_without_data(findings: &Findings) -> Plan {
     let mask = Rejection { path: AccessPath::Scan, reason: Reason::Mask };
-    let rejections = findings.unsuitable.iter().chain([&mask]);
+
+    // Whether an index leaves much to scan depends on the data, so only rollups and calls are certain to be missed.
+    let is_missed = |rejection: &&Rejection| {
+        findings.must_scan || matches!(rejection.path, AccessPath::Rollups | AccessPath::Calls)
+    };
+    let missed: Vec<_> = findings.unsuitable.iter().filter(is_missed).collect();
+    let rejections = missed.iter().copied().chain([&mask]);
 
     Plan {
-        summary: wording::summary_without_data(findings.unsuitable.first()),
+        summary: wording::summary_without_data(missed.first().copied()),
         obstacles: rejections.map(|rejection| obstacle(rejection, None)).collect(),
         ..Plan::default()
     }

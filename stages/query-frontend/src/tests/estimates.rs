@@ -38,6 +38,11 @@ async fn the_spans_of_a_range_decide_and_not_its_length() {
         assert!(refused.text().contains(part), "{}", refused.text());
     }
     assert_eq!(get(traces, 2).await.status, 400);
+
+    for path in [spans, "search?q=%7B%7D&order=slowest"] {
+        let plan = get(&format!("plan/{path}"), 30).await.json();
+        assert_eq!(plan["refusal"], get(path, 30).await.text().trim(), "{path}");
+    }
     assert!(querier.finds().is_empty(), "nothing was read");
 
     for (path, days) in [(spans, 10), (traces, 1), ("search?q=%7B%7D", 30)] {

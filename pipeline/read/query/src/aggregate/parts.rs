@@ -59,7 +59,12 @@ impl Engine {
 
         self.as_one_query(caller, "aggregate", move |caller| async move {
             let mut answer = Answer::new(());
-            let parts = answer.absorb(self.divide_into_parts(&caller, spans, &aggregate).await?);
+            let mut parts = answer.absorb(self.divide_into_parts(&caller, spans, &aggregate).await?);
+
+            // A dry run has not counted the spans that take a scan.
+            if parts.is_empty() && caller.dry_run.is_some() {
+                parts.push(aggregate.time());
+            }
 
             let mut pass_size = PassSize::new(&aggregate, self.config.group_bytes_max.as_usize());
             let mut remaining = parts.as_slice();

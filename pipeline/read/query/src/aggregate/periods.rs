@@ -173,8 +173,7 @@ impl Engine {
     /// The keys of the periods that lie within the range and are over; none if caching does not pay or cannot be done.
     async fn period_keys(&self, caller: &Caller, aggregate: &Aggregate) -> Option<Answer<PeriodKeys>> {
         let has_cache = self.config.result_cache_bytes.0 > 0;
-        // The empty answers of a dry run must not be cached.
-        if !has_cache || aggregate.groupings.is_empty() || caller.dry_run.is_some() {
+        if !has_cache || aggregate.groupings.is_empty() {
             return None;
         }
 
@@ -183,6 +182,11 @@ impl Engine {
         let end = (aggregate.range.end.0 / PERIOD).min(current.saturating_sub(PERIODS_AFTER));
         if !CACHED_PERIODS.contains(&end.saturating_sub(first)) || self.has_calls(caller, aggregate).await {
             return None;
+        }
+
+        // The empty answers of a dry run must not be cached.
+        if caller.dry_run.is_some() {
+            return Some(Answer::new(PeriodKeys::new()));
         }
 
         // A span that arrives after this count is at worst in a result whose key no later request has.

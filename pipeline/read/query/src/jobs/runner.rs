@@ -139,6 +139,9 @@ impl<'a> JobRunner<'a> {
             }
         }
 
+        // A dry run may have no job to wait for, so `next` would not check it.
+        runner.check_scan()?;
+
         if query.is_for_newest() {
             // It begins with the newest block of each partition.
             runner.scheduler.pace_for_newest(limit as usize, count_with_blocks(&runner.shards));
@@ -200,10 +203,8 @@ impl<'a> JobRunner<'a> {
         is_needed: impl Fn(Priority) -> bool + Send,
     ) -> Result<Option<RunnerEvent>, QueryError> {
         loop {
-            // Follow-ups add jobs, so the estimate can grow.
-            let spans = self.shards.iter().map(|shard| shard.scan_spans).sum();
-            self.unless_dry_run(self.engine.check_scan(self.query, spans, self.queriers))?;
-
+            // A shard that is planned again may have more to scan.
+            self.check_scan()?;
             self.start_jobs(&is_needed);
 
             match self.tasks.next().await {
@@ -232,7 +233,7 @@ impl<'a> JobRunner<'a> {
 
     /// Adds a job for summaries, which runs before all others.
     pub(crate) fn add_summaries(&mut self, shard: usize, work: Work) {
-        self.scheduler.add(shard, vec![work]);
+        self.scheduler.add_first(shard, work);
     }
 
     /// Searches a shard again, for more traces.
@@ -331,6 +332,11 @@ impl<'a> JobRunner<'a> {
         Ok(())
     }
 
+    fn check_scan(&self) -> Result<(), QueryError> {
+        let spans = self.shards.iter().map(|shard| shard.scan_spans).sum();
+        self.unless_dry_run(self.engine.check_scan(self.query, spans, self.queriers))
+    }
+
     /// A dry run notes a refusal, and goes on.
     fn unless_dry_run(&self, checked: Result<(), QueryError>) -> Result<(), QueryError> {
         match (checked, &self.query.caller.dry_run) {
@@ -392,6 +398,7 @@ impl<'a> JobRunner<'a> {
 
             let plan = self.planner(shard).map(|planner| planner.follow(&work, follow_up)).transpose()?;
             self.add_plan(shard, plan.unwrap_or_default(), Some(&work))?;
+            self.check_scan()?;
         }
 
         let purpose = match work {
@@ -485,6 +492,7 @@ impl Drop for JobRunner<'_> {
             Some(dry_run) => dry_run.note_search(Findings {
                 usage,
                 unsuitable: self.query.suits.rejections(),
+                must_scan: self.query.suits.is_none(),
                 stops_early: self.query.is_for_newest(),
                 start: Some(UnixNanos(self.query.search.start)),
                 refusal: None,

@@ -103,6 +103,11 @@ impl Scheduler {
             .sort_by_cached_key(|job| (job.work.finds(), Reverse(job.work.priority())));
     }
 
+    /// Adds a job for summaries in front of all others.
+    pub(super) fn add_first(&mut self, shard: usize, work: Work) {
+        self.waiting.push_front(PlannedJob { shard, work });
+    }
+
     /// Forgets the waiting jobs of a shard.
     pub(super) fn remove(&mut self, shard: usize) {
         self.waiting.retain(|job| job.shard != shard);

@@ -23,6 +23,8 @@ pub(crate) struct Findings {
     pub(crate) usage: Usage,
     /// The paths that do not suit the query, whatever is stored.
     pub(crate) unsuitable: BTreeSet<Rejection>,
+    /// Whether one of its searches suits no path but the scan.
+    pub(crate) must_scan: bool,
     /// Whether it ends as soon as it has the newest traces.
     pub(crate) stops_early: bool,
     /// The earliest start of its time ranges; none if it is a lookup by id.
@@ -40,6 +42,7 @@ impl DryRun {
         let mut findings = self.findings.lock();
         findings.usage.merge(&search.usage);
         findings.unsuitable.extend(search.unsuitable);
+        findings.must_scan |= search.must_scan;
         findings.stops_early |= search.stops_early;
         findings.start = findings.start.into_iter().chain(search.start).min();
     }
@@ -51,7 +54,8 @@ impl DryRun {
     }
 
     pub(crate) fn note_refusal(&self, refusal: &QueryError) {
-        self.findings.lock().refusal = Some(refusal.to_string());
+        // The query itself ends at its first refusal.
+        self.findings.lock().refusal.get_or_insert_with(|| refusal.to_string());
     }
 
     pub(crate) fn take_findings(&self) -> Findings {

@@ -72,6 +72,11 @@ impl SearchQuery {
 }
 
 impl Suitability {
+    /// Whether no path suits the query, so that it scans.
+    pub(crate) const fn is_none(&self) -> bool {
+        self.calls.is_err() && self.rollups.is_err() && self.names.is_err() && self.index.is_err()
+    }
+
     /// The paths that do not suit the query, although they serve its kind.
     pub(crate) fn rejections(&self) -> BTreeSet<Rejection> {
         let reasons = [

@@ -284,7 +284,7 @@ fn the_gaps_of_rollups_are_scanned_for_their_time_only() {
     let month = Month::new();
     let query = series("{ } | rate()", DAY, HOUR);
     let planner = month.planner(&query);
-    let rollups = planner.plan().jobs.into_iter().find(|work| matches!(work, Work::Rollups(_))).unwrap();
+    let rollups = planner.plan().jobs.into_iter().rfind(|work| matches!(work, Work::Rollups(_))).unwrap();
 
     let gap = UnixNanos(NOW.0 - 3 * HOUR)..UnixNanos(NOW.0 - 3 * HOUR + MINUTE);
     let plan = planner.follow(&rollups, FollowUp::Gaps(vec![gap.clone()])).unwrap();

@@ -29,6 +29,9 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
         });
     }
 
+    if findings.usage.reads.is_empty() {
+        return "Reads nothing: the answer does not depend on what is stored.".to_owned();
+    }
     if clauses.is_empty() {
         return "Reads only recent data: no block has spans of this time.".to_owned();
     }
@@ -41,7 +44,7 @@ pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -
 /// The summary for a caller who may not learn what is stored.
 pub(super) fn summary_without_data(main_rejection: Option<&Rejection>) -> String {
     match main_rejection {
-        Some(rejection) => format!("Scans the spans of its time range, because {}.", reason(rejection)),
+        Some(rejection) => format!("Has to scan, because {}.", reason(rejection)),
         None => {
             "Nothing in the query itself makes it scan. Sizes are not shown to a caller with a mask.".into()
         }
@@ -102,6 +105,9 @@ fn reason(Rejection { path, reason }: &Rejection) -> String {
         Reason::Gaps if *path == AccessPath::Calls => "the calls of some hours are not counted".into(),
         Reason::Gaps => "rollups lack cut minutes, and hours with too many values".into(),
         Reason::CommonValue => "the index finds possible matches in many row groups".into(),
+        Reason::Declined if source == "indexes" => {
+            "some indexes found too many row groups, or were unreadable".into()
+        }
         Reason::Declined => format!("a querier could not use some {source}"),
         Reason::OtherKind => format!("{source} serve other queries"),
     }
@@ -125,7 +131,9 @@ pub(super) fn advice(Rejection { path, reason }: &Rejection) -> Option<String> {
         (_, Reason::NoCondition) => "Add a condition on an id, or on another rare value.",
         (_, Reason::Tenants) => "Ask one tenant at a time.",
         (_, Reason::Disabled) => "Set `VIVACE_QUERY_FRONTEND_DIGESTS_ENABLED=true`.",
-        (_, Reason::Declined) => "The log of the queriers says why, unless they are of an earlier release.",
+        (AccessPath::Rollups | AccessPath::Calls, Reason::Declined) => {
+            "The log of the queriers says why, unless they are of an earlier release."
+        }
         _ => return None,
     };
     Some(advice.to_owned())

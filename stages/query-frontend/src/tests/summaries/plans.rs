@@ -173,6 +173,6 @@ async fn the_plan_for_a_caller_with_a_mask_depends_neither_on_the_data_nor_on_th
     }
 
     let plan = full.plan(&series(BY_ROUTE)).await;
-    assert_eq!(plan.summary, "Scans the spans of its time range, because `span.http.route` is in no rollup.");
+    assert_eq!(plan.summary, "Has to scan, because `span.http.route` is in no rollup.");
     assert_eq!(plan.reads, []);
 }

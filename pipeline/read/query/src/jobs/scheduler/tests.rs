@@ -40,7 +40,7 @@ fn a_job_that_is_not_needed_ends_the_search_but_for_summaries() {
     scheduler.add(0, vec![scan(10)]);
     assert!(scheduler.next(|priority| priority > at(10)).is_none());
 
-    scheduler.add(0, vec![summaries()]);
+    scheduler.add_first(0, summaries());
     assert!(!scheduler.next(|_| false).unwrap().work.finds());
 
     scheduler.start(false).unwrap();
