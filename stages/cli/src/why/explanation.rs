@@ -108,8 +108,8 @@ impl Layout {
             body.paragraph(if is_doubtful { Style::Dim } else { Style::Color(0) }, detail, out);
         }
         if let Some(who) = &finding.who {
-            let mut earlier_whos = earlier.iter().filter_map(|finding| finding.who.as_ref());
-            if earlier_whos.any(|earlier| earlier.summary == who.summary) {
+            let mut earlier_groups = earlier.iter().filter_map(|finding| finding.who.as_ref());
+            if earlier_groups.any(|earlier| earlier.summary == who.summary) {
                 body.paragraph(text_style, &format!("Also with {}.", who.value), out);
             } else {
                 body.paragraph(text_style, &who.summary, out);
