@@ -140,6 +140,12 @@ fn what_was_not_condemned_survives_mistakes() {
     }
 }
 
+/// In this seed, a server crashes, another volume stands in and stores nothing in a partition, and the first returns.
+#[test]
+fn a_volume_that_returns_keeps_the_spans_of_its_log() {
+    assert!(mistakes::journal(243).contains("[data-4, s3://bucket-7] crashes"), "the seed has changed");
+}
+
 #[test]
 fn a_seed_of_mistakes_gives_the_same_run() {
     assert_eq!(mistakes::journal(1), mistakes::journal(1));

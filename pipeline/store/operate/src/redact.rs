@@ -240,6 +240,15 @@ impl Redactor {
         Ok(())
     }
 
+    /// Whether a block has any of the traces.
+    pub(crate) async fn affects(
+        &self,
+        block: &Arc<BlockMeta>,
+        traces: &RedactedTraces,
+    ) -> Result<bool, OperateError> {
+        Ok(locate::in_block(&self.reader, block, traces).await?.is_some())
+    }
+
     /// Writes a block without the traces into the redactor's store, and returns the entry that would list it. `None` if
     /// the block has none of them. No ledger is read or changed.
     pub(crate) async fn without(

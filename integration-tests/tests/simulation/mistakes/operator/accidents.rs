@@ -87,11 +87,15 @@ impl Operator {
         let content = file.bytes().await.expect("memory answers");
         self.machine.note(format_args!("{}/{path} is damaged", place.name));
 
-        let done = match damaged(&content, &Vec::new(), &mut self.dice) {
-            Some(content) => place.store.put(path, content.into()).await.map(drop),
-            None => place.store.delete(path).await,
+        let is_replaced = match damaged(&content, &Vec::new(), &mut self.dice) {
+            Some(content) => place.store.put(path, content.into()).await.is_ok(),
+            None => false,
         };
-        done.expect("the volume has room");
+
+        // On a full volume, the damage can only be a loss.
+        if !is_replaced {
+            place.store.delete(path).await.expect("memory answers");
+        }
     }
 
     /// The store is emptied, and the operator may restore it. Or the data folder is lost, and a new one is used.

@@ -155,7 +155,13 @@ impl<'a> Purge<'a> {
             return Ok(fate.clone());
         }
         if block.bytes > self.room_bytes {
-            return Ok(Fate::NoRoom);
+            // A block without the traces needs no room.
+            return match Box::pin(self.redactor.affects(block, &self.traces)).await {
+                Ok(true) => Ok(Fate::NoRoom),
+                Ok(false) => Ok(Fate::Unchanged),
+                Err(OperateError::Block(error)) if is_damage(&error) => Ok(Fate::Unreadable(causes(&error))),
+                Err(error) => Err(error.into()),
+            };
         }
 
         let fate =

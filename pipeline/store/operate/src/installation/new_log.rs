@@ -98,8 +98,8 @@ async fn compare(
 
     // The volume was away, and another log stood in for it. That one's offsets may be too low to be compared.
     let known_incarnation = record.and_then(|record| record.incarnations.get(partition.0 as usize));
-    let has_returned =
-        known_incarnation.is_some_and(|known| *known < state.incarnation()) && committed > state.end();
+    let was_replaced = known_incarnation.is_some_and(|known| *known < state.incarnation());
+    let has_returned = was_replaced && committed > state.end();
 
     let is_other = match watermarks.end {
         Offset::ZERO => state.end() > Offset::ZERO,
@@ -108,7 +108,9 @@ async fn compare(
             TopicMatch::Other => true,
             // A restored ledger has no history, so a log that was away looks cut. Its last records would be skipped.
             TopicMatch::Truncated(_) => record.is_some() && known_incarnation != Some(&state.incarnation()),
-            TopicMatch::Same | TopicMatch::Unknown => false,
+            // The other log has stored nothing here, but has left its own offset, which would skip records of this one.
+            TopicMatch::Unknown => was_replaced && committed < state.end(),
+            TopicMatch::Same => false,
         },
     };
     let resume_at = committed.clamp(watermarks.start, watermarks.end);

@@ -148,3 +148,17 @@ async fn a_point_goes_if_there_is_no_room_to_redact_it() {
     assert_eq!(numbers(&backup), [2]);
     assert_eq!(files(&to, "blocks").await.len(), 1);
 }
+
+#[tokio::test]
+async fn a_point_without_the_redacted_traces_needs_no_room() {
+    let server = Server::empty().await.filled().await;
+    let to = memory();
+    server.back_up(&to).await.unwrap();
+    server.redact(&[99]).await;
+
+    let full = Destination { store: Arc::clone(&to), free_bytes: Some(10_000) };
+    let Created { backup, warnings, .. } = server.back_up_keeping(&full, WEEK).await.unwrap();
+
+    assert_eq!(warnings, [""; 0]);
+    assert_eq!(numbers(&backup), [1, 2]);
+}
