@@ -66,7 +66,7 @@ pub(crate) fn has_records(dir: &Path, topic: &str) -> bool {
 /// Refuses a bucket that is incomplete, or does not belong to the data folder.
 pub(crate) async fn refuse_conflict(site: &Site) -> Result<(), BackupError> {
     Unfinished::refuse(&*site.bucket.store).await?;
-    site.conflict().await?.map_or(Ok(()), |conflict| Err(conflict.into()))
+    site.refuse_conflict().await
 }
 
 /// Gives a log that is yet to be created as many partitions as the ledger has, or queries would miss blocks.

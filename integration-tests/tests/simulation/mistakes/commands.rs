@@ -137,7 +137,7 @@ impl Command<'_> {
         let work = async {
             let site = self.site().await?;
             if list(&*self.settings.folder.own.store, "").await.is_empty() {
-                site.conflict().await?.map_or(Ok(()), |conflict| Err(BackupError::from(conflict)))?;
+                site.refuse_conflict().await?;
                 return Ok(Done::complete(false));
             }
 
@@ -266,5 +266,5 @@ pub(super) async fn refuse_old_settings(site: &Site) -> Result<()> {
 /// Refuses a bucket that is incomplete, or does not belong to the data folder.
 pub(super) async fn refuse_conflict(site: &Site) -> Result<()> {
     Unfinished::refuse(&*site.bucket.store).await?;
-    site.conflict().await?.map_or(Ok(()), |conflict| Err(conflict.into()))
+    site.refuse_conflict().await
 }

@@ -211,7 +211,8 @@ impl Replayer {
         Box::pin(async move {
             let (chain, state) = find_start(&self.builder, request.partition).await?;
             let mut built = Built::default();
-            let done = self.run(&chain, state, request, &mut built).await;
+            let done = self.unless_full(self.run(&chain, state, request, &mut built)).await;
+            let done = done.unwrap_or_else(|message| Err(ReplayError::Refused(message)));
             match &done {
                 Ok(done) => {
                     info!(

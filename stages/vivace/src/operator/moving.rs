@@ -95,8 +95,7 @@ async fn nothing_to_move(arguments: &Arguments, settings: &Settings) -> Result<(
     if settings.process.data_dir.join(Moved::Log.folder()).exists()
         && !settings.process.storage_url.is_empty()
     {
-        let conflict = open_site(settings).await?.conflict().await?;
-        conflict.map_or(Ok(()), |conflict| Err(BackupError::from(conflict)))?;
+        open_site(settings).await?.refuse_conflict().await?;
     }
     if arguments.delete {
         for moved in [Moved::Store, Moved::Log] {
@@ -262,7 +261,7 @@ async fn to_kafka(settings: &Settings, site: &Site, embedded: SharedLog, kafka: 
         }
         // The rest of the log must go into the bucket that has its beginning.
         let old_site = Site { is_on_kafka: false, ..site.clone() };
-        old_site.conflict().await?.map_or(Ok(()), |conflict| Err(BackupError::from(conflict)))?;
+        old_site.refuse_conflict().await?;
         join_embedded_log(&old_site, &*embedded, &settings.ingester.group).await?;
 
         store_log(&replayer(settings, to, embedded)).await?;

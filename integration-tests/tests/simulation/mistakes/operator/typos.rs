@@ -96,7 +96,8 @@ impl Operator {
             // The keeper goes by files, whose size damage changes.
             Typo::Limit if !settings.place.expected.lock().damaged.is_empty() => return false,
             Typo::Limit => {
-                blocks.sort_by_key(|block| Reverse(block.end_max));
+                // Of two blocks that end at the same time, the limit may keep the larger one.
+                blocks.sort_by_key(|block| Reverse((block.end_max, block.rows)));
                 let mut newer_bytes = 0;
                 blocks.retain(|block| {
                     newer_bytes += block.bytes * BLOCK_WEIGHT;

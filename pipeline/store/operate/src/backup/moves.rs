@@ -100,7 +100,7 @@ pub async fn move_store(
     // An empty store may be a disk that is not mounted.
     if !has_traces && destination.is_none() {
         let on_embedded_log = Site { is_on_kafka: false, ..site.clone() };
-        on_embedded_log.conflict().await?.map_or(Ok(()), |conflict| Err(BackupError::from(conflict)))?;
+        on_embedded_log.refuse_conflict().await?;
     }
 
     let unfinished = claim(site, &from, destination.as_deref()).await?;

@@ -43,6 +43,17 @@ impl From<Conflict> for BackupError {
 }
 
 impl Site {
+    /// Refuses a bucket that must not be used with this folder.
+    ///
+    /// # Errors
+    /// [`BackupError::Refused`] for a [`Conflict`], or if the bucket or the folder cannot be read.
+    pub async fn refuse_conflict(&self) -> Result<()> {
+        match self.conflict().await? {
+            Some(conflict) => Err(conflict.into()),
+            None => Ok(()),
+        }
+    }
+
     /// What speaks against using the bucket with this folder.
     ///
     /// # Errors

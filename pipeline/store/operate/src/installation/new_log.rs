@@ -140,7 +140,7 @@ fn refuse_foreign(site: &Site, diverged: &[Diverged], is_own_log: bool) -> Resul
     Ok(())
 }
 
-/// Refuses a store at a new URL that lacks what the log has stored, such as one that was restored for a test.
+/// Refuses a store at a new URL that is not the folder's last one, such as one that was restored for a test.
 async fn refuse_older_copy(
     site: &Site,
     log: &dyn Log,
@@ -149,7 +149,8 @@ async fn refuse_older_copy(
     diverged: &[Diverged],
 ) -> Result<()> {
     let topic = &site.bucket.topic;
-    let mut is_older = diverged.iter().any(|found| found.was_ingested);
+    // A ledger that another log has written is not the one that this folder has left.
+    let mut is_older = !diverged.is_empty();
 
     for partition in (0..log.describe(topic).await?.partitions).map(Partition) {
         let state = match site.bucket.chain(partition).load().await {

@@ -121,6 +121,22 @@ async fn a_start_refuses_the_other_copy_that_a_restore_has_left() {
 }
 
 #[tokio::test]
+async fn a_folder_that_has_stored_nothing_refuses_the_other_copy_too() {
+    let root = tempfile::tempdir().unwrap();
+    let [data, new_data, other_data, bucket, trial, backup] =
+        ["data", "new", "other", "bucket", "trial", "backup"].map(|name| root.path().join(name));
+    store_on_bucket(&data, &bucket, TRACE).await;
+    ends(on_bucket(&data, &bucket).arg("backup").arg(&backup), 0, "Copied");
+    ends(on_bucket(&other_data, &trial).arg("restore").arg(&backup), 0, "Restored");
+    store_on_bucket(&other_data, &trial, OTHER_TRACE).await;
+
+    // A new volume stands in for a lost one, and gets no spans.
+    has_the_trace(&mut on_bucket(&new_data, &bucket)).await;
+
+    ends(&mut on_bucket(&new_data, &trial), 1, "which has gone on in");
+}
+
+#[tokio::test]
 async fn a_place_is_never_both_a_store_and_a_backup() {
     let root = tempfile::tempdir().unwrap();
     let [data, new, bucket, backup] = ["data", "new", "bucket", "backup"].map(|name| root.path().join(name));
