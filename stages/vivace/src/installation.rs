@@ -109,7 +109,8 @@ pub(crate) async fn settle(site: &Site, log: &dyn Log, group: &str) -> Result<()
     let identify = async {
         let id = InstallationId::ensure(&site.bucket, None).await?;
         if site.store_url.is_empty() {
-            site.folder.remember(&site.record(id, has_ledger(&*site.bucket.store).await?)).await?;
+            let record = site.record(id, has_ledger(&*site.bucket.store).await?).await?;
+            site.folder.remember(&record).await?;
         }
         Ok::<_, BackupError>(())
     };

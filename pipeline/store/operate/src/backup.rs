@@ -49,7 +49,7 @@ pub(crate) use error::{Result, failed};
 pub use files::Copier;
 pub(crate) use files::{create_once, read_if_present, sizes};
 pub use last_backup::LastBackup;
-pub(crate) use lineage::continues_ledger;
+pub(crate) use lineage::{Continues, continues, continues_ledger};
 pub(crate) use manifest::BLOCKS;
 pub use moves::{StoreMove, move_store, prove_moved, store_log};
 pub use points::{Keep, Rescue, RestorePoint, before_loss};

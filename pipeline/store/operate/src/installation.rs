@@ -24,7 +24,7 @@ use vivace_ledger::ledger_folder;
 use vivace_model::{BlockId, TooNew};
 
 pub use self::conflict::{Conflict, Site};
-pub use self::folder::{DataFolder, FolderRecord, Moved};
+pub use self::folder::{DataFolder, FolderRecord, InheritedEntry, Moved};
 pub use self::new_log::join_embedded_log;
 pub(crate) use self::roll_call::refuse_running_server;
 pub use self::roll_call::{ROLL_CALL_WAIT_MAX, answer_roll_calls};

@@ -274,6 +274,7 @@ async fn to_kafka(settings: &Settings, site: &Site, embedded: SharedLog, kafka: 
         continue_on_topic(&target, partition, "moved to Kafka").await?;
     }
     let id = InstallationId::ensure(to, None).await?;
-    site.folder.remember(&site.record(id, has_ledger(&*to.store).await?)).await?;
+    let record = site.record(id, has_ledger(&*to.store).await?).await?;
+    site.folder.remember(&record).await?;
     Ok(unfinished.finish(&*to.store).await?)
 }

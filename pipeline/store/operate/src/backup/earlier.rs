@@ -45,12 +45,15 @@ impl Earlier<'_> {
         let mut carried = Carried::default();
         self.follow(newest, &mut carried.warnings).await?;
 
-        let mut kept = points::kept(self.previous.points.clone(), newest.point(), self.keep);
+        let purge = Purge::of_new_redactions(self.from, self.to, last, newest, self.copier, self.room_bytes);
+        let mut purge = purge.await?;
+
+        // A purge may lack the room for a point, so none may stand in for another then.
+        let may_thin = purge.is_none();
+        let mut kept = points::kept(self.previous.points.clone(), newest.point(), self.keep, may_thin);
         let all: Vec<_> = kept.iter().cloned().chain([newest.point()]).collect();
         let protected = points::protected(&all);
 
-        let purge = Purge::of_new_redactions(self.from, self.to, last, newest, self.copier, self.room_bytes);
-        let mut purge = purge.await?;
         if !kept.is_empty() && (purge.is_none() || last.spans_by_day.is_none()) {
             self.mind_unjournaled_redactions(&mut kept, &protected, &mut carried.warnings).await?;
         }

@@ -18,7 +18,7 @@ use crate::installation::InstallationId;
 
 /// Whether a chain goes on from an entry of some chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Continues {
+pub(crate) enum Continues {
     /// It has that entry.
     Yes,
     /// It has another entry in its place, or ends before.
@@ -27,7 +27,7 @@ pub(super) enum Continues {
     Perhaps,
 }
 
-pub(super) async fn continues(chain: &Chain, sequence: u64, head: Option<&str>) -> Result<Continues> {
+pub(crate) async fn continues(chain: &Chain, sequence: u64, head: Option<&str>) -> Result<Continues> {
     Ok(match chain.entry(sequence).await?.filter(|entry| !entry.marks_copy()) {
         Some(entry) if Some(entry.writer.as_str()) == head => Continues::Yes,
         None if chain.load().await?.sequence() > sequence => Continues::Perhaps,

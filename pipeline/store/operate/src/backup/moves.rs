@@ -73,6 +73,10 @@ pub async fn move_store(
         None => is_log_ahead,
     };
     if is_left && !has_traces {
+        // Version 0.4 keeps no record, so only the log knows that there are traces.
+        if record.is_none() && destination.is_none() && site.log_has_records && !has_ledger(to).await? {
+            return Err(stored_elsewhere(site));
+        }
         return Ok(StoreMove::AlreadyDone);
     }
     let is_unfinished = Unfinished::find(to).await?.is_some_and(|mark| mark.0.ends_with(TO_THIS_BUCKET));
@@ -163,6 +167,15 @@ async fn refuse_same_place(site: &Site) -> Result<()> {
     Ok(())
 }
 
+fn stored_elsewhere(site: &Site) -> BackupError {
+    let folder = &site.folder.name;
+    let url = &site.store_url;
+    BackupError::Refused(format!(
+        "the spans of {folder}/log were stored, but neither {folder}/store nor {url} has traces, so nothing is moved or \
+         deleted. Check that {folder}/store is mounted, and VIVACE_STORAGE_URL"
+    ))
+}
+
 fn not_taken_over(site: &Site, destination: Option<String>) -> BackupError {
     let folder = &site.folder.name;
     let url = &site.store_url;
@@ -242,7 +255,7 @@ async fn copy_ledger(
 async fn finish(site: &Site, previous: Option<FolderRecord>) -> Result<()> {
     let proposed = InstallationId::read(&*site.folder.own_store()).await?;
     let id = InstallationId::ensure(&site.bucket, proposed).await?;
-    let record = site.record(id, has_ledger(&*site.bucket.store).await?);
+    let record = site.record(id, has_ledger(&*site.bucket.store).await?).await?;
 
     let record = match previous {
         Some(FolderRecord { uses_embedded_log, incarnations, .. }) => {

@@ -97,7 +97,12 @@ pub(super) fn protected(points: &[RestorePoint]) -> Vec<u64> {
 }
 
 /// Adds a new point to `points`, which are oldest first, and returns the earlier ones that stay.
-pub(super) fn kept(mut points: Vec<RestorePoint>, newest: RestorePoint, keep: Keep) -> Vec<RestorePoint> {
+pub(super) fn kept(
+    mut points: Vec<RestorePoint>,
+    newest: RestorePoint,
+    keep: Keep,
+    may_thin: bool,
+) -> Vec<RestorePoint> {
     let now = newest.begun;
     if let Some(previous) = points.last_mut() {
         previous.superseded = Some(now);
@@ -105,7 +110,9 @@ pub(super) fn kept(mut points: Vec<RestorePoint>, newest: RestorePoint, keep: Ke
     points.push(newest);
     let protected = if keep.rescues { protected(&points) } else { Vec::new() };
 
-    if let Some(position) = redundant(&points).filter(|at| !protected.contains(&points[*at].number)) {
+    if let Some(position) =
+        redundant(&points).filter(|at| may_thin && !protected.contains(&points[*at].number))
+    {
         // The point before it now stands in for it, and so stays for as long.
         let removed = points.remove(position);
         points[position].is_seamless = removed.is_seamless;
@@ -162,7 +169,7 @@ mod tests {
                 superseded: None,
                 spans_by_day: BTreeMap::from([("tenant/day".to_owned(), spans.unwrap_or(999))]),
             };
-            points = kept(points, newest.clone(), keep);
+            points = kept(points, newest.clone(), keep, true);
             points.push(newest);
         }
         points.iter().map(|point| point.number).collect()

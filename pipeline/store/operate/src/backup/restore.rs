@@ -53,7 +53,7 @@ pub async fn restore(
     }
 
     if !site.is_on_kafka {
-        let mut record = site.record(id, true);
+        let mut record = site.record(id, true).await?;
         record.left_stores.extend(site.folder.record().await?.map(|previous| previous.store));
         site.folder.remember(&record).await?;
     }

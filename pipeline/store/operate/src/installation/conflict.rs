@@ -1,13 +1,13 @@
 //! Compares a data folder with the bucket and the log that the settings name.
 //! Guarantee: it finds a start that would hide traces, or store those of one installation in another. It only reads.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tracing::warn;
-use vivace_ledger::BlockMeta;
+use vivace_ledger::{BlockMeta, LedgerError};
 
-use super::{DataFolder, FolderRecord, InstallationId, Moved};
+use super::{DataFolder, FolderRecord, InheritedEntry, InstallationId, Moved};
 use crate::Bucket;
 use crate::backup::{BLOCKS, BackupError, Result, continues_ledger, has_ledger, is_backup, sizes};
 
@@ -106,9 +106,11 @@ impl Site {
     }
 
     /// What the folder should remember after a start, a restore or a move.
-    #[must_use]
-    pub fn record(&self, id: InstallationId, has_ledger: bool) -> FolderRecord {
-        FolderRecord {
+    ///
+    /// # Errors
+    /// If the bucket does not answer.
+    pub async fn record(&self, id: InstallationId, has_ledger: bool) -> Result<FolderRecord> {
+        Ok(FolderRecord {
             id,
             store: self.store_url.clone(),
             topic: self.bucket.topic.clone(),
@@ -116,7 +118,31 @@ impl Site {
             uses_embedded_log: !self.is_on_kafka,
             incarnations: Vec::new(),
             left_stores: BTreeSet::new(),
+            inherited_entries: Box::pin(self.inherited_entries()).await?,
+        })
+    }
+
+    async fn inherited_entries(&self) -> Result<BTreeMap<u32, InheritedEntry>> {
+        let mut entries = BTreeMap::new();
+        if self.is_on_kafka || self.log_has_records {
+            return Ok(entries);
         }
+
+        for partition in self.bucket.partitions().await? {
+            let state = match self.bucket.chain(partition).load().await {
+                Err(error @ LedgerError::Unavailable { .. }) => return Err(error.into()),
+                // The ingester reports a damaged ledger.
+                Err(_) => continue,
+                Ok(state) => state,
+            };
+            if let Some(writer) = state.head() {
+                entries.insert(
+                    partition.0,
+                    InheritedEntry { sequence: state.sequence(), writer: writer.into() },
+                );
+            }
+        }
+        Ok(entries)
     }
 
     /// The folder's own store, as a bucket.
@@ -216,7 +242,8 @@ impl Site {
     /// The conflict of an embedded log with a bucket that is not the one that it was stored in.
     async fn other_bucket(&self, is_used: bool, record: &FolderRecord) -> Result<Option<Conflict>> {
         let was_remote = !record.store.is_empty();
-        let has_traces = self.log_has_records || (was_remote && record.has_ledger);
+        let has_traces =
+            self.log_has_records || (was_remote && record.has_ledger) || !record.inherited_entries.is_empty();
         if !has_traces {
             return Ok(None);
         }

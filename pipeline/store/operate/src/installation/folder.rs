@@ -1,6 +1,6 @@
 //! What a data folder remembers: whose it is, and what `vivace move` has taken out of it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use object_store::path::Path;
@@ -42,6 +42,17 @@ pub struct FolderRecord {
     /// The stores that the folder has left for a restored one. They have the same id, but not the later spans.
     #[serde(default)]
     pub left_stores: BTreeSet<String>,
+    /// The last ledger entry by partition, if the log had no records then, as after a restore or on a new volume. Such
+    /// a log cannot tell its store from an empty or older one.
+    #[serde(default)]
+    pub inherited_entries: BTreeMap<u32, InheritedEntry>,
+}
+
+/// A ledger entry that the folder's own log has not led to.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InheritedEntry {
+    pub(super) sequence: u64,
+    pub(super) writer: String,
 }
 
 /// What can leave the data folder.

@@ -10,7 +10,7 @@ use vivace_model::{ErrorKind, Offset, Partition, causes};
 
 use super::roll_call::refuse_running_server;
 use super::{FolderRecord, InstallationId, Site};
-use crate::backup::{BackupError, Result};
+use crate::backup::{BackupError, Continues, Result, continues};
 
 /// A partition whose ledger was written from another log.
 struct Diverged {
@@ -140,7 +140,7 @@ fn refuse_foreign(site: &Site, diverged: &[Diverged], is_own_log: bool) -> Resul
     Ok(())
 }
 
-/// Refuses a store at a new URL that is not the folder's last one, such as one that was restored for a test.
+/// Refuses a store at a new URL that lacks what the folder's last one had, such as one that was restored for a test.
 async fn refuse_older_copy(
     site: &Site,
     log: &dyn Log,
@@ -149,8 +149,8 @@ async fn refuse_older_copy(
     diverged: &[Diverged],
 ) -> Result<()> {
     let topic = &site.bucket.topic;
-    // A ledger that another log has written is not the one that this folder has left.
-    let mut is_older = !diverged.is_empty();
+    let mut is_older = diverged.iter().any(|found| found.was_ingested);
+    let mut has_stored = false;
 
     for partition in (0..log.describe(topic).await?.partitions).map(Partition) {
         let state = match site.bucket.chain(partition).load().await {
@@ -161,6 +161,15 @@ async fn refuse_older_copy(
         let committed = log.committed(topic, group, partition).await?;
         let known_incarnation = record.incarnations.get(partition.0 as usize).copied();
         is_older |= committed > Some(state.end()) || known_incarnation > Some(state.incarnation());
+        has_stored |= committed > Some(Offset::ZERO);
+    }
+
+    // A store that has the spans of this log has all earlier ones, too. Without such spans, entries must prove it.
+    if !has_stored {
+        for (partition, entry) in &record.inherited_entries {
+            let chain = site.bucket.chain(Partition(*partition));
+            is_older |= continues(&chain, entry.sequence, Some(&entry.writer)).await? != Continues::Yes;
+        }
     }
     if is_older { Err(site.other_copy(record).into()) } else { Ok(()) }
 }
@@ -186,5 +195,6 @@ async fn remember(
     let proposed = previous.filter(is_continued).map(|record| record.id);
 
     let id = InstallationId::ensure(&site.bucket, proposed).await?;
-    site.folder.remember(&FolderRecord { incarnations, ..site.record(id, has_ledger) }).await
+    let record = site.record(id, has_ledger).await?;
+    site.folder.remember(&FolderRecord { incarnations, ..record }).await
 }

@@ -128,12 +128,18 @@ async fn a_folder_that_has_stored_nothing_refuses_the_other_copy_too() {
     store_on_bucket(&data, &bucket, TRACE).await;
     ends(on_bucket(&data, &bucket).arg("backup").arg(&backup), 0, "Copied");
     ends(on_bucket(&other_data, &trial).arg("restore").arg(&backup), 0, "Restored");
-    store_on_bucket(&other_data, &trial, OTHER_TRACE).await;
+    store_on_bucket(&data, &bucket, OTHER_TRACE).await;
 
     // A new volume stands in for a lost one, and gets no spans.
     has_the_trace(&mut on_bucket(&new_data, &bucket)).await;
 
     ends(&mut on_bucket(&new_data, &trial), 1, "which has gone on in");
+    store_on_bucket(&other_data, &trial, OTHER_TRACE).await;
+    ends(&mut on_bucket(&new_data, &trial), 1, "which has gone on in");
+
+    let renamed = root.path().join("renamed");
+    fs::rename(&bucket, &renamed).unwrap();
+    has_the_trace(&mut on_bucket(&new_data, &renamed)).await;
 }
 
 #[tokio::test]
@@ -243,9 +249,32 @@ async fn neither_a_move_nor_a_start_takes_an_unmounted_store_for_an_empty_one() 
     ends(on_bucket(&data, &bucket).arg("move"), 1, "this installation has stored its own");
     ends(&mut on_bucket(&data, &bucket), 1, "this installation has stored its own");
 
+    // The folders of version 0.4 have no record.
+    fs::remove_file(data.join("installation.json")).unwrap();
+    ends(on_bucket(&data, &bucket).args(["move", "--delete"]), 1, "/store is mounted");
+
     fs::remove_dir(data.join("store")).unwrap();
     fs::rename(&unmounted, data.join("store")).unwrap();
     ends(on_bucket(&data, &bucket).arg("move"), 0, "Moved 1 span");
+}
+
+#[tokio::test]
+async fn a_restored_store_that_is_not_mounted_is_not_taken_for_an_empty_one() {
+    let root = tempfile::tempdir().unwrap();
+    let [old, data, unmounted, bucket, backup] =
+        ["old", "data", "unmounted", "bucket", "backup"].map(|name| root.path().join(name));
+    with_a_span(&old).await.stop().await;
+    ends(vivace(&old).arg("backup").arg(&backup), 0, "Copied");
+    ends(vivace(&data).arg("restore").arg(&backup), 0, "Restored");
+
+    fs::rename(data.join("store"), &unmounted).unwrap();
+    fs::create_dir(data.join("store")).unwrap();
+    ends(&mut vivace(&data), 1, "this installation has stored its own");
+    ends(on_bucket(&data, &bucket).args(["move", "--delete"]), 1, "this installation has stored its own");
+
+    fs::remove_dir(data.join("store")).unwrap();
+    fs::rename(&unmounted, data.join("store")).unwrap();
+    has_the_trace(&mut vivace(&data)).await;
 }
 
 #[tokio::test]

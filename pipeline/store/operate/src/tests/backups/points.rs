@@ -162,3 +162,21 @@ async fn a_point_without_the_redacted_traces_needs_no_room() {
     assert_eq!(warnings, [""; 0]);
     assert_eq!(numbers(&backup), [1, 2]);
 }
+
+#[tokio::test]
+async fn no_point_is_thinned_out_for_one_that_a_purge_deletes() {
+    let server = Server::on_todays_log().await.filled().await;
+    let to = memory();
+    server.store_log().await;
+    server.back_up(&to).await.unwrap();
+    server.send(4).await;
+    server.store_log().await;
+    server.back_up(&to).await.unwrap();
+    server.redact(&[4]).await;
+
+    let full = Destination { store: Arc::clone(&to), free_bytes: Some(10_000) };
+    let Created { backup, warnings, .. } = server.back_up_keeping(&full, WEEK).await.unwrap();
+
+    assert_eq!(warnings, ["restore point 2 was deleted: there is no room to redact it"]);
+    assert_eq!(numbers(&backup), [1, 3]);
+}
