@@ -113,7 +113,7 @@ pub(crate) async fn active_times(
         calls.recent.ok_or_else(|| JobError::Invalid("a job of calls names no recent data".into()))?;
 
     // It is at least 1, because it becomes the step of a series.
-    let end = calls.watched_in_recent.iter().map(|watch| watch.end).fold(1, u64::max);
+    let end = calls.recent_ranges.iter().map(|range| range.end).fold(1, u64::max);
 
     let _messages = memory.reserve_waiting(Part::Tail, MESSAGES_BYTES, MESSAGES_WAIT_MAX).await?;
     active::find(sources, source.into(), tenant, end, budget).await

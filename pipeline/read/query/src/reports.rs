@@ -43,7 +43,7 @@ impl<T> Reports<T> {
 
     /// Waits until it is time for the next report, and the channel has space for it. It never ends while the client
     /// does not read, or if it does not stream.
-    pub(crate) async fn due(&self) {
+    pub(crate) async fn wait_for_next(&self) {
         if let Some(sender) = &self.sender {
             tokio::time::sleep_until(self.next_report).await;
             if sender.reserve().await.is_ok() {

@@ -23,7 +23,7 @@ mod table;
 mod tree;
 mod update;
 
-pub use self::active_times::{ActiveTimes, touched_watches};
+pub use self::active_times::{ActiveTimes, touched_ranges};
 pub use self::day::{Day, decode};
 pub use self::hour::{FAR_SLACK, Hour, OPEN_PAGE, SLACK};
 pub use self::open::{OpenTraces, TraceKey};

@@ -11,7 +11,7 @@ use vivace_digest::calls::{DIMENSIONS, Day, FAR_SLACK, Hour, OPEN_PAGE, SLACK, l
 use vivace_model::scan::TimeRange;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
-use vivace_proto::internal::{Calls, CallsDay, CallsPage, DigestSection, Search, WatchedBlock};
+use vivace_proto::internal::{Calls, CallsDay, CallsPage, DigestSection, Search, UncountedBlock};
 use vivace_traceql::CompiledQuery;
 use vivace_traceql::rollup::HOUR;
 
@@ -104,17 +104,17 @@ pub(crate) fn counted_hours(
     // The querier checks that no span has arrived since an hour was counted, neither in blocks nor in recent data.
     let mut calls = Calls { layer: layer as u32, recent: Some(recent_source(partition)), ..Calls::default() };
     for block in partition.state.blocks(tenant, None) {
-        let times: Vec<_> = days.values().flat_map(|(day, _)| day.watched_in(&block)).collect();
+        let times: Vec<_> = days.values().flat_map(|(day, _)| day.invalidation_ranges_in(&block)).collect();
         if partition.reads(&block) && !times.is_empty() {
-            calls.watched.push(WatchedBlock { block: Some(block_ref(&block)), times });
+            calls.uncounted.push(UncountedBlock { block: Some(block_ref(&block)), times });
         }
     }
-    if calls.watched.iter().map(|block| block.times.len()).sum::<usize>() > CHECKED_TIMES_MAX {
+    if calls.uncounted.iter().map(|block| block.times.len()).sum::<usize>() > CHECKED_TIMES_MAX {
         return Err(Reason::LateSpans);
     }
 
     for (day, section) in days.into_values() {
-        calls.watched_in_recent.extend(day.hours.iter().flat_map(Hour::watches));
+        calls.recent_ranges.extend(day.hours.iter().flat_map(Hour::invalidation_ranges));
 
         // The pages say all that the querier needs of the header.
         let section = Some(DigestSection { header: Default::default(), ..section });

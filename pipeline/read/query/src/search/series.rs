@@ -190,7 +190,7 @@ impl<'a> SeriesSearch<'a> {
         loop {
             let event = tokio::select! {
                 biased;
-                () = self.reports.due() => {
+                () = self.reports.wait_for_next() => {
                     self.report(&runner);
                     continue;
                 }

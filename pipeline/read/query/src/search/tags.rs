@@ -56,7 +56,7 @@ impl Engine {
         loop {
             let event = tokio::select! {
                 biased;
-                () = reports.due() => {
+                () = reports.wait_for_next() => {
                     reports.send(runner.answer(merged.merger.best()));
                     continue;
                 }

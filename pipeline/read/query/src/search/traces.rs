@@ -105,7 +105,7 @@ impl<'a> TraceSearch<'a> {
 
             let event = tokio::select! {
                 biased;
-                () = reports.due() => {
+                () = reports.wait_for_next() => {
                     self.report(reports);
                     continue;
                 }

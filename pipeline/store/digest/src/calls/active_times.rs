@@ -1,5 +1,5 @@
 //! When the spans of a block or of recent data ran, so that they can be compared with the invalidation ranges of hours.
-//! Does not own: those ranges, which are [`Watch`] messages (`hour`).
+//! Does not own: those ranges, which are [`InvalidationRange`] messages (`hour`).
 
 use std::time::Duration;
 
@@ -10,10 +10,10 @@ use vivace_model::UnixNanos;
 use vivace_model::reach::Extent;
 use vivace_model::scan::{Projection, TimeRange};
 use vivace_model::schema::{DURATION_NANOS, START_TIME};
-use vivace_proto::internal::Watch;
+use vivace_proto::internal::InvalidationRange;
 use vivace_spans::{ColumnError, numbers};
 
-use super::hour::time_of_watch;
+use super::hour::time_of_range;
 
 /// A row group or trace that lasts at most this long counts as active during all of its time.
 const SHORT_MAX: Duration = Duration::from_secs(10 * 60);
@@ -117,9 +117,9 @@ impl ActiveTimes {
 
     /// Keeps those invalidation ranges during which a span may have run.
     #[must_use]
-    pub fn touched(&self, mut watches: Vec<Watch>) -> Vec<Watch> {
-        watches.retain(|watch| self.overlaps(&time_of_watch(watch)));
-        watches
+    pub fn touched(&self, mut ranges: Vec<InvalidationRange>) -> Vec<InvalidationRange> {
+        ranges.retain(|range| self.overlaps(&time_of_range(range)));
+        ranges
     }
 
     /// Whether a span may have run during a time.
@@ -133,12 +133,15 @@ impl ActiveTimes {
 ///
 /// # Errors
 /// If the block cannot be read.
-pub async fn touched_watches(scan: &BlockScan, watches: Vec<Watch>) -> Result<Vec<Watch>, BlockError> {
-    let start = watches.iter().map(|watch| watch.start).min().unwrap_or(0);
-    let end = watches.iter().map(|watch| watch.end).max().unwrap_or(0);
+pub async fn touched_ranges(
+    scan: &BlockScan,
+    ranges: Vec<InvalidationRange>,
+) -> Result<Vec<InvalidationRange>, BlockError> {
+    let start = ranges.iter().map(|range| range.start).min().unwrap_or(0);
+    let end = ranges.iter().map(|range| range.end).max().unwrap_or(0);
 
     let active = ActiveTimes::of_block(scan, &(UnixNanos(start)..UnixNanos(end))).await?;
-    Ok(active.touched(watches))
+    Ok(active.touched(ranges))
 }
 
 /// A time that contains all spans of a row group. It is all time if the block lacks the statistics.

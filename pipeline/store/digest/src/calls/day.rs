@@ -7,7 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use vivace_ledger::BlockMeta;
 use vivace_model::{BlockId, UnixNanos};
-use vivace_proto::internal::Watch;
+use vivace_proto::internal::InvalidationRange;
 use vivace_traceql::rollup::Rollup;
 
 use super::hour::{FAR_SLACK, Hour, LogPosition, PAGES_PER_HOUR, time_of_hours};
@@ -96,17 +96,17 @@ impl Day {
 
     /// The invalidation ranges that the spans of a live block must be checked against: a span that ran during one of
     /// them makes its hour stale. There are none if the block's metadata or an earlier check rule that out.
-    pub fn watched_in(&self, block: &BlockMeta) -> impl Iterator<Item = Watch> {
+    pub fn invalidation_ranges_in(&self, block: &BlockMeta) -> impl Iterator<Item = InvalidationRange> {
         let is_near = block.overlaps(&time_of_hours(&self.all_hours(), FAR_SLACK));
         let needs_check = is_near && !self.checked_blocks.contains(&block.id);
 
         let hours = if needs_check { self.hours.as_slice() } else { &[] };
-        hours.iter().flat_map(|hour| hour.watched_in(block))
+        hours.iter().flat_map(|hour| hour.invalidation_ranges_in(block))
     }
 
     /// Whether the spans of a live block must be read to know that they make no hour stale.
     pub(super) fn must_check(&self, block: &BlockMeta) -> bool {
-        self.watched_in(block).next().is_some()
+        self.invalidation_ranges_in(block).next().is_some()
     }
 
     /// The numbers of its 24 hours, since 1970.

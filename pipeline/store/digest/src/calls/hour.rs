@@ -2,9 +2,9 @@
 //! Owns: when they are still valid. The compactor and queries apply the same rule.
 //! Does not own: finding out whether a block has such spans (`active_times`, `open`).
 //!
-//! The rule is stated as [`Watch`] messages, because the query-frontend sends them to queriers. A watch is an
-//! invalidation range: the hour `hour` is stale if a span that it was not counted from ran during `[start, end)`. With
-//! `open_only`, only the spans of the hour's [open traces](super::OpenTraces) matter.
+//! The rule is stated as [`InvalidationRange`] messages, because the query-frontend sends them to queriers. The hour
+//! `hour` is stale if a span that it was not counted from ran during `[start, end)`. With `open_only`, only the spans
+//! of the hour's [open traces](super::OpenTraces) matter.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::TimeRange;
 use vivace_model::{BlockId, UnixNanos};
-use vivace_proto::internal::Watch;
+use vivace_proto::internal::InvalidationRange;
 use vivace_traceql::rollup::HOUR;
 
 /// The other spans of every trace are looked for this far around an hour.
@@ -84,22 +84,25 @@ impl Hour {
     }
 
     /// The invalidation ranges for spans that arrive after the hour was counted.
-    pub fn watches(&self) -> impl Iterator<Item = Watch> + use<> {
-        [Some(self.watch_of_all_traces()), self.watch_of_open_traces()].into_iter().flatten()
+    pub fn invalidation_ranges(&self) -> impl Iterator<Item = InvalidationRange> + use<> {
+        [Some(self.range_of_all_traces()), self.range_of_open_traces()].into_iter().flatten()
     }
 
     /// The invalidation ranges that the spans of a live block must be checked against. Those that the block's metadata
     /// rule out are left out.
-    pub(super) fn watched_in(&self, block: &BlockMeta) -> impl Iterator<Item = Watch> {
-        let watches = if self.was_counted_before(block) {
-            [Some(self.watch_of_all_traces()), self.watch_of_open_traces()]
+    pub(super) fn invalidation_ranges_in(
+        &self,
+        block: &BlockMeta,
+    ) -> impl Iterator<Item = InvalidationRange> {
+        let ranges = if self.was_counted_before(block) {
+            [Some(self.range_of_all_traces()), self.range_of_open_traces()]
         } else {
             // A replay may add spans at old offsets, so the hour and its slack are checked in every block.
-            [Some(self.watch(self.time_with_slack(SLACK))), None]
+            [Some(self.range(self.time_with_slack(SLACK))), None]
         };
 
-        watches.into_iter().flatten().filter(move |watch| {
-            self.is_counted() && block.overlaps(&time_of_watch(watch)) && !self.sources.contains(&block.id)
+        ranges.into_iter().flatten().filter(move |range| {
+            self.is_counted() && block.overlaps(&time_of_range(range)) && !self.sources.contains(&block.id)
         })
     }
 
@@ -114,7 +117,7 @@ impl Hour {
     }
 
     /// The range in which any new span makes the hour stale.
-    fn watch_of_all_traces(&self) -> Watch {
+    fn range_of_all_traces(&self) -> InvalidationRange {
         let near = self.time_with_slack(SLACK);
         let far = self.time_with_slack(FAR_SLACK);
 
@@ -122,19 +125,19 @@ impl Hour {
         let start = if self.has_orphans { far.start } else { near.start };
         // The other side of a call may start as long as the call lasts.
         let end = self.unanswered_until.clamp(near.end, far.end);
-        self.watch(start..end)
+        self.range(start..end)
     }
 
     /// The range in which a new span of an open trace makes the hour stale; none if it has no open traces.
-    fn watch_of_open_traces(&self) -> Option<Watch> {
+    fn range_of_open_traces(&self) -> Option<InvalidationRange> {
         if self.pages[OPEN_PAGE].is_empty() {
             return None;
         }
-        Some(Watch { open_only: true, ..self.watch(self.time_with_slack(FAR_SLACK)) })
+        Some(InvalidationRange { open_only: true, ..self.range(self.time_with_slack(FAR_SLACK)) })
     }
 
-    const fn watch(&self, time: TimeRange) -> Watch {
-        Watch { hour: self.number, start: time.start.0, end: time.end.0, open_only: false }
+    const fn range(&self, time: TimeRange) -> InvalidationRange {
+        InvalidationRange { hour: self.number, start: time.start.0, end: time.end.0, open_only: false }
     }
 }
 
@@ -145,6 +148,6 @@ pub(super) fn time_of_hours(hours: &Range<u64>, slack: Duration) -> TimeRange {
     start.before(slack)..end.after(slack)
 }
 
-pub(super) const fn time_of_watch(watch: &Watch) -> TimeRange {
-    UnixNanos(watch.start)..UnixNanos(watch.end)
+pub(super) const fn time_of_range(range: &InvalidationRange) -> TimeRange {
+    UnixNanos(range.start)..UnixNanos(range.end)
 }

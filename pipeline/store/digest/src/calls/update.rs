@@ -16,10 +16,10 @@ use tracing::warn;
 use vivace_block::{BlockError, BlockReader};
 use vivace_ledger::BlockMeta;
 use vivace_model::{BlockId, UnixNanos, causes};
-use vivace_proto::internal::Watch;
+use vivace_proto::internal::InvalidationRange;
 use vivace_traceql::rollup::HOUR;
 
-use super::active_times::touched_watches;
+use super::active_times::touched_ranges;
 use super::count::count;
 use super::day::{Day, HOURS_PER_DAY, HourWithPages};
 use super::error::CountError;
@@ -230,22 +230,22 @@ impl<'a> Update<'a> {
         let mut stale: BTreeSet<u64> = with_lost_source.map(|hour| hour.number).collect();
 
         for block in self.blocks {
-            let watches: Vec<Watch> =
-                self.day.watched_in(block).filter(|watch| !stale.contains(&watch.hour)).collect();
-            if watches.is_empty() {
+            let ranges: Vec<InvalidationRange> =
+                self.day.invalidation_ranges_in(block).filter(|range| !stale.contains(&range.hour)).collect();
+            if ranges.is_empty() {
                 continue;
             }
 
-            let violated = match violated_watches(reader, block, watches.clone(), open_traces).await {
+            let violated = match violated_ranges(reader, block, ranges.clone(), open_traces).await {
                 Ok(violated) => violated,
                 // A failure of the store says nothing about the block, so the update is tried again.
                 Err(error @ BlockError::Read { .. }) => return Err(error),
                 Err(error) => {
                     warn!(error = causes(&error), "failed to read a block; the calls near it are stale");
-                    watches
+                    ranges
                 }
             };
-            stale.extend(violated.iter().map(|watch| watch.hour));
+            stale.extend(violated.iter().map(|range| range.hour));
         }
         Ok(stale)
     }
@@ -371,19 +371,19 @@ impl<'a> Update<'a> {
 }
 
 /// Keeps those invalidation ranges by which the spans of a block make an hour stale.
-async fn violated_watches(
+async fn violated_ranges(
     reader: &BlockReader,
     block: &BlockMeta,
-    watches: Vec<Watch>,
+    ranges: Vec<InvalidationRange>,
     open_traces: &OpenTraces,
-) -> Result<Vec<Watch>, BlockError> {
+) -> Result<Vec<InvalidationRange>, BlockError> {
     let scan = reader.open(&block.path(), block.bytes).await?;
-    let mut violated = touched_watches(&scan, watches).await?;
+    let mut violated = touched_ranges(&scan, ranges).await?;
 
     // A range that is `open_only` is violated only if the block also has one of the hour's open traces.
-    if violated.iter().any(|watch| watch.open_only) {
+    if violated.iter().any(|range| range.open_only) {
         let continued_hours = open_traces.hours_in(&scan).await?;
-        violated.retain(|watch| !watch.open_only || continued_hours.contains(&watch.hour));
+        violated.retain(|range| !range.open_only || continued_hours.contains(&range.hour));
     }
     Ok(violated)
 }

@@ -11,12 +11,14 @@ use futures::{StreamExt, TryStreamExt, stream};
 use tracing::debug;
 use vivace_block::BlockScan;
 use vivace_digest::calls::{
-    ActiveTimes, DIMENSIONS, FAR_SLACK, OpenTraces, TraceKey, decode, touched_watches,
+    ActiveTimes, DIMENSIONS, FAR_SLACK, OpenTraces, TraceKey, decode, touched_ranges,
 };
 use vivace_digest::{SectionKind, SectionReader};
 use vivace_job::Outcome;
 use vivace_model::nanos;
-use vivace_proto::internal::{Calls, CallsDay, CallsPage, JobCosts, SearchJobMetrics, Watch, WatchedBlock};
+use vivace_proto::internal::{
+    Calls, CallsDay, CallsPage, InvalidationRange, JobCosts, SearchJobMetrics, UncountedBlock,
+};
 use vivace_traceql::rollup::{HOUR, RollupCollector};
 
 use super::{counted, reported};
@@ -39,11 +41,11 @@ pub(crate) struct RecentSpans {
     pub(crate) traces: Vec<TraceKey>,
 }
 
-/// A block, and the watches during whose time it has spans.
+/// A block, and the ranges during whose time it has spans.
 struct TouchingBlock {
     path: String,
     scan: BlockScan,
-    watches: Vec<Watch>,
+    ranges: Vec<InvalidationRange>,
 }
 
 /// The pages that were read of one day's section.
@@ -93,18 +95,18 @@ impl Search<'_> {
         recent: &RecentSpans,
         metrics: &mut SearchJobMetrics,
     ) -> Result<BTreeSet<u64>, JobError> {
-        let checks = stream::iter(std::mem::take(&mut calls.watched)).map(|block| self.check_block(block));
+        let checks = stream::iter(std::mem::take(&mut calls.uncounted)).map(|block| self.check_block(block));
         let blocks: Vec<_> = checks.buffered(self.config.blocks_concurrent_max).boxed().try_collect().await?;
-        let in_recent = recent.active.touched(std::mem::take(&mut calls.watched_in_recent));
+        let in_recent = recent.active.touched(std::mem::take(&mut calls.recent_ranges));
 
         // A span near an hour makes it stale. One that is further away does so only if it is of an open trace.
         let mut stale = BTreeSet::new();
         let mut maybe_continued = BTreeSet::new();
-        for watch in blocks.iter().flat_map(|block| &block.watches).chain(&in_recent) {
-            if watch.open_only {
-                maybe_continued.insert(watch.hour);
+        for range in blocks.iter().flat_map(|block| &block.ranges).chain(&in_recent) {
+            if range.open_only {
+                maybe_continued.insert(range.hour);
             } else {
-                stale.insert(watch.hour);
+                stale.insert(range.hour);
             }
         }
 
@@ -128,16 +130,16 @@ impl Search<'_> {
         Ok(stale)
     }
 
-    /// Opens a block that the calls lack, and finds out during which of its watches it has spans.
-    async fn check_block(&self, watched: WatchedBlock) -> Result<TouchingBlock, JobError> {
-        let block = watched.block.unwrap_or_default();
+    /// Opens a block that the calls lack, and finds out during which of its ranges it has spans.
+    async fn check_block(&self, uncounted: UncountedBlock) -> Result<TouchingBlock, JobError> {
+        let block = uncounted.block.unwrap_or_default();
         let path = path_of(&block)?;
         let _permit = self.memory.scan_permit(self.reads, TIMES_BYTES).await?;
 
         let failed = |error| JobError::of_block(&block.path, error);
         let scan = self.blocks.open(&path, block.bytes).await.map_err(failed)?;
-        let watches = touched_watches(&scan, watched.times).await.map_err(failed)?;
-        Ok(TouchingBlock { path: block.path, scan, watches })
+        let ranges = touched_ranges(&scan, uncounted.times).await.map_err(failed)?;
+        Ok(TouchingBlock { path: block.path, scan, ranges })
     }
 
     /// The hours whose open traces go on in the blocks or in recent data; all if the pages of these cannot be read.
@@ -157,11 +159,11 @@ impl Search<'_> {
         let mut continued: BTreeSet<_> =
             recent.traces.iter().flat_map(|trace| open.hours_of(*trace)).collect();
 
-        for TouchingBlock { path, scan, watches } in blocks {
-            let watched: BTreeSet<_> = watches.iter().map(|watch| watch.hour).collect();
-            if !watched.is_disjoint(&hours) {
+        for TouchingBlock { path, scan, ranges } in blocks {
+            let touched_hours: BTreeSet<_> = ranges.iter().map(|range| range.hour).collect();
+            if !touched_hours.is_disjoint(&hours) {
                 let found = open.hours_in(scan).await.map_err(|error| JobError::of_block(path, error))?;
-                continued.extend(found.intersection(&watched));
+                continued.extend(found.intersection(&touched_hours));
             }
         }
         Ok(continued)
