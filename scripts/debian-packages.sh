@@ -9,6 +9,7 @@ for wanted in "$@"; do
     command -v "${wanted%:*}" >/dev/null || missing+=("${wanted#*:}")
 done
 [ "${#missing[@]}" -gt 0 ] || exit 0
+"$(dirname "$0")/ask.sh" "Install these packages with apt-get: ${missing[*]}"
 sudo=()
 [ "$(id -u)" -eq 0 ] || sudo=(sudo)
 "${sudo[@]}" apt-get update -q >&2

@@ -12,4 +12,4 @@ if [ ! -e "${CARGO_TARGET_DIR:-target}/release/vivace" ]; then
     echo "The first build takes $minutes to $((2 * minutes)) minutes on this $cores-core machine. Later starts take seconds." >&2
 fi
 scripts/setup.sh
-exec cargo run --release --locked -- "$@"
+exec cargo run --release --config scripts/quick-build.toml --locked -- "$@"

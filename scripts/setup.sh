@@ -1,11 +1,12 @@
 #!/bin/sh
 # Makes sure that what building Vivace needs is on this machine: Rust, and on Debian or Ubuntu the packages that the
 # bundled Kafka client (librdkafka, built by cmake with TLS and zstd) wants, and Node for the web page. Does
-# nothing when all is there.
+# nothing when all is there. On a terminal, it asks before it installs.
 set -eu
 
+scripts=$(dirname "$0")
 PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
-wanted=$(sed -n 's/^channel = "\(.*\)"/\1/p' "$(dirname "$0")/../rust-toolchain.toml")
+wanted=$(sed -n 's/^channel = "\(.*\)"/\1/p' "$scripts/../rust-toolchain.toml")
 
 # Name of what is missing (as Debian's packages are called), by what can be done rather than by what is installed,
 # so that any system passes that can build.
@@ -37,7 +38,7 @@ if [ -n "$missing" ]; then
         echo "setup: missing here:$missing. As root, run: apt-get install$missing" >&2
         exit 1
     fi
-    echo "setup: installing$missing" >&2
+    "$scripts/ask.sh" "Install these packages with apt-get:$missing" || exit 1
     $root apt-get update -qq
     # shellcheck disable=SC2086 # one word each is what is wanted
     $root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $missing >&2
@@ -50,8 +51,10 @@ has_node() {
         const [major, minor] = process.versions.node.split(".").map(Number);
         process.exit(major > 22 || (major == 22 && minor >= 12) || (major == 20 && minor >= 19) ? 0 : 1)'
 }
-if [ -z "${WITHOUT_WEB_PAGE:-}" ] && ! has_node >/dev/null 2>&1; then
-    "$(dirname "$0")/conda-packages.sh" .tools/node nodejs=22 || echo "setup: Node could not be installed" >&2
+if [ -z "${WITHOUT_WEB_PAGE:-}" ] && [ ! -e "$scripts/../.tools/node/installed.txt" ] && ! has_node >/dev/null 2>&1; then
+    if "$scripts/ask.sh" "Install Node from conda-forge into .tools/node, to build the web page"; then
+        "$scripts/conda-packages.sh" .tools/node nodejs=22 || echo "setup: Node could not be installed" >&2
+    fi
 fi
 
 # rustup reads rust-toolchain.toml and fetches the right compiler itself.

@@ -10,6 +10,7 @@ has_browser() {
     [ -n "${CHROMIUM:-}" ] || command -v chromium || command -v chromium-browser || command -v google-chrome
 }
 if [[ "$1" =~ ^(browser|bench)$ ]] && ! has_browser >/dev/null; then
+    scripts/ask.sh "Install these packages with apt-get: chromium fonts-dejavu-core"
     sudo=()
     [ "$(id -u)" -eq 0 ] || sudo=(sudo)
     "${sudo[@]}" apt-get update -q >&2

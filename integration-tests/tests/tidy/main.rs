@@ -9,6 +9,7 @@ mod imports;
 mod lanes;
 mod layers;
 mod pages;
+mod setup;
 mod shape;
 mod sources;
 mod spawners;

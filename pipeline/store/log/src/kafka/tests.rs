@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::StreamExt;
 use parking_lot::Mutex;
 use rdkafka::ClientContext;
-use rdkafka::consumer::{Consumer, ConsumerContext, StreamConsumer};
+use rdkafka::consumer::{BaseConsumer, Consumer, ConsumerContext, StreamConsumer};
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
@@ -326,6 +326,48 @@ async fn a_refused_compression_gives_way_to_the_next_unless_it_is_set() {
         assert_eq!(offsets, succeeds.then(|| vec![Offset(0)]), "{errors:?}");
         assert_eq!(log.shared.producer.compressions(), [expected], "{errors:?}");
     }
+}
+
+/// Keeps how often librdkafka has had to decompress a batch again, with a larger buffer.
+#[derive(Default)]
+struct Regrowths(Mutex<Option<u64>>);
+
+impl ClientContext for Regrowths {
+    fn stats(&self, statistics: rdkafka::Statistics) {
+        *self.0.lock() = Some(statistics.brokers.values().map(|broker| broker.zbuf_grow).sum());
+    }
+}
+
+impl ConsumerContext for Regrowths {}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_zstd_batch_says_its_size() {
+    let cluster = cluster(&[("t", 1)]);
+    let log = KafkaLog::connect(config(&cluster)).unwrap();
+    let record = NewRecord { value: vec![7; 30_000].into(), ..compressible().remove(0) };
+    log.append("t", vec![record]).await.unwrap();
+    assert_eq!(log.shared.producer.compressions(), [Compression::Zstd]);
+
+    let consumer: BaseConsumer<Regrowths> = rdkafka::ClientConfig::new()
+        .set("bootstrap.servers", cluster.bootstrap_servers())
+        .set("group.id", "readers")
+        .set("statistics.interval.ms", "100")
+        .create_with_context(Regrowths::default())
+        .unwrap();
+    let mut partitions = rdkafka::TopicPartitionList::new();
+    partitions.add_partition_offset("t", 0, rdkafka::Offset::Beginning).unwrap();
+    consumer.assign(&partitions).unwrap();
+    consumer.poll(Duration::from_secs(60)).unwrap().unwrap();
+
+    // The first report after the record may have been made before it.
+    let next_report = || loop {
+        assert!(consumer.poll(Duration::from_millis(50)).is_none());
+        if let Some(regrowths) = consumer.context().0.lock().take() {
+            return regrowths;
+        }
+    };
+    next_report();
+    assert_eq!(next_report(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
