@@ -36,7 +36,7 @@ async fn the_python_client_finds_what_a_slow_trace_waited_for() {
             assert_eq!([&got["prompt"], &got["resource"]], [answer("playbook"); 2]);
             assert!(got["error"].as_str().is_some_and(|text| text.contains("parse error")), "{got}");
             assert!(answer("service_map").contains("«checkout» -> «payment»"), "{got}");
-            assert!(answer("compare").contains("/PlaceOrder» 100.0% vs 0.0%"), "{got}");
+            assert!(answer("compare").contains("/PlaceOrder» 100 % vs 0 %"), "{got}");
 
             let trace = vivace.client().trace(got["trace"].as_str().unwrap().parse().unwrap()).await.unwrap();
             let mut spans =

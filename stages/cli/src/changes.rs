@@ -9,7 +9,7 @@ use vivace_model::UnixNanos;
 use super::api::Parameters;
 use super::period::{page_range, parameters};
 use super::terminal::{Line, Style, Terminal, without_package};
-use crate::times::{clock, during, of_millis};
+use crate::times::{clock, during};
 
 pub(super) const PATH: [&str; 2] = ["api", "changes"];
 
@@ -63,9 +63,9 @@ pub(super) fn headline(change: &Change, terminal: Terminal) -> Line {
         Line::styled(Style::Dim, "○ ")
     };
 
-    let since = of_millis(change.since_ms);
+    let since = UnixNanos::from_millis(change.since_ms);
     let time = match change.until_ms {
-        Some(until_ms) => during(&(since..of_millis(until_ms))),
+        Some(until_ms) => during(&(since..UnixNanos::from_millis(until_ms))),
         None => format!("since {}", clock(since)),
     };
 

@@ -2,9 +2,10 @@
 //! Owns: which times share a column, and the scale of each series. Does not own: where the series come from.
 
 use vivace_model::UnixNanos;
+use vivace_model::quantity::exact_duration;
 use vivace_traceql::Grid;
 
-use super::measure::{Unit, duration};
+use super::measure::Unit;
 use super::terminal::{Line, Style, Terminal};
 use crate::times::shown;
 
@@ -115,7 +116,7 @@ impl Axis {
         for line in [
             format!("{:margin$} └{}", "", "─".repeat(columns)),
             format!("{:margin$}  {start}{end:>between$}", ""),
-            format!("{:margin$}  a column is {}", "", duration(of_column)),
+            format!("{:margin$}  a column is {}", "", exact_duration(of_column)),
         ] {
             Line::styled(Style::Dim, &line).end(terminal, out);
         }
@@ -156,9 +157,9 @@ fn rows(values: &[Option<f64>], scale: Scale) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use vivace_model::time_units::SECOND;
 
-    const SECOND: u64 = 1_000_000_000;
+    use super::*;
 
     /// Values at the ends of these intervals.
     fn series(grid: &Grid, samples: &[(u32, f64)]) -> Series {

@@ -1,6 +1,7 @@
 //! `compare()` as a table. Does not own: which differences count, and their order, which are the server's.
 
 use vivace_api::differences::{Comparison, Difference, Sides, ValueCount};
+use vivace_model::quantity::percent;
 
 use super::terminal::{Line, Style, Terminal};
 
@@ -23,10 +24,10 @@ pub(super) fn table(comparison: &Comparison, limit: usize, terminal: Terminal) -
     let rows =
         comparison.differences.iter().flat_map(|it| it.values.iter().enumerate().map(move |row| (it, row)));
     for (difference, (at, value)) in rows.clone().take(limit) {
-        let [selection, baseline] = [(value.spans.selected, selected), (value.spans.others, others)]
-            .map(|(spans, all)| spans as f64 * 100.0 / all as f64);
+        let selection = percent(value.spans.selected as f64 / selected as f64);
+        let baseline = percent(value.spans.others as f64 / others as f64);
         let caveat = if difference.truncated { " (too many values: shares may be too low)" } else { "" };
-        let row = format!("{selection:>8.1}%  {baseline:>7.1}%  {}", named(difference, value));
+        let row = format!("{selection:>9}  {baseline:>8}  {}", named(difference, value));
         Line::new(&(row + caveat)).end(terminal, &mut out);
         if at == 0 && !difference.alike.is_empty() {
             let alike: Vec<_> =
@@ -74,7 +75,7 @@ mod tests {
         let lines = [
             "selection  baseline",
             "       10      1000  spans",
-            "    90.0%     10.0%  name=POST /pay",
+            "     90 %      10 %  name=POST /pay",
             "                       same counts: span.a=\"\"",
             "… and 1 values that differ less: --limit 2 lists all\n",
         ];

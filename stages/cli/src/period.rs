@@ -11,7 +11,7 @@ use super::api::Parameters;
 use crate::times::{self, shown};
 
 /// Default length of a period.
-const HOUR: Duration = Duration::from_secs(3600);
+const LENGTH_DEFAULT: Duration = Duration::from_hours(1);
 
 /// Each of these can be given alone, or any two together.
 #[derive(Args, Clone, Debug, Default)]
@@ -38,7 +38,7 @@ impl Period {
             }
             (None, Some(start), end) => start..end.unwrap_or(after(now)),
             (Some(since), Some(start), None) => start..UnixNanos(start.0.saturating_add(nanos(since))),
-            (since, None, end) => up_to(end.unwrap_or(after(now)), since.unwrap_or(HOUR)),
+            (since, None, end) => up_to(end.unwrap_or(after(now)), since.unwrap_or(LENGTH_DEFAULT)),
         };
         if range.start >= range.end {
             bail!(
@@ -58,7 +58,7 @@ impl Period {
 
     /// The last hour if no option is given.
     pub(super) fn range_or_hour(&self, now: UnixNanos) -> Result<Range<UnixNanos>> {
-        Ok(self.range(now)?.unwrap_or_else(|| up_to(after(now), HOUR)))
+        Ok(self.range(now)?.unwrap_or_else(|| up_to(after(now), LENGTH_DEFAULT)))
     }
 }
 

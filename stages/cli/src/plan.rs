@@ -3,21 +3,17 @@
 
 use anyhow::{Result, anyhow};
 use vivace_api::plan::{PathRead, Plan};
+use vivace_model::quantity::{brief_count, bytes};
 
 use super::api::{Api, Parameters, UnknownRoute};
-use super::measure::Unit;
 use super::terminal::{Line, Style, Terminal};
 
 const PATH_HEADING: &str = "reads";
 const NUMBER_HEADINGS: [&str; 4] = ["jobs", "spans", "blocks", "size"];
-/// Wide enough for `1023 MiB`, and for a gap before it.
-const NUMBER_COLUMNS: usize = 10;
+/// Wide enough for `1023.9 MiB`, and for a gap before it.
+const NUMBER_COLUMNS: usize = 11;
 /// Stands for a number that is unknown, or does not apply.
 const NO_NUMBER: &str = "-";
-
-/// Largest first.
-const COUNT_UNITS: [(u64, &str); 3] = [(1_000_000_000, "G"), (1_000_000, "M"), (1_000, "k")];
-const SIZE_UNITS: [(u64, &str); 4] = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
 
 /// Renders the plan of a request. `route` is the path of the request below `/api`.
 pub(super) async fn run(
@@ -86,25 +82,10 @@ fn numbers(read: &PathRead) -> [String; 4] {
 
     [
         read.jobs.to_string(),
-        cell(read.spans.map(rounded_count)),
+        cell(read.spans.map(brief_count)),
         cell(read.blocks.map(|blocks| blocks.to_string())),
-        cell(read.bytes.map(rounded_size)),
+        cell(read.bytes.map(bytes)),
     ]
-}
-
-fn rounded_count(count: u64) -> String {
-    in_largest_unit(count, &COUNT_UNITS).unwrap_or_else(|| count.to_string())
-}
-
-fn rounded_size(bytes: u64) -> String {
-    in_largest_unit(bytes, &SIZE_UNITS).unwrap_or_else(|| format!("{bytes} B"))
-}
-
-/// The number with three significant digits; none if it is below all units.
-fn in_largest_unit(number: u64, units: &[(u64, &str)]) -> Option<String> {
-    let (unit, name) = units.iter().find(|(unit, _)| number >= *unit)?;
-    let digits = Unit::Number.show(number as f64 / *unit as f64);
-    Some(format!("{digits} {name}"))
 }
 
 /// What follows the table: further obstacles, the advice, and whether the query would run at all.
@@ -180,10 +161,10 @@ mod tests {
         let expected = [
             "Scans about 170 million spans, because `.service.name` is in no rollup.",
             "",
-            "reads            jobs     spans    blocks      size",
-            "recent data         2         -         -         -",
-            "rollups             1       950         -         -",
-            "scan               42     170 M       310   7.8 GiB",
+            "reads             jobs      spans     blocks       size",
+            "recent data          2          -          -          -",
+            "rollups              1        950          -          -",
+            "scan                42      170 M        310    7.8 GiB",
             "",
             "also: The newest blocks have no rollups yet.",
             "also: `span.service.name` is in no rollup.",
@@ -225,11 +206,5 @@ mod tests {
 
         assert_eq!(rendered.matches(r"a\u{1b}[2J").count(), 5, "{rendered}");
         assert!(!rendered.contains('\x1b'), "{rendered}");
-    }
-
-    #[test]
-    fn estimates_have_three_digits() {
-        assert_eq!([0, 999, 12_345, 2_500_000_000].map(rounded_count), ["0", "999", "12.3 k", "2.5 G"]);
-        assert_eq!([0, 1_536, 1_023 << 20].map(rounded_size), ["0 B", "1.5 KiB", "1023 MiB"]);
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use vivace_model::counted;
+use vivace_model::quantity::bytes;
 
 use crate::terminal::printable;
 
@@ -29,7 +30,7 @@ pub(super) struct Progress {
 
 impl Progress {
     pub(super) fn of_bytes(doing: &'static str, total: Option<u64>) -> Self {
-        Self::new(doing, |bytes| format!("{} MB", bytes / 1_000_000), total)
+        Self::new(doing, bytes, total)
     }
 
     pub(super) fn of_traces(doing: &'static str) -> Self {
@@ -92,8 +93,8 @@ mod tests {
 
     #[test]
     fn the_time_left_needs_a_total() {
-        let line = |total| Progress::of_bytes("reading", total).line(25_000_000, Duration::from_secs(10));
-        assert_eq!(line(Some(100_000_000)), "reading: 25 % of 100 MB, 30 s left");
-        assert_eq!([line(None), line(Some(1))], ["reading: 25 MB"; 2]);
+        let line = |total| Progress::of_bytes("reading", total).line(25 << 20, Duration::from_secs(10));
+        assert_eq!(line(Some(100 << 20)), "reading: 25 % of 100.0 MiB, 30 s left");
+        assert_eq!([line(None), line(Some(1))], ["reading: 25.0 MiB"; 2]);
     }
 }

@@ -10,7 +10,7 @@ use vivace_model::Backoff;
 use crate::progress::Progress;
 
 /// How long one request is repeated.
-const RETRY_MAX: Duration = Duration::from_secs(300);
+const RETRY_MAX: Duration = Duration::from_mins(5);
 
 pub(super) struct Retry<'a> {
     progress: &'a Progress,

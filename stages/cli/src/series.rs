@@ -251,11 +251,10 @@ fn one_series(series: &messages::Series) -> Series {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
+    use vivace_model::time_units::SECOND;
 
     use super::*;
     use crate::response::message;
-
-    const SECOND: u64 = 1_000_000_000;
 
     /// The intervals that end at 100, 110, … 170 s, long after them.
     fn view() -> View {

@@ -5,16 +5,17 @@ use clap::Args;
 use reqwest::Url;
 use serde::Deserialize;
 use vivace_api::changes::{Breakdown, ChangeKind, Numbers, Overview, Row, Service, Trend};
-use vivace_model::{Clock, SystemClock};
+use vivace_model::quantity::{duration, percent};
+use vivace_model::{Clock, SystemClock, UnixNanos};
 
 use super::api::Api;
 use super::changes::{self, Subject};
 use super::chart::sparkline;
-use super::measure::{Unit, percent, rounded_duration};
+use super::measure::Unit;
 use super::period::Period;
 use super::series::partial;
 use super::terminal::{Line, Style, Terminal, shortened};
-use crate::times::{clock, during, of_millis};
+use crate::times::{clock, during};
 
 /// The widths of the four numbers, and of the narrowest and the widest curve, each with its gap.
 const NUMBER_COLUMNS: [usize; 4] = [8, 8, 9, 9];
@@ -91,8 +92,8 @@ pub(super) async fn run(
         (overview.services.len() > options.limit as usize, None)
     };
     let first = first_step(overview.services.iter().map(|it| &it.numbers)) as u64;
-    let start =
-        of_millis(overview.timeline.start_ms + first * overview.timeline.step_ms).max(subject.range.start);
+    let start = UnixNanos::from_millis(overview.timeline.start_ms + first * overview.timeline.step_ms)
+        .max(subject.range.start);
     let period = format!("The table covers the time {}.", during(&(start..subject.range.end)));
     let notes = [
         (!overview.services.is_empty(), period.as_str()),
@@ -110,14 +111,16 @@ pub(super) async fn run(
 
 impl<'a> Entry<'a> {
     fn of_service(service: &'a Service) -> Self {
-        let silence = service.last_seen_ms.map(|it| format!("last span {}", clock(of_millis(it))));
+        let silence =
+            service.last_seen_ms.map(|it| format!("last span {}", clock(UnixNanos::from_millis(it))));
         let remark = silence.map(|it| Line::styled(Style::Red, &it)).or_else(|| worst(&service.trends));
         Self { name: service.name.clone(), numbers: &service.numbers, remark: remark.unwrap_or_default() }
     }
 
     fn of_row(row: &'a Row) -> Self {
         let values: Vec<_> = row.values.iter().map(|it| it.as_deref().unwrap_or("(none)")).collect();
-        let new = row.since_ms.map(|it| Line::new(&format!("new since {}", clock(of_millis(it)))));
+        let new =
+            row.since_ms.map(|it| Line::new(&format!("new since {}", clock(UnixNanos::from_millis(it)))));
         Self {
             name: values.join(", "),
             numbers: &row.numbers,
@@ -130,8 +133,7 @@ impl<'a> Entry<'a> {
         let &Numbers { requests, rate, errors, p50, p95, .. } = self.numbers;
         let rate =
             if rate < 0.01 { "<0.01".into() } else { Unit::Number.show((rate * 100.0).round() / 100.0) };
-        let figures =
-            [rate, percent(errors as f64 / requests as f64), rounded_duration(p50), rounded_duration(p95)];
+        let figures = [rate, percent(errors as f64 / requests as f64), duration(p50), duration(p95)];
         figures.map(|it| if requests == 0 { "-".into() } else { it })
     }
 
@@ -154,7 +156,7 @@ fn worst(trends: &[Trend]) -> Option<Line> {
     let trend = trends.first()?;
     let figure = Line::styled(changes::style(trend.kind), &trend.figure);
     // Without its time, "no requests" would contradict the rate beside it.
-    let since = format!(" since {}", clock(of_millis(trend.since_ms)));
+    let since = format!(" since {}", clock(UnixNanos::from_millis(trend.since_ms)));
     Some(if trend.kind == ChangeKind::LessTraffic { figure.add(Style::Plain, &since) } else { figure })
 }
 
@@ -219,7 +221,7 @@ mod tests {
         };
         let lines = [
             "\nservice        req/s  errors      p50      p95",
-            r"orders\u{1b}     2.5   1.5 %    20 ms   150 ms  5 times slower",
+            r"orders\u{1b}     2.5   1.5 %  20.0 ms   150 ms  5 times slower",
             "payments           -       -        -        -  last span 1970-01-01 00:01\n",
         ];
         assert_eq!(shown(None), lines.join("\n"));

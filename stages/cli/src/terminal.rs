@@ -13,7 +13,7 @@ const COLUMNS_DEFAULT: usize = 80;
 /// Longer lines of prose are hard to read.
 const PROSE_COLUMNS_MAX: usize = 100;
 /// These stay on the line of their number.
-const UNITS: [&str; 4] = ["%", "s", "ms", "µs"];
+const UNITS: [&str; 7] = ["%", "h", "min", "s", "ms", "µs", "ns"];
 /// Replaces the rest of a line that is cut.
 const MORE: &str = "…";
 /// Codes of the colours that tell services apart. Red is for errors.

@@ -67,11 +67,6 @@ pub(crate) fn during(range: &Range<UnixNanos>) -> String {
     format!("from {} to {}", clock(range.start), clock(range.end))
 }
 
-/// A time of the API.
-pub(crate) const fn of_millis(millis: u64) -> UnixNanos {
-    UnixNanos(millis.saturating_mul(1_000_000))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -23,11 +23,11 @@ use crate::{Config, Dependencies, StoreClock};
 /// Path of the object.
 const PATH: &str = "compactor/clock.json";
 /// How far our clock may be ahead of the store's.
-const AHEAD_MAX: Duration = Duration::from_secs(60 * 60);
+const AHEAD_MAX: Duration = Duration::from_hours(1);
 /// For a local folder: the longest gap between two checks that is explained by a stop of the process.
-const GAP_MAX: Duration = Duration::from_secs(7 * 24 * 60 * 60);
+const GAP_MAX: Duration = Duration::from_hours(7 * 24);
 /// Interval of checks while the clock is trusted.
-const CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
+const CHECK_INTERVAL: Duration = Duration::from_mins(10);
 /// Interval of checks while the clock is suspect.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// How much the clock may run ahead of the monotonic clock between two checks.

@@ -25,7 +25,7 @@ settings! {
         #[unit = "levels"]
         levels_max: u32 = 4,
         /// Merge a day's remaining blocks, however few, after this time without new ones.
-        settle_after: Duration = Duration::from_secs(60 * 60),
+        settle_after: Duration = Duration::from_hours(1),
         /// Concurrent merges, and concurrent digest builds. A partition's small merges count as one.
         #[unit = "merges"]
         merges_max: usize = 1,
@@ -38,11 +38,11 @@ settings! {
         /// Build digests (indexes and rollups). Existing ones expire with their blocks either way.
         digests_enabled: bool = true,
         /// Polling interval for new blocks, in case notifications are missed.
-        look_every: Duration = Duration::from_secs(120),
+        look_every: Duration = Duration::from_mins(2),
         /// How long replaced and expired files stay for running queries. At most 45 minutes.
-        grace: Duration = Duration::from_secs(15 * 60),
+        grace: Duration = Duration::from_mins(15),
         /// Keep traces for this time after their end; 0: for ever.
-        retention: Duration = Duration::from_secs(14 * 24 * 60 * 60),
+        retention: Duration = Duration::from_hours(14 * 24),
         /// Longer retention for traces with an error.
         retention_errors: Duration = Duration::ZERO,
         /// Longer retention for traces that take at least VIVACE_COMPACTOR_SLOW_MIN.
@@ -54,9 +54,9 @@ settings! {
         /// TraceQL query that selects the traces for VIVACE_COMPACTOR_RETENTION_MATCHING.
         matching: String = String::new(),
         /// Interval of searches for orphaned files, which no ledger names; 0: never.
-        orphans_every: Duration = Duration::from_secs(6 * 60 * 60),
+        orphans_every: Duration = Duration::from_hours(6),
         /// Delete an orphaned file at this age, which must be longer than any upload takes to be listed.
-        orphan_age_min: Duration = Duration::from_secs(24 * 60 * 60),
+        orphan_age_min: Duration = Duration::from_hours(24),
         /// Trust the machine's clock although it disagrees with the store. Only for one start after an alert: a clock
         /// that is ahead deletes everything.
         clock_trusted: bool = false,
@@ -88,7 +88,7 @@ impl Config {
         check(self.grace <= RETIRED_KEEP / 4 * 3, "GRACE", "must be at most 45 minutes")?;
         let needs_query = self.retention_matching.is_zero() || !self.matching.trim().is_empty();
         check(needs_query, "MATCHING", "must be set, as RETENTION_MATCHING is")?;
-        let hour = Duration::from_secs(60 * 60);
+        let hour = Duration::from_hours(1);
         check(self.orphan_age_min >= hour, "ORPHAN_AGE_MIN", "must be at least an hour")?;
         check(
             self.orphans_every.is_zero() || self.orphans_every >= Duration::from_secs(1),

@@ -27,11 +27,11 @@ use crate::retention::Retention;
 use crate::shared::Shared;
 
 /// Interval of comparing catalogs with files.
-const CHECK_EVERY: Duration = Duration::from_secs(6 * 60 * 60);
+const CHECK_EVERY: Duration = Duration::from_hours(6);
 /// If no block needs a digest, the catalog of an active tenant is read at every so many checks of the ledger.
 const LOOKS_PER_UPDATE: u32 = 5;
 /// A tenant is active for this time after its blocks have changed, because the calls of an hour become due later.
-const ACTIVE_FOR: Duration = Duration::from_secs(4 * 60 * 60);
+const ACTIVE_FOR: Duration = Duration::from_hours(4);
 /// The pause after failures doubles from a second on, up to about an hour.
 const DOUBLINGS_MAX: u32 = 12;
 

@@ -16,8 +16,8 @@ use vivace_model::{BlockId, Partition};
 /// Failures in a row after which blocks are set aside.
 const FAILURES: u32 = 2;
 /// First period; it doubles each time.
-const ASIDE_MIN: Duration = Duration::from_secs(5 * 60);
-const ASIDE_MAX: Duration = Duration::from_secs(60 * 60);
+const ASIDE_MIN: Duration = Duration::from_mins(5);
+const ASIDE_MAX: Duration = Duration::from_hours(1);
 /// Most blocks that the status page names for a partition.
 const NAMED_MAX: usize = 5;
 

@@ -15,7 +15,7 @@ use crate::error::causes;
 use crate::shared::Shared;
 
 /// Pauses after failures in a row. They grow long, because each refusal may cost a new client of Kafka.
-const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(600));
+const PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(10));
 
 /// Sends a notification whenever the number of the newest entry changes, until its sender is dropped.
 pub(crate) async fn send_notifications(

@@ -19,7 +19,7 @@ use vivace_spans::{assemble, trace_extents};
 use crate::retention::{RetentionFilter, end_of};
 
 /// The longest time without a span that a trace may have. Each rewrite reads the trace ids of this much data.
-const PAUSE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+const PAUSE_MAX: Duration = Duration::from_hours(24);
 
 /// The rows of a trace in one row group.
 #[derive(Debug)]

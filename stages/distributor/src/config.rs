@@ -69,9 +69,9 @@ settings! {
         /// Retry delay that refused senders are given.
         retry_delay: Duration = Duration::from_secs(5),
         /// Delay before changed overrides for sharding are applied, so that all query-frontends know them first.
-        overrides_settle: Duration = Duration::from_secs(120),
+        overrides_settle: Duration = Duration::from_mins(2),
         /// Close connections gracefully at this age (±10%), so that senders discover new distributors.
-        connection_age_max: Duration = Duration::from_secs(300),
+        connection_age_max: Duration = Duration::from_mins(5),
         /// Interval of keepalive pings on idle HTTP/2 connections.
         keepalive_interval: Duration = Duration::from_secs(30),
         /// Timeout of a keepalive ping.

@@ -15,8 +15,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tracing::warn;
 use vivace_log::{LogError, NewRecord, Reader, Record, SharedLog};
 use vivace_model::{Partition, Random, TenantId, causes};
+use vivace_runtime::LogThrottle;
 
-use crate::hourly_warnings::HourlyWarnings;
 use crate::rates::{Demands, Others, Rates};
 
 /// Interval of reports, and of new shares.
@@ -53,7 +53,7 @@ pub(crate) struct Exchange {
     /// When to try to open the topic again.
     open_at: Instant,
     stale: Gauge,
-    warnings: HourlyWarnings,
+    warnings: LogThrottle,
 }
 
 /// The other distributors.
@@ -89,7 +89,7 @@ impl Exchange {
             reader: None,
             open_at: Instant::now(),
             stale,
-            warnings: HourlyWarnings::default(),
+            warnings: LogThrottle::every_hour(),
         }
     }
 

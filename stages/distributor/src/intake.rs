@@ -22,7 +22,7 @@ use vivace_memory::Governor;
 use vivace_model::{Clock, ErrorKind, Limits, Sharding, SystemClock, TenantId};
 use vivace_otlp::json::Unreadable;
 use vivace_otlp::{RecordLimits, Rejected, RejectedSpan, SpanError};
-use vivace_runtime::{Injected, RefusalLog, Watched, caught, is_traced, leave_out};
+use vivace_runtime::{Injected, LogThrottle, RefusalLog, Watched, caught, is_traced, leave_out};
 
 use self::prepare_request::{Prepared, Progress, Received, Repairs, Rules};
 use crate::admission::{Admission, Limiter};
@@ -32,7 +32,6 @@ use crate::encoding::Encoding;
 use crate::error::RequestError;
 use crate::fail_points;
 use crate::format::Format;
-use crate::hourly_warnings::HourlyWarnings;
 use crate::metrics::{Metrics, Misdirected, MisdirectedLabels, RepairKind};
 use crate::request_memory::{self, RequestPermit};
 use crate::rpc::{ExportTraceServiceResponse, PartialSuccess, RpcStatus};
@@ -66,7 +65,7 @@ pub(crate) struct Intake {
     pub(crate) memory: Arc<Governor>,
     /// One permit per request on a blocking thread. More at a time would only use more memory.
     threads: Arc<Semaphore>,
-    pub(crate) warnings: HourlyWarnings,
+    pub(crate) warnings: LogThrottle,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
@@ -130,7 +129,7 @@ impl Intake {
             usage: UsageMetrics::default(),
             memory,
             threads,
-            warnings: HourlyWarnings::default(),
+            warnings: LogThrottle::every_hour(),
             clock: Arc::new(SystemClock),
         }
     }

@@ -16,7 +16,6 @@ mod external_topic;
 mod fail_points;
 mod format;
 mod grpc;
-mod hourly_warnings;
 mod http;
 mod intake;
 mod listen;
@@ -49,7 +48,7 @@ use vivace_log::SharedLog;
 use vivace_memory::Governor;
 use vivace_model::{Clock, Limits, Random};
 use vivace_otlp::foreign::Foreign;
-use vivace_runtime::{ConnectionMetrics, Readiness, Server, ServerOptions, Watched, traced};
+use vivace_runtime::{ConnectionMetrics, LogThrottle, Readiness, Server, ServerOptions, Watched, traced};
 
 pub use config::Config;
 pub use error::DistributorError;
@@ -61,7 +60,6 @@ pub use usage::UsageMetrics;
 
 use crate::exchange::Exchange;
 use crate::format::Format;
-use crate::hourly_warnings::HourlyWarnings;
 use crate::intake::Intake;
 use crate::ports::{Port, Socket};
 use crate::shards::Agreement;
@@ -231,7 +229,7 @@ async fn join_agreement(intake: &mut Intake, usage_topic: &str) -> Agreement {
         partitions: intake.partitions.clone(),
         clock: Arc::clone(&intake.clock),
         metrics: intake.metrics.clone(),
-        warnings: HourlyWarnings::default(),
+        warnings: LogThrottle::every_hour(),
     };
     agreement.join().await;
     agreement

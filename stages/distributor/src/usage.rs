@@ -24,7 +24,7 @@ const TRACKER: &str = "cost-attribution";
 /// Most combinations of values of a tenant, if its limits say nothing.
 const SERIES_MAX: usize = 10_000;
 /// A series ends when it has not grown for this time.
-const STALE: Duration = Duration::from_secs(15 * 60);
+const STALE: Duration = Duration::from_mins(15);
 /// Interval of looking for such series.
 const CLEAN_UP: Duration = Duration::from_secs(60);
 

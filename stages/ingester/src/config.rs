@@ -15,7 +15,7 @@ settings! {
         #[unit = "spans"]
         rows_max: usize = 150_000,
         /// Seal a partition's open blocks at this age.
-        block_age_max: Duration = Duration::from_secs(120),
+        block_age_max: Duration = Duration::from_mins(2),
         /// Memory for the spans of all partitions. Near the limit, blocks are sealed early; at it, fetching pauses.
         memory_bytes_max: ByteSize = ByteSize::mib(384),
         /// Sets of sealed blocks per partition that may await storage.

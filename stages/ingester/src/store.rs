@@ -18,7 +18,7 @@ use crate::shared::Shared;
 /// Shortest interval between checks of the chain that readers trigger.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Interval of checks while nothing is stored: an emptied bucket is filled again only while the topic has the records.
-const IDLE_CHECK_EVERY: Duration = Duration::from_secs(300);
+const IDLE_CHECK_EVERY: Duration = Duration::from_mins(5);
 
 /// A frozen segment that waits to be stored.
 #[derive(Debug)]

@@ -34,7 +34,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Files are deleted only if there are newer ones by so many ticks and by that time. A process that was suspended for
 /// less finds the tick that another one has recorded.
 const KEPT_TICKS: u64 = 100;
-const KEPT_FOR: Duration = Duration::from_secs(2 * 60 * 60);
+const KEPT_FOR: Duration = Duration::from_hours(2);
 /// Most files that one cleanup deletes, as the slot waits for it. Fewer are created between two cleanups.
 const DELETED_MAX: usize = 100;
 /// The first tick stays for ever: without it, a listing that lacks the newest files would look like a first start.

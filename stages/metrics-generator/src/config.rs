@@ -49,7 +49,7 @@ settings! {
         #[unit = "slots"]
         slots: u32 = 1,
         /// A first start counts spans that are younger than this.
-        start_age: Duration = Duration::from_secs(5 * 60),
+        start_age: Duration = Duration::from_mins(5),
         /// Name of the consumer group that decides which process runs a slot.
         group: String = "vivace-metrics-generator".into(),
     }

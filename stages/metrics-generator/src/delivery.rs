@@ -21,7 +21,7 @@ use crate::state::SlotState;
 use crate::tenant_metrics::Cursor;
 
 /// The longest time that a tenant can delay others. This budget refills slowly, so it cannot do so at each tick.
-const PATIENCE_MAX: Duration = Duration::from_secs(120);
+const PATIENCE_MAX: Duration = Duration::from_mins(2);
 /// What a tenant earns back with each tick whose samples were taken: half of the time that a tick has.
 const EARNED: Duration = Duration::from_millis(7500);
 /// The time that even a lagging tenant gets while the slot catches up on missed ticks. Otherwise it has the time until

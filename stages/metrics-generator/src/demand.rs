@@ -10,7 +10,7 @@ use vivace_model::UnixNanos;
 const REGISTERS: usize = 1024;
 const INDEX_BITS: u32 = REGISTERS.trailing_zeros();
 /// After this time a new sketch begins, beside the one before.
-const PERIOD: Duration = Duration::from_secs(15 * 60);
+const PERIOD: Duration = Duration::from_mins(15);
 
 /// Entities without room. Takes no memory while there is room for all.
 #[derive(Debug, Default)]

@@ -23,7 +23,7 @@ use crate::shared::{Shared, TooNewSlot};
 use crate::slot::Slot;
 
 /// How often offsets are committed.
-const COMMIT_EVERY: Duration = Duration::from_secs(5 * 60);
+const COMMIT_EVERY: Duration = Duration::from_mins(5);
 /// Longest wait at shutdown. Slots end at once, as the next owner goes on from the checkpoints.
 const DRAIN_MAX: Duration = Duration::from_secs(5);
 

@@ -12,7 +12,7 @@ use crate::ticks::INTERVAL;
 use crate::{filter_policies, recording_rules};
 
 /// Longest interval of a tenant's samples. With a much longer one, series could end before they are written.
-const INTERVAL_MAX: Duration = Duration::from_secs(5 * 60);
+const INTERVAL_MAX: Duration = Duration::from_mins(5);
 
 /// Checks what is counted for a tenant.
 ///

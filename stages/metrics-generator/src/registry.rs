@@ -17,7 +17,7 @@ use crate::series::{Exemplar, Metric, Series, SeriesSink, SeriesValue};
 use crate::tick::{Birth, Tick};
 
 /// An entity ends when nothing was counted for that long, by the time of the log.
-const IDLE_MAX: Duration = Duration::from_secs(15 * 60);
+const IDLE_MAX: Duration = Duration::from_mins(15);
 
 /// What is counted for each combination of labels.
 pub(crate) trait EntityMetrics: Default {

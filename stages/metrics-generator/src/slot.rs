@@ -38,11 +38,11 @@ const SNAPSHOT_EVERY: u64 = 20;
 const STATUS_EVERY: u64 = 4;
 /// After this time without a recorded tick, for example because the receiver was down or the process was suspended, the
 /// slot looks for newer checkpoints. They are kept for longer.
-const SILENCE_MAX: Duration = Duration::from_secs(60 * 60);
+const SILENCE_MAX: Duration = Duration::from_hours(1);
 /// After a break of this length, ticks without series and records are left out: they would take long to make up for.
-const BREAK_MIN: Duration = Duration::from_secs(60 * 60);
+const BREAK_MIN: Duration = Duration::from_hours(1);
 /// If the last tick is further in the future, it had the time of a wrong clock. Receivers take no samples of then.
-const CLOCK_ERROR_MAX: Duration = Duration::from_secs(10 * 60);
+const CLOCK_ERROR_MAX: Duration = Duration::from_mins(10);
 
 /// A slot.
 #[derive(Debug)]

@@ -24,7 +24,7 @@ pub(crate) const FORMAT: u32 = 1;
 /// A span that is sent again within this many ticks counts once.
 const RECENT_TICKS: usize = 20;
 /// A tenant without series is forgotten after that long, with what was learned of its span names.
-const TENANT_IDLE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
+const TENANT_IDLE_MAX: Duration = Duration::from_hours(24);
 /// Most spans that are known. With more in so many ticks, fewer ticks are recent.
 const KNOWN_SPANS_MAX: usize = 4_000_000;
 

@@ -57,7 +57,7 @@ impl Default for Config {
             traces_kept_max: 10_000,
             waiting_max: 256,
             answer_timeout: Duration::from_secs(15),
-            patience: Duration::from_secs(120),
+            patience: Duration::from_mins(2),
             missing_after: Duration::from_secs(60),
         }
     }

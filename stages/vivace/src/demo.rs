@@ -27,9 +27,9 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Traces are sent this long after their start. By then nearly all have ended.
 const LENGTH: Duration = Duration::from_secs(1);
 /// The first traces start this long before the process, so that the charts of the web page are full.
-const BEFORE: Duration = Duration::from_secs(60 * 60);
+const BEFORE: Duration = Duration::from_hours(1);
 /// The bad deploy happens this long before the process starts.
-const INCIDENT: Duration = Duration::from_secs(6 * 60);
+const INCIDENT: Duration = Duration::from_mins(6);
 /// Finds the traces of the shop.
 const SHOP: &str = r#"{ span.server.address = "shop.example.com" }"#;
 /// How long the search for an earlier run may delay the first trace.

@@ -143,22 +143,3 @@ fn ago(since: std::time::Duration) -> UnixNanos {
 fn tenant(text: Option<&String>) -> Result<Option<TenantId>> {
     text.map(|text| text.parse().with_context(|| format!("{text} is not a valid tenant name"))).transpose()
 }
-
-fn bytes(bytes: u64) -> String {
-    match bytes {
-        0..1024 => format!("{bytes} B"),
-        1024..1_048_576 => format!("{:.1} KiB", bytes as f64 / 1024.0),
-        1_048_576..1_073_741_824 => format!("{:.1} MiB", bytes as f64 / 1_048_576.0),
-        _ => format!("{:.1} GiB", bytes as f64 / 1_073_741_824.0),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sizes_have_a_unit() {
-        assert_eq!([1, 2048, 3 << 20, 5 << 30].map(bytes), ["1 B", "2.0 KiB", "3.0 MiB", "5.0 GiB"]);
-    }
-}

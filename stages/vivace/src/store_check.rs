@@ -105,7 +105,7 @@ pub(crate) async fn check_store(
             check_conditional_writes(store.as_ref(), &random).await.map_err(anyhow::Error::msg)?;
         }
         // The README marks a bucket as used, so it comes last.
-        let mut pauses = Backoff::new(Duration::from_secs(1), Duration::from_secs(300));
+        let mut pauses = Backoff::new(Duration::from_secs(1), Duration::from_mins(5));
         while !layout.initialize(&store).await {
             tokio::time::sleep(pauses.next_with_jitter(&random)).await;
         }

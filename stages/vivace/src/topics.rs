@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 use vivace_log::{Log, LogError, TopicSpec};
 use vivace_model::{ErrorKind, Partition};
+use vivace_runtime::LogThrottle;
 
 pub(crate) use self::follower::{Follower, Reports};
 pub(crate) use self::metrics::TopicMetrics;
@@ -25,8 +26,6 @@ pub(crate) use self::partitions::Counts;
 pub(crate) use self::weak::warn_of_weaknesses;
 use crate::settings::Settings;
 
-/// Interval of log lines while waiting for Kafka.
-const SAY_EVERY: Duration = Duration::from_secs(60);
 /// Pause between two attempts to reach Kafka.
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 /// How often a topic may turn out to have another number of partitions.
@@ -47,13 +46,16 @@ pub(crate) async fn ensure_all(
     waiting: impl Fn(String),
 ) -> Result<Ensured> {
     let patient = settings.log().is_kafka();
-    let (begun, limit) = (Instant::now(), settings.kafka.start_timeout);
-    let mut logged: Option<Instant> = None;
+    let begun = Instant::now();
+    let limit = settings.kafka.start_timeout;
+    let log_lines = LogThrottle::every_minute();
+    let mut has_waited = false;
+
     loop {
         let error = match ensure_once(log, settings).await {
             Err(error) if patient && is_unavailable(&error) => last_cause(&error),
             ensured => {
-                if logged.is_some() && ensured.is_ok() {
+                if has_waited && ensured.is_ok() {
                     info!(after = ?begun.elapsed(), "Kafka answers");
                 }
                 return ensured;
@@ -66,8 +68,8 @@ pub(crate) async fn ensure_all(
             ));
         }
         waiting(format!("waiting for Kafka at {brokers}: {error}"));
-        if logged.is_none_or(|logged| logged.elapsed() >= SAY_EVERY) {
-            logged = Some(Instant::now());
+        has_waited = true;
+        if log_lines.is_due("waiting") {
             warn!(
                 brokers,
                 waited = ?begun.elapsed(),

@@ -5,6 +5,7 @@
 //! Guarantee: on a single-threaded runtime all work runs in place. Only tests and simulations compute on one, and they
 //! have to be reproducible.
 
+mod causes;
 mod fair_queue;
 mod fair_semaphore;
 mod query_threads;
@@ -23,6 +24,7 @@ use tokio::task::spawn_blocking;
 use query_threads::run_untyped_for_query;
 use untyped::{AnyOutput, AnyWork, typed, untyped};
 
+pub use causes::causes;
 pub use fair_semaphore::{FairPermit, FairSemaphore, QueueFull};
 pub use query_threads::{ANY_SIZE, ComputeStopped, ComputeThreads, run_for_query, thread_nanos};
 pub use read_costs::ReadCosts;

@@ -1,6 +1,6 @@
 //! The error for a refused reservation. Its text says what to do.
 
-use vivace_model::{ByteSize, ErrorKind};
+use vivace_model::{ErrorKind, quantity};
 
 use crate::Part;
 
@@ -29,7 +29,9 @@ impl MemoryExhausted {
 
     fn text(&self) -> String {
         let Self { part, bytes, limit, setting, never } = *self;
-        let (bytes, limit) = (shown(bytes), shown(limit));
+        let bytes = quantity::bytes(bytes as u64);
+        let limit = quantity::bytes(limit as u64);
+
         if never {
             format!(
                 "{bytes} more are needed for {part} than its limit of {limit} allows, ask for less or raise {setting}"
@@ -39,16 +41,6 @@ impl MemoryExhausted {
                 "no memory is free for {bytes} of {part}, which is limited to {limit}, try again later or raise {setting}"
             )
         }
-    }
-}
-
-/// Rounds a size for people.
-fn shown(bytes: usize) -> String {
-    const MIB: usize = 1 << 20;
-    let bytes_u64 = bytes as u64;
-    match bytes {
-        0..MIB => ByteSize(bytes_u64).to_string(),
-        _ => format!("{:.1} MiB", bytes as f64 / MIB as f64),
     }
 }
 

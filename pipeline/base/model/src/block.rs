@@ -25,7 +25,7 @@ impl BlockId {
     pub const fn made(self) -> UnixNanos {
         // The first 48 bits of a UUID of version 7.
         let millis = (self.0.as_u128() >> 80) as u64;
-        UnixNanos(millis.saturating_mul(1_000_000))
+        UnixNanos::from_millis(millis)
     }
 }
 

@@ -6,6 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 
+use crate::time_units::{MILLISECOND, SECOND};
+
 /// Nanoseconds since 1970-01-01 UTC, OTLP's unit of time. Good until the year 2554.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -15,19 +17,25 @@ impl UnixNanos {
     /// Whole milliseconds since the epoch.
     #[must_use]
     pub const fn as_millis(self) -> u64 {
-        self.0 / 1_000_000
+        self.0 / MILLISECOND
     }
 
     /// Whole seconds since the epoch.
     #[must_use]
     pub const fn as_secs(self) -> u64 {
-        self.0 / 1_000_000_000
+        self.0 / SECOND
+    }
+
+    /// The time `millis` after the epoch, saturating.
+    #[must_use]
+    pub const fn from_millis(millis: u64) -> Self {
+        Self(millis.saturating_mul(MILLISECOND))
     }
 
     /// The time `seconds` after the epoch, saturating.
     #[must_use]
     pub const fn from_secs(seconds: u64) -> Self {
-        Self(seconds.saturating_mul(1_000_000_000))
+        Self(seconds.saturating_mul(SECOND))
     }
 
     /// Time passed since `earlier`; zero if that lies in the future.
@@ -101,7 +109,7 @@ impl Clock for ManualClock {
 /// The nanoseconds of a duration, saturating.
 #[must_use]
 pub const fn nanos(duration: Duration) -> u64 {
-    duration.as_secs().saturating_mul(1_000_000_000).saturating_add(duration.subsec_nanos() as u64)
+    duration.as_secs().saturating_mul(SECOND).saturating_add(duration.subsec_nanos() as u64)
 }
 
 #[cfg(test)]

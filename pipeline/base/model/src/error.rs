@@ -1,6 +1,4 @@
-//! What the errors of all crates share: their kinds, their text with all causes, and the one for data that is too new.
-
-use std::error::Error;
+//! What the errors of all crates share: their kinds, their codes, and the one for data that is too new.
 
 use crate::named_enum;
 
@@ -15,23 +13,6 @@ pub enum ErrorKind {
     Fenced,
     /// Data is corrupt, or of a newer version than this process: stop, retrying does not help.
     Corrupt,
-}
-
-/// An error and its causes in one line, the outermost first. Many libraries repeat the cause in the text of an error:
-/// what was said is left out.
-#[must_use]
-pub fn causes(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let added = error.to_string();
-        if !text.contains(&added) {
-            text.push_str(": ");
-            text.push_str(&added);
-        }
-        cause = error.source();
-    }
-    text
 }
 
 /// The data is sound, but in a format that only newer versions know.
@@ -83,29 +64,5 @@ impl ErrorCode {
     #[must_use]
     pub const fn header(self) -> [(&'static str, &'static str); 1] {
         [(Self::HEADER, self.name())]
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io;
-
-    use super::*;
-
-    #[derive(Debug, thiserror::Error)]
-    #[error("failed to {action}")]
-    struct Failed {
-        action: &'static str,
-        source: Box<dyn Error>,
-    }
-
-    #[test]
-    fn each_cause_follows_the_error_that_it_caused() {
-        let inner = Failed { action: "connect", source: io::Error::other("refused").into() };
-        assert_eq!(causes(&inner), "failed to connect: refused");
-        let outer = Failed { action: "read a block", source: inner.into() };
-        assert_eq!(causes(&outer), "failed to read a block: failed to connect: refused");
-        let repeated = Failed { action: "connect: refused", source: io::Error::other("refused").into() };
-        assert_eq!(causes(&repeated), "failed to connect: refused");
     }
 }

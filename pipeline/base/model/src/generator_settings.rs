@@ -38,7 +38,7 @@ overridable! {
         native_histogram_max_bucket_number: u32 = 100,
         /// Reset a histogram of reduced resolution after this time. Zero: never.
         #[serde(with = "humantime_serde")]
-        native_histogram_min_reset_duration: Duration = Duration::from_secs(15 * 60),
+        native_histogram_min_reset_duration: Duration = Duration::from_mins(15),
         /// The label of exemplars that has the trace id.
         trace_id_label_name: String = "traceID".to_owned(),
         /// Spans that ended this long before or after they were received are left out. Zero: all count.

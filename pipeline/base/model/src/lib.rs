@@ -17,6 +17,7 @@ mod named_enum;
 mod offset;
 mod overridable;
 mod overrides;
+pub mod quantity;
 mod random;
 pub mod reach;
 pub mod scan;
@@ -28,13 +29,14 @@ pub mod span_time;
 mod tenant;
 mod tenant_limits;
 mod text;
+pub mod time_units;
 mod weight;
 
 pub use backoff::Backoff;
 pub use block::BlockId;
 pub use byte_size::{ByteSize, ByteSizeError};
 pub use clock::{Clock, ManualClock, SystemClock, UnixNanos, nanos};
-pub use error::{ErrorCode, ErrorKind, TooNew, causes};
+pub use error::{ErrorCode, ErrorKind, TooNew};
 pub use generator_settings::{
     DimensionMapping, FilterPolicy, GeneratorOverrides, GeneratorSettings, HistogramKind, HostInfoOverrides,
     HostInfoSettings, IntrinsicDimensionOverrides, IntrinsicDimensions, MatchType, PolicyAttribute,
@@ -57,9 +59,9 @@ pub use tenant_limits::{
     MatchingTraces, QueryLimits, QueryOverrides, RateStrategy, RetentionLimits, RetentionOverrides,
     SlowTraces, TenantLimits,
 };
-pub use text::{counted, decimal, go_duration};
+pub use text::{counted, go_duration};
 pub use vivace_compute::{
-    CancelOnDrop, NoScratch, ScratchMemory, WorkBudget, WorkEnd, WorkMeter, reserve_scratch,
+    CancelOnDrop, NoScratch, ScratchMemory, WorkBudget, WorkEnd, WorkMeter, causes, reserve_scratch,
 };
 pub use weight::Weight;
 

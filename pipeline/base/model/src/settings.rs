@@ -12,7 +12,7 @@
 ///     /// Settings of the ingester.
 ///     pub struct Config: "VIVACE_INGESTER_" {
 ///         /// Seal the open block at this age, however small it is.
-///         block_age_max: Duration = Duration::from_secs(120),
+///         block_age_max: Duration = Duration::from_mins(2),
 ///         /// Seal the open block when it holds that much memory.
 ///         block_memory_max: ByteSize = ByteSize::mib(64),
 ///         /// Seal the open block when it holds that many spans.

@@ -2,8 +2,7 @@
 //! Searches rank traces by start and duration alone, so the rule reads nothing else.
 
 use crate::UnixNanos;
-
-const MILLISECOND: u64 = 1_000_000;
+use crate::time_units::MILLISECOND;
 
 /// The start that is stored for a part of a Zipkin span without any time, so that searches and retention treat it as
 /// recent. It is the last nanosecond of a millisecond, which no Zipkin client can send: [`is_timed`] recognises it.

@@ -1,17 +1,21 @@
-//! Durations and counts as text.
+//! Go's durations, which programs parse, and nouns with their count. Does not own: rounding for people (`quantity`).
 
 use std::fmt::Display;
 use std::time::Duration;
 
+use crate::time_units::{MICROSECOND, MILLISECOND, SECOND};
+
 /// A duration as Go writes it: `1h30m0s`, `1.5s`, `100ms`.
 #[must_use]
 pub fn go_duration(duration: Duration) -> String {
-    let (seconds, nanos) = (duration.as_secs(), u64::from(duration.subsec_nanos()));
-    let rest = decimal(seconds % 60 * 1_000_000_000 + nanos, 1_000_000_000);
+    let seconds = duration.as_secs();
+    let nanos = u64::from(duration.subsec_nanos());
+    let rest = decimal(seconds % 60 * SECOND + nanos, SECOND);
+
     match (seconds, nanos) {
-        (0, 1..1_000) => format!("{nanos}ns"),
-        (0, 1_000..1_000_000) => format!("{}µs", decimal(nanos, 1_000)),
-        (0, 1_000_000..) => format!("{}ms", decimal(nanos, 1_000_000)),
+        (0, 1..MICROSECOND) => format!("{nanos}ns"),
+        (0, MICROSECOND..MILLISECOND) => format!("{}µs", decimal(nanos, MICROSECOND)),
+        (0, MILLISECOND..) => format!("{}ms", decimal(nanos, MILLISECOND)),
         (..60, _) => format!("{rest}s"),
         (60..3600, _) => format!("{}m{rest}s", seconds / 60),
         _ => format!("{}h{}m{rest}s", seconds / 3600, seconds / 60 % 60),
@@ -19,8 +23,7 @@ pub fn go_duration(duration: Duration) -> String {
 }
 
 /// A number divided by a power of ten, exactly and without trailing zeros.
-#[must_use]
-pub fn decimal(number: u64, unit: u64) -> String {
+pub(crate) fn decimal(number: u64, unit: u64) -> String {
     let text = format!("{}.{:0digits$}", number / unit, number % unit, digits = unit.ilog10() as usize);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }

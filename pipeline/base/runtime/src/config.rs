@@ -325,23 +325,12 @@ fn meant<'k>(name: &str, known: &[&'k str]) -> Vec<&'k str> {
 /// them.
 #[must_use]
 pub fn nearest<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
-    let best = known.iter().map(|candidate| (distance(name, candidate), *candidate)).min()?;
-    (best.0 <= name.len() / 4).then_some(best.1)
-}
+    // The limit counts bytes, so the distance must do so, too.
+    let name = Vec::from(name);
+    let distance = |candidate: &str| strsim::generic_levenshtein(&name, &Vec::from(candidate));
 
-/// Letters to insert, delete or replace (Levenshtein), over bytes: names of settings are ASCII.
-fn distance(left: &str, right: &str) -> usize {
-    let mut row: Vec<usize> = (0..=right.len()).collect();
-    for (i, l) in left.bytes().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = i + 1;
-        for (j, r) in right.bytes().enumerate() {
-            let replaced = diagonal + usize::from(l != r);
-            diagonal = row[j + 1];
-            row[j + 1] = replaced.min(row[j] + 1).min(row[j + 1] + 1);
-        }
-    }
-    row[right.len()]
+    let (edits, best) = known.iter().map(|candidate| (distance(candidate), *candidate)).min()?;
+    (edits <= name.len() / 4).then_some(best)
 }
 
 #[cfg(test)]

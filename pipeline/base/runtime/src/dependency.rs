@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
+use std::iter::successors;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -15,9 +16,9 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 use tracing::{info, warn};
+use vivace_compute::causes;
 
 use crate::ReadinessCheck;
-use crate::causes::{causes, text_of};
 
 /// Failures in a row after which a dependency counts as down.
 const FAILURES: u32 = 3;
@@ -139,7 +140,7 @@ impl Dependency {
         if failures.count < FAILURES && first.elapsed() < SILENCE {
             return;
         }
-        let (name, text) = (self.0.shared.name, text_of(error));
+        let (name, text) = (self.0.shared.name, causes(error));
         if !failures.logged.contains(&how) {
             failures.logged.push(how);
             warn!(requests = self.0.kind, error = text, "{name} {how}");
@@ -166,9 +167,12 @@ impl Dependency {
     }
 }
 
-fn is_disk_full(error: &(dyn Error + 'static)) -> bool {
-    let full = |error: &io::Error| error.kind() == io::ErrorKind::StorageFull;
-    causes(error).any(|error| error.downcast_ref().is_some_and(full))
+/// Whether an error or one of its causes says that a volume, or the quota on it, is full.
+#[must_use]
+pub fn is_disk_full(error: &(dyn Error + 'static)) -> bool {
+    successors(Some(error), |&cause| cause.source())
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|cause| matches!(cause.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))
 }
 
 #[cfg(test)]

@@ -1,15 +1,15 @@
 //! Infrastructure of every process.
 //! Owns: the supervisor of tasks, shutdown, reading and describing settings, logs, self-traces, the HTTP server with
 //! the pages that probes and Prometheus ask for, TLS, connections to other processes, fail points.
-//! Does not own: stages and the meaning of settings. Of our crates it uses `vivace-compute` only, for a metric.
+//! Does not own: stages and the meaning of settings. Of our crates it uses `vivace-compute` only.
 
 mod admin;
 mod build_info;
-mod causes;
 mod config;
 mod dependency;
 mod fail_point;
 mod grpc_client;
+mod log_throttle;
 mod other_runtime;
 mod own_traces;
 mod panics;
@@ -27,9 +27,10 @@ pub use admin::{
 };
 pub use build_info::BuildInfo;
 pub use config::{ConfigError, Environment, Setting, nearest, render};
-pub use dependency::Dependency;
+pub use dependency::{Dependency, is_disk_full};
 pub use fail_point::{FailPoint, FailPointError, FailPointHook, Injected, arm_fail_points, hook_fail_points};
 pub use grpc_client::{GrpcClient, StageChannel, StageHeaders};
+pub use log_throttle::LogThrottle;
 pub use other_runtime::serve_on_runtime;
 pub use own_traces::{
     ConnectReceiver, OWN_NAMESPACE, OwnTraces, OwnTracesOptions, is_traced, leave_out, shortened, traced,

@@ -3,14 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
 use tracing::{info, warn};
 
-/// Interval of lines about the same status.
-const EVERY: Duration = Duration::from_secs(60);
+use crate::LogThrottle;
+
 /// Most reasons that a line names; requests with others are only counted.
 const REASONS_MAX: usize = 5;
 
@@ -21,16 +19,10 @@ pub struct RefusalLog {
     message: &'static str,
     /// Whether refused data is lost, which makes each line a warning.
     loses_data: bool,
-    /// The last log line by status; the key is `None` for refusals without one.
-    by_status: Mutex<BTreeMap<Option<u16>, Logged>>,
-}
-
-/// The last line about a status.
-#[derive(Debug)]
-struct Logged {
-    at: Instant,
-    /// Requests refused since then without a line.
-    since: Refused,
+    /// By status, which is `None` for refusals without one.
+    lines: LogThrottle<Option<u16>>,
+    /// The requests that were refused since the last line about their status.
+    unlogged: Mutex<BTreeMap<Option<u16>, Refused>>,
 }
 
 /// Refused requests by reason.
@@ -45,13 +37,23 @@ impl RefusalLog {
     /// Creates a log whose lines have this message. A line is a warning if the status is the fault of this process.
     #[must_use]
     pub const fn new(message: &'static str) -> Self {
-        Self { message, loses_data: false, by_status: Mutex::new(BTreeMap::new()) }
+        Self {
+            message,
+            loses_data: false,
+            lines: LogThrottle::every_minute(),
+            unlogged: Mutex::new(BTreeMap::new()),
+        }
     }
 
     /// As [`Self::new`], for data of this process that a peer refuses. It is not retried, so every line is a warning.
     #[must_use]
     pub const fn of_lost_data(message: &'static str) -> Self {
-        Self { message, loses_data: true, by_status: Mutex::new(BTreeMap::new()) }
+        Self {
+            message,
+            loses_data: true,
+            lines: LogThrottle::every_minute(),
+            unlogged: Mutex::new(BTreeMap::new()),
+        }
     }
 
     fn is_warning(&self, status: Option<u16>) -> bool {
@@ -81,20 +83,11 @@ impl RefusalLog {
 
     /// The requests that a line stands for; `None` if no line is due.
     fn due(&self, status: Option<u16>, reason: &str) -> Option<Refused> {
-        let mut by_status = self.by_status.lock();
-        let now = Instant::now();
-        let Some(logged) = by_status.get_mut(&status) else {
-            by_status.insert(status, Logged { at: now, since: Refused::default() });
-            let mut first = Refused::default();
-            first.add(reason);
-            return Some(first);
-        };
-        logged.since.add(reason);
-        if now < logged.at + EVERY {
-            return None;
-        }
-        logged.at = now;
-        Some(std::mem::take(&mut logged.since))
+        let mut unlogged = self.unlogged.lock();
+        let refused = unlogged.entry(status).or_default();
+        refused.add(reason);
+
+        self.lines.is_due(status).then(|| std::mem::take(refused))
     }
 }
 
@@ -129,6 +122,8 @@ impl fmt::Display for Refused {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -141,13 +136,13 @@ mod tests {
         assert_eq!(due(400, "no limit"), None);
         assert_eq!(due(429, "too many"), Some((1, "too many".into())));
         assert_eq!(due(400, "no query"), None);
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(Duration::from_mins(1)).await;
         assert_eq!(due(400, "no query"), Some((3, "1 x no limit; 2 x no query".into())));
         assert_eq!(due(429, "too many"), Some((1, "too many".into())));
         for number in 0..REASONS_MAX + 2 {
             assert_eq!(due(400, &number.to_string()), None);
         }
-        tokio::time::sleep(EVERY).await;
+        tokio::time::sleep(Duration::from_mins(1)).await;
         assert_eq!(due(400, "0"), Some((8, "2 x 0; 1 x 1; 1 x 2; 1 x 3; 1 x 4; 2 x others".into())));
     }
 

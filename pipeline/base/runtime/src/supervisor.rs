@@ -14,8 +14,8 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, info, warn};
+use vivace_compute::causes;
 
-use crate::causes::text_of;
 use crate::panics::message_of;
 
 /// Any error, as tasks end with.
@@ -168,7 +168,7 @@ impl Supervisor {
         };
         match &failure {
             None => info!(grace = ?self.grace, "stopping"),
-            Some(failure) => error!(grace = ?self.grace, error = %text_of(failure), "stopping"),
+            Some(failure) => error!(grace = ?self.grace, error = %causes(failure), "stopping"),
         }
         self.stop(failure).await
     }
@@ -196,7 +196,7 @@ impl Supervisor {
                 match failure_of(&task.name, result) {
                     None => debug!(task = %task.name, "task stopped"),
                     Some(later) => {
-                        warn!(error = %text_of(&later), "task failed while stopping");
+                        warn!(error = %causes(&later), "task failed while stopping");
                         failure.get_or_insert(later);
                     }
                 }

@@ -20,16 +20,16 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
+use vivace_compute::causes;
 
 use crate::ReadinessCheck;
-use crate::causes::text_of;
 
 /// Largest supported file.
 const FILE_BYTES_MAX: u64 = 4 << 20;
 /// Most versions to remember.
 const VERSIONS_MAX: usize = 64;
 /// How long replaced versions are remembered.
-const RECENT: Duration = Duration::from_secs(60 * 60);
+const RECENT: Duration = Duration::from_hours(1);
 
 /// Why a file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -256,13 +256,13 @@ impl<T: PartialEq> Watched<T> {
     pub fn keep_unanswered(&self, problem: &(dyn Error + 'static)) {
         self.0.failures.inc();
         if let Some(check) = self.0.check.get() {
-            check.not_ready(text_of(problem));
+            check.not_ready(causes(problem));
         }
     }
 
     /// Keeps the value, and reports why the newest version cannot be used.
     pub fn keep(&self, problem: &(dyn Error + 'static)) {
-        let problem = text_of(problem);
+        let problem = causes(problem);
         // Once, not at every check.
         if self.0.problem.lock().replace(problem.clone()).as_ref() != Some(&problem) {
             if self.0.loaded.load(Ordering::Relaxed) {

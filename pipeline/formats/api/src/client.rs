@@ -59,7 +59,7 @@ impl Client {
             http,
             base,
             tenant: None,
-            timeout: Duration::from_secs(120),
+            timeout: Duration::from_mins(2),
             remote: true,
             body_bytes_max: usize::MAX,
         })

@@ -5,13 +5,13 @@ use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
 use vivace_model::UnixNanos;
+use vivace_model::time_units::SECOND;
 
 use crate::duration::read_duration;
 
 /// A number below this counts seconds, and each three digits more make the unit a thousand times smaller. That holds
 /// for all times since 1973.
 const SECONDS_MAX: u64 = 100_000_000_000;
-const SECOND: u64 = 1_000_000_000;
 /// Bytes of `2026-12-23`.
 const DATE_BYTES: usize = 10;
 

@@ -137,9 +137,10 @@ fn size(traces: &[SlicedTrace], numbers: &[usize]) -> Size {
 
 #[cfg(test)]
 mod tests {
+    use vivace_model::time_units::SECOND;
+
     use super::*;
 
-    const SECOND: u64 = 1_000_000_000;
     const SLICER: Slicer = Slicer { rows: 4, rows_max: 10 };
 
     /// Traces of two rows and one second, which start at these seconds.

@@ -24,7 +24,7 @@ use self::clocks::Adjustments;
 use self::queues::Wait;
 pub use self::queues::WaitRows;
 pub use self::rows::Labels;
-pub use self::sentences::{duration, outlasts_root};
+pub use self::sentences::outlasts_root;
 use crate::OutlineFlags;
 use crate::span_tree::{Section, SpanTree};
 

@@ -2,12 +2,9 @@
 //! Owns: the intervals of a range, the interval of a span, and the default step.
 //! Does not own: limits for ranges and points.
 
-use crate::Grid;
+use vivace_model::time_units::{HOUR, MILLISECOND, MINUTE, SECOND};
 
-const MILLISECOND: u64 = 1_000_000;
-const SECOND: u64 = 1_000 * MILLISECOND;
-const MINUTE: u64 = 60 * SECOND;
-const HOUR: u64 = 60 * MINUTE;
+use crate::Grid;
 
 /// The number of intervals that a default step aims at.
 const INTERVALS_AIM: u64 = 240;

@@ -4,6 +4,7 @@
 //! spans ─► grouping ─► Rollup ─► merge: longer periods, fewer dimensions ─► collector ─► series, and gaps
 //! ```
 //!
+//! A period is from a minute to an hour long. No rollup has spans of two hours.
 //! Does not own: the choice of dimensions and periods, and storing rollups (vivace-digest).
 //! Guarantee: the series of a rollup, together with those of the spans in its gaps, are the series of all its spans.
 
@@ -22,10 +23,6 @@ pub use self::cuts::Cuts;
 pub use self::merge::Shape;
 use crate::LabelKey;
 
-/// The shortest period, in nanoseconds.
-pub const MINUTE: u64 = 60_000_000_000;
-/// The longest period. No rollup has spans of two hours.
-pub const HOUR: u64 = 60 * MINUTE;
 /// A service keeps at most this many values of a dimension in a rollup.
 const VALUES_MAX: usize = 2000;
 

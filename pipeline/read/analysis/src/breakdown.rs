@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use vivace_api::changes::{Breakdown, Row};
+use vivace_model::time_units::HOUR;
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, Intrinsic, Pipeline, Relation};
-use vivace_traceql::rollup::HOUR;
 
 use crate::Scope;
 use crate::changes::presence::arrival;

@@ -26,6 +26,7 @@ use std::collections::BTreeMap;
 
 use vivace_api::changes::Overview;
 use vivace_model::UnixNanos;
+use vivace_model::time_units::{DAY, SECOND};
 use vivace_query::{Group, Groups, QueryError, compute};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
@@ -35,7 +36,7 @@ use self::survey::{Survey, Symptom};
 use crate::Scope;
 use crate::name::Name;
 use crate::services::service_of;
-use crate::timeline::{Axis, DAY, SECOND};
+use crate::timeline::Axis;
 
 /// The worst so many symptoms are traced to their sources.
 const SYMPTOMS_MAX: usize = 150;

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use vivace_model::UnixNanos;
+use vivace_model::time_units::{MILLISECOND, SECOND};
 use vivace_query::{Groups, Measures, QueryError, Stats};
 use vivace_traceql::ast::{Attribute, Intrinsic, Pipeline};
 use vivace_traceql::{Grid, quantile};
@@ -15,10 +16,7 @@ use crate::Scope;
 /// The shortest step and window.
 pub const STEP_MIN: Duration = Duration::from_secs(1);
 /// The longest step and window: the spans of one window are read before the time range.
-pub const WINDOW_MAX: Duration = Duration::from_secs(3600);
-
-const NANOS_PER_SECOND: f64 = 1e9;
-const NANOS_PER_MILLISECOND: f64 = 1e6;
+pub const WINDOW_MAX: Duration = Duration::from_hours(1);
 
 /// What the points say.
 #[derive(Clone, Copy, Debug)]
@@ -160,7 +158,7 @@ impl Series {
 
             let window_start = grid.start + u64::from(first) * grid.step;
             let window_end = grid.timestamp(last).min(end);
-            let seconds = (window_end - window_start) as f64 / NANOS_PER_SECOND;
+            let seconds = (window_end - window_start) as f64 / SECOND as f64;
 
             let value = window.value(self.measure, seconds);
             if !value.is_nan() {
@@ -195,7 +193,7 @@ impl Window {
             Measure::Errors => self.errors as f64 / self.spans as f64,
             Measure::Latency(share) => {
                 let sketch = self.sketch.iter().map(|(nanos, spans)| (*nanos as f64, *spans));
-                quantile(share, sketch) / NANOS_PER_MILLISECOND
+                quantile(share, sketch) / MILLISECOND as f64
             }
         }
     }

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::Serialize;
+use vivace_model::time_units::MINUTE;
 use vivace_query::{Aggregate, Group, GroupingId, Groups, Measures, QueryError, Stats};
 use vivace_traceql::Grid;
 use vivace_traceql::ast::{Attribute, BinaryOp, Field, FieldExpr, Intrinsic, Kind, Literal, Pipeline};
-use vivace_traceql::rollup::MINUTE;
 
 use crate::name::{Name, UniqueNames};
 use crate::{Latency, Scope};

@@ -5,12 +5,9 @@ use std::ops::Range;
 
 use vivace_api::changes::Timeline;
 use vivace_model::UnixNanos;
+use vivace_model::time_units::{DAY, HOUR, MILLISECOND, MINUTE, SECOND};
 use vivace_traceql::Grid;
-use vivace_traceql::rollup::{HOUR, MINUTE};
 
-const MILLISECOND: u64 = 1_000_000;
-pub(crate) const SECOND: u64 = 1_000_000_000;
-pub(crate) const DAY: u64 = 24 * HOUR;
 /// The lengths of steps. Each divides a day; longer ones are whole days.
 const STEPS: [u64; 10] =
     [SECOND, 5 * SECOND, 15 * SECOND, MINUTE, 5 * MINUTE, 15 * MINUTE, HOUR, 2 * HOUR, 4 * HOUR, 8 * HOUR];

@@ -24,7 +24,7 @@ settings! {
         /// metrics from 2.7.0.
         tempo_version: String = "2.9.0".to_owned(),
         /// Default time range of Jaeger's API for services, operations and searches, within the search limit.
-        jaeger_lookback: Duration = Duration::from_secs(72 * 3600),
+        jaeger_lookback: Duration = Duration::from_hours(3 * 24),
         /// Folder with a build of Jaeger UI, to serve at `/jaeger/`.
         jaeger_ui_folder: PathBuf = PathBuf::new(),
         /// URL template for the web page's links to logs, such as `https://logs.example/?q={traceId}&from={startMs}`.
@@ -41,7 +41,7 @@ settings! {
         /// addresses. Write a prober as `http://host:port`.
         status_sources: Vec<String> = Vec::new(),
         /// Polling interval of the ledger; ten seconds while notifications are unavailable.
-        view_refresh: Duration = Duration::from_secs(120),
+        view_refresh: Duration = Duration::from_mins(2),
         /// Timeout of a query.
         query_timeout: Duration = Duration::from_secs(30),
         /// Running and queued queries; beyond it, the busiest tenant's are refused first.
@@ -99,9 +99,9 @@ settings! {
         answer_bytes_max: ByteSize = ByteSize::mib(64),
         /// Searches look this far around a trace for its other spans. A trace that takes more than half as long is
         /// looked for in all blocks.
-        trace_slack: Duration = Duration::from_secs(30 * 60),
+        trace_slack: Duration = Duration::from_mins(30),
         /// How far searches look around a trace that lacks its root. 0 suits systems whose roots are not sent.
-        trace_slack_without_root: Duration = Duration::from_secs(24 * 3600),
+        trace_slack_without_root: Duration = Duration::from_hours(24),
         /// Gives the labels of fields Tempo's names: `by(span:name)` gives `name`. Otherwise a label is spelled as in
         /// the query.
         tempo_labels: bool = false,
@@ -121,9 +121,9 @@ settings! {
         /// How long a query waits for Tempo, at most two thirds of its time. Then its answer is partial.
         history_timeout: Duration = Duration::from_secs(20),
         /// Longest time range of a search in Tempo. Longer ones are divided.
-        history_search_range_max: Duration = Duration::from_secs(168 * 3600),
+        history_search_range_max: Duration = Duration::from_hours(7 * 24),
         /// Longest time range of a metrics query in Tempo. Longer ones are divided, also if Tempo names a lower limit.
-        history_metrics_range_max: Duration = Duration::from_secs(24 * 3600),
+        history_metrics_range_max: Duration = Duration::from_hours(24),
         /// User name for basic authentication at Tempo.
         history_username: String = String::new(),
         /// File with the password for Tempo or, without a user name, with a bearer token.

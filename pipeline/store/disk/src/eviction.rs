@@ -9,7 +9,7 @@ use vivace_ledger::BlockMeta;
 use vivace_model::{TenantId, UnixNanos};
 
 /// A block whose newest span was this old when it was stored counts as an import.
-const IMPORT_AGE_MIN: Duration = Duration::from_secs(15 * 60);
+const IMPORT_AGE_MIN: Duration = Duration::from_mins(15);
 
 /// A live block.
 #[derive(Clone, Debug)]

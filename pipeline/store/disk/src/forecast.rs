@@ -5,12 +5,12 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use vivace_ledger::BlockMeta;
+use vivace_model::time_units::{DAY, SECOND};
 use vivace_model::{TenantId, UnixNanos};
 
-pub(crate) const DAY_SECONDS: u64 = 24 * 60 * 60;
 const DAYS_OBSERVED: u64 = 7;
 /// Less traffic gives no estimate, unless it already takes half of the room.
-const OBSERVED_MIN: Duration = Duration::from_secs(10 * 60);
+const OBSERVED_MIN: Duration = Duration::from_mins(10);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Forecast {
@@ -27,9 +27,8 @@ impl Forecast {
         now: UnixNanos,
         retention: impl Fn(&TenantId) -> Duration,
     ) -> Option<Self> {
-        let today = now.as_millis() / 1000 / DAY_SECONDS;
-        let days =
-            (today.saturating_sub(DAYS_OBSERVED)..=today).map(|day| UnixNanos::from_secs(day * DAY_SECONDS));
+        let today = now.0 / DAY;
+        let days = (today.saturating_sub(DAYS_OBSERVED)..=today).map(|day| UnixNanos(day * DAY));
         let midnights: HashMap<_, _> = days.map(|midnight| (midnight.date(), midnight)).collect();
         let (mut bytes, mut byte_seconds, mut since) = (0, 0.0, now);
         for block in blocks {
@@ -41,12 +40,18 @@ impl Forecast {
             byte_seconds +=
                 if kept.is_zero() { f64::INFINITY } else { block.bytes as f64 * kept.as_secs_f64() };
         }
-        let (observed, byte_days) = (now.since(since), bytes as f64 * DAY_SECONDS as f64);
+
+        let observed = now.since(since);
+        let byte_days = bytes as f64 * seconds_of_days(1.0);
         (bytes > 0 && (observed >= OBSERVED_MIN || bytes >= room / 2)).then(|| Self {
             fits_days: room as f64 * observed.as_secs_f64() / byte_days,
             retention_days: byte_seconds / byte_days,
         })
     }
+}
+
+pub(crate) fn seconds_of_days(days: f64) -> f64 {
+    days * (DAY / SECOND) as f64
 }
 
 #[cfg(test)]
@@ -56,8 +61,8 @@ mod tests {
 
     #[test]
     fn the_estimate_follows_the_last_week() {
-        let forecast = |blocks: &[BlockMeta], days| {
-            Forecast::new(blocks.iter(), 10_000, NOW, |_| Duration::from_secs(days * DAY_SECONDS))
+        let forecast = |blocks: &[BlockMeta], days: u64| {
+            Forecast::new(blocks.iter(), 10_000, NOW, |_| Duration::from_hours(24 * days))
         };
         let with_wrong_clock = BlockMeta { start_min: UnixNanos(1), ..block(24, 1000) };
         let blocks = [block(30 * 24, 5000), block(48, 1000), with_wrong_clock];

@@ -8,7 +8,6 @@ mod history;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashMap;
 use std::io;
 use std::mem::take;
 use std::sync::Arc;
@@ -16,17 +15,17 @@ use std::time::Duration;
 
 use object_store::ObjectStore;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tracing::{info, warn};
 use vivace_ledger::{Chain, LedgerError, LedgerMemory, PartitionState, delete_files};
 use vivace_log::{SharedLog, TopicsConfig};
 use vivace_model::{Clock, Limits, Partition, Random, causes};
-use vivace_runtime::{ReadinessCheck, Watched, caught};
+use vivace_runtime::{LogThrottle, ReadinessCheck, Watched, caught};
 
 use self::blocks::Blocks;
 use self::history::{TrimError, trim};
 use crate::deletions::Deletions;
-use crate::forecast::DAY_SECONDS;
+use crate::forecast::seconds_of_days;
 use crate::limit::DiskLimit;
 use crate::limit_guard::LimitGuard;
 use crate::meter::Meter;
@@ -39,8 +38,6 @@ use crate::survey::{Plan, Survey};
 const PAUSE_TIGHT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_secs(10);
 const PAUSE_UNLIMITED: Duration = Duration::from_secs(60);
-/// The log repeats a kind of message after this time.
-const REPEAT_AFTER: Duration = Duration::from_secs(60 * 60);
 /// A volume with less free space may not take a ledger entry.
 const FULL_BELOW: u64 = 1 << 20;
 /// Without a limit, only retention can make room. It does not wait on a volume with less free space.
@@ -89,8 +86,8 @@ pub struct DiskKeeper {
     deletions: Deletions,
     /// The most that Vivace could have taken of the volume since its start: its own files, and the free space.
     largest_share_bytes: u64,
-    /// When each kind of message was last logged.
-    logged: HashMap<&'static str, Instant>,
+    /// By the kind of message.
+    log_lines: LogThrottle,
 }
 
 /// What an operator should know, and its kind.
@@ -136,7 +133,7 @@ impl DiskKeeper {
             digest_ratio: f64::INFINITY,
             deletions: Deletions::default(),
             largest_share_bytes: 0,
-            logged: HashMap::new(),
+            log_lines: LogThrottle::every_hour(),
         }
     }
 
@@ -168,13 +165,13 @@ impl DiskKeeper {
         };
 
         if let Err(error) = self.guard.save().await
-            && self.is_due("record")
+            && self.log_lines.is_due("record")
         {
             warn!(error = causes(&error), "cannot write the record of the disk limit, retrying");
         }
 
         let Some((kind, problem)) = problem else { return self.dependencies.readiness.ready() };
-        if self.is_due(kind) {
+        if self.log_lines.is_due(kind) {
             warn!("{problem}");
         }
         self.dependencies.readiness.not_ready(problem);
@@ -314,27 +311,19 @@ impl DiskKeeper {
         Ok(trimmed)
     }
 
-    fn publish(&mut self, report: DiskReport) {
-        if let Some(estimate) = report.estimate.as_ref().filter(|_| self.is_due("estimate")) {
+    fn publish(&self, report: DiskReport) {
+        if let Some(estimate) = report.estimate.as_ref().filter(|_| self.log_lines.is_due("estimate")) {
             info!(used_bytes = report.used_bytes, limit_bytes = report.limit_bytes, "{estimate}");
         }
-        if let Some(warning) = report.warning.as_ref().filter(|_| self.is_due("warning")) {
+        if let Some(warning) = report.warning.as_ref().filter(|_| self.log_lines.is_due("warning")) {
             warn!("{warning}");
         }
         let Dependencies { metrics, reports, .. } = &self.dependencies;
         metrics.used_bytes.set(report.used_bytes.cast_signed());
         metrics.limit_bytes.set(report.limit_bytes.unwrap_or(0).cast_signed());
         metrics.available_bytes.set(report.available_bytes.cast_signed());
-        metrics.fits_seconds.set((report.estimated_days.unwrap_or(0.0) * DAY_SECONDS as f64) as i64);
+        metrics.fits_seconds.set(seconds_of_days(report.estimated_days.unwrap_or(0.0)) as i64);
         metrics.held_spans.set(self.guard.record.hold.map_or(0, |hold| hold.spans).cast_signed());
         reports.send_replace(Some(report));
-    }
-
-    fn is_due(&mut self, kind: &'static str) -> bool {
-        let is_due = self.logged.get(kind).is_none_or(|last| last.elapsed() >= REPEAT_AFTER);
-        if is_due {
-            self.logged.insert(kind, Instant::now());
-        }
-        is_due
     }
 }

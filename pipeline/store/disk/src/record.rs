@@ -18,7 +18,7 @@ const RECORD: &str = "disk.json";
 const CONFIRMATION: &str = "disk-confirmed.json";
 
 /// How long a hold lasts, and how long a confirmation counts.
-pub(crate) const HOLD_TIME: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const HOLD_TIME: Duration = Duration::from_hours(24);
 
 /// What the keeper remembers across restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,11 +1,12 @@
 //! What the status and the log say about the disk. Pure functions of a measurement.
 
 use serde::Serialize;
+use vivace_model::quantity::bytes;
 use vivace_model::{ByteSize, counted};
 
 use crate::budget::Budget;
 use crate::deletions::Deletions;
-use crate::forecast::Forecast;
+use crate::forecast::{Forecast, seconds_of_days};
 use crate::limit::DiskLimit;
 use crate::record::Hold;
 use crate::usage::Usage;
@@ -78,8 +79,8 @@ impl Situation {
             "Spans are refused because the volume is full: {}. Vivace takes {} of its limit of {}, and deletes no \
              traces for this. Free some space, or set VIVACE_DISK_LIMIT to a smaller size.",
             self.what_took_the_volume(),
-            size(self.usage.total),
-            size(limit)
+            bytes(self.usage.total),
+            bytes(limit)
         )
     }
 
@@ -91,8 +92,8 @@ impl Situation {
             return Some(format!(
                 "The volume has room for only {} of the limit of {}: {}. Spans will be refused when that is used. \
                  Free some space, or lower VIVACE_DISK_LIMIT.",
-                size(budget.capacity),
-                size(limit),
+                bytes(budget.capacity),
+                bytes(limit),
                 self.what_took_the_volume()
             ));
         }
@@ -106,15 +107,15 @@ impl Situation {
         let others = volume.size.saturating_sub(volume.available + total);
 
         if lost > others {
-            format!("it has shrunk from {} to {}", size(self.largest_volume_bytes), size(volume.size))
+            format!("it has shrunk from {} to {}", bytes(self.largest_volume_bytes), bytes(volume.size))
         } else if foreign > others / 10 {
             format!(
                 "other files take {}, {} of it in the data folder",
-                size(others),
-                size(foreign.min(others))
+                bytes(others),
+                bytes(foreign.min(others))
             )
         } else {
-            format!("other files take {}", size(others))
+            format!("other files take {}", bytes(others))
         }
     }
 
@@ -123,7 +124,7 @@ impl Situation {
         let traces = usage.live + usage.retired + usage.digests;
         let [limit, others, traces, log, ledger] =
             [limit, usage.total - traces - usage.log - usage.ledger, traces, usage.log, usage.ledger]
-                .map(size);
+                .map(bytes);
         format!(
             "Of the limit of {limit}, blocks and digests take {traces}, the embedded log {log}, the ledger {ledger}, and \
              the cache and orphans {others}. If this lasts, raise VIVACE_DISK_LIMIT, or see \
@@ -141,7 +142,7 @@ pub(crate) fn held(hold: &Hold) -> String {
          meanwhile. To keep them, raise the setting. To delete them now, run `vivace retention --confirm`.",
         String::from(hold.limit),
         counted(hold.spans, "span"),
-        size(hold.interim_bytes)
+        bytes(hold.interim_bytes)
     )
 }
 
@@ -167,17 +168,10 @@ fn suggestion(capacity: u64) -> String {
     )
 }
 
-fn size(bytes: u64) -> String {
-    match bytes >> 30 {
-        0 => format!("{} MiB", bytes >> 20),
-        _ => format!("{:.1} GiB", bytes as f64 / f64::from(1 << 30)),
-    }
-}
-
 fn period(days: f64) -> String {
     let units = [(days, "days"), (days * 24.0, "hours"), (days * 1440.0, "minutes")];
     let (count, unit) =
-        units.into_iter().find(|(count, _)| *count >= 2.0).unwrap_or((days * 86_400.0, "seconds"));
+        units.into_iter().find(|(count, _)| *count >= 2.0).unwrap_or((seconds_of_days(days), "seconds"));
     format!("{count:.0} {unit}")
 }
 

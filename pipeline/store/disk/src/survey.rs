@@ -10,7 +10,7 @@ use vivace_model::{Limits, UnixNanos};
 
 use crate::budget::Budget;
 use crate::eviction::{Stored, evict, horizon, is_import};
-use crate::forecast::{DAY_SECONDS, Forecast};
+use crate::forecast::{Forecast, seconds_of_days};
 use crate::room::BlockRoom;
 use crate::usage::{Measurement, Usage};
 
@@ -74,7 +74,7 @@ impl Survey {
         let is_at_limit = usage.live + budget.headroom / 4 >= budget.blocks;
         let horizon = if is_at_limit { horizon(&live) } else { None };
         let forecast_lifetime = forecast
-            .and_then(|forecast| Duration::try_from_secs_f64(forecast.fits_days * DAY_SECONDS as f64).ok());
+            .and_then(|forecast| Duration::try_from_secs_f64(seconds_of_days(forecast.fits_days)).ok());
 
         let mut delete = BTreeMap::new();
         let mut used = usage.total;

@@ -49,7 +49,7 @@ pub use layout_file::LayoutFile;
 pub use layout_keeper::LayoutKeeper;
 pub use memory::LedgerMemory;
 pub use metrics::Metrics;
-pub use paths::ledger_folder;
+pub use paths::{RETENTION_CONFIRMATION_FILE, RETENTION_FILE, ledger_folder};
 pub use readme::write_blocks_readme;
 pub use retry::retry_after;
 pub use state::{PartitionState, RETIRED_KEEP, Totals};

@@ -1,7 +1,12 @@
-//! Names of entries and snapshots in object storage.
+//! Names of entries and snapshots in object storage, and of the files that several crates must find beside them.
 
 use object_store::path::Path;
 use vivace_model::Partition;
+
+/// The file in which compactors keep the last retention and its holds.
+pub const RETENTION_FILE: &str = "compactor/retention.json";
+/// The file by which an operator confirms that retention.
+pub const RETENTION_CONFIRMATION_FILE: &str = "compactor/retention-confirmed.json";
 
 const LEDGER: &str = "ledger";
 const SNAPSHOT: &str = "snapshot-";

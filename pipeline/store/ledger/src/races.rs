@@ -124,7 +124,7 @@ impl Writer {
                     return Some(known);
                 }
                 (AppendOutcome::Unknown, _) if self.random.random_bool(0.3) => return None,
-                _ => self.clock.advance(Duration::from_secs(600)),
+                _ => self.clock.advance(Duration::from_mins(10)),
             }
         }
     }

@@ -22,7 +22,7 @@ use crate::{BlockMeta, Blocks, Entry, EntryBody, Fingerprint, Retired, RetiredBl
 
 /// How long a retired block stays in the state, by the times of entries, so that all readers fold alike. The grace
 /// period of its file must be shorter, or compactors would not know about the file.
-pub const RETIRED_KEEP: Duration = Duration::from_secs(60 * 60);
+pub const RETIRED_KEEP: Duration = Duration::from_hours(1);
 
 /// The state of the chain of one partition after one of its entries. Only folding creates it, so every state is one
 /// that the chain had. Cheap to clone.

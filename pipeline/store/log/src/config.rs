@@ -137,7 +137,7 @@ settings! {
         /// Timeout of all other requests to the brokers.
         request_timeout: Duration = Duration::from_secs(15),
         /// Timeout at start for brokers that do not answer.
-        start_timeout: Duration = Duration::from_secs(5 * 60),
+        start_timeout: Duration = Duration::from_mins(5),
     }
 }
 
@@ -254,16 +254,16 @@ settings! {
         replication: u16 = 1,
         /// How long Kafka keeps spans for replays. The embedded log keeps unstored spans, stored ones for at most an
         /// eighth of it, and drops consumer groups that are empty this long.
-        retention: Duration = Duration::from_secs(24 * 3600),
+        retention: Duration = Duration::from_hours(24),
         /// How long the log keeps rejected records.
-        rejected_retention: Duration = Duration::from_secs(7 * 24 * 3600),
+        rejected_retention: Duration = Duration::from_hours(7 * 24),
     }
 }
 
 impl TopicsConfig {
     const PARTITIONS_MAX: u32 = 10_000;
     /// How long Kafka keeps the usage topic. Its records count for a few seconds.
-    const USAGE_RETENTION: Duration = Duration::from_secs(3600);
+    const USAGE_RETENTION: Duration = Duration::from_hours(1);
 
     /// Checks rules that types do not express.
     ///

@@ -46,7 +46,7 @@ use self::tier::{EntryStore, Tier};
 pub static STORE_READ: FailPoint = FailPoint::new("store.read");
 
 /// The longest time that a cache keeps bytes that are not read, such as those of a redacted block.
-pub const UNUSED_CACHED_MAX: Duration = Duration::from_secs(24 * 3600);
+pub const UNUSED_CACHED_MAX: Duration = Duration::from_hours(24);
 
 /// Endings of blocks and digests. Everything else in the store may change, and is not cached.
 const IMMUTABLE_FILES: [&str; 2] = ["parquet", "digest"];

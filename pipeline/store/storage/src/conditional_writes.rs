@@ -14,7 +14,7 @@ use crate::health::CHECK_FOLDER;
 /// Writers that create the same file at the same time. Some stores refuse a second writer only if it comes later.
 pub const CHECK_WRITERS: usize = 4;
 /// Time between attempts while the store does not answer.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(300));
+const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_mins(5));
 
 /// Lets several writers create a new file, until the store answers. The error says why the store is unfit.
 pub async fn check_conditional_writes(store: &dyn ObjectStore, random: &Random) -> Result<(), String> {

@@ -31,7 +31,7 @@ const PAUSE: Duration = Duration::from_secs(15);
 /// Probes may succeed where stages fail, such as with rights for some folders only. Then the pause grows by this factor
 /// up to this limit, so that the state stays down for long enough to be noticed.
 const PAUSE_GROWTH: u32 = 4;
-const PAUSE_MAX: Duration = Duration::from_secs(15 * 60);
+const PAUSE_MAX: Duration = Duration::from_mins(15);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval of looking whether a probe is due.
 const TICK: Duration = Duration::from_secs(1);

@@ -26,7 +26,7 @@ const RETRY: RetryConfig = RetryConfig {
         base: 3.0,
     },
     max_retries: 20,
-    retry_timeout: Duration::from_secs(30 * 60),
+    retry_timeout: Duration::from_mins(30),
 };
 
 /// Whose variables configure a bucket.

@@ -44,9 +44,9 @@ impl Page {
 mod tests {
     use std::collections::HashSet;
 
-    use super::*;
+    use vivace_model::time_units::SECOND;
 
-    const SECOND: u64 = 1_000_000_000;
+    use super::*;
 
     #[test]
     fn all_traces_are_found_with_few_searches() {

@@ -4,10 +4,10 @@
 use std::collections::HashMap;
 
 use vivace_api::messages::{NO_ROOT, Spanset, Trace};
+use vivace_model::quantity::duration;
 use vivace_model::{UnixNanos, counted};
 use vivace_trace::outline::outlasts_root;
 
-use super::super::measure::rounded_duration;
 use super::super::response::attributes;
 use super::super::terminal::{Line, Style, Terminal, shortened};
 use crate::times::{local, shown};
@@ -81,7 +81,7 @@ impl Table {
         for (position, span) in spans.iter().enumerate() {
             let took = match span.start_time_unix_nano.0 {
                 0 => "no start".to_owned(),
-                _ => rounded_duration(span.duration_nanos.0),
+                _ => duration(span.duration_nanos.0),
             };
             let mut notes = vec![if self.attributes { attributes(&span.attributes) } else { String::new() }];
             let is_last = position + 1 == spans.len();
@@ -117,7 +117,7 @@ impl<'a> Row<'a> {
             trace,
             id: format!("{:0>ID_COLUMNS$}", trace.id),
             start: UnixNanos(trace.start_time_unix_nano.0),
-            took: rounded_duration(nanos),
+            took: duration(nanos),
             service,
             name,
             errors: trace.error_count(),
@@ -129,7 +129,7 @@ impl<'a> Row<'a> {
     fn remark(&self, failure: Option<&String>) -> Option<String> {
         let root = self.trace.root_duration_nanos.map(|nanos| nanos.0);
         let root = root.filter(|root| outlasts_root(self.trace.duration_nanos.unwrap_or_default().0, *root));
-        let root = root.map(|nanos| format!("request took {}", rounded_duration(nanos)));
+        let root = root.map(|nanos| format!("request took {}", duration(nanos)));
         let outcome = if self.trace.root_failed == Some(false) { "succeeded despite " } else { "" };
         let failure = failure.map(|failure| format!("{outcome}{failure}"));
         root.into_iter().chain(failure).reduce(|first, second| format!("{first}; {second}"))
@@ -189,7 +189,7 @@ mod tests {
         assert_eq!(
             drawn("GET /\n", None),
             "0000000000000000000000000000002f  2023-11-14T22:13:20Z   1.94 ms  shop: GET /\\n ✗\n    \
-             0102030405060708    1.5 ms  query  db.system=my\\u{1b}[31msql  (+4 more)\n"
+             0102030405060708   1.50 ms  query  db.system=my\\u{1b}[31msql  (+4 more)\n"
         );
     }
 

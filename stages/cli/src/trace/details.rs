@@ -4,12 +4,12 @@ use std::borrow::Cow;
 
 use prost::Message;
 use tonic::Code;
+use vivace_model::quantity::{duration, exact_duration};
 use vivace_otlp::value::{AnyValue, ValueError};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::Kind;
 
-use super::super::measure::{duration, rounded_duration};
 use super::super::terminal::{Line, Style};
 use super::node::Node;
 
@@ -104,8 +104,8 @@ pub(super) fn everything(node: &Node<'_>, start: u64, with_resource: bool) -> Ve
         "span {}, {}, at +{} for {}",
         id(&span.span_id),
         Kind::from_number(span.kind).name(),
-        duration(span.start_time_unix_nano.saturating_sub(start)),
-        duration(span.end_time_unix_nano.saturating_sub(span.start_time_unix_nano)),
+        exact_duration(span.start_time_unix_nano.saturating_sub(start)),
+        exact_duration(span.end_time_unix_nano.saturating_sub(span.start_time_unix_nano)),
     );
     let mut lines = vec![Line::styled(Style::Dim, &about)];
     let message = span.status.as_ref().map(|status| &status.message).filter(|message| !message.is_empty());
@@ -116,7 +116,7 @@ pub(super) fn everything(node: &Node<'_>, start: u64, with_resource: bool) -> Ve
         table(attributes, "  ", &mut lines);
     };
     for event in &span.events {
-        let after = rounded_duration(event.time_unix_nano.saturating_sub(start));
+        let after = duration(event.time_unix_nano.saturating_sub(start));
         part(format!("event {} at +{after}", event.name), &event.attributes);
     }
     for link in &span.links {

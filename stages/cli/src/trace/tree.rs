@@ -10,6 +10,7 @@ use std::ops::Range;
 
 use anyhow::{Context, Result};
 use prost::Message;
+use vivace_model::quantity::{duration, percent};
 use vivace_model::{SpanId, TraceId, UnixNanos, counted};
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::ResourceSpans;
@@ -18,7 +19,6 @@ use vivace_trace::folding::{self, Fold, Folding, Sums, shares};
 use vivace_trace::outline::{Outline, OutlineBuilder, WaitRows};
 use vivace_trace::span_tree::TreeSpan;
 
-use super::super::measure::rounded_duration;
 use super::super::terminal::{Line, Style, Terminal, shortened, without_package};
 use super::bar::{Axis, CRITICAL};
 use super::details;
@@ -192,7 +192,7 @@ impl<'a> Tree<'a> {
             .end(terminal.uncut(), out);
         let user = (0..spans.len()).flat_map(|row| self.nodes(row)).find_map(|node| details::user(node.span));
         let errors = spans.iter().filter(|span| span.data.failed()).count();
-        Line::styled(Style::Bold, &rounded_duration(self.outline.time.end - self.outline.time.start))
+        Line::styled(Style::Bold, &duration(self.outline.time.end - self.outline.time.start))
             .add(
                 Style::Plain,
                 &format!(
@@ -270,11 +270,11 @@ impl<'a> Tree<'a> {
         let title =
             self.title(row, is_top, room.saturating_sub(guide.columns() + more.columns()), layout.is_wide);
         let times = [
-            (Style::Dim, format!("+{}", rounded_duration(span.start - self.outline.time.start))),
-            (Style::Plain, rounded_duration(span.duration())),
+            (Style::Dim, format!("+{}", duration(span.start - self.outline.time.start))),
+            (Style::Plain, duration(span.duration())),
             (
                 if self.is_notable(row) { Style::Bold } else { Style::Dim },
-                rounded_duration(self.outline.tree.self_time(row)),
+                duration(self.outline.tree.self_time(row)),
             ),
         ];
         let (style, id) = match span.data.has(OutlineFlags::WAIT) {
@@ -295,8 +295,8 @@ impl<'a> Tree<'a> {
         let what = if layout.is_wide { what } else { without_package(what) };
         let line = line.add(Style::Dim, &shortened(what, room)).add(Style::Red, &failed);
         let times = [
-            (Style::Dim, format!("+{}", rounded_duration(fold.time.start - self.outline.time.start))),
-            (Style::Dim, format!("Σ{}", rounded_duration(fold.duration))),
+            (Style::Dim, format!("+{}", duration(fold.time.start - self.outline.time.start))),
+            (Style::Dim, format!("Σ{}", duration(fold.duration))),
             (Style::Dim, String::new()),
         ];
         let is_critical = fold.sums.critical > (fold.time.end - fold.time.start) / 2;
@@ -374,13 +374,14 @@ impl<'a> Tree<'a> {
             out.push('\n');
             let who = self.outline.answered_in().map_or_else(
                 || "The trace".to_owned(),
-                |nanos| format!("Until its answer after {}, the request", rounded_duration(nanos)),
+                |nanos| format!("Until its answer after {}, the request", duration(nanos)),
             );
             Line::styled(Style::Dim, &format!("{who} waited longest for")).end(terminal, out);
             for share in shares.iter().take(SHARES_MAX).filter(|share| share.nanos as f64 >= all / 100.0) {
                 let times = if share.spans > 1 { format!(" ×{}", share.spans) } else { String::new() };
-                let (percent, took) = (share.nanos as f64 * 100.0 / all, rounded_duration(share.nanos));
-                let line = Line::styled(Style::Bold, &format!("{percent:>3.0}%"))
+                let percentage = percent(share.nanos as f64 / all);
+                let took = duration(share.nanos);
+                let line = Line::styled(Style::Bold, &format!("{percentage:>5}"))
                     .add(Style::Plain, &format!("{took:>TIME_COLUMNS$}  "));
                 let room =
                     terminal.columns.unwrap_or(usize::MAX).saturating_sub(line.columns() + times.len());

@@ -2,13 +2,15 @@
 //! Guarantee: sentences are wrapped, not cut. A query stays one line, so that it can be copied.
 
 use vivace_api::explain::{Example, Explanation, Finding, FindingKind, Node, NodeKind, NodeValues, Side};
-use vivace_model::counted;
+use vivace_model::quantity::{duration, percent};
+use vivace_model::time_units::MILLISECOND;
+use vivace_model::{UnixNanos, counted};
 
 use crate::changes::sentence;
-use crate::measure::{Unit, percent, rounded_duration};
+use crate::measure::Unit;
 use crate::series::partial;
 use crate::terminal::{Line, Style, Terminal, without_package};
-use crate::times::{during, of_millis};
+use crate::times::during;
 
 /// Deeper rows of the mean request are not indented further.
 const DEPTH_MAX: usize = 16;
@@ -206,7 +208,7 @@ fn cells(values: NodeValues, root: NodeValues) -> String {
 fn side(label: &str, side: &Side) -> String {
     let about = if side.sampled < side.requests { "about " } else { "" };
     let requests = counted(side.requests, "request");
-    let range = during(&(of_millis(side.start_ms)..of_millis(side.end_ms)));
+    let range = during(&(UnixNanos::from_millis(side.start_ms)..UnixNanos::from_millis(side.end_ms)));
     let numbers = if side.sampled > 0 {
         format!(", mean {}, {} failed", time(side.mean_ms), percent(side.error_share))
     } else {
@@ -216,7 +218,7 @@ fn side(label: &str, side: &Side) -> String {
 }
 
 fn time(millis: f64) -> String {
-    rounded_duration((millis * 1e6) as u64)
+    duration((millis * MILLISECOND as f64) as u64)
 }
 
 #[cfg(test)]
@@ -253,7 +255,7 @@ mod tests {
          spans     { .a }
 
 baseline  calls      time  calls  the mean request
-    3 ms      1      4 ms      1  orders GET
+ 3.00 ms      1   4.00 ms      1  orders GET
        -      -    118 ms     25   SELECT
 ";
         assert_eq!(layout.draw(&explanation).split("\nWindow").next(), Some(expected));

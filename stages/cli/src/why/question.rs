@@ -15,7 +15,7 @@ use crate::period::{Period, page_range, parameters};
 use crate::{filter, times};
 
 /// The default window of a comparison. A longer one would dilute what has just begun.
-const WINDOW: Duration = Duration::from_secs(15 * 60);
+const WINDOW: Duration = Duration::from_mins(15);
 
 /// Arguments of `vivace why`.
 #[derive(Args, Clone, Debug)]
@@ -139,5 +139,6 @@ impl WhyOptions {
 /// The same question in the parameters of the web page.
 pub(super) fn for_page(mut question: Parameters, Explanation { window, .. }: &Explanation) -> Parameters {
     question.retain(|(name, _)| !["start", "end"].contains(name));
-    [question, page_range(&(times::of_millis(window.start_ms)..times::of_millis(window.end_ms)))].concat()
+    [question, page_range(&(UnixNanos::from_millis(window.start_ms)..UnixNanos::from_millis(window.end_ms)))]
+        .concat()
 }

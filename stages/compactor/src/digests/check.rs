@@ -9,7 +9,7 @@ use vivace_model::ByteSize;
 use crate::shared::Shared;
 
 /// A younger file may be about to be listed by another compactor.
-const ORPHAN_AGE_MIN: Duration = Duration::from_secs(60 * 60);
+const ORPHAN_AGE_MIN: Duration = Duration::from_hours(1);
 /// A check verifies no further digest after this many bytes. It begins with a random one.
 const VERIFIED_BYTES_MAX: u64 = 256 << 20;
 

@@ -30,7 +30,6 @@ pub(super) const JOIN_INPUTS_MAX: usize = 16;
 /// Bounds of the result of a join.
 const JOIN_BYTES_MAX: u64 = 2 << 30;
 const JOIN_BLOCKS_MAX: usize = 4096;
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// A job.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,7 +116,8 @@ pub(super) fn candidates(
 /// Whether retention would remove or rewrite the block by now, if it had ended when its day began.
 fn is_day_expiring(block: &BlockMeta, now: UnixNanos, retention: &Retention) -> bool {
     let is_expired = |time| retention.is_over(block, time) || retention.is_due(block, time);
-    let time_of_day = day_end(&block.date).map_or(DAY, |end| end_of(block).since(end.before(DAY)));
+    let day = Duration::from_hours(24);
+    let time_of_day = day_end(&block.date).map_or(day, |end| end_of(block).since(end.before(day)));
     is_expired(now.after(time_of_day))
 }
 

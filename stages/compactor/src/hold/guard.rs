@@ -19,7 +19,7 @@ use crate::retention::Retention;
 /// Interval of reviews while a hold may end, and after a failure.
 const REVIEW_SOON: Duration = Duration::from_secs(5);
 /// Interval otherwise. During a rolling update, a compactor with the old settings may have written the record last.
-const REVIEW_EVERY: Duration = Duration::from_secs(10 * 60);
+const REVIEW_EVERY: Duration = Duration::from_mins(10);
 
 /// The retentions in force, for all partitions of a compactor.
 #[derive(Debug)]

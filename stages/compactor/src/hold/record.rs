@@ -11,13 +11,11 @@ use object_store::{Error, ObjectStore, ObjectStoreExt, Result};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tracing::warn;
+use vivace_ledger::{RETENTION_CONFIRMATION_FILE, RETENTION_FILE};
 use vivace_model::{Limits, RetentionLimits, TenantId, UnixNanos, counted};
 
-const RECORD: &str = "compactor/retention.json";
-const CONFIRMATION: &str = "compactor/retention-confirmed.json";
-
 /// How long a hold lasts, and how long a confirmation counts.
-pub(super) const HOLD_TIME: Duration = Duration::from_secs(24 * 60 * 60);
+pub(super) const HOLD_TIME: Duration = Duration::from_hours(24);
 
 /// The retentions that compactors have last seen, and those of them that they do not apply yet.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -52,15 +50,15 @@ pub(super) struct Confirmation {
 
 impl Record {
     pub(super) async fn read(store: &dyn ObjectStore) -> Result<Option<Self>> {
-        read(store, RECORD).await
+        read(store, RETENTION_FILE).await
     }
 
     pub(super) async fn write(&self, store: &dyn ObjectStore) -> Result<()> {
-        store.put(&Path::from(RECORD), encode(self).into()).await.map(drop)
+        store.put(&Path::from(RETENTION_FILE), encode(self).into()).await.map(drop)
     }
 
     pub(super) async fn delete(store: &dyn ObjectStore) -> Result<()> {
-        delete(store, RECORD).await
+        delete(store, RETENTION_FILE).await
     }
 
     /// The retention that a tenant's blocks have been under so far, if that is known.
@@ -112,15 +110,15 @@ impl Hold {
 
 impl Confirmation {
     pub(super) async fn read(store: &dyn ObjectStore) -> Result<Option<Self>> {
-        read(store, CONFIRMATION).await
+        read(store, RETENTION_CONFIRMATION_FILE).await
     }
 
     pub(super) async fn write(&self, store: &dyn ObjectStore) -> Result<()> {
-        store.put(&Path::from(CONFIRMATION), encode(self).into()).await.map(drop)
+        store.put(&Path::from(RETENTION_CONFIRMATION_FILE), encode(self).into()).await.map(drop)
     }
 
     pub(super) async fn delete(store: &dyn ObjectStore) -> Result<()> {
-        delete(store, CONFIRMATION).await
+        delete(store, RETENTION_CONFIRMATION_FILE).await
     }
 
     /// Whether it is recent, and names the tenant's retention in `retentions`.

@@ -11,7 +11,7 @@ use super::record::{Confirmation, HOLD_TIME, Hold, Record, Retentions};
 use crate::retention::{Retention, end_of};
 
 /// A merge keeps a long trace by its end, so a block may begin this long before the retention does.
-const TRACE_TIME_MAX: Duration = Duration::from_secs(60 * 60);
+const TRACE_TIME_MAX: Duration = Duration::from_hours(1);
 /// The newest spans may be ahead of the compactor's clock.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 

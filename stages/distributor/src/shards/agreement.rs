@@ -18,11 +18,11 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 use vivace_log::{LogError, NewRecord, Record, SharedLog};
 use vivace_model::{Clock, Offset, Partition, TenantId, causes};
+use vivace_runtime::LogThrottle;
 
 use super::Shards;
 use super::schedule::Schedule;
 use super::unreported::{Sample, Unreported};
-use crate::hourly_warnings::HourlyWarnings;
 use crate::metrics::Metrics;
 
 /// Pause between reports, and after a failed read.
@@ -40,7 +40,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Records at the end of the usage topic in which a starting distributor looks for the schedule.
 const RECALLED_RECORDS: u64 = 64;
 /// An older report does not tell who writes to the spans topic now.
-const RECALLED_AGE_MAX: Duration = Duration::from_secs(60 * 60);
+const RECALLED_AGE_MAX: Duration = Duration::from_hours(1);
 /// Time constant of the moving average of a tenant's rate.
 const AVERAGE_SECONDS: f64 = 30.0;
 /// Rates below this many bytes per second are forgotten.
@@ -71,7 +71,7 @@ pub(crate) struct Agreement {
     pub(crate) partitions: watch::Receiver<u32>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) metrics: Metrics,
-    pub(crate) warnings: HourlyWarnings,
+    pub(crate) warnings: LogThrottle,
 }
 
 /// The sum of all reports, including our own.

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use vivace_model::{Sharding, TenantId, UnixNanos};
 
 /// How long senders retry a request. This is the default of the OpenTelemetry Collector.
-pub(super) const RETRY_WINDOW: Duration = Duration::from_secs(5 * 60);
+pub(super) const RETRY_WINDOW: Duration = Duration::from_mins(5);
 /// A lease begins this long after it was taken, so that all distributors know it by then.
 const NOTICE: Duration = Duration::from_secs(5);
 /// A lease ends this long after it was last needed, so that a daily peak changes nothing.
-pub(super) const LEASE: Duration = Duration::from_secs(25 * 60 * 60);
+pub(super) const LEASE: Duration = Duration::from_hours(25);
 /// Bytes per second that a tenant may send to each partition of its shard: about 4,000 spans.
 const PARTITION_RATE_MAX: f64 = 2e6;
 /// A lease is renewed while this multiple of the tenant's rate would need it.

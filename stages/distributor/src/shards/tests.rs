@@ -10,10 +10,10 @@ use tokio::task::JoinSet;
 use vivace_log::memory::Faults;
 use vivace_log::{Log, MemoryLog, NewRecord, TopicsConfig};
 use vivace_model::{Clock, ManualClock, Partition, UnixNanos};
+use vivace_runtime::LogThrottle;
 
 use super::Agreement;
 use super::schedule::{LEASE, RETRY_WINDOW};
-use crate::hourly_warnings::HourlyWarnings;
 use crate::metrics::Metrics;
 
 const PARTITIONS: u32 = 32;
@@ -53,7 +53,7 @@ impl Cluster {
             partitions: watch::channel(PARTITIONS).1,
             clock: Arc::<ManualClock>::clone(&self.clock),
             metrics: Metrics::default(),
-            warnings: HourlyWarnings::default(),
+            warnings: LogThrottle::every_hour(),
         });
         agreement.join().await;
         let (mut task, running) = (JoinSet::new(), Arc::clone(&agreement));

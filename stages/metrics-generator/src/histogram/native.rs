@@ -189,9 +189,9 @@ fn narrowest_bucket(nanos: u64) -> i32 {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use vivace_model::time_units::SECOND;
 
-    const SECOND: u64 = 1_000_000_000;
+    use super::*;
 
     fn layout(factor: f64, buckets_max: u32) -> NativeLayout {
         NativeLayout::new(&GeneratorSettings {

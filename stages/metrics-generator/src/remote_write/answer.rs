@@ -21,7 +21,7 @@ const HISTOGRAMS_ADVICE: &str = "start Prometheus with --enable-feature=native-h
     generate_native_histograms to classic in the overrides file";
 
 /// Longest pause that a receiver can ask for.
-const PAUSE_MAX: Duration = Duration::from_secs(5 * 60);
+const PAUSE_MAX: Duration = Duration::from_mins(5);
 
 /// The answer to a request.
 #[derive(Clone, Debug)]

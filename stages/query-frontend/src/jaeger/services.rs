@@ -16,7 +16,7 @@ use super::filter;
 use super::messages::{Dependency, Operation};
 
 /// Time range of dependencies without one.
-const DEPENDENCIES_LOOKBACK: Duration = Duration::from_secs(24 * 3600);
+const DEPENDENCIES_LOOKBACK: Duration = Duration::from_hours(24);
 
 /// The services that had spans within the look-back, by name.
 pub(super) async fn services(context: &Context) -> Result<Vec<String>, QueryError> {

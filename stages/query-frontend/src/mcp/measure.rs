@@ -1,10 +1,11 @@
 //! Times, durations and numbers in answers: short, and written as arguments and queries take them.
+//! So durations are Go's here, not those of `vivace_model::quantity`.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use vivace_model::{UnixNanos, go_duration};
+use vivace_model::{UnixNanos, go_duration, quantity};
 
 const DIGITS: u32 = 4;
 
@@ -13,10 +14,6 @@ pub(super) fn time(at: UnixNanos) -> String {
     Timestamp::from_millisecond(at.as_millis() as i64)
         .expect("64 bits of nanoseconds end in 2554")
         .to_string()
-}
-
-pub(super) const fn of_millis(millis: u64) -> UnixNanos {
-    UnixNanos(millis.saturating_mul(1_000_000))
 }
 
 pub(super) fn during(range: &Range<UnixNanos>) -> String {
@@ -37,13 +34,11 @@ pub(super) fn number(value: f64) -> String {
     if value != 0.0 && !(1e-9..1e15).contains(&value.abs()) {
         return format!("{value:.3e}");
     }
-    let decimals = (f64::from(DIGITS - 1) - value.abs().log10().floor()).clamp(0.0, 12.0) as usize;
-    let text = format!("{value:.decimals$}");
-    if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').to_owned() } else { text }
+    quantity::significant(value, DIGITS)
 }
 
 pub(super) fn percent(part: u64, all: u64) -> String {
-    format!("{:.1}%", part as f64 * 100.0 / all.max(1) as f64)
+    quantity::percent(part as f64 / all.max(1) as f64)
 }
 
 #[cfg(test)]

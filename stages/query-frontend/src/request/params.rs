@@ -12,7 +12,7 @@ use vivace_query::{QueryError, compute_over};
 use vivace_traceql::{TraceOrder, compile_bytes, parse};
 
 /// Time range of a metrics query without one.
-pub(crate) const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3600);
+pub(crate) const DEFAULT_LOOKBACK: Duration = Duration::from_hours(1);
 
 /// Default number of traces of a search.
 pub(crate) const LIMIT_DEFAULT: u32 = 20;

@@ -17,7 +17,7 @@ use super::encoding::encode_pairs;
 
 const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 /// A signature is valid for 15 minutes, but not for longer than its credentials, which may have only five left.
-const LIFETIME: Duration = Duration::from_secs(120);
+const LIFETIME: Duration = Duration::from_mins(2);
 
 pub(super) struct MskSigner {
     region: String,

@@ -8,15 +8,16 @@ use anyhow::Result;
 use futures::{StreamExt, stream};
 use serde_json::json;
 use vivace_log::SharedLog;
+use vivace_model::quantity::bytes;
 use vivace_model::{OffsetRange, Partition, causes};
 use vivace_operate::{AuditOptions, Auditor, Findings, Orphans, PartitionReport, Quarantined, Verdict};
 
-use super::{bucket_in_use, bytes, log, print};
+use super::{bucket_in_use, log, print};
 use crate::settings::Settings;
 
 const CODE_VIOLATED: u8 = 1;
 pub(crate) const CODE_UNKNOWN: u8 = 2;
-const GRACE: Duration = Duration::from_secs(600);
+const GRACE: Duration = Duration::from_mins(10);
 /// Partitions audited concurrently.
 const PARTITIONS_AT_ONCE: usize = 4;
 /// Most quarantined records whose reasons are printed.

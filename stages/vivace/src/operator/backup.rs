@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::time::sleep;
 use vivace_cli::PartlyDone;
+use vivace_model::quantity::bytes;
 use vivace_model::{Backoff, Clock, Random, SystemClock, UnixNanos, counted};
 use vivace_operate::backup::{Backup, Copier, Created, Destination, Keep, LastBackup, LogSource, create};
 use vivace_operate::installation::{InstallationId, Moved, Site};
@@ -15,14 +16,14 @@ use vivace_runtime::shutdown_signal;
 use super::backup_folder::BackupFolder;
 use super::location::Location;
 use super::transfer::{describe, describe_loss, open_site, warn_of, with_progress};
-use super::{bytes, log, print};
+use super::{log, print};
 use crate::installation::refuse_conflict;
 use crate::moved::folder_of;
 use crate::settings::Settings;
 use crate::{explain, print_error};
 
 /// Pauses of a schedule after failed backups.
-const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(60 * 60));
+const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(5), Duration::from_hours(1));
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {

@@ -8,9 +8,9 @@ use std::path::{self, Path, PathBuf};
 use anyhow::{Context, Result, bail, ensure};
 use tracing::debug;
 use vivace_disk::Volume;
+use vivace_model::quantity::bytes;
 use vivace_operate::backup::BACKUP_FOLDERS;
 
-use super::bytes;
 use super::transfer::remove_leftovers;
 use crate::print_error;
 use crate::settings::Settings;

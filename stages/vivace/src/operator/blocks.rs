@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use vivace_cli::times;
+use vivace_model::quantity::bytes;
 use vivace_model::{Partition, UnixNanos};
 use vivace_operate::{BlockFilter, Bucket, duckdb, files, live_blocks};
 
-use super::{ago, bucket, bucket_in_use, bytes, print, require_partition, shown, tenant};
+use super::{ago, bucket, bucket_in_use, print, require_partition, shown, tenant};
 use crate::print_error;
 use crate::settings::Settings;
 

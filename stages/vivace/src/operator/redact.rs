@@ -13,12 +13,13 @@ use anyhow::{Context, Result, bail, ensure};
 use tokio::time::sleep;
 use vivace_cli::PartlyDone;
 use vivace_input::PastedTrace;
+use vivace_model::quantity::bytes;
 use vivace_model::{Clock, SystemClock, TenantId, TraceId, UnixNanos, counted};
 use vivace_operate::{Bucket, RedactLimits, Redaction, Redactor, Target};
 
 use self::backlog::Backlog;
 use super::readers::Readers;
-use super::{bucket_in_use, bytes, print, shown, tenant};
+use super::{bucket_in_use, print, shown, tenant};
 use crate::settings::Settings;
 use crate::{explain, print_error};
 

@@ -7,11 +7,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use vivace_block_builder::{Dependencies, Metrics};
 use vivace_cli::{CODE_PARTIAL, PartlyDone, times};
+use vivace_model::quantity::bytes;
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Random, UnixNanos, counted};
 use vivace_operate::backup::Unfinished;
 use vivace_operate::{Bucket, Discarded, ReplayLimits, ReplayPlan, ReplayRequest, Replayer, Salvaged};
 
-use super::{ago, bucket, bucket_in_use, bytes, log, print, require_partition};
+use super::{ago, bucket, bucket_in_use, log, print, require_partition};
 use crate::memory;
 use crate::settings::Settings;
 use crate::stages::INGESTER;

@@ -8,6 +8,7 @@ use vivace_cli::PartlyDone;
 use vivace_compactor::forget_retention;
 use vivace_disk::Volume;
 use vivace_model::counted;
+use vivace_model::quantity::bytes;
 use vivace_operate::Bucket;
 use vivace_operate::backup::{Backup, Copier, Unfinished, before_loss, has_data, has_redactions, restore};
 
@@ -16,7 +17,7 @@ use super::replay::replayer;
 use super::transfer::{
     clean_up_store, describe, describe_loss, open_site, require_owner, target_log, warn_of, with_progress,
 };
-use super::{bucket_of, bytes, print, shown};
+use super::{bucket_of, print, shown};
 use crate::installation::has_had_records;
 use crate::moved::refuse_old_settings;
 use crate::settings::Settings;

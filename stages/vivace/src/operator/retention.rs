@@ -9,10 +9,11 @@ use vivace_cli::PartlyDone;
 use vivace_cli::times::shown;
 use vivace_compactor::{TenantExpiry, confirm_retention, preview_retention};
 use vivace_disk::LimitPreview;
+use vivace_model::quantity::bytes;
 use vivace_model::{Limits, RetentionLimits, UnixNanos, counted};
 use vivace_operate::Bucket;
 
-use super::{bucket_in_use, bytes, print, transfer};
+use super::{bucket_in_use, print, transfer};
 use crate::settings::Settings;
 use crate::{disk, moved, overrides, print_error};
 

@@ -10,11 +10,12 @@ use tokio::time::timeout;
 use vivace_ledger::ledger_folder;
 use vivace_log::SharedLog;
 use vivace_model::counted;
+use vivace_model::quantity::bytes;
 use vivace_operate::backup::{Backup, Copier, RestorePoint, before_loss};
 use vivace_operate::installation::Site;
 use vivace_storage::Keys;
 
-use super::{bytes, shown};
+use super::shown;
 use crate::installation::site;
 use crate::moved::refuse_old_settings;
 use crate::settings::Settings;

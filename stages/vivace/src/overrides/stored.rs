@@ -37,7 +37,7 @@ const ATTEMPTS_MAX: usize = 20;
 const KEPT_HOURS: i64 = 1;
 /// Interval of listing all files. In between, a process asks for the next version only, which costs much less. The
 /// interval is shorter than the time for which files are kept, so the next version is still there.
-const LIST_EVERY: Duration = Duration::from_secs(30 * 60);
+const LIST_EVERY: Duration = Duration::from_mins(30);
 /// Files that one change deletes.
 const DELETED_MAX: usize = 10;
 

@@ -25,7 +25,7 @@ use crate::settings::Settings;
 
 pub(super) const FOLDER: &str = "/etc/vivace";
 pub(super) const SETTINGS_FILE: &str = "/etc/vivace/vivace.env";
-const START_TIMEOUT: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_mins(2);
 const POLL: Duration = Duration::from_millis(250);
 /// Lines of the log that are shown after a failed start.
 const LOG_LINES: usize = 5;

@@ -12,7 +12,7 @@ use vivace_proto::owners::Owner;
 /// Partitions whose offsets are asked for at the same time.
 const REQUESTS_MAX: usize = 16;
 /// Owners repeat their announcement twice a minute. One that is silent for this long has ended without resigning.
-const OWNER_SILENCE_MAX: Duration = Duration::from_secs(120);
+const OWNER_SILENCE_MAX: Duration = Duration::from_mins(2);
 /// So only the newest announcements are read: this many for each partition, and a fixed number more.
 const ANNOUNCEMENTS_PER_PARTITION: u64 = 8;
 const ANNOUNCEMENTS_MIN: u64 = 2048;

@@ -170,7 +170,7 @@ async fn spans_without_a_time_make_no_trace_slow_and_late_tags_are_found() {
             assert_eq!(durations.collect::<Value>(), json!(millis), "{query}");
         }
         let drawn = server.terminal(&["trace", "1"]);
-        assert!(drawn.contains("90 ms, 2 spans") && drawn.contains("late=yes"), "{drawn}");
+        assert!(drawn.contains("90.0 ms, 2 spans") && drawn.contains("late=yes"), "{drawn}");
     };
     timeout(LIMIT, check).await.unwrap();
 }

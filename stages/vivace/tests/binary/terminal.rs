@@ -58,7 +58,7 @@ async fn a_slow_request_is_found_and_shown_without_traceql() {
 
         for start in [local.to_string(), format!("{second}000"), "-1h".into(), "yesterday 14:05".into()] {
             let [found, stderr] = run(&["query", "--start", &start]);
-            assert!(found.contains(QUICK) && found.contains("1.9 ms"), "{start}: {found}{stderr}");
+            assert!(found.contains(QUICK) && found.contains("1.90 ms"), "{start}: {found}{stderr}");
         }
         for id in [format!("00-{SLOW}-0000000000000001-01"), format!("trace_id={SLOW},"), SLOW[..8].into()] {
             let [drawn, stderr] = run(&["trace", &id]);
@@ -122,10 +122,10 @@ async fn an_incident_is_found_explained_and_searched_in_words() {
             ("why --slower-than 100ms", "Baseline: 420 requests"),
             ("why service.version=2 --baseline-query service.version=1", "Baseline: 420 requests"),
             ("services", "● orders"),
-            ("services orders --by version", "33.3 %"),
+            ("services orders --by version", "33 %"),
             ("query orders slow --environment prod", "these are the slowest 20"),
             ("query --environment test", "these have: \"prod\""),
-            ("query orders --compare slow", "100.0%      0.0%  resource.service.version=2"),
+            ("query orders --compare slow", "100 %       0 %  resource.service.version=2"),
             ("query --compare errors", "span.customer.id=c-0"),
         ] {
             let text = run(arguments);

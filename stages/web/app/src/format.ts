@@ -1,4 +1,5 @@
 // Numbers and times as people read them: three significant digits and one unit, in the chosen time zone.
+// The server and the terminal write them alike: see pipeline/base/model/src/quantity.rs.
 
 import { wallClock } from "./zone";
 
@@ -51,13 +52,19 @@ export function change(value: number): string {
 
 export function bytes(value: number): string {
   const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), 4);
-  return power === 0 ? `${value} B` : `${digits(value / 1024 ** power)} ${"KMGT"[power - 1]}iB`;
+  return power === 0 ? `${value} B` : `${(value / 1024 ** power).toFixed(1)} ${"KMGT"[power - 1]}iB`;
 }
 
-/** Of a share from 0 to 1. What is more than nothing never reads as 0 %. */
+/** Of a share from 0 to 1, with two significant digits. Few do not read as none, nor most as all. */
 export function percent(share: number): string {
-  if (share > 0 && share < 0.0005) return "< 0.1 %";
-  return `${(share * 100).toFixed(share === 0 || share >= 0.9995 ? 0 : 1)} %`;
+  const value = share * 100;
+  if (value === 0) return "0 %";
+  if (value > 0 && value < 0.01) return "<0.01 %";
+
+  const significant = value >= 99.5 && value < 100 ? 3 : 2;
+  const decimals = significant - 1 - Math.floor(Math.log10(Math.abs(value)));
+  const scale = 10 ** Math.max(decimals, 0);
+  return `${Math.round(value * scale) / scale} %`;
 }
 
 export function rate(perSecond: number): string {

@@ -38,7 +38,7 @@ test("the cause stands first, with its shares, and the keys lead to its spans", 
   await expect(page.locator(".summary")).toHaveText(`20 failed spans against 180 others, all within { ${SERVICE} }`);
   await expect(page.locator("[data-row]")).toHaveText([`span.version ${VERSION}`, "span.version 1"]);
   await expect(page.locator(".verdict")).toContainText("version");
-  await expect(page.locator("td.share")).toHaveText(["90.0 %", "10.0 %", "0 %", "80.0 %"]);
+  await expect(page.locator("td.share")).toHaveText(["90 %", "10 %", "0 %", "80 %"]);
   await expectAccessible(page);
   await page.setViewportSize({ width: 360, height: 700 });
   await expectAccessible(page);

@@ -70,7 +70,7 @@ test("a refused metrics query shows its plan, whose details fold out", async ({ 
   await note.getByText("Query plan").click();
 
   await expect(note.locator("tbody tr").first().locator("td")).toHaveText(["recent data", "2", "–", "–", "–"]);
-  await expect(note.locator("tbody tr").last().locator("td")).toHaveText(["scan", "42", "170 M", "310", "7.80 GiB"]);
+  await expect(note.locator("tbody tr").last().locator("td")).toHaveText(["scan", "42", "170 M", "310", "7.8 GiB"]);
   await expect(note.locator("details code")).toHaveText('span."<b>route</b>"');
   expect(plans).toHaveLength(1);
   expect(queries).toContain(plans[0]);

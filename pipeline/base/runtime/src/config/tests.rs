@@ -214,13 +214,6 @@ fn a_described_field_that_does_not_exist_is_a_mistake_in_the_program() {
 }
 
 #[test]
-fn distances_are_counted() {
-    assert_eq!(distance("kitten", "sitting"), 3);
-    assert_eq!(distance("", "abc"), 3);
-    assert_eq!(distance("same", "same"), 0);
-}
-
-#[test]
 fn only_what_is_near_is_offered() {
     let known = ["VIVACE_KAFKA_BROKERS", "VIVACE_STORAGE_URL"];
     assert_eq!(nearest("VIVACE_KAFKA_BROKER", &known), Some("VIVACE_KAFKA_BROKERS"));

@@ -98,7 +98,7 @@ mod tests {
         silence(&SockRef::from(&peer));
         stream.write_all(b"ping").await.unwrap();
         // By itself, the kernel tries for a quarter of an hour.
-        let error = timeout(Duration::from_secs(120), stream.read_u8()).await.unwrap().unwrap_err();
+        let error = timeout(Duration::from_mins(2), stream.read_u8()).await.unwrap().unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 }

@@ -14,7 +14,7 @@ static REFUSED: RefusalLog = RefusalLog::new(
 );
 
 /// How long a browser may cache the response.
-const AGE_MAX: Duration = Duration::from_secs(3600);
+const AGE_MAX: Duration = Duration::from_hours(1);
 
 /// Web pages whose scripts may send requests to a port and read the answers. Credentials such as cookies are not
 /// allowed.

@@ -52,7 +52,7 @@ async fn a_failing_task_stops_the_rest_and_is_named() {
     tasks.spawn("listener", tell(&story, "listener"));
     tasks.spawn_ordered(1, "store", |_stop| async { Err(io::Error::other("bucket is gone")) });
     let error = tasks.run_until(pending()).await.unwrap_err();
-    assert_eq!(text_of(&error), "task store failed: bucket is gone");
+    assert_eq!(causes(&error), "task store failed: bucket is gone");
     assert_eq!(*story.lock(), ["listener asked", "listener done"]);
 }
 
@@ -100,7 +100,7 @@ async fn a_failure_while_stopping_is_reported_and_later_phases_still_drain() {
     });
     tasks.spawn_ordered(1, "ingester", tell(&story, "ingester"));
     let error = tasks.run_until(ready(())).await.unwrap_err();
-    assert_eq!(text_of(&error), "task distributor failed: log is gone");
+    assert_eq!(causes(&error), "task distributor failed: log is gone");
     assert_eq!(*story.lock(), ["ingester asked", "ingester done"]);
 }
 

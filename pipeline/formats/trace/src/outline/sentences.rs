@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use vivace_model::counted;
+use vivace_model::quantity::duration;
 
 use super::Outline;
 use crate::OutlineFlags;
@@ -96,15 +97,4 @@ impl Outline {
         ];
         notes.into_iter().flatten().collect()
     }
-}
-
-/// A duration with three significant digits.
-#[must_use]
-pub fn duration(nanos: u64) -> String {
-    let units = [(3600e9, "h"), (60e9, "min"), (1e9, "s"), (1e6, "ms")];
-    let (size, unit) =
-        units.into_iter().find(|(size, _)| nanos as f64 >= size * 0.9995).unwrap_or((1e3, "µs"));
-    let value = nanos as f64 / size;
-    let decimals = usize::from(value < 99.95) + usize::from(value < 9.995);
-    format!("{value:.decimals$} {unit}")
 }

@@ -5,9 +5,10 @@ use ahash::RandomState;
 use hashbrown::{HashMap, HashSet};
 use vivace_model::Weight;
 use vivace_model::schema::{DURATION_NANOS, SPAN_ID, TRACE_STATE};
+use vivace_model::time_units::{HOUR, MINUTE};
 
 use super::bins::Bins;
-use super::{Cell, CellExemplar, HOUR, MINUTE, Rollup, Tuple, VALUES_MAX};
+use super::{Cell, CellExemplar, Rollup, Tuple, VALUES_MAX};
 use crate::ast::{Attribute, Intrinsic, Target};
 use crate::collect::series::dictionary::{DictionaryEncoder, NIL, ValueDictionary};
 use crate::collect::series::exemplars::rank_of;

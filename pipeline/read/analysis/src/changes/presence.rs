@@ -1,11 +1,10 @@
 //! When a service fell silent, and when a version or another value arrived. Pure functions of counts.
 
 use vivace_api::changes::ChangeKind;
-use vivace_traceql::rollup::MINUTE;
+use vivace_model::time_units::{MINUTE, SECOND};
 
-use super::series::{Frame, NANOS_PER_SECOND, Series};
+use super::series::{Frame, Series};
 use super::shifts::{BASELINE_STEPS_MIN, Shift};
-use crate::timeline::SECOND;
 
 /// An absence means something if so many spans were to be expected.
 const EXPECTED_SPANS_MIN: f64 = 25.0;
@@ -43,7 +42,7 @@ pub(super) fn silence(spans: &Series, longest_request: u64, frame: &Frame) -> Op
         return None;
     }
 
-    let spans_per_second = spans_per_nano * NANOS_PER_SECOND;
+    let spans_per_second = spans_per_nano * SECOND as f64;
     let silent_steps = active.end..axis.len();
     Some(Shift {
         before: spans_per_second,

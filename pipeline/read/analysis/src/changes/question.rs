@@ -3,9 +3,8 @@
 use std::ops::Range;
 
 use vivace_api::changes::ExplainParameters;
+use vivace_model::time_units::SECOND;
 use vivace_traceql::ast::Pipeline;
-
-use crate::timeline::SECOND;
 
 /// Asks how requests differ between two times.
 pub(super) fn question(requests: &Pipeline, window: &Range<u64>, baseline: &Range<u64>) -> ExplainParameters {

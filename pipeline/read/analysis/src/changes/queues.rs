@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
+use vivace_model::time_units::{DAY, MINUTE, SECOND};
 use vivace_query::{QueryError, Sample, compute};
 use vivace_trace::OutlineFlags;
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind};
-use vivace_traceql::rollup::MINUTE;
 
 use super::series::Frame;
 use super::shifts::{BASELINE_NANOS_MIN, BASELINE_SPANS_MIN, DURATION_MIN, Shift};
@@ -17,7 +17,6 @@ use super::survey::{Survey, Symptom};
 use crate::Scope;
 use crate::name::Name;
 use crate::samples::outline;
-use crate::timeline::{DAY, SECOND};
 
 /// The time at the end of the range whose waits count as the present ones.
 const RECENT: u64 = 2 * MINUTE;

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_api::changes::{Change, ChangeKind, Overview, Service, Version};
+use vivace_model::time_units::{MILLISECOND, MINUTE};
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Pipeline};
-use vivace_traceql::rollup::MINUTE;
 
 use super::calls::Calls;
 use super::incident::Incident;
@@ -26,7 +26,6 @@ const CHANGES_MAX: usize = 100;
 const CALLERS_MAX: usize = 5;
 /// A version may take so long to reach enough requests.
 const ROLLOUT: u64 = 5 * MINUTE;
-const NANOS_PER_MS: u64 = 1_000_000;
 
 /// All that the answer is made of.
 pub(super) struct Report<'a> {
@@ -163,7 +162,7 @@ impl Report<'_> {
     fn deploy(&self, service: &Name, version: Version) -> Option<Change> {
         let frame = &self.searched.frame;
         let since_ms = version.since_ms.filter(|ms| *ms >= frame.axis.timeline().start_ms)?;
-        let start = since_ms * NANOS_PER_MS;
+        let start = since_ms * MILLISECOND;
 
         // A harmless version must not get the blame for what changed later.
         let symptoms = self.symptoms.iter().filter(|symptom| symptom.service == *service);

@@ -6,14 +6,13 @@ use std::ops::Range;
 
 use vivace_api::changes::{Curves, Numbers};
 use vivace_model::UnixNanos;
+use vivace_model::time_units::{DAY, HOUR, MINUTE, SECOND, WEEK};
 use vivace_query::{Group, Measures, Stats};
 use vivace_traceql::ast::{Intrinsic, Pipeline};
-use vivace_traceql::rollup::{HOUR, MINUTE};
 
-use crate::timeline::{Axis, DAY, SECOND};
+use crate::timeline::Axis;
 use crate::{Latency, Scope};
 
-pub(super) const NANOS_PER_SECOND: f64 = 1e9;
 /// SDKs and collectors send in batches, so the spans of this last time are still arriving.
 const EXPORT_DELAY: u64 = 15 * SECOND;
 /// A step is complete if spans are still arriving for at most one part in so many of it.
@@ -26,7 +25,6 @@ const SHORT_RANGE_MAX: u64 = 2 * HOUR;
 /// A short range is compared with so many times its length, up to this time, but at least with its own length.
 const SHORT_LOOKBACK_FACTOR: u64 = 3;
 const SHORT_LOOKBACK_MAX: u64 = 45 * MINUTE;
-const WEEK: u64 = 7 * DAY;
 
 /// What an answer says if the time before the range could not be read.
 pub(crate) const NOT_COMPARED: &str = "the range is not compared with the time before it";
@@ -197,7 +195,7 @@ impl Frame {
     pub(crate) fn mean_rate(&self, spans: u64) -> f64 {
         let start = self.range.start.max(self.axis.time(self.active.start));
         let nanos = self.range.end.saturating_sub(start).max(1);
-        spans as f64 * NANOS_PER_SECOND / nanos as f64
+        spans as f64 * SECOND as f64 / nanos as f64
     }
 
     /// The length of a step, if its count is complete.
@@ -209,7 +207,7 @@ impl Frame {
         let is_after_first_data = step > self.active.start;
         let has_arrived = end.saturating_sub(self.settled) <= nanos / UNSETTLED_ONE_IN;
         let is_long_enough = nanos >= self.axis.step / CUT_STEP_ONE_IN;
-        (is_after_first_data && has_arrived && is_long_enough).then(|| nanos as f64 / NANOS_PER_SECOND)
+        (is_after_first_data && has_arrived && is_long_enough).then(|| nanos as f64 / SECOND as f64)
     }
 }
 

@@ -9,14 +9,13 @@ mod shift;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
+use vivace_model::time_units::{DAY, MINUTE, SECOND};
 use vivace_query::Stats;
-use vivace_traceql::rollup::MINUTE;
 
 use self::levels::{Level, Levels, SLOWER_FACTOR};
 use self::shift::without_onset;
 pub(crate) use self::shift::{BASELINE_NANOS_MIN, Shift, is_traffic};
-use super::series::{Frame, NANOS_PER_SECOND, Series};
-use crate::timeline::{DAY, SECOND};
+use super::series::{Frame, Series};
 
 /// The kinds of shifts that a series can show, the worst first.
 const KINDS: [ChangeKind; 4] =
@@ -296,7 +295,7 @@ impl<'a> Search<'a> {
         let mut excess = (after - before).abs();
         if !is_traffic(self.kind) {
             let nanos = self.frame.axis.nanos(&steps_during);
-            excess *= spans_during.count as f64 * NANOS_PER_SECOND / nanos as f64;
+            excess *= spans_during.count as f64 * SECOND as f64 / nanos as f64;
         }
         Some(Shift {
             before,

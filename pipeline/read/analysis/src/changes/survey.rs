@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use vivace_api::changes::{ChangeKind, Version};
+use vivace_model::time_units::DAY;
 use vivace_query::{Group, Groups, Measures, QueryError, compute};
 use vivace_traceql::LabelKey;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Intrinsic, Kind, Pipeline};
@@ -14,7 +15,7 @@ use super::shifts::{BASELINE_SPANS_MIN, Shift, is_traffic, shifts};
 use crate::Scope;
 use crate::name::Name;
 use crate::services::{is_request, service_of};
-use crate::timeline::{Axis, DAY, millis};
+use crate::timeline::{Axis, millis};
 
 /// The series of all services.
 pub(super) struct Survey {

@@ -6,8 +6,8 @@ use std::f64::consts::TAU;
 use vivace_api::changes::ChangeKind::{self, Errors, LessTraffic, MoreTraffic, Silent, Slower};
 use vivace_api::explain::PartKind;
 use vivace_model::UnixNanos;
+use vivace_model::time_units::{DAY, MINUTE, SECOND};
 use vivace_traceql::LabelKey;
-use vivace_traceql::rollup::MINUTE;
 
 use super::incident::Incident;
 use super::presence::{arrival, silence};
@@ -16,7 +16,7 @@ use super::shifts::{Shift, shifts};
 use super::survey::Symptom;
 use super::wording;
 use crate::name::Name;
-use crate::timeline::{Axis, DAY, SECOND};
+use crate::timeline::Axis;
 
 const SEEDS: u64 = 20;
 const MINUTES_PER_DAY: u64 = 1440;

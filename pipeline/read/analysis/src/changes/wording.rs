@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use vivace_api::changes::{ChangeKind, Trend};
 use vivace_api::explain::PartKind;
 use vivace_model::counted;
-use vivace_trace::outline::duration;
+use vivace_model::quantity::{duration, percent, significant};
 use vivace_traceql::ast::Pipeline;
 
 use super::incident::Incident;
@@ -22,7 +22,6 @@ const NAMES_MAX: usize = 3;
 const TIMES_SLOWER_MIN: f64 = 2.0;
 /// While there are any requests, their loss must not be rounded to 100 %.
 const LOSS_SHARE_MAX: f64 = 0.99;
-const DECIMALS_MAX: f64 = 6.0;
 
 impl Shift {
     /// The shift in a few words, for a row of these requests.
@@ -152,14 +151,7 @@ fn list(names: &BTreeSet<&str>) -> Option<String> {
     })
 }
 
-/// A share from 0 to 1: `8.5 %`.
-pub(crate) fn percent(share: f64) -> String {
-    format!("{} %", number(100.0 * share))
-}
-
 /// With two significant digits, or as a whole number.
 pub(crate) fn number(value: f64) -> String {
-    let decimals = (1.0 - value.log10().floor()).clamp(0.0, DECIMALS_MAX);
-    let scale = 10_f64.powf(decimals);
-    ((value * scale).round() / scale).to_string()
+    significant(value, 2)
 }

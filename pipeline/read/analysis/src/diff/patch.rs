@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use serde::{Serialize, Serializer};
+use vivace_model::time_units::MILLISECOND;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::Span;
 use vivace_traceql::ast::Kind;
@@ -15,7 +16,6 @@ use crate::plain::{Plain, status_of};
 /// No two runs take the same time. A duration has changed if it differs by more than both of these.
 const NOISE_NANOS: u64 = 1_000_000;
 const NOISE_PERCENT: u64 = 20;
-const NANOS_PER_MILLISECOND: f64 = 1e6;
 
 /// All changes from the base trace to the other one. Parents come before their children.
 #[derive(Debug, Default, Serialize)]
@@ -66,7 +66,7 @@ pub(super) struct Milliseconds(pub(super) u64);
 
 impl Serialize for Milliseconds {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        out.serialize_f64(self.0 as f64 / NANOS_PER_MILLISECOND)
+        out.serialize_f64(self.0 as f64 / MILLISECOND as f64)
     }
 }
 

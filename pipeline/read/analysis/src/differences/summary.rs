@@ -2,9 +2,9 @@
 
 use vivace_api::differences::{Difference, Sides, ValueCount};
 use vivace_model::counted;
+use vivace_model::quantity::percent;
 
 use super::operations::MainOperations;
-use crate::changes::wording::percent;
 
 /// The summary has so much of a value.
 const VALUE_BYTES_MAX: usize = 120;
@@ -56,6 +56,6 @@ fn operations(main: &MainOperations) -> String {
         return name;
     }
 
-    let covered_percent = u128::from(main.covered_spans) * 100 / u128::from(main.selected_spans);
-    format!("{name} ({covered_percent} % of the selection)")
+    let covered = percent(main.covered_spans as f64 / main.selected_spans as f64);
+    format!("{name} ({covered} of the selection)")
 }

@@ -7,8 +7,6 @@ use vivace_model::UnixNanos;
 use vivace_query::QueryError;
 use vivace_traceql::ast::{BinaryOp, Body, Field, FieldExpr, Intrinsic, Literal, Query, SpansetExpr, Stage};
 
-const DAY: Duration = Duration::from_secs(24 * 3600);
-
 /// What is to be explained. With none of the last three fields, there is no baseline.
 #[derive(Clone, Debug)]
 pub struct Question {
@@ -111,8 +109,8 @@ pub fn earlier(name: &str, window: &Range<UnixNanos>) -> Result<Option<Range<Uni
     let offset = match name {
         "none" => return Ok(None),
         "before" => window.end.since(window.start),
-        "yesterday" => DAY,
-        "lastWeek" => 7 * DAY,
+        "yesterday" => Duration::from_hours(24),
+        "lastWeek" => Duration::from_hours(7 * 24),
         _ => {
             let advice = format!("baseline must be before, yesterday, lastWeek or none, not {name:?}");
             return Err(QueryError::Invalid(advice));

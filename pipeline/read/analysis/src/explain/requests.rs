@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
+use vivace_model::time_units::{MILLISECOND, SECOND};
 use vivace_query::SampledTrace;
 use vivace_trace::span_tree::CLIENT;
 
@@ -14,9 +15,7 @@ use super::statistics::{
     BASELINE, Delta, MAJORITY, Observation, Observations, WINDOW, first_per_request, indicator, ratio,
     total_weight,
 };
-use crate::timeline::SECOND;
 
-pub(super) const NANOS_PER_MS: f64 = 1e6;
 /// A cluster has the requests of one second, or of less time if a side would have fewer clusters than this.
 const CLUSTERS_MIN: u64 = 30;
 /// The calls above or after a call that are looked at. The limit keeps large traces linear.
@@ -449,5 +448,5 @@ fn request_roots<'a>(question: &Question, traces: &'a [OutlinedTrace<'a>]) -> Ve
 }
 
 fn millis(nanos: u64) -> f64 {
-    nanos as f64 / NANOS_PER_MS
+    nanos as f64 / MILLISECOND as f64
 }

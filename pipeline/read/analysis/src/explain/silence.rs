@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use vivace_model::time_units::SECOND;
+
 use super::candidate::{Candidate, Cohorts};
 use super::fact::{Fact, Onset, Silence};
 use super::requests::Requests;
 use super::statistics::{BASELINE, Delta, WINDOW, is_yes};
-use crate::timeline::SECOND;
 
 /// The spans of the newest calls may still be in the batch of an exporter.
 const EXPORT_DELAY: u64 = 15 * SECOND;

@@ -1,6 +1,7 @@
 //! Tests of explanations, on samples of a small system with one fault at a time.
 
 use vivace_api::explain::{Explanation, FindingKind, NodeKind, PartKind, SentencePart, Verdict};
+use vivace_model::time_units::SECOND;
 use vivace_model::{TraceId, UnixNanos};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, KeyValue};
@@ -12,7 +13,6 @@ use vivace_trace::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
 use super::question::Question;
 use super::report::report;
-use crate::timeline::SECOND;
 
 const MS: u64 = 1_000_000;
 /// The length of the window, and of the baseline right before it.

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 
 use vivace_api::explain::{FindingKind, NodeKind};
+use vivace_model::time_units::MILLISECOND;
 use vivace_traceql::ast::{BinaryOp, Field, FieldExpr, Intrinsic, Literal};
 
 use super::candidate::{Candidate, Cohorts, MINOR, NEGLIGIBLE};
 use super::fact::{DelayCause, Fact, SlowCalls, TimeChange, TimeSpent};
-use super::requests::{NANOS_PER_MS, Requests};
+use super::requests::Requests;
 use super::statistics::{
     BASELINE, Delta, MAJORITY, Observation, Observations, SIGNIFICANT_SCORE, WINDOW, mean, mean_value,
     quantile, ratio, share_where,
@@ -212,7 +213,7 @@ fn change<'a>(requests: &Requests<'a>, calls: &[usize]) -> Option<Candidate<'a>>
 
 /// The condition for a self time above a threshold, which is rounded down to two digits.
 fn slower_than(requests: &Requests<'_>, calls: &[Observation], threshold_ms: f64) -> FieldExpr {
-    let nanos = (threshold_ms * NANOS_PER_MS) as i64;
+    let nanos = (threshold_ms * MILLISECOND as f64) as i64;
     let second_digit = 10_i64.pow(nanos.max(10).ilog10() - 1);
     let rounded = nanos / second_digit * second_digit;
 

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use vivace_model::UnixNanos;
+use vivace_model::time_units::SECOND;
 
 use super::candidate::{Candidate, Cohorts, MINOR, NEGLIGIBLE};
 use super::fact::{Fact, Mix, Onset, RequestRate, RequestsStopped};
@@ -11,7 +12,6 @@ use super::statistics::{
     BASELINE, Delta, MEDIAN, Observation, Observations, SIGNIFICANT_SCORE, WINDOW, by_cluster, quantile,
     ratio, total_weight,
 };
-use crate::timeline::SECOND;
 
 /// Traffic always varies, so a change must have this factor.
 const FACTOR_MIN: f64 = 2.0;

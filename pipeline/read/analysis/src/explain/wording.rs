@@ -6,6 +6,7 @@ mod phrases;
 
 use vivace_api::explain::Who;
 use vivace_model::counted;
+use vivace_model::quantity::percent;
 use vivace_query::Sample;
 
 pub(super) use self::findings::finding;
@@ -15,7 +16,6 @@ use super::candidate::Candidate;
 use super::headline::{Effect, Headline};
 use super::who::{Attribution, Control};
 use crate::changes::phrase::{Phrase, phrase};
-use crate::changes::wording::percent;
 
 const VERSION_ATTRIBUTE: &str = "resource.service.version";
 /// From this share of the affected calls on, a value is the only one that they have.

@@ -17,7 +17,7 @@ use super::pass::{Amount, Form, Pass, Role};
 use crate::Scope;
 
 /// The span that names the session or user of a call may have started this long before the time range.
-const LOOKBACK: Duration = Duration::from_secs(3600);
+const LOOKBACK: Duration = Duration::from_hours(1);
 
 /// What calls are grouped by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

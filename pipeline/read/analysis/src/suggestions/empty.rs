@@ -18,7 +18,7 @@ use super::values::PART_BYTES_MIN;
 use super::written::containing_text;
 
 /// How far back a query is tried again.
-const DAY: Duration = Duration::from_secs(24 * 3600);
+const LOOK_BACK: Duration = Duration::from_hours(24);
 /// A span that starts more than this after now is from the future.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 
@@ -65,7 +65,7 @@ async fn sample_time(lookups: &mut Lookups<'_>, newest: UnixNanos) -> UnixNanos 
         return newest;
     }
 
-    let last_day = present.before(DAY).max(start)..present;
+    let last_day = present.before(LOOK_BACK).max(start)..present;
     let newest_until_now = lookups.newest(Pipeline::filter([]), Some(last_day)).await;
     newest_until_now.flatten().unwrap_or(newest)
 }
@@ -308,7 +308,7 @@ fn check_second_stage(findings: &mut Findings) {
 async fn check_other_times(lookups: &mut Lookups<'_>, findings: &mut Findings) -> Option<()> {
     let range = lookups.range.clone()?;
     let now = lookups.engine.now();
-    let last_day = now.before(DAY)..now;
+    let last_day = now.before(LOOK_BACK)..now;
 
     // Without a finding, spans of the range match, and a function has made nothing of them.
     let covers_last_day = range.start <= last_day.start && range.end >= last_day.end;

@@ -26,7 +26,7 @@ const TAGS_MAX: u32 = 1000;
 /// Longer values are left out.
 const VALUE_BYTES_MAX: usize = 512;
 /// Names and values come from this much time.
-const SAMPLE: Duration = Duration::from_secs(3600);
+const SAMPLE: Duration = Duration::from_hours(1);
 /// The sample goes on for so long after the time at which it is taken.
 const SAMPLE_MARGIN: Duration = Duration::from_secs(60);
 

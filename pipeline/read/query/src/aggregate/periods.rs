@@ -4,7 +4,8 @@
 //! next one, and in each of the day before. Merges keep these numbers; late spans and deletions change them. They are
 //! cheap to count, as they are cached by block. A redaction ends the validity of all periods, because its traces may be
 //! sent again with other values.
-//! It serves callers for whom digests have no calls: those with a mask or several tenants, for example.
+//! It is for service maps that the calls of digests cannot answer: of a caller with a mask or several tenants, of spans
+//! that are weighted by sampling ratios, and where digests are off or not built yet.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,6 +17,7 @@ use tokio::time::timeout;
 use tracing::debug;
 use vivace_memory::Permit;
 use vivace_model::UnixNanos;
+use vivace_model::time_units::MINUTE;
 use vivace_proto::internal::LabelValue;
 use vivace_traceql::ast::Pipeline;
 use vivace_traceql::{Grid, LabelKey};
@@ -29,7 +31,7 @@ use crate::request::check_metrics_range;
 use crate::{Answer, Caller, Engine, QueryError, compute};
 
 /// Nanoseconds of a period. Periods are numbered from 1970 on.
-const PERIOD: u64 = 1800 * 1_000_000_000;
+const PERIOD: u64 = 30 * MINUTE;
 /// In how many periods before and after that of a span its parent may have started.
 const PERIODS_BEFORE: u64 = 48;
 const PERIODS_AFTER: u64 = 1;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use humantime::format_duration;
+use vivace_model::quantity::estimated_count;
 use vivace_model::{ByteSize, UnixNanos};
 
 use crate::plan::scope::{Portion, Window};
@@ -93,7 +94,7 @@ fn too_many_spans(query: &SearchQuery, spans: f64, spans_max: f64, timeout: Dura
     let mut range = "a shorter time range".to_owned();
 
     if !query.caller.is_masked() {
-        estimate = format!("about {} spans, more", rounded(spans));
+        estimate = format!("about {} spans, more", estimated_count(spans));
         if let Window::Of(time) = &query.blocks {
             let length = time.end.since(time.start).mul_f64(SUGGESTED_SHARE * spans_max / spans);
             range = format!("{range} such as {}", format_duration(in_one_unit(length)));
@@ -106,10 +107,6 @@ fn too_many_spans(query: &SearchQuery, spans: f64, spans_max: f64, timeout: Dura
          environment, which rollups answer",
         format_duration(timeout)
     ))
-}
-
-fn rounded(number: f64) -> String {
-    if number < 1e9 { format!("{:.0} million", number / 1e6) } else { format!("{:.1} billion", number / 1e9) }
 }
 
 /// Rounds down to whole days, hours or minutes.

@@ -9,11 +9,11 @@ use vivace_api::plan::AccessPath;
 use vivace_digest::SectionKind;
 use vivace_digest::calls::{DIMENSIONS, Day, FAR_SLACK, Hour, OPEN_PAGE, SLACK, layer_for};
 use vivace_model::scan::TimeRange;
+use vivace_model::time_units::HOUR;
 use vivace_model::{TenantId, UnixNanos};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Calls, CallsDay, CallsPage, DigestSection, Search, UncountedBlock};
 use vivace_traceql::CompiledQuery;
-use vivace_traceql::rollup::HOUR;
 
 use super::estimate::spans_during;
 use super::planner::Planner;

@@ -25,7 +25,7 @@ use super::row_groups::RowGroups;
 use super::work::{Blocks, IndexLookup, Plan, SpanPart, SpanScan, TracePart, TraceScan, Work};
 
 /// In a range up to this length, the index seldom saves the round trip that it takes, unless an id is searched.
-const SHORT_RANGE: Duration = Duration::from_secs(2 * 3600);
+const SHORT_RANGE: Duration = Duration::from_hours(2);
 
 /// Whether the names in digests answer a lookup of tags.
 pub(super) fn names_suit(search: &Search) -> Result<(), Reason> {

@@ -9,10 +9,10 @@ use vivace_digest::rollups::DIMENSIONS;
 use vivace_digest::{Cover, Covered, SectionKind};
 use vivace_model::scan::TimeRange;
 use vivace_model::schema::AttributeScope;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_proto::internal::Search;
 use vivace_proto::internal::search::Kind;
 use vivace_traceql::ast::{Attribute, Body, Intrinsic, MetricsExpr, MetricsFunction, Query, Target};
-use vivace_traceql::rollup::{HOUR, MINUTE};
 use vivace_traceql::{CompiledQuery, EXEMPLAR_PER_SERIES};
 
 use super::planner::Planner;

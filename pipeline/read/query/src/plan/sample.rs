@@ -11,7 +11,7 @@ use super::scope::{Portion, Window, widened};
 use super::work::Work;
 
 /// Spans in other blocks are looked for this far around the matching span, unless the slack of searches is shorter.
-const SLACK_MAX: Duration = Duration::from_secs(600);
+const SLACK_MAX: Duration = Duration::from_mins(10);
 /// About the most jobs of a partition that read the spans of traces.
 const FETCHES_MAX: u64 = 32;
 /// Its multiples spread evenly between whole numbers, however many of them are used.

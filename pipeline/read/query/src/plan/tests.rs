@@ -7,9 +7,9 @@ use std::fs;
 
 use vivace_job::Task;
 use vivace_model::reach::{Extent, Reach};
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_proto::internal::{RemainingRowGroups, ScanBlock, Subjob};
 use vivace_traceql::ast::Attribute;
-use vivace_traceql::rollup::{HOUR, MINUTE};
 use vivace_traceql::{TraceOrder, parse_lenient_filter};
 
 use self::month::{DAY, Month, NOW, caller};

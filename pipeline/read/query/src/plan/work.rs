@@ -8,10 +8,10 @@ use vivace_digest::Covered;
 use vivace_ledger::BlockMeta;
 use vivace_model::reach::Reach;
 use vivace_model::scan::TimeRange;
+use vivace_model::time_units::MINUTE;
 use vivace_model::{UnixNanos, nanos};
 use vivace_proto::internal::{Calls, DigestLookup, DigestSection, RowGroupPicks, StartWindow, Subjob};
 use vivace_traceql::TraceOrder;
-use vivace_traceql::rollup::MINUTE;
 
 use super::reason::{Reason, Rejection};
 use super::row_groups::RowGroups;

@@ -2,6 +2,7 @@
 
 use vivace_api::plan::AccessPath;
 use vivace_model::counted;
+use vivace_model::quantity::estimated_count;
 
 use crate::plan::{Findings, Reason, Rejection};
 
@@ -9,7 +10,7 @@ use crate::plan::{Findings, Reason, Rejection};
 pub(super) fn summary(findings: &Findings, main_rejection: Option<&Rejection>) -> String {
     let mut clauses = Vec::new();
     for (path, amount) in &findings.usage.reads {
-        let spans = spans(amount.spans);
+        let spans = counted(estimated_count(amount.spans), "span");
         clauses.extend(match path {
             AccessPath::Recent | AccessPath::Other => None,
             AccessPath::BloomFilters => {
@@ -144,40 +145,4 @@ fn sentence(clause: &str) -> String {
     let mut letters = clause.chars();
     let first = letters.next().unwrap_or_default().to_ascii_uppercase();
     format!("{first}{}.", letters.as_str())
-}
-
-/// An estimated number of spans, with two significant digits.
-fn spans(spans: f64) -> String {
-    const UNITS: [(f64, &str); 2] = [(1e9, "billion"), (1e6, "million")];
-
-    let step = 10_f64.powf((spans.log10().floor() - 1.0).max(0.0));
-    let rounded = (spans / step).round() * step;
-
-    match UNITS.into_iter().find(|(unit, _)| rounded >= *unit) {
-        Some((unit, name)) => format!("{} {name} spans", rounded / unit),
-        None if rounded >= 1e3 => format!("{},{:03} spans", (rounded / 1e3).floor(), rounded % 1e3),
-        None => counted(rounded as u64, "span"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_of_spans_have_two_significant_digits() {
-        for (number, text) in [
-            (1.0, "1 span"),
-            (87.4, "87 spans"),
-            (994.0, "990 spans"),
-            (996.0, "1,000 spans"),
-            (12_345.0, "12,000 spans"),
-            (999_000.0, "1 million spans"),
-            (1_260_000.0, "1.3 million spans"),
-            (172_800_288.0, "170 million spans"),
-            (5.2e9, "5.2 billion spans"),
-        ] {
-            assert_eq!(spans(number), text);
-        }
-    }
 }

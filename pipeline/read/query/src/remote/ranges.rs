@@ -5,15 +5,13 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use vivace_model::time_units::{MILLISECOND, SECOND};
 use vivace_model::{UnixNanos, nanos};
 use vivace_traceql::Grid;
 
 use super::call::PARTS_MAX;
 use super::error::{Cause, RemoteError};
 use super::version::Version;
-
-pub(super) const MILLISECOND: u64 = 1_000_000;
-pub(super) const SECOND: u64 = 1_000_000_000;
 
 /// Cells that are asked for at most, unless the grid itself has more intervals.
 const CELLS_MAX: u64 = 4096;
@@ -150,10 +148,9 @@ const fn gcd(a: u64, b: u64) -> u64 {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use vivace_model::time_units::HOUR;
 
     use super::*;
-
-    const HOUR: u64 = 3600 * SECOND;
 
     #[test]
     fn a_step_that_straddles_the_switch_is_an_instant_query() {

@@ -8,6 +8,7 @@ use std::ops::Range;
 use vivace_api::KeyValue;
 use vivace_api::messages::{NO_ROOT, SearchResponse, Span, Spanset, Trace};
 use vivace_model::UnixNanos;
+use vivace_model::time_units::MILLISECOND;
 use vivace_proto::internal::{
     FoundRoot, FoundSpan, FoundSpanset, FoundTrace, Search, ServiceStats, TraceSummary,
 };
@@ -18,7 +19,7 @@ use super::call::{Call, RequestKind};
 use super::dialect::Dialect;
 use super::error::{Cause, RemoteError};
 use super::messages::{SPAN_ID_BYTES, TRACE_ID_BYTES, parse_id};
-use super::ranges::{MILLISECOND, SearchWindow, search_windows};
+use super::ranges::{SearchWindow, search_windows};
 use super::{RemoteSource, check_search};
 use crate::Answer;
 use crate::request::TracesQuery;

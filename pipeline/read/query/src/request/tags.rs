@@ -14,7 +14,7 @@ use crate::plan::scope::Window;
 use crate::{Caller, Config, QueryError};
 
 /// Default time range of a lookup: recent data, and blocks with spans of the last hour.
-const DEFAULT_LOOKBACK: Duration = Duration::from_secs(3600);
+const DEFAULT_LOOKBACK: Duration = Duration::from_hours(1);
 
 /// A lookup of names or values.
 #[derive(Clone, Debug)]

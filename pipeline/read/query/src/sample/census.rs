@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_model::UnixNanos;
+use vivace_model::time_units::{HOUR, MINUTE, SECOND};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{DrawnTrace, SeriesKind};
 use vivace_traceql::ast::{
@@ -13,7 +14,6 @@ use vivace_traceql::ast::{
     Status,
 };
 use vivace_traceql::draw::Stratum;
-use vivace_traceql::rollup::{HOUR, MINUTE};
 use vivace_traceql::{Grid, Series, SeriesMerger};
 
 use super::draw::{Drawn, Population, unless_refused};
@@ -31,7 +31,6 @@ const INTERVALS_MAX: u64 = 1000;
 const FAILED_MIN: usize = 10;
 /// Counts of spans say how many traces there are if a trace has at most this many matching spans on average.
 const MATCHES_MAX: f64 = 1.05;
-const NANOS_PER_SECOND: f64 = 1e9;
 
 /// The matching spans of one stratum that started in a minute or an hour.
 struct Cell {
@@ -245,7 +244,7 @@ fn stratum_of(series: &Series) -> Stratum {
         _ => None,
     });
 
-    let edge_nanos = edge_seconds.unwrap_or(0.0) * NANOS_PER_SECOND;
+    let edge_nanos = edge_seconds.unwrap_or(0.0) * SECOND as f64;
     Stratum { failed, exponent: edge_nanos.log2().round() as u32 }
 }
 

@@ -20,7 +20,7 @@ use crate::{Answer, Caller, Engine, compute};
 /// Each link that is followed costs a whole trace.
 const LINKS_MAX: usize = 100;
 /// A producer is looked for this long before its consumer, besides the slack of all samples.
-const LOOKBACK: Duration = Duration::from_secs(20 * 60);
+const LOOKBACK: Duration = Duration::from_mins(20);
 
 const TOO_LARGE: &str = "linked traces are too large, so waits in queues are missing";
 

@@ -25,8 +25,8 @@ const ENTRY_BYTES: usize = 256;
 /// An older catalog is read again.
 const AGE_MAX: Duration = Duration::from_secs(30);
 /// A query that looks back no further than this gains little from new digests, and accepts an older catalog.
-const RECENT: Duration = Duration::from_secs(30 * 60);
-const AGE_MAX_IF_RECENT: Duration = Duration::from_secs(10 * 60);
+const RECENT: Duration = Duration::from_mins(30);
+const AGE_MAX_IF_RECENT: Duration = Duration::from_mins(10);
 /// A query does not wait longer for a catalog.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -33,7 +33,7 @@ use super::segment_range::SegmentRange;
 /// A partition that no query used for this long is not followed any more.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 /// A search asks for summaries only when it has read all partitions, so an index is kept for longer.
-const INDEX_AGE_MAX: Duration = Duration::from_secs(120);
+const INDEX_AGE_MAX: Duration = Duration::from_mins(2);
 const EXPIRE_EVERY: Duration = Duration::from_secs(1);
 /// Queries that read for themselves at the same time.
 const UNSHARED_MAX: usize = 2;

@@ -16,9 +16,9 @@ use vivace_spans::{ColumnError, numbers};
 use super::hour::time_of_range;
 
 /// A row group or trace that lasts at most this long counts as active during all of its time.
-const SHORT_MAX: Duration = Duration::from_secs(10 * 60);
+const SHORT_MAX: Duration = Duration::from_mins(10);
 /// A longer span has a wrong time, such as an unset start. It counts as active only at both ends.
-const SPAN_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+const SPAN_MAX: Duration = Duration::from_hours(365 * 24);
 
 /// Times during which spans ran.
 #[derive(Clone, Debug, Default)]

@@ -10,9 +10,10 @@ use bytes::Bytes;
 use vivace_block::merge_ranges;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::START_TIME;
+use vivace_model::time_units::HOUR;
 use vivace_model::{BlockId, UnixNanos};
 use vivace_spans::{ASSEMBLE_COLUMNS, assemble, numbers};
-use vivace_traceql::rollup::{HOUR, Rollup};
+use vivace_traceql::rollup::Rollup;
 
 use super::day::HourWithPages;
 use super::error::CountError;

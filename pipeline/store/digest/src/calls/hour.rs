@@ -12,14 +12,14 @@ use std::time::Duration;
 
 use vivace_ledger::BlockMeta;
 use vivace_model::scan::TimeRange;
+use vivace_model::time_units::HOUR;
 use vivace_model::{BlockId, UnixNanos};
 use vivace_proto::internal::InvalidationRange;
-use vivace_traceql::rollup::HOUR;
 
 /// The other spans of every trace are looked for this far around an hour.
-pub const SLACK: Duration = Duration::from_secs(30 * 60);
+pub const SLACK: Duration = Duration::from_mins(30);
 /// The other spans of traces that lack a parent, or that may continue, are looked for this far.
-pub const FAR_SLACK: Duration = Duration::from_secs(24 * 3600);
+pub const FAR_SLACK: Duration = Duration::from_hours(24);
 /// The position of the [open traces](super::OpenTraces) among the pages of an hour.
 pub const OPEN_PAGE: usize = 2;
 /// An hour has a page for each layer, and then [`OPEN_PAGE`].

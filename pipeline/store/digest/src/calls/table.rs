@@ -12,9 +12,10 @@ use vivace_model::schema::{
     self, AttributeScope, DURATION_NANOS, KIND, NAME, NESTED_SET_LEFT, NESTED_SET_PARENT, NESTED_SET_RIGHT,
     SPAN_ID, START_TIME, STATUS_CODE, TRACE_STATE,
 };
+use vivace_model::time_units::HOUR;
 use vivace_spans::numbers;
 use vivace_traceql::ast::{Attribute, Intrinsic, Target};
-use vivace_traceql::rollup::{HOUR, Rollup, Shape};
+use vivace_traceql::rollup::{Rollup, Shape};
 use vivace_traceql::{Lists, RollupNeeds, Spans, Value};
 
 use super::error::CountError;

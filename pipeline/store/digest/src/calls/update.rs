@@ -15,9 +15,9 @@ use std::time::Duration;
 use tracing::warn;
 use vivace_block::{BlockError, BlockReader};
 use vivace_ledger::BlockMeta;
+use vivace_model::time_units::HOUR;
 use vivace_model::{BlockId, UnixNanos, causes};
 use vivace_proto::internal::InvalidationRange;
-use vivace_traceql::rollup::HOUR;
 
 use super::active_times::touched_ranges;
 use super::count::count;
@@ -44,7 +44,7 @@ const TRACE_BYTES: usize = 128;
 /// An hour that has become stale this often keeps getting late spans, so it is not counted again at once.
 const INVALIDATIONS_MAX: u32 = 8;
 /// How long an hour stays pending if it became stale too often, or if counting it failed.
-const RETRY_AFTER: Duration = Duration::from_secs(24 * 3600);
+const RETRY_AFTER: Duration = Duration::from_hours(24);
 
 /// The next version of a day's digest.
 #[derive(Debug)]

@@ -8,8 +8,9 @@ use vivace_model::schema::{
     AttributeScope, DURATION_NANOS, KIND, NAME, NESTED_SET_PARENT, SPAN_ID, START_TIME, STATUS_CODE,
     TRACE_STATE,
 };
+use vivace_model::time_units::HOUR;
 use vivace_traceql::Spans;
-use vivace_traceql::rollup::{HOUR, Rollup, Shape};
+use vivace_traceql::rollup::{Rollup, Shape};
 
 use super::directory::Directory;
 use super::layers::{

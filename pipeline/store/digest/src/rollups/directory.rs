@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use prost::encoding::{decode_varint, encode_varint};
-use vivace_traceql::rollup::{Cuts, HOUR, MINUTE, Rollup, Shape};
+use vivace_model::time_units::{HOUR, MINUTE};
+use vivace_traceql::rollup::{Cuts, Rollup, Shape};
 
 use super::layers::LAYERS;
 use super::page;

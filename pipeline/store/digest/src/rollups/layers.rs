@@ -4,9 +4,10 @@
 use std::sync::LazyLock;
 
 use vivace_model::schema::AttributeScope;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_traceql::RollupNeeds;
 use vivace_traceql::ast::{Attribute, Intrinsic, Target};
-use vivace_traceql::rollup::{HOUR, MINUTE, Shape};
+use vivace_traceql::rollup::Shape;
 
 /// The attributes of the resource that are dimensions.
 pub(super) const RESOURCE_KEYS: [&str; 4] =

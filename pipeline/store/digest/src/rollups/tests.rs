@@ -7,7 +7,8 @@ use arrow::array::{ArrayRef, DictionaryArray, Int64Array, RecordBatch, Timestamp
 use arrow::datatypes::Int32Type;
 use vivace_model::scan::TraceRuns;
 use vivace_model::schema::{DURATION_NANOS, NAME, START_TIME};
-use vivace_traceql::rollup::{HOUR, Rollup};
+use vivace_model::time_units::HOUR;
+use vivace_traceql::rollup::Rollup;
 
 use super::directory::{Directory, HOURS_MAX, PageRef};
 use super::layers::LAYERS;

@@ -242,7 +242,11 @@ async fn a_volume_that_shrinks_costs_no_traces_also_after_a_restart() {
 
         fixture.restart(limit(setting));
         assert_eq!(fixture.settle().await.len(), 12);
-        assert!(fixture.problem().contains("it has shrunk from 2.0 GiB to 364 MiB"), "{}", fixture.problem());
+        assert!(
+            fixture.problem().contains("it has shrunk from 2.0 GiB to 364.0 MiB"),
+            "{}",
+            fixture.problem()
+        );
     }
 }
 

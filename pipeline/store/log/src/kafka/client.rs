@@ -5,15 +5,14 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use rdkafka::client::OAuthToken;
 use rdkafka::config::{ClientConfig, RDKafkaLogLevel};
 use rdkafka::consumer::ConsumerContext;
 use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::{ClientContext, Offset as RdOffset, TopicPartitionList};
-use tokio::time::Instant;
 use tracing::{debug, error, info, warn};
 use vivace_model::{ByteSize, Offset, Partition};
+use vivace_runtime::LogThrottle;
 
 use super::brokers::{Brokers, STATISTICS_MILLIS};
 use super::tokens::Tokens;
@@ -231,8 +230,8 @@ impl ClientContext for LogContext {
             || (reason.starts_with("GroupCoordinator") && reason.contains("handshake failed: Local:"));
         let refused = code == Some(RDKafkaErrorCode::Authentication);
         if is_expected
-            || (connection && !CONNECTION_LINES.may_say())
-            || (refused && !AUTHENTICATION_LINES.may_say())
+            || (connection && !REPEATED_ERRORS.is_due("connection"))
+            || (refused && !REPEATED_ERRORS.is_due("authentication"))
         {
             debug!(target: "librdkafka", %error, reason, "client error");
         } else {
@@ -241,26 +240,8 @@ impl ClientContext for LogContext {
     }
 }
 
-/// Limits lines about broken connections, which every client of the process reports repeatedly while a broker is down.
-static CONNECTION_LINES: LineLimiter = LineLimiter(Mutex::new(None));
-/// The same for credentials that brokers refuse.
-static AUTHENTICATION_LINES: LineLimiter = LineLimiter(Mutex::new(None));
-/// Interval of these lines.
-const CONNECTION_LINES_EVERY: Duration = Duration::from_secs(60);
-
-/// Passes one line per [`CONNECTION_LINES_EVERY`].
-struct LineLimiter(Mutex<Option<Instant>>);
-
-impl LineLimiter {
-    fn may_say(&self) -> bool {
-        let mut last_logged = self.0.lock();
-        let may = last_logged.is_none_or(|last_logged| last_logged.elapsed() >= CONNECTION_LINES_EVERY);
-        if may {
-            *last_logged = Some(Instant::now());
-        }
-        may
-    }
-}
+/// Every client of the process reports broken connections and refused credentials again and again.
+static REPEATED_ERRORS: LogThrottle = LogThrottle::every_minute();
 
 impl ConsumerContext for LogContext {}
 
@@ -351,13 +332,5 @@ mod tests {
             .parse()
             .unwrap();
         assert!(kib * 1024 >= config.largest_record().as_u64());
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn lines_come_once_a_minute() {
-        let lines = LineLimiter(Mutex::new(None));
-        assert_eq!((lines.may_say(), lines.may_say()), (true, false));
-        tokio::time::sleep(CONNECTION_LINES_EVERY).await;
-        assert_eq!((lines.may_say(), lines.may_say()), (true, false));
     }
 }

@@ -26,7 +26,7 @@ use crate::{LogError, Reader, Record};
 /// A reader without records for this time checks whether there are any, and again after a quarter of it. The time
 /// doubles with each replacement, in case that the network is just slow.
 const SILENCE: Duration = Duration::from_secs(20);
-const SILENCE_MAX: Duration = Duration::from_secs(120);
+const SILENCE_MAX: Duration = Duration::from_mins(2);
 /// When an assignment first reaches the end, the check comes after this time: the client does not say where the end is.
 const END_CHECK: Duration = Duration::from_secs(1);
 /// The client passes markers of transactions without a word, and reports the end only after a fetch has waited in vain.
@@ -361,7 +361,7 @@ fn record(message: &BorrowedMessage<'_>) -> Record {
     };
     Record {
         offset: Offset(u64::try_from(message.offset()).unwrap_or_default()),
-        timestamp: UnixNanos(millis.saturating_mul(1_000_000)),
+        timestamp: UnixNanos::from_millis(millis),
         key: message.key().map(Bytes::copy_from_slice),
         headers: message.headers().map(|headers| headers.iter().map(header).collect()).unwrap_or_default(),
         value: message.payload().map(Bytes::copy_from_slice).unwrap_or_default(),

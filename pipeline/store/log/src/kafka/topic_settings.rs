@@ -11,9 +11,9 @@ use crate::{KafkaConfig, RecordLimit, Retention, TopicSpec, Weakness};
 const BROKER_BATCH_BYTES_MAX: u64 = 1_048_588;
 /// Kafka deletes whole segments, so a record may outlive the retention by one of this many parts.
 const SEGMENTS: u32 = 8;
-const SEGMENT_TIME_MIN: Duration = Duration::from_secs(10 * 60);
+const SEGMENT_TIME_MIN: Duration = Duration::from_mins(10);
 /// Kafka's default.
-const SEGMENT_TIME_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
+const SEGMENT_TIME_MAX: Duration = Duration::from_hours(7 * 24);
 
 const BATCH_BYTES: &str = "max.message.bytes";
 const CLEANUP: &str = "cleanup.policy";

@@ -26,7 +26,7 @@ use crate::{LocalConfig, LogError, Metrics, NewRecord, Retention};
 
 /// A group is not abandoned before that, however short the retention is: consumers may wait for something else before
 /// they join.
-const GROUP_EMPTY_MIN: Duration = Duration::from_secs(3600);
+const GROUP_EMPTY_MIN: Duration = Duration::from_hours(1);
 
 /// A segment takes records for one part in so many of the retention, like those of the topics on Kafka.
 const SEGMENTS_PER_RETENTION: u32 = 8;

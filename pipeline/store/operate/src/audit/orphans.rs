@@ -12,7 +12,7 @@ use vivace_model::BlockId;
 use crate::{Bucket, OperateError};
 
 /// Younger files may still be listed.
-const YOUNG: Duration = Duration::from_secs(60 * 60);
+const YOUNG: Duration = Duration::from_hours(1);
 /// Most files that are named.
 const LISTED_MAX: usize = 20;
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use vivace_block_builder::find_start;
-use vivace_ledger::{PartitionState, ledger_folder};
+use vivace_ledger::{PartitionState, RETENTION_CONFIRMATION_FILE, RETENTION_FILE, ledger_folder};
 
 use super::destination::delete;
 use super::error::{BackupError, Result, failed};
@@ -30,8 +30,6 @@ use crate::{Bucket, Replayer};
 
 /// How the marks of all moves of blocks end.
 const TO_THIS_BUCKET: &str = "to this bucket";
-/// The files in which compactors keep the last retention, its holds, and their confirmation.
-const RETENTION_FILES: [&str; 2] = ["compactor/retention.json", "compactor/retention-confirmed.json"];
 
 /// What a move of blocks has done.
 #[derive(Debug)]
@@ -238,7 +236,7 @@ async fn copy_ledger(
     for (path, content) in settings_files(&*from.store).await? {
         install(to, &path, content).await?;
     }
-    for path in RETENTION_FILES.map(Path::from) {
+    for path in [RETENTION_FILE, RETENTION_CONFIRMATION_FILE].map(Path::from) {
         // A server that ran on the empty bucket has recorded its own retention there.
         delete(to, [&path].into_iter()).await?;
         if let Some(content) = read_if_present(&*from.store, &path).await? {

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use vivace_model::UnixNanos;
 
 /// How long a point stays that has what later ones have lost. It is not for ever, as the loss may be intended.
-const RESCUE_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const RESCUE_PERIOD: Duration = Duration::from_hours(30 * 24);
 
 /// One state of the installation in a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

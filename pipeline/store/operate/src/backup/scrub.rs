@@ -12,7 +12,7 @@ use super::error::{BackupError, Result};
 use super::files::Copier;
 use super::manifest::{Files, Manifest, has_spare};
 
-const SCRUB_PERIOD: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+const SCRUB_PERIOD: Duration = Duration::from_hours(30 * 24);
 /// Each run reads this much, and so all of a small backup.
 const SCRUB_BYTES_MIN: u64 = 64 << 20;
 

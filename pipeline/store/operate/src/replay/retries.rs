@@ -2,12 +2,12 @@
 //! has to learn why a command does not end.
 
 use std::error::Error;
-use std::io::{self, ErrorKind};
 
 use tokio::sync::watch;
 use tracing::warn;
 use vivace_block_builder::RetryObserver;
 use vivace_model::{Partition, causes};
+use vivace_runtime::is_disk_full;
 
 /// Logs each step that fails, and knows whether waiting is hopeless.
 #[derive(Debug, Default)]
@@ -34,8 +34,8 @@ impl Retries {
 
 impl RetryObserver for Retries {
     fn record_retry(&self, partition: Partition, step: &str, error: &dyn Error) {
-        let failure =
-            Failure { step: step.into(), cause: causes(error), is_volume_full: is_volume_full(error) };
+        let is_volume_full = error.source().is_some_and(is_disk_full);
+        let failure = Failure { step: step.into(), cause: causes(error), is_volume_full };
 
         let is_repeated = self.0.borrow().as_ref().is_some_and(|last| last.step == step);
         if !is_repeated {
@@ -45,15 +45,10 @@ impl RetryObserver for Retries {
     }
 }
 
-fn is_volume_full(error: &dyn Error) -> bool {
-    let sources = std::iter::successors(error.source(), |&cause| cause.source());
-    sources
-        .filter_map(|cause| cause.downcast_ref::<io::Error>())
-        .any(|cause| matches!(cause.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded))
-}
-
 #[cfg(test)]
 mod tests {
+    use std::io::{self, ErrorKind};
+
     use futures::FutureExt;
 
     use super::*;

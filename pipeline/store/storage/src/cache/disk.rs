@@ -28,7 +28,7 @@ use super::tier::EntryStore;
 /// Threads that read or write files at the same time. If the disk hangs, no more of them do.
 const THREADS_MAX: usize = 16;
 /// Interval of searches for expired files.
-const EXPIRE_EVERY: Duration = Duration::from_secs(30 * 60);
+const EXPIRE_EVERY: Duration = Duration::from_mins(30);
 /// Ending of a file that is not complete yet.
 const INCOMPLETE: &str = "incomplete";
 

@@ -73,18 +73,18 @@ trace 00000000000000000000000000000007  1970-01-01T00:00:00Z
 160 ms, 4 spans, 2 services, 2 errors, user ada
 
                                    duration     self  ■ critical path
-✗ shop POST /order                   160 ms    30 ms  ■■──────■■──────────────■■
+✗ shop POST /order                   160 ms  30.0 ms  ■■──────■■──────────────■■
 │ HTTP 500  order.id=17
-├ SELECT                              40 ms    40 ms   ■■■■■■■▪
+├ SELECT                            40.0 ms  40.0 ms   ■■■■■■■▪
 │   SELECT 1 FROM stock
-├ log                                 10 ms    10 ms     ──
-└ ✗ stock InventoryService/Reserve    90 ms    90 ms           ■■■■■■■■■■■■■■■■
+├ log                               10.0 ms  10.0 ms     ──
+└ ✗ stock InventoryService/Reserve  90.0 ms  90.0 ms           ■■■■■■■■■■■■■■■■
     out of stock
 
 The trace waited longest for
- 56%    90 ms  ✗ stock InventoryService/Reserve
- 25%    40 ms  shop SELECT
- 19%    30 ms  ✗ shop POST /order
+ 56 %  90.0 ms  ✗ stock InventoryService/Reserve
+ 25 %  40.0 ms  shop SELECT
+ 19 %  30.0 ms  ✗ shop POST /order
 ";
     assert_eq!(draw(&order(), at(80)), expected);
 }
@@ -95,7 +95,7 @@ fn a_pipe_gets_whole_names_and_ids_without_colours() {
     let line =
         drawn.lines().find(|line| line.contains("stock shop.inventory.v1.InventoryService/Reserve")).unwrap();
     assert!(
-        line.contains("+60 ms") && line.ends_with("0000000000000004") && !drawn.contains('\x1b'),
+        line.contains("+60.0 ms") && line.ends_with("0000000000000004") && !drawn.contains('\x1b'),
         "{drawn}"
     );
 }

@@ -16,10 +16,11 @@ use vivace_digest::calls::{
 use vivace_digest::{SectionKind, SectionReader};
 use vivace_job::Outcome;
 use vivace_model::nanos;
+use vivace_model::time_units::HOUR;
 use vivace_proto::internal::{
     Calls, CallsDay, CallsPage, InvalidationRange, JobCosts, SearchJobMetrics, UncountedBlock,
 };
-use vivace_traceql::rollup::{HOUR, RollupCollector};
+use vivace_traceql::rollup::RollupCollector;
 
 use super::{counted, reported};
 use crate::compute::compute;

@@ -24,9 +24,9 @@ use crate::response::json::Object;
 use crate::response::streamed_body::written;
 
 /// Jaeger's defaults for series.
-const LOOKBACK: Duration = Duration::from_secs(3600);
+const LOOKBACK: Duration = Duration::from_hours(1);
 const STEP: Duration = Duration::from_secs(5);
-const WINDOW: Duration = Duration::from_secs(600);
+const WINDOW: Duration = Duration::from_mins(10);
 
 #[derive(Serialize)]
 struct Envelope<T> {

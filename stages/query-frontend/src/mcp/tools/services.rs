@@ -4,7 +4,7 @@ use vivace_analysis::changes::changes;
 use vivace_analysis::service_map::{self, Edge, ServiceMap};
 use vivace_analysis::suggestions::Outcome;
 use vivace_analysis::{Latency, Scope, services};
-use vivace_model::counted;
+use vivace_model::{UnixNanos, counted};
 use vivace_query::{ESTIMATED, QueryError, Warnings};
 use vivace_traceql::ast::{Attribute, Field, Pipeline};
 
@@ -12,7 +12,7 @@ use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, ENVIRONMENT, START};
 use crate::mcp::data::data;
-use crate::mcp::measure::{duration, during, of_millis, percent, time};
+use crate::mcp::measure::{duration, during, percent, time};
 use crate::mcp::tool::Tool;
 
 const SERVICE: Parameter = Parameter::text("service", "List the operations of this service");
@@ -61,7 +61,7 @@ async fn add_silent(scope: &Scope, answer: &mut ToolOutput) {
                 Some(format!(
                     "{} has sent no spans since {}.",
                     data(&it.name),
-                    time(of_millis(it.last_seen_ms?))
+                    time(UnixNanos::from_millis(it.last_seen_ms?))
                 ))
             });
             answer.list(silent.clone().take(SILENT_MAX), silent.count(), "silent services; call why");

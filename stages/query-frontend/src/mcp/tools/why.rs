@@ -11,6 +11,8 @@ use vivace_analysis::explain::{Question, earlier, explain, filter, filter_of, ro
 use vivace_analysis::suggestions::Outcome;
 use vivace_api::changes::{Change, ExplainParameters};
 use vivace_api::explain::{Explanation, Finding, Side};
+use vivace_model::quantity::percent;
+use vivace_model::time_units::MILLISECOND;
 use vivace_model::{UnixNanos, counted};
 use vivace_query::QueryError;
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Query};
@@ -19,7 +21,7 @@ use crate::mcp::answer::{ToolOutput, refusal};
 use crate::mcp::arguments::Parameter;
 use crate::mcp::call::{Call, END, ENVIRONMENT};
 use crate::mcp::data::sentence;
-use crate::mcp::measure::{duration, during, of_millis, time};
+use crate::mcp::measure::{duration, during, time};
 use crate::mcp::tool::Tool;
 use crate::request::params;
 
@@ -41,7 +43,7 @@ const START: Parameter = Parameter::text(
 );
 
 /// The default window of a comparison. A longer one would dilute what has just begun.
-const WINDOW: Duration = Duration::from_secs(15 * 60);
+const WINDOW: Duration = Duration::from_mins(15);
 /// So many changes are explained.
 const EXPLAINED_MAX: usize = 3;
 
@@ -154,10 +156,11 @@ fn question(parameters: &ExplainParameters, now: UnixNanos) -> Result<Question, 
 }
 
 fn change_line(number: usize, change: &Change) -> String {
-    let since = of_millis(change.since_ms);
-    let period = change
-        .until_ms
-        .map_or_else(|| format!("since {}", time(since)), |it| during(&(since..of_millis(it))));
+    let since = UnixNanos::from_millis(change.since_ms);
+    let period = change.until_ms.map_or_else(
+        || format!("since {}", time(since)),
+        |until_ms| during(&(since..UnixNanos::from_millis(until_ms))),
+    );
     let detail =
         if change.detail.is_empty() { String::new() } else { format!(" {}", sentence(&change.detail)) };
     format!("Change {number}: {} {period}.{detail}", sentence(&change.summary))
@@ -185,10 +188,12 @@ fn add_explanation(answer: &mut ToolOutput, explanation: &Explanation, room: usi
 }
 
 fn side(label: &str, side: &Side) -> String {
-    let (range, mean) =
-        (of_millis(side.start_ms)..of_millis(side.end_ms), duration((side.mean_ms * 1e6) as u64));
-    let (requests, failed) = (counted(side.requests, "request"), side.error_share * 100.0);
-    format!("{label}: {requests} {}, mean {mean}, {failed:.1}% failed.", during(&range))
+    let requests = counted(side.requests, "request");
+    let range = UnixNanos::from_millis(side.start_ms)..UnixNanos::from_millis(side.end_ms);
+    let mean = duration((side.mean_ms * MILLISECOND as f64) as u64);
+    let failed = percent(side.error_share);
+
+    format!("{label}: {requests} {}, mean {mean}, {failed} failed.", during(&range))
 }
 
 fn finding(number: usize, finding: &Finding, is_compared: bool) -> String {

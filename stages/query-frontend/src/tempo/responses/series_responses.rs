@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use vivace_model::time_units::MILLISECOND;
 use vivace_proto::internal;
 use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
@@ -13,8 +14,6 @@ use vivace_traceql::ast::Literal;
 use vivace_traceql::{Grid, Series};
 
 use super::{attribute, search_metrics};
-
-const NANOS_PER_MILLI: u64 = 1_000_000;
 
 /// Series over time.
 pub(crate) fn range_response(found: Answer<vivace_query::TimeSeries>) -> QueryRangeResponse {
@@ -81,5 +80,5 @@ fn literal(literal: Literal) -> Option<Value> {
 }
 
 fn millis(nanoseconds: u64) -> i64 {
-    i64::try_from(nanoseconds / NANOS_PER_MILLI).unwrap_or(i64::MAX)
+    i64::try_from(nanoseconds / MILLISECOND).unwrap_or(i64::MAX)
 }

@@ -56,13 +56,13 @@ async fn the_critical_path_is_added_up_by_operation() {
         lines(&path),
         [
             "Timing: answered in 1.00 s.",
-            "The critical path takes 1s, «payment» 70.0%, «shop» 30.0%.",
+            "The critical path takes 1s, «payment» 70 %, «shop» 30 %.",
             "No root waited for the other 1s of the trace; trace_outline shows them.",
-            "70.0% 700ms «payment» «charge»: span 0000000000000005 ERROR, below «shop» «POST /order»",
-            "15.0% 150ms «shop» «POST /order»: span 0000000000000001 ERROR",
+            "70 % 700ms «payment» «charge»: span 0000000000000005 ERROR, below «shop» «POST /order»",
+            "15 % 150ms «shop» «POST /order»: span 0000000000000001 ERROR",
         ]
     );
-    assert!(path.contains("Left out: 1 of 3 operations, with 15.0% together"), "{path}");
+    assert!(path.contains("Left out: 1 of 3 operations, with 15 % together"), "{path}");
 }
 
 #[tokio::test]

@@ -119,7 +119,7 @@ async fn a_few_slow_statements_do_not_bring_all_statements_into_the_baseline() {
     let caller = Caller::of_block(vec![of_service("a", spans)]).await;
     let query = encoded("{ } | compare({ duration > 285ms })");
     let answer = caller.get(&format!("/api/metrics/differences?alike=true&q={query}")).await;
-    assert_eq!(answer["summary"], "Within a work (66 % of the selection), no attribute differs.");
+    assert_eq!(answer["summary"], "Within a work (67 % of the selection), no attribute differs.");
     assert_eq!(answer["others"], 10);
 }
 

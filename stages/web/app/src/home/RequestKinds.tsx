@@ -19,7 +19,7 @@ function Shares(props: { spent: Spent }): JSX.Element {
   return (
     <>
       <div class="cut" title={`${props.spent.most.service} ${props.spent.most.name}`}>
-        {Math.round(props.spent.share * 100)} % <bdi>{props.spent.most.service}</bdi>{" "}
+        {percent(props.spent.share)} <bdi>{props.spent.most.service}</bdi>{" "}
         <bdi class="soft">{props.spent.most.depth ? shortName(props.spent.most.name) : "itself"}</bdi>
       </div>
       <div class="stack">

@@ -3,7 +3,7 @@
 import { createEffect, createSignal, For, type JSX, Match, on, onCleanup, onMount, Show, Switch } from "solid-js";
 import { amend, href, hrefWith, param } from "../address";
 import { ApiError, request } from "../api/http";
-import { counted, duration, shortName } from "../format";
+import { counted, duration, percent, shortName } from "../format";
 import { onKeys } from "../keys";
 import { createLoad, poll } from "../load";
 import { Choices, Copy, Service, Time, useTitle } from "../ui/parts";
@@ -150,8 +150,7 @@ function Heading(props: { view: TraceView; toError: () => void }): JSX.Element {
               aria-pressed={folding().services.has(service)}
               onClick={() => props.view.toggleService(service)}
             >
-              <Service name={trace.services[service]!} />{" "}
-              <span class="soft">{share ? `${Math.round(share * 100)} %` : ""}</span>
+              <Service name={trace.services[service]!} /> <span class="soft">{share ? percent(share) : ""}</span>
             </button>
           )}
         </For>

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use vivace_api::changes::ChangeKind;
-use vivace_traceql::rollup::MINUTE;
+use vivace_model::time_units::MINUTE;
 
 use crate::changes::series::Frame;
 

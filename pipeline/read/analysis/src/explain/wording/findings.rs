@@ -1,13 +1,14 @@
 //! The words for each kind of fact: a sentence with numbers, a clause for the headline, a figure and a detail.
 
 use vivace_api::explain::FindingKind;
+use vivace_model::quantity::percent;
 
 use super::phrases::Position::{StartOfSentence, WithinSentence};
 use super::phrases::{
     Clause, calls_of, from_before, operation, reaches, signed_time, since, spends, time, up_or_down_from,
 };
 use crate::changes::phrase::{Phrase, phrase};
-use crate::changes::wording::{number, percent};
+use crate::changes::wording::number;
 use crate::explain::candidate::Candidate;
 use crate::explain::fact::{
     CallCount, CallPattern, DelayCause, EarlyEnd, ErrorIncrease, Errors, Fact, LostOverlap, Mix, RequestRate,

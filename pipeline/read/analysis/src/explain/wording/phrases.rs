@@ -2,12 +2,12 @@
 
 use vivace_api::explain::NodeKind;
 use vivace_model::UnixNanos;
-use vivace_trace::outline::duration;
+use vivace_model::quantity::duration;
+use vivace_model::time_units::MILLISECOND;
 
 use crate::changes::phrase::{Phrase, phrase};
 use crate::explain::call_site::CallSite;
 use crate::explain::fact::Onset;
-use crate::explain::requests::NANOS_PER_MS;
 use crate::explain::statistics::Delta;
 
 /// A statement without a full stop. If it begins with a service, the headline can put a version after that.
@@ -51,7 +51,7 @@ impl From<Clause<'_>> for Phrase {
 
 /// Milliseconds, without their sign.
 pub(super) fn time(ms: f64) -> String {
-    duration((ms.abs() * NANOS_PER_MS) as u64)
+    duration((ms.abs() * MILLISECOND as f64) as u64)
 }
 
 /// Milliseconds, with their sign: `+118 ms`.

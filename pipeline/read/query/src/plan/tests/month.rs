@@ -10,8 +10,8 @@ use serde_json::json;
 use vivace_digest::{Catalog, DigestFolder, DigestMeta, SectionKind};
 use vivace_ledger::{BlockMeta, Entry, EntryBody, PartitionState};
 use vivace_model::reach::ReachRule;
+use vivace_model::time_units::{HOUR, MINUTE};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, TenantId, UnixNanos};
-use vivace_traceql::rollup::{HOUR, MINUTE};
 
 use crate::plan::{Planner, SearchQuery, examples};
 use crate::view::PlannedPartition;

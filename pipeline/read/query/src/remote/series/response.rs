@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use prost::Message;
 use vivace_api::messages::{MetricsResponse, Sample, Series};
+use vivace_model::time_units::MILLISECOND;
 use vivace_proto::internal::label_value::Value;
 use vivace_proto::internal::{Exemplar, Label};
 
@@ -12,7 +13,7 @@ use super::subquery::Subquery;
 use crate::remote::call::{Call, RequestKind};
 use crate::remote::error::{RemoteError, clipped};
 use crate::remote::messages::{SPAN_ID_BYTES, TRACE_ID_BYTES, parse_id};
-use crate::remote::ranges::{MILLISECOND, Subrange};
+use crate::remote::ranges::Subrange;
 
 /// Weighted counts have rounding errors, so less than half a span counts as none.
 pub(super) const COUNT_TOLERANCE: f64 = 0.5;

@@ -3,12 +3,13 @@
 
 use std::ops::Range;
 
+use vivace_model::time_units::{MILLISECOND, SECOND};
 use vivace_traceql::Grid;
 use vivace_traceql::ast::{Attribute, Intrinsic, MetricsFunction, Pipeline, Target};
 
 use crate::remote::call::Call;
 use crate::remote::dialect::Dialect;
-use crate::remote::ranges::{MILLISECOND, SECOND, Subrange};
+use crate::remote::ranges::Subrange;
 use crate::remote::version::Version;
 
 /// A pipeline of a metrics query, as Tempo gets it.

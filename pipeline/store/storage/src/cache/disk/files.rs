@@ -14,7 +14,7 @@ const BLOCK_BYTES: u64 = 4096;
 const FILES_MAX: usize = 100_000;
 
 /// A file expires if it is not used for this time. The rest of [`UNUSED_CACHED_MAX`] is for finding it.
-const UNUSED_MAX: Duration = UNUSED_CACHED_MAX.saturating_sub(Duration::from_secs(3600));
+const UNUSED_MAX: Duration = UNUSED_CACHED_MAX.saturating_sub(Duration::from_hours(1));
 
 /// The files.
 #[derive(Debug)]
