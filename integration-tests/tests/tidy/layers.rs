@@ -1,6 +1,13 @@
 //! The layers of crates, from `ARCHITECTURE.md`: a crate uses only those of layers below its own. So a stage never uses
 //! a stage, and TraceQL never uses storage. Dependencies of tests are free.
 
+use std::path::Path;
+use std::process::Command;
+
+use serde::Deserialize;
+
+use crate::sources::ROOT;
+
 /// The crates, lowest layer first.
 const LAYERS: &[&[&str]] = &[
     &["vivace-compute", "vivace-allocator", "vivace-kafka-ffi"],
@@ -40,93 +47,122 @@ const LAYERS: &[&[&str]] = &[
 /// The folders of `pipeline/`, lowest first.
 const FOLDERS: [&str; 4] = ["base", "formats", "store", "read"];
 
-fn layer(name: &str) -> Option<usize> {
-    LAYERS.iter().position(|crates| crates.contains(&name))
+/// What `cargo metadata` prints.
+#[derive(Deserialize)]
+struct Metadata {
+    packages: Vec<Package>,
 }
 
-/// What is wrong with the dependencies in the manifest of a crate.
-pub(crate) fn violations(path: &str, manifest: &str) -> Vec<String> {
-    let mut section = "";
-    let mut name = None;
-    let mut dependencies = Vec::new();
-    for line in manifest.lines().map(str::trim) {
-        let key = line.split(['.', ' ', '=']).next().unwrap_or_default();
-        if line.starts_with('[') {
-            section = line;
-        } else if section == "[package]" && key == "name" {
-            name = line.split('"').nth(1);
-        } else if section == "[dependencies]" {
-            // The one that goes by another name.
-            dependencies.push(if key == "arrow" { "vivace-arrow" } else { key });
-        }
+/// A crate of the workspace.
+#[derive(Deserialize)]
+pub(crate) struct Package {
+    name: String,
+    manifest_path: String,
+    dependencies: Vec<Dependency>,
+}
+
+#[derive(Deserialize)]
+struct Dependency {
+    name: String,
+    /// Only dependencies of tests and build scripts have one.
+    kind: Option<String>,
+}
+
+impl Package {
+    fn uses(&self, other: &Self) -> bool {
+        self.dependencies.iter().any(|dependency| dependency.name == other.name && dependency.kind.is_none())
     }
-    // No crate of ours, or the workspace itself.
-    let Some(name) = name.filter(|name| name.starts_with("vivace")) else {
-        return Vec::new();
-    };
-    let Some(own) = layer(name) else {
-        return vec![format!("{path}: {name} has no layer: give it one in {}", file!())];
-    };
-    let above = dependencies.into_iter().filter(|used| layer(used).is_some_and(|used| used >= own));
-    above.map(|used| format!("{path}: {name} must not use {used}, which is not below it")).collect()
+
+    fn layer(&self) -> Option<usize> {
+        LAYERS.iter().position(|crates| crates.contains(&self.name.as_str()))
+    }
+
+    /// Its place in [`FOLDERS`]; none outside of `pipeline/`.
+    fn folder(&self) -> Option<usize> {
+        let folder = Path::new(&self.manifest_path).parent()?.parent()?;
+        FOLDERS.iter().position(|name| folder.ends_with(format!("pipeline/{name}")))
+    }
 }
 
-/// The crates that a crate of `pipeline/` uses although they are in a higher folder. `paths` names all manifests.
-pub(crate) fn upward_uses(path: &str, manifest: &str, paths: &[&str]) -> Vec<String> {
-    let Some((own_folder, _)) = folder_and_name(path) else { return Vec::new() };
-    let dependencies = manifest.split("[dependencies]").nth(1).and_then(|rest| rest.split("\n[").next());
+pub(crate) fn packages() -> Vec<Package> {
+    let arguments = ["metadata", "--no-deps", "--offline", "--format-version=1"];
+    let output = Command::new(env!("CARGO")).args(arguments).current_dir(ROOT).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
+    serde_json::from_slice::<Metadata>(&output.stdout).unwrap().packages
+}
+
+/// The crates without a layer, and those that use a crate of a layer or a folder that they must not.
+pub(crate) fn violations(packages: &[Package]) -> Vec<String> {
     let mut found = Vec::new();
-    for (folder, name) in paths.iter().filter_map(|path| folder_and_name(path)) {
-        let is_used = dependencies.is_some_and(|lines| lines.contains(&format!("vivace-{name}.")));
-        if is_used && folder > own_folder {
-            found.push(format!("{path}: must not use vivace-{name}, which is in {}/", FOLDERS[folder]));
+
+    for package in packages {
+        let name = &package.name;
+        let Some(layer) = package.layer() else {
+            found.push(format!("{name} has no layer: give it one in {}", file!()));
+            continue;
+        };
+
+        for used in packages.iter().filter(|other| package.uses(other)) {
+            if used.layer().is_some_and(|used_layer| used_layer >= layer) {
+                found.push(format!("{name} must not use {}, which is not below it", used.name));
+            } else if let (Some(folder), Some(used_folder)) = (package.folder(), used.folder())
+                && used_folder > folder
+            {
+                found.push(format!(
+                    "{name} must not use {}, which is in {}/",
+                    used.name, FOLDERS[used_folder]
+                ));
+            }
         }
     }
-    found
-}
 
-fn folder_and_name(path: &str) -> Option<(usize, &str)> {
-    let (folder, name) = path.strip_prefix("pipeline/")?.strip_suffix("/Cargo.toml")?.split_once('/')?;
-    Some((FOLDERS.iter().position(|known| *known == folder)?, name))
+    found
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_use_of_a_higher_folder_is_found() {
-        let paths = ["pipeline/base/model/Cargo.toml", "pipeline/store/log/Cargo.toml"];
-        let uses = |path, manifest| upward_uses(path, manifest, &paths).len();
-
-        assert_eq!(uses(paths[1], "[dependencies]\nvivace-model.workspace = true"), 0);
-        assert_eq!(uses(paths[0], "[dependencies]\nvivace-log.workspace = true"), 1);
-        assert_eq!(uses(paths[0], "[dependencies]\n\n[dev-dependencies]\nvivace-log.workspace = true"), 0);
+    fn package(folder: &str) -> Package {
+        let (_, name) = folder.rsplit_once('/').unwrap();
+        let manifest_path = format!("/vivace/{folder}/Cargo.toml");
+        Package { name: format!("vivace-{name}"), manifest_path, dependencies: Vec::new() }
     }
 
-    fn found(name: &str, dependencies: &str) -> usize {
-        let manifest = format!("[package]\nname = \"{name}\"\n\n[dependencies]\n{dependencies}\n");
-        violations("Cargo.toml", &manifest).len()
+    /// The violations if the crate in one folder uses that in another.
+    fn found(user: &str, used: &str, kind: Option<&str>) -> String {
+        let used = package(used);
+        let dependency = Dependency { name: used.name.clone(), kind: kind.map(str::to_owned) };
+        let user = Package { dependencies: vec![dependency], ..package(user) };
+
+        violations(&[user, used]).join("\n")
     }
 
     #[test]
     fn a_stage_that_uses_a_stage_is_found() {
-        assert_eq!(found("vivace-querier", "vivace-log.workspace = true\ntokio = \"1\""), 0);
-        assert_eq!(found("vivace-querier", "vivace-ingester.workspace = true"), 1);
-        assert_eq!(found("vivace-querier", "[dev-dependencies]\nvivace-ingester.workspace = true"), 0);
+        assert_eq!(found("stages/querier", "pipeline/store/log", None), "");
+        assert_eq!(found("stages/querier", "stages/ingester", Some("dev")), "");
+        assert_eq!(
+            found("stages/querier", "stages/ingester", None),
+            "vivace-querier must not use vivace-ingester, which is not below it"
+        );
     }
 
     #[test]
     fn a_lower_crate_that_uses_a_higher_one_is_found() {
-        assert_eq!(found("vivace-traceql", "arrow.workspace = true\nvivace-model = { path = \"x\" }"), 0);
-        assert_eq!(found("vivace-traceql", "vivace-block.workspace = true"), 1);
-        assert_eq!(found("vivace-runtime", "arrow.workspace = true"), 1);
+        assert_eq!(found("pipeline/formats/traceql", "pipeline/formats/spans", None), "");
+        assert!(found("pipeline/formats/spans", "pipeline/formats/traceql", None).ends_with("not below it"));
+    }
+
+    #[test]
+    fn a_use_of_a_higher_folder_is_found() {
+        assert_eq!(found("pipeline/store/log", "pipeline/base/model", None), "");
+        assert!(found("pipeline/formats/input", "pipeline/store/log", None).ends_with("which is in store/"));
     }
 
     #[test]
     fn a_crate_without_a_layer_is_found() {
-        assert_eq!(found("vivace-new", ""), 1);
-        assert_eq!(found("other", "vivace-querier = \"1\""), 0);
+        assert!(found("stages/new", "pipeline/base/model", None).starts_with("vivace-new has no layer"));
     }
 }

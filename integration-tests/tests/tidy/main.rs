@@ -33,18 +33,7 @@ fn files_are_short_and_say_what_they_own() {
 
 #[test]
 fn crates_use_those_below_them() {
-    let violations: Vec<_> =
-        files("toml").iter().flat_map(|file| layers::violations(&file.path, &file.text)).collect();
-    assert_none(&violations);
-}
-
-#[test]
-fn the_folders_of_the_pipeline_use_those_below_them() {
-    let manifests = files("toml");
-    let paths: Vec<_> = manifests.iter().map(|file| file.path.as_str()).collect();
-
-    let uses = manifests.iter().flat_map(|file| layers::upward_uses(&file.path, &file.text, &paths));
-    assert_none(&uses.collect::<Vec<_>>());
+    assert_none(&layers::violations(&layers::packages()));
 }
 
 #[test]
