@@ -10,8 +10,6 @@ const README_BYTES_MAX: usize = 5500;
 const WORDS_MAX: [(&str, usize); 2] = [("docs/", 67_000), ("docs/guides/", 20_000)];
 const INDEX: &str = "docs/README.md";
 const DESIGN_INDEX: &str = "ARCHITECTURE.md";
-/// How a page begins that stays because messages of a release name it.
-const FORWARDS: &str = "Moved to ";
 
 /// What is wrong with the pages, and with the mentions of them in other files.
 pub(crate) fn violations(pages: &[File], others: &[File]) -> Vec<String> {
@@ -34,8 +32,7 @@ pub(crate) fn violations(pages: &[File], others: &[File]) -> Vec<String> {
         let words: usize = inside.map(|page| page.text.split_whitespace().count()).sum();
         found.extend((words >= words_max).then(|| format!("{folder} has {words} words: shorten it")));
     }
-    let manual =
-        pages.iter().filter(|page| page.path.starts_with("docs/") && !page.text.starts_with(FORWARDS));
+    let manual = pages.iter().filter(|page| page.path.starts_with("docs/"));
     let unlisted = manual.filter(|page| !indexed.contains(&page.path));
     found.extend(unlisted.map(|page| format!("{}: give it a row in {INDEX}", page.path)));
     for file in others {
@@ -90,7 +87,6 @@ fn resolved(page: &str, link: &str) -> String {
 fn missing(target: &str, pages: &[File]) -> Option<String> {
     let (path, anchor) = target.split_once('#').unwrap_or((target, ""));
     match pages.iter().find(|page| page.path == path) {
-        Some(page) if page.text.starts_with(FORWARDS) => Some(format!("{path} has moved")),
         Some(page) if anchor.is_empty() || anchors(&page.text).any(|own| own == anchor) => None,
         Some(_) => Some(format!("{path} has no heading #{anchor}")),
         None => (!Path::new(ROOT).join(path).exists()).then(|| format!("there is no {path}")),
@@ -110,18 +106,18 @@ fn each_rule_finds_its_page() {
     let file = |path: &str, text: &str| File { path: format!("docs/{path}"), text: text.into() };
     let pages = [
         File { path: "README.md".into(), text: "a".repeat(README_BYTES_MAX + 1) },
-        file("README.md", "[a](a.md) [licence](../LICENSE) [away](https://a.example)"),
+        file("README.md", "[a](a.md) [long](guides/long.md) [licence](../LICENSE) [away](https://a.example)"),
         file(
             "a.md",
             "## From `x`, now\n[up](#from-x-now) [b](in/b.md#b)\n```sh\n# B\n[no](link)\n```\n[code](#b)",
         ),
-        file("in/b.md", "# B\n[a](../a.md) [gone](c.md) [old](../guides/old.md)"),
-        file("guides/old.md", &format!("Moved to [a](../a.md).{}", " word".repeat(19_997))),
+        file("in/b.md", "# B\n[a](../a.md) [gone](c.md)"),
+        file("guides/long.md", &" word".repeat(20_000)),
     ];
     let code = File { path: "a.rs".into(), text: format!("// See {0}/a.md#gone, and {0}/a.md.", "docs") };
     let found = violations(&pages, &[code]).join("\n").replace("docs/", "");
     let expected = "README.md has more than 5500 bytes: move something to \n\
-        a.md: a.md has no heading #b\nin/b.md: there is no in/c.md\nin/b.md: guides/old.md has moved\n\
+        a.md: a.md has no heading #b\nin/b.md: there is no in/c.md\n\
         guides/ has 20000 words: shorten it\nin/b.md: give it a row in README.md\n\
         a.rs: a.md has no heading #gone";
     assert_eq!(found, expected);
