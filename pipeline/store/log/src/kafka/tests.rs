@@ -354,7 +354,7 @@ async fn a_zstd_batch_says_its_size() {
         .set("statistics.interval.ms", "100")
         .create_with_context(Regrowths::default())
         .unwrap();
-    let mut partitions = rdkafka::TopicPartitionList::new();
+    let mut partitions = TopicPartitionList::new();
     partitions.add_partition_offset("t", 0, rdkafka::Offset::Beginning).unwrap();
     consumer.assign(&partitions).unwrap();
     consumer.poll(Duration::from_secs(60)).unwrap().unwrap();
