@@ -10,8 +10,9 @@ use anyhow::Result;
 use bytes::Bytes;
 use clap::Args;
 use prost::Message;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::Span;
 use vivace_sample::Options;
+use vivace_testkit::traces_data;
 
 use crate::{LoadOptions, Payload, Server, fresh, send, settings, wait_stored};
 
@@ -110,9 +111,7 @@ async fn fill(server: &Server, data: &Path, spans: usize, long: u8) -> Result<()
         let mut payload = Payload::with(shop, per_period);
         let jobs: Vec<Span> = (1..=long).flat_map(|job| job_spans(job, period)).collect();
         payload.spans += jobs.len();
-        let scope_spans = vec![ScopeSpans { spans: jobs, ..ScopeSpans::default() }];
-        let jobs =
-            TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] };
+        let jobs = traces_data(jobs);
         payload.requests.push(Bytes::from(jobs.encode_to_vec()));
         sent += payload.spans as u64;
         send(&Arc::new(payload), &options).await?;

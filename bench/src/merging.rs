@@ -120,7 +120,8 @@ async fn merging(folder: &FilePath, rounds: usize, layout: BlockLayout) -> Resul
     let mut inputs: Vec<MergeInput> = listed.iter().map(input).collect();
     inputs.sort_by(|a, b| a.path.cmp(&b.path));
     let bytes_in: u64 = inputs.iter().map(|input| input.file_bytes).sum();
-    let (before, memory) = (CpuSeconds::of("self")?, peak_bytes("self")?);
+    let before = CpuSeconds::of("self")?;
+    let memory = peak_bytes(std::process::id())?;
     let (mut merged, mut bytes_out) = (0, 0);
     for _ in 0..rounds {
         let reader = BlockReader::new(Arc::clone(&store), ReaderConfig::default(), Metrics::default());
@@ -144,7 +145,7 @@ async fn merging(folder: &FilePath, rounds: usize, layout: BlockLayout) -> Resul
         bytes_out_per_span: bytes_out as f64 / merged as f64,
         cpu_seconds_per_million_spans: cpu / (merged as f64 / 1e6),
         spans_per_cpu_second: merged as f64 / cpu,
-        memory_mib: (peak_bytes("self")? - memory) as f64 / f64::from(1 << 20),
+        memory_mib: (peak_bytes(std::process::id())? - memory) as f64 / f64::from(1 << 20),
     })
 }
 

@@ -1,17 +1,18 @@
 //! A Vivace process, and its resource usage.
 
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use vivace_api::Client;
 use vivace_integration_tests::free_port;
+use vivace_testkit::{Process, memory_bytes};
 
 /// Clock ticks per second of `/proc/<pid>/stat`; 100 on every Linux that matters.
 const TICKS_PER_SECOND: f64 = 100.0;
 /// Timeout of a start.
-const START_SECONDS_MAX: usize = 60;
+const START_MAX: Duration = Duration::from_secs(60);
 /// A process is idle while it uses less than this share of a core.
 const IDLE_SHARE: f64 = 0.1;
 /// A compactor that is idle for this time has finished.
@@ -39,7 +40,7 @@ impl CpuSeconds {
 /// A running server; ended with SIGKILL when dropped.
 #[derive(Debug)]
 pub struct Server {
-    child: Child,
+    process: Process,
     ports: [u16; 4],
     client: Client,
 }
@@ -84,7 +85,9 @@ impl Server {
         let ports = free_ports()?;
         let listen = |index: usize| format!("127.0.0.1:{}", ports[index]);
         let client = Client::new(&format!("http://{}", listen(2)))?;
-        let child = Command::new(binary)
+
+        let mut command = Command::new(binary);
+        command
             .env("VIVACE_DATA_DIR", data)
             .env("VIVACE_DISTRIBUTOR_GRPC_LISTEN", listen(0))
             .env("VIVACE_DISTRIBUTOR_HTTP_LISTEN", listen(1))
@@ -93,21 +96,19 @@ impl Server {
             .env("VIVACE_ADMIN_LISTEN", "127.0.0.1:0")
             .envs(settings.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::from(std::fs::File::create(data.with_extension("log"))?))
-            .spawn()
-            .with_context(|| format!("failed to start {}", binary.display()))?;
-        let mut server = Self { child, ports, client };
-        for _ in 0..START_SECONDS_MAX * 20 {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            if let Some(status) = server.child.try_wait()? {
-                bail!("the server ended with {status}; see {}", data.with_extension("log").display());
-            }
-            if server.client.get("/ready").send().await.is_ok() {
-                return Ok(server);
-            }
-        }
-        bail!("the server did not become ready in {START_SECONDS_MAX} s")
+            .stdout(Stdio::null());
+
+        // The log is that of the last start only.
+        let log = data.with_extension("log");
+        std::fs::File::create(&log)?;
+        let mut process = Process::spawn(&binary.display().to_string(), &mut command, &log)?;
+
+        let probe = || async {
+            client.get("/ready").send().await?;
+            Ok(())
+        };
+        process.ready(START_MAX, probe).await?;
+        Ok(Self { process, ports, client })
     }
 
     /// `http://host:port` of OTLP gRPC.
@@ -132,7 +133,7 @@ impl Server {
     /// # Errors
     /// When the process is gone.
     pub fn cpu(&self) -> Result<CpuSeconds> {
-        CpuSeconds::of(&self.child.id().to_string())
+        CpuSeconds::of(&self.process.id().to_string())
     }
 
     /// Peak resident memory so far, in bytes.
@@ -140,7 +141,7 @@ impl Server {
     /// # Errors
     /// When the process is gone.
     pub fn peak_bytes(&self) -> Result<u64> {
-        peak_bytes(&self.child.id().to_string())
+        peak_bytes(self.process.id())
     }
 
     /// Kills it, as a crash would.
@@ -148,9 +149,7 @@ impl Server {
     /// # Errors
     /// When the system refuses.
     pub fn kill(mut self) -> Result<()> {
-        self.child.kill()?;
-        self.child.wait()?;
-        Ok(())
+        self.process.sigkill()
     }
 }
 
@@ -170,20 +169,10 @@ impl CpuSeconds {
     }
 }
 
-/// Peak resident memory of a process, by its number or `self`, in bytes.
-pub(crate) fn peak_bytes(process: &str) -> Result<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
-    let line = status.lines().find(|line| line.starts_with("VmHWM:")).context("no VmHWM")?;
-    let kilobytes: u64 = line.split_whitespace().nth(1).context("no value")?.parse()?;
-    Ok(kilobytes * 1024)
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Best effort: it may have ended already.
-        drop(self.child.kill());
-        drop(self.child.wait());
-    }
+/// Peak resident memory of a process, in bytes.
+pub(crate) fn peak_bytes(pid: u32) -> Result<u64> {
+    let (_, peak) = memory_bytes(pid)?;
+    Ok(peak)
 }
 
 /// Waits until a process has been idle for an interval.

@@ -40,7 +40,7 @@ fn beside_measures_vivace_and_says_why_others_have_no_figures() {
     println!("{text}");
     let outcome = &rows(&text, "outcome")[0];
     assert_eq!(outcome[1], "ran to the end");
-    assert!(outcome[2].starts_with("failed: it ended with exit status: 1"));
+    assert!(outcome[2].starts_with("failed: Tempo ended with exit status: 1"));
     assert_eq!(outcome[3..], ["not installed"; 2]);
     assert!(text.contains("reporting_enabled: false") && !text.contains('$'));
     let (complete, asked) = rows(&text, "complete")[0][1].split_once(" of ").unwrap();

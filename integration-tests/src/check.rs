@@ -101,20 +101,14 @@ pub fn whole(
 #[cfg(test)]
 mod tests {
     use opentelemetry_proto::tonic::common::v1::any_value::Value;
-    use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-    use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+    use opentelemetry_proto::tonic::trace::v1::Span;
+    use vivace_testkit::{attribute, traces_data};
 
     use super::*;
     use crate::canonical::canonical;
 
-    fn trace(spans: Vec<Span>) -> TracesData {
-        let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-        TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
-    }
-
     fn span(id: u8, value: Value) -> Span {
-        let value = Some(AnyValue { value: Some(value) });
-        let attributes = vec![KeyValue { key: "key".into(), value, ..KeyValue::default() }];
+        let attributes = vec![attribute("key", value)];
         Span { trace_id: vec![1; 16], span_id: vec![id; 8], attributes, ..Span::default() }
     }
 
@@ -124,7 +118,7 @@ mod tests {
 
     #[test]
     fn comparing_sees_values_types_and_spans() {
-        let of = |value| canonical(&trace(vec![span(1, value)]));
+        let of = |value| canonical(&traces_data(vec![span(1, value)]));
         let values = [
             Value::IntValue(1),
             Value::IntValue(2),
@@ -142,8 +136,8 @@ mod tests {
             }
         }
         let one = of(Value::IntValue(1));
-        let two = canonical(&trace(vec![span(1, Value::IntValue(1)), span(2, Value::IntValue(1))]));
-        let twice = canonical(&trace(vec![span(1, Value::IntValue(1)), span(1, Value::IntValue(1))]));
+        let two = canonical(&traces_data(vec![span(1, Value::IntValue(1)), span(2, Value::IntValue(1))]));
+        let twice = canonical(&traces_data(vec![span(1, Value::IntValue(1)), span(1, Value::IntValue(1))]));
         for (expected, found) in [(&one, &two), (&two, &one), (&one, &twice), (&twice, &one)] {
             assert!(compare(expected, found).is_err());
         }
@@ -151,7 +145,7 @@ mod tests {
 
     #[test]
     fn wholeness_is_each_acknowledged_span_once_and_nothing_else() {
-        let of = |ids: &[u8]| trace(ids.iter().map(|id| span(*id, Value::IntValue(1))).collect());
+        let of = |ids: &[u8]| traces_data(ids.iter().map(|id| span(*id, Value::IntValue(1))).collect());
         let check = |found: &[u8]| whole(&ids(&[1, 2]), &ids(&[1, 2, 3]), &of(found));
         assert_eq!(check(&[1, 2]), Ok(()));
         assert_eq!(check(&[1, 2, 3]), Ok(()), "sent, and only not acknowledged yet");

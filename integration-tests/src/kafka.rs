@@ -9,11 +9,11 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use futures::future::try_join_all;
 use tempfile::TempDir;
+use vivace_testkit::Process;
 
 pub use self::admin::{KafkaAdmin, Replicas};
 use self::java::{ClassList, java};
 use crate::ports::free_port;
-use crate::process::Process;
 use crate::tcp_proxy::TcpProxy;
 use crate::tools::tool;
 
@@ -271,7 +271,7 @@ listener.name.msk.oauthbearer.sasl.server.callback.handler.class=MskValidator
         };
         command.arg("kafka.Kafka").arg(self.folder.path().join("server.properties"));
         let log = self.folder.path().join(format!("broker-{}.log", self.starts));
-        let process = self.process.insert(Process::spawn("the kafka broker", &command, &log)?);
+        let process = self.process.insert(Process::spawn_guarded("the kafka broker", &command, &log)?);
         process.printed(STARTED, START_LIMIT).await?;
         if let Some(classes) = classes {
             classes.archive().await?;

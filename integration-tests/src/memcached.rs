@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::net::TcpStream;
+use vivace_testkit::Process;
 
 use crate::bounded::eventually;
 use crate::ports::free_port;
-use crate::process::Process;
 use crate::tools::tool;
 
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ impl Memcached {
             "--memory-limit=256",
             "--user=nobody",
         ]);
-        let process = Process::spawn("memcached", &command, &folder.path().join("memcached.log"))?;
+        let process = Process::spawn_guarded("memcached", &command, &folder.path().join("memcached.log"))?;
         let mut server = Self { process, _folder: folder, port };
         eventually(START_LIMIT, || {
             let connection = TcpStream::connect(server.address());

@@ -10,9 +10,9 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use vivace_model::SystemClock;
 use vivace_probe::{Config, Metrics, Probe, Tally};
+use vivace_testkit::Process;
 
 use crate::ports::free_port;
-use crate::process::Process;
 use crate::settings::loopback;
 use crate::tools::vivace_binary;
 
@@ -100,7 +100,7 @@ impl ProberProcess {
         {
             command.env_remove(name);
         }
-        let process = Process::spawn("the prober", &command, &folder.path().join("output.log"))?;
+        let process = Process::spawn_guarded("the prober", &command, &folder.path().join("output.log"))?;
         Ok(Self { process, address, _folder: folder })
     }
 }

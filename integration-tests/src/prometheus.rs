@@ -9,10 +9,10 @@ use anyhow::{Context, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::sleep;
+use vivace_testkit::Process;
 
 use crate::bounded::eventually;
 use crate::ports::free_port;
-use crate::process::Process;
 use crate::tools::tool;
 
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -68,7 +68,7 @@ impl Prometheus {
             &format!("--web.listen-address=127.0.0.1:{}", self.port),
         ]);
         let log = self.folder.path().join("output.log");
-        self.process = Some(Process::spawn("Prometheus", &command, &log)?);
+        self.process = Some(Process::spawn_guarded("Prometheus", &command, &log)?);
         let http = reqwest::Client::new();
         eventually(START_LIMIT, || {
             let answer = http.get(format!("{}/-/ready", self.address())).send();

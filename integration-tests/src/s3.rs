@@ -10,10 +10,10 @@ use object_store::aws::{AmazonS3Builder, AwsAuthorizer, AwsCredential};
 use object_store::client::HttpClient;
 use object_store::prefix::PrefixStore;
 use tempfile::TempDir;
+use vivace_testkit::Process;
 
 use crate::bounded::eventually;
 use crate::ports::free_port;
-use crate::process::Process;
 use crate::settings::loopback;
 use crate::tools::tool;
 
@@ -45,7 +45,7 @@ impl S3Server {
         command.args(["server", "--quiet", "--address", &loopback(port)]).arg(data);
         command.envs([("MINIO_ROOT_USER", ACCESS_KEY), ("MINIO_ROOT_PASSWORD", SECRET_KEY)]);
         command.env("MINIO_BROWSER", "off");
-        let process = Process::spawn("the S3 server", &command, &folder.path().join("s3.log"))?;
+        let process = Process::spawn_guarded("the S3 server", &command, &folder.path().join("s3.log"))?;
         let mut server = Self { process, _folder: folder, port };
         let bucket = server.store("")?;
         eventually(START_LIMIT, || async { Ok(bucket.list_with_delimiter(None).await?) }).await?;

@@ -13,11 +13,10 @@ use object_store::local::LocalFileSystem;
 use reqwest::Certificate;
 use tempfile::TempDir;
 use vivace_api::Client;
+use vivace_testkit::Process;
 
-use crate::bounded::eventually;
 use crate::control_group::ControlGroup;
 use crate::ports::free_port;
-use crate::process::Process;
 use crate::settings::{self, Ports, Stage, loopback};
 use crate::tools::vivace_binary;
 
@@ -143,7 +142,7 @@ impl Vivace {
         let mut command = self.command()?;
         command.args(self.options.stage.argument());
         let log = self.folder.path().join("output.log");
-        self.process = Some(Process::spawn(&self.options.name, &command, &log)?);
+        self.process = Some(Process::spawn_guarded(&self.options.name, &command, &log)?);
         Ok(())
     }
 
@@ -201,20 +200,13 @@ impl Vivace {
     pub async fn wait_ready(&mut self) -> anyhow::Result<()> {
         let http = self.http_client()?;
         let address = format!("{}/ready", self.api());
-        let process = self.process.as_mut().context("it does not run")?;
-        tokio::select! {
-            ended = process.exited(READY_LIMIT * 2) => {
-                anyhow::bail!("{} ended at its start: {ended:?}", self.options.name)
-            }
-            ready = eventually(READY_LIMIT, || {
-                let answer = http.get(&address).timeout(Duration::from_secs(2)).send();
-                async {
-                    let answer = answer.await?;
-                    ensure!(answer.status().is_success(), "/ready: {}", answer.text().await?);
-                    Ok(())
-                }
-            }) => ready.with_context(|| format!("{} is not ready", self.options.name)),
-        }
+
+        let probe = || async {
+            let answer = http.get(&address).timeout(Duration::from_secs(2)).send().await?;
+            ensure!(answer.status().is_success(), "/ready: {}", answer.text().await?);
+            Ok(())
+        };
+        self.process()?.ready(READY_LIMIT, probe).await
     }
 
     /// A client that trusts the CAs of its settings.

@@ -4,13 +4,12 @@ use std::fmt::Write;
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
-use rustix::process::{Pid, Signal, kill_process};
-use tokio::process::{Child, Command};
-use tokio::time::{Instant, sleep, timeout};
+use anyhow::{Context, Result};
+use tokio::time::timeout;
+use vivace_testkit::Process;
 
 use super::api::Client;
 use super::systems::System;
@@ -28,7 +27,7 @@ pub(crate) struct Instance {
     binary: PathBuf,
     folder: PathBuf,
     ports: [u16; 4],
-    child: Option<Child>,
+    process: Option<Process>,
     pub(crate) client: Client,
 }
 
@@ -39,7 +38,7 @@ impl Instance {
         fresh(&folder)?;
         let ports = free_ports()?;
         let client = Client { http: connect(ports[1], system.prefix)?, api: system.api };
-        let instance = Self { system, binary, folder, ports, child: None, client };
+        let instance = Self { system, binary, folder, ports, process: None, client };
         if let Some(config) = system.config {
             instance.configure(config)?;
         }
@@ -59,14 +58,15 @@ impl Instance {
     fn command(&self) -> Command {
         let mut command = Command::new(&self.binary);
         // Without the caller's environment, the printed settings are all that there are.
-        command.env_clear().current_dir(&self.folder).stdin(Stdio::null()).kill_on_drop(true);
+        command.env_clear().current_dir(&self.folder).stdin(Stdio::null());
         command
     }
 
     /// Its version, command line and configuration, in Markdown.
     pub(super) async fn describe(&self) -> Result<String> {
         let System { version, environment, arguments, config, .. } = self.system;
-        let output = timeout(WAIT_MAX, self.command().arg(version).output()).await??;
+        let mut command = tokio::process::Command::from(self.command());
+        let output = timeout(WAIT_MAX, command.arg(version).kill_on_drop(true).output()).await??;
         let version = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         let mut words: Vec<_> = environment.iter().map(|(name, value)| format!("{name}={value}")).collect();
         words.push(self.binary.display().to_string());
@@ -80,44 +80,36 @@ impl Instance {
 
     /// Starts the process, and waits until it is ready.
     pub(crate) async fn start(&mut self) -> Result<()> {
-        let log_path = self.folder.join("log");
-        let log = File::options().create(true).append(true).open(&log_path)?;
-        let mut child = self
-            .command()
+        let log = self.folder.join("log");
+        let mut command = self.command();
+        command
             .envs(self.system.environment.iter().map(|(name, value)| (name, self.with_ports(value))))
             .args(self.system.arguments.iter().map(|argument| self.with_ports(argument)))
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
+            .stdout(File::options().create(true).append(true).open(&log)?);
+        let mut process = Process::spawn(self.system.name, &mut command, &log)?;
+
         let ready = connect(self.ports[1], "")?.get(self.system.ready);
-        let started = Instant::now();
-        while started.elapsed() < WAIT_MAX {
-            sleep(Duration::from_millis(50)).await;
-            if let Some(status) = child.try_wait()? {
-                bail!("it ended with {status}; see {}", log_path.display());
-            }
-            let is_ready = ready.send().await.is_ok();
+        let probe = || async {
+            ready.send().await?;
             // Some systems open their receiver after their API.
-            if is_ready && tokio::net::TcpStream::connect(("127.0.0.1", self.ports[0])).await.is_ok() {
-                self.child = Some(child);
-                return Ok(());
-            }
-        }
-        bail!("it was not ready in {WAIT_MAX:?}; see {}", log_path.display())
+            tokio::net::TcpStream::connect(("127.0.0.1", self.ports[0])).await?;
+            Ok(())
+        };
+        process.ready(WAIT_MAX, probe).await?;
+        self.process = Some(process);
+        Ok(())
     }
 
     /// Asks the process to end, so that it writes what it has in memory, and waits for that.
     pub(crate) async fn stop(&mut self) -> Result<()> {
-        let pid = Pid::from_raw(self.pid()?.parse()?).context("it has no process id")?;
-        kill_process(pid, Signal::TERM)?;
-        if let Some(mut child) = self.child.take() {
-            timeout(WAIT_MAX, child.wait()).await.context("it did not stop")??;
-        }
+        let mut process = self.process.take().context("it does not run")?;
+        process.sigterm()?;
+        process.exited(WAIT_MAX).await?;
         Ok(())
     }
 
-    fn pid(&self) -> Result<String> {
-        Ok(self.child.as_ref().and_then(Child::id).context("it does not run")?.to_string())
+    fn pid(&self) -> Result<u32> {
+        self.process.as_ref().map(Process::id).context("it does not run")
     }
 
     /// `http://host:port` of OTLP gRPC.
@@ -126,11 +118,11 @@ impl Instance {
     }
 
     pub(crate) fn cpu_seconds(&self) -> Result<f64> {
-        Ok(CpuSeconds::of(&self.pid()?)?.total())
+        Ok(CpuSeconds::of(&self.pid()?.to_string())?.total())
     }
 
     pub(super) fn peak_bytes(&self) -> Result<u64> {
-        peak_bytes(&self.pid()?).context("its process has ended")
+        peak_bytes(self.pid()?).context("its process has ended")
     }
 
     /// Bytes of all its data, and of the part that keeps spans for good.

@@ -7,7 +7,8 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use object_store::ObjectStore;
 use tokio::sync::Semaphore;
-use vivace_integration_tests::{KafkaBroker, Process, S3Server, Stage, Vivace, VivaceOptions};
+use vivace_integration_tests::{KafkaBroker, S3Server, Stage, Vivace, VivaceOptions};
+use vivace_testkit::Process;
 
 use super::options::{Binary, Stack};
 use super::proxy::{Counts, Proxy, Route};

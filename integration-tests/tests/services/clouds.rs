@@ -11,7 +11,6 @@ use anyhow::{Result, ensure};
 use futures::TryStreamExt;
 use object_store::ObjectStore;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
@@ -19,6 +18,7 @@ use vivace_integration_tests::{
     Acknowledged, Checker, SHOP_SECONDS, Sender, Vivace, VivaceOptions, all_stored_once, bounded, eventually,
 };
 use vivace_sample::{Options, Shop};
+use vivace_testkit::attribute;
 
 const LIMIT: Duration = Duration::from_secs(90);
 /// A merge uploads a larger file in parts.
@@ -114,8 +114,7 @@ async fn send(vivace: &Vivace, sent: &Arc<Acknowledged>, seed: u64) -> Result<()
     let mut noise = vec![0_u8; (5 << 20) / spans.len()];
     for span in spans {
         random.fill(&mut noise[..]);
-        let value = Some(AnyValue { value: Some(Value::BytesValue(noise.clone())) });
-        span.attributes.push(KeyValue { key: "noise".into(), value, ..KeyValue::default() });
+        span.attributes.push(attribute("noise", Value::BytesValue(noise.clone())));
     }
     let mut sender = Sender::new(&vivace.otlp_grpc(), sent)?;
     for request in requests {

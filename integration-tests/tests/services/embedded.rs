@@ -4,12 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use opentelemetry_proto::tonic::trace::v1::Span;
 use vivace_integration_tests::{
     Acknowledged, Checker, Load, LoadOptions, Sender, Vivace, VivaceOptions, all_stored_once, bounded,
     read_ledger,
 };
+use vivace_testkit::export_request;
 
 const TEST_LIMIT: Duration = Duration::from_secs(480);
 const PARTITIONS: u32 = 4;
@@ -121,9 +121,7 @@ async fn a_trace_of_100_000_spans_comes_back() {
         let mut sender = Sender::new(&vivace.otlp_grpc(), &noted).expect("an address");
         for first in (1..=100_000).step_by(1000) {
             let spans = (first..first + 1000).map(huge_trace_span).collect();
-            let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-            let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
-            sender.send(ExportTraceServiceRequest { resource_spans }).await.expect("acknowledged");
+            sender.send(export_request(spans)).await.expect("acknowledged");
         }
         let mut checker = Checker::new(vivace.client(), Arc::clone(&noted));
         checker.check("in recent data", SAMPLE_AT_THE_END).await.expect("whole");

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use vivace_integration_tests::{KafkaBroker, Stage, Vivace, VivaceOptions, bounded};
+use vivace_testkit::export_request;
 
 const TEST_LIMIT: Duration = Duration::from_secs(240);
 const DISTRIBUTORS: usize = 3;
@@ -85,9 +85,7 @@ fn spans() -> Vec<u8> {
         end_time_unix_nano: 2,
         ..Span::default()
     };
-    let scope_spans = vec![ScopeSpans { spans: (0..SPANS).map(span).collect(), ..ScopeSpans::default() }];
-    let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
-    ExportTraceServiceRequest { resource_spans }.encode_to_vec()
+    export_request((0..SPANS).map(span).collect()).encode_to_vec()
 }
 
 /// Checks that these senders together get the tenant's rate.

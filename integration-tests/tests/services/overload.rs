@@ -9,9 +9,7 @@ use anyhow::ensure;
 use object_store::ObjectStore;
 use object_store::local::LocalFileSystem;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use opentelemetry_proto::tonic::trace::v1::Span;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tokio::task::JoinSet;
@@ -22,6 +20,7 @@ use vivace_integration_tests::{
 };
 use vivace_model::{Clock, SystemClock};
 use vivace_probe::{Config, Tally};
+use vivace_testkit::{attribute, export_request};
 
 const TEST_LIMIT: Duration = Duration::from_secs(240);
 const LIMIT: Duration = Duration::from_secs(60);
@@ -218,7 +217,6 @@ async fn a_bucket_that_does_not_answer_stops_fetching_before_memory_is_full() {
 fn with_long_values(spans: u64, rng: &mut ChaCha8Rng) -> ExportTraceServiceRequest {
     let spans = (0..spans).map(|_| {
         let text: String = (0..2048).map(|_| if rng.random_bool(0.5) { 'u' } else { 'v' }).collect();
-        let value = Some(AnyValue { value: Some(Value::StringValue(text)) });
         let start = SystemClock.now().0;
         Span {
             trace_id: rng.random::<[u8; 16]>().to_vec(),
@@ -226,12 +224,11 @@ fn with_long_values(spans: u64, rng: &mut ChaCha8Rng) -> ExportTraceServiceReque
             name: "op".to_owned(),
             start_time_unix_nano: start,
             end_time_unix_nano: start + 1000,
-            attributes: vec![KeyValue { key: "user.id".to_owned(), value, ..KeyValue::default() }],
+            attributes: vec![attribute("user.id", text)],
             ..Span::default()
         }
     });
-    let scope_spans = vec![ScopeSpans { spans: spans.collect(), ..ScopeSpans::default() }];
-    ExportTraceServiceRequest { resource_spans: vec![ResourceSpans { scope_spans, ..Default::default() }] }
+    export_request(spans.collect())
 }
 
 /// A search for values that match any of these patterns; status and text of its answer.

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
 use serde::Deserialize;
 use vivace_integration_tests::{
     Acknowledged, Sender, Vivace, VivaceOptions, all_stored_once, bounded, run_python,
 };
 use vivace_sample::{Options, Shop};
+use vivace_testkit::attribute;
 
 const TEST_LIMIT: Duration = Duration::from_secs(180);
 const PARTITIONS: u32 = 2;
@@ -156,8 +156,7 @@ async fn readers_of_parquet_find_the_spans_of_the_blocks() {
 }
 
 fn add(span: &mut Span, key: &str, value: &Value) {
-    let value = AnyValue { value: Some(value.clone()) };
-    span.attributes.push(KeyValue { key: key.into(), value: Some(value), ..KeyValue::default() });
+    span.attributes.push(attribute(key, value));
 }
 
 fn remove_service_names(request: &mut ExportTraceServiceRequest) {

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use opentelemetry_proto::tonic::trace::v1::Span;
 use vivace_integration_tests::{Sender, Vivace, eventually};
 use vivace_model::{Clock, SystemClock};
+use vivace_testkit::export_request;
 
 const TEST_LIMIT: Duration = Duration::from_secs(600);
 const STEP_LIMIT: Duration = Duration::from_secs(120);
@@ -27,10 +28,7 @@ fn request() -> ExportTraceServiceRequest {
         end_time_unix_nano: now,
         ..Span::default()
     };
-    let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-    ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }],
-    }
+    export_request(vec![span])
 }
 
 /// Sends spans, a record each.

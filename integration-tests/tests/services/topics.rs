@@ -10,7 +10,8 @@ use vivace_integration_tests::{
     Acknowledged, Checker, Cluster, Counter, KafkaBroker, Load, LoadOptions, SHOP_SECONDS, Stage, Vivace,
     VivaceOptions, all_stored_once, bounded, eventually,
 };
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::Span;
+use vivace_testkit::traces_data;
 
 use crate::process_pages::{page, shows};
 
@@ -30,9 +31,7 @@ fn on(brokers: String, bucket: &TempDir, stage: Stage) -> VivaceOptions {
 /// The status with which a span is answered.
 async fn send(vivace: &Vivace) -> u16 {
     let span = Span { trace_id: vec![1; 16], span_id: vec![1; 8], ..Span::default() };
-    let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-    let spans =
-        TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] };
+    let spans = traces_data(vec![span]);
     let request = reqwest::Client::new().post(format!("{}/v1/traces", vivace.otlp_http()));
     let request = request.header("content-type", "application/x-protobuf").body(spans.encode_to_vec());
     request.send().await.expect("an answer").status().as_u16()

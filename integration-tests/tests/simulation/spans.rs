@@ -6,9 +6,8 @@ use bytes::Bytes;
 use prost::Message;
 use vivace_log::Record;
 use vivace_model::{Partition, TenantId, TraceId, UnixNanos, partition_of};
-use vivace_proto::otlp::common::{AnyValue, KeyValue, any_value};
-use vivace_proto::otlp::resource::Resource;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
+use vivace_testkit::{attribute, of_service, traces_data};
 
 /// When spans start, about: seconds since 1970.
 pub(crate) const START_SECONDS: u64 = 1_780_000_000;
@@ -34,10 +33,7 @@ pub(crate) fn value(spans: &[(TraceId, u64)]) -> Bytes {
     let mut resource_spans: Vec<ResourceSpans> = Vec::new();
     for (service, chunk) in spans.chunks(2).enumerate() {
         let spans = chunk.iter().map(|(trace, number)| span(trace, *number)).collect();
-        let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-        let attributes = vec![attribute("service.name", format!("service {service}"))];
-        let resource = Some(Resource { attributes, ..Resource::default() });
-        resource_spans.push(ResourceSpans { resource, scope_spans, ..ResourceSpans::default() });
+        resource_spans.push(of_service(&format!("service {service}"), spans));
     }
     TracesData { resource_spans }.encode_to_vec().into()
 }
@@ -46,9 +42,7 @@ pub(crate) fn value(spans: &[(TraceId, u64)]) -> Bytes {
 pub(crate) fn value_at(trace: TraceId, number: u64, time: UnixNanos) -> Bytes {
     let spans =
         vec![Span { start_time_unix_nano: time.0, end_time_unix_nano: time.0, ..span(&trace, number) }];
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
-    TracesData { resource_spans }.encode_to_vec().into()
+    traces_data(spans).encode_to_vec().into()
 }
 
 fn span(trace: &TraceId, number: u64) -> Span {
@@ -62,11 +56,6 @@ fn span(trace: &TraceId, number: u64) -> Span {
         attributes: vec![attribute("number", number.to_string())],
         ..Span::default()
     }
-}
-
-fn attribute(key: &str, value: String) -> KeyValue {
-    let value = Some(AnyValue { value: Some(any_value::Value::StringValue(value)) });
-    KeyValue { key: key.into(), value, ..KeyValue::default() }
 }
 
 /// The spans in OTLP.

@@ -12,7 +12,7 @@ use crate::sources::ROOT;
 const LAYERS: &[&[&str]] = &[
     &["vivace-compute", "vivace-allocator", "vivace-kafka-ffi"],
     &["vivace-proto", "vivace-arrow", "vivace-runtime"],
-    &["vivace-model", "vivace-parquet", "vivace-sample"],
+    &["vivace-model", "vivace-parquet", "vivace-sample", "vivace-testkit"],
     &["vivace-api", "vivace-memory", "vivace-otlp"],
     &["vivace-trace", "vivace-trace-file"],
     &["vivace-spans"],

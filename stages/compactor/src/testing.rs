@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use vivace_ledger::{BlockMeta, Entry, EntryBody, PartitionState};
 use vivace_model::{BlockId, Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_testkit::traces_data;
 
 pub(crate) const TOPIC: &str = "vivace.spans";
 /// 2026-05-23, midnight.
@@ -76,6 +77,5 @@ pub(crate) fn spans(traces: &[(u8, u64)]) -> TracesData {
         end_time_unix_nano: start + 1_000_000_000,
         ..Span::default()
     };
-    let scope_spans = vec![ScopeSpans { spans: traces.iter().map(span).collect(), ..ScopeSpans::default() }];
-    TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
+    traces_data(traces.iter().map(span).collect())
 }

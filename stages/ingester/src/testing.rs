@@ -20,10 +20,11 @@ use vivace_model::{ByteSize, ManualClock, Offset, OffsetRange, Partition, TraceI
 use vivace_operate::{ReplayLimits, ReplayRequest, Replayer};
 use vivace_proto::internal::RecentTraceRequest;
 use vivace_proto::internal::recent_server::Recent;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_runtime::Readiness;
 use vivace_spans::{BlockConfig, to_traces_data};
 use vivace_storage::{Faults, FaultyStore};
+use vivace_testkit::traces_data;
 
 use crate::shared::Shared;
 use crate::{Config, Dependencies, Ingester, IngesterError, Metrics, Random, RecentData};
@@ -351,9 +352,7 @@ pub(crate) fn span(number: u64) -> Span {
 }
 
 pub(crate) fn value(spans: Vec<Span>) -> Bytes {
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
-    TracesData { resource_spans }.encode_to_vec().into()
+    traces_data(spans).encode_to_vec().into()
 }
 
 /// A record of these spans, without a tenant.

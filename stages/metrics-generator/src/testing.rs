@@ -1,20 +1,12 @@
 //! Records and a sink of series for tests.
 
 use prost::Message;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, InstrumentationScope, KeyValue};
+use vivace_proto::otlp::common::InstrumentationScope;
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_testkit::attribute;
 
 use crate::series::{Series, SeriesSink, SeriesValue};
-
-pub(crate) fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }), key_strindex: 0 }
-}
-
-pub(crate) fn text(key: &str, value: &str) -> KeyValue {
-    attribute(key, Value::StringValue(value.to_owned()))
-}
 
 /// A server span that takes that long, in a trace of its own.
 pub(crate) fn span(id: u8, name: &str, millis: u64) -> Span {
@@ -31,7 +23,7 @@ pub(crate) fn span(id: u8, name: &str, millis: u64) -> Span {
 
 /// The value of a record with spans of one resource.
 pub(crate) fn record(resource: &[(&str, &str)], spans: Vec<Span>) -> Vec<u8> {
-    let attributes = resource.iter().map(|(key, value)| text(key, value)).collect();
+    let attributes = resource.iter().map(|(key, value)| attribute(key, value)).collect();
     let scope = InstrumentationScope { name: "lib".to_owned(), ..InstrumentationScope::default() };
     let group = ResourceSpans {
         resource: Some(Resource { attributes, ..Resource::default() }),

@@ -8,7 +8,8 @@ use axum::http::Request;
 use object_store::azure::{AzureAuthorizer, MicrosoftAzureBuilder};
 use object_store::client::{HttpClient, HttpRequestBody};
 use object_store::prefix::PrefixStore;
-use vivace_integration_tests::{Process, VivaceOptions, free_port, tool};
+use vivace_integration_tests::{VivaceOptions, free_port, tool};
+use vivace_testkit::Process;
 
 use super::{Bucket, LIMIT};
 
@@ -30,7 +31,7 @@ pub(super) async fn start() -> Result<(Bucket, impl Sized)> {
         "--disableTelemetry",
     ]);
     command.env("AZURITE_ACCOUNTS", format!("{ACCOUNT}:{KEY}"));
-    let mut process = Process::spawn("Azurite", &command, &folder.path().join("log"))?;
+    let mut process = Process::spawn_guarded("Azurite", &command, &folder.path().join("log"))?;
     process.printed("successfully listens", LIMIT).await?;
 
     let endpoint = format!("http://127.0.0.1:{port}/{ACCOUNT}");

@@ -1,11 +1,11 @@
 //! The traces that the tests ask about: of a shop, its database, and a worker; some with errors.
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue};
+use opentelemetry_proto::tonic::common::v1::{InstrumentationScope, KeyValue};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::{Event, SpanKind};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
+use vivace_testkit::attribute;
 
 pub(crate) const TRACES: u64 = 30;
 pub(crate) const SPANS_PER_TRACE: u64 = 4;
@@ -50,19 +50,24 @@ fn trace(number: u64, start: u64) -> ExportTraceServiceRequest {
         1,
         "GET /cart",
         SpanKind::Server,
-        vec![int("http.status_code", code), text("http.route", "/cart"), text("odd key/1", "odd")],
+        vec![
+            attribute("http.status_code", code),
+            attribute("http.route", "/cart"),
+            attribute("odd key/1", "odd"),
+        ],
     );
-    let call = span(2, "SELECT", SpanKind::Client, vec![text("db.system.name", "postgresql")]);
-    let mut query = span(3, "query", SpanKind::Server, vec![text("foo", "bar"), int("footag", 1234)]);
+    let call = span(2, "SELECT", SpanKind::Client, vec![attribute("db.system.name", "postgresql")]);
+    let mut query =
+        span(3, "query", SpanKind::Server, vec![attribute("foo", "bar"), attribute("footag", 1234)]);
     if fails(number) {
         query.status = Some(Status { code: 2, message: "no such table".into() });
         query.events = vec![Event {
             time_unix_nano: query.start_time_unix_nano + 1,
             name: "exception".into(),
             attributes: vec![
-                text("exception.message", "m"),
-                text("exception.type", "t"),
-                text("exception.stacktrace", "at line 1"),
+                attribute("exception.message", "m"),
+                attribute("exception.type", "t"),
+                attribute("exception.stacktrace", "at line 1"),
             ],
             ..Event::default()
         }];
@@ -78,23 +83,11 @@ fn trace(number: u64, start: u64) -> ExportTraceServiceRequest {
 }
 
 fn of(service: &str, spans: Vec<Span>) -> ResourceSpans {
-    let attributes = vec![text("service.name", service), text("cluster", "test")];
+    let attributes = vec![attribute("service.name", service), attribute("cluster", "test")];
     let scope = InstrumentationScope { name: "tests".into(), version: "1".into(), ..Default::default() };
     ResourceSpans {
         resource: Some(Resource { attributes, ..Resource::default() }),
         scope_spans: vec![ScopeSpans { scope: Some(scope), spans, ..ScopeSpans::default() }],
         ..ResourceSpans::default()
     }
-}
-
-fn text(key: &str, value: &str) -> KeyValue {
-    attribute(key, Value::StringValue(value.into()))
-}
-
-fn int(key: &str, value: i64) -> KeyValue {
-    attribute(key, Value::IntValue(value))
-}
-
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }

@@ -1,15 +1,13 @@
 //! Requests that need far more memory than their size suggests.
 
-use std::iter::repeat_n;
 use std::ops::Range;
 
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::common::v1::KeyValue;
+use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::Event;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use vivace_integration_tests::SHOP_SECONDS;
+use vivace_testkit::{attribute, of_resource};
 
 /// Resource attribute with a large text, which all spans of the resource share.
 pub(crate) const FAT: &str = "fat";
@@ -29,19 +27,22 @@ const SPANS_PER_TRACE: usize = 10;
 pub(crate) fn fat_request() -> ExportTraceServiceRequest {
     let id: [u8; 16] = rand::random();
     let spans = (0..2_600).map(|index| span(id, index, 0, Vec::new())).collect();
-    request(vec![text(FAT, repeat_n('R', 890_000).collect())], spans)
+    request(vec![attribute(FAT, "R".repeat(890_000))], spans)
 }
 
 /// A request with an 18 KB resource, as some agents send.
 pub(crate) fn fat_service(count: usize) -> ExportTraceServiceRequest {
-    request(vec![text(FAT, repeat_n('S', 18_000).collect())], spans(count, |_| (0, Vec::new())))
+    request(vec![attribute(FAT, "S".repeat(18_000))], spans(count, |_| (0, Vec::new())))
 }
 
 /// Spans with `count` distinct values, numbered from `first` on.
 pub(crate) fn many_values(first: usize, count: usize) -> ExportTraceServiceRequest {
     let each = |index| {
         let number = first + index;
-        (number as u64 % (OWN_SECONDS.end - OWN_SECONDS.start), vec![text(MANY, format!("value-{number}"))])
+        (
+            number as u64 % (OWN_SECONDS.end - OWN_SECONDS.start),
+            vec![attribute(MANY, format!("value-{number}"))],
+        )
     };
     request(Vec::new(), spans(count, each))
 }
@@ -86,15 +87,6 @@ fn span(trace: [u8; 16], index: usize, second: u64, attributes: Vec<KeyValue>) -
 }
 
 fn request(mut attributes: Vec<KeyValue>, spans: Vec<Span>) -> ExportTraceServiceRequest {
-    attributes.push(text("service.name", "heavyweight".into()));
-    let resource = Some(Resource { attributes, ..Resource::default() });
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans { resource, scope_spans, ..ResourceSpans::default() }],
-    }
-}
-
-fn text(key: &str, value: String) -> KeyValue {
-    let value = Some(AnyValue { value: Some(Value::StringValue(value)) });
-    KeyValue { key: key.into(), value, ..KeyValue::default() }
+    attributes.push(attribute("service.name", "heavyweight"));
+    ExportTraceServiceRequest { resource_spans: vec![of_resource(attributes, spans)] }
 }

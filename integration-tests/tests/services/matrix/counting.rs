@@ -7,11 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-use opentelemetry_proto::tonic::resource::v1::Resource;
+use opentelemetry_proto::tonic::trace::v1::Span;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -19,6 +16,7 @@ use vivace_integration_tests::{
     Acknowledged, Prometheus, ProxiedCluster, Sender, Stage, Timing, Vivace, VivaceOptions, eventually,
 };
 use vivace_model::{Clock, SystemClock};
+use vivace_testkit::of_service;
 
 use crate::matrix::cell::{Cell, Step};
 
@@ -127,20 +125,12 @@ fn one_call(client: &str) -> ExportTraceServiceRequest {
         ..Span::default()
     };
     let resource_spans = vec![
-        of_service(client.to_owned(), span(1, Vec::new(), SpanKind::Client)),
-        of_service(server_of(client), span(2, vec![1; 8], SpanKind::Server)),
+        of_service(client, vec![span(1, Vec::new(), SpanKind::Client)]),
+        of_service(&server_of(client), vec![span(2, vec![1; 8], SpanKind::Server)]),
     ];
     ExportTraceServiceRequest { resource_spans }
 }
 
 fn server_of(client: &str) -> String {
     format!("{client}/server")
-}
-
-fn of_service(name: String, span: Span) -> ResourceSpans {
-    let value = Some(AnyValue { value: Some(Value::StringValue(name)) });
-    let attributes = vec![KeyValue { key: "service.name".into(), value, ..KeyValue::default() }];
-    let resource = Some(Resource { attributes, ..Resource::default() });
-    let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-    ResourceSpans { resource, scope_spans, ..ResourceSpans::default() }
 }

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use opentelemetry_proto::tonic::trace::v1::Span;
 use tokio::time::{Instant, sleep};
 use vivace_integration_tests::{
     Acknowledged, KafkaLine, Line, Prober, ProxiedCluster, Requests, S3Fault, Sender, Timing, Vivace,
 };
 use vivace_model::{Clock, SystemClock};
 use vivace_probe::{Config, Tally};
+use vivace_testkit::export_request;
 
 use crate::matrix::cell::{Cell, Fault, Step, Target};
 use crate::matrix::counting::Counting;
@@ -395,9 +396,7 @@ fn poison() -> ExportTraceServiceRequest {
         end_time_unix_nano: SystemClock.now().0 + 1,
         ..Span::default()
     };
-    let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-    let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
-    ExportTraceServiceRequest { resource_spans }
+    export_request(vec![span])
 }
 
 async fn audit(cluster: &ProxiedCluster, arguments: &[&str]) -> anyhow::Result<()> {

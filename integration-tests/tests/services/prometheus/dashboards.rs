@@ -7,16 +7,14 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
+use opentelemetry_proto::tonic::trace::v1::{Span, Status};
 use tokio::time::sleep;
 use vivace_integration_tests::{
     Acknowledged, Prometheus, Sender, Vivace, VivaceOptions, bounded, eventually,
 };
 use vivace_model::{Clock, SystemClock, TraceId};
+use vivace_testkit::{attribute, of_service};
 
 use crate::prometheus::{COUNTED_LIMIT, TEST_LIMIT, WRITE_URL};
 
@@ -188,23 +186,12 @@ fn payment(number: u32) -> ExportTraceServiceRequest {
         pay.status = Some(Status { code: 2, message: "no money".into() });
     }
     let mut database = span(4, "SELECT", SpanKind::Client, 62_500);
-    database.attributes = vec![text("db.name", "orders")];
+    database.attributes = vec![attribute("db.name", "orders")];
     let resource_spans = vec![
-        of_service("web", span(1, "GET /", SpanKind::Server, 500_000)),
-        of_service("web", span(2, "POST", SpanKind::Client, 300_000)),
-        of_service("shop", pay),
-        of_service("shop", database),
+        of_service("web", vec![span(1, "GET /", SpanKind::Server, 500_000)]),
+        of_service("web", vec![span(2, "POST", SpanKind::Client, 300_000)]),
+        of_service("shop", vec![pay]),
+        of_service("shop", vec![database]),
     ];
     ExportTraceServiceRequest { resource_spans }
-}
-
-fn of_service(name: &str, span: Span) -> ResourceSpans {
-    let resource = Some(Resource { attributes: vec![text("service.name", name)], ..Resource::default() });
-    let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-    ResourceSpans { resource, scope_spans, ..ResourceSpans::default() }
-}
-
-fn text(key: &str, value: &str) -> KeyValue {
-    let value = Some(AnyValue { value: Some(Value::StringValue(value.into())) });
-    KeyValue { key: key.into(), value, ..KeyValue::default() }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+use opentelemetry_proto::tonic::trace::v1::Span;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use vivace_api::Client;
 use vivace_integration_tests::{Acknowledged, Sender};
 use vivace_model::{Clock, Partition, SystemClock, TraceId, partition_of};
+use vivace_testkit::export_request;
 
 /// Timeout of a marker.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -190,8 +191,5 @@ fn request(id: TraceId) -> ExportTraceServiceRequest {
         end_time_unix_nano: now + 1,
         ..Span::default()
     };
-    let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-    ExportTraceServiceRequest {
-        resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }],
-    }
+    export_request(vec![span])
 }

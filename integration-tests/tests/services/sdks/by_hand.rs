@@ -14,6 +14,7 @@ use prost::Message;
 use tonic::codec::CompressionEncoding;
 use tonic::transport::Endpoint;
 use vivace_integration_tests::{Acknowledged, Sender, Vivace};
+use vivace_testkit::{any_value, array_value, attribute, map_value};
 
 use crate::sdks::{Sent, by_trace};
 
@@ -130,50 +131,42 @@ fn trace_id(number: u8) -> Vec<u8> {
 /// Values of every type, nested, empty and absent ones too.
 fn values(with_nan: bool) -> Vec<KeyValue> {
     let inner = vec![
-        pair("text", Any::StringValue("inner".into())),
-        pair("bytes", Any::BytesValue(vec![0, 255])),
-        pair("deep", Any::KvlistValue(KeyValueList { values: vec![pair("deeper", Any::IntValue(-1))] })),
+        attribute("text", "inner"),
+        attribute("bytes", Any::BytesValue(vec![0, 255])),
+        attribute("deep", map_value(vec![attribute("deeper", -1)])),
     ];
     let mixed = vec![
-        value(Any::StringValue("1".into())),
-        value(Any::IntValue(1)),
-        value(Any::BoolValue(true)),
-        value(Any::DoubleValue(1.0)),
+        any_value("1"),
+        any_value(1),
+        any_value(true),
+        any_value(1.0),
         AnyValue::default(),
-        value(Any::ArrayValue(ArrayValue { values: vec![value(Any::IntValue(2))] })),
-        value(Any::KvlistValue(KeyValueList { values: inner.clone() })),
+        any_value(array_value([2])),
+        any_value(map_value(inner.clone())),
     ];
     let mut values = vec![
-        pair("text", Any::StringValue("текст 🔑".into())),
-        pair("text.empty", Any::StringValue(String::new())),
-        pair("bool.false", Any::BoolValue(false)),
-        pair("int.min", Any::IntValue(i64::MIN)),
-        pair("int.max", Any::IntValue(i64::MAX)),
-        pair("double.whole", Any::DoubleValue(3.0)),
-        pair("double.pi", Any::DoubleValue(std::f64::consts::PI)),
-        pair("bytes", Any::BytesValue((0..=255).collect())),
-        pair("bytes.empty", Any::BytesValue(Vec::new())),
-        pair("array", Any::ArrayValue(ArrayValue { values: mixed })),
-        pair("array.empty", Any::ArrayValue(ArrayValue::default())),
-        pair("map", Any::KvlistValue(KeyValueList { values: inner })),
-        pair("map.empty", Any::KvlistValue(KeyValueList::default())),
+        attribute("text", "текст 🔑"),
+        attribute("text.empty", String::new()),
+        attribute("bool.false", false),
+        attribute("int.min", i64::MIN),
+        attribute("int.max", i64::MAX),
+        attribute("double.whole", 3.0),
+        attribute("double.pi", std::f64::consts::PI),
+        attribute("bytes", Any::BytesValue((0..=255).collect())),
+        attribute("bytes.empty", Any::BytesValue(Vec::new())),
+        attribute("array", Any::ArrayValue(ArrayValue { values: mixed })),
+        attribute("array.empty", Any::ArrayValue(ArrayValue::default())),
+        attribute("map", map_value(inner)),
+        attribute("map.empty", Any::KvlistValue(KeyValueList::default())),
         KeyValue { key: "value.empty".into(), value: Some(AnyValue::default()), ..KeyValue::default() },
-        pair("large", Any::StringValue("x".repeat(20_000))),
-        pair("a key with \"quotes\", dots. and spaces", Any::IntValue(1)),
-        pair("", Any::StringValue("an empty key".into())),
+        attribute("large", "x".repeat(20_000)),
+        attribute("a key with \"quotes\", dots. and spaces", 1),
+        attribute("", "an empty key"),
     ];
     if with_nan {
-        values.push(pair("double.nan", Any::DoubleValue(f64::NAN)));
-        values.push(pair("double.infinite", Any::DoubleValue(f64::INFINITY)));
+        values.push(attribute("double.nan", f64::NAN));
+        values.push(attribute("double.infinite", f64::INFINITY));
         values.push(KeyValue { key: "value.absent".into(), ..KeyValue::default() });
     }
     values
-}
-
-fn pair(key: &str, of: Any) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(value(of)), ..KeyValue::default() }
-}
-
-const fn value(value: Any) -> AnyValue {
-    AnyValue { value: Some(value) }
 }

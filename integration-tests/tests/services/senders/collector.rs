@@ -22,8 +22,9 @@ use tokio::task::JoinSet;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
-use vivace_integration_tests::{Process, eventually, repository, tool};
+use vivace_integration_tests::{eventually, repository, tool};
 use vivace_sample::{Options, Shop};
+use vivace_testkit::Process;
 
 use super::clients::version_after;
 use super::formats::free_address;
@@ -97,7 +98,7 @@ impl Collector {
         fs::write(&file, pipelines.configuration(&address).to_string())?;
         let mut command = Command::new(tool("collector/otelcol")?);
         command.arg("--config").arg(file);
-        let mut process = Process::spawn("collector", &command, &folder.path().join("output.log"))?;
+        let mut process = Process::spawn_guarded("collector", &command, &folder.path().join("output.log"))?;
         process.printed("Everything is ready", START_LIMIT).await.with_context(|| process.output())?;
         Ok(Self { _process: process, _server: server, _folder: folder, pipelines, sink })
     }

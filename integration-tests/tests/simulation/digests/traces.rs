@@ -4,11 +4,10 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use vivace_model::TraceId;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue};
-use vivace_proto::otlp::resource::Resource;
+use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::span::{Event, Link};
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status};
+use vivace_proto::otlp::trace::{ResourceSpans, Span, Status};
+use vivace_testkit::{array_value, attribute, of_resource};
 
 pub(super) const SECOND: u64 = 1_000_000_000;
 
@@ -40,27 +39,23 @@ pub(super) fn trace(id: TraceId, number: usize, start: u64, dice: &mut ChaCha8Rn
             end_time_unix_nano: start + (dice.random_range(0..2 * SECOND) >> dice.random_range(0..12)),
             status: dice.random_bool(0.06).then(|| Status { code: 2, message: "failed".into() }),
             attributes: vec![
-                text("order", format!("o{number}-{position}")),
-                attribute("user", Value::IntValue(number as i64 * 10 + position as i64)),
-                text("team", one_of(&["red", "blue"], dice)),
+                attribute("order", format!("o{number}-{position}")),
+                attribute("user", number as i64 * 10 + position as i64),
+                attribute("team", one_of(&["red", "blue"], dice)),
             ],
             ..Span::default()
         };
-        span.attributes.extend((role == 2).then(|| text("db.system.name", "redis")));
-        span.attributes.extend((role == 3).then(|| text("server.address", "bank")));
+        span.attributes.extend((role == 2).then(|| attribute("db.system.name", "redis")));
+        span.attributes.extend((role == 3).then(|| attribute("server.address", "bank")));
         let mut attributes = vec![
-            text("service.name", ["a", "b", "b", "a", "c"][role]),
-            text("service.version", format!("1.{}", number / 200)),
-            text("deployment.environment.name", "live"),
+            attribute("service.name", ["a", "b", "b", "a", "c"][role]),
+            attribute("service.version", format!("1.{}", number / 200)),
+            attribute("deployment.environment.name", "live"),
         ];
         if number.is_multiple_of(ODD_EVERY) {
             make_odd(&mut span, &mut attributes, number, dice);
         }
-        ResourceSpans {
-            resource: Some(Resource { attributes, ..Resource::default() }),
-            scope_spans: vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }],
-            ..ResourceSpans::default()
-        }
+        of_resource(attributes, vec![span])
     });
     spans.collect()
 }
@@ -69,21 +64,18 @@ pub(super) fn trace(id: TraceId, number: usize, start: u64, dice: &mut ChaCha8Rn
 pub(super) const ODD_EVERY: usize = 8;
 
 fn make_odd(span: &mut Span, resource: &mut Vec<KeyValue>, number: usize, dice: &mut ChaCha8Rng) {
-    let order = text("order", format!("o{number}-1"));
+    let order = attribute("order", format!("o{number}-1"));
     match dice.random_range(0..18) {
         0 => span.name = format!("get /orders/{number}"),
         1 => span.kind = dice.random_range(0..=5),
         2 => span.status = Some(Status { code: 1, ..Status::default() }),
         3 => span.end_time_unix_nano = span.start_time_unix_nano - dice.random_range(0..2),
         4 => span.end_time_unix_nano += dice.random_range(0..7200 * SECOND),
-        5 => span.attributes[1] = text("user", format!("{number}1")),
-        6 => span.attributes[1] = attribute("user", Value::DoubleValue(number as f64 * 10.0 + 1.0)),
-        7 => {
-            let values = [text("", "other").value, order.value].into_iter().flatten().collect();
-            span.attributes[0] = attribute("order", Value::ArrayValue(ArrayValue { values }));
-        }
-        8 => span.attributes.push(attribute(&format!("flag{number}"), Value::BoolValue(true))),
-        9 => span.attributes[2] = text("team", format!("guest{number}")),
+        5 => span.attributes[1] = attribute("user", format!("{number}1")),
+        6 => span.attributes[1] = attribute("user", number as f64 * 10.0 + 1.0),
+        7 => span.attributes[0] = attribute("order", array_value(["other", &format!("o{number}-1")])),
+        8 => span.attributes.push(attribute(&format!("flag{number}"), true)),
+        9 => span.attributes[2] = attribute("team", format!("guest{number}")),
         10 => span.events.push(Event { name: "retry".into(), attributes: vec![order], ..Event::default() }),
         11 => {
             let (trace_id, span_id) = (vec![1; 16], vec![1; 8]);
@@ -91,20 +83,12 @@ fn make_odd(span: &mut Span, resource: &mut Vec<KeyValue>, number: usize, dice: 
         }
         12 => resource.push(order),
         13 => drop(resource.remove(dice.random_range(0..3))),
-        14 => resource[1] = attribute("service.version", Value::IntValue(1)),
-        15 => span.attributes.push(text("service.name", "b")),
+        14 => resource[1] = attribute("service.version", 1),
+        15 => span.attributes.push(attribute("service.name", "b")),
         // Zipkin's servers have the id of their client.
         16 if span.kind == 2 && !span.parent_span_id.is_empty() => {
             span.span_id = 2_u64.to_be_bytes().to_vec()
         }
         _ => span.parent_span_id.clear(),
     }
-}
-
-fn text(key: &str, value: impl Into<String>) -> KeyValue {
-    attribute(key, Value::StringValue(value.into()))
-}
-
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }

@@ -86,15 +86,7 @@ impl TraceCombiner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use vivace_proto::otlp::common::any_value::Value;
-    use vivace_proto::otlp::common::{AnyValue, KeyValue};
-    use vivace_proto::otlp::resource::Resource;
-    use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans};
-
-    fn attribute(key: &str, number: f64) -> KeyValue {
-        let value = Some(AnyValue { value: Some(Value::DoubleValue(number)) });
-        KeyValue { key: key.into(), value, key_strindex: 0 }
-    }
+    use vivace_testkit::{attribute, of_resource};
 
     fn span(id: u8, start: u64) -> Span {
         Span {
@@ -107,11 +99,7 @@ mod tests {
     }
 
     fn fragment(service: f64, spans: Vec<Span>) -> TracesData {
-        let resource = Resource { attributes: vec![attribute("service", service)], ..Resource::default() };
-        let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-        let resource_spans =
-            vec![ResourceSpans { resource: Some(resource), scope_spans, schema_url: String::new() }];
-        TracesData { resource_spans }
+        TracesData { resource_spans: vec![of_resource(vec![attribute("service", service)], spans)] }
     }
 
     fn combine(fragments: &[TracesData], spans_max: usize) -> Combined {

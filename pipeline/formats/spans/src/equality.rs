@@ -178,12 +178,8 @@ fn status_of(span: &Span) -> (i32, &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use vivace_proto::otlp::common::{ArrayValue, KeyValueList};
-
-    fn attribute(key: &str, value: Value) -> KeyValue {
-        let value = Some(AnyValue { value: Some(value) });
-        KeyValue { key: key.into(), value, key_strindex: 0 }
-    }
+    use vivace_proto::otlp::common::ArrayValue;
+    use vivace_testkit::{attribute, map_value};
 
     fn check(a: &[KeyValue], b: &[KeyValue], equal: bool) {
         let equality = Equality::default();
@@ -193,12 +189,12 @@ mod tests {
 
     #[test]
     fn order_of_attributes_does_not_matter_order_of_array_items_does() {
-        let one = attribute("k", Value::IntValue(1));
-        let two = attribute("k", Value::StringValue("1".into()));
-        let other = attribute("a", Value::BoolValue(true));
+        let one = attribute("k", 1);
+        let two = attribute("k", "1");
+        let other = attribute("a", true);
         check(&[one.clone(), two.clone(), other.clone()], &[other.clone(), two.clone(), one.clone()], true);
         check(&[one.clone(), one.clone(), two.clone()], &[one.clone(), two.clone(), two.clone()], false);
-        let list = |values| attribute("l", Value::KvlistValue(KeyValueList { values }));
+        let list = |values| attribute("l", map_value(values));
         check(&[list(vec![one.clone(), other.clone()])], &[list(vec![other.clone(), one.clone()])], true);
         let array = |values: Vec<KeyValue>| {
             let values = values.into_iter().filter_map(|item| item.value).collect();
@@ -209,10 +205,10 @@ mod tests {
 
     #[test]
     fn doubles_are_equal_by_their_bits() {
-        let double = |number| [attribute("d", Value::DoubleValue(number))];
+        let double = |number| [attribute("d", number)];
         check(&double(f64::NAN), &double(f64::NAN), true);
         check(&double(0.0), &double(-0.0), false);
-        check(&double(1.0), &[attribute("d", Value::IntValue(1))], false);
+        check(&double(1.0), &[attribute("d", 1)], false);
     }
 
     #[test]
@@ -220,7 +216,7 @@ mod tests {
         let absent = KeyValue { key: "k".into(), value: None, key_strindex: 0 };
         let empty = KeyValue { value: Some(AnyValue { value: None }), ..absent.clone() };
         check(&[absent], std::slice::from_ref(&empty), true);
-        check(&[empty], &[attribute("k", Value::StringValue(String::new()))], false);
+        check(&[empty], &[attribute("k", String::new())], false);
     }
 
     #[test]

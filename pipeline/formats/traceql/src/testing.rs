@@ -11,8 +11,7 @@ use vivace_model::scan::{Condition, Projection, ScanColumn, Test, TraceRuns};
 use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, TracesKind};
-use vivace_proto::otlp::common::any_value::Value as Otlp;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue};
+use vivace_proto::otlp::common::{InstrumentationScope, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
@@ -48,52 +47,6 @@ pub(crate) struct TestSpan {
 /// A span of trace 1.
 pub(crate) fn span(id: u8, parent: u8) -> TestSpan {
     TestSpan { trace: 1, id, parent, start: id.into(), name: "span", ..TestSpan::default() }
-}
-
-/// A value of an attribute.
-pub(crate) trait IntoValue {
-    fn into_value(self) -> Option<Otlp>;
-}
-
-impl IntoValue for &str {
-    fn into_value(self) -> Option<Otlp> {
-        Some(Otlp::StringValue(self.to_owned()))
-    }
-}
-
-impl IntoValue for i64 {
-    fn into_value(self) -> Option<Otlp> {
-        Some(Otlp::IntValue(self))
-    }
-}
-
-impl IntoValue for f64 {
-    fn into_value(self) -> Option<Otlp> {
-        Some(Otlp::DoubleValue(self))
-    }
-}
-
-impl IntoValue for bool {
-    fn into_value(self) -> Option<Otlp> {
-        Some(Otlp::BoolValue(self))
-    }
-}
-
-impl IntoValue for Otlp {
-    fn into_value(self) -> Option<Otlp> {
-        Some(self)
-    }
-}
-
-impl<T: IntoValue> IntoValue for Vec<T> {
-    fn into_value(self) -> Option<Otlp> {
-        let values = self.into_iter().map(|value| AnyValue { value: value.into_value() });
-        Some(Otlp::ArrayValue(ArrayValue { values: values.collect() }))
-    }
-}
-
-pub(crate) fn attribute(key: &str, value: impl IntoValue) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: value.into_value() }), key_strindex: 0 }
 }
 
 pub(crate) fn trace_id(number: u8) -> [u8; 16] {

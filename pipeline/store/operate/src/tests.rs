@@ -22,8 +22,9 @@ use vivace_model::{
     BlockId, Clock, ManualClock, Offset, OffsetRange, Partition, Random, Sharding, TenantId, TraceId,
     UnixNanos,
 };
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, SealedBlock, to_traces_data};
+use vivace_testkit::traces_data;
 
 use crate::*;
 
@@ -50,8 +51,7 @@ fn traces(numbers: &[u8], batch: u8) -> TracesData {
         end_time_unix_nano: (NOW + u64::from(number)) * 1_000_000_000 + 500,
         ..Span::default()
     };
-    let scope_spans = vec![ScopeSpans { spans: spans.map(span).collect(), ..ScopeSpans::default() }];
-    TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
+    traces_data(spans.map(span).collect())
 }
 
 fn sealed(traces: &TracesData, config: &BlockConfig, layout: BlockLayout) -> SealedBlock {

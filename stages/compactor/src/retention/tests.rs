@@ -3,10 +3,10 @@ use std::time::Duration;
 use vivace_model::block::BlockLayout;
 use vivace_model::scan::Projection;
 use vivace_model::{Overrides, RetentionOverrides, TenantLimits, TenantOverrides};
-use vivace_proto::otlp::common::{AnyValue, KeyValue, any_value};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::Status;
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, trace_runs};
+use vivace_testkit::attribute;
 
 use super::*;
 use crate::Config;
@@ -90,14 +90,9 @@ fn the_longest_class_of_a_trace_counts() {
 /// The attributes of a large resource are folded into one item of the block.
 #[test]
 fn traces_are_selected_by_any_attribute_of_a_large_resource() {
-    let attribute = |number: usize| KeyValue {
-        key: format!("key.{number:03}"),
-        value: Some(AnyValue { value: Some(any_value::Value::IntValue(number as i64)) }),
-        ..KeyValue::default()
-    };
     let start = ago(days(4)).0;
     let mut data = spans(&[(1, start)]);
-    let attributes = (0..700).map(attribute).collect();
+    let attributes = (0..700).map(|number: i64| attribute(&format!("key.{number:03}"), number)).collect();
     data.resource_spans[0].resource = Some(Resource { attributes, ..Resource::default() });
     let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
     block.append(&prost::Message::encode_to_vec(&data), &mut DuplicateFilter::new(1));

@@ -250,24 +250,16 @@ fn plan_in_memory(
 #[cfg(test)]
 mod tests {
     use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
-    use opentelemetry_proto::tonic::common::v1::any_value::Value;
-    use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-    use opentelemetry_proto::tonic::resource::v1::Resource;
-    use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
+    use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, Span};
     use prost::Message;
+    use vivace_testkit::{attribute, of_resource};
 
     use super::*;
 
     /// One span of a service with this namespace.
     fn span_of(namespace: &str) -> ResourceSpans {
-        let value = Some(AnyValue { value: Some(Value::StringValue(namespace.into())) });
-        let attributes = vec![KeyValue { key: "service.namespace".into(), value, ..KeyValue::default() }];
         let span = Span { trace_id: vec![1; 16], span_id: vec![2; 8], ..Span::default() };
-        ResourceSpans {
-            resource: Some(Resource { attributes, ..Resource::default() }),
-            scope_spans: vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }],
-            ..ResourceSpans::default()
-        }
+        of_resource(vec![attribute("service.namespace", namespace)], vec![span])
     }
 
     #[test]

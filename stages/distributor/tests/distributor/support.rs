@@ -5,10 +5,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_client::TraceServiceClient;
-use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue};
-use opentelemetry_proto::tonic::resource::v1::Resource;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
+use opentelemetry_proto::tonic::trace::v1::{Span, TracesData};
 use prometheus_client::registry::Registry;
 use prost::Message;
 use tokio::sync::{Mutex, Semaphore};
@@ -19,6 +16,7 @@ use vivace_distributor::{AutoPorts, Config, Distributor, DistributorError, Metri
 use vivace_log::{Log, LogError, Membership, NewRecord, Reader, TopicSpec};
 use vivace_model::{Limits, ManualClock, Offset, OffsetRange, Partition, UnixNanos, partition_of};
 use vivace_runtime::{ConnectionMetrics, ServerOptions, Watched};
+use vivace_testkit::of_service;
 
 pub(crate) const PARTITIONS: u32 = 8;
 pub(crate) const NOW: UnixNanos = UnixNanos::from_secs(1_780_000_001);
@@ -282,14 +280,7 @@ pub(crate) fn span(id: u32) -> Span {
 }
 
 pub(crate) fn request(spans: Vec<Span>) -> ExportTraceServiceRequest {
-    let value = Some(AnyValue { value: Some(Value::StringValue("shop".into())) });
-    let attribute = KeyValue { key: "service.name".into(), value, ..KeyValue::default() };
-    let resource_spans = vec![ResourceSpans {
-        resource: Some(Resource { attributes: vec![attribute], ..Resource::default() }),
-        scope_spans: vec![ScopeSpans { spans, ..ScopeSpans::default() }],
-        ..ResourceSpans::default()
-    }];
-    ExportTraceServiceRequest { resource_spans }
+    ExportTraceServiceRequest { resource_spans: vec![of_service("shop", spans)] }
 }
 
 /// A request with this many spans, each of its own trace.

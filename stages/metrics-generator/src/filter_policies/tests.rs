@@ -1,8 +1,8 @@
-use vivace_proto::otlp::common::any_value::Value;
+use vivace_testkit::attribute;
 
 use super::*;
 use crate::spans::read_record;
-use crate::testing::{attribute, record, span, text};
+use crate::testing::{record, span};
 
 fn one(match_type: MatchType, attributes: &[(&str, PolicyValue)]) -> Option<PolicyMatch> {
     let attribute =
@@ -19,7 +19,7 @@ fn strict(attributes: &[(&str, &str)]) -> Option<PolicyMatch> {
 /// Whether a certain span passes.
 fn passes(policies: &[FilterPolicy]) -> bool {
     let mut sent = span(1, "GET /pay", 1);
-    sent.attributes = vec![text("http.route", "/pay"), attribute("code", Value::IntValue(200))];
+    sent.attributes = vec![attribute("http.route", "/pay"), attribute("code", 200)];
     let policies = FilterPolicies::new(policies);
     let mut passes = false;
     read_record(&record(&[("region", "eu")], vec![sent]), &mut |span| passes = policies.pass(span));

@@ -3,15 +3,14 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 use vivace_model::HistogramKind;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, Status};
+use vivace_testkit::{array_value, attribute};
 
 use super::*;
 use crate::spans::read_record;
 use crate::tenant_metrics::{Cursor, TenantMetrics};
-use crate::testing::{Lines, attribute, record, text};
+use crate::testing::{Lines, record};
 
 /// The rules of a tenant. Ticks come every 15 s.
 struct World {
@@ -119,8 +118,7 @@ fn a_histogram_has_the_buckets_of_span_metrics() {
 fn a_list_is_a_label_as_a_whole_and_a_number_by_its_element() {
     let mut world =
         World::with(&[("sizes", "{ span.sizes > 1 } | sum_over_time(span.sizes) by(span.sizes)")]);
-    let values = [1, 5].map(|size| AnyValue { value: Some(Value::IntValue(size)) }).into();
-    let attributes = vec![attribute("sizes", Value::ArrayValue(ArrayValue { values }))];
+    let attributes = vec![attribute("sizes", array_value([1, 5]))];
     world.fold("shop", vec![Span { attributes, ..span("a", 1) }; 2]);
     assert_eq!(world.tick(), [r#"sizes{sizes="[1,5]"} 10 new"#]);
 }
@@ -241,12 +239,12 @@ struct Sample {
 
 impl Sample {
     fn span(&self) -> Span {
-        let event = |level: &&str| Event { attributes: vec![text("level", level)], ..Event::default() };
+        let event = |level: &&str| Event { attributes: vec![attribute("level", level)], ..Event::default() };
         Span {
             kind: self.kind,
             status: Some(Status { code: if self.failed { 2 } else { 0 }, ..Status::default() }),
             parent_span_id: if self.is_root { Vec::new() } else { vec![9; 8] },
-            attributes: self.code.map(|code| attribute("code", Value::IntValue(code))).into_iter().collect(),
+            attributes: self.code.map(|code| attribute("code", code)).into_iter().collect(),
             events: self.levels.iter().map(event).collect(),
             ..span(self.name, self.millis)
         }
@@ -347,7 +345,7 @@ fn only_a_rule_that_extrapolates_weighs_sampled_spans() {
     world.settings.processor.span_metrics.span_multiplier_key = "ratio".to_owned();
     world.prepare();
     let by_state = Span { trace_state: "ot=th:c".to_owned(), ..span("a", 1000) };
-    let by_ratio = Span { attributes: vec![attribute("ratio", Value::DoubleValue(0.4))], ..span("a", 2000) };
+    let by_ratio = Span { attributes: vec![attribute("ratio", 0.4)], ..span("a", 2000) };
     world.fold("shop", vec![by_state, by_ratio]);
     assert_eq!(
         world.tick(),

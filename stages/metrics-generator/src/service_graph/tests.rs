@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use vivace_model::{Random, ServiceGraphSettings};
-use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{Span, Status};
+use vivace_testkit::attribute;
 
 use super::*;
 use crate::spans::read_record;
 use crate::tenant_metrics::{Cursor, TenantMetrics};
-use crate::testing::{Lines, attribute, record, text};
+use crate::testing::{Lines, record};
 
 const TICK: u64 = 15;
 
@@ -84,7 +84,7 @@ fn server(id: u8, parent: u8) -> Span {
 }
 
 fn with(span: Span, attributes: &[(&str, &str)]) -> Span {
-    Span { attributes: attributes.iter().map(|(key, value)| text(key, value)).collect(), ..span }
+    Span { attributes: attributes.iter().map(|(key, value)| attribute(key, value)).collect(), ..span }
 }
 
 #[test]
@@ -259,7 +259,7 @@ fn databases_are_named_by_their_server() {
 fn a_port_may_be_a_number() {
     let mut world = World::requests_with(|_| ());
     let mut call = with(client(1), &[("db.name", "orders"), ("network.peer.address", "::1")]);
-    call.attributes.push(attribute("network.peer.port", Value::IntValue(5432)));
+    call.attributes.push(attribute("network.peer.port", 5432));
     world.fold(1, "shop", vec![call]);
     assert_eq!(world.requests(), [r#"{client="shop",server="::1:5432",connection_type="database"} 1"#]);
 }
@@ -318,7 +318,7 @@ fn a_request_fails_if_one_side_does() {
 #[test]
 fn the_rarer_side_tells_how_many_requests_there_were() {
     let weighted = |span: Span, ratio: f64| {
-        let attributes = vec![attribute("ratio", Value::DoubleValue(ratio))];
+        let attributes = vec![attribute("ratio", ratio)];
         Span { attributes, ..span }
     };
     for (of_client, of_server) in [(0.4, 1.0), (1.0, 0.4), (0.4, 0.4)] {

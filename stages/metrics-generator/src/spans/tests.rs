@@ -1,11 +1,10 @@
 use proptest::prelude::*;
 use prost::Message;
-use vivace_proto::otlp::common::ArrayValue;
-use vivace_proto::otlp::common::any_value::Value as Any;
 use vivace_proto::otlp::trace::{ResourceSpans, Span, Status, TracesData};
+use vivace_testkit::{array_value, attribute};
 
 use super::*;
-use crate::testing::{attribute, record, span, text as text_attribute};
+use crate::testing::{record, span};
 
 fn names(record: &[u8]) -> (Vec<String>, Unreadable) {
     let mut names = Vec::new();
@@ -16,15 +15,12 @@ fn names(record: &[u8]) -> (Vec<String>, Unreadable) {
 #[test]
 fn a_span_has_what_was_sent() {
     let attributes = vec![
-        text_attribute("http.route", "/pay"),
-        attribute("retries", Any::IntValue(-2)),
-        attribute("ratio", Any::DoubleValue(0.5)),
-        attribute("cached", Any::BoolValue(true)),
-        attribute(
-            "list",
-            Any::ArrayValue(ArrayValue { values: Vec::from_iter(text_attribute("", "a").value) }),
-        ),
-        text_attribute("region", "span"),
+        attribute("http.route", "/pay"),
+        attribute("retries", -2),
+        attribute("ratio", 0.5),
+        attribute("cached", true),
+        attribute("list", array_value(["a"])),
+        attribute("region", "span"),
     ];
     let status = Some(Status { code: STATUS_ERROR, message: "no".to_owned() });
     let sent = Span {
@@ -116,7 +112,7 @@ fn the_context_tells_resources_apart() {
 proptest! {
     #[test]
     fn a_damaged_record_is_read_without_panic(changes: Vec<(prop::sample::Index, u8)>) {
-        let attributes = vec![text_attribute("a", "b"), attribute("c", Any::IntValue(1))];
+        let attributes = vec![attribute("a", "b"), attribute("c", 1)];
         let mut bytes = record(&[("service.name", "shop")], vec![Span { attributes, ..span(1, "a", 1) }; 3]);
         for (place, byte) in changes {
             let place = place.index(bytes.len());

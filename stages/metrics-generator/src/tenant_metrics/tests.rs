@@ -1,10 +1,11 @@
 use vivace_model::{DimensionMapping, HistogramKind, Processor, SpanMetricsSettings};
 use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::Span;
+use vivace_testkit::attribute;
 
 use super::*;
 use crate::spans::read_record;
-use crate::testing::{Lines, attribute, record, span, text};
+use crate::testing::{Lines, record, span};
 
 const SHOP: [(&str, &str); 4] = [
     ("service.name", "shop"),
@@ -102,10 +103,10 @@ fn attributes_become_labels() {
         }];
     });
     let attributes = vec![
-        text("http.route", "/pay"),
-        text("span.name", "x"),
-        text("job", "nightly"),
-        attribute("code", Value::IntValue(200)),
+        attribute("http.route", "/pay"),
+        attribute("span.name", "x"),
+        attribute("job", "nightly"),
+        attribute("code", 200),
     ];
     world.fold(vec![Span { attributes, ..span(1, "GET", 1) }]);
     let labels =
@@ -121,8 +122,8 @@ fn of_attributes_with_one_label_the_first_that_a_span_has_counts() {
     settings.processor.span_metrics.dimensions = dimensions.to_vec();
     settings.processor.service_graphs.dimensions = dimensions.to_vec();
     for (attributes, value) in [
-        (vec![text("http_method", "PUT"), text("http/method", "POST")], "PUT"),
-        (vec![text("http/method", "POST"), text("http.method", "GET")], "GET"),
+        (vec![attribute("http_method", "PUT"), attribute("http/method", "POST")], "PUT"),
+        (vec![attribute("http/method", "POST"), attribute("http.method", "GET")], "GET"),
     ] {
         let mut world = World::new(settings.clone());
         world.fold(vec![Span { attributes, ..span(1, "call", 1) }]);

@@ -1,9 +1,9 @@
 //! Messages whose producer and consumer are in different traces and partitions.
 
 use vivace_proto::otlp::trace::span::Link;
+use vivace_testkit::attribute;
 
 use super::*;
-use crate::testing::text;
 
 const MESSAGES: u64 = 400;
 
@@ -17,7 +17,7 @@ async fn requests(slots: u32) -> [f64; 3] {
         let of_trace = |trace: u64, kind| Span {
             trace_id: [trace.to_be_bytes(), id.to_be_bytes()].concat(),
             kind,
-            attributes: vec![text("messaging.system", "kafka")],
+            attributes: vec![attribute("messaging.system", "kafka")],
             ..span(1, "orders", 5)
         };
         let sent = of_trace(1, 4);

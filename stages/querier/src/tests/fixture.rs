@@ -25,9 +25,10 @@ use vivace_proto::internal::{
     JobMetrics, PartStream, RecentColumnsPart, RecentColumnsRequest, RecentSource, RecentTracePart,
     RecentTraceRequest, SearchJob, SearchJobPart, TraceJob, TraceJobPart,
 };
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_proto::owners::Owner;
 use vivace_runtime::Readiness;
+use vivace_testkit::traces_data;
 
 use crate::{Config, Dependencies, Metrics, Querier, RecentServices};
 
@@ -272,9 +273,7 @@ pub(super) fn span(trace: u8, name: &str) -> Span {
 /// Spans encoded as in a record.
 pub(super) fn encoded(spans: &[(u8, &str)]) -> Bytes {
     let spans = spans.iter().map(|(trace, name)| span(*trace, name)).collect();
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
-    TracesData { resource_spans }.encode_to_vec().into()
+    traces_data(spans).encode_to_vec().into()
 }
 
 /// Names of all spans of a part.

@@ -15,11 +15,9 @@ use vivace_proto::internal::{
     BlockRef, FoundTraces, RecentColumnsPart, RecentSource, ScanBlock, Search, SearchJob, SearchJobMetrics,
     SeriesKind, TracesKind,
 };
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
-use vivace_proto::otlp::resource::Resource;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_proto::otlp::trace::{ResourceSpans, Span, Status, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, decode_batches, encode_batch};
+use vivace_testkit::{attribute, of_service};
 
 use super::fixture::{Fixture, PARTITION};
 
@@ -46,10 +44,6 @@ pub(super) fn test_span(trace: u8, id: u8, parent: u8, start: u64, name: &'stati
     TestSpan { trace, series: 0, id, parent, start, name, service: "shop", number: i64::from(id) }
 }
 
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), key_strindex: 0 }
-}
-
 /// The spans as a record. Each takes as many milliseconds as its id says, and every fifth id has failed.
 pub(super) fn encoded(spans: &[TestSpan]) -> Bytes {
     TracesData { resource_spans: spans.iter().map(to_otlp).collect() }.encode_to_vec().into()
@@ -68,17 +62,12 @@ fn to_otlp(span: &TestSpan) -> ResourceSpans {
         name: span.name.into(),
         start_time_unix_nano: start,
         end_time_unix_nano: start + u64::from(span.id) * 1_000_000,
-        attributes: vec![attribute("number", Value::IntValue(span.number))],
+        attributes: vec![attribute("number", span.number)],
         status: Some(Status { code, ..Status::default() }),
         ..Span::default()
     };
 
-    let service = attribute("service.name", Value::StringValue(span.service.into()));
-    ResourceSpans {
-        resource: Some(Resource { attributes: vec![service], ..Resource::default() }),
-        scope_spans: vec![ScopeSpans { spans: vec![otlp], ..ScopeSpans::default() }],
-        ..ResourceSpans::default()
-    }
+    of_service(span.service, vec![otlp])
 }
 
 fn open(spans: &[TestSpan], config: &BlockConfig) -> OpenBlock {

@@ -18,14 +18,14 @@ use tower::ServiceExt;
 use vivace_access::{Access, Config as AccessConfig, Mode, Port, Surroundings, Verb, new_entry};
 use vivace_log::NewRecord;
 use vivace_model::TenantId;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue, KeyValueList};
+use vivace_proto::otlp::common::{InstrumentationScope, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use vivace_proto::tempopb::{
     QueryInstantRequest, QueryRangeRequest, SearchRequest, SearchTagValuesRequest, SearchTagsRequest,
 };
+use vivace_testkit::{array_value, attribute, map_value};
 
 use super::fixture::{Fixture, NOW, Options, PARTITIONS, SPANS, TRACE, TRACE_HEX, home};
 use crate::Config;
@@ -44,20 +44,15 @@ const CALLERS: [(&str, &str, Option<&str>, &[&str]); 3] = [
     ("other", "two", None, &[FOREIGN]),
 ];
 
-fn text(key: impl Into<String>, value: String) -> KeyValue {
-    let value = Some(AnyValue { value: Some(Value::StringValue(value)) });
-    KeyValue { key: key.into(), value, ..KeyValue::default() }
-}
-
 /// Two spans, each with a text of this mark wherever a span can have one.
 fn marked(mark: &str, place: &str, number: u8) -> ResourceSpans {
-    let note = || vec![text("note", format!("{mark}{place}")), text(format!("{mark}key"), "x".into())];
+    let note = || vec![attribute("note", format!("{mark}{place}")), attribute(&format!("{mark}key"), "x")];
     let start = NOW.0 - 100_000_000_000 + u64::from(number) * 1_000_000;
     let event =
         Event { time_unix_nano: start, name: format!("{mark}event"), attributes: note(), ..Event::default() };
     let link = Link { trace_id: vec![9; 16], span_id: vec![9; 8], attributes: note(), ..Link::default() };
-    let call =
-        ["session.id", "user.id", "llm.model_name", "input.value"].map(|key| text(key, format!("{mark}llm")));
+    let call = ["session.id", "user.id", "llm.model_name", "input.value"]
+        .map(|key| attribute(key, format!("{mark}llm")));
     let span = |number: u8, parent: Option<u8>| Span {
         trace_id: TRACE.to_vec(),
         span_id: vec![number; 8],
@@ -79,7 +74,7 @@ fn marked(mark: &str, place: &str, number: u8) -> ResourceSpans {
         ..InstrumentationScope::default()
     };
     let mut attributes = note();
-    attributes.extend([text("service.name", "shop".into()), text("team", format!("{mark}team"))]);
+    attributes.extend([attribute("service.name", "shop"), attribute("team", format!("{mark}team"))]);
     // A hidden span is the root of all others.
     let first = span(number, (number > 1).then_some(1));
     let scope_spans = ScopeSpans {
@@ -97,9 +92,8 @@ fn marked(mark: &str, place: &str, number: u8) -> ResourceSpans {
 /// A span with as few messages as OTLP allows. Its resource has these attributes, or is absent.
 fn bare(attributes: Vec<KeyValue>, number: u8) -> ResourceSpans {
     let absent = |key: &str| KeyValue { key: key.into(), ..KeyValue::default() };
-    let map = AnyValue { value: Some(Value::KvlistValue(KeyValueList { values: vec![absent("inner")] })) };
-    let list = AnyValue { value: Some(Value::ArrayValue(ArrayValue { values: vec![map] })) };
-    let own = vec![absent("absent"), KeyValue { value: Some(list), ..absent("nested") }];
+    let nested = array_value([map_value(vec![absent("inner")])]);
+    let own = vec![absent("absent"), attribute("nested", nested)];
     let span = Span {
         trace_id: TRACE.to_vec(),
         span_id: vec![number; 8],
@@ -128,7 +122,7 @@ async fn filled(more: &str) -> Fixture {
                 marked(&format!("{HIDDEN}{more}"), place, number),
                 marked(SHOWN, place, number + 2),
                 bare(Vec::new(), number + 4),
-                bare(vec![text("team", format!("{SHOWN}team"))], number + 5),
+                bare(vec![attribute("team", format!("{SHOWN}team"))], number + 5),
                 // One id for spans of all marks, for the route of single spans.
                 marked(&format!("{HIDDEN}{more}"), place, number + 7),
                 marked(SHOWN, place, number + 7),
@@ -331,7 +325,7 @@ async fn nobody_sees_what_is_not_for_them() {
 #[tokio::test]
 async fn a_diff_shows_no_more_than_its_traces() {
     let guarded = Guarded::new("").await;
-    let (id, mut other) = ([2; 16], bare(vec![text("team", format!("{SHOWN}team"))], 9));
+    let (id, mut other) = ([2; 16], bare(vec![attribute("team", format!("{SHOWN}team"))], 9));
     other.scope_spans[0].spans[0].trace_id = id.to_vec();
     let partition = vivace_model::partition_of(&id[..].try_into().unwrap(), PARTITIONS);
     let other = TracesData { resource_spans: vec![other] };

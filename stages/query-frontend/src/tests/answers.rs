@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use prost::Message;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue};
+use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::trace::span::{Event, Link, SpanKind};
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_proto::tempopb::TraceByIdResponse;
+use vivace_testkit::{array_value, attribute, traces_data};
 
-use super::fixture::{Fixture, Options, TRACE_HEX, attribute, home, span, traces};
+use super::fixture::{Fixture, Options, TRACE_HEX, home, span, traces};
 use super::scripted::with_range_limits;
 
 const SECOND: u64 = 1_000_000_000;
@@ -94,10 +94,6 @@ async fn check(data: &TracesData, searches: &[(&str, &str, &str)], metrics: &[(&
     }
 }
 
-fn text(key: &str, value: &str) -> KeyValue {
-    attribute(key, Value::StringValue(value.into()))
-}
-
 #[tokio::test]
 async fn a_span_that_ends_before_it_starts_or_not_at_all_takes_no_time() {
     let ended = |name: &str, trace: u8, end: u64| Span {
@@ -128,10 +124,8 @@ async fn a_span_that_ends_before_it_starts_or_not_at_all_takes_no_time() {
 
 #[tokio::test]
 async fn histograms_and_quantiles_count_zero_and_one() {
-    let retried = |(retries, at): (i64, u64)| Span {
-        attributes: vec![attribute("retries", Value::IntValue(retries))],
-        ..span("a", at)
-    };
+    let retried =
+        |(retries, at): (i64, u64)| Span { attributes: vec![attribute("retries", retries)], ..span("a", at) };
     let data = traces([0, 0, 0, 1, 1, 8].into_iter().zip(10..).map(retried).collect());
     let metrics: [(&str, (u64, u64), &[f64]); 2] = [
         ("{ } | histogram_over_time(span.retries)", (0, 100), &[3.0, 2.0, 1.0]),
@@ -142,10 +136,7 @@ async fn histograms_and_quantiles_count_zero_and_one() {
 
 #[tokio::test]
 async fn quantiles_are_within_two_percent_unless_those_of_tempo_are_asked_for() {
-    let sized = |(size, at): (i64, u64)| Span {
-        attributes: vec![attribute("size", Value::IntValue(size))],
-        ..span("a", at)
-    };
+    let sized = |(size, at): (i64, u64)| Span { attributes: vec![attribute("size", size)], ..span("a", at) };
     let data = traces([3, 3, 70, 74, 1001].into_iter().zip(10..).map(sized).collect());
     let quantiles = "{ } | quantile_over_time(span.size, 0.4, 0.8, 1)";
     let of_tempo = format!(r#"{quantiles} with(buckets="tempo")"#);
@@ -211,17 +202,16 @@ async fn conditions_and_returned_attributes_are_of_one_event() {
     let event = |kind: &str, message: &str| Event {
         time_unix_nano: 10 * SECOND,
         name: "exception".into(),
-        attributes: vec![text("type", kind), text("message", message)],
+        attributes: vec![attribute("type", kind), attribute("message", message)],
         ..Event::default()
     };
     let link =
         |trace: u8, span: u8| Link { trace_id: vec![trace; 16], span_id: vec![span; 8], ..Link::default() };
-    let tags = ["a", "b"].map(|tag| AnyValue { value: Some(Value::StringValue(tag.into())) });
     let data = traces(vec![
         Span {
             events: vec![event("Timeout", "slow"), event("Refused", "down")],
             links: vec![link(0x11, 0x11), link(0x22, 0x22)],
-            attributes: vec![attribute("tags", Value::ArrayValue(ArrayValue { values: tags.into() }))],
+            attributes: vec![attribute("tags", array_value(["a", "b"]))],
             ..span("cross", 10)
         },
         Span { events: vec![event("Timeout", "down")], links: vec![link(0x11, 0x22)], ..span("same", 11) },
@@ -280,9 +270,9 @@ async fn what_is_returned_of_events_and_links_is_of_the_first_that_matched() {
         attributes,
         ..Link::default()
     };
-    let last = vec![text("msg", "up"), attribute("d", Value::IntValue(30))];
-    let events = vec![event("e1", vec![text("type", "T")]), event("e2", vec![]), event("e3", last)];
-    let links = vec![link(0x11, vec![text("to", "a")]), link(0x22, vec![text("why", "b")])];
+    let last = vec![attribute("msg", "up"), attribute("d", 30)];
+    let events = vec![event("e1", vec![attribute("type", "T")]), event("e2", vec![]), event("e3", last)];
+    let links = vec![link(0x11, vec![attribute("to", "a")]), link(0x22, vec![attribute("why", "b")])];
     let data = traces(vec![Span { events, links, ..span("s", 10) }]);
     let second = format!("s:{}", "22".repeat(8));
     let either = r#"{ event.type = "T" || event.d = 30 } | select(event:name)"#;
@@ -322,8 +312,7 @@ async fn absent_text_is_empty_and_a_count_of_no_spans_is_zero() {
         Span { status: status(""), parent_span_id: vec![9; 8], ..span("plain", 11) },
     ];
     // Without a resource.
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    let data = TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] };
+    let data = traces_data(spans);
     let searches = [
         (r#"{ statusMessage = "" }"#, "", "plain"),
         (r#"{ statusMessage != "timeout" }"#, "", "plain"),

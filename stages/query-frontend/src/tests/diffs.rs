@@ -7,10 +7,10 @@ use axum::http::Request;
 use serde_json::{Value as Json, json};
 use tower::ServiceExt;
 use vivace_model::partition_of;
-use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{Span, Status};
+use vivace_testkit::attribute;
 
-use super::fixture::{Fixture, Options, PARTITIONS, attribute, span, traces};
+use super::fixture::{Fixture, Options, PARTITIONS, span, traces};
 use crate::Config;
 
 const DIFF: &str = "/api/v2/traces/diff";
@@ -23,7 +23,7 @@ fn step(id: u64, parent: u64, name: &str, milliseconds: u64) -> Span {
         parent_span_id: if parent == 0 { Vec::new() } else { parent.to_be_bytes().to_vec() },
         start_time_unix_nano,
         end_time_unix_nano: start_time_unix_nano + milliseconds * 1_000_000,
-        attributes: vec![attribute("ratio", Value::DoubleValue(f64::NAN))],
+        attributes: vec![attribute("ratio", f64::NAN)],
         ..span(name, 0)
     }
 }
@@ -34,7 +34,7 @@ async fn filled(config: Config) -> Fixture {
     let fixture = Fixture::new(Options { config, querier, ..Options::default() }).await;
     let mut failed =
         Span { status: Some(Status { code: 2, message: String::new() }), ..step(6, 5, "query", 50) };
-    failed.attributes.push(attribute("code", Value::IntValue(57)));
+    failed.attributes.push(attribute("code", 57));
     let all = [
         vec![step(1, 0, "GET", 100), step(2, 1, "cache", 1), step(3, 1, "query", 10)],
         vec![step(5, 0, "GET", 110), failed, step(64, 5, "query", 10)],

@@ -29,16 +29,14 @@ use vivace_model::{
 };
 use vivace_proto::internal::recent_server::Recent;
 use vivace_proto::internal::{PartStream, QuerierService, RecentTracePart, RecentTraceRequest};
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
-use vivace_proto::otlp::resource::Resource;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_proto::owners::Owner;
 use vivace_proto::tempopb::Trace;
 use vivace_querier::{Querier, RecentServices};
 use vivace_query::Engine;
 use vivace_runtime::{BuildInfo, GrpcClient, Readiness, Watched};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
+use vivace_testkit::of_service;
 
 use crate::{Config, Dependencies, Metrics, QueryFrontend, StreamingApi};
 
@@ -369,11 +367,7 @@ pub(super) fn span(name: &str, start: u64) -> Span {
 }
 
 pub(super) fn traces(spans: Vec<Span>) -> TracesData {
-    let value = Some(AnyValue { value: Some(Value::StringValue("shop".into())) });
-    let attributes = vec![KeyValue { key: "service.name".into(), value, ..KeyValue::default() }];
-    let resource = Some(Resource { attributes, ..Resource::default() });
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    TracesData { resource_spans: vec![ResourceSpans { resource, scope_spans, ..ResourceSpans::default() }] }
+    TracesData { resource_spans: vec![of_service("shop", spans)] }
 }
 
 pub(super) fn names(trace: &Trace) -> Vec<String> {
@@ -384,10 +378,6 @@ pub(super) fn names(trace: &Trace) -> Vec<String> {
 /// A part of an ingester's answer.
 pub(super) fn part(spans: Vec<Span>, through_offset: u64) -> RecentTracePart {
     RecentTracePart { traces_data: traces(spans).encode_to_vec().into(), through_offset, spans: 0 }
-}
-
-pub(super) fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
 }
 
 fn block_reader(store: &Arc<dyn ObjectStore>, config: Option<ReaderConfig>) -> Arc<BlockReader> {

@@ -21,11 +21,10 @@ use serde_json::Value as Json;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use vivace_model::{Partition, TenantId, partition_of};
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::{Span, Status};
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
 use vivace_proto::tempopb::{QueryRangeRequest, SearchRequest};
+use vivace_testkit::attribute;
 
 use super::fixture::{Fixture, Options, PARTITIONS, traces};
 use crate::Config;
@@ -42,7 +41,7 @@ const UNTIL: u64 = FIRST + 4020;
 
 fn span(number: u64) -> Span {
     let start = (FIRST + 10 * number) * S;
-    let size = Some(AnyValue { value: Some(Value::IntValue((number % 11).cast_signed() - 2)) });
+    let size = (number % 11).cast_signed() - 2;
     let key = if number < 100 { "ancient" } else { "size" };
     Span {
         trace_id: u128::from(number / 4 + 1).to_be_bytes().to_vec(),
@@ -52,7 +51,7 @@ fn span(number: u64) -> Span {
         kind: 2,
         start_time_unix_nano: start,
         end_time_unix_nano: start + (1 + number % 7) * S / 4,
-        attributes: vec![KeyValue { key: key.into(), value: size, ..KeyValue::default() }],
+        attributes: vec![attribute(key, size)],
         status: Some(Status { code: if number.is_multiple_of(5) { 2 } else { 0 }, ..Status::default() }),
         ..Span::default()
     }

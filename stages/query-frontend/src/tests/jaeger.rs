@@ -12,14 +12,15 @@ use std::time::Duration;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value as Json;
 use vivace_model::partition_of;
+use vivace_proto::otlp::common::InstrumentationScope;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::span::{Event, SpanKind};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_testkit::{array_value, attribute, numbered_span};
 
 pub(super) use self::grpc::{examples as grpc_examples, grpc_request};
-use super::fixture::{Fixture, NOW, Options, PARTITIONS, attribute};
+use super::fixture::{Fixture, NOW, Options, PARTITIONS};
 use crate::Config;
 
 const MS: u64 = 1_000_000;
@@ -31,30 +32,19 @@ const ORDER_START: u64 = NOW.0 - 70 * S;
 const CART: u128 = 0xc2;
 const CART_HEX: &str = "00000000000000c2";
 
-fn any(value: Value) -> AnyValue {
-    AnyValue { value: Some(value) }
-}
-
-fn text(key: &str, value: &str) -> KeyValue {
-    attribute(key, Value::StringValue(value.into()))
-}
-
 /// The parent 0 is none. It takes 100 ms.
 fn span(trace: u128, (id, parent): (u64, u64), name: &str, kind: SpanKind, start: u64) -> Span {
     Span {
         trace_id: trace.to_be_bytes().into(),
-        span_id: id.to_be_bytes().into(),
-        parent_span_id: if parent == 0 { Vec::new() } else { parent.to_be_bytes().into() },
-        name: name.into(),
         kind: kind.into(),
         start_time_unix_nano: start,
         end_time_unix_nano: start + 100 * MS,
-        ..Span::default()
+        ..numbered_span(id, parent, name)
     }
 }
 
 fn of_service(name: &str, spans: Vec<Span>) -> ResourceSpans {
-    let attributes = vec![text("service.name", name), text("host.name", &format!("{name}-1"))];
+    let attributes = vec![attribute("service.name", name), attribute("host.name", format!("{name}-1"))];
     let scope =
         InstrumentationScope { name: format!("{name}.lib"), version: "1.2".into(), ..Default::default() };
     ResourceSpans {
@@ -67,26 +57,26 @@ fn of_service(name: &str, spans: Vec<Span>) -> ResourceSpans {
 fn order() -> Vec<ResourceSpans> {
     let root = Span {
         end_time_unix_nano: ORDER_START + 2 * S,
-        attributes: vec![text("istio.cluster_id", "east")],
+        attributes: vec![attribute("istio.cluster_id", "east")],
         ..span(ORDER, (1, 0), "POST /order", SpanKind::Server, ORDER_START)
     };
     let call = span(ORDER, (2, 1), "charge", SpanKind::Client, ORDER_START + MS);
-    let list = ArrayValue { values: vec![any(Value::StringValue("a".into())), any(Value::IntValue(1))] };
+    let list = array_value([Value::StringValue("a".into()), Value::IntValue(1)]);
     let event = Event {
         time_unix_nano: ORDER_START + 3 * MS,
         name: "exception".into(),
-        attributes: vec![text("exception.type", "Declined")],
+        attributes: vec![attribute("exception.type", "Declined")],
         ..Event::default()
     };
     let charge = Span {
         attributes: vec![
-            attribute("http.status_code", Value::IntValue(502)),
-            attribute("retried", Value::BoolValue(true)),
-            attribute("amount", Value::DoubleValue(9.5)),
-            attribute("whole", Value::DoubleValue(2.0)),
-            attribute("list", Value::ArrayValue(list)),
-            text("zip", "0123"),
-            text("odd \"key\"", "a\" } || { \"b\\"),
+            attribute("http.status_code", 502),
+            attribute("retried", true),
+            attribute("amount", 9.5),
+            attribute("whole", 2.0),
+            attribute("list", list),
+            attribute("zip", "0123"),
+            attribute("odd \"key\"", "a\" } || { \"b\\"),
         ],
         events: vec![event],
         status: Some(Status { code: 2, message: "card declined".into() }),

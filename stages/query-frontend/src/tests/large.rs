@@ -3,10 +3,9 @@ use std::time::Duration;
 use prost::Message;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Server;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::{Span, Status};
 use vivace_proto::tempopb::{Trace, TraceByIdResponse};
+use vivace_testkit::attribute;
 
 use super::fixture::{Fixture, Options, TRACE_HEX, home, span, traces};
 use crate::Config;
@@ -16,10 +15,9 @@ const RECORDS: usize = 20;
 
 /// A span of about 500 bytes.
 fn fat(number: usize) -> Span {
-    let value = Some(AnyValue { value: Some(Value::StringValue("x".repeat(400))) });
     Span {
         span_id: (number as u64 + 1).to_be_bytes().to_vec(),
-        attributes: vec![KeyValue { key: "filler".into(), value, ..KeyValue::default() }],
+        attributes: vec![attribute("filler", "x".repeat(400))],
         // As in answers: a span without a status has the status unset.
         status: Some(Status::default()),
         ..span("large", number as u64)

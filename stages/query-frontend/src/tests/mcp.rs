@@ -12,12 +12,10 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::{Value as Json, json};
 use tower::ServiceExt;
-use vivace_proto::otlp::common::KeyValue;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::resource::Resource;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_proto::otlp::trace::{ResourceSpans, Span, Status, TracesData};
+use vivace_testkit::{attribute, numbered_span, of_service};
 
-use super::fixture::{Answer, Fixture, NOW, Options, TRACE, attribute, home};
+use super::fixture::{Answer, Fixture, NOW, Options, TRACE, home};
 use crate::Config;
 use crate::mcp::{ANSWER_BYTES_MAX, PATH};
 
@@ -93,20 +91,13 @@ fn next_offset(answer: &str) -> Option<usize> {
     Some(notes.split_once("go on with offset=")?.1.split('.').next().unwrap().parse().unwrap())
 }
 
-fn text(key: &str, value: &str) -> KeyValue {
-    attribute(key, Value::StringValue(value.into()))
-}
-
 /// A span of the fixture's trace; times in milliseconds. A parent of 0 is none.
 fn span(id: u64, parent: u64, name: &str, start: u64, end: u64) -> Span {
     Span {
         trace_id: TRACE.to_vec(),
-        span_id: id.to_be_bytes().to_vec(),
-        parent_span_id: if parent == 0 { Vec::new() } else { parent.to_be_bytes().to_vec() },
-        name: name.into(),
         start_time_unix_nano: BEGIN + start * MS,
         end_time_unix_nano: BEGIN + end * MS,
-        ..Span::default()
+        ..numbered_span(id, parent, name)
     }
 }
 
@@ -114,19 +105,11 @@ fn failed(span: Span, message: &str) -> Span {
     Span { status: Some(Status { code: 2, message: message.into() }), ..span }
 }
 
-fn service(name: &str, spans: Vec<Span>) -> ResourceSpans {
-    ResourceSpans {
-        resource: Some(Resource { attributes: vec![text("service.name", name)], ..Resource::default() }),
-        scope_spans: vec![ScopeSpans { spans, ..ScopeSpans::default() }],
-        ..ResourceSpans::default()
-    }
-}
-
 /// One order: three queries, then a payment that fails, and a mail that nobody waits for.
 fn order() -> Vec<ResourceSpans> {
     let query = |id, start| Span {
         kind: 3,
-        attributes: vec![text("db.system", "postgresql")],
+        attributes: vec![attribute("db.system", "postgresql")],
         ..span(id, 1, "SELECT", start, start + 50)
     };
     let shop = vec![
@@ -137,5 +120,5 @@ fn order() -> Vec<ResourceSpans> {
         span(6, 1, "mail", 990, 2000),
     ];
     let charge = failed(Span { kind: 2, ..span(5, 1, "charge", 200, 900) }, "card declined");
-    vec![service("shop", shop), service("payment", vec![charge])]
+    vec![of_service("shop", shop), of_service("payment", vec![charge])]
 }

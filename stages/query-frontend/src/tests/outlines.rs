@@ -9,11 +9,10 @@ use prost::Message;
 use serde_json::{Value as Json, json};
 use vivace_access::Mask;
 use vivace_model::ByteSize;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::span::{Event, Link, SpanKind};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_proto::tempopb::TraceByIdResponse;
+use vivace_testkit::{attribute, numbered_span};
 use vivace_traceql::VisibleSpans;
 
 use super::fixture::{Answer, Fixture, NOW, Options, TRACE, TRACE_HEX, home, names, part, traces};
@@ -35,22 +34,14 @@ fn path_of(rest: &str) -> String {
     format!("/api/traces/{TRACE_HEX}/{rest}")
 }
 
-fn text(key: &str, value: &str) -> KeyValue {
-    let value = Some(AnyValue { value: Some(Value::StringValue(value.into())) });
-    KeyValue { key: key.into(), value, ..KeyValue::default() }
-}
-
 /// Times are nanoseconds after [`NOW`].
 fn span(name: &str, id: u64, parent: u64, (start, end): (u64, u64)) -> Span {
     Span {
         trace_id: TRACE.to_vec(),
-        span_id: id.to_be_bytes().into(),
-        parent_span_id: if parent == 0 { Vec::new() } else { parent.to_be_bytes().into() },
-        name: name.into(),
         start_time_unix_nano: NOW.0 + start,
         end_time_unix_nano: NOW.0 + end,
-        attributes: vec![text("of", name)],
-        ..Span::default()
+        attributes: vec![attribute("of", name)],
+        ..numbered_span(id, parent, name)
     }
 }
 
@@ -58,7 +49,7 @@ fn event(name: &str, time: u64) -> Event {
     Event {
         time_unix_nano: NOW.0 + time,
         name: name.into(),
-        attributes: vec![text("of", name)],
+        attributes: vec![attribute("of", name)],
         ..Event::default()
     }
 }
@@ -252,7 +243,7 @@ async fn a_damaged_block_makes_answers_partial_and_nothing_absent() {
 #[tokio::test]
 async fn a_trace_beyond_the_limits_of_full_traces_has_all_its_parts() {
     const SPANS: u64 = 2000;
-    let filler = || vec![text("filler", &"x".repeat(500))];
+    let filler = || vec![attribute("filler", "x".repeat(500))];
     let events = |id| vec![Event { attributes: filler(), ..event("e", SPANS - id) }];
     let link = |id| Span { attributes: filler(), events: events(id), ..span("s", id, id - 1, (id, 9999)) };
     let config = Config { trace_bytes_max: ByteSize::kib(200), trace_spans_max: 100, ..Config::default() };

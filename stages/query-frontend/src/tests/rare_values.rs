@@ -9,13 +9,14 @@ use vivace_block::ReaderConfig;
 use vivace_model::Partition;
 use vivace_proto::internal::querier_server::Querier;
 use vivace_proto::internal::{PartStream, QuerierService, SearchJob, SearchJobPart, TraceJob, TraceJobPart};
-use vivace_proto::otlp::common::any_value::Value::{self, DoubleValue, IntValue, StringValue};
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue};
+use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::common::any_value::Value::{IntValue, StringValue};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
+use vivace_testkit::{array_value, attribute};
 
 use super::counting::CountingStore;
-use super::fixture::{Fixture, Options, attribute, span, traces};
+use super::fixture::{Fixture, Options, span, traces};
 use super::long_traces::{BEGIN, id};
 use crate::Config;
 
@@ -25,31 +26,26 @@ const HOUR: u64 = 3600;
 /// No float is this number.
 const LARGE: i64 = (1 << 60) + 1;
 
-fn text(key: &str, value: impl Into<String>) -> KeyValue {
-    attribute(key, StringValue(value.into()))
-}
-
 /// Block N has the traces of hour N.
 fn root(trace: u64) -> Span {
     let items = [StringValue(format!("item-{trace}")), IntValue(trace as i64)];
-    let values = items.map(|value| AnyValue { value: Some(value) }).into();
     let attributes = vec![
-        text("order.id", format!("order-{trace}")),
+        attribute("order.id", format!("order-{trace}")),
         attribute(
             "user.id",
             if trace == 9 { StringValue("1009".into()) } else { IntValue(1000 + trace as i64) },
         ),
-        attribute("snowflake", IntValue(LARGE + ((trace as i64) << 22))),
-        attribute("price", DoubleValue(trace as f64 / 2.0)),
-        attribute("items", Value::ArrayValue(ArrayValue { values })),
-        text("messages.3.role", format!("role-{trace}")),
-        text(&format!("only{trace}"), "here"),
-        text("zone", "of the span"),
+        attribute("snowflake", LARGE + ((trace as i64) << 22)),
+        attribute("price", trace as f64 / 2.0),
+        attribute("items", array_value(items)),
+        attribute("messages.3.role", format!("role-{trace}")),
+        attribute(&format!("only{trace}"), "here"),
+        attribute("zone", "of the span"),
         KeyValue { key: "empty".into(), ..KeyValue::default() },
     ];
     let event = Event {
         name: format!("paid-{trace}"),
-        attributes: vec![text("card", format!("card-{trace}"))],
+        attributes: vec![attribute("card", format!("card-{trace}"))],
         ..Event::default()
     };
     Span {
@@ -102,7 +98,8 @@ impl Shop {
         let block = |block: u64| {
             let own = block * TRACES..(block + 1) * TRACES;
             let children = own.clone().filter_map(|trace| Some(child(trace.checked_sub(TRACES)?, "child")));
-            let resource = vec![text("pod", format!("pod-{block}")), text("zone", "of the resource")];
+            let resource =
+                vec![attribute("pod", format!("pod-{block}")), attribute("zone", "of the resource")];
             with_resource(own.map(root).chain(children).collect(), resource)
         };
         let shop = Self {
@@ -205,7 +202,7 @@ async fn a_rare_value_is_found_wherever_it_is_stored() {
 #[tokio::test(start_paused = true)]
 async fn the_matching_span_of_a_full_trace_may_be_recent_or_out_of_range() {
     let mut shop = Shop::new(None).await;
-    let late = Span { attributes: vec![text("refund.id", "r")], ..child(17, "late") };
+    let late = Span { attributes: vec![attribute("refund.id", "r")], ..child(17, "late") };
     let hours_later =
         Span { trace_id: root(2).trace_id, parent_span_id: root(2).span_id, ..child(40, "far") };
     shop.records.push(traces(vec![late, hours_later]));
@@ -217,9 +214,7 @@ async fn the_matching_span_of_a_full_trace_may_be_recent_or_out_of_range() {
 
 #[tokio::test(start_paused = true)]
 async fn values_that_digests_leave_out_are_found() {
-    let values = (0..600).map(|number| AnyValue { value: Some(IntValue(number)) }).collect();
-    let attributes =
-        vec![text("prompt", "x".repeat(5000)), attribute("many", Value::ArrayValue(ArrayValue { values }))];
+    let attributes = vec![attribute("prompt", "x".repeat(5000)), attribute("many", array_value(0..600))];
     let shop = Shop::new(Some(traces(vec![Span { attributes, ..child(47, "odd") }]))).await;
     for query in
         ["{ span.many = 599 }", "{ span.prompt =~ `x+` }", &format!("{{ .prompt = `{}` }}", "x".repeat(5000))]
@@ -229,7 +224,7 @@ async fn values_that_digests_leave_out_are_found() {
     let (answer, _) = shop.ask("/api/v2/search/tag/span.many/values?", "", ALL).await;
     assert_eq!(answer["tagValues"].as_array().unwrap().len(), 600);
 
-    let folded = (0..700).map(|number| text(&format!("key{number}"), "folded")).collect();
+    let folded = (0..700).map(|number| attribute(&format!("key{number}"), "folded")).collect();
     let shop = Shop::new(Some(with_resource(vec![child(47, "odd")], folded))).await;
     assert_eq!(shop.search("{ resource.key699 = `folded` }").await.0, 1);
     let (answer, _) = shop.ask("/api/v2/search/tag/resource.key699/values?", "", ALL).await;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use vivace_model::{Partition, TenantId, UnixNanos};
-use vivace_proto::otlp::common::any_value::Value::StringValue;
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
 use vivace_query::{Answer, Caller, Sample, SampleRequest};
+use vivace_testkit::attribute;
 use vivace_traceql::{VisibleSpans, parse};
 
-use super::fixture::{Fixture, Options, attribute, span, traces};
+use super::fixture::{Fixture, Options, span, traces};
 use super::long_traces::BEGIN;
 
 const SLOW: u64 = 777;
@@ -31,7 +31,7 @@ fn root(trace: u64) -> Span {
 
 fn child(trace: u64) -> Span {
     let Span { trace_id, span_id: parent_span_id, .. } = root(trace);
-    let attributes = vec![attribute("card", StringValue("secret".into()))];
+    let attributes = vec![attribute("card", "secret")];
     let events = vec![Event { name: "exception".into(), attributes: attributes.clone(), ..Event::default() }];
     Span {
         trace_id,

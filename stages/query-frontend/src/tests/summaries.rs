@@ -23,14 +23,14 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value as Json;
 use tower::ServiceExt;
 use vivace_access::Mask;
+use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
-use vivace_proto::otlp::resource::Resource;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{ResourceSpans, Span, TracesData};
 use vivace_sample::Shop;
+use vivace_testkit::{attribute, numbered_span, of_service};
 use vivace_traceql::VisibleSpans;
 
-use super::fixture::{Fixture, NOW, Options, TRACE, attribute, home};
+use super::fixture::{Fixture, NOW, Options, TRACE, home};
 use crate::Config;
 use crate::tests::scripted::with_range_limits;
 
@@ -155,33 +155,16 @@ fn texts<'a>(of: &'a [Json], name: &str) -> Vec<&'a str> {
     of.iter().map(|item| item[name].as_str().unwrap()).collect()
 }
 
-fn text(key: &str, value: &str) -> KeyValue {
-    attribute(key, Value::StringValue(value.into()))
-}
-
 /// A span that takes as many milliseconds as its id says. The parent 0 is none.
 fn span(id: u64, parent: u64, kind: i32, attributes: Vec<KeyValue>) -> Span {
     Span {
         trace_id: TRACE.to_vec(),
-        span_id: id.to_be_bytes().to_vec(),
-        parent_span_id: if parent == 0 { Vec::new() } else { parent.to_be_bytes().to_vec() },
-        name: "work".into(),
         kind,
         start_time_unix_nano: BEGIN + id,
         end_time_unix_nano: BEGIN + id + id * 1_000_000,
         attributes,
-        ..Span::default()
+        ..numbered_span(id, parent, "work")
     }
-}
-
-fn of_resource(attributes: Vec<KeyValue>, spans: Vec<Span>) -> ResourceSpans {
-    let resource = Some(Resource { attributes, ..Resource::default() });
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    ResourceSpans { resource, scope_spans, ..ResourceSpans::default() }
-}
-
-fn of_service(name: &str, spans: Vec<Span>) -> ResourceSpans {
-    of_resource(vec![text("service.name", name)], spans)
 }
 
 #[tokio::test]
@@ -244,7 +227,7 @@ async fn wrong_requests_are_told_why() {
 
 #[tokio::test]
 async fn groupings_with_more_patterns_than_a_query_may_have_take_several_passes() {
-    let attributes: Vec<_> = (0..50).map(|key| text(&format!("k{key}"), &key.to_string())).collect();
+    let attributes: Vec<_> = (0..50).map(|key| attribute(&format!("k{key}"), key.to_string())).collect();
     let spans = |name, id| of_service(name, vec![span(id, 0, 2, attributes.clone())]);
     let mut caller = Caller::of_block(vec![spans("a", 1), spans("hidden", 2)]).await;
     caller.mask = Some(r#"{ resource.service.name =~ "a|b" && name =~ "w.*" }"#);

@@ -1,10 +1,10 @@
 //! Searches by the parameter `tags`, over stored spans.
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::Span;
+use vivace_testkit::attribute;
 
-use super::fixture::{Fixture, Options, attribute, home, span, traces};
+use super::fixture::{Fixture, Options, home, span, traces};
 
 #[tokio::test]
 async fn a_value_is_found_within_a_text_in_any_case() {
@@ -33,7 +33,7 @@ async fn a_value_is_found_within_a_text_in_any_case() {
 async fn each_pair_may_be_on_another_span() {
     let querier = vivace_querier::Config { owner_wait: std::time::Duration::ZERO, ..Default::default() };
     let fixture = Fixture::new(Options { querier, ..Options::default() }).await;
-    let with = |key| Span { attributes: vec![attribute(key, Value::IntValue(1))], ..span(key, 100) };
+    let with = |key| Span { attributes: vec![attribute(key, 1)], ..span(key, 100) };
     fixture.ingest(home(), 1, &traces(vec![with("x"), with("y")])).await;
     fixture.refresh().await;
     for (parameters, count) in [

@@ -3,12 +3,12 @@
 use futures::TryStreamExt;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tonic::Request;
-use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::trace::{Span, Status};
 use vivace_proto::tempopb::QueryInstantRequest;
 use vivace_proto::tempopb::streaming_querier_server::StreamingQuerier;
+use vivace_testkit::attribute;
 
-use super::fixture::{Fixture, NOW, Options, TRACE_HEX, attribute, home, span, traces};
+use super::fixture::{Fixture, NOW, Options, TRACE_HEX, home, span, traces};
 
 /// A trace of ten minutes ago: `pay` took two seconds and failed, `list` did neither.
 async fn fixture() -> Fixture {
@@ -70,10 +70,7 @@ async fn a_search_needs_no_traceql() {
 async fn parameters_that_were_attributes_still_find_those() {
     let querier = vivace_querier::Config { owner_wait: std::time::Duration::ZERO, ..Default::default() };
     let fixture = Fixture::new(Options { querier, ..Options::default() }).await;
-    let attributes = vec![
-        attribute("operation", Value::StringValue("refund".into())),
-        attribute("errors", Value::IntValue(5)),
-    ];
+    let attributes = vec![attribute("operation", "refund"), attribute("errors", 5)];
     let spans = traces(vec![Span { attributes, ..span("pay", NOW.as_secs() - 600) }]);
     fixture.append(home(), &[spans]).await;
     for (parameters, spans) in

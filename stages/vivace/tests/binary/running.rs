@@ -1,18 +1,17 @@
 //! A process on ports of the system's choosing, which its log names.
-//! Guarantee: each request and each wait has a limit, and a test that fails shows the process's log.
+//! Guarantee: each request and each wait has a limit, and a test that fails shows the end of the process's log.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use reqwest::Client;
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::NamedTempFile;
 use tokio::time::{Instant, sleep};
+use vivace_testkit::Process;
 
 const WAIT_MAX: Duration = Duration::from_secs(120);
 
@@ -26,21 +25,11 @@ pub(crate) fn http() -> Client {
 
 /// Runs until it is stopped or dropped.
 pub(crate) struct Running {
-    child: Child,
-    log: NamedTempFile,
-    /// When waits for its start, or for its exit, fail.
+    process: Process,
+    /// After the process, which reads it when it is dropped.
+    _log: NamedTempFile,
+    /// When waits fail.
     deadline: Instant,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // It may have ended.
-        drop(self.child.kill());
-        drop(self.child.wait());
-        if std::thread::panicking() {
-            eprintln!("{}", fs::read_to_string(&self.log).unwrap_or_default());
-        }
-    }
 }
 
 /// What the log says of a port.
@@ -80,16 +69,14 @@ impl Running {
         }
         command.env("VIVACE_DISTRIBUTOR_HTTP_LISTEN", otlp_http);
         command.env("VIVACE_LOG_LEVEL", "info,vivace_runtime=debug").env("VIVACE_LOG_FORMAT", "json");
-        Self {
-            child: command.stderr(log.reopen().unwrap()).spawn().unwrap(),
-            log,
-            deadline: Instant::now() + WAIT_MAX,
-        }
+
+        let process = Process::spawn("vivace", command, log.path()).unwrap();
+        Self { process, _log: log, deadline: Instant::now() + WAIT_MAX }
     }
 
     /// Fails if the process has ended, or the wait takes too long.
     pub(crate) async fn wait_a_moment(&mut self) {
-        assert_eq!(self.child.try_wait().unwrap(), None, "the process has ended");
+        self.process.running().unwrap();
         if Instant::now() > self.deadline {
             panic!("timed out; /ready says {:?}", self.get("/ready").await.unwrap().text().await);
         }
@@ -126,19 +113,12 @@ impl Running {
 
     /// Sends SIGTERM, and waits for its exit.
     pub(crate) async fn terminate(&mut self) -> ExitStatus {
-        kill_process(Pid::from_child(&self.child), Signal::TERM).unwrap();
-        self.deadline = Instant::now() + WAIT_MAX;
-        loop {
-            assert!(Instant::now() < self.deadline, "the process does not exit after SIGTERM");
-            match self.child.try_wait().unwrap() {
-                Some(ended) => break ended,
-                None => sleep(Duration::from_millis(20)).await,
-            }
-        }
+        self.process.sigterm().unwrap();
+        self.process.exited(WAIT_MAX).await.unwrap()
     }
 
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap()
+        self.process.output()
     }
 
     pub(crate) fn ports(&self) -> BTreeMap<String, Port> {

@@ -1,11 +1,12 @@
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, KeyValue, KeyValueList};
+use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, KeyValue};
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use opentelemetry_proto::tonic::trace::v1::span::{Event, Link};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, Status};
 use proptest::prelude::*;
 use prost::Message as _;
+use vivace_testkit::{attribute, map_value};
 
 use super::*;
 
@@ -47,23 +48,16 @@ fn nest(field: u32, message: &[u8]) -> Vec<u8> {
     out
 }
 
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
-}
-
 #[test]
 fn what_another_implementation_writes_reads_back_equal() {
     let attributes = vec![
-        attribute("text", Value::StringValue("\"\\ü\u{1F600}".into())),
-        attribute("int", Value::IntValue(i64::MIN)),
-        attribute("double", Value::DoubleValue(-0.25)),
-        attribute("bool", Value::BoolValue(false)),
+        attribute("text", "\"\\ü\u{1F600}"),
+        attribute("int", i64::MIN),
+        attribute("double", -0.25),
+        attribute("bool", false),
         attribute("bytes", Value::BytesValue(vec![0, 255, 62, 63])),
         attribute("empty list", Value::ArrayValue(ArrayValue::default())),
-        attribute(
-            "map",
-            Value::KvlistValue(KeyValueList { values: vec![attribute("inner", Value::IntValue(-1))] }),
-        ),
+        attribute("map", map_value(vec![attribute("inner", -1)])),
         KeyValue { key: "nothing".into(), ..KeyValue::default() },
     ];
     let span = Span {

@@ -3,12 +3,13 @@ mod random;
 
 use bytes::Bytes;
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use opentelemetry_proto::tonic::common::v1::KeyValue;
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
-use opentelemetry_proto::tonic::common::v1::{AnyValue, ArrayValue, KeyValue};
 use opentelemetry_proto::tonic::resource::v1::Resource;
-use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span, TracesData};
+use opentelemetry_proto::tonic::trace::v1::{Span, TracesData};
 use prost::Message;
 use vivace_model::{TraceId, partition_of};
+use vivace_testkit::{array_value, attribute, export_request};
 
 use self::random::assert_same_spans;
 use super::*;
@@ -21,21 +22,13 @@ fn one_span() -> Span {
     Span { trace_id: vec![7; 16], span_id: vec![8; 8], name: "one".into(), ..Span::default() }
 }
 
-fn request_of(spans: Vec<Span>) -> ExportTraceServiceRequest {
-    let resource_spans = vec![ResourceSpans {
-        scope_spans: vec![ScopeSpans { spans, ..ScopeSpans::default() }],
-        ..ResourceSpans::default()
-    }];
-    ExportTraceServiceRequest { resource_spans }
-}
-
 fn split_spans(spans: Vec<Span>, limits: RecordLimits) -> Result<SplitRequest, SplitError> {
-    split(Bytes::from(request_of(spans).encode_to_vec()), TenantShard::all(4), limits)
+    split(Bytes::from(export_request(spans).encode_to_vec()), TenantShard::all(4), limits)
 }
 
 #[test]
 fn empty_requests_make_no_records() {
-    let no_spans = request_of(Vec::new()).encode_to_vec();
+    let no_spans = export_request(Vec::new()).encode_to_vec();
     for bytes in [Vec::new(), no_spans] {
         let split = split(Bytes::from(bytes), TenantShard::all(4), NO_LIMITS).unwrap();
         assert_eq!((split.records.len(), split.rejected.count()), (0, 0));
@@ -44,7 +37,7 @@ fn empty_requests_make_no_records() {
 
 #[test]
 fn a_request_that_is_one_record_is_not_copied() {
-    let request = Bytes::from(request_of(vec![one_span(), one_span()]).encode_to_vec());
+    let request = Bytes::from(export_request(vec![one_span(), one_span()]).encode_to_vec());
     let split = split(request.clone(), TenantShard::all(4), NO_LIMITS).unwrap();
     assert_eq!(split.records.len(), 1);
     assert_eq!(split.records[0].value.as_ptr(), request.as_ptr());
@@ -129,7 +122,7 @@ fn headers_are_copied_from_any_position() {
 #[test]
 fn a_span_too_large_for_a_record_is_rejected() {
     let large = Span { trace_id: vec![5; 16], name: "x".repeat(500), ..one_span() };
-    let size = request_of(vec![large.clone()]).encoded_len();
+    let size = export_request(vec![large.clone()]).encoded_len();
     let limits = RecordLimits { record_bytes_max: size - 1, output_bytes_max: usize::MAX };
     let split = split_spans(vec![one_span(), large.clone(), one_span()], limits).unwrap();
     let trace_id = Some(TraceId::from_bytes([5; 16]));
@@ -146,11 +139,10 @@ fn a_span_too_large_for_a_record_is_rejected() {
 
 #[test]
 fn a_large_resource_cannot_blow_up_the_output() {
-    let mut request = request_of((1..=100).map(|id| Span { trace_id: vec![id; 16], ..one_span() }).collect());
-    let value = AnyValue { value: Some(Value::StringValue("x".repeat(10_000))) };
-    let attribute = KeyValue { key: "big".into(), value: Some(value), ..KeyValue::default() };
-    request.resource_spans[0].resource =
-        Some(Resource { attributes: vec![attribute], ..Resource::default() });
+    let mut request =
+        export_request((1..=100).map(|id| Span { trace_id: vec![id; 16], ..one_span() }).collect());
+    let attributes = vec![attribute("big", "x".repeat(10_000))];
+    request.resource_spans[0].resource = Some(Resource { attributes, ..Resource::default() });
     let request = Bytes::from(request.encode_to_vec());
     let limits = RecordLimits { record_bytes_max: 10_200, output_bytes_max: 50_000 };
     assert_eq!(split(request, TenantShard::all(4), limits), Err(SplitError::OutputTooLarge { max: 50_000 }));
@@ -177,7 +169,7 @@ fn a_malformed_span_rejects_only_itself() {
 #[test]
 fn a_malformed_resource_or_scope_rejects_its_spans() {
     let good = Span { trace_id: vec![9; 16], ..one_span() };
-    let other = request_of(vec![good.clone()]).encode_to_vec();
+    let other = export_request(vec![good.clone()]).encode_to_vec();
     let (spans, malformed) = (nest(2, &one_span().encode_to_vec()).repeat(3), nest(1, &[0]));
     let resource = nest(1, &[nest(2, &spans), malformed.clone()].concat());
     let scope = nest(1, &nest(2, &[malformed.clone(), spans].concat()));
@@ -199,7 +191,7 @@ fn a_malformed_resource_or_scope_rejects_its_spans() {
 
 #[test]
 fn a_malformed_request_is_refused() {
-    let good = request_of(vec![one_span()]).encode_to_vec();
+    let good = export_request(vec![one_span()]).encode_to_vec();
     for (request, message) in [
         (good[..good.len() - 1].to_vec(), "TracesData"),
         (nest(1, &[0x12, 9]), "ResourceSpans"),
@@ -246,12 +238,8 @@ fn strings_that_are_not_utf8_are_repaired_and_their_spans_kept() {
 fn nesting_is_limited_to_what_decoders_follow() {
     // Each level of arrays is two messages: AnyValue and ArrayValue.
     let nested = |levels: u32| {
-        let mut value = AnyValue { value: Some(Value::BoolValue(true)) };
-        for _ in 0..levels {
-            value = AnyValue { value: Some(Value::ArrayValue(ArrayValue { values: vec![value] })) };
-        }
-        let attribute = KeyValue { key: "deep".into(), value: Some(value), ..KeyValue::default() };
-        Span { attributes: vec![attribute], ..one_span() }
+        let value = (0..levels).fold(Value::BoolValue(true), |inner, _| array_value([inner]));
+        Span { attributes: vec![attribute("deep", value)], ..one_span() }
     };
     let fits = (NESTING_MAX - 2) / 2;
     let split = split_spans(vec![nested(fits)], NO_LIMITS).unwrap();

@@ -61,7 +61,7 @@ fn unused(id: u64, used: &mut HashSet<u64>) -> u64 {
 #[cfg(test)]
 mod tests {
     use vivace_proto::otlp::trace::span::SpanKind;
-    use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans};
+    use vivace_testkit::traces_data;
 
     use super::*;
 
@@ -73,8 +73,7 @@ mod tests {
             kind: (*kind).into(),
             ..Span::default()
         });
-        let scope_spans = vec![ScopeSpans { spans: spans.collect(), ..ScopeSpans::default() }];
-        TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
+        traces_data(spans.collect())
     }
 
     /// Name, id and parent's id of each span.

@@ -3,12 +3,13 @@
 use arrow::array::BooleanArray;
 use arrow::buffer::NullBuffer;
 use proptest::prelude::*;
+use vivace_model::schema::AttributeScope;
+use vivace_testkit::{array_value, attribute};
 
 use super::{compare, compute};
 use crate::ast::{Attribute, BinaryOp, FieldExpr, Intrinsic, Literal, Status, Target};
-use crate::testing::{Event, TestSpan, attribute, batch, runs, span};
+use crate::testing::{Event, TestSpan, batch, runs, span};
 use crate::{EvalError, Spans, Value, eval};
-use vivace_model::schema::AttributeScope;
 
 const COMPARISONS: [BinaryOp; 6] = [
     BinaryOp::Equal,
@@ -93,8 +94,8 @@ fn spans() -> impl Strategy<Value = Vec<TestSpan>> {
             Just(attribute("a", true)),
             Just(attribute("a", "x")),
             Just(attribute("a", "y")),
-            Just(attribute("a", vec!["x", "y"])),
-            Just(attribute("a", vec![1_i64, 2])),
+            Just(attribute("a", array_value(["x", "y"]))),
+            Just(attribute("a", array_value([1_i64, 2]))),
             Just(attribute("b", "x")),
         ])
     };

@@ -1,8 +1,9 @@
 //! What filters find.
 
-use vivace_proto::otlp::common::{ArrayValue, KeyValueList, any_value::Value as Otlp};
+use vivace_proto::otlp::common::{KeyValueList, any_value::Value as Otlp};
+use vivace_testkit::{array_value, attribute, map_value};
 
-use crate::testing::{Event, Link, TestSpan, attribute, expression, failure, found, span, trace_id};
+use crate::testing::{Event, Link, TestSpan, expression, failure, found, span, trace_id};
 use crate::{Spans, eval, testing};
 
 const SECOND: u64 = 1_000_000_000;
@@ -226,12 +227,11 @@ fn values_with_values_and_arithmetic() {
 #[test]
 fn conditions_test_the_elements_of_lists() {
     let large = "x".repeat(5_000);
-    let mixed =
-        ArrayValue { values: vec![attribute("", 1_i64).value.unwrap(), attribute("", "a").value.unwrap()] };
+    let mixed = array_value([Otlp::IntValue(1), Otlp::StringValue("a".into())]);
     let spans = [
-        TestSpan { attributes: vec![attribute("a", vec!["x", "y"])], ..span(1, 0) },
-        TestSpan { attributes: vec![attribute("a", vec![1_i64, 5])], ..span(2, 0) },
-        TestSpan { attributes: vec![attribute("a", Otlp::ArrayValue(mixed))], ..span(3, 0) },
+        TestSpan { attributes: vec![attribute("a", array_value(["x", "y"]))], ..span(1, 0) },
+        TestSpan { attributes: vec![attribute("a", array_value([1_i64, 5]))], ..span(2, 0) },
+        TestSpan { attributes: vec![attribute("a", mixed)], ..span(3, 0) },
         TestSpan { attributes: vec![attribute("a", "x")], ..span(4, 0) },
         TestSpan { attributes: vec![attribute("a", Otlp::BytesValue(vec![1]))], ..span(5, 0) },
         TestSpan {
@@ -259,15 +259,15 @@ fn conditions_test_the_elements_of_lists() {
 
 #[test]
 fn maps_bytes_and_whole_lists_are_compared_as_their_text() {
-    let map = |text: &str| Otlp::KvlistValue(KeyValueList { values: vec![attribute("k", text)] });
+    let map = |text: &str| map_value(vec![attribute("k", text)]);
     let of = |id: u8, value| TestSpan { attributes: vec![value], ..span(id, 0) };
     let spans = [
         of(1, attribute("a", map("sun"))),
-        of(2, attribute("a", vec![map("sun"), map("rain")])),
+        of(2, attribute("a", array_value([map("sun"), map("rain")]))),
         of(3, attribute("a", Otlp::BytesValue(vec![0, 0xaf]))),
-        of(4, attribute("a", Vec::<i64>::new())),
-        of(5, attribute("a", vec![vec![1_i64], vec![2]])),
-        of(6, attribute("a", vec!["[x]", "y"])),
+        of(4, attribute("a", array_value(Vec::<i64>::new()))),
+        of(5, attribute("a", array_value([array_value([1]), array_value([2])]))),
+        of(6, attribute("a", array_value(["[x]", "y"]))),
         of(7, attribute("a", map(&format!("{}rain", "x".repeat(5_000))))),
         span(8, 0),
     ];
@@ -320,7 +320,7 @@ fn events_and_links() {
             start: 0,
             events: vec![
                 event("exception", 5, vec![attribute("type", "io"), attribute("n", 1_i64)]),
-                event("retry", 50, vec![attribute("n", vec![7_i64, 8])]),
+                event("retry", 50, vec![attribute("n", array_value([7_i64, 8]))]),
             ],
             ..span(1, 0)
         },

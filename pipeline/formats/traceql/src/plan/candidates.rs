@@ -227,14 +227,16 @@ fn met_by(test: &Test, value: Value<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use vivace_testkit::attribute;
+
     use super::*;
-    use crate::testing::{self, TestSpan, batch, projected, runs, search, span, trace_id};
+    use crate::testing::{TestSpan, batch, projected, runs, search, span, trace_id};
 
     #[test]
     fn a_trace_is_a_candidate_if_any_of_its_spans_meets_the_condition() {
         let span = |trace, id, value: i64| TestSpan {
             trace,
-            attributes: vec![testing::attribute("a", value)],
+            attributes: vec![attribute("a", value)],
             ..span(id, 0)
         };
         let spans = [span(1, 1, 1), span(1, 2, 7), span(2, 3, 1), span(3, 4, 9)];

@@ -7,9 +7,10 @@ use vivace_model::schema::{self, AttributeScope};
 use vivace_model::{ErrorKind, WorkBudget, WorkEnd};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, SeriesKind, SummariesKind, TagNamesKind, TagValuesKind};
+use vivace_testkit::attribute;
 
 use super::{Hints, PlanKind, ScanPlan};
-use crate::testing::{START, TestSpan, attribute, batch, runs, search, select, span, trace_id};
+use crate::testing::{START, TestSpan, batch, runs, search, select, span, trace_id};
 use crate::{Collector, EvalError, Selected, Spans};
 
 fn plan(query: &str) -> ScanPlan {

@@ -1,7 +1,9 @@
 //! Spans and spansets that pipelines select.
 
+use vivace_testkit::{array_value, attribute};
+
 use super::{Selected, Spanset};
-use crate::testing::{Event, TestSpan, attribute, failure, found, span, spansets};
+use crate::testing::{Event, TestSpan, failure, found, span, spansets};
 
 /// Trace 1: 1 > (2 > (4, 5), 3 > 6). Trace 2: 11 > 12. Trace 3: an orphan 21 > 22.
 fn forest() -> Vec<TestSpan> {
@@ -170,8 +172,8 @@ fn groups_and_aggregates_are_of_the_events_that_met_the_filter() {
 
 #[test]
 fn groups_are_of_whole_lists_and_numbers_of_the_element_that_met_the_filter() {
-    let array = attribute("n", vec![1_i64, 5, 9]);
-    let spans = [TestSpan { attributes: vec![array, attribute("t", vec!["x", "y"])], ..span(1, 0) }];
+    let array = attribute("n", array_value([1_i64, 5, 9]));
+    let spans = [TestSpan { attributes: vec![array, attribute("t", array_value(["x", "y"]))], ..span(1, 0) }];
     let attributes = |query: &str| spansets(query, &spans).remove(0).1.join(" ");
     assert_eq!(attributes(r#"{ span.t = "y" } | by(span.t)"#), r#"by(span.t)="[\"x\",\"y\"]""#);
     assert_eq!(attributes("{ span.n > 1 && span.n < 9 } | max(span.n) > 0"), "max(span.n)=5");

@@ -3,12 +3,12 @@
 use vivace_api::explain::{Explanation, FindingKind, NodeKind, PartKind, SentencePart, Verdict};
 use vivace_model::time_units::SECOND;
 use vivace_model::{TraceId, UnixNanos};
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
+use vivace_proto::otlp::common::KeyValue;
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::status::StatusCode;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use vivace_query::{Sample, SampledTrace};
+use vivace_testkit::attribute;
 use vivace_trace::span_tree::{CLIENT, CONSUMER, PRODUCER, SERVER};
 
 use super::question::Question;
@@ -70,15 +70,10 @@ fn healthy() -> Step {
     step("web", "checkout", SERVER, 5, vec![call("cart", "get"), call("pay", "charge"), send])
 }
 
-fn text(key: &str, value: &str) -> KeyValue {
-    let value = Some(AnyValue { value: Some(Value::StringValue(value.into())) });
-    KeyValue { key: key.into(), value, ..KeyValue::default() }
-}
-
 /// Adds the spans of a step, and returns when its caller goes on. The id of a span is its position, counted from 1.
 fn run(step: &Step, parent: u64, called_at: u64, spans: &mut Vec<ResourceSpans>) -> u64 {
-    let mut attributes = vec![text("service.name", step.service), text("host.name", step.service)];
-    attributes.extend(step.version.map(|version| text("service.version", version)));
+    let mut attributes = vec![attribute("service.name", step.service), attribute("host.name", step.service)];
+    attributes.extend(step.version.map(|version| attribute("service.version", version)));
     let resource = Resource { attributes, ..Resource::default() };
     let position = spans.len();
     spans.push(ResourceSpans { resource: Some(resource), ..ResourceSpans::default() });
@@ -110,7 +105,7 @@ fn run(step: &Step, parent: u64, called_at: u64, spans: &mut Vec<ResourceSpans>)
 /// One request a second, of the customers in turn. `change` gets each request and its number.
 fn sample(start: u64, change: impl Fn(&mut Step, u64)) -> Sample {
     let trace = |number: u64| {
-        let customer = text("customer", &format!("c-{}", number % CUSTOMERS));
+        let customer = attribute("customer", format!("c-{}", number % CUSTOMERS));
         let mut request = Step { attribute: Some(customer), ..healthy() };
         change(&mut request, number);
 
@@ -256,7 +251,7 @@ fn more_calls_after_misses_name_the_cache() {
     let misses = |of_seven: u64| {
         move |request: &mut Step, number: u64| {
             let is_hit = number % 7 >= of_seven;
-            let attribute = Some(text("cache.hit", &is_hit.to_string()));
+            let attribute = Some(attribute("cache.hit", is_hit.to_string()));
             request.calls.push(Step { attribute, ..client("lookup", 1) });
             if !is_hit {
                 request.calls.push(client("load", 40));
@@ -349,7 +344,7 @@ fn a_queue_is_named_if_its_spans_name_it() {
     let waits = |queued_ms: u64| {
         move |request: &mut Step, _| {
             let consumer = request.receiver(SEND);
-            consumer.attribute = Some(text("messaging.destination.name", "receipts"));
+            consumer.attribute = Some(attribute("messaging.destination.name", "receipts"));
             consumer.queued_ms = queued_ms;
         }
     };

@@ -212,9 +212,8 @@ impl SpanTree {
 
 #[cfg(test)]
 mod tests {
-    use vivace_proto::otlp::common::{AnyValue, KeyValue, any_value};
-    use vivace_proto::otlp::resource::Resource;
-    use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span};
+    use vivace_proto::otlp::trace::Span;
+    use vivace_testkit::{attribute, of_resource};
     use vivace_traceql::parse;
 
     use super::*;
@@ -241,17 +240,9 @@ mod tests {
 
     #[test]
     fn attributes_of_a_large_resource_are_found() {
-        let attribute = |number: usize| KeyValue {
-            key: format!("key.{number:03}"),
-            value: Some(AnyValue { value: Some(any_value::Value::IntValue(number as i64)) }),
-            ..KeyValue::default()
-        };
-        let resource = Resource { attributes: (0..700).map(attribute).collect(), ..Resource::default() };
+        let attributes = (0..700).map(|number: i64| attribute(&format!("key.{number:03}"), number)).collect();
         let span = Span { trace_id: vec![1; 16], span_id: vec![2; 8], ..Span::default() };
-        let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-        let resource_spans =
-            vec![ResourceSpans { resource: Some(resource), scope_spans, ..ResourceSpans::default() }];
-        let trace = TracesData { resource_spans };
+        let trace = TracesData { resource_spans: vec![of_resource(attributes, vec![span])] };
 
         for (query, found) in [
             ("{ resource.key.000 = 0 }", 1),

@@ -91,22 +91,18 @@ mod tests {
     use vivace_model::TenantId;
     use vivace_model::block::BlockLayout;
     use vivace_proto::otlp::common::any_value::Value;
-    use vivace_proto::otlp::common::{AnyValue as Any, ArrayValue, KeyValue, KeyValueList};
+    use vivace_proto::otlp::common::{AnyValue as Any, ArrayValue, KeyValue};
+    use vivace_proto::otlp::trace::Span;
     use vivace_proto::otlp::trace::span::Event;
-    use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
     use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
+    use vivace_testkit::{any_value, attribute, map_value, traces_data};
 
     use super::*;
 
-    fn any(value: Value) -> Any {
-        Any { value: Some(value) }
-    }
-
     fn array() -> ArrayValue {
-        let pair = |key: &str, value| KeyValue { key: key.into(), value: Some(value), key_strindex: 0 };
         let map = vec![
-            pair("a\"b", any(Value::ArrayValue(ArrayValue { values: vec![] }))),
-            pair("n", Any { value: None }),
+            attribute("a\"b", Value::ArrayValue(ArrayValue::default())),
+            KeyValue { key: "n".into(), value: Some(Any::default()), key_strindex: 0 },
         ];
         let values = [
             Value::StringValue("ü\\\n".into()),
@@ -117,9 +113,9 @@ mod tests {
             Value::DoubleValue(f64::NEG_INFINITY),
             Value::BoolValue(true),
             Value::BytesValue(vec![0, 0xaf]),
-            Value::KvlistValue(KeyValueList { values: map }),
+            map_value(map),
         ];
-        ArrayValue { values: values.map(any).into() }
+        ArrayValue { values: values.map(any_value).into() }
     }
 
     const JSON: &str =
@@ -141,14 +137,11 @@ mod tests {
             Value::ArrayValue(array()),
             Value::BytesValue(message),
         ];
-        let attributes =
-            values.map(|value| KeyValue { key: "k".into(), value: Some(any(value)), key_strindex: 0 });
+        let attributes = values.map(|value| attribute("k", value));
         let event = Event { attributes: attributes.into(), ..Event::default() };
         let events = vec![event.clone(), Event::default(), event];
         let spans = vec![Span { trace_id: vec![1; 16], span_id: vec![2; 8], events, ..Span::default() }];
-        let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-        let data =
-            TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] };
+        let data = traces_data(spans);
         let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
         assert_eq!(block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1)).spans, 1);
         let batches = block.seal(BlockLayout::ById).batches();

@@ -11,8 +11,9 @@ use vivace_model::scan::{Projection, TraceRuns};
 use vivace_model::schema::{self, AttributeScope};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{BlockConfig, ColumnError, DuplicateFilter, OpenBlock, assemble, to_traces_data};
+use vivace_testkit::{attribute, traces_data};
 
-use crate::support::otlp::{normal, traces_data};
+use crate::support::otlp::{any_traces, normal};
 use crate::support::rows::{everything, rows};
 
 fn open(data: &TracesData) -> OpenBlock {
@@ -58,7 +59,7 @@ proptest! {
     /// Each span is in one or several of three fragments. Together they equal one block with all spans.
     #[test]
     fn fragments_assemble_to_the_full_traces(
-        data in traces_data(),
+        data in any_traces(),
         parents in prop::collection::vec(any::<u8>(), 1..40),
         places in prop::collection::vec(1_u8..8, 1..40),
     ) {
@@ -83,7 +84,7 @@ proptest! {
 
     /// Slices of a block assemble to the block, in any order.
     #[test]
-    fn slices_assemble_to_the_block(data in traces_data(), cuts: [prop::sample::Index; 3]) {
+    fn slices_assemble_to_the_block(data in any_traces(), cuts: [prop::sample::Index; 3]) {
         let single_block = open(&data).scan(&everything(), None).unwrap();
         let mut cuts: Vec<usize> = cuts.iter().map(|cut| cut.index(single_block.num_rows() + 1)).collect();
         cuts.extend([0, single_block.num_rows()]);
@@ -119,7 +120,7 @@ fn required_columns_are_checked() {
 
 /// Spans given as (trace, span, parent).
 fn record(spans: &[(u8, u8, u8)]) -> Vec<u8> {
-    use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span};
+    use vivace_proto::otlp::trace::Span;
     let spans = spans.iter().map(|&(trace, span, parent)| Span {
         trace_id: vec![trace; 16],
         span_id: vec![span; 8],
@@ -128,9 +129,7 @@ fn record(spans: &[(u8, u8, u8)]) -> Vec<u8> {
         name: format!("span {span}"),
         ..Span::default()
     });
-    let scope_spans = vec![ScopeSpans { spans: spans.collect(), ..ScopeSpans::default() }];
-    TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
-        .encode_to_vec()
+    traces_data(spans.collect()).encode_to_vec()
 }
 
 #[test]
@@ -158,12 +157,10 @@ fn missing_columns_are_null() {
 #[test]
 fn values_of_other_types_go_to_the_overflow_list() {
     use vivace_proto::otlp::common::any_value::Value;
-    use vivace_proto::otlp::common::{AnyValue, KeyValue};
     let fragment = |spans: &[(u8, u8, u8)], value: Value| {
         let mut data = TracesData::decode(&*record(spans)).unwrap();
         for span in &mut data.resource_spans[0].scope_spans[0].spans {
-            let value = Some(AnyValue { value: Some(value.clone()) });
-            span.attributes = vec![KeyValue { key: "code".into(), value, key_strindex: 0 }];
+            span.attributes = vec![attribute("code", &value)];
         }
         open(&data).scan(&everything(), None).unwrap()
     };

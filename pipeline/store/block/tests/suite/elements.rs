@@ -10,9 +10,9 @@ use vivace_model::ByteSize;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
 use vivace_model::schema::{EVENTS, LARGE, LINKS};
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue};
 use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_spans::BlockConfig;
+use vivace_testkit::{array_value, attribute};
 
 use crate::support::blocks::{file, stored, traces};
 
@@ -27,12 +27,7 @@ fn stack() -> String {
 
 /// A row group whose first span has an exception and a link with these attributes.
 async fn scan(attributes: &[(&str, Value)]) -> BlockScan {
-    let attribute = |(key, value): &(&str, Value)| KeyValue {
-        key: (*key).into(),
-        value: Some(AnyValue { value: Some(value.clone()) }),
-        key_strindex: 0,
-    };
-    let attributes: Vec<_> = attributes.iter().map(attribute).collect();
+    let attributes: Vec<_> = attributes.iter().map(|(key, value)| attribute(key, value)).collect();
     let mut data = traces(1, 3);
     let span = &mut data.resource_spans[0].scope_spans[0].spans[0];
     let event = Event { name: "exception".into(), attributes: attributes.clone(), ..Event::default() };
@@ -77,14 +72,13 @@ async fn names_keys_and_texts_rule_row_groups_out() {
 
 #[tokio::test]
 async fn texts_in_large_values_and_arrays_are_not_ruled_out() {
-    let array = |value| Value::ArrayValue(ArrayValue { values: vec![AnyValue { value: Some(value) }] });
     let large = format!("{} Refused", stack());
     for (value, test, expected) in [
         (text(&large), contains("Refused"), true),
         (text(&large), Test::Text(large.clone()), true),
         (text(&large), Test::Text("Refused".into()), false),
-        (array(text("Refused")), Test::Text("Refused".into()), true),
-        (array(text(&large)), contains("Refused"), true),
+        (array_value(["Refused"]), Test::Text("Refused".into()), true),
+        (array_value([&large]), contains("Refused"), true),
     ] {
         let scan = scan(&[("type", text("Timeout")), ("cause", value)]).await;
         for list in [EVENTS, LINKS] {

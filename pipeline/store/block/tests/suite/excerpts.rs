@@ -19,7 +19,7 @@ use vivace_trace::OutlineFlags;
 
 use crate::round_trip::{config, only, open};
 use crate::support::blocks::{file, stored, trace_id, traces};
-use crate::support::otlp::{normal, traces_data};
+use crate::support::otlp::{any_traces, normal};
 
 /// Id, parent, start, duration; name, service; kind, flags.
 type Row = ([u64; 4], [String; 2], [u8; 2]);
@@ -94,7 +94,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn excerpts_have_what_the_spans_say(data in traces_data(), config in config(), at_once: bool) {
+    fn excerpts_have_what_the_spans_say(data in any_traces(), config in config(), at_once: bool) {
         let (_, first) = spans(&data).next().unwrap();
         let (id, span_id) = (TraceId::new(&first.trace_id).unwrap(), SpanId::new(&first.span_id).unwrap());
         let trace = only(&data, id.as_bytes());

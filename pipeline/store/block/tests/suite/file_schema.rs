@@ -7,9 +7,9 @@ use arrow::datatypes::DataType;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use vivace_model::schema::SPAN_ATTRIBUTES;
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue};
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
+use vivace_proto::otlp::trace::{Span, Status};
 use vivace_spans::BlockConfig;
+use vivace_testkit::{array_value, attribute, traces_data};
 
 use crate::support::blocks::file;
 
@@ -19,23 +19,17 @@ fn text(text: &str) -> Value {
 
 /// A file of one trace, with a span for each list of attributes.
 fn block(spans: Vec<Vec<(&str, Value)>>) -> RecordBatch {
-    let attribute = |(key, value): (&str, Value)| KeyValue {
-        key: key.into(),
-        value: Some(AnyValue { value: Some(value) }),
-        key_strindex: 0,
-    };
     let span = |(number, attributes): (usize, Vec<(&str, Value)>)| Span {
         trace_id: vec![1; 16],
         span_id: (number as u64 + 1).to_be_bytes().to_vec(),
         start_time_unix_nano: number as u64,
         kind: number as i32,
         status: Some(Status { code: 2, ..Status::default() }),
-        attributes: attributes.into_iter().map(attribute).collect(),
+        attributes: attributes.into_iter().map(|(key, value)| attribute(key, value)).collect(),
         ..Span::default()
     };
     let spans = spans.into_iter().enumerate().map(span).collect();
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    let data = TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] };
+    let data = traces_data(spans);
     let bytes = file(&data, &BlockConfig::default());
     let reader = ParquetRecordBatchReaderBuilder::try_new(bytes::Bytes::from(bytes)).unwrap();
     reader.build().unwrap().next().unwrap().unwrap()
@@ -74,8 +68,7 @@ fn a_name_has_one_type_in_all_files() {
 
 #[test]
 fn numbers_and_arrays_can_be_read() {
-    let any = |value| AnyValue { value: Some(value) };
-    let array = Value::ArrayValue(ArrayValue { values: vec![any(text("a")), any(Value::IntValue(7))] });
+    let array = array_value([text("a"), Value::IntValue(7)]);
     let batch = block(vec![vec![], vec![("tags", array)], vec![]]);
     let some = |text: &str| Some(text.to_owned());
     assert_eq!(texts(&batch, "kind_name"), ["unspecified", "internal", "server"].map(some));

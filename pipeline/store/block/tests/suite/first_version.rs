@@ -17,10 +17,10 @@ use vivace_merge::{Merge, MergeInput, MergeLimits, merge};
 use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{Offset, OffsetRange, Partition, Sharding, TenantId, TraceId, UnixNanos};
 use vivace_parquet::FileWriter;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, SealedBlock, to_traces_data, without_views};
+use vivace_testkit::{attribute, traces_data};
 
 fn description() -> Description {
     Description {
@@ -35,19 +35,9 @@ fn description() -> Description {
 
 /// A span with an attribute whose key ends like a typed column name of version 2.
 fn data() -> TracesData {
-    let attribute = |key: &str, value| KeyValue {
-        key: key.into(),
-        value: Some(AnyValue { value: Some(value) }),
-        key_strindex: 0,
-    };
-    let attributes = vec![
-        attribute("code", Value::IntValue(7)),
-        attribute("size:int", Value::IntValue(8)),
-        attribute("text", Value::StringValue("x".into())),
-    ];
+    let attributes = vec![attribute("code", 7), attribute("size:int", 8), attribute("text", "x")];
     let span = Span { trace_id: vec![1; 16], span_id: vec![2; 8], attributes, ..Span::default() };
-    let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-    TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
+    traces_data(vec![span])
 }
 
 fn file(sealed: &SealedBlock, config: &BlockConfig) -> Vec<u8> {

@@ -20,7 +20,7 @@ use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{BlockConfig, to_traces_data};
 
 use crate::support::merges::{Blocks, LARGE, data, open, span};
-use crate::support::otlp::{normal, traces_data};
+use crate::support::otlp::{any_traces, normal};
 use crate::support::rows::{Row, everything, rows};
 
 /// The spans for whose index `keep` is true.
@@ -73,7 +73,7 @@ proptest! {
     /// output equals one block with all spans.
     #[test]
     fn merged_blocks_equal_a_single_block(
-        data in traces_data(),
+        data in any_traces(),
         layouts in layouts(),
         parents in prop::collection::vec(any::<u8>(), 1..40),
         places in prop::collection::vec(1_u8..16, 1..40),
@@ -109,7 +109,7 @@ proptest! {
     /// A trace with too many rows is written in parts, but completely.
     #[test]
     fn large_traces_are_not_lost(
-        data in traces_data(),
+        data in any_traces(),
         layouts in layouts(),
         places in prop::collection::vec(1_u8..4, 1..40),
     ) {
@@ -129,7 +129,7 @@ proptest! {
     /// Traces that are not kept are removed, and the others are unaffected.
     #[test]
     fn only_kept_traces_remain(
-        data in traces_data(),
+        data in any_traces(),
         layouts in layouts(),
         kept in 0_u8..16,
         group_rows in 1_usize..9,

@@ -6,22 +6,14 @@ use prost::Message;
 use vivace_model::block::BlockLayout;
 use vivace_model::{TenantId, TraceId, schema};
 use vivace_otlp::wire::put_bytes_header;
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, InstrumentationScope, KeyValue};
+use vivace_proto::otlp::common::{InstrumentationScope, KeyValue};
 use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, Footprint, OpenBlock, to_traces_data};
+use vivace_testkit::{array_value, attribute};
 
 use crate::support::otlp::normal;
-
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
-}
-
-fn text(key: &str, value: &str) -> KeyValue {
-    attribute(key, Value::StringValue(value.into()))
-}
 
 fn span(trace: u8, id: u8, parent: u8, attributes: Vec<KeyValue>) -> Span {
     Span {
@@ -37,7 +29,7 @@ fn span(trace: u8, id: u8, parent: u8, attributes: Vec<KeyValue>) -> Span {
 }
 
 fn record(service: &str, spans: Vec<Span>) -> Vec<u8> {
-    let resource = Resource { attributes: vec![text("service.name", service)], ..Resource::default() };
+    let resource = Resource { attributes: vec![attribute("service.name", service)], ..Resource::default() };
     let scope = InstrumentationScope { name: "lib".into(), ..InstrumentationScope::default() };
     let scope_spans = ScopeSpans { scope: Some(scope), spans, ..ScopeSpans::default() };
     let resource_spans = ResourceSpans {
@@ -154,13 +146,10 @@ fn messages_in_parts_are_joined() {
         ScopeSpans { scope, ..ScopeSpans::default() }.encode_to_vec()
     };
     let resource = |key| {
-        let resource = Some(Resource { attributes: vec![text(key, "v")], ..Resource::default() });
+        let resource = Some(Resource { attributes: vec![attribute(key, "v")], ..Resource::default() });
         ResourceSpans { resource, ..ResourceSpans::default() }.encode_to_vec()
     };
-    let array = |number| {
-        let values = vec![AnyValue { value: Some(Value::IntValue(number)) }];
-        attribute("numbers", Value::ArrayValue(ArrayValue { values })).encode_to_vec()
-    };
+    let array = |number: i64| attribute("numbers", array_value([number])).encode_to_vec();
     let start = span(1, 1, 0, vec![]).encode_to_vec();
     let plain = nest(2, &[start.clone(), status(2, ""), status(0, "broken")]);
     let in_parts = nest(2, &[start, status(2, ""), status(0, "broken"), nest(9, &[array(1), array(2)])]);
@@ -190,14 +179,9 @@ fn messages_in_parts_are_joined() {
 fn a_key_gets_one_column_of_its_commonest_type() {
     let (mut block, mut seen) = block(&BlockConfig::default());
     let spans = vec![
-        span(
-            1,
-            1,
-            0,
-            vec![attribute("code", Value::IntValue(200)), attribute("f", Value::DoubleValue(-0.0))],
-        ),
-        span(1, 2, 1, vec![attribute("code", Value::IntValue(404)), attribute("code", Value::IntValue(1))]),
-        span(1, 3, 1, vec![text("code", "teapot"), attribute("ok", Value::BoolValue(true))]),
+        span(1, 1, 0, vec![attribute("code", 200), attribute("f", -0.0)]),
+        span(1, 2, 1, vec![attribute("code", 404), attribute("code", 1)]),
+        span(1, 3, 1, vec![attribute("code", "teapot"), attribute("ok", true)]),
     ];
     block.append(&record("a", spans), &mut seen);
     let sealed = block.seal(BlockLayout::ByTime);
@@ -218,7 +202,8 @@ fn rare_keys_overflow_and_columns_are_bounded() {
     let config = BlockConfig { columns_max: 3, open_columns_max: 50, ..BlockConfig::default() };
     let (mut block, mut seen) = block(&config);
     for id in 1..=200 {
-        let attributes = vec![text("common", "x"), text(&format!("rare.{id}"), "y"), text("also", "z")];
+        let attributes =
+            vec![attribute("common", "x"), attribute(&format!("rare.{id}"), "y"), attribute("also", "z")];
         block.append(&record("a", vec![span(1, id, 0, attributes)]), &mut seen);
     }
     let sealed = block.seal(BlockLayout::ByTime);
@@ -236,7 +221,10 @@ fn large_values_stand_apart() {
     let (mut block, mut seen) = block(&BlockConfig::default());
     let large = "x".repeat(schema::LARGE_VALUE_BYTES + 1);
     block.append(
-        &record("a", vec![span(1, 1, 0, vec![text("p", &large)]), span(1, 2, 1, vec![text("p", "small")])]),
+        &record(
+            "a",
+            vec![span(1, 1, 0, vec![attribute("p", &large)]), span(1, 2, 1, vec![attribute("p", "small")])],
+        ),
         &mut seen,
     );
     let sealed = block.seal(BlockLayout::ByTime);
@@ -251,14 +239,18 @@ fn large_values_stand_apart() {
 #[test]
 fn bad_spans_are_taken_out_and_the_others_stay() {
     let (mut block, mut seen) = block(&BlockConfig::default());
-    let mut event = span(1, 3, 1, vec![text("k", "v")]);
-    event.events.push(Event { name: "bad".into(), attributes: vec![text("m", "MARK")], ..Event::default() });
+    let mut event = span(1, 3, 1, vec![attribute("k", "v")]);
+    event.events.push(Event {
+        name: "bad".into(),
+        attributes: vec![attribute("m", "MARK")],
+        ..Event::default()
+    });
     let spans = vec![
-        span(1, 1, 0, vec![text("k", "v"), text("k", "twice")]),
-        span(1, 2, 1, vec![text("k", "MARK")]),
+        span(1, 1, 0, vec![attribute("k", "v"), attribute("k", "twice")]),
+        span(1, 2, 1, vec![attribute("k", "MARK")]),
         event,
-        Span { span_id: vec![0; 8], ..span(1, 4, 1, vec![text("new key", "v")]) },
-        span(1, 5, 1, vec![text("k", "v")]),
+        Span { span_id: vec![0; 8], ..span(1, 4, 1, vec![attribute("new key", "v")]) },
+        span(1, 5, 1, vec![attribute("k", "v")]),
     ];
     let mut bytes = record("a", spans);
     for at in 0..bytes.len() - 4 {
@@ -272,7 +264,10 @@ fn bad_spans_are_taken_out_and_the_others_stay() {
     // Rejected spans can be decoded, with their resource.
     let zero = TracesData::decode(&*appended.rejected[0].traces_data).unwrap();
     assert_eq!(zero.resource_spans[0].scope_spans[0].spans[0].name, "span 4");
-    assert_eq!(zero.resource_spans[0].resource.as_ref().unwrap().attributes, [text("service.name", "a")]);
+    assert_eq!(
+        zero.resource_spans[0].resource.as_ref().unwrap().attributes,
+        [attribute("service.name", "a")]
+    );
     let sealed = block.seal(BlockLayout::ByTime);
     let batch = &sealed.batches()[0];
     let names = ["span 1", "span 2", "span 3", "span 5"];
@@ -310,7 +305,7 @@ fn an_open_block_can_be_looked_into() {
     let (mut block, mut seen) = block(&BlockConfig::default());
     for trace in 1..=100 {
         block.append(
-            &record("a", vec![span(trace, 2, 1, vec![text("k", "b")]), span(trace, 1, 0, vec![])]),
+            &record("a", vec![span(trace, 2, 1, vec![attribute("k", "b")]), span(trace, 1, 0, vec![])]),
             &mut seen,
         );
     }
@@ -330,8 +325,7 @@ fn an_open_block_can_be_looked_into() {
 #[test]
 fn a_sealed_block_takes_memory_for_the_attributes_that_spans_have() {
     let (mut block, mut seen) = block(&BlockConfig::default());
-    let attributes =
-        |id: u8| vec![text(&format!("text{id}"), "a"), attribute(&format!("int{id}"), Value::IntValue(7))];
+    let attributes = |id: u8| vec![attribute(&format!("text{id}"), "a"), attribute(&format!("int{id}"), 7)];
     let spans = (1..=200).flat_map(|trace| (1..=100).map(move |id| span(trace, id, 0, attributes(id))));
     block.append(&record("shop", spans.collect()), &mut seen);
     let (id, mut arrays) = (TraceId::from_bytes([77; 16]), Footprint::default());
@@ -349,7 +343,7 @@ fn row_groups_are_bounded_and_ordered() {
     let (mut block, mut seen) = block(&config);
     for trace in (1..=100).rev() {
         block.append(
-            &record("a", vec![span(trace, 2, 1, vec![text("k", "b")]), span(trace, 1, 0, vec![])]),
+            &record("a", vec![span(trace, 2, 1, vec![attribute("k", "b")]), span(trace, 1, 0, vec![])]),
             &mut seen,
         );
     }

@@ -12,9 +12,9 @@ use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, ScanColumn, Test};
 use vivace_model::schema::{AttributeScope, DURATION_NANOS};
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::BlockConfig;
+use vivace_testkit::attribute;
 
 use crate::support::blocks::{file, file_laid_out, stored, traces};
 
@@ -53,9 +53,8 @@ fn pages(metadata: &ParquetMetaData, name: &str) -> usize {
 #[test]
 fn pages_of_few_bytes_have_more_rows_unless_searches_may_skip_them() {
     let mut data = traces(4000, 8);
-    let rare = AnyValue { value: Some(Value::BoolValue(true)) };
     for span in data.resource_spans[0].scope_spans[0].spans.iter_mut().step_by(800) {
-        span.attributes.push(KeyValue { key: "rare".into(), value: Some(rare.clone()), key_strindex: 0 });
+        span.attributes.push(attribute("rare", true));
     }
     let pages_of = |layout, page_rows_max| {
         let config = BlockConfig { page_rows_max, ..BlockConfig::default() };
@@ -84,12 +83,7 @@ async fn candidates(condition: &Condition, other: Option<Value>) -> Option<Vec<R
     spans.sort_by(|a, b| a.trace_id.cmp(&b.trace_id));
     spans[130].end_time_unix_nano += 5000;
     for (row, value) in [(130, Some(Value::IntValue(1))), (330, Some(Value::IntValue(9))), (230, other)] {
-        let attribute = |value| KeyValue {
-            key: "rare".into(),
-            value: Some(AnyValue { value: Some(value) }),
-            key_strindex: 0,
-        };
-        spans[row].attributes.extend(value.map(attribute));
+        spans[row].attributes.extend(value.map(|value| attribute("rare", value)));
     }
     let path = Path::from("block");
     let (store, length) = stored(&path, file(&data, &config())).await;

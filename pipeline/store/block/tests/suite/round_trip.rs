@@ -12,13 +12,13 @@ use vivace_block::{BlockReader, Metrics, ReaderConfig};
 use vivace_model::block::BlockLayout;
 use vivace_model::{ByteSize, TenantId, TraceId};
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValue, KeyValueList};
 use vivace_proto::otlp::trace::span::Event;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock, TraceCombiner, to_traces_data};
+use vivace_testkit::{array_value, attribute, map_value, traces_data};
 
 use crate::support::blocks::{file, stored};
-use crate::support::otlp::{normal, traces_data};
+use crate::support::otlp::{any_traces, normal};
 
 pub(crate) fn config() -> impl Strategy<Value = BlockConfig> {
     let choose = |values: Vec<usize>| prop::sample::select(values);
@@ -63,7 +63,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 192, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn sealed_batches_round_trip(data in traces_data(), config in config()) {
+    fn sealed_batches_round_trip(data in any_traces(), config in config()) {
         let sealed = open(&data, &config).seal(BlockLayout::ByTime);
         let back = to_traces_data(&sealed.batches()).unwrap();
         prop_assert_eq!(normal(&back), normal(&data));
@@ -74,7 +74,7 @@ proptest! {
     }
 
     #[test]
-    fn open_blocks_return_each_trace(data in traces_data(), config in config()) {
+    fn open_blocks_return_each_trace(data in any_traces(), config in config()) {
         let block = open(&data, &config);
         for id in trace_ids(&data) {
             let batch = block.trace(&TraceId::new(&id).unwrap()).unwrap();
@@ -83,7 +83,7 @@ proptest! {
     }
 
     #[test]
-    fn files_return_each_trace(data in traces_data(), config in config(), at_once: bool) {
+    fn files_return_each_trace(data in any_traces(), config in config(), at_once: bool) {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             let path = Path::from("block");
@@ -110,17 +110,11 @@ proptest! {
 #[test]
 fn deeply_nested_values_round_trip() {
     let nested = |depth: usize, kvlist: bool| {
-        let mut value = AnyValue { value: Some(Value::BoolValue(true)) };
+        let mut value = Value::BoolValue(true);
         for _ in 0..depth {
-            let outer = if kvlist {
-                let item = KeyValue { key: "k".into(), value: Some(value), key_strindex: 0 };
-                Value::KvlistValue(KeyValueList { values: vec![item] })
-            } else {
-                Value::ArrayValue(ArrayValue { values: vec![value] })
-            };
-            value = AnyValue { value: Some(outer) };
+            value = if kvlist { map_value(vec![attribute("k", value)]) } else { array_value([value]) };
         }
-        KeyValue { key: "deep".into(), value: Some(value), key_strindex: 0 }
+        attribute("deep", value)
     };
     let mut refused = 0;
     for (depth, kvlist) in (1..120).flat_map(|depth| [(depth, false), (depth, true)]) {
@@ -132,9 +126,7 @@ fn deeply_nested_values_round_trip() {
             attributes: vec![nested(depth, kvlist)],
             ..Span::default()
         };
-        let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-        let data =
-            TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] };
+        let data = traces_data(vec![span]);
         let mut block = OpenBlock::new(TenantId::default(), &BlockConfig::default());
         if block.append(&data.encode_to_vec(), &mut DuplicateFilter::new(1)).spans == 0 {
             refused += 1;

@@ -20,7 +20,7 @@ use vivace_proto::otlp::trace::TracesData;
 use vivace_spans::{BlockConfig, DuplicateFilter, Footprint, OpenBlock, to_traces_data};
 
 use crate::support::blocks::{file, file_laid_out, stored, trace_id, traces};
-use crate::support::otlp::{normal, traces_data};
+use crate::support::otlp::{any_traces, normal};
 use crate::support::rows::{Row, Value, everything, fixed_columns, rows, starts_in, values};
 
 const PATH: &str = "blocks/tenant=t/date=2026-01-01/one.parquet";
@@ -165,7 +165,7 @@ proptest! {
 
     #[test]
     fn open_blocks_and_sealed_ones_and_files_give_the_same(
-        data in traces_data(),
+        data in any_traces(),
         config in config(),
         projection in projection(),
         range in time_range(),
@@ -203,7 +203,7 @@ proptest! {
 
     #[test]
     fn ranges_of_rows_are_those_of_all_rows(
-        data in traces_data(),
+        data in any_traces(),
         config in config(),
         projection in projection(),
         points: [prop::sample::Index; 6],
@@ -222,7 +222,7 @@ proptest! {
     }
 
     #[test]
-    fn all_columns_has_every_column(data in traces_data(), config in config()) {
+    fn all_columns_has_every_column(data in any_traces(), config in config()) {
         block_on(async {
             let scan = scan(&data, &config).await;
             let mut batches = Vec::new();
@@ -239,7 +239,7 @@ proptest! {
 
     #[test]
     fn matching_rows_are_never_ruled_out(
-        data in traces_data(),
+        data in any_traces(),
         config in config(),
         condition in condition(),
         range in time_range(),

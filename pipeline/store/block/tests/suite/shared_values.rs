@@ -15,27 +15,18 @@ use vivace_model::block::BlockLayout;
 use vivace_model::scan::{Condition, Projection, ScanColumn, Test};
 use vivace_model::schema::{self, AttributeScope, value_type};
 use vivace_model::{TenantId, TraceId};
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
-use vivace_proto::otlp::resource::Resource;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::common::KeyValue;
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{
     BlockConfig, DuplicateFilter, Footprint, OpenBlock, decode_batches, encode_batch, to_traces_data,
 };
+use vivace_testkit::{attribute, of_resource};
 
 use crate::support::merges::description;
 use crate::support::otlp::normal;
 
 const SPANS: u32 = 2600;
 const TRACE: [u8; 16] = [7; 16];
-
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), key_strindex: 0 }
-}
-
-fn text(key: &str, text: String) -> KeyValue {
-    attribute(key, Value::StringValue(text))
-}
 
 /// Spans of one trace, numbered from `first`, under one resource.
 fn message(first: u32, attributes: Vec<KeyValue>) -> TracesData {
@@ -48,25 +39,17 @@ fn message(first: u32, attributes: Vec<KeyValue>) -> TracesData {
         ..Span::default()
     };
     let spans = (first..first + SPANS).map(span).collect();
-    let resource = Resource { attributes, ..Resource::default() };
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    TracesData {
-        resource_spans: vec![ResourceSpans {
-            resource: Some(resource),
-            scope_spans,
-            ..ResourceSpans::default()
-        }],
-    }
+    TracesData { resource_spans: vec![of_resource(attributes, spans)] }
 }
 
 /// A request that once took 5 GB of memory.
 fn one_large_value() -> Vec<KeyValue> {
-    vec![text("service.name", "big".into()), text("blob", "R".repeat(890_000))]
+    vec![attribute("service.name", "big"), attribute("blob", "R".repeat(890_000))]
 }
 
 /// A megabyte of small attributes. None gets a column.
 fn many_small_values() -> Vec<KeyValue> {
-    (0..20_000).map(|number| text(&format!("key.{number}"), format!("value of key {number}"))).collect()
+    (0..20_000).map(|number| attribute(&format!("key.{number}"), format!("value of key {number}"))).collect()
 }
 
 fn open(data: &TracesData, config: &BlockConfig) -> OpenBlock {
@@ -241,8 +224,8 @@ async fn folded_attributes_are_listed_in_bounds() {
 /// With the default settings, 256 of 700 keys have columns. The others are folded.
 #[tokio::test]
 async fn filters_find_folded_attributes_everywhere() {
-    let attribute = |number: usize| text(&format!("key.{number:03}"), format!("value {number}"));
-    let (data, config) = (message(0, (0..700).map(attribute).collect()), BlockConfig::default());
+    let numbered = |number: usize| attribute(&format!("key.{number:03}"), format!("value {number}"));
+    let (data, config) = (message(0, (0..700).map(numbered).collect()), BlockConfig::default());
     let stored = Stored::new(std::slice::from_ref(&data), &config).await;
     let input = &stored.inputs[0];
     let scan = stored.reader().open(&input.path, input.file_bytes).await.unwrap();
@@ -279,12 +262,12 @@ fn a_file_has_large_values_as_bytes() {
 /// Large values that are not shared are stored plain, and row groups stay within their size limit.
 #[tokio::test]
 async fn large_values_that_differ() {
-    let mut data = message(0, vec![text("service.name", "llm".into())]);
+    let mut data = message(0, vec![attribute("service.name", "llm")]);
     let spans = &mut data.resource_spans[0].scope_spans[0].spans;
     spans.truncate(300);
     for (number, span) in spans.iter_mut().enumerate() {
         let prompt = format!("{number} ").repeat(1_000_000 / 8);
-        span.attributes.push(text("prompt", prompt));
+        span.attributes.push(attribute("prompt", prompt));
     }
     let config = BlockConfig::default();
     let sealed = open(&data, &config).seal(BlockLayout::ByTime);

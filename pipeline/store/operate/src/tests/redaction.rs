@@ -7,8 +7,9 @@ use vivace_model::ErrorKind;
 use vivace_model::block::BlockLayout::{ById, ByTime};
 use vivace_proto::internal::search::Kind;
 use vivace_proto::internal::{Search, TracesKind};
-use vivace_proto::otlp::common::{AnyValue, KeyValue, any_value};
+use vivace_proto::otlp::common::KeyValue;
 use vivace_spans::trace_runs;
+use vivace_testkit::{attribute, traces_data};
 use vivace_traceql::{ScanPlan, Spans};
 
 use super::*;
@@ -32,11 +33,6 @@ const OPERATORS: [&str; 13] = ["&&", "||", ">", ">>", "<", "<<", "~", "!>", "!>>
 const STAGES: [&str; 5] =
     ["", "| count() > 1", "| count() < 2", "| by(name) | count() = 2", "| max(duration) < 2s"];
 
-fn attribute(key: &str, value: &str) -> KeyValue {
-    let value = Some(AnyValue { value: Some(any_value::Value::StringValue(value.into())) });
-    KeyValue { key: key.into(), value, ..KeyValue::default() }
-}
-
 /// Span `number` of a trace, from 1 on. Parent 0 makes it a root.
 fn span(trace: u8, number: u8, parent: u8, name: &str, attributes: Vec<KeyValue>) -> Span {
     let start = (NOW + u64::from(number)) * 1_000_000_000;
@@ -53,9 +49,7 @@ fn span(trace: u8, number: u8, parent: u8, name: &str, attributes: Vec<KeyValue>
 }
 
 fn seal(spans: Vec<Span>, config: &BlockConfig, layout: BlockLayout) -> SealedBlock {
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    let resource_spans = vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }];
-    sealed(&TracesData { resource_spans }, config, layout)
+    sealed(&traces_data(spans), config, layout)
 }
 
 impl Rig {
@@ -151,7 +145,7 @@ fn spans_of(traces: &[Vec<RandomSpan>]) -> Vec<(u8, Span)> {
     for (random_spans, trace) in traces.iter().zip(1..) {
         for ((parent, name, user, block), number) in random_spans.iter().zip(1..) {
             let parent = if number == 1 { 0 } else { parent.index(usize::from(number) - 1) as u8 + 1 };
-            let attributes = user.iter().map(|user| attribute("user", &user.to_string())).collect();
+            let attributes = user.iter().map(|user| attribute("user", user.to_string())).collect();
             spans.push((*block, span(trace, number, parent, name, attributes)));
         }
     }

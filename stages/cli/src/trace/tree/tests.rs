@@ -1,44 +1,23 @@
 //! Traces as they are drawn.
 
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue, KeyValueList};
-use vivace_proto::otlp::resource::Resource;
 use vivace_proto::otlp::trace::span::Event;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status};
+use vivace_proto::otlp::trace::{ResourceSpans, Span, Status};
+use vivace_testkit::{attribute, map_value, numbered_span, of_service};
 
 use super::super::super::terminal::Terminal;
 use super::{Tree, View};
 
-fn attribute(key: &str, value: Value) -> KeyValue {
-    KeyValue { key: key.into(), value: Some(AnyValue { value: Some(value) }), ..KeyValue::default() }
-}
-
-fn text(key: &str, value: &str) -> KeyValue {
-    attribute(key, Value::StringValue(value.into()))
-}
-
 /// Times in milliseconds. A parent of 0 is none.
 fn span(id: u64, parent: u64, name: &str, start: u64, end: u64) -> Span {
     Span {
-        span_id: id.to_be_bytes().to_vec(),
-        parent_span_id: if parent == 0 { Vec::new() } else { parent.to_be_bytes().to_vec() },
-        name: name.into(),
         start_time_unix_nano: start * 1_000_000,
         end_time_unix_nano: end * 1_000_000,
-        ..Span::default()
+        ..numbered_span(id, parent, name)
     }
 }
 
 fn failed(span: Span) -> Span {
     Span { status: Some(Status { code: 2, message: "out of stock".into() }), ..span }
-}
-
-fn service(name: &str, spans: Vec<Span>) -> ResourceSpans {
-    ResourceSpans {
-        resource: Some(Resource { attributes: vec![text("service.name", name)], ..Resource::default() }),
-        scope_spans: vec![ScopeSpans { spans, ..ScopeSpans::default() }],
-        ..ResourceSpans::default()
-    }
 }
 
 fn at(columns: usize) -> View {
@@ -51,19 +30,19 @@ fn draw(resources: &[ResourceSpans], view: View) -> String {
 
 fn order() -> [ResourceSpans; 2] {
     let attributes = vec![
-        attribute("http.response.status_code", Value::IntValue(500)),
-        text("url.path", "/order"),
-        text("thread.name", "main"),
-        text("order.id", "17"),
-        text("user.id", "ada"),
+        attribute("http.response.status_code", 500),
+        attribute("url.path", "/order"),
+        attribute("thread.name", "main"),
+        attribute("order.id", "17"),
+        attribute("user.id", "ada"),
     ];
     let root = failed(Span { attributes, ..span(1, 0, "POST /order", 0, 160) });
     let query = Span {
-        attributes: vec![text("db.query.text", "SELECT 1\n  FROM stock")],
+        attributes: vec![attribute("db.query.text", "SELECT 1\n  FROM stock")],
         ..span(2, 1, "SELECT", 10, 50)
     };
     let reserve = failed(span(4, 1, "shop.inventory.v1.InventoryService/Reserve", 60, 150));
-    [service("shop", vec![root, query, span(3, 1, "log", 20, 30)]), service("stock", vec![reserve])]
+    [of_service("shop", vec![root, query, span(3, 1, "log", 20, 30)]), of_service("stock", vec![reserve])]
 }
 
 #[test]
@@ -118,17 +97,16 @@ fn all_attributes_are_shown_of_one_span_or_of_all() {
 #[test]
 fn no_text_can_act_on_the_terminal() {
     const EVIL: &str = "\x1b[2J\u{9b}\r\u{202e}";
-    let map = Value::KvlistValue(KeyValueList { values: vec![text("why", EVIL)] });
-    let attributes =
-        vec![attribute("exception.type", Value::IntValue(7)), attribute("exception.message", map)];
+    let map = map_value(vec![attribute("why", EVIL)]);
+    let attributes = vec![attribute("exception.type", 7), attribute("exception.message", map)];
     let span = Span {
-        attributes: vec![text(EVIL, EVIL), text("url.full", EVIL)],
+        attributes: vec![attribute(EVIL, EVIL), attribute("url.full", EVIL)],
         events: vec![Event { name: "exception".into(), attributes, ..Event::default() }],
         status: Some(Status { code: 2, message: EVIL.into() }),
         ..span(1, 9, EVIL, 0, 1)
     };
     for attributes in [false, true] {
-        let drawn = draw(&[service(EVIL, vec![span.clone()])], View { attributes, ..at(100) });
+        let drawn = draw(&[of_service(EVIL, vec![span.clone()])], View { attributes, ..at(100) });
         assert!(!drawn.contains(['\x1b', '\u{9b}', '\r', '\u{202e}']), "{drawn:?}");
         assert!(
             drawn.contains(r#"{"why":"\u001b[2J\u{9b}"#) && drawn.contains("its parent is missing"),
@@ -142,7 +120,7 @@ fn of_100_000_spans_the_slow_and_the_failed_one_are_shown() {
     let mut spans = vec![span(1, 0, "job", 0, 200_000), span(2, 1, "report", 100_000, 200_000)];
     spans.extend((3..100_000).map(|id| span(id, 1, "item", id, id + 1)));
     spans.push(failed(span(100_000, 777, "check", 777, 778)));
-    let drawn = draw(&[service("batch", spans)], at(80));
+    let drawn = draw(&[of_service("batch", spans)], at(80));
     for part in ["report", "✗ check", "99995 more item", "99995 spans folded: --all"] {
         assert!(drawn.contains(part), "{part}: {drawn}");
     }
@@ -154,7 +132,7 @@ fn what_is_short_and_went_well_is_closed() {
     let mut spans = vec![span(1, 0, "job", 0, 1000), span(2, 1, "setup", 0, 9), span(3, 1, "send", 10, 11)];
     spans.push(span(4, 3, "consume", 20, 900));
     spans.extend((5..25).map(|id| span(id, 2, "step", 1, 2)));
-    let resources = [service("batch", spans)];
+    let resources = [of_service("batch", spans)];
     let drawn = draw(&resources, at(80));
     assert!(drawn.contains("setup +20") && drawn.contains("consume") && !drawn.contains("step"), "{drawn}");
     assert_eq!(draw(&resources, View { all: true, ..at(80) }).matches(" step ").count(), 20);
@@ -162,12 +140,14 @@ fn what_is_short_and_went_well_is_closed() {
 
 #[test]
 fn cycles_depth_and_any_width_end() {
-    let cycle =
-        [service("a", vec![span(1, 2, "a", 1, 1), span(2, 1, "b", 1, 0), span(3, 3, "注文サービス", 1, 1)])];
+    let cycle = [of_service(
+        "a",
+        vec![span(1, 2, "a", 1, 1), span(2, 1, "b", 1, 0), span(3, 3, "注文サービス", 1, 1)],
+    )];
     for columns in [1, 20, 50, 300] {
         assert!(draw(&cycle, at(columns)).lines().skip(1).all(|line| line.chars().count() <= columns));
     }
-    let deep = [service("a", (1..=100_000).map(|id| span(id, id - 1, "s", id, 200_000 - id)).collect())];
+    let deep = [of_service("a", (1..=100_000).map(|id| span(id, id - 1, "s", id, 200_000 - id)).collect())];
     let drawn = draw(&deep, View { all: true, ..at(80) });
     assert!(drawn.contains("┊99999 s") && drawn.lines().all(|line| line.chars().count() <= 80));
 }

@@ -1,6 +1,7 @@
 //! Messages whose consumer names the producer by a link.
 
 use vivace_proto::otlp::trace::span::Link;
+use vivace_testkit::attribute;
 
 use super::*;
 
@@ -79,7 +80,7 @@ fn other_links_are_no_messages() {
 #[test]
 fn the_consumer_tells_how_many_messages_there_were() {
     let sampled = |mut span: Span, ratio| {
-        span.attributes.push(attribute("ratio", Value::DoubleValue(ratio)));
+        span.attributes.push(attribute("ratio", ratio));
         span
     };
     let mut world = World::requests_with(|settings| settings.span_multiplier_key = "ratio".to_owned());

@@ -42,14 +42,13 @@ fn resource_spans<W: Write>(out: &mut W, value: &ResourceSpans) -> io::Result<()
 mod tests {
     use serde_json::{Value as Json, json};
     use vivace_proto::otlp::common::any_value::Value;
-    use vivace_proto::otlp::common::{
-        AnyValue, ArrayValue, EntityRef, InstrumentationScope, KeyValue, KeyValueList,
-    };
+    use vivace_proto::otlp::common::{AnyValue, ArrayValue, EntityRef, InstrumentationScope, KeyValue};
     use vivace_proto::otlp::resource::Resource;
     use vivace_proto::otlp::trace::span::{Event, Link, SpanKind};
     use vivace_proto::otlp::trace::status::StatusCode;
     use vivace_proto::otlp::trace::{ScopeSpans, Span, Status};
     use vivace_proto::tempopb::{Trace, TraceByIdMetrics};
+    use vivace_testkit::{any_value, attribute, map_value, without_resource};
 
     use super::*;
 
@@ -59,41 +58,26 @@ mod tests {
         serde_json::from_slice(&out).unwrap()
     }
 
-    fn any(value: Value) -> AnyValue {
-        AnyValue { value: Some(value) }
-    }
-
-    fn attribute(key: &str, value: Value) -> KeyValue {
-        KeyValue { key: key.into(), value: Some(any(value)), key_strindex: 0 }
-    }
-
     fn values() -> Vec<KeyValue> {
         vec![
-            attribute("string", Value::StringValue("a\"\u{1}ü<".into())),
-            attribute("empty", Value::StringValue(String::new())),
-            attribute("bool", Value::BoolValue(false)),
-            attribute("int", Value::IntValue(-9_007_199_254_740_993)),
-            attribute("zero", Value::IntValue(0)),
-            attribute("double", Value::DoubleValue(1.5)),
-            attribute("nan", Value::DoubleValue(f64::NAN)),
-            attribute("inf", Value::DoubleValue(f64::INFINITY)),
-            attribute("-inf", Value::DoubleValue(f64::NEG_INFINITY)),
+            attribute("string", "a\"\u{1}ü<"),
+            attribute("empty", String::new()),
+            attribute("bool", false),
+            attribute("int", -9_007_199_254_740_993),
+            attribute("zero", 0),
+            attribute("double", 1.5),
+            attribute("nan", f64::NAN),
+            attribute("inf", f64::INFINITY),
+            attribute("-inf", f64::NEG_INFINITY),
             attribute("bytes", Value::BytesValue(vec![0xfb, 0xff])),
             attribute(
                 "array",
                 Value::ArrayValue(ArrayValue {
-                    values: vec![
-                        any(Value::BoolValue(true)),
-                        AnyValue { value: None },
-                        any(Value::IntValue(1)),
-                    ],
+                    values: vec![any_value(true), AnyValue { value: None }, any_value(1)],
                 }),
             ),
             attribute("empty array", Value::ArrayValue(ArrayValue::default())),
-            attribute(
-                "map",
-                Value::KvlistValue(KeyValueList { values: vec![attribute("k", Value::DoubleValue(0.0))] }),
-            ),
+            attribute("map", map_value(vec![attribute("k", 0.0)])),
             KeyValue { key: "none".into(), ..KeyValue::default() },
             KeyValue { value: Some(AnyValue { value: None }), ..KeyValue::default() },
         ]
@@ -120,7 +104,7 @@ mod tests {
     }
 
     fn one() -> Vec<KeyValue> {
-        vec![attribute("k", Value::IntValue(1))]
+        vec![attribute("k", 1)]
     }
 
     fn one_json() -> Json {
@@ -231,8 +215,7 @@ mod tests {
 
     #[test]
     fn empty_fields_are_left_out_but_three_messages_are_always_there() {
-        let scope_spans = vec![ScopeSpans { spans: vec![Span::default()], ..ScopeSpans::default() }];
-        let batch = ResourceSpans { scope_spans, ..ResourceSpans::default() };
+        let batch = without_resource(vec![Span::default()]);
         let expected = json!({"batches": [
             {"resource": {}, "scopeSpans": [{"scope": {}, "spans": [{"status": {}}]}]}
         ]});

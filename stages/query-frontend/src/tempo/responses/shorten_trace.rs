@@ -77,16 +77,15 @@ fn halve(trace: &mut TraceSearchMetadata) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use vivace_proto::otlp::common::{AnyValue, KeyValue};
     use vivace_proto::tempopb::{ServiceStats, Span, SpanSet};
+    use vivace_testkit::attribute;
 
     use super::*;
 
     const MOST: usize = 1 << 20;
 
     fn trace(spansets: usize, spans: usize, text: &str) -> TraceSearchMetadata {
-        let value = Some(AnyValue { value: Some(Value::StringValue(text.into())) });
-        let attributes = vec![KeyValue { key: "blob".into(), value, ..KeyValue::default() }];
+        let attributes = vec![attribute("blob", text)];
         let span = |id: usize| Span {
             span_id: format!("{id:016x}"),
             attributes: attributes.clone(),

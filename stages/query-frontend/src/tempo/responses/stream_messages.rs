@@ -144,15 +144,14 @@ fn add_reason(status: &mut i32, message: &mut String, why: &str) {
 
 #[cfg(test)]
 mod tests {
-    use vivace_proto::otlp::common::any_value::Value;
-    use vivace_proto::otlp::common::{AnyValue, KeyValue};
+    use vivace_proto::otlp::common::KeyValue;
     use vivace_proto::tempopb::{Exemplar, Sample, TagValue};
+    use vivace_testkit::attribute;
 
     use super::*;
 
     fn label(text: String) -> Vec<KeyValue> {
-        let value = Some(AnyValue { value: Some(Value::StringValue(text)) });
-        vec![KeyValue { key: "span.url".into(), value, ..KeyValue::default() }]
+        vec![attribute("span.url", text)]
     }
 
     fn check<M: Message>(messages: &[M], count: usize) {

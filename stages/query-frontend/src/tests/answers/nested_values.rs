@@ -1,31 +1,26 @@
 //! Lists, maps and bytes in answers, over recent data and over blocks.
 
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue, KeyValueList};
+use vivace_proto::otlp::common::{ArrayValue, KeyValueList};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_testkit::{array_value, attribute, map_value};
 
-use super::{Fixture, Place, attribute, check, encoded, filled, found, json, span, text, traces};
-
-fn list(values: impl IntoIterator<Item = Value>) -> Value {
-    let values = values.into_iter().map(|value| AnyValue { value: Some(value) });
-    Value::ArrayValue(ArrayValue { values: values.collect() })
-}
+use super::{Fixture, Place, check, encoded, filled, found, json, span, traces};
 
 fn map(content: &str) -> Value {
-    Value::KvlistValue(KeyValueList { values: vec![text("content", content)] })
+    map_value(vec![attribute("content", content)])
 }
 
 /// Keys, their values, and the text of these.
 fn values() -> Vec<(&'static str, Value, String)> {
-    let texts = ["acme", "glo\"bex"].map(|text| Value::StringValue(text.into()));
     let large = "x".repeat(5000);
     vec![
-        ("texts", list(texts), r#"["acme","glo\"bex"]"#.into()),
-        ("numbers", list([Value::IntValue(1), Value::DoubleValue(2.5)]), "[1,2.5]".into()),
+        ("texts", array_value(["acme", "glo\"bex"]), r#"["acme","glo\"bex"]"#.into()),
+        ("numbers", array_value([Value::IntValue(1), Value::DoubleValue(2.5)]), "[1,2.5]".into()),
         ("map", map("a\nb"), r#"{"content":"a\u000ab"}"#.into()),
-        ("maps", list([map("a"), map("b")]), r#"[{"content":"a"},{"content":"b"}]"#.into()),
-        ("empty_list", list([]), "[]".into()),
+        ("maps", array_value([map("a"), map("b")]), r#"[{"content":"a"},{"content":"b"}]"#.into()),
+        ("empty_list", Value::ArrayValue(ArrayValue::default()), "[]".into()),
         ("empty_map", Value::KvlistValue(KeyValueList::default()), "{}".into()),
         ("bytes", Value::BytesValue(vec![0, 0xaf]), "00af".into()),
         ("large", map(&large), format!(r#"{{"content":"{large}"}}"#)),
@@ -109,7 +104,7 @@ async fn suggested_names_have_values_that_find_the_span() {
 
 #[tokio::test]
 async fn numbers_are_of_the_element_that_matched() {
-    let attributes = vec![attribute("n", list([1, 5, 9].map(Value::IntValue)))];
+    let attributes = vec![attribute("n", array_value([1, 5, 9]))];
     let data = traces(vec![Span { attributes, ..span("a", 10) }]);
     let searches = [("{ span.n > 1 && span.n < 9 } | max(span.n) = 5", "n", "a:[1,5,9]")];
     let time = (0, 100);

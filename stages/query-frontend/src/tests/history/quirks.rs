@@ -2,14 +2,13 @@
 
 use std::ops::Range;
 
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::Span;
+use vivace_testkit::{array_value, attribute};
 
 use super::stand_in::tempo;
 use super::{ALL, NEW, OLD, Old, UNTIL, answer, filled_with, path, span};
 use crate::Config;
-use crate::tests::fixture::{Fixture, Options, attribute};
+use crate::tests::fixture::{Fixture, Options};
 
 const GAP: &str = "x-vivace-history-gap";
 const INSTANT: &str = "/api/metrics/query";
@@ -20,14 +19,12 @@ const STEPS: &str = "/api/metrics/query_range?step=601001ms";
 fn spans(numbers: Range<u64>) -> Vec<Span> {
     let rich = |number: u64| {
         let mut span = span(number);
-        span.attributes.push(attribute("http.route", Value::StringValue(format!("/{}", number / 100))));
+        span.attributes.push(attribute("http.route", format!("/{}", number / 100)));
         if number.is_multiple_of(3) {
-            span.attributes.push(attribute("price", Value::DoubleValue((number % 8) as f64 * 2.5)));
+            span.attributes.push(attribute("price", (number % 8) as f64 * 2.5));
             span.trace_state = "ot=th:c".into();
         }
-        let values = vec![AnyValue { value: Some(Value::IntValue(1)) }; 2];
-        span.attributes
-            .extend((number < 100).then(|| attribute("list", Value::ArrayValue(ArrayValue { values }))));
+        span.attributes.extend((number < 100).then(|| attribute("list", array_value([1, 1]))));
         span
     };
     numbers.map(rich).collect()

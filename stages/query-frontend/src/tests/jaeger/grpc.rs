@@ -137,7 +137,7 @@ async fn errors_have_their_codes_and_are_counted() {
 async fn large_traces_and_spans_fit_into_messages() {
     let jaeger = Jaeger::empty(Config::default()).await;
     let with = |id: u64, bytes: usize| Span {
-        attributes: vec![text("long", &"x".repeat(bytes)), text("short", "kept")],
+        attributes: vec![attribute("long", "x".repeat(bytes)), attribute("short", "kept")],
         ..span(CART, (id, 0), "work", SpanKind::Server, ORDER_START + id)
     };
     let large = (1..=8).map(|id| with(id, 600 << 10)).chain([with(9, 5 << 20)]);

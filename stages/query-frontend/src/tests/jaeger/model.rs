@@ -1,8 +1,8 @@
 //! What becomes of OTLP in Jaeger's model, and in OTLP's JSON.
 
 use serde_json::json;
-use vivace_proto::otlp::common::KeyValueList;
 use vivace_proto::otlp::trace::span::Link;
+use vivace_testkit::{attribute, map_value, without_resource};
 
 use super::*;
 
@@ -29,7 +29,7 @@ async fn fields_become_tags_logs_references_and_processes() {
         attributes,
         ..Link::default()
     };
-    let map = KeyValueList { values: vec![text("a", "b")] };
+    let map = map_value(vec![attribute("a", "b")]);
     let named = |name: &str, attributes| Event {
         time_unix_nano: ORDER_START,
         name: name.into(),
@@ -40,25 +40,22 @@ async fn fields_become_tags_logs_references_and_processes() {
         flags: 0x101,
         trace_state: "a=b".into(),
         attributes: vec![
-            attribute("big", Value::IntValue(-(1 << 53))),
+            attribute("big", -(1 << 53)),
             attribute("bytes", Value::BytesValue(vec![0xfb, 0xff])),
-            attribute("error", Value::BoolValue(true)),
-            attribute("map", Value::KvlistValue(map)),
-            attribute("nan", Value::DoubleValue(f64::NAN)),
-            attribute("peer.ipv4", Value::IntValue(-1_062_731_775)),
+            attribute("error", true),
+            attribute("map", map),
+            attribute("nan", f64::NAN),
+            attribute("peer.ipv4", -1_062_731_775),
         ],
-        events: vec![named("retry", vec![]), named("other", vec![text("event", "own")])],
-        links: vec![link(CART, 1, vec![]), link(ORDER, 9, vec![text("opentracing.ref_type", "child_of")])],
+        events: vec![named("retry", vec![]), named("other", vec![attribute("event", "own")])],
+        links: vec![
+            link(CART, 1, vec![]),
+            link(ORDER, 9, vec![attribute("opentracing.ref_type", "child_of")]),
+        ],
         status: Some(Status { code: 2, message: "bad".into() }),
         ..span(CART, (2, 1), "work", SpanKind::Consumer, ORDER_START + 1999)
     };
-    let bare = ResourceSpans {
-        scope_spans: vec![ScopeSpans {
-            spans: vec![span(CART, (1, 0), "", SpanKind::Unspecified, ORDER_START)],
-            ..Default::default()
-        }],
-        ..ResourceSpans::default()
-    };
+    let bare = without_resource(vec![span(CART, (1, 0), "", SpanKind::Unspecified, ORDER_START)]);
     let jaeger = Jaeger::empty(Config::default()).await;
     jaeger.send(CART, vec![of_service("a", vec![full]), bare]).await;
     let (spans, processes) = spans_of(&jaeger, "AAAAAAAAAMI%3D").await;

@@ -2,8 +2,9 @@
 
 use serde_json::{Value as Json, json};
 use vivace_proto::otlp::trace::Span;
+use vivace_testkit::{attribute, of_service};
 
-use super::{Agent, failed, lines, next_offset, service, span, text};
+use super::{Agent, failed, lines, next_offset, span};
 use crate::tests::fixture::TRACE_HEX;
 
 /// Calls of each tool that queries, which ask for as much as they may.
@@ -34,14 +35,16 @@ fn hostile(number: u64) -> String {
 }
 
 async fn crowded() -> Agent {
-    let mut attributes: Vec<_> = (0..1000).map(|number| text(&hostile(number), &hostile(number))).collect();
-    attributes.push(text("note", &hostile(0).repeat(1000)));
-    let mut spans = vec![service("shop", vec![Span { attributes, ..span(1, 0, "root", 0, 9000) }])];
+    let mut attributes: Vec<_> =
+        (0..1000).map(|number| attribute(&hostile(number), hostile(number))).collect();
+    attributes.push(attribute("note", hostile(0).repeat(1000)));
+    let mut spans = vec![of_service("shop", vec![Span { attributes, ..span(1, 0, "root", 0, 9000) }])];
     for number in 2..500 {
         let mut attributes: Vec<_> =
-            (0..60).map(|key| text(&format!("{key}{}", hostile(0)), &hostile(number % 2))).collect();
-        attributes
-            .extend(["note", "session.id", "gen_ai.request.model"].map(|key| text(key, &hostile(number))));
+            (0..60).map(|key| attribute(&format!("{key}{}", hostile(0)), hostile(number % 2))).collect();
+        attributes.extend(
+            ["note", "session.id", "gen_ai.request.model"].map(|key| attribute(key, hostile(number))),
+        );
         let child =
             Span { kind: 2, attributes, ..span(number, 1, &hostile(number), number * 10, number * 10 + 9) };
         let child = if number % 2 == 0 { failed(child, &hostile(number)) } else { child };
@@ -50,7 +53,7 @@ async fn crowded() -> Agent {
             parent_span_id: Vec::new(),
             ..child.clone()
         };
-        spans.extend([service(&hostile(number), vec![child]), service("shop", vec![alone])]);
+        spans.extend([of_service(&hostile(number), vec![child]), of_service("shop", vec![alone])]);
     }
     Agent::of(spans).await
 }

@@ -3,8 +3,9 @@
 use object_store::{ObjectStoreExt, PutPayload};
 use serde_json::json;
 use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_testkit::{attribute, of_service};
 
-use super::{Agent, Value, attribute, enabled, lines, order, service, span, text};
+use super::{Agent, enabled, lines, order, span};
 use crate::tests::fixture::{Fixture, TRACE_HEX, home};
 
 #[tokio::test]
@@ -33,7 +34,7 @@ Complete through 2026-05-28T20:26:40Z: spans that arrived later may be missing."
 
 #[tokio::test]
 async fn the_map_says_which_edges_go_through_a_queue() {
-    let consumer = service("mailer", vec![Span { kind: 5, ..span(7, 6, "send", 1000, 1100) }]);
+    let consumer = of_service("mailer", vec![Span { kind: 5, ..span(7, 6, "send", 1000, 1100) }]);
     let agent = Agent::of([order(), vec![consumer]].concat()).await;
     let map = agent.call("service_map", json!({"service": "mailer"})).await;
     assert_eq!(lines(&map), ["«shop» -> «mailer» through a queue: 1 call, p50 100ms, p95 100ms"]);
@@ -108,15 +109,15 @@ async fn compare_names_the_cause_and_no_chance() {
         let (pod, version) = (format!("pod-{}", number % 10), if number < 150 { "1.0" } else { "1.1" });
         let colour = if number.is_multiple_of(3) { "red" } else { "blue" };
         let attributes = vec![
-            text("pod", &pod),
-            text("version", version),
-            text("colour", colour),
-            text("id", &number.to_string()),
+            attribute("pod", &pod),
+            attribute("version", version),
+            attribute("colour", colour),
+            attribute("id", number.to_string()),
         ];
         let (start, took) = (number * 1000, if pod == "pod-3" { 900 } else { 10 });
         Span { attributes, ..span(number + 1, 0, "GET", start, start + took) }
     };
-    let agent = Agent::of(vec![service("shop", (0..200).map(request).collect())]).await;
+    let agent = Agent::of(vec![of_service("shop", (0..200).map(request).collect())]).await;
     let slow = agent.call("compare", json!({"selection": "duration > 500ms"})).await;
     assert!(slow.starts_with("20 spans selected, 180 others"), "{slow}");
     assert_eq!(lines(&slow)[1..], ["«span.pod»: «pod-3» 100 % vs 0 %"]);
@@ -129,9 +130,9 @@ async fn compare_names_the_cause_and_no_chance() {
 #[tokio::test]
 async fn names_and_values_are_written_as_queries_take_them() {
     let mut spans = order();
-    spans.push(service(
+    spans.push(of_service(
         "shop",
-        vec![Span { attributes: vec![text("order id", "7")], ..span(7, 1, "log", 0, 1) }],
+        vec![Span { attributes: vec![attribute("order id", "7")], ..span(7, 1, "log", 0, 1) }],
     ));
     let agent = Agent::of(spans).await;
     let names = agent.call("attribute_names", json!({"scope": "span"})).await;
@@ -163,15 +164,15 @@ async fn names_and_values_are_written_as_queries_take_them() {
 async fn sessions_and_usage_of_language_models() {
     let chat = |id: u64, session: &str, prompt: &str| {
         let attributes = vec![
-            text("session.id", session),
-            text("gen_ai.request.model", "small"),
-            text("gen_ai.input.messages", prompt),
-            attribute("gen_ai.usage.input_tokens", Value::IntValue(100)),
-            attribute("gen_ai.usage.output_tokens", Value::IntValue(7)),
+            attribute("session.id", session),
+            attribute("gen_ai.request.model", "small"),
+            attribute("gen_ai.input.messages", prompt),
+            attribute("gen_ai.usage.input_tokens", 100),
+            attribute("gen_ai.usage.output_tokens", 7),
         ];
         Span { trace_id: vec![id as u8; 16], attributes, ..span(id, 0, "chat", id * 1000, id * 1000 + 500) }
     };
-    let agent = Agent::of(vec![service(
+    let agent = Agent::of(vec![of_service(
         "bot",
         vec![chat(1, "a", "my Refund"), chat(2, "a", "thanks"), chat(3, "b", "hello")],
     )])

@@ -5,8 +5,9 @@ use vivace_proto::otlp::common::any_value::Value;
 use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::Span;
 use vivace_proto::otlp::trace::span::{Event, Link};
+use vivace_testkit::{attribute, of_service};
 
-use super::{Agent, BEGIN, MS, attribute, failed, lines, next_offset, order, service, span, text};
+use super::{Agent, BEGIN, MS, failed, lines, next_offset, order, span};
 use crate::tests::fixture::TRACE_HEX;
 
 #[tokio::test]
@@ -83,7 +84,7 @@ async fn of_100_000_spans_the_slow_and_the_failed_one_are_shown_and_all_can_be_r
             spans.push(if (batch, item) == (500, 50) { failed(span, "bad item") } else { span });
         }
     }
-    let agent = Agent::of(vec![service("worker", spans)]).await;
+    let agent = Agent::of(vec![of_service("worker", spans)]).await;
     let outline = agent.call("trace_outline", json!({"trace_id": TRACE_HEX})).await;
     for expected in [
         format!("\n    {:016x} +1m40s 1m30s «item» *\n", 1_000_099),
@@ -116,7 +117,7 @@ async fn of_100_000_spans_the_slow_and_the_failed_one_are_shown_and_all_can_be_r
 #[tokio::test]
 async fn the_error_at_the_end_of_a_long_chain_is_named() {
     let chain = (1..=20_000).map(|id| failed(span(id, id - 1, "recurse", 0, 10), ""));
-    let agent = Agent::of(vec![service("a", chain.collect())]).await;
+    let agent = Agent::of(vec![of_service("a", chain.collect())]).await;
     let outline = agent.call("trace_outline", json!({"trace_id": TRACE_HEX, "limit": 200})).await;
     assert_eq!(
         lines(&outline)[0],
@@ -131,7 +132,7 @@ async fn details_have_all_of_a_span() {
     let event = Event {
         time_unix_nano: BEGIN + 3 * MS,
         name: "exception".into(),
-        attributes: vec![text("stack", "a\nb")],
+        attributes: vec![attribute("stack", "a\nb")],
         ..Event::default()
     };
     let full = Span {
@@ -141,7 +142,7 @@ async fn details_have_all_of_a_span() {
         dropped_events_count: 2,
         ..failed(span(2, 1, "charge", 0, 5), "declined")
     };
-    let agent = Agent::of(vec![service("payment", vec![full])]).await;
+    let agent = Agent::of(vec![of_service("payment", vec![full])]).await;
     assert_eq!(
         lines(&agent.call("span_details", json!({"trace_id": TRACE_HEX, "span_id": "2"})).await),
         [
@@ -162,8 +163,8 @@ async fn details_have_all_of_a_span() {
 #[tokio::test]
 async fn a_long_prompt_is_read_whole_in_pieces() {
     let prompt: String = (0..20_000).map(|line| format!("línea {line} 🙂\n")).collect();
-    let chat = Span { attributes: vec![text("gen_ai.prompt", &prompt)], ..span(1, 0, "chat", 0, 5) };
-    let agent = Agent::of(vec![service("bot", vec![chat])]).await;
+    let chat = Span { attributes: vec![attribute("gen_ai.prompt", &prompt)], ..span(1, 0, "chat", 0, 5) };
+    let agent = Agent::of(vec![of_service("bot", vec![chat])]).await;
     let details = agent.call("span_details", json!({"trace_id": TRACE_HEX, "span_id": "1"})).await;
     assert!(
         lines(&details)[2].ends_with(" bytes, #2)") && details.contains("Left out: the ends"),

@@ -4,8 +4,9 @@ use axum::body::Body;
 use axum::http::Request;
 use serde_json::json;
 use vivace_proto::otlp::trace::Span;
+use vivace_testkit::{attribute, of_service};
 
-use super::{Agent, service, span, text};
+use super::{Agent, span};
 
 /// Ten minutes of requests. In the last four, a statement runs in a loop, and a consumer sends nothing.
 async fn incident(statement: &str) -> Agent {
@@ -16,12 +17,12 @@ async fn incident(statement: &str) -> Agent {
             |trace: u64, kind, span| Span { trace_id: u128::from(trace).to_be_bytes().into(), kind, ..span };
         orders.push(of(second + 1, 2, span(1, 0, "GET /orders", start, start + 10 * calls + 5)));
         orders.extend((0..calls).map(|call| Span {
-            attributes: vec![text("db.statement", statement)],
+            attributes: vec![attribute("db.statement", statement)],
             ..of(second + 1, 3, span(2 + call, 1, "SELECT", start + 10 * call, start + 10 * call + 10))
         }));
         mails.extend((second < 360).then(|| of(second + 1000, 5, span(1, 0, "send", start, start + 5))));
     }
-    Agent::of(vec![service("orders", orders), service("mailer", mails)]).await
+    Agent::of(vec![of_service("orders", orders), of_service("mailer", mails)]).await
 }
 
 #[tokio::test]

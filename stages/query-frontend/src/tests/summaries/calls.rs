@@ -5,6 +5,7 @@ use vivace_digest::calls::{FAR_SLACK, Update};
 use vivace_digest::testing::digest_blocks;
 use vivace_digest::{DigestFolder, DigestId, SectionKind, build};
 use vivace_model::UnixNanos;
+use vivace_testkit::{attribute, of_service};
 
 use super::*;
 
@@ -41,16 +42,16 @@ fn blocks() -> Vec<TracesData> {
     let mut blocks = vec![TracesData::default(); 13];
     for trace in 0..35 {
         let (minute, url) =
-            (trace * 20 + 19, |host: &str| vec![text("http.url", &format!("https://me@{host}/{trace}"))]);
+            (trace * 20 + 19, |host: &str| vec![attribute("http.url", format!("https://me@{host}/{trace}"))]);
         let mut spans = vec![
             (minute, "web", span(1, 0, SERVER, vec![])),
             (minute, "web", span(2, 1, CLIENT, url("cart:8080"))),
             (minute, "web", span(3, 1, CLIENT, url("bank.test"))),
             (minute + trace % 2, "cart", span(4, 2, SERVER, vec![])),
-            (minute + 1, "cart", span(5, 4, CLIENT, vec![text("db.system", "redis")])),
+            (minute + 1, "cart", span(5, 4, CLIENT, vec![attribute("db.system", "redis")])),
         ];
         if trace == 10 {
-            spans.push((minute, "web", span(6, 1, PRODUCER, vec![text("messaging.system", "kafka")])));
+            spans.push((minute, "web", span(6, 1, PRODUCER, vec![attribute("messaging.system", "kafka")])));
             spans.push((minute + 180, "mail", span(7, 6, CONSUMER, vec![])));
         }
         for (minute, service, span) in spans {
@@ -235,7 +236,7 @@ async fn days_without_spans_get_no_digest() {
 
 #[tokio::test]
 async fn a_late_child_answers_a_long_call_at_once() {
-    let call = at(10, 102, "job", span(1, 0, CLIENT, vec![text("peer.service", "x")]));
+    let call = at(10, 102, "job", span(1, 0, CLIENT, vec![attribute("peer.service", "x")]));
     let pair = Pair::with(vec![changed(call, |it| it.end_time_unix_nano += 3 * HOUR)]).await;
     assert_eq!(requests(&pair.compare().await.0, "job", "x"), Some(1));
     pair.add_block(vec![at(130, 102, "worker", span(2, 1, SERVER, vec![]))]).await;
@@ -245,7 +246,7 @@ async fn a_late_child_answers_a_long_call_at_once() {
 
 /// A message without its consumer, and a span without its parent.
 fn open_traces() -> Vec<ResourceSpans> {
-    let message = span(1, 0, PRODUCER, vec![text("messaging.system", "kafka")]);
+    let message = span(1, 0, PRODUCER, vec![attribute("messaging.system", "kafka")]);
     vec![at(10, 9002, "job", message), at(70, 9003, "early", span(2, 1, SERVER, vec![]))]
 }
 

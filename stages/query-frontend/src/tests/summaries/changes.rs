@@ -3,6 +3,7 @@
 use serde_json::json;
 use vivace_proto::otlp::trace::Status;
 use vivace_proto::otlp::trace::span::Link;
+use vivace_testkit::{attribute, of_resource, of_service};
 
 use super::*;
 
@@ -30,9 +31,9 @@ async fn deployed_at(arrival: u64) -> Caller {
                 end_time_unix_nano: start + millis * 1_000_000,
                 ..span(id, id - 1, kind, vec![])
             };
-            let version = text("service.version", if is_new && id > 1 { "2" } else { "1" });
+            let version = attribute("service.version", if is_new && id > 1 { "2" } else { "1" });
             all.push(of_resource(
-                vec![text("service.name", service), version, text(key, environment)],
+                vec![attribute("service.name", service), version, attribute(key, environment)],
                 vec![span],
             ));
         }
@@ -184,7 +185,7 @@ async fn a_backlog_is_found_and_explained_by_parents_and_by_links() {
 
 #[tokio::test]
 async fn an_unknown_attribute_and_an_ignored_sample_get_a_hint() {
-    let spans = vec![span(1, 0, 2, vec![text("cloud.availability_zone", "a")])];
+    let spans = vec![span(1, 0, 2, vec![attribute("cloud.availability_zone", "a")])];
     let caller = Caller::of_block(vec![of_service("a", spans)]).await;
     let hint = "No span has `.zone`, but there is `span.cloud.availability_zone`.";
     assert_eq!(caller.get("/api/metrics/breakdown?by=zone").await["hint"], hint);
@@ -196,7 +197,7 @@ async fn an_unknown_attribute_and_an_ignored_sample_get_a_hint() {
 async fn an_error_group_names_the_hosts_that_its_clients_called() {
     let failed = |id, kind, host| Span {
         status: Some(Status { code: 2, message: "reset".into() }),
-        ..span(id, 0, kind, vec![text("server.address", host)])
+        ..span(id, 0, kind, vec![attribute("server.address", host)])
     };
     let spans = vec![failed(1, 3, "bank"), failed(2, 3, "fraud"), failed(3, 2, "own")];
     let answer = Caller::of_block(vec![of_service("a", spans)]).await.get("/api/metrics/errors?").await;

@@ -3,8 +3,9 @@
 use serde_json::{Value as Json, json};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
+use vivace_testkit::{attribute, of_service};
 
-use super::{BEGIN, Caller, Config, S, Value, attribute, list, of_service, span, text, texts};
+use super::{BEGIN, Caller, Config, S, list, span, texts};
 
 /// It starts as many seconds after the beginning as its id says, and takes one.
 fn failed(id: u64, parent: u64, message: &str) -> Span {
@@ -63,10 +64,12 @@ async fn messages_that_differ_in_ids_and_numbers_are_one_group() {
     ];
     let mut spans: Vec<_> = (1..).zip(messages).map(|(id, message)| failed(id, 0, message)).collect();
     for (id, code) in [(10, 404), (11, 503)] {
-        let attributes = vec![attribute("http.status_code", Value::IntValue(code))];
+        let attributes = vec![attribute("http.status_code", code)];
         spans.push(Span { attributes, ..failed(id, 0, "") });
-        let attributes =
-            vec![text("exception.type", "KeyError"), text("exception.message", &format!("user_{id}"))];
+        let attributes = vec![
+            attribute("exception.type", "KeyError"),
+            attribute("exception.message", format!("user_{id}")),
+        ];
         let events = vec![Event::default(), Event { attributes, ..Event::default() }];
         spans.push(Span { events, ..failed(id + 10, 0, "") });
     }

@@ -1,8 +1,9 @@
 //! Tests of `/api/explain` with the engine: its parameters, and that its queries find the spans.
 
 use vivace_proto::otlp::trace::{ResourceSpans, Span};
+use vivace_testkit::{attribute, of_service};
 
-use super::{BEGIN, Caller, S, encoded, list, of_service, span, text};
+use super::{BEGIN, Caller, S, encoded, list, span};
 
 const MS: u64 = 1_000_000;
 
@@ -15,10 +16,10 @@ fn request(second: u64) -> [ResourceSpans; 2] {
         end_time_unix_nano: start + (id + ms) * MS,
         ..span(id, id - 1, kind, attributes)
     };
-    let statement = text("db.statement", &format!("SELECT \"<b>\" FROM t WHERE (id = {second})"));
+    let statement = attribute("db.statement", format!("SELECT \"<b>\" FROM t WHERE (id = {second})"));
     let other = Span {
         parent_span_id: 3_u64.to_be_bytes().into(),
-        ..span(5, 3, 0, vec![text("db.statement", "SELECT 1")])
+        ..span(5, 3, 0, vec![attribute("db.statement", "SELECT 1")])
     };
     [
         of_service("web", vec![span(1, 2, 20 + 3 * delay, vec![]), span(2, 3, 15 + 3 * delay, vec![])]),

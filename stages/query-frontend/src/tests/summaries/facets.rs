@@ -2,11 +2,11 @@
 
 use serde_json::{Value as Json, json};
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, ArrayValue};
 use vivace_proto::otlp::trace::span::Event;
 use vivace_proto::otlp::trace::{Span, TracesData};
+use vivace_testkit::{array_value, attribute, of_resource, of_service};
 
-use super::{Caller, attribute, encoded, list, of_resource, of_service, span, text, texts};
+use super::{Caller, encoded, list, span, texts};
 use crate::Config;
 
 /// The facets of a query, after checking each count.
@@ -51,18 +51,18 @@ async fn ids_ports_constants_long_texts_and_copies_are_left_out() {
     let service = |name: &str, ids: std::ops::Range<u64>| {
         let own = |id: u64| {
             let attributes = vec![
-                text("order", &id.to_string()),
-                text("session", &format!("{:032x}", id % 7)),
-                text("constant", "x"),
-                text("net.peer.port", &(id % 3).to_string()),
-                text("long", &format!("{}{}", "why ".repeat(30), id % 5)),
-                text("a \"plan\"\n", if id.is_multiple_of(4) { "gold\n\\" } else { "free" }),
-                attribute("retried", Value::BoolValue(id.is_multiple_of(9))),
+                attribute("order", id.to_string()),
+                attribute("session", format!("{:032x}", id % 7)),
+                attribute("constant", "x"),
+                attribute("net.peer.port", (id % 3).to_string()),
+                attribute("long", format!("{}{}", "why ".repeat(30), id % 5)),
+                attribute("a \"plan\"\n", if id.is_multiple_of(4) { "gold\n\\" } else { "free" }),
+                attribute("retried", id.is_multiple_of(9)),
             ];
             span(id, 0, 2, attributes)
         };
         of_resource(
-            vec![text("service.name", name), text("k8s.deployment.name", &format!("{name}-1"))],
+            vec![attribute("service.name", name), attribute("k8s.deployment.name", format!("{name}-1"))],
             ids.map(own).collect(),
         )
     };
@@ -76,15 +76,14 @@ async fn ids_ports_constants_long_texts_and_copies_are_left_out() {
 
 #[tokio::test]
 async fn numbers_lists_and_events_count_as_conditions_find_them() {
-    let item = |text: &str| AnyValue { value: Some(Value::StringValue(text.into())) };
-    let both = Value::ArrayValue(ArrayValue { values: vec![item("a"), item("b")] });
+    let both = array_value(["a", "b"]);
     let event = |name: &str| Event { name: name.into(), ..Event::default() };
     let numbers =
         [Value::IntValue(2), Value::DoubleValue(2.0), Value::DoubleValue(-0.5), Value::DoubleValue(f64::NAN)];
     let mut spans: Vec<_> =
         (1..).zip(numbers).map(|(id, n)| span(id, 0, 2, vec![attribute("n", n)])).collect();
     spans.push(Span { events: vec![event("x"), event("y")], ..span(5, 0, 2, vec![attribute("tags", both)]) });
-    spans.push(Span { events: vec![event("y")], ..span(6, 0, 2, vec![text("tags", "a")]) });
+    spans.push(Span { events: vec![event("y")], ..span(6, 0, 2, vec![attribute("tags", "a")]) });
     let caller = Caller::of_block(vec![of_service("a", spans)]).await;
     let named =
         "attribute=span.n&attribute=span.tags&attribute=event:name&attribute=.none&attribute=duration";

@@ -5,9 +5,9 @@ mod amounts;
 use serde_json::json;
 use vivace_model::ByteSize;
 use vivace_proto::internal::search::Kind;
-use vivace_proto::otlp::common::{ArrayValue, KeyValueList};
 use vivace_proto::otlp::trace::Status;
 use vivace_proto::otlp::trace::span::Event;
+use vivace_testkit::{array_value, attribute, map_value, of_service};
 
 use super::*;
 use crate::tests::scripted::{Scripted, nothing};
@@ -18,10 +18,6 @@ prices:
   big: { input: 10, cached_input: 1, cache_write: 20, output: 100 }
   small*: { input: 1 }
 ";
-
-fn int(key: &str, value: i64) -> KeyValue {
-    attribute(key, Value::IntValue(value))
-}
 
 /// A span of the trace with this number, which starts that many seconds after the others.
 fn of_trace(trace: u32, id: u64, parent: u64, attributes: Vec<KeyValue>) -> Span {
@@ -36,8 +32,9 @@ fn of_trace(trace: u32, id: u64, parent: u64, attributes: Vec<KeyValue>) -> Span
 }
 
 fn gen_ai(model: &str, input: i64, output: i64) -> Vec<KeyValue> {
-    let tokens = [int("gen_ai.usage.input_tokens", input), int("gen_ai.usage.output_tokens", output)];
-    [&[text("gen_ai.request.model", model)], &tokens[..]].concat()
+    let tokens =
+        [attribute("gen_ai.usage.input_tokens", input), attribute("gen_ai.usage.output_tokens", output)];
+    [&[attribute("gen_ai.request.model", model)], &tokens[..]].concat()
 }
 
 /// With these spans spread over two blocks and the log.
@@ -52,24 +49,33 @@ async fn caller(config: Config, spans: Vec<Span>) -> Caller {
 
 /// Two sessions of two traces each, and a call outside of any.
 fn conversations() -> Vec<Span> {
-    let owner = |key: &str, session: &str, user: &str| vec![text(key, session), text("user.id", user)];
-    let cached =
-        vec![int("gen_ai.usage.cache_read.input_tokens", 500), text("gen_ai.response.model", "big-1")];
-    let failed = of_trace(1, 2, 1, vec![text("gen_ai.request.model", "big")]);
-    let inference = vec![
-        text("llm.model_name", "unknown"),
-        int("llm.token_count.prompt", 7),
-        int("llm.token_count.completion", 3),
+    let owner =
+        |key: &str, session: &str, user: &str| vec![attribute(key, session), attribute("user.id", user)];
+    let cached = vec![
+        attribute("gen_ai.usage.cache_read.input_tokens", 500),
+        attribute("gen_ai.response.model", "big-1"),
     ];
-    let paid = [inference.clone(), vec![attribute("llm.cost.total", Value::DoubleValue(0.5))]].concat();
-    let as_text = vec![text("gen_ai.request.model", "small-2"), text("gen_ai.usage.prompt_tokens", "4000")];
+    let failed = of_trace(1, 2, 1, vec![attribute("gen_ai.request.model", "big")]);
+    let inference = vec![
+        attribute("llm.model_name", "unknown"),
+        attribute("llm.token_count.prompt", 7),
+        attribute("llm.token_count.completion", 3),
+    ];
+    let paid = [inference.clone(), vec![attribute("llm.cost.total", 0.5)]].concat();
+    let as_text =
+        vec![attribute("gen_ai.request.model", "small-2"), attribute("gen_ai.usage.prompt_tokens", "4000")];
     vec![
         // The agent repeats the sums, and a framework the call of its client.
         of_trace(0, 1, 0, owner("gen_ai.conversation.id", "a\"1", "ann")),
         of_trace(0, 2, 1, gen_ai("big", 3000, 300)),
         of_trace(0, 3, 2, [gen_ai("big", 1000, 100), cached].concat()),
         of_trace(0, 4, 2, gen_ai("big", 2000, 200)),
-        of_trace(0, 5, 4, [gen_ai("big", 2000, 200), vec![int("llm.token_count.prompt", 2000)]].concat()),
+        of_trace(
+            0,
+            5,
+            4,
+            [gen_ai("big", 2000, 200), vec![attribute("llm.token_count.prompt", 2000)]].concat(),
+        ),
         of_trace(1, 1, 0, owner("session.id", "a\"1", "ann")),
         Span { status: Some(Status { code: 2, ..Status::default() }), ..failed },
         of_trace(2, 1, 0, owner("thread", "b", "bob")),
@@ -148,7 +154,7 @@ async fn a_session_has_all_its_traces_and_the_query_that_finds_them() {
 async fn a_failed_call_counts_without_a_model() {
     let call = |trace: u32| {
         let status = Some(Status { code: 2, ..Status::default() });
-        Span { status, ..of_trace(trace, 1, 0, vec![text("llm.system", "openai")]) }
+        Span { status, ..of_trace(trace, 1, 0, vec![attribute("llm.system", "openai")]) }
     };
     let usage = caller(Config::default(), (0..3).map(call).collect()).await.get("/api/llm/usage?").await;
     assert_eq!(rows(&usage, "groups", "name"), json!([[null, 3, 3, 0, 0, null, 0]]));
@@ -166,7 +172,7 @@ async fn a_hidden_root_gives_no_name_to_visible_calls() {
 #[tokio::test]
 async fn more_traces_than_a_job_has_series_are_counted_in_parts() {
     let trace = |trace: u32| {
-        let root = of_trace(trace, 1, 0, vec![text("session.id", &format!("s{}", trace % 2))]);
+        let root = of_trace(trace, 1, 0, vec![attribute("session.id", format!("s{}", trace % 2))]);
         // In another part than its root.
         let call =
             Span { trace_id: root.trace_id.clone(), ..of_trace(trace + 50, 2, 1, gen_ai("big", 10, 1)) };
@@ -187,7 +193,7 @@ async fn more_traces_than_a_job_has_series_are_counted_in_parts() {
 fn chats(traces: u32) -> Vec<Span> {
     let chat = |trace: u32| {
         [
-            of_trace(trace, 1, 0, vec![text("session.id", "s"), text("user.id", "u")]),
+            of_trace(trace, 1, 0, vec![attribute("session.id", "s"), attribute("user.id", "u")]),
             of_trace(trace, 2, 1, gen_ai("big", 10, 1)),
         ]
     };
@@ -228,7 +234,7 @@ async fn a_broad_search_makes_no_scans_for_traces_without_calls() {
 #[tokio::test]
 async fn a_search_finds_a_session_by_any_span_of_any_of_its_traces() {
     let mut spans = conversations();
-    spans.push(of_trace(3, 2, 1, vec![text("tool", "mail")]));
+    spans.push(of_trace(3, 2, 1, vec![attribute("tool", "mail")]));
     let caller = caller(Config::default(), spans).await;
     for (search, id) in [("{ span.tool = \"mail\" }", "b"), ("{ } | count() > 4", "a\"1")] {
         let answer = caller.get(&format!("/api/llm/sessions?q={}", encoded(search))).await;
@@ -238,9 +244,7 @@ async fn a_search_finds_a_session_by_any_span_of_any_of_its_traces() {
 
 #[tokio::test]
 async fn the_cost_of_a_parent_pays_for_the_tokens_below_it() {
-    let costing = |cost: f64| {
-        [gen_ai("big", 1000, 0), vec![attribute("gen_ai.usage.cost", Value::DoubleValue(cost))]].concat()
-    };
+    let costing = |cost: f64| [gen_ai("big", 1000, 0), vec![attribute("gen_ai.usage.cost", cost)]].concat();
     let spans = vec![
         of_trace(0, 1, 0, costing(0.5)),
         of_trace(0, 2, 1, gen_ai("big", 1000, 0)),
@@ -259,20 +263,24 @@ fn dialects(said: &str) -> Vec<Span> {
         char::from_u32(unit.into()).filter(char::is_ascii).map_or(format!("\\u{unit:04x}"), String::from)
     };
     let ascii: String = json!([{ "content": said }]).to_string().encode_utf16().map(escape).collect();
-    let map = Value::KvlistValue(KeyValueList { values: vec![text("content", said)] });
-    let structured = Value::ArrayValue(ArrayValue { values: vec![AnyValue { value: Some(map) }] });
+    let map = map_value(vec![attribute("content", said)]);
+    let structured = array_value([map]);
     let places = [
-        (false, text("gen_ai.input.messages", &ascii)),
+        (false, attribute("gen_ai.input.messages", &ascii)),
         (false, attribute("gen_ai.output.messages", structured.clone())),
-        (true, text("gen_ai.input.messages", &ascii)),
+        (true, attribute("gen_ai.input.messages", &ascii)),
         (true, attribute("gen_ai.output.messages", structured)),
-        (false, text("llm.input_messages.0.message.content", said)),
-        (false, text("llm.input_messages.12.message.contents.1.message_content.text", said)),
-        (false, text("gen_ai.completion.3.content", said)),
+        (false, attribute("llm.input_messages.0.message.content", said)),
+        (false, attribute("llm.input_messages.12.message.contents.1.message_content.text", said)),
+        (false, attribute("gen_ai.completion.3.content", said)),
     ];
     let call = |(trace, (on_event, content)): (u32, (bool, KeyValue))| {
-        let call =
-            of_trace(trace, 1, 0, [gen_ai("big", 1, 1), vec![int("session.id", trace.into())]].concat());
+        let call = of_trace(
+            trace,
+            1,
+            0,
+            [gen_ai("big", 1, 1), vec![attribute("session.id", i64::from(trace))]].concat(),
+        );
         match on_event {
             true => Span { events: vec![Event { attributes: vec![content], ..Event::default() }], ..call },
             false => Span { attributes: [call.attributes.clone(), vec![content]].concat(), ..call },
@@ -304,8 +312,8 @@ async fn keys_with_indexes_have_one_name_that_finds_them_all() {
         if index == 2000 + trace { "tool" } else { ["user", "system"][trace as usize % 2] }
     };
     let call = |trace: u32| {
-        let roles = (0..3000).map(|index| text(&format!("m.{index}.role"), role(trace, index)));
-        of_trace(trace, 1, 0, roles.chain([int("peer.10.0.0.1.2xx", 1)]).collect())
+        let roles = (0..3000).map(|index| attribute(&format!("m.{index}.role"), role(trace, index)));
+        of_trace(trace, 1, 0, roles.chain([attribute("peer.10.0.0.1.2xx", 1)]).collect())
     };
     let caller = caller(Config::default(), (0..3).map(call).collect()).await;
     let names = caller.get("/api/v2/search/tags?scope=span").await;

@@ -3,6 +3,7 @@
 use vivace_api::plan::{AccessPath, Plan};
 use vivace_digest::testing::digest_blocks;
 use vivace_query::PathLabels;
+use vivace_testkit::{attribute, of_service};
 
 use super::*;
 use crate::tests::fixture::TRACE_HEX;
@@ -21,17 +22,11 @@ fn block(has_odd_name: bool) -> TracesData {
         name: if has_odd_name && number == 0 { "x".repeat(2000) } else { "work".into() },
         start_time_unix_nano: FIRST + number * 12 * S,
         end_time_unix_nano: FIRST + number * 12 * S + 1000,
-        attributes: vec![attribute("order.id", Value::StringValue(format!("order-{number}")))],
+        attributes: vec![attribute("order.id", format!("order-{number}"))],
         ..Span::default()
     };
 
-    let attributes = vec![attribute("service.name", Value::StringValue("cart".into()))];
-    let resource_spans = ResourceSpans {
-        resource: Some(Resource { attributes, ..Resource::default() }),
-        scope_spans: vec![ScopeSpans { spans: (0..SPANS).map(span).collect(), ..ScopeSpans::default() }],
-        ..ResourceSpans::default()
-    };
-    TracesData { resource_spans: vec![resource_spans] }
+    TracesData { resource_spans: vec![of_service("cart", (0..SPANS).map(span).collect())] }
 }
 
 async fn with_digests(config: Config, block: TracesData) -> Caller {

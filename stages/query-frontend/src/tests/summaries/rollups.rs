@@ -4,8 +4,8 @@ use futures::TryStreamExt;
 use vivace_block::BlockReader;
 use vivace_digest::testing::digest_blocks;
 use vivace_digest::{Catalog, DigestFolder, MergedInput, derive};
-use vivace_proto::otlp::common::ArrayValue;
 use vivace_proto::otlp::trace::Status;
+use vivace_testkit::{array_value, attribute, of_resource};
 
 use super::*;
 use crate::tests::fixture::{span, traces};
@@ -32,23 +32,14 @@ fn resource_spans(number: u64, service: &str) -> ResourceSpans {
         end_time_unix_nano: start + [0, 4095, 4096, 4097, pick(17, S), pick(19, S)][pick(23, 6) as usize],
         ..Span::default()
     };
-    let one = AnyValue { value: Some(Value::IntValue(1)) };
     let version = match service {
-        "lists" => Value::ArrayValue(ArrayValue { values: vec![one] }),
+        "lists" => array_value([1]),
         "cart" => Value::IntValue(1),
         _ => Value::StringValue("1".into()),
     };
-    let mut attributes = vec![
-        attribute("service.name", Value::StringValue(service.into())),
-        attribute("service.version", version),
-    ];
+    let mut attributes = vec![attribute("service.name", service), attribute("service.version", version)];
     attributes.retain(|_| service != "nameless");
-    let scope_spans = vec![ScopeSpans { spans: vec![span], ..ScopeSpans::default() }];
-    ResourceSpans {
-        resource: Some(Resource { attributes, ..Resource::default() }),
-        scope_spans,
-        ..ResourceSpans::default()
-    }
+    of_resource(attributes, vec![span])
 }
 
 /// The same blocks without digests and with them.

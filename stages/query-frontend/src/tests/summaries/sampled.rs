@@ -2,6 +2,7 @@
 
 use serde_json::json;
 use vivace_model::{Limits, Overrides, TenantLimits};
+use vivace_testkit::{attribute, of_resource, of_service};
 
 use super::*;
 
@@ -29,7 +30,7 @@ async fn caller(all: Vec<ResourceSpans>) -> Caller {
 fn calls(copies: fn(u64) -> u64) -> Vec<ResourceSpans> {
     let mut all = Vec::new();
     for (number, (state, ratio, weight)) in (1..=12_u64).zip(SAMPLED.iter().cycle()) {
-        let mut attributes = vec![attribute("n", Value::IntValue(number as i64 % 5))];
+        let mut attributes = vec![attribute("n", number as i64 % 5)];
         attributes.extend(ratio.clone().map(|ratio| attribute("ratio", ratio)));
         for copy in 0..copies(*weight) {
             for (service, id, parent) in [("a", 100, 0), ("b", number, 100)] {
@@ -99,7 +100,7 @@ async fn fractions_of_spans_add_up_over_many_steps() {
         let time = BEGIN + step * 20 * S;
         let span =
             Span { start_time_unix_nano: time, end_time_unix_nano: time, ..span(step + 1, 0, 2, vec![]) };
-        of_resource(vec![attribute("ratio", Value::DoubleValue(0.8))], vec![span])
+        of_resource(vec![attribute("ratio", 0.8)], vec![span])
     };
     let caller = caller((0..21).map(of_step).collect()).await;
     assert_eq!(caller.measure("{ } | count_over_time() with(extrapolate=true)").await, 26.25);

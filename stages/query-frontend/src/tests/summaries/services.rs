@@ -2,8 +2,9 @@
 
 use serde_json::{Value as Json, json};
 use vivace_proto::otlp::trace::{Span, Status, TracesData};
+use vivace_testkit::{attribute, of_resource, of_service};
 
-use super::{BEGIN, Caller, S, encoded, home, list, of_resource, of_service, span, text, texts};
+use super::{BEGIN, Caller, S, encoded, home, list, span, texts};
 
 const INTERNAL: i32 = 1;
 const SERVER: i32 = 2;
@@ -75,7 +76,7 @@ async fn the_map_of_the_shop_has_the_numbers_of_its_queries() {
 /// A service with an odd name calls one without a name, a service `redis`, and things that send no spans.
 async fn odd_system() -> Caller {
     let call = |id, kind, attributes: &[(&str, &str)]| {
-        span(id, 1, kind, attributes.iter().map(|(key, value)| text(key, value)).collect())
+        span(id, 1, kind, attributes.iter().map(|(key, value)| attribute(key, value)).collect())
     };
     let failed = Some(Status { code: 2, ..Status::default() });
     let first = vec![
@@ -123,7 +124,7 @@ async fn odd_names_are_unique_and_their_queries_work() {
 
 #[tokio::test]
 async fn hosts_are_found_among_more_urls_than_a_job_returns() {
-    let call = |id, url: &str| span(id, 1, CLIENT, vec![text("http.url", url)]);
+    let call = |id, url: &str| span(id, 1, CLIENT, vec![attribute("http.url", url)]);
     let mut spans: Vec<_> = (10..510).map(|id| call(id, &format!("https://a.example/{id}"))).collect();
     spans.extend([
         span(1, 0, SERVER, vec![]),

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use opentelemetry_proto::tonic::trace::v1::span::Event;
 use proptest::prelude::*;
 use vivace_model::LongAttributes;
+use vivace_testkit::{attribute, export_request};
 
 use super::random::{limits, request};
 use super::*;
@@ -26,11 +27,6 @@ fn plan(request: &impl Message, limits: SpanLimits) -> SplitPlan {
     }
 }
 
-fn attribute(key: &str, value: &str) -> KeyValue {
-    let value = Some(AnyValue { value: Some(Value::StringValue(value.into())) });
-    KeyValue { key: key.into(), value, ..KeyValue::default() }
-}
-
 #[test]
 fn long_attributes_are_cut_wherever_they_are() {
     let (long, ascii) = ("é".repeat(200), "x".repeat(110));
@@ -39,7 +35,7 @@ fn long_attributes_are_cut_wherever_they_are() {
         let events = vec![Event { attributes: attributes.clone(), ..Event::default() }];
         let name = "é".repeat(200);
         let mut request =
-            request_of(vec![Span { name, attributes: attributes.clone(), events, ..one_span() }]);
+            export_request(vec![Span { name, attributes: attributes.clone(), events, ..one_span() }]);
         request.resource_spans[0].resource = Some(Resource { attributes, ..Resource::default() });
         request
     };
@@ -54,8 +50,8 @@ fn long_attributes_are_cut_wherever_they_are() {
 fn long_attributes_can_be_refused_with_their_spans() {
     let refuse = LongAttributes::Refuse;
     let limits = SpanLimits { attribute_bytes_max: 100, long_attributes: refuse, ..SpanLimits::default() };
-    let with = |length| Span { attributes: vec![attribute("a", &"x".repeat(length))], ..one_span() };
-    let split = plan(&request_of(vec![with(100), with(101), with(500)]), limits).into_records();
+    let with = |length| Span { attributes: vec![attribute("a", "x".repeat(length))], ..one_span() };
+    let split = plan(&export_request(vec![with(100), with(101), with(500)]), limits).into_records();
     assert_eq!(recorded(&split), [with(100)]);
     assert_eq!(split.rejected.counts[&RejectReason::AttributeTooLong].spans, 2);
     assert_eq!(
@@ -69,7 +65,7 @@ fn a_span_may_be_as_large_as_its_limit() {
     let (small, large) = (one_span(), Span { name: "larger".into(), ..one_span() });
     let span_bytes_max = small.encoded_len();
     let limits = SpanLimits { span_bytes_max, ..SpanLimits::default() };
-    let split = plan(&request_of(vec![small.clone(), large.clone()]), limits).into_records();
+    let split = plan(&export_request(vec![small.clone(), large.clone()]), limits).into_records();
     assert_eq!(recorded(&split), [small]);
     let error = SpanError::SpanTooLarge { bytes: large.encoded_len(), max: span_bytes_max };
     assert_eq!(split.rejected.named, [RejectedSpan { index: 1, trace_id: None, error }]);
@@ -77,21 +73,21 @@ fn a_span_may_be_as_large_as_its_limit() {
 
 #[test]
 fn a_large_span_gets_a_record_of_its_own_but_a_large_resource_does_not() {
-    let with = |length| Span { attributes: vec![attribute("a", &"x".repeat(length))], ..one_span() };
+    let with = |length| Span { attributes: vec![attribute("a", "x".repeat(length))], ..one_span() };
     let split = |request: &ExportTraceServiceRequest| {
         let records = RecordLimits { record_bytes_max: 1000, ..NO_LIMITS };
         let limits = SpanLimits { own_record_bytes_max: 5000, ..SpanLimits::default() };
         let plan = SplitPlan::new(request.encode_to_vec().into(), TenantShard::all(1), records, limits, None);
         plan.unwrap().into_records()
     };
-    let mixed = split(&request_of([1, 2, 4000, 3, 5000, 4].map(with).into()));
+    let mixed = split(&export_request([1, 2, 4000, 3, 5000, 4].map(with).into()));
     assert_eq!(recorded(&mixed), [1, 2, 4000, 3, 4].map(with));
     assert_eq!(mixed.records.iter().map(|record| record.spans).collect::<Vec<_>>(), [2, 1, 2]);
     assert!(matches!(
         mixed.rejected.named[..],
         [RejectedSpan { error: SpanError::TooLarge { max: 5000, .. }, .. }]
     ));
-    let mut request = request_of(vec![one_span()]);
+    let mut request = export_request(vec![one_span()]);
     request.resource_spans[0].resource.get_or_insert_default().attributes = with(2000).attributes;
     assert_eq!(split(&request).rejected.count(), 1);
 }
@@ -104,7 +100,7 @@ fn a_trace_that_may_not_grow_loses_only_its_own_spans() {
         assert_eq!(bytes, 2 + one_span().encoded_len());
         if trace_id == full { Err(SpanError::TraceTooLarge { max: 7 }) } else { Ok(()) }
     };
-    let request = request_of(spans.clone()).encode_to_vec().into();
+    let request = export_request(spans.clone()).encode_to_vec().into();
     let shard = TenantShard::all(1);
     let plan = SplitPlan::new(request, shard, NO_LIMITS, SpanLimits::default(), Some(&mut grow)).unwrap();
     let split = plan.into_records();
@@ -118,7 +114,7 @@ fn a_trace_that_may_not_grow_loses_only_its_own_spans() {
 fn a_request_has_a_limited_number_of_combinations() {
     let teams = ["a", "b", "c", "a", "d", "b"];
     let spans = teams.map(|team| Span { attributes: vec![attribute("team", team)], ..one_span() });
-    let plan = plan(&request_of(spans.into()), SpanLimits::default());
+    let plan = plan(&export_request(spans.into()), SpanLimits::default());
     let usage = plan.accepted_by(&["span.team".parse().unwrap()], 2);
     let spans = |values: &[Option<String>]| usage[values].spans;
     assert_eq!([spans(&[Some("a".into())]), spans(&[Some("b".into())]), spans(&[])], [2, 2, 2]);

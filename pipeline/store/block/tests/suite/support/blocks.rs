@@ -18,11 +18,10 @@ use prost::Message;
 use vivace_block::write_block;
 use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{Offset, OffsetRange, Partition, Sharding, TenantId, TraceId, UnixNanos};
-use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
 use vivace_proto::otlp::trace::span::Event;
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
+use vivace_testkit::{attribute, traces_data};
 
 /// An in-memory store that counts range requests.
 #[derive(Debug, Default)]
@@ -113,11 +112,6 @@ pub(crate) fn trace_id(number: u32) -> TraceId {
 
 /// Traces 2, 4, … with `spans` spans each, a few attributes, and some events.
 pub(crate) fn traces(traces: u32, spans: u32) -> TracesData {
-    let attribute = |key: &str, value| KeyValue {
-        key: key.into(),
-        value: Some(AnyValue { value: Some(value) }),
-        key_strindex: 0,
-    };
     let span = |trace: u32, span: u32| Span {
         trace_id: trace_id(trace * 2).as_bytes().to_vec(),
         span_id: (u64::from(trace) << 32 | u64::from(span)).to_be_bytes().to_vec(),
@@ -125,19 +119,18 @@ pub(crate) fn traces(traces: u32, spans: u32) -> TracesData {
         start_time_unix_nano: 1_700_000_000_000_000_000 + u64::from(span),
         end_time_unix_nano: 1_700_000_000_000_001_000,
         attributes: vec![
-            attribute("number", Value::IntValue(span.into())),
-            attribute("url", Value::StringValue(format!("/things/{trace}/{span}"))),
+            attribute("number", i64::from(span)),
+            attribute("url", format!("/things/{trace}/{span}")),
         ],
         events: if span % 5 == 4 {
-            vec![Event { attributes: vec![attribute("e", Value::BoolValue(true))], ..Event::default() }]
+            vec![Event { attributes: vec![attribute("e", true)], ..Event::default() }]
         } else {
             Vec::new()
         },
         ..Span::default()
     };
     let spans = (1..=traces).flat_map(|trace| (1..=spans).map(move |number| span(trace, number)));
-    let scope_spans = vec![ScopeSpans { spans: spans.collect(), ..ScopeSpans::default() }];
-    TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
+    traces_data(spans.collect())
 }
 
 /// The message as a block's file.

@@ -13,9 +13,9 @@ use vivace_merge::{KeepTraces, Merge, MergeInput, MergeLimits, MergeOutcome, mer
 use vivace_model::block::{BlockLayout, Description};
 use vivace_model::{Offset, OffsetRange, Partition, Sharding, TenantId, UnixNanos};
 use vivace_proto::otlp::common::any_value::Value;
-use vivace_proto::otlp::common::{AnyValue, KeyValue};
-use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, TracesData};
+use vivace_proto::otlp::trace::{Span, TracesData};
 use vivace_spans::{BlockConfig, DuplicateFilter, OpenBlock};
+use vivace_testkit::{attribute, traces_data};
 
 use super::rows::everything;
 
@@ -116,11 +116,7 @@ pub(crate) const LARGE: MergeLimits =
     MergeLimits { input_rows_max: 1 << 20, trace_rows_max: 1 << 20, file_bytes_max: 1 << 30 };
 
 pub(crate) fn span(trace: u16, number: u16, attributes: Vec<(&str, Value)>) -> Span {
-    let attributes = attributes.into_iter().map(|(key, value)| KeyValue {
-        key: key.into(),
-        value: Some(AnyValue { value: Some(value) }),
-        key_strindex: 0,
-    });
+    let attributes = attributes.into_iter().map(|(key, value)| attribute(key, value));
     Span {
         trace_id: [&trace.to_be_bytes()[..], &[1; 14]].concat(),
         span_id: (u64::from(number) + 1).to_be_bytes().to_vec(),
@@ -133,6 +129,5 @@ pub(crate) fn span(trace: u16, number: u16, attributes: Vec<(&str, Value)>) -> S
 }
 
 pub(crate) fn data(spans: Vec<Span>) -> TracesData {
-    let scope_spans = vec![ScopeSpans { spans, ..ScopeSpans::default() }];
-    TracesData { resource_spans: vec![ResourceSpans { scope_spans, ..ResourceSpans::default() }] }
+    traces_data(spans)
 }

@@ -11,7 +11,7 @@ use vivace_proto::otlp::trace::span::{Event, Link};
 use vivace_proto::otlp::trace::{ResourceSpans, ScopeSpans, Span, Status, TracesData};
 
 /// Messages with some resources, scopes and spans of few traces. Span ids are unique.
-pub(crate) fn traces_data() -> impl Strategy<Value = TracesData> {
+pub(crate) fn any_traces() -> impl Strategy<Value = TracesData> {
     prop::collection::vec(resource_spans(), 1..5).prop_map(|resource_spans| {
         let mut data = TracesData { resource_spans };
         let spans = data.resource_spans.iter_mut().flat_map(|group| &mut group.scope_spans);

@@ -2,14 +2,15 @@
 
 use super::*;
 use vivace_analysis::llm::{LlmMapping, Meaning};
+use vivace_testkit::attribute;
 
 /// A call for each object of attributes.
 async fn with_calls(calls: &[Json]) -> Caller {
     let typed = |(key, value): (&String, &Json)| match value {
-        Json::String(value) => text(key, value),
-        Json::Number(number) if number.is_i64() => int(key, number.as_i64().unwrap()),
-        Json::Number(number) => attribute(key, Value::DoubleValue(number.as_f64().unwrap())),
-        object => text(key, &object.to_string()),
+        Json::String(value) => attribute(key, value),
+        Json::Number(number) if number.is_i64() => attribute(key, number.as_i64().unwrap()),
+        Json::Number(number) => attribute(key, number.as_f64().unwrap()),
+        object => attribute(key, object.to_string()),
     };
     let call = |(trace, call): (u32, &Json)| {
         of_trace(trace, 1, 0, call.as_object().unwrap().iter().map(typed).collect())

@@ -1,11 +1,12 @@
 //! A child process with its output in a file. It is killed when it is dropped.
 
-use std::fs::{self, OpenOptions};
+use std::fs::{self, File, OpenOptions};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep};
 
 /// Lines of a log that a failed test shows.
@@ -26,14 +27,25 @@ pub struct Process {
 }
 
 impl Process {
-    /// Starts a program and appends all that it prints to `log`. The system kills it when the calling thread ends, so
-    /// that an interrupted test leaves nothing behind: call this from the test's own thread.
+    /// Starts a command, and appends its standard error to `log`. Its input and standard output stay as they are set.
     ///
     /// # Errors
     /// When the program or its log cannot be opened.
-    pub fn spawn(name: &str, command: &Command, log: &Path) -> anyhow::Result<Self> {
-        let output = OpenOptions::new().create(true).append(true).open(log).context("cannot open a log")?;
+    pub fn spawn(name: &str, command: &mut Command, log: &Path) -> anyhow::Result<Self> {
+        let output = open_log(log)?;
         let log_start = output.metadata()?.len();
+
+        let child = command.stderr(output).spawn().with_context(|| format!("cannot start {name}"))?;
+        Ok(Self { name: name.to_owned(), log: log.to_owned(), log_start, child })
+    }
+
+    /// Starts a program and appends all that it prints to `log`. The system kills it when the calling thread ends, so
+    /// that an interrupted test leaves nothing behind: call this from the test's own thread.
+    /// The command's `env_clear` has no effect, because `Command` does not reveal it.
+    ///
+    /// # Errors
+    /// When the program or its log cannot be opened.
+    pub fn spawn_guarded(name: &str, command: &Command, log: &Path) -> anyhow::Result<Self> {
         let mut guarded = Command::new("setpriv");
         guarded.args(["--pdeathsig", "KILL", "--"]).arg(command.get_program()).args(command.get_args());
         for (name, value) in command.get_envs() {
@@ -45,9 +57,9 @@ impl Process {
         if let Some(folder) = command.get_current_dir() {
             guarded.current_dir(folder);
         }
-        guarded.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
-        let child = guarded.spawn().with_context(|| format!("cannot start {name}"))?;
-        Ok(Self { name: name.to_owned(), log: log.to_owned(), log_start, child })
+
+        guarded.stdin(Stdio::null()).stdout(open_log(log)?);
+        Self::spawn(name, &mut guarded, log)
     }
 
     /// Its process id.
@@ -61,7 +73,7 @@ impl Process {
     /// # Errors
     /// When the signal cannot be sent.
     pub fn sigterm(&self) -> anyhow::Result<()> {
-        self.signal("TERM")
+        self.signal(Signal::TERM)
     }
 
     /// Sends SIGSTOP.
@@ -69,7 +81,7 @@ impl Process {
     /// # Errors
     /// When the signal cannot be sent.
     pub fn sigstop(&self) -> anyhow::Result<()> {
-        self.signal("STOP")
+        self.signal(Signal::STOP)
     }
 
     /// Continues it after [`Self::sigstop`].
@@ -77,14 +89,12 @@ impl Process {
     /// # Errors
     /// When the signal cannot be sent.
     pub fn sigcont(&self) -> anyhow::Result<()> {
-        self.signal("CONT")
+        self.signal(Signal::CONT)
     }
 
-    fn signal(&self, signal: &str) -> anyhow::Result<()> {
-        let pid = self.child.id().to_string();
-        let status = Command::new("sh").args(["-c", "kill -\"$0\" \"$1\"", signal, &pid]).status()?;
-        anyhow::ensure!(status.success(), "cannot send {signal} to {} with pid {pid}", self.name);
-        Ok(())
+    fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        kill_process(Pid::from_child(&self.child), signal)
+            .with_context(|| format!("cannot send {signal:?} to {}", self.name))
     }
 
     /// Waits until it is stopped.
@@ -121,13 +131,7 @@ impl Process {
     /// # Errors
     /// When it has ended.
     pub fn memory_bytes(&self) -> anyhow::Result<(u64, u64)> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
-        let field = |key: &str| {
-            let rest = status.lines().find_map(|line| line.strip_prefix(key))?;
-            rest.split_whitespace().next()?.parse::<u64>().ok()
-        };
-        let [now, most] = ["VmRSS:", "VmHWM:"].map(|key| field(key).map(|kib| kib << 10));
-        Ok((now.context("no VmRSS")?, most.context("no VmHWM")?))
+        memory_bytes(self.id())
     }
 
     /// Kills it at once and waits until it is gone.
@@ -165,6 +169,32 @@ impl Process {
         match self.child.try_wait()? {
             None => Ok(()),
             Some(status) => bail!("{} ended by itself: {status}", self.name),
+        }
+    }
+
+    /// Waits until a probe, such as a request for `/ready`, succeeds.
+    ///
+    /// # Errors
+    /// When it ends before, or `limit` passes. The latter has the last error of the probe.
+    pub async fn ready<Probe>(
+        &mut self,
+        limit: Duration,
+        mut probe: impl FnMut() -> Probe,
+    ) -> anyhow::Result<()>
+    where
+        Probe: Future<Output = anyhow::Result<()>>,
+    {
+        let deadline = Instant::now() + limit;
+        loop {
+            if let Some(status) = self.child.try_wait()? {
+                bail!("{} ended with {status}; see {}", self.name, self.log.display());
+            }
+
+            let Err(error) = probe().await else { return Ok(()) };
+            if Instant::now() >= deadline {
+                bail!("{} is not ready after {limit:?}: {error:#}; see {}", self.name, self.log.display());
+            }
+            sleep(POLL).await;
         }
     }
 
@@ -213,4 +243,23 @@ impl Drop for Process {
         self.child.kill().ok();
         self.child.wait().ok();
     }
+}
+
+/// Current and peak memory of any process, in bytes.
+///
+/// # Errors
+/// When it has ended.
+pub fn memory_bytes(pid: u32) -> anyhow::Result<(u64, u64)> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let bytes = |key: &str| {
+        let rest = status.lines().find_map(|line| line.strip_prefix(key))?;
+        let kib: u64 = rest.split_whitespace().next()?.parse().ok()?;
+        Some(kib << 10)
+    };
+    Ok((bytes("VmRSS:").context("no VmRSS")?, bytes("VmHWM:").context("no VmHWM")?))
+}
+
+fn open_log(log: &Path) -> anyhow::Result<File> {
+    let file = OpenOptions::new().create(true).append(true).open(log);
+    file.with_context(|| format!("cannot open {}", log.display()))
 }

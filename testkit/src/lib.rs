@@ -1,0 +1,13 @@
+//! What the tests and benchmarks of all crates share. The binary does not depend on it.
+//! Owns: builders of OTLP messages, and starting, awaiting and stopping a child process.
+//! Does not own: data that says something about one test, the settings of a process, real services
+//! (`integration-tests/`).
+
+mod otlp;
+mod process;
+
+pub use otlp::{
+    IntoValue, any_value, array_value, attribute, export_request, map_value, numbered_span, of_resource,
+    of_service, traces_data, without_resource,
+};
+pub use process::{Process, memory_bytes};
