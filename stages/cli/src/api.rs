@@ -24,13 +24,28 @@ pub const QUERY_API: Endpoint = Endpoint {
     name: "the port of the query API",
     default: ENDPOINT_DEFAULT,
     option: "--endpoint or VIVACE_ENDPOINT",
+    server: VIVACE,
 };
+/// The query API of a Tempo that Vivace is compared with.
+pub(super) const TEMPO_API: Endpoint = Endpoint { option: TEMPO.address, server: TEMPO, ..QUERY_API };
 /// Where spans are sent.
-pub(super) const OTLP_PORT: Endpoint =
-    Endpoint { name: "the port of OTLP over HTTP", default: "http://localhost:4318", option: "--to" };
+pub(super) const OTLP_PORT: Endpoint = Endpoint {
+    name: "the port of OTLP over HTTP",
+    default: "http://localhost:4318",
+    option: "--to",
+    server: Server { address: "--to", ..VIVACE },
+};
 /// The admin port.
-pub(super) const ADMIN_PORT: Endpoint =
-    Endpoint { name: "the admin port", default: "http://localhost:3210", option: "--endpoint" };
+pub(super) const ADMIN_PORT: Endpoint = Endpoint {
+    name: "the admin port",
+    default: "http://localhost:3210",
+    option: "--endpoint",
+    server: VIVACE,
+};
+
+const VIVACE: Server = Server { name: "Vivace", address: "--endpoint", ca: "--ca", token: TOKEN_VARIABLE };
+const TEMPO: Server =
+    Server { name: "Tempo", address: "the first argument", ca: "--tempo-ca", token: "TEMPO_TOKEN" };
 
 /// The media type of most answers.
 pub(super) const JSON: &str = "application/json";
@@ -44,6 +59,16 @@ pub struct Endpoint {
     name: &'static str,
     default: &'static str,
     option: &'static str,
+    server: Server,
+}
+
+/// What advice calls a server, and the options for its address, its CA and its token.
+#[derive(Clone, Copy, Debug)]
+struct Server {
+    name: &'static str,
+    address: &'static str,
+    ca: &'static str,
+    token: &'static str,
 }
 
 impl Endpoint {
@@ -204,12 +229,14 @@ impl Api {
     /// The error if there is no response, with advice.
     fn unreached(&self, error: &reqwest::Error) -> anyhow::Error {
         let (endpoint, option, reason) = (&self.name, self.endpoint.option, innermost(error));
+        let Server { name: server, address, ca, .. } = self.endpoint.server;
+
         if error.is_connect() && endpoint.starts_with("https") {
             anyhow!(
-                "cannot connect to {endpoint} ({reason}). Does Vivace run there with TLS? Set --ca to the CA of its certificate, and --endpoint to a host name in that certificate."
+                "cannot connect to {endpoint} ({reason}). Does {server} run there with TLS? Set {ca} to the CA of its certificate, and {address} to a host name in that certificate."
             )
         } else if error.is_connect() {
-            anyhow!("cannot connect to {endpoint} ({reason}). Is Vivace running? Set {option}.")
+            anyhow!("cannot connect to {endpoint} ({reason}). Is {server} running? Set {option}.")
         } else if error.is_timeout() {
             anyhow!(
                 "{endpoint} did not answer within {} s. Narrow the query or its time range.",
@@ -217,9 +244,9 @@ impl Api {
             )
         } else {
             let tls = if endpoint.starts_with("https") {
-                ""
+                String::new()
             } else {
-                ", or begin --endpoint with https:// if it uses TLS"
+                format!(", or begin {address} with https:// if it uses TLS")
             };
             anyhow!("{endpoint} returned an incomplete response ({reason}). Try again{tls}.")
         }
@@ -228,6 +255,8 @@ impl Api {
     /// The error for a refused request, with advice.
     fn refused(&self, status: StatusCode, code: Option<&str>, text: &str) -> String {
         let (endpoint, text) = (&self.name, printable(text.trim()));
+        let token = self.endpoint.server.token;
+
         match status {
             StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY if !text.is_empty() => {
                 text.into_owned()
@@ -237,9 +266,9 @@ impl Api {
             }
             // Tempo, proxies and earlier releases do not say which of the two they lack.
             StatusCode::UNAUTHORIZED if code.is_none() => {
-                format!("{endpoint} refuses: {text}. Set {TOKEN_VARIABLE} or --tenant.")
+                format!("{endpoint} refuses: {text}. Set {token} or --tenant.")
             }
-            StatusCode::UNAUTHORIZED => format!("{endpoint} refuses: {text}. Set {TOKEN_VARIABLE}."),
+            StatusCode::UNAUTHORIZED => format!("{endpoint} refuses: {text}. Set {token}."),
             _ if text.is_empty() => format!("{endpoint} answered {status}"),
             _ => format!("{endpoint} answered {status}: {text}"),
         }

@@ -122,7 +122,7 @@ pub(super) async fn run(
 
     let mut answer = api.search(&parameters).await?;
     if has_words && answer.traces.is_empty() {
-        answer.suggestions.push(match trace_ids_of(&options.query).first() {
+        answer.hints.push(match trace_ids_of(&options.query).first() {
             Some(id) => format!("Words do not match ids. `vivace trace {id}` shows that trace."),
             None => "One span must match all words. `vivace services` lists the services.".into(),
         });
@@ -234,7 +234,7 @@ fn traces(answer: &SearchResponse, options: &QueryOptions, searched: &str, table
         out += &table.terminal.note(&format!("these are the {order} {}: --limit lists more", options.limit));
     }
     out + &series::partial(&answer.message, table.terminal)
-        + &suggestions::of(&answer.suggestions, table.terminal)
+        + &suggestions::of(&answer.suggestions, &answer.hints, table.terminal)
 }
 
 #[cfg(test)]

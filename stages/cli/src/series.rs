@@ -92,9 +92,9 @@ impl MetricsQuery<'_> {
 pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal) -> Result<String> {
     let MetricsQuery { text, query, range, now, limit, .. } = asked;
     let mut parameters = asked.parameters(api);
-    let notes = |is_empty: bool, message: &str, sentences: &[String]| {
+    let notes = |is_empty: bool, message: &str| {
         let searched = is_empty.then(|| suggestions::searched(api, text, Some(range), terminal));
-        searched.unwrap_or_default() + &partial(message, terminal) + &suggestions::of(sentences, terminal)
+        searched.unwrap_or_default() + &partial(message, terminal)
     };
 
     if asked.asks_for_differences(api) {
@@ -106,8 +106,9 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
         match api.json::<Comparison>(&DIFFERENCES, &parameters).await {
             Ok(found) => {
                 let message = found.message.as_deref().unwrap_or_default();
-                let notes = notes(found.spans == Sides::default(), message, &found.suggestions);
-                return Ok(compare::table(&found, *limit, terminal) + &notes);
+                let notes = notes(found.spans == Sides::default(), message);
+                let suggested = suggestions::of(&found.suggestions, &found.hints, terminal);
+                return Ok(compare::table(&found, *limit, terminal) + &notes + &suggested);
             }
             // Tempo, or an earlier release.
             Err(error) if error.is::<UnknownRoute>() => {
@@ -127,11 +128,12 @@ pub(super) async fn run(api: &Api, asked: &MetricsQuery<'_>, terminal: Terminal)
     let response: MetricsResponse = api.json(&path, &parameters).await?;
     let mut samples = response.series.iter().flat_map(|series| &series.samples);
     let is_empty = samples.all(|sample| sample.value.0 == 0.0);
-    let notes = notes(is_empty, &response.message, &response.suggestions);
+    let notes = notes(is_empty, &response.message);
+    let suggested = suggestions::of(&response.suggestions, &response.hints, terminal);
 
     let grid = Grid::range(range.start.0, range.end.0, asked.step_nanos());
     let view = View { unit: Unit::of(query), grid, now: *now, limit: *limit };
-    Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes)
+    Ok(charts(&response, view, terminal) + &exactness(query, &response, terminal) + &notes + &suggested)
 }
 
 /// Renders the plan of the request that [`run`] would send.

@@ -3,30 +3,37 @@
 use std::ops::Range;
 
 use anyhow::{Result, bail};
-use vivace_api::{ApiError, QueryCheck};
+use vivace_api::{ApiError, QueryCheck, SEE_DOCS, Suggestion};
 use vivace_model::{ErrorCode, UnixNanos};
+use vivace_traceql::ast::{Attribute, BinaryOp, Body, FieldExpr, Literal, Target};
+use vivace_traceql::parse;
 
 use super::api::Api;
 use super::terminal::{Line, Style, Terminal, printable};
 use crate::times::shown;
 
-/// How the server's sentences bring a query.
-const BEFORE_QUERY: [(&str, &str, &str); 2] =
-    [("Did you mean `", "`?", "Did you mean:"), ("A query looks like `", "`.", "A query looks like this:")];
+const CHECK: [&str; 3] = ["api", "search", "check"];
 
 /// The parameter that asks for suggestions.
 pub(super) fn parameter() -> (&'static str, String) {
     ("hints", "true".to_owned())
 }
 
-/// Checks a query. The error is the server's, with its advice; if it has none to give, that of our own parser.
+/// Checks a query. The error has the server's advice; if it has none to give, that of our own parser.
 pub(super) async fn check(api: &Api, text: &str) -> Result<()> {
-    let Err(own) = vivace_traceql::parse(text) else { return Ok(()) };
-    match api.client.get_segments(&["api", "search"]).query(&[("q", text)]).send().await {
+    let Err(error) = parse(text) else { return Ok(()) };
+    let query = [("q", text.to_owned())];
+
+    if let Ok(QueryCheck { advice: Some(advice), .. }) = api.json(&CHECK, &query).await {
+        bail!("{}.\n{}{SEE_DOCS}", printable(&error.brief()), laid_out(&advice, Terminal::default()));
+    }
+
+    // Earlier releases give their advice only in the error of a search.
+    match api.client.get_segments(&["api", "search"]).query(&query).send().await {
         Err(ApiError::Refused { code: Some(code), text, .. }) if code == ErrorCode::InvalidQuery.name() => {
-            bail!("{}", laid_out(&text, Terminal::default()).trim_end())
+            bail!("{}", printable(&text))
         }
-        _ => bail!("{own}. See docs/guides/traceql.md for examples."),
+        _ => bail!("{error}. {SEE_DOCS}"),
     }
 }
 
@@ -46,30 +53,48 @@ pub(super) fn searched(
 /// The attribute that was meant by a name without values, if the server knows one.
 pub(super) async fn attribute_meant(api: &Api, name: &str) -> Option<String> {
     let parameters = vec![("q", format!("{{ {name} != nil }}"))];
-    let corrected = api.json::<QueryCheck>(&["api", "search", "check"], &parameters).await.ok()?.correction?;
-    let meant = corrected.strip_prefix("{ ")?.strip_suffix(" != nil }")?;
+    let corrected = api.json::<QueryCheck>(&CHECK, &parameters).await.ok()?.correction?;
+    let meant = required_attribute(&corrected)?;
+
     // Without a scope, it is only the name made valid.
-    (!meant.starts_with('.')).then(|| printable(meant).into_owned())
+    let has_scope = !matches!(meant.target, Target::Unscoped(_));
+    has_scope.then(|| printable(&meant.to_string()).into_owned())
 }
 
-/// The suggestions of an answer, to follow its results.
-pub(super) fn of(suggestions: &[String], terminal: Terminal) -> String {
-    suggestions.iter().map(|it| laid_out(it, terminal)).collect()
+/// The attribute of a query such as `{ span.key != nil }`.
+fn required_attribute(query: &str) -> Option<Attribute> {
+    let Body::Spans(spans) = parse(query).ok()?.body else { return None };
+    let FieldExpr::Binary { op: BinaryOp::NotEqual, left, right } = spans.as_filter()? else { return None };
+
+    match (&**left, &**right) {
+        (FieldExpr::Attribute(attribute), FieldExpr::Literal(Literal::Nil)) => Some(attribute.clone()),
+        _ => None,
+    }
 }
 
-/// A query that the text suggests gets a line of its own, to be copied. No line is cut.
-fn laid_out(text: &str, terminal: Terminal) -> String {
-    let with_query = BEFORE_QUERY.iter().find_map(|(start, end, heading)| {
-        let (before, rest) = text.split_once(start)?;
-        let (query, after) = rest.rsplit_once(end)?;
-        let query = Line::new("    ").add(Style::Bold, query);
-        Some(vec![Line::new(before.trim_end()), Line::new(heading), query, Line::new(after.trim_start())])
-    });
+/// The suggestions of an answer, to follow its results. Earlier releases send only `hints`, which are plain sentences.
+pub(super) fn of(suggestions: &[Suggestion], hints: &[String], terminal: Terminal) -> String {
+    if suggestions.is_empty() {
+        return hints.iter().map(|hint| laid_out(&hint.clone().into(), terminal)).collect();
+    }
+    suggestions.iter().map(|suggestion| laid_out(suggestion, terminal)).collect()
+}
+
+/// A query gets a line of its own, to be copied. No line is cut.
+fn laid_out(suggestion: &Suggestion, terminal: Terminal) -> String {
     let mut out = String::new();
-    for line in
-        with_query.unwrap_or_else(|| vec![Line::new(text)]).into_iter().filter(|line| line.columns() > 0)
+    let terminal = terminal.uncut();
+    if !suggestion.text.is_empty() {
+        Line::new(&suggestion.text).end(terminal, &mut out);
+    }
+
+    for (heading, query) in
+        [("Did you mean:", &suggestion.query), ("A query looks like this:", &suggestion.example)]
     {
-        line.end(terminal.uncut(), &mut out);
+        if let Some(query) = query {
+            Line::new(heading).end(terminal, &mut out);
+            Line::new("    ").add(Style::Bold, query).end(terminal, &mut out);
+        }
     }
     out
 }
@@ -78,14 +103,37 @@ fn laid_out(text: &str, terminal: Terminal) -> String {
 mod tests {
     use super::*;
 
+    const NARROW: Terminal = Terminal { colors: false, columns: Some(10) };
+
+    fn misspelled() -> Suggestion {
+        Suggestion { text: "No such name.".into(), query: Some("{ name = \"`?\" }".into()), example: None }
+    }
+
     #[test]
     fn a_suggested_query_has_its_own_line_and_text_of_spans_does_not_act() {
-        let answer = ["Recent names are \"\x1b[2J\".", "No such name. Did you mean `{ name = \"`?\" }`?"]
-            .map(String::from);
+        let suggestions = [Suggestion::from("Recent names are \"\x1b[2J\".".to_owned()), misspelled()];
+        let hints = suggestions.each_ref().map(ToString::to_string);
+
         assert_eq!(
-            of(&answer, Terminal { colors: false, columns: Some(10) }),
+            of(&suggestions, &hints, NARROW),
             "Recent names are \"\\u{1b}[2J\".\nNo such name.\nDid you mean:\n    { name = \"`?\" }\n"
         );
-        assert_eq!(of(&[], Terminal::default()), "");
+        assert_eq!(of(&[], &[], NARROW), "");
+    }
+
+    #[test]
+    fn the_sentence_of_an_earlier_release_is_shown_as_it_is() {
+        let hint = misspelled().to_string();
+        assert_eq!(of(&[], &[hint], NARROW), "No such name. Did you mean `{ name = \"`?\" }`?\n");
+    }
+
+    #[test]
+    fn only_a_test_for_presence_has_a_required_attribute() {
+        let attribute = required_attribute("{ span.http.route != nil }").unwrap();
+        assert_eq!(attribute.to_string(), "span.http.route");
+
+        for other in ["{ .a != 1 }", "{ .a != nil && .b != nil }", "{ .a != nil } | rate()"] {
+            assert_eq!(required_attribute(other), None, "{other}");
+        }
     }
 }

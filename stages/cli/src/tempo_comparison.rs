@@ -13,7 +13,7 @@ use serde_json::json;
 use vivace_model::{Clock, Secret, SystemClock, UnixNanos};
 
 use self::checks::{Both, Row, Verdict};
-use super::api::{Api, QUERY_API, parse_address};
+use super::api::{Api, QUERY_API, TEMPO_API, parse_address};
 use super::period::Period;
 use super::terminal::{Line, Style, Terminal};
 use super::{Certificates, Options, response};
@@ -68,7 +68,7 @@ pub async fn run(arguments: Arguments) -> Result<ExitCode> {
     };
     let range = period.range_or_hour(SystemClock.now().before(TOO_RECENT))?;
     let mut both = Both {
-        tempo: Api::new(QUERY_API, &of_tempo)?,
+        tempo: Api::new(TEMPO_API, &of_tempo)?,
         vivace: Api::new(QUERY_API, &options)?,
         seconds: range.start.as_secs()..range.end.as_secs().max(range.start.as_secs() + 1),
         tolerance: tolerance / 100.0,

@@ -11,7 +11,7 @@ mod tree;
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use vivace_api::PROTOBUF;
-use vivace_api::messages::SearchResponse;
+use vivace_api::messages::{NO_TRACE_ADVICE, SearchResponse};
 use vivace_input::{PastedTrace, read_span_id};
 use vivace_model::{Clock, SpanId, SystemClock, TraceId};
 use vivace_proto::otlp::trace::ResourceSpans;
@@ -65,12 +65,10 @@ pub(super) async fn run(asked: TraceOptions, terminal: Terminal) -> Result<Outpu
     }
     let answer = if let Some(answer) = fetched { answer } else { fetch(&api, id).await? };
     if !has_spans(&answer) {
-        let why = answer.message.trim_start_matches("trace not found");
-        bail!(
-            "there is no trace {id}{}{}",
-            if why.is_empty() || why.starts_with(':') { "" } else { ": " },
-            printable(why)
-        );
+        // A partial answer says which spans were not read, and the trace may be among them.
+        let is_partial = answer.status != 0 && !answer.message.is_empty();
+        let why = if is_partial { &answer.message } else { NO_TRACE_ADVICE };
+        bail!("there is no trace {id}: {}", printable(why));
     }
     // Tempo says only here that it has cut a trace.
     if answer.status != 0 {

@@ -62,6 +62,9 @@ struct Envelope<T> {
     summary: T,
     #[serde(skip_serializing_if = "Option::is_none")]
     message: Option<String>,
+    /// Whether `message` says only that the numbers are from a sample, so that nothing is missing.
+    #[serde(rename = "onlySampled", skip_serializing_if = "std::ops::Not::not")]
+    only_sampled: bool,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     extrapolated: bool,
 }
@@ -104,7 +107,9 @@ async fn differences(ApiRequest { api, caller, params, .. }: ApiRequest) -> Resu
     };
     if let Some(sent) = sent {
         let spans = answer.value.spans.selected + answer.value.spans.others;
-        answer.value.suggestions.extend(sent.suggestions(Outcome::Count(spans as usize)).await);
+        for suggestion in sent.suggestions(Outcome::Count(spans as usize)).await {
+            answer.value.suggest(suggestion);
+        }
     }
     Ok((describe(&answer), encode_json(answer.value, &api).await?).into_response())
 }
@@ -200,8 +205,14 @@ async fn respond<T: Serialize + Send + 'static, F: Future<Output = Result<T, Que
     let scope = Scope::new(&api.engine, caller, params.range_or_last_hour(api.now())?);
     let scope = scope.in_environment(params.get("environment"));
     let answer = scope.run(name, analysis).await?;
-    let (headers, message) = (describe(&answer), answer.warnings.message());
-    let envelope = Envelope { summary: answer.value, message, extrapolated: scope.is_extrapolated() };
+
+    let headers = describe(&answer);
+    let envelope = Envelope {
+        summary: answer.value,
+        message: answer.warnings.message(),
+        only_sampled: answer.warnings.is_only_sampled(),
+        extrapolated: scope.is_extrapolated(),
+    };
     let mut response = encode_json(envelope, api).await?;
     response.headers_mut().extend(headers);
     Ok(response)

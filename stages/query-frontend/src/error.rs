@@ -46,7 +46,7 @@ pub(crate) trait ErrorStatus {
 impl ErrorStatus for QueryError {
     fn code(&self) -> ErrorCode {
         match self {
-            Self::Unparsed { .. } => ErrorCode::InvalidQuery,
+            Self::Unparsed(_) => ErrorCode::InvalidQuery,
             Self::RangeTooLong(_) => ErrorCode::RangeTooLong,
             Self::NoTenant => ErrorCode::TenantMissing,
             Self::Forbidden(_) => ErrorCode::Forbidden,
@@ -70,7 +70,7 @@ impl ErrorStatus for QueryError {
     fn refusal(&self) -> (StatusCode, String) {
         let (status, text) = (self.status(), self.text());
         // Advice may have values of spans, which are not for those who read the log.
-        let logged = if let Self::Unparsed { problem, .. } = self { problem } else { &text };
+        let logged = if let Self::Unparsed(invalid) = self { &invalid.problem() } else { &text };
         REFUSED.note(status.as_u16(), logged);
         (status, text)
     }

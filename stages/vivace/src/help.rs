@@ -52,8 +52,7 @@ on 4317 (gRPC) and 4318 (HTTP), web page and API on 3200, data in ./vivace-data.
 
 /// The template for clap, which cannot group commands by itself.
 pub(crate) fn template() -> String {
-    let task = |about: &'static str| about.split_once(": ").map_or(about, |(_, task)| task);
-    let stages: Vec<_> = STAGES.iter().map(|stage| (stage.name, task(stage.about))).collect();
+    let stages: Vec<_> = STAGES.iter().map(|stage| (stage.name, stage.task)).collect();
     let groups = [
         ("Investigate", INVESTIGATE),
         ("Run a server", RUN),

@@ -52,8 +52,8 @@ pub(crate) type Stages = &'static [&'static StageSpec];
 pub(crate) struct StageSpec {
     /// Its command, and its name in log lines and in `/ready`.
     pub(crate) name: &'static str,
-    /// What its command does, for `vivace --help`.
-    pub(crate) about: &'static str,
+    /// What it does, for `vivace --help`. It begins with a verb.
+    pub(crate) task: &'static str,
     /// When it stops at shutdown. Stages of [`Phase::Intake`] start after all others.
     pub(crate) phase: Phase,
     /// Which runtime its tasks have.

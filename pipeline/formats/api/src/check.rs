@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::suggestion::Suggestion;
+
 /// What is wrong with a query, and what was probably meant.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct QueryCheck {
     /// Whether the query is valid TraceQL.
     pub valid: bool,
@@ -13,6 +15,8 @@ pub struct QueryCheck {
     pub position: Option<QueryPosition>,
     /// A valid query to run instead.
     pub correction: Option<String>,
+    /// What to write instead of an invalid query, as the error of a search says it.
+    pub advice: Option<Suggestion>,
 }
 
 /// A position in a query.

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::suggestion::Suggestion;
+
 /// What distinguishes selected spans from the others.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Comparison {
@@ -19,9 +21,23 @@ pub struct Comparison {
     /// Why the answer is partial.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// Whether `message` says only that the numbers are from a sample, so that nothing is missing.
+    #[serde(rename = "onlySampled", default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_sampled: bool,
+    /// The suggestions as sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hints: Vec<String>,
     /// Suggestions for the query, if they were requested.
-    #[serde(rename = "hints", default, skip_serializing_if = "Vec::is_empty")]
-    pub suggestions: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suggestions: Vec<Suggestion>,
+}
+
+impl Comparison {
+    /// Adds a suggestion in both of its forms.
+    pub fn suggest(&mut self, suggestion: Suggestion) {
+        self.hints.push(suggestion.to_string());
+        self.suggestions.push(suggestion);
+    }
 }
 
 /// Numbers of spans.

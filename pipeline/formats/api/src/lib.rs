@@ -1,6 +1,6 @@
 //! The messages of the HTTP API, and its client, for the terminal, the prober, tests and benchmarks.
 //! Owns: building requests, reading responses into types, errors, and writing spans as JSON.
-//! Does not own: TLS and credentials, which come with the caller's HTTP client; retries; advice for users.
+//! Does not own: TLS and credentials, which come with the caller's HTTP client; retries; what to advise users.
 //! Guarantee: unknown fields are ignored and absent ones have defaults, so Tempo and other releases can be read.
 
 pub mod changes;
@@ -15,10 +15,12 @@ pub mod messages;
 pub mod otlp_json;
 pub mod plan;
 mod response;
+mod suggestion;
 mod value;
 
 pub use check::{QueryCheck, QueryPosition};
 pub use client::{Client, PROTOBUF, REMOTE_HEADER, Request};
 pub use error::ApiError;
 pub use response::Response;
+pub use suggestion::{SEE_DOCS, Suggestion};
 pub use value::{KeyValue, Number};

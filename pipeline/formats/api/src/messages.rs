@@ -6,10 +6,14 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use crate::suggestion::Suggestion;
 use crate::value::{KeyValue, Number};
 
 /// The service name of a trace that lacks its root span.
 pub const NO_ROOT: &str = "<root span not yet received>";
+/// Why a trace may not be found, although all spans were read.
+pub const NO_TRACE_ADVICE: &str = "check that the id has all its digits, and the tenant. \
+    The trace may also not have been sampled, still be on its way, or have expired";
 
 /// The response of `/api/search`, or one line of it if it is streamed.
 #[derive(Debug, Default, Deserialize)]
@@ -17,8 +21,9 @@ pub const NO_ROOT: &str = "<root span not yet received>";
 pub struct SearchResponse {
     pub traces: Vec<Trace>,
     pub metrics: Costs,
-    #[serde(rename = "hints")]
-    pub suggestions: Vec<String>,
+    /// The suggestions as sentences. Earlier releases send only these.
+    pub hints: Vec<String>,
+    pub suggestions: Vec<Suggestion>,
     /// Why a streamed answer is partial.
     pub message: String,
     /// Why a streamed search failed after its first line.
@@ -106,8 +111,9 @@ pub struct OutlineSummary {
 pub struct MetricsResponse {
     pub series: Vec<Series>,
     pub metrics: Costs,
-    #[serde(rename = "hints")]
-    pub suggestions: Vec<String>,
+    /// The suggestions as sentences. Earlier releases send only these.
+    pub hints: Vec<String>,
+    pub suggestions: Vec<Suggestion>,
     pub status: String,
     pub message: String,
 }

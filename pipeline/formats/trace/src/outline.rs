@@ -132,6 +132,12 @@ impl Outline {
         &self.texts[self.labels(row).reason as usize]
     }
 
+    /// The queue that the row's message passes; empty if it has none, or does not name it.
+    #[must_use]
+    pub fn queue(&self, row: usize) -> &str {
+        &self.texts[self.labels(row).queue as usize]
+    }
+
     /// The spans that a row stands for, by the order in which they were added. A wait has none.
     pub fn sources(&self, row: usize) -> impl Iterator<Item = usize> {
         let labels = self.labels(row);

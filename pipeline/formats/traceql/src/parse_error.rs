@@ -1,19 +1,26 @@
 //! The error of invalid queries.
 //! Owns: the one error type of the parser, and its text. Servers answer HTTP 400.
 
+use std::fmt;
+
 /// Why a text is not a valid query, in a sentence for its author.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseError {
     /// The text does not follow the grammar.
-    #[error("parse error at line {}, col {}: {message}", position.line, position.column)]
     Syntax {
         /// Where.
         position: Position,
         /// What was found and what was expected.
         message: String,
     },
+    /// A name is no intrinsic, and has no scope.
+    UnknownName {
+        /// Where.
+        position: Position,
+        /// The name with all its dots, such as `http.route`.
+        name: String,
+    },
     /// The text follows the grammar but is invalid, for example because it compares a duration with a text.
-    #[error("invalid query: {message}")]
     Invalid {
         /// What is invalid.
         message: String,
@@ -36,6 +43,15 @@ impl ParseError {
         Self::Syntax { position: Position::of(text, offset), message: message.into() }
     }
 
+    /// The error for the name that begins at the offset.
+    pub(crate) fn unknown_name(text: &str, offset: usize) -> Self {
+        let rest = text.get(offset..).unwrap_or_default();
+        let is_in_name = |character: &char| character.is_alphanumeric() || "._:".contains(*character);
+        let name = rest.chars().take_while(is_in_name).collect();
+
+        Self::UnknownName { position: Position::of(text, offset), name }
+    }
+
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
         Self::Invalid { message: message.into() }
     }
@@ -44,9 +60,42 @@ impl ParseError {
     #[must_use]
     pub const fn position(&self) -> Option<Position> {
         match self {
-            Self::Syntax { position, .. } => Some(*position),
+            Self::Syntax { position, .. } | Self::UnknownName { position, .. } => Some(*position),
             Self::Invalid { .. } => None,
         }
+    }
+
+    /// What is wrong, without its position, and without a guess at the scope of an unknown name.
+    #[must_use]
+    pub fn problem(&self) -> String {
+        match self {
+            Self::Syntax { message, .. } | Self::Invalid { message } => message.clone(),
+            Self::UnknownName { name, .. } => format!("unknown name \"{name}\""),
+        }
+    }
+
+    /// The [`problem`](Self::problem) with its position, for those who have better advice than the parser.
+    #[must_use]
+    pub fn brief(&self) -> String {
+        format!("{}: {}", self.heading(), self.problem())
+    }
+
+    fn heading(&self) -> String {
+        match self.position() {
+            Some(Position { line, column, .. }) => format!("parse error at line {line}, col {column}"),
+            None => "invalid query".to_owned(),
+        }
+    }
+}
+
+impl fmt::Display for ParseError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self::UnknownName { name, .. } = self else { return formatter.write_str(&self.brief()) };
+
+        // The parser stops at the first word, as it would be the scope.
+        let word = name.split('.').next().unwrap_or(name);
+        let spellings = format!(".{word}, span.{word} or resource.{word}");
+        write!(formatter, "{}: unknown name \"{word}\": attributes are written {spellings}", self.heading())
     }
 }
 

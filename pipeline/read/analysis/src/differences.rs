@@ -105,19 +105,18 @@ async fn compare(
         let summary = summary(differences.first(), all_spans, among.as_ref());
         scale(&mut differences, one_in);
 
-        let mut suggestions = Vec::new();
-        if answer.value.finished.sampling.sampled {
-            suggestions.push(ESTIMATED.to_owned());
-        }
-
-        let comparison = Comparison {
+        let mut comparison = Comparison {
             summary,
             among: among.map(|main| format!("({})", main.condition)),
             spans: scaled(all_spans, one_in),
             differences,
             message: answer.warnings.message(),
-            suggestions,
+            only_sampled: answer.warnings.is_only_sampled(),
+            ..Comparison::default()
         };
+        if answer.value.finished.sampling.sampled {
+            comparison.suggest(ESTIMATED.to_owned().into());
+        }
         Ok(answer.map(|_| comparison))
     })
     .await

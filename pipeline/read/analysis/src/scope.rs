@@ -7,7 +7,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use vivace_model::UnixNanos;
 use vivace_query::{
-    Aggregate, Answer, Caller, Engine, Groups, QueryError, Sample, SampleRequest, TOO_MANY_GROUPS, compute,
+    Aggregate, Answer, Caller, Engine, Groups, Omission, QueryError, Sample, SampleRequest, TOO_MANY_GROUPS,
+    compute,
 };
 use vivace_traceql::ast::{Attribute, Field, FieldExpr, Pipeline, Query};
 
@@ -117,21 +118,17 @@ impl Scope {
     /// Runs a part that the answer can do without. If it fails or takes too long, the answer names the `loss`.
     pub(crate) async fn optional<T>(
         &self,
-        loss: &str,
+        loss: &'static str,
         part: impl Future<Output = Result<T, QueryError>>,
     ) -> Option<T> {
         let timeout = self.engine.query_timeout(&self.caller) / OPTIONAL_TIMEOUT_DIVISOR;
-        let reason = match tokio::time::timeout(timeout, part).await {
+        let cause = match tokio::time::timeout(timeout, part).await {
             Ok(Ok(value)) => return Some(value),
             Ok(Err(error)) => error.to_string(),
             Err(_) => "that took too long".to_owned(),
         };
 
-        let mut notes = self.notes.lock();
-        notes.warnings.truncated = Some(match notes.warnings.truncated.take() {
-            Some(earlier) => format!("{earlier}; {loss}: {reason}"),
-            None => format!("{loss}: {reason}"),
-        });
+        self.notes.lock().warnings.omitted.push(Omission { loss, cause });
         None
     }
 

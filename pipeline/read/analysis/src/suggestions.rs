@@ -30,7 +30,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::timeout;
 use tracing::error;
-use vivace_api::{QueryCheck, QueryPosition};
+use vivace_api::{QueryCheck, QueryPosition, Suggestion};
 use vivace_query::{QueryError, compute};
 use vivace_runtime::caught;
 use vivace_traceql::{ParseError, Series, parse};
@@ -40,7 +40,6 @@ pub use self::lookups::SentQuery;
 use self::lookups::{Lookups, QUERY_BYTES_MAX, computed};
 pub use self::names::similar;
 use self::syntax_errors::Guess;
-pub use self::syntax_errors::SEE_DOCS;
 
 /// How long the lookups for requested suggestions may take.
 const LOOKUPS_WAIT: Duration = Duration::from_secs(3);
@@ -72,10 +71,10 @@ impl Outcome<'_> {
 }
 
 impl<'a> SentQuery<'a> {
-    /// Sentences on an answer that is empty, or whose query is suspicious; the likeliest reason first. Other answers
+    /// Suggestions on an answer that is empty, or whose query is suspicious; the likeliest reason first. Other answers
     /// have none, and cost no lookup.
-    pub fn suggestions(self, outcome: Outcome<'a>) -> BoxFuture<'a, Vec<String>> {
-        let sentences = best_effort(async move {
+    pub fn suggestions(self, outcome: Outcome<'a>) -> BoxFuture<'a, Vec<Suggestion>> {
+        let suggestions = best_effort(async move {
             let text = examinable(self.text)?;
             let query = computed(move || parse(&text).ok()).await?;
             let mut findings = Findings::new(query);
@@ -88,24 +87,22 @@ impl<'a> SentQuery<'a> {
                 lints::check_groups(&mut lookups, &mut findings, series).await;
             }
 
-            computed(move || Some(findings.sentences())).await
+            computed(move || Some(findings.suggestions())).await
         });
-        Box::pin(async { sentences.await.unwrap_or_default() })
+        Box::pin(async { suggestions.await.unwrap_or_default() })
     }
 
     /// Adds advice to the error that the query is not valid TraceQL. Other errors stay as they are.
     pub fn with_advice(self, error: QueryError) -> BoxFuture<'a, QueryError> {
         Box::pin(async move {
-            let QueryError::Unparsed { problem, .. } = error else { return error };
+            let QueryError::Unparsed(mut invalid) = error else { return error };
 
             let text = self.text;
             let mut lookups = Lookups::new(self, ADVICE_WAIT);
             let guess = guess_query(&mut lookups, text).await;
 
-            QueryError::Unparsed {
-                problem: syntax_errors::problem(text, problem),
-                advice: syntax_errors::advice(text, guess.as_ref()),
-            }
+            invalid.advice = Some(syntax_errors::advice(text, guess));
+            QueryError::Unparsed(invalid)
         })
     }
 
@@ -136,21 +133,34 @@ async fn check_valid(mut lookups: Lookups<'_>, text: &str, mut findings: Finding
     };
 
     match best_effort(correct).await {
-        Some(Correction { problem, query }) => {
-            QueryCheck { valid: true, problem: Some(problem), position: None, correction: Some(query) }
-        }
-        None => QueryCheck { valid: true, problem: None, position: None, correction: None },
+        Some(Correction { problem, query }) => QueryCheck {
+            valid: true,
+            problem: Some(problem),
+            correction: Some(query),
+            ..QueryCheck::default()
+        },
+        None => QueryCheck { valid: true, ..QueryCheck::default() },
     }
 }
 
 async fn check_invalid(mut lookups: Lookups<'_>, text: &str, error: ParseError) -> QueryCheck {
     let position =
         error.position().map(|position| QueryPosition { line: position.line, column: position.column });
-    let (ParseError::Syntax { message, .. } | ParseError::Invalid { message }) = error;
 
     let guess = guess_query(&mut lookups, text).await;
-    let problem = syntax_errors::problem_with_note(text, message, guess.as_ref());
-    QueryCheck { valid: false, problem: Some(problem), position, correction: guess.map(|guess| guess.query) }
+    let advice = syntax_errors::advice(text, guess);
+    let problem = match advice.text.as_str() {
+        "" => format!("{}.", error.problem()),
+        note => format!("{}. {note}", error.problem()),
+    };
+
+    QueryCheck {
+        valid: false,
+        problem: Some(problem),
+        position,
+        correction: advice.query.clone(),
+        advice: Some(advice),
+    }
 }
 
 /// The query that an invalid one was meant to be, if that is found in time.

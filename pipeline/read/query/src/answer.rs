@@ -70,6 +70,8 @@ impl<T> Answer<T> {
 pub struct Warnings {
     /// Which limit has cut the answer.
     pub truncated: Option<String>,
+    /// Optional parts of an analysis that have failed.
+    pub omitted: Vec<Omission>,
     /// Quantiles come from buckets instead of sketches.
     pub approximate: bool,
     /// Some sampled spans were counted once instead of being extrapolated.
@@ -85,9 +87,10 @@ pub struct Warnings {
 }
 
 impl Warnings {
-    /// Adds the warnings of another answer. Of two reasons of one kind, the first stays.
+    /// Adds the warnings of another answer. Of two limits, or two gaps of the remote source, the first stays.
     pub fn merge(&mut self, other: Self) {
         self.truncated = self.truncated.take().or(other.truncated);
+        self.omitted.extend(other.omitted);
         self.approximate |= other.approximate;
         self.unweighted |= other.unweighted;
         self.sampled = self.sampled.max(other.sampled);
@@ -101,6 +104,16 @@ impl Warnings {
         *self == Self::default()
     }
 
+    /// Whether a limit has cut the answer, or a part of it is omitted.
+    pub const fn is_cut(&self) -> bool {
+        self.truncated.is_some() || !self.omitted.is_empty()
+    }
+
+    /// Whether the answer is from a sample, and has no other warning.
+    pub fn is_only_sampled(&self) -> bool {
+        self.sampled.is_some() && *self == Self { sampled: self.sampled, ..Self::default() }
+    }
+
     /// Whether some spans that may match were not read.
     pub fn lacks_spans(&self) -> bool {
         !self.damaged.is_empty() || self.remote.is_some() || self.far_traces
@@ -112,6 +125,9 @@ impl Warnings {
 
         if let Some(reason) = &self.truncated {
             reasons.push(reason.clone());
+        }
+        for Omission { loss, cause } in &self.omitted {
+            reasons.push(format!("{loss}: {cause}"));
         }
         if self.approximate {
             reasons.push(APPROXIMATE.to_owned());
@@ -139,7 +155,7 @@ impl Warnings {
     pub fn require_complete(&self) -> Result<(), QueryError> {
         match self.message() {
             None => Ok(()),
-            Some(message) if self.truncated.is_some() => Err(QueryError::TooLarge(message)),
+            Some(message) if self.is_cut() => Err(QueryError::TooLarge(message)),
             Some(message) if self.damaged.is_empty() => Err(QueryError::Remote(message)),
             Some(message) => Err(QueryError::Damaged(message)),
         }
@@ -154,6 +170,15 @@ impl Warnings {
 
         format!("spans are missing because these files are damaged: {}{more}", named.join(", "))
     }
+}
+
+/// A part that an answer does without.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Omission {
+    /// What the answer lacks, such as `waits in queues are not compared`.
+    pub loss: &'static str,
+    /// Why the part has failed.
+    pub cause: String,
 }
 
 /// A block or a ledger entry that cannot be read.
@@ -209,5 +234,28 @@ impl Totals {
     pub(crate) fn without_contents(self) -> Self {
         let Self { blocks, jobs, jobs_completed, .. } = self;
         Self { blocks, jobs, jobs_completed, ..Self::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_omission_does_not_hide_a_limit_that_is_reached_later() {
+        let omission = Omission { loss: "queues are not compared", cause: "busy".to_owned() };
+        let mut warnings = Warnings { omitted: vec![omission], ..Warnings::default() };
+        assert!(warnings.is_cut());
+
+        warnings.merge(Warnings { truncated: Some("too many groups".to_owned()), ..Warnings::default() });
+        assert_eq!(warnings.message().unwrap(), "too many groups; queues are not compared: busy");
+    }
+
+    #[test]
+    fn a_sample_with_gaps_is_not_only_sampled() {
+        let sampled = Warnings { sampled: Some(8), ..Warnings::default() };
+        assert!(sampled.is_only_sampled());
+        assert!(!Warnings { far_traces: true, ..sampled }.is_only_sampled());
+        assert!(!Warnings::default().is_only_sampled());
     }
 }

@@ -1,6 +1,9 @@
 //! Errors of queries.
 
+use std::fmt;
+
 use tonic::{Code, Status};
+use vivace_api::{SEE_DOCS, Suggestion};
 use vivace_ledger::LedgerError;
 use vivace_memory::MemoryExhausted;
 use vivace_model::{ErrorKind, Partition, TenantError, WorkEnd, causes};
@@ -17,13 +20,8 @@ pub enum QueryError {
     #[error("{0}")]
     RangeTooLong(String),
     /// The text of the query is no valid TraceQL.
-    #[error("{problem}{}{advice}", if advice.is_empty() { "" } else { ". " })]
-    Unparsed {
-        /// What the parser says.
-        problem: String,
-        /// What to write instead; may be empty. It may have names and values of spans.
-        advice: String,
-    },
+    #[error("{0}")]
+    Unparsed(Box<InvalidQuery>),
     /// The request names no tenant.
     #[error("{}", TenantError::Missing)]
     NoTenant,
@@ -96,9 +94,46 @@ pub enum QueryError {
     Stopped,
 }
 
+/// Why a text is not valid TraceQL, and what to write instead.
+#[derive(Debug)]
+pub struct InvalidQuery {
+    /// The parameter that has the text, if a request has several queries.
+    pub parameter: Option<&'static str>,
+    /// What the parser says.
+    pub error: ParseError,
+    /// What to write instead, once that was looked up. It may have names and values of spans.
+    pub advice: Option<Suggestion>,
+}
+
+impl InvalidQuery {
+    /// What is wrong, without the advice.
+    pub fn problem(&self) -> String {
+        let problem = if self.advice.is_some() { self.error.brief() } else { self.error.to_string() };
+        match self.parameter {
+            Some(parameter) => format!("{parameter}: {problem}"),
+            None => problem,
+        }
+    }
+}
+
+impl fmt::Display for InvalidQuery {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.advice {
+            Some(advice) => write!(formatter, "{}. {advice} {SEE_DOCS}", self.problem()),
+            None => formatter.write_str(&self.problem()),
+        }
+    }
+}
+
+impl From<InvalidQuery> for QueryError {
+    fn from(invalid: InvalidQuery) -> Self {
+        Self::Unparsed(Box::new(invalid))
+    }
+}
+
 impl From<ParseError> for QueryError {
     fn from(error: ParseError) -> Self {
-        Self::Unparsed { problem: error.to_string(), advice: String::new() }
+        InvalidQuery { parameter: None, error, advice: None }.into()
     }
 }
 
@@ -128,7 +163,7 @@ impl QueryError {
         match self {
             Self::Invalid(_)
             | Self::RangeTooLong(_)
-            | Self::Unparsed { .. }
+            | Self::Unparsed(_)
             | Self::NoTenant
             | Self::Tenant(_)
             | Self::Forbidden(_)

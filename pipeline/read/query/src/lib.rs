@@ -47,12 +47,12 @@ mod trace;
 mod view;
 
 pub use aggregate::{Aggregate, Group, GroupingId, Groups, Measures, Stats, TOO_MANY_GROUPS};
-pub use answer::{Answer, DamagedFile, ESTIMATED, FAR_TRACES, Totals, Warnings};
+pub use answer::{Answer, DamagedFile, ESTIMATED, FAR_TRACES, Omission, Totals, Warnings};
 pub use caller::Caller;
 pub use compute::{compute, compute_over};
 pub use config::{Config, DamagedBlocks};
 pub use engine::{Dependencies, Engine};
-pub use error::QueryError;
+pub use error::{InvalidQuery, QueryError};
 pub use memory_budget::{MemoryPermit, refusal_beside};
 pub use metrics::{GapLabels, Metrics, PathLabels, RemoteLabels, TenantLabels};
 pub use parsed_query::ParsedQuery;

@@ -22,14 +22,6 @@ const SEARCH_SECONDS_MIN: u64 = 4;
 const VIVACE_LIMIT: usize = 20_000;
 /// Traces of each search that are also compared by id.
 const TRACES_PER_SEARCH: usize = 5;
-/// The client's advice is for Vivace.
-const ADVICE: [(&str, &str); 5] = [
-    ("--endpoint or VIVACE_ENDPOINT", "the first argument"),
-    ("--endpoint", "the first argument"),
-    ("VIVACE_TOKEN", "TEMPO_TOKEN"),
-    ("--ca", "--tempo-ca"),
-    ("Vivace", "Tempo"),
-];
 
 /// The two servers, and the time that they are asked about.
 pub(super) struct Both {
@@ -79,7 +71,7 @@ impl Both {
     /// Fails if one of them is not there.
     pub(super) async fn reach(&self) -> Result<()> {
         let (path, none) = (["api", "echo"], Vec::new());
-        of_tempo(self.tempo.get(&path, &none, "*/*").await)?;
+        self.tempo.get(&path, &none, "*/*").await.context("Tempo")?;
         self.vivace.get(&path, &none, "*/*").await.context("Vivace").map(drop)
     }
 
@@ -104,8 +96,12 @@ impl Both {
     pub(super) async fn metrics(&self, question: &str, query: &str) -> Row {
         let compare = async {
             let path = ["api", "metrics", "query"];
-            let tempo =
-                of_tempo(self.tempo.json(&path, &asked(query, &self.seconds)).await.and_then(values))?;
+            let tempo = self
+                .tempo
+                .json(&path, &asked(query, &self.seconds))
+                .await
+                .and_then(values)
+                .context("Tempo")?;
             let query = with_tempo_quantiles(query)?;
             let vivace = self.vivace.json(&path, &asked(&query, &self.seconds)).await.and_then(values);
             let vivace = vivace.context("Vivace")?;
@@ -129,10 +125,10 @@ impl Both {
                 [asked(query, seconds), vec![("limit", limit.to_string()), ("spss", "1".into())]];
             api.json(&["api", "search"], &parameters.concat()).await.map(|answer| found(&answer, seconds))
         };
-        let mut tempo = of_tempo(find(&self.tempo, TEMPO_LIMIT, seconds).await)?;
+        let mut tempo = find(&self.tempo, TEMPO_LIMIT, seconds).await.context("Tempo")?;
         while tempo.len() >= TEMPO_LIMIT && seconds.end - seconds.start > SEARCH_SECONDS_MIN {
             seconds.start = seconds.end - SEARCH_SECONDS_MIN.max((seconds.end - seconds.start) / 4);
-            tempo = of_tempo(find(&self.tempo, TEMPO_LIMIT, seconds).await)?;
+            tempo = find(&self.tempo, TEMPO_LIMIT, seconds).await.context("Tempo")?;
         }
         let vivace = find(&self.vivace, VIVACE_LIMIT, seconds).await.context("Vivace")?;
         let all: BTreeSet<_> =
@@ -158,7 +154,7 @@ impl Both {
         let compare = async {
             let (mut counts, mut differences) = ([0.0; 2], Vec::new());
             for id in &ids {
-                let tempo = of_tempo(spans(&self.tempo, id).await)?;
+                let tempo = spans(&self.tempo, id).await.context("Tempo")?;
                 let vivace = spans(&self.vivace, id).await.context("Vivace")?;
                 let sizes = [tempo.len() as f64, vivace.len() as f64];
                 counts = [0, 1].map(|side| counts[side] + sizes[side]);
@@ -171,12 +167,6 @@ impl Both {
         };
         row(format!("spans of {} traces by id", ids.len()), compare.await)
     }
-}
-
-/// Rewrites the advice of an error for Tempo's options.
-fn of_tempo<T>(answer: Result<T>) -> Result<T> {
-    let rewrite = |text| ADVICE.iter().fold(text, |text: String, (own, other)| text.replace(own, other));
-    answer.map_err(|error| anyhow!("Tempo: {}", rewrite(format!("{error:#}"))))
 }
 
 impl Difference {

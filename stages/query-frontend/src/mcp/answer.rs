@@ -3,7 +3,7 @@
 //! Its end says what was left out, and through when it is complete.
 
 use axum::http::StatusCode;
-use vivace_analysis::suggestions::SEE_DOCS;
+use vivace_api::Suggestion;
 use vivace_model::UnixNanos;
 use vivace_query::QueryError;
 
@@ -73,8 +73,8 @@ impl ToolOutput {
     }
 
     /// Adds suggestions. They are marked as data, as they have names and values of spans.
-    pub(super) fn suggestions(&mut self, suggestions: &[String]) {
-        self.add_all(suggestions.iter().map(|suggestion| suggestion_line(suggestion)));
+    pub(super) fn suggestions(&mut self, suggestions: &[Suggestion]) {
+        self.add_all(suggestions.iter().map(suggestion_line));
     }
 
     /// Notes what is not in the answer, and how to get it.
@@ -114,11 +114,12 @@ impl ToolOutput {
 /// The status of an error, and a text that says what to do.
 pub(super) fn refusal(error: &QueryError) -> (StatusCode, String) {
     let (status, text) = error.refusal();
-    if let QueryError::Unparsed { problem, advice } = error {
+    if let QueryError::Unparsed(invalid) = error {
+        let problem = message(&invalid.problem());
+        let suggestion = suggestion_line(&invalid.advice.clone().unwrap_or_default());
         // Agents have no docs/.
-        let suggestion = suggestion_line(advice.trim_end_matches(SEE_DOCS));
         let more = "The tool playbook with name=traceql explains the language.";
-        return (status, format!("{}. {more}\n{suggestion}\n{ABOUT_DATA}", message(problem)));
+        return (status, format!("{problem}. {more}\n{suggestion}\n{ABOUT_DATA}"));
     }
     let advice = match status {
         StatusCode::UNAUTHORIZED => " The settings of the MCP client must send this header.",
@@ -133,8 +134,8 @@ pub(super) fn refusal(error: &QueryError) -> (StatusCode, String) {
     (status, format!("{}.{advice}", message(&text)))
 }
 
-fn suggestion_line(suggestion: &str) -> String {
-    format!("Hint: {}", piece(suggestion, MESSAGE_BYTES_MAX).0)
+fn suggestion_line(suggestion: &Suggestion) -> String {
+    format!("Hint: {}", piece(&suggestion.to_string(), MESSAGE_BYTES_MAX).0)
 }
 
 /// A message as one short line that cannot pose as marked data, or end it.

@@ -5,9 +5,12 @@ use std::sync::Arc;
 
 use vivace_analysis::Scope;
 use vivace_analysis::suggestions::Outcome;
+use vivace_api::Suggestion;
 use vivace_input::PastedTrace;
 use vivace_model::{SpanId, TraceId, UnixNanos};
-use vivace_query::{Answer, Caller, QueryError, Reports, SearchRequest, Trace, TraceRequest, compute_over};
+use vivace_query::{
+    Answer, Caller, InvalidQuery, QueryError, Reports, SearchRequest, Trace, TraceRequest, compute_over,
+};
 use vivace_trace::outline::{Outline, WaitRows};
 use vivace_traceql::ast::{Body, FieldExpr, Pipeline, Query, SpansetExpr, Stage};
 use vivace_traceql::{TraceOrder, compile_bytes, parse};
@@ -72,8 +75,8 @@ impl Call {
         let text = query.to_owned();
         let read = move || {
             let parsed = parse(&text).or_else(|error| parse(&format!("{{ {text} }}")).map_err(|_| error));
-            let problem = |error| format!("{}: {error}", parameter.name);
-            parsed.map_err(|error| QueryError::Unparsed { problem: problem(error), advice: String::new() })
+            parsed
+                .map_err(|error| InvalidQuery { parameter: Some(parameter.name), error, advice: None }.into())
         };
         let sent = self.api.sent(&self.caller, query, Some(self.range()?));
         match compute_over(compile_bytes(query), read).await {
@@ -87,7 +90,7 @@ impl Call {
         &self,
         query: &str,
         outcome: Outcome<'_>,
-    ) -> Result<Vec<String>, QueryError> {
+    ) -> Result<Vec<Suggestion>, QueryError> {
         Ok(self.api.sent(&self.caller, query, Some(self.range()?)).suggestions(outcome).await)
     }
 

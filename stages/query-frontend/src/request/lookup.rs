@@ -1,5 +1,6 @@
 //! Reads which trace or span a request names.
 
+use vivace_api::messages::NO_TRACE_ADVICE;
 use vivace_input::{PastedTrace, read_span_id};
 use vivace_model::{SpanId, UnixNanos};
 use vivace_query::{QueryError, TraceRequest};
@@ -7,8 +8,9 @@ use vivace_query::{QueryError, TraceRequest};
 use super::params::Params;
 
 /// What an answer without a trace says. Grafana knows such a text by its first words.
-pub(crate) const TRACE_NOT_FOUND: &str = "trace not found: check that the id has all its digits, and the tenant. \
-    The trace may also not have been sampled, still be on its way, or have expired";
+pub(crate) fn trace_not_found() -> String {
+    format!("trace not found: {NO_TRACE_ADVICE}")
+}
 
 /// The trace that a request names.
 pub(crate) fn trace_request(id: &str, params: &Params, now: UnixNanos) -> Result<TraceRequest, QueryError> {

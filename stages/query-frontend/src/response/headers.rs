@@ -25,7 +25,7 @@ const HEADER_BYTES_MAX: usize = 4 << 10;
 
 /// The costs of an answer, and the spans that it lacks.
 pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
-    let Warnings { damaged, remote, far_traces, truncated, .. } = &answer.warnings;
+    let Warnings { damaged, remote, far_traces, .. } = &answer.warnings;
     let mut bytes = 0;
     let paths = damaged.iter().map(|file| file.path.as_str()).take_while(|path| {
         bytes += path.len() + 1;
@@ -36,7 +36,7 @@ pub(crate) fn describe<T>(answer: &Answer<T>) -> HeaderMap {
         (DAMAGED_BLOCKS, printable(&Vec::from_iter(paths).join(","))),
         (REMOTE_WARNING, remote.as_deref().and_then(printable)),
         (WARNING, far_traces.then_some(FAR_TRACES).and_then(printable)),
-        (TRUNCATED, truncated.is_some().then(|| HeaderValue::from_static("true"))),
+        (TRUNCATED, answer.warnings.is_cut().then(|| HeaderValue::from_static("true"))),
     ];
     headers.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
 }

@@ -3,5 +3,5 @@
 mod search_json;
 mod trace_json;
 
-pub(crate) use search_json::WriteJson;
+pub(crate) use search_json::{Remarks, WriteJson};
 pub(crate) use trace_json::{trace_by_id_response, trace_v1};

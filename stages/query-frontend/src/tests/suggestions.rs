@@ -137,6 +137,26 @@ async fn suggestions_are_in_json_and_in_the_last_line() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn suggestions_are_data_beside_their_sentences() {
+    let fixture = shop().await;
+    let text = "A duration without a unit is in nanoseconds: 1 means 1ns.";
+
+    for (route, stage) in [
+        ("search", ""),
+        ("metrics/query", " | rate()"),
+        ("metrics/differences", " | compare({ status = error })"),
+    ] {
+        let typed = format!("{{ duration > 1 }}{stage}");
+        let path = format!("/api/{route}?hints=true&q={}", utf8_percent_encode(&typed, NON_ALPHANUMERIC));
+        let answer = fixture.get(&path, &[]).await.json();
+
+        let meant = format!("{{ duration > 1s }}{stage}");
+        assert_eq!(answer["suggestions"], serde_json::json!([{"text": text, "query": meant}]), "{route}");
+        assert_eq!(suggestions_of(&answer), format!("{text} Did you mean `{meant}`?"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn only_who_asks_pays_and_failed_lookups_lose_no_answer() {
     let querier = Scripted::new(|job| match job.search.as_ref().unwrap().query.as_str() {
         "{ name = \"a\" }" => Ok(nothing()),
@@ -216,5 +236,6 @@ async fn unknown_parameters_are_named_to_people() {
         assert_eq!(suggestions_of(&fixture.get(&path, &[("accept", "*/*")]).await.json()), expected);
         let of_client = fixture.get(&path, &[("accept", "application/json")]).await.json();
         assert_eq!(of_client.get("hints"), None, "{request}");
+        assert_eq!(of_client.get("suggestions"), None, "{request}");
     }
 }

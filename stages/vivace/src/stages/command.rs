@@ -49,7 +49,8 @@ impl FromArgMatches for StageCommand {
 impl Subcommand for StageCommand {
     fn augment_subcommands(program: Command) -> Command {
         program.subcommands(STAGES.iter().map(|stage| {
-            let mut command = Command::new(stage.name).about(stage.about);
+            let mut command =
+                Command::new(stage.name).about(format!("Runs the {}: {}", stage.name, stage.task));
             if let Some(about) = stage.status {
                 command = command.subcommand(Options::for_admin_port(Command::new(STATUS)).about(about));
             }

@@ -26,7 +26,7 @@ const MERGE_OUTPUT: ByteSize = ByteSize::mib(64);
 
 pub(super) static COMPACTOR: StageSpec = StageSpec {
     name: "compactor",
-    about: "Runs the compactor: merges blocks and deletes expired data",
+    task: "merges blocks and deletes expired data",
     phase: Phase::Store,
     runs_on: RunsOn::Queries,
     own_ports: |_| 0,

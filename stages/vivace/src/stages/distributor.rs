@@ -23,7 +23,7 @@ const FOREIGN_MEMORY: ByteSize = ByteSize::mib(16);
 
 pub(super) static DISTRIBUTOR: StageSpec = StageSpec {
     name: "distributor",
-    about: "Runs the distributor: receives spans and appends them to Kafka",
+    task: "receives spans and appends them to Kafka",
     phase: Phase::Intake,
     runs_on: RunsOn::Ingest,
     own_ports: |settings| settings.distributor.listeners(auto_ports(settings)),

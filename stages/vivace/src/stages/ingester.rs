@@ -26,7 +26,7 @@ const ANSWERS: ByteSize = ByteSize::mib(40);
 
 pub(crate) static INGESTER: StageSpec = StageSpec {
     name: "ingester",
-    about: "Runs the ingester: stores records in blocks and serves recent data",
+    task: "stores records in blocks and serves recent data",
     phase: Phase::Store,
     runs_on: RunsOn::Ingest,
     own_ports: |_| 0,

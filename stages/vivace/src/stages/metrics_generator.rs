@@ -23,7 +23,7 @@ const STATUS_PATH: &str = "/status/metrics-generator";
 
 pub(super) static METRICS_GENERATOR: StageSpec = StageSpec {
     name: "metrics-generator",
-    about: "Runs the metrics-generator: derives metrics from spans and writes them to Prometheus",
+    task: "derives metrics from spans and writes them to Prometheus",
     phase: Phase::Store,
     runs_on: RunsOn::Ingest,
     own_ports: |_| 0,

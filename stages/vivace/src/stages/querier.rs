@@ -20,7 +20,7 @@ const ANSWERS: ByteSize = ByteSize::mib(128);
 
 pub(super) static QUERIER: StageSpec = StageSpec {
     name: "querier",
-    about: "Runs the querier: searches blocks and recent data",
+    task: "searches blocks and recent data",
     phase: Phase::Answer,
     runs_on: RunsOn::Queries,
     own_ports: |_| 0,

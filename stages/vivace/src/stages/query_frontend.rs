@@ -20,7 +20,7 @@ use crate::version::BUILD;
 
 pub(super) static QUERY_FRONTEND: StageSpec = StageSpec {
     name: "query-frontend",
-    about: "Runs the query-frontend: serves the query API",
+    task: "serves the query API",
     phase: Phase::Answer,
     runs_on: RunsOn::Queries,
     own_ports: |_| 0,

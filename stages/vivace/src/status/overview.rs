@@ -53,6 +53,8 @@ pub(super) struct Overview {
     caches: Vec<Cache>,
     tenants: Option<Vec<TenantRow>>,
     missing: Vec<String>,
+    /// The sentence of `missing` that says how to run a prober. To run none is a choice, not a fault.
+    prober_advice: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -119,6 +121,7 @@ impl Overview {
             caches: counts::caches(&samples),
             tenants: (!states.is_empty()).then(|| tenants(blocks(), &samples)),
             missing: [log.missing, missing].concat(),
+            prober_advice: None,
         };
         overview.explain_unknown(&samples);
         overview
@@ -144,10 +147,12 @@ impl Overview {
             }
         }
         if self.queryable_seconds.is_none() {
-            self.missing.push(format!(
+            let advice = format!(
                 "No prober has measured the time until spans are queryable: run `vivace probe`, and add its port to \
                  {SETTING}, such as http://127.0.0.1:3201."
-            ));
+            );
+            self.missing.push(advice.clone());
+            self.prober_advice = Some(advice);
         }
     }
 }
@@ -288,6 +293,7 @@ mod tests {
         for word in ["ledger", "distributors", "ingesters", "queriers", "compactors", "prober"] {
             assert!(found["missing"].to_string().contains(word), "{word}: {}", found["missing"]);
         }
+        assert_eq!(found["missing"].as_array().unwrap().last(), Some(&found["proberAdvice"]));
     }
 
     #[test]

@@ -117,9 +117,7 @@ impl Parser<'_> {
             }
             _ => {}
         }
-        self.fail(format!(
-            "unknown name \"{word}\": attributes are written .{word}, span.{word} or resource.{word}"
-        ))
+        ParseError::unknown_name(self.text, self.offset())
     }
 
     /// The intrinsic that the next token is compared with, if it is right before the operator.

@@ -3,9 +3,6 @@
 use vivace_api::explain::NodeKind;
 use vivace_trace::span_tree::{CLIENT, SERVER};
 
-/// How the outline of a trace begins the name of a wait in a queue that has a name.
-const WAIT_IN_NAMED_QUEUE: &str = "wait in the queue ";
-
 /// An operation of a service, a statement, the link between two services, or the wait in a queue.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) struct CallSite<'a> {
@@ -17,6 +14,8 @@ pub(super) struct CallSite<'a> {
     pub(super) name: &'a str,
     /// Between two services, the one that is called. Otherwise it is empty.
     pub(super) peer: &'a str,
+    /// Of a wait, the name of its queue, if the spans have one.
+    pub(super) queue: Option<&'a str>,
 }
 
 impl<'a> CallSite<'a> {
@@ -43,10 +42,5 @@ impl<'a> CallSite<'a> {
     /// The text of its statement, if it is one.
     pub(super) fn statement(&self) -> Option<&'a str> {
         (self.kind == NodeKind::Statement).then_some(self.name)
-    }
-
-    /// Of a wait: the name of its queue, if the spans have one.
-    pub(super) fn queue(&self) -> Option<&'a str> {
-        self.name.strip_prefix(WAIT_IN_NAMED_QUEUE)
     }
 }

@@ -124,10 +124,12 @@ impl<'a> OutlinedTrace<'a> {
             service: self.outline.service(row),
             name: self.name(row),
             peer: "",
+            queue: None,
         };
 
         if self.is_wait(row) {
-            CallSite { kind: NodeKind::Queue, ..site }
+            let queue = Some(self.outline.queue(row).trim_end()).filter(|name| !name.is_empty());
+            CallSite { kind: NodeKind::Queue, queue, ..site }
         } else if site.span_kind != CLIENT {
             site
         } else if let Some(server) = self.server_of(row) {

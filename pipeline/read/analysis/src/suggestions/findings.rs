@@ -1,5 +1,6 @@
 //! Collects what is wrong with a query, and the query with all corrections.
 
+use vivace_api::Suggestion;
 use vivace_traceql::ast::{FieldExpr, Query};
 use vivace_traceql::parse;
 
@@ -90,15 +91,14 @@ impl Findings {
     }
 
     /// The reasons. The query that was meant follows the last one that explains a change.
-    pub(super) fn sentences(self) -> Vec<String> {
+    pub(super) fn suggestions(self) -> Vec<Suggestion> {
         let Worded { sentences, last_change } = self.worded();
-        let Some(last_change) = last_change else { return sentences };
-        let Some(query) = printed(&self.meant) else { return sentences };
 
-        let with_query = sentences.into_iter().enumerate().map(|(index, sentence)| {
-            if index == last_change { format!("{sentence} {}", did_you_mean(&query)) } else { sentence }
-        });
-        with_query.collect()
+        let mut suggestions: Vec<_> = sentences.into_iter().map(Suggestion::from).collect();
+        if let Some(last_change) = last_change {
+            suggestions[last_change].query = printed(&self.meant);
+        }
+        suggestions
     }
 
     /// None if nothing was corrected.
@@ -129,11 +129,6 @@ impl Findings {
         sentences.truncate(SENTENCES_MAX);
         Worded { sentences, last_change }
     }
-}
-
-/// The question that suggests a query. Clients find the query by these words.
-pub(super) fn did_you_mean(query: &str) -> String {
-    format!("Did you mean `{query}`?")
 }
 
 /// The text of a query, if it is valid.
@@ -172,7 +167,8 @@ mod tests {
             "`=` compares the whole text. Did you mean `{ duration > 1s }`?",
             "The spans are related the other way round.",
         ];
-        assert_eq!(findings.sentences(), expected);
+        let sentences: Vec<_> = findings.suggestions().iter().map(ToString::to_string).collect();
+        assert_eq!(sentences, expected);
     }
 
     #[test]
@@ -183,8 +179,9 @@ mod tests {
         }
         findings.report_change(without_unit(5));
 
-        let sentences = findings.sentences();
-        assert_eq!(sentences.len(), SENTENCES_MAX);
-        assert_eq!(sentences[3], format!("{} Did you mean `{{ duration > 1s }}`?", without_unit(4)));
+        let suggestions = findings.suggestions();
+        assert_eq!(suggestions.len(), SENTENCES_MAX);
+        assert_eq!(suggestions[3].text, without_unit(4).to_string());
+        assert_eq!(suggestions[3].query.as_deref(), Some("{ duration > 1s }"));
     }
 }

@@ -2,17 +2,16 @@
 
 use std::sync::Arc;
 
+use vivace_api::Suggestion;
 use vivace_traceql::ast::{Attribute, Intrinsic, Query};
 
 use super::conditions::{Condition, comparisons};
-use super::findings::{Findings, did_you_mean, printed};
+use super::findings::{Findings, printed};
 use super::lookups::{Lookups, QUERY_BYTES_MAX, computed};
 use super::names::Names;
 use super::repair::{Repaired, Vocabulary, repair};
 use super::{lints, misspellings};
 
-/// The end of all advice.
-pub const SEE_DOCS: &str = " See docs/guides/traceql.md for examples.";
 /// What is said of a guess that lacks the order or the limit of the text.
 const ORDER_OR_LIMIT_NOTE: &str = "Order and limit are options of a search, not parts of its query.";
 
@@ -34,7 +33,7 @@ const USUAL_EXAMPLE: &str = r#"{ resource.service.name = "checkout" && duration 
 
 /// The query that was probably meant.
 pub(super) struct Guess {
-    pub(super) query: String,
+    query: String,
     /// The text also had an order or a limit.
     drops_order_or_limit: bool,
 }
@@ -76,37 +75,14 @@ async fn correct_conditions(lookups: &mut Lookups<'_>, names: &Arc<Names>, query
     }
 }
 
-/// The parser's message. Of an unknown name, the parser sees the part before the first dot, and can only guess at its
-/// scope; the advice knows better.
-pub(super) fn problem(text: &str, message: String) -> String {
-    const UNKNOWN: &str = "unknown name \"";
-    let Some((before, rest)) = message.split_once(UNKNOWN) else { return message };
-    let first_part = rest.split('"').next().unwrap_or(rest);
+/// What to write instead of the text: the guess, or else an example.
+pub(super) fn advice(text: &str, guess: Option<Guess>) -> Suggestion {
+    let Some(Guess { query, drops_order_or_limit }) = guess else {
+        return Suggestion { example: Some(example_for(text).to_owned()), ..Suggestion::default() };
+    };
 
-    let mut names = text.split(|character: char| !character.is_alphanumeric() && !"._:".contains(character));
-    let name = names.find(|name| name.split('.').next() == Some(first_part)).unwrap_or(first_part);
-    format!("{before}{UNKNOWN}{name}\"")
-}
-
-/// The [`problem`] as whole sentences, for an answer that has the guess in a field of its own.
-pub(super) fn problem_with_note(text: &str, message: String, guess: Option<&Guess>) -> String {
-    let problem = problem(text, message);
-    if guess.is_some_and(|guess| guess.drops_order_or_limit) {
-        format!("{problem}. {ORDER_OR_LIMIT_NOTE}")
-    } else {
-        format!("{problem}.")
-    }
-}
-
-/// What follows the parser's message.
-pub(super) fn advice(text: &str, guess: Option<&Guess>) -> String {
-    match guess {
-        Some(Guess { query, drops_order_or_limit: true }) => {
-            format!("{ORDER_OR_LIMIT_NOTE} {}{SEE_DOCS}", did_you_mean(query))
-        }
-        Some(Guess { query, drops_order_or_limit: false }) => format!("{}{SEE_DOCS}", did_you_mean(query)),
-        None => format!("A query looks like `{}`.{SEE_DOCS}", example_for(text)),
-    }
+    let note = if drops_order_or_limit { ORDER_OR_LIMIT_NOTE } else { "" };
+    Suggestion { text: note.to_owned(), query: Some(query), example: None }
 }
 
 /// The first example that has one of its words in the start of the text.

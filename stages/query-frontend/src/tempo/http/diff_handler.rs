@@ -18,7 +18,7 @@ use vivace_query::{MemoryPermit, QueryError, TraceRequest, compute};
 use crate::api::Api;
 use crate::error::ApiError;
 use crate::request::ApiRequest;
-use crate::request::lookup::{TRACE_NOT_FOUND, pasted_trace};
+use crate::request::lookup::{pasted_trace, trace_not_found};
 use crate::response::encoded_body::Encoded;
 use crate::response::json::Object;
 
@@ -78,7 +78,7 @@ async fn answer(ApiRequest { api, caller, .. }: ApiRequest, body: Bytes) -> Resu
         }
         found.warnings.require_complete()?;
         if found.value.spans == 0 {
-            return Ok(crate::error::not_found(format!("{name}: {TRACE_NOT_FOUND}")));
+            return Ok(crate::error::not_found(format!("{name}: {}", trace_not_found())));
         }
         memory.merge(found.memory);
         traces.push(found.value.data);

@@ -13,7 +13,7 @@ use super::accept::Format;
 use crate::api::Api;
 use crate::response::encoded_body::{Encoded, check_size};
 use crate::response::headers::describe;
-use crate::tempo::json::WriteJson;
+use crate::tempo::json::{Remarks, WriteJson};
 
 /// Memory of a result and the message made of it: values become objects of their own.
 const MESSAGE_FACTOR: usize = 2;
@@ -21,12 +21,12 @@ const MESSAGE_FACTOR: usize = 2;
 const MEMORY_WAIT: Duration = Duration::from_secs(10);
 
 /// Encodes the message that `convert` makes of an answer, unless it is too large. Headers have its costs and warnings.
-/// Only JSON has the suggestions: Tempo's messages have no field for them.
+/// Only JSON has the remarks: Tempo's messages have no field for them.
 pub(super) async fn encode_answer<T: Send + 'static, M: Message + WriteJson + 'static>(
     format: Format,
     answer: Answer<T>,
     convert: impl FnOnce(Answer<T>) -> M + Send + 'static,
-    suggestions: Vec<String>,
+    remarks: Remarks,
     api: &Api,
 ) -> Result<Response, QueryError> {
     let (memory, most) = (Arc::clone(&api.memory), api.config.answer_bytes_max);
@@ -43,7 +43,7 @@ pub(super) async fn encode_answer<T: Send + 'static, M: Message + WriteJson + 's
         let mut encoded = Encoded::new(&memory, most);
         let written = match format {
             Format::Protobuf => encoded.add(bytes, || message.encode_to_vec()),
-            Format::Json => message.write_json(&mut encoded, &suggestions),
+            Format::Json => message.write_json(&mut encoded, &remarks),
         };
         written.map_err(|_| encoded.failure()).map(|()| encoded.into_body())
     };

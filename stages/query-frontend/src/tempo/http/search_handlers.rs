@@ -22,7 +22,7 @@ use crate::request::params::{LIMIT_DEFAULT, Params, trace_order};
 use crate::response::encoded_body::encode_json;
 use crate::response::headers::describe;
 use crate::serving::Uncounted;
-use crate::tempo::json::WriteJson;
+use crate::tempo::json::{Remarks, WriteJson};
 use crate::tempo::legacy_search::search_of_tags;
 use crate::tempo::responses::{
     instant_response, names_v1, names_v2, range_response, search_response, values_v1, values_v2,
@@ -101,13 +101,13 @@ async fn search(request: ApiRequest, stream: Option<Uncounted>) -> Result<Respon
         let found = api.engine.search(&caller, request, reports).await?;
         let sent = api.sent(&caller, &query, range);
         let suggestions = requested.find(sent, Outcome::Count(found.value.len())).await;
-        Ok::<_, QueryError>((found, suggestions))
+        Ok::<_, QueryError>((found, Remarks { suggestions, ..Remarks::default() }))
     };
     if let Some(uncounted) = stream {
         return Ok(search_lines::respond(api, search, uncounted.take()).await?);
     }
-    let (found, suggestions) = search(Arc::clone(&api), Reports::none()).await?;
-    Ok(encode_answer(Format::of(&headers), found, search_response, suggestions, &api).await?)
+    let (found, remarks) = search(Arc::clone(&api), Reports::none()).await?;
+    Ok(encode_answer(Format::of(&headers), found, search_response, remarks, &api).await?)
 }
 
 /// Where other parameters are attributes to search for, so were `service`, `operation` and `errors` in earlier
@@ -150,21 +150,19 @@ fn others_are_tags(params: &Params) -> bool {
 
 /// `/api/metrics/query_range`.
 pub(super) async fn range(request: ApiRequest) -> Result<Response, ApiError> {
-    let ((found, suggestions), format) = (series(&request, false).await?, Format::of(&request.headers));
-    Ok(encode_answer(format, found, range_response, suggestions, &request.api).await?)
+    let (found, remarks) = series(&request, false).await?;
+    let format = Format::of(&request.headers);
+    Ok(encode_answer(format, found, range_response, remarks, &request.api).await?)
 }
 
 /// `/api/metrics/query`.
 pub(super) async fn instant(request: ApiRequest) -> Result<Response, ApiError> {
-    let (found, suggestions) = series(&request, true).await?;
-    Ok(encode_answer(Format::Json, found, instant_response, suggestions, &request.api).await?)
+    let (found, remarks) = series(&request, true).await?;
+    Ok(encode_answer(Format::Json, found, instant_response, remarks, &request.api).await?)
 }
 
-/// The series of a metrics query, and suggestions for it.
-async fn series(
-    request: &ApiRequest,
-    instant: bool,
-) -> Result<(Answer<TimeSeries>, Vec<String>), QueryError> {
+/// The series of a metrics query, and remarks on them.
+async fn series(request: &ApiRequest, instant: bool) -> Result<(Answer<TimeSeries>, Remarks), QueryError> {
     let ApiRequest { api, caller, params, headers } = request;
     let missing = || QueryError::Invalid("q is missing: a metrics query such as { } | rate()".into());
     let query = params.get("q").or_else(|| params.get("query")).ok_or_else(missing)?;
@@ -182,10 +180,13 @@ async fn series(
     let found = api.engine.series(caller, request, Reports::none()).await?;
     let (sent, finished) = (api.sent(caller, query, Some(range)), &found.value.finished);
     let mut suggestions = requested.find(sent, Outcome::Series(&finished.series)).await;
-    if finished.sampling.sampled && params.flag("hints")? {
-        suggestions.push(format!("{ESTIMATED} `with(extrapolate=false)` counts the stored spans."));
+    let wants_remarks = params.flag("hints")?;
+    if wants_remarks && finished.sampling.sampled {
+        suggestions.push(format!("{ESTIMATED} `with(extrapolate=false)` counts the stored spans.").into());
     }
-    Ok((found, suggestions))
+
+    let only_sampled = wants_remarks && found.warnings.is_only_sampled();
+    Ok((found, Remarks { suggestions, only_sampled }))
 }
 
 /// `/api/search/tags`.
@@ -232,7 +233,8 @@ async fn tags<M: Message + WriteJson + 'static>(
 ) -> Result<Response, ApiError> {
     let found = find_tags(request, subject).await?;
     let (truncated, format) = (found.value.truncated.then_some(TRUNCATED), Format::of(&request.headers));
-    Ok((truncated, encode_answer(format, found, convert, Vec::new(), &request.api).await?).into_response())
+    Ok((truncated, encode_answer(format, found, convert, Remarks::default(), &request.api).await?)
+        .into_response())
 }
 
 async fn find_tags(request: &ApiRequest, subject: Subject) -> Result<Answer<FoundTags>, QueryError> {

@@ -11,7 +11,7 @@ use super::accept::{Format, accepts_simplified, as_simplified};
 use crate::api::Api;
 use crate::error::ApiError;
 use crate::request::ApiRequest;
-use crate::request::lookup::{TRACE_NOT_FOUND, trace_request};
+use crate::request::lookup::{trace_not_found, trace_request};
 use crate::request::params::Params;
 use crate::response::encoded_body::Encoded;
 use crate::response::headers::describe_trace;
@@ -28,7 +28,7 @@ pub(super) async fn v1(Path(id): Path<String>, request: ApiRequest) -> Result<Re
     }
     let description = describe_trace(&api.engine, &found);
     let response = if found.value.spans == 0 {
-        crate::error::not_found(TRACE_NOT_FOUND)
+        crate::error::not_found(trace_not_found())
     } else {
         let (format, spans, permit) = (Format::of(&headers), found.value.spans, found.memory);
         let trace = Trace { resource_spans: found.value.data.resource_spans };
@@ -68,7 +68,7 @@ pub(super) async fn v2_response(
         trace: Some(Trace { resource_spans: found.value.data.resource_spans }),
         metrics: Some(TraceByIdMetrics { inspected_bytes: found.totals.bytes_inspected }),
         status: status.into(),
-        message: message.unwrap_or_else(|| if spans == 0 { TRACE_NOT_FOUND } else { "" }.to_owned()),
+        message: message.or_else(|| (spans == 0).then(trace_not_found)).unwrap_or_default(),
     };
     let response = match Format::of(headers) {
         Format::Protobuf => protobuf(api, answer, spans, memory).await?,

@@ -1,9 +1,10 @@
 //! JSON of search answers. Clients of Tempo reject unknown fields, so none is added, except in the lines of a streamed
-//! answer, and suggestions. The main lists are written even if they are empty.
+//! answer, and [`Remarks`]. The main lists are written even if they are empty.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use vivace_api::Suggestion;
 use vivace_proto::internal::TraceSummary;
 use vivace_proto::tempopb::{
     Exemplar, InstantSeries, MetadataMetrics, QueryInstantResponse, QueryRangeResponse, Sample,
@@ -17,6 +18,27 @@ use crate::response::json::{Object, double, string};
 use crate::response::otlp_json::key_value;
 use crate::tempo::responses::SearchLine;
 
+/// What an answer has beyond Tempo's fields, for clients that are known to read them.
+#[derive(Debug, Default)]
+pub(crate) struct Remarks {
+    pub(crate) suggestions: Vec<Suggestion>,
+    /// Whether `message` says only that the numbers are from a sample, so that nothing is missing.
+    pub(crate) only_sampled: bool,
+}
+
+impl Remarks {
+    fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()> {
+        object.list("hints", &self.suggestions, |out, suggestion| string(out, &suggestion.to_string()))?;
+        object.list("suggestions", &self.suggestions, |out, suggestion| {
+            serde_json::to_writer(out, suggestion).map_err(io::Error::from)
+        })?;
+        if self.only_sampled {
+            object.field("onlySampled")?.write_all(b"true")?;
+        }
+        Ok(())
+    }
+}
+
 /// The answer of a search, a tag lookup or a metrics query: an object that may get more fields.
 pub(crate) trait WriteJson {
     /// What follows the object.
@@ -24,11 +46,11 @@ pub(crate) trait WriteJson {
 
     fn write_fields<W: Write>(&self, object: &mut Object<'_, W>) -> io::Result<()>;
 
-    /// Writes the answer and its suggestions. Without any, it is what Tempo's clients know.
-    fn write_json<W: Write>(&self, out: &mut W, suggestions: &[String]) -> io::Result<()> {
+    /// Writes the answer and its remarks. Without any, it is what Tempo's clients know.
+    fn write_json<W: Write>(&self, out: &mut W, remarks: &Remarks) -> io::Result<()> {
         Object::write(out, |object| {
             self.write_fields(object)?;
-            object.list("hints", suggestions, |out, suggestion| string(out, suggestion))
+            remarks.write_fields(object)
         })?;
         out.write_all(Self::END)
     }

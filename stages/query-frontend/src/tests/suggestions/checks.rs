@@ -59,9 +59,17 @@ async fn a_check_corrects_a_query_without_running_it() {
         assert_eq!(check(typed).await["correction"].as_str().unwrap_or_default(), expected, "{typed}");
     }
     let expected = json!({"valid": false, "problem": "unknown name \"service\".",
-        "position": {"line": 2, "column": 1}, "correction": "{ resource.service.name = \"cart\" }"});
+        "position": {"line": 2, "column": 1}, "correction": "{ resource.service.name = \"cart\" }",
+        "advice": {"text": "", "query": "{ resource.service.name = \"cart\" }"}});
     assert_eq!(check("{\nservice = `cart` }").await, expected);
     assert_eq!(check("{ duration > 5 }").await["valid"], true);
+    assert_eq!(
+        check("{ duration > }").await["advice"],
+        json!({"text": "", "example": "{ duration > 500ms }"})
+    );
+
+    let similar_string = check(r#"{ name = "http.x" && http.route = "/" }"#).await;
+    assert_eq!(similar_string["problem"], "unknown name \"http.route\".");
 }
 
 #[tokio::test(start_paused = true)]

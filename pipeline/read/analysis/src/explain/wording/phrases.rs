@@ -101,7 +101,7 @@ pub(super) fn spends<'a>(site: CallSite<'a>, amount: &str, position: Position) -
         }
         NodeKind::Queue => {
             let messages = if is_capital { "Messages" } else { "messages" };
-            let name = site.queue().map(|name| format!(" {name}"));
+            let name = site.queue.map(|name| format!(" {name}"));
             Clause::without_service(phrase![messages, " wait ", amount, " in the queue", name])
         }
         NodeKind::Statement => Clause::of_service(site.service, phrase!["waits ", amount, " for a query"]),

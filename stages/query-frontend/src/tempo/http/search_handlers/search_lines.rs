@@ -19,6 +19,7 @@ use crate::error::ErrorStatus;
 use crate::serving::apart::run_apart;
 use crate::tempo::http::accept::{Format, JSON_LINES};
 use crate::tempo::http::encoded_response::encode_answer;
+use crate::tempo::json::Remarks;
 use crate::tempo::responses::search_line;
 
 /// Reports that wait for a slow client.
@@ -36,17 +37,17 @@ pub(super) async fn respond<F>(
     ended: impl FnOnce(StatusCode) + Send + 'static,
 ) -> Result<Response, QueryError>
 where
-    F: Future<Output = Result<(Traces, Vec<String>), QueryError>> + Send + 'static,
+    F: Future<Output = Result<(Traces, Remarks), QueryError>> + Send + 'static,
 {
     let (to, reports) = mpsc::channel(REPORTS_WAITING);
     let tenant = TenantContext::current();
-    let search = search(Arc::clone(&api), Reports::snapshots(to))
-        .map_ok(|(found, suggestions)| (found, Some(suggestions)));
+    let search =
+        search(Arc::clone(&api), Reports::snapshots(to)).map_ok(|(found, remarks)| (found, Some(remarks)));
     let answer = run_apart("/api/search", tenant.clone().run(search), ended);
     // The reports end with the search.
     let reports = ReceiverStream::new(reports).map(|found| Ok((found, None)));
     let results = reports.chain(stream::once(answer));
-    let encode = move |(found, suggestions)| tenant.clone().run(line(Arc::clone(&api), found, suggestions));
+    let encode = move |(found, remarks)| tenant.clone().run(line(Arc::clone(&api), found, remarks));
     let mut lines = results.and_then(encode).boxed();
     let first = lines.try_next().await?.ok_or(QueryError::Stopped)?;
     let rest = stream::unfold(Some(lines), |lines| async move {
@@ -62,11 +63,11 @@ where
     Ok(([(header::CONTENT_TYPE, JSON_LINES), (PROXY_BUFFERING, "no")], body).into_response())
 }
 
-/// Each line has the limits of an answer, in size and in memory. The last one has `hints`, also empty ones.
-async fn line(api: Arc<Api>, found: Traces, suggestions: Option<Vec<String>>) -> Result<Body, QueryError> {
-    let (done, suggestions) = (suggestions.is_some(), suggestions.unwrap_or_default());
+/// Each line has the limits of an answer, in size and in memory. Only the last one has `Some` remarks.
+async fn line(api: Arc<Api>, found: Traces, remarks: Option<Remarks>) -> Result<Body, QueryError> {
+    let done = remarks.is_some();
     let line = move |found| search_line(found, done);
-    Ok(encode_answer(Format::Json, found, line, suggestions, &api).await?.into_body())
+    Ok(encode_answer(Format::Json, found, line, remarks.unwrap_or_default(), &api).await?.into_body())
 }
 
 fn error_line(error: &QueryError) -> Body {

@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderMap, header};
 use vivace_analysis::suggestions::{Outcome, SentQuery, similar};
+use vivace_api::Suggestion;
 use vivace_query::QueryError;
 
 use crate::request::params::Params;
@@ -56,15 +57,17 @@ impl Suggestions {
         Ok(Self { of_query, of_parameters, as_tags })
     }
 
-    pub(super) async fn find(mut self, query: SentQuery<'_>, outcome: Outcome<'_>) -> Vec<String> {
+    pub(super) async fn find(mut self, query: SentQuery<'_>, outcome: Outcome<'_>) -> Vec<Suggestion> {
         if self.as_tags && !outcome.is_empty() {
             self.of_parameters.clear();
         }
+        let mut suggestions: Vec<_> = self.of_parameters.into_iter().map(Suggestion::from).collect();
+
         // The query that was made of a wrong parameter is not the caller's.
-        if self.of_query && (!self.as_tags || self.of_parameters.is_empty()) {
-            self.of_parameters.extend(query.suggestions(outcome).await);
+        if self.of_query && (!self.as_tags || suggestions.is_empty()) {
+            suggestions.extend(query.suggestions(outcome).await);
         }
-        self.of_parameters
+        suggestions
     }
 }
 

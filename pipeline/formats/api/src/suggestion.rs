@@ -1,0 +1,46 @@
+//! A suggestion for a query as data, and the sentences that are made of it.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// Ends the advice on an invalid query, for those who have the manual.
+pub const SEE_DOCS: &str = "See docs/guides/traceql.md for examples.";
+
+/// What is wrong with a query or a request, and what to ask instead. It displays as its item of `hints`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Suggestion {
+    /// Whole sentences, with code in backticks. It is empty if `query` or `example` says it all.
+    pub text: String,
+    /// The query that was probably meant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub query: Option<String>,
+    /// A query of the same kind, if the one that was meant is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub example: Option<String>,
+}
+
+impl From<String> for Suggestion {
+    fn from(text: String) -> Self {
+        Self { text, query: None, example: None }
+    }
+}
+
+impl fmt::Display for Suggestion {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut sentences = Vec::new();
+        if !self.text.is_empty() {
+            sentences.push(self.text.clone());
+        }
+        if let Some(query) = &self.query {
+            // Programs find the query by these words, so they must not change.
+            sentences.push(format!("Did you mean `{query}`?"));
+        }
+        if let Some(example) = &self.example {
+            sentences.push(format!("A query looks like `{example}`."));
+        }
+
+        formatter.write_str(&sentences.join(" "))
+    }
+}
