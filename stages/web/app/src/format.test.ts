@@ -2,7 +2,7 @@
 
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import { brief, bytes, duration, lasting, percent, rate, shortName } from "./format";
+import { brief, bytes, capitalized, duration, lasting, percent, rate, shortName } from "./format";
 
 const EXAMPLES = new URL("../../../../pipeline/base/model/src/quantity/examples.json", import.meta.url);
 
@@ -24,4 +24,9 @@ test("something is never written as nothing", () => {
 test("only the package of a call is left out of a name", () => {
   expect(shortName("shop.cart.v1.CartService/GetCart")).toBe("CartService/GetCart");
   for (const name of ["INSERT shop.orders", "api.example.com/users", "GET /a.b/c"]) expect(shortName(name)).toBe(name);
+});
+
+test("a message gets a capital, but a name at its start keeps its case", () => {
+  const messages = ["there is no trace", "span.key needs a number", "q: unexpected end"];
+  expect(messages.map(capitalized)).toEqual(["There is no trace", "span.key needs a number", "q: unexpected end"]);
 });

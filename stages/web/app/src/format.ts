@@ -50,9 +50,9 @@ export function change(value: number): string {
   return `${Math.abs(value) < 0.005 ? "" : value < 0 ? "−" : "+"}${millis(Math.abs(value))}`;
 }
 
-export function bytes(value: number): string {
+export function bytes(value: number, decimals = 1): string {
   const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), 4);
-  return power === 0 ? `${value} B` : `${(value / 1024 ** power).toFixed(1)} ${"KMGT"[power - 1]}iB`;
+  return power === 0 ? `${value} B` : `${(value / 1024 ** power).toFixed(decimals)} ${"KMGT"[power - 1]}iB`;
 }
 
 /** Of a share from 0 to 1, with two significant digits. Few do not read as none, nor most as all. */
@@ -78,10 +78,15 @@ export const day = (millis: number): string => DAY.format(wallClock(millis));
 const clock = (millis: number): string => wallClock(millis).toISOString().slice(11, 19);
 const date = (millis: number): string => wallClock(millis).toISOString().slice(0, 10);
 
-/** Of Unix milliseconds: `14:05:09`, with the day unless it is today. */
-export function time(millis: number): string {
-  return date(millis) === date(Date.now()) ? clock(millis) : `${day(millis)}, ${clock(millis)}`;
+function withDay(millis: number, timeOfDay: string): string {
+  return date(millis) === date(Date.now()) ? timeOfDay : `${day(millis)}, ${timeOfDay}`;
 }
+
+/** Of Unix milliseconds: `14:05:09`, with the day unless it is today. */
+export const time = (millis: number): string => withDay(millis, clock(millis));
+
+/** As `time`, but without seconds. */
+export const minute = (millis: number): string => withDay(millis, wallClock(millis).toISOString().slice(11, 16));
 
 /** As `time`, but with the full date if it is long ago, as traces of files are. */
 export function datedTime(millis: number): string {
@@ -109,7 +114,14 @@ export function period(range: { from: number; to: number }): string {
 export function lasting(millis: number): string {
   const minutes = millis / 60_000;
   if (minutes > 1440 && minutes % 1440 === 0) return `${minutes / 1440} days`;
-  return (minutes % 60 === 0 ? counted(minutes / 60, "hour") : counted(minutes, "minute")).replace(/^1 /, "");
+
+  const [number, unit] = minutes % 60 === 0 ? [minutes / 60, "hour"] : [minutes, "minute"];
+  return number === 1 ? unit : counted(number, unit);
+}
+
+/** A message with a capital at its start, unless it begins with a name such as `span.key` or `q:`. */
+export function capitalized(message: string): string {
+  return message.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase());
 }
 
 /** What the heading of a quantile says on hover. */

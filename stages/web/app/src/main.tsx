@@ -4,7 +4,7 @@ import { type Component, createEffect, createMemo, ErrorBoundary, type JSX, lazy
 import { Dynamic, render } from "solid-js/web";
 import "./style.css";
 import "./shell/shell.css";
-import { back, followLinks, href, param, path } from "./address";
+import { back, followLinks, href, hrefWith, param, path } from "./address";
 import { challenge } from "./api/http";
 import { QUERY_VIEWS } from "./box/check";
 import { Understood } from "./box/SearchBox";
@@ -42,6 +42,16 @@ function Unknown(): JSX.Element {
   );
 }
 
+/** Stands in for a view that has thrown, as it does at an answer of an unexpected shape. */
+function Broken(props: { error: Error; reset: () => void }): JSX.Element {
+  // A new query or time range keeps the view, and its answer may be fine.
+  const address = (): string => hrefWith({});
+  createEffect(on(address, () => props.reset(), { defer: true }));
+
+  const error = new Error(`This view cannot be shown: ${props.error.message}`);
+  return <Failure error={error} retry={() => location.reload()} />;
+}
+
 function Page(): JSX.Element {
   let main: HTMLElement | undefined;
   const name = createMemo(() => path().split("/")[0] ?? "");
@@ -60,7 +70,7 @@ function Page(): JSX.Element {
         <Show when={!challenge() && place()} keyed fallback={<Login />}>
           {(_) => (
             // Also catches a view that cannot be fetched, because the server has a newer version of the page.
-            <ErrorBoundary fallback={(error: Error) => <Failure error={error} retry={() => location.reload()} />}>
+            <ErrorBoundary fallback={(error: Error, reset) => <Broken error={error} reset={reset} />}>
               <Suspense fallback={<Waiting doing="Opening" />}>
                 <Dynamic component={VIEWS[path()] ?? VIEWS[name()] ?? Unknown} />
               </Suspense>

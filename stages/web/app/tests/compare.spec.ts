@@ -103,9 +103,11 @@ test("loading, error, partial and empty", async ({ page }) => {
     page,
     "metrics/differences",
     200,
-    JSON.stringify({ selected: 8, others: 8, differences: [], message }),
+    JSON.stringify({ selected: 8, others: 8, differences: [], message, onlySampled: true }),
   );
-  await expect(page.locator('[data-state="sampled"]')).toContainText("1 in 8 traces");
+  await expect(page.locator('[data-state="sampled"]')).toHaveText(
+    "The numbers are estimates from a sample of 1 in 8 traces.",
+  );
 
   await page.goto(address("{ status = error && nonsense = 1 }"));
   await expect(page.locator('main [data-state="error"]')).toContainText("Correct the query above");

@@ -5,6 +5,7 @@ import { inEnvironment } from "../environment";
 import type { Report } from "../load";
 import { ApiError, during, getJson, type Params, request } from "./http";
 import type { Plan } from "./plan";
+import type { Suggestion } from "./sentence";
 import type { KeyValue } from "./values";
 
 export interface FoundSpan {
@@ -35,6 +36,7 @@ export interface Found {
   /** Why the answer is partial. */
   message?: string;
   hints?: string[];
+  suggestions?: Suggestion[];
   error?: { status: number; code?: string; message: string };
 }
 

@@ -5,3 +5,9 @@ export interface SentencePart {
   text: string;
   timeMs?: number;
 }
+
+/** What is wrong with a query, and what to ask instead: `pipeline/formats/api/src/suggestion.rs`. */
+export interface Suggestion {
+  text: string;
+  query?: string;
+}

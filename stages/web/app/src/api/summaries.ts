@@ -4,11 +4,14 @@ import { param, type Range } from "../address";
 import { inEnvironment } from "../environment";
 import { during, getJson, type Params } from "./http";
 import type { Plan } from "./plan";
+import type { Suggestion } from "./sentence";
 import type { KeyValue } from "./values";
 
 /** An answer that may be partial; `message` says why. */
 export interface Answer {
   message?: string;
+  /** The message says only that the numbers are from a sample. */
+  onlySampled?: boolean;
   /** Sampled spans count for all that they stand for. */
   extrapolated?: boolean;
 }
@@ -83,6 +86,7 @@ export interface Comparison extends Answer, Sides {
 
 export interface OverTime extends Answer {
   hints?: string[];
+  suggestions?: Suggestion[];
   series: { labels: KeyValue[]; samples: { timestampMs: string; value: number | string }[] }[];
 }
 

@@ -87,7 +87,7 @@ export default function Compare(): JSX.Element {
           <Loaded load={load} doing="Counting the values of all attributes">
             {(compared) => (
               <div classList={{ stale: load.loading() }}>
-                <Partial message={compared().message} />
+                <Partial message={compared().message} onlySampled={compared().onlySampled} />
                 <Result compared={compared()} />
               </div>
             )}

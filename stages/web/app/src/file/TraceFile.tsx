@@ -2,7 +2,7 @@
 
 import { createMemo, For, type JSX, Match, Show, Switch } from "solid-js";
 import { href, param } from "../address";
-import { count, counted, duration, shortName } from "../format";
+import { capitalized, count, counted, duration, shortName } from "../format";
 import { createLoad } from "../load";
 import { Shown } from "../trace/Trace";
 import { Failed, Service, Time, useTitle } from "../ui/parts";
@@ -19,7 +19,7 @@ function Choose(props: { error?: Error }): JSX.Element {
       <Show when={props.error} fallback={<p class="soft">{ABOUT_FILES}</p>}>
         {(error) => (
           <p class="error" role="alert">
-            {error().message.replace(/^the /, "The ")}.
+            {capitalized(error().message)}.
           </p>
         )}
       </Show>

@@ -30,12 +30,12 @@ export async function readFile(
   signal: AbortSignal,
 ): Promise<Contents> {
   if (!file || more.length) throw new Error("Drop one file at a time");
-  if (file.size > FILE_MIB_MAX * 2 ** 20) throw new Error(`${file.name} is larger than ${FILE_MIB_MAX} MiB`);
+  if (file.size > FILE_MIB_MAX * 2 ** 20) throw new Error(`The file ${file.name} is larger than ${FILE_MIB_MAX} MiB`);
   await file
     .slice(0, 1)
     .arrayBuffer()
     .catch(() => {
-      throw new Error(`${file.name} cannot be read: it is a folder, or it has changed`);
+      throw new Error(`The file ${file.name} cannot be read: it is a folder, or it has changed`);
     });
   const response = await request("trace-file", { id }, signal, "application/json", file);
   const { outline, resourceSpans, ...listed } = await response.json();

@@ -3,7 +3,7 @@
 import { type JSX, Show } from "solid-js";
 import { href } from "../address";
 import type { ServiceHealth } from "../api/changes";
-import { time, utc } from "../format";
+import { minute, utc } from "../format";
 import "./health.css";
 
 /** Spans without a service have no page, so they are searched. */
@@ -13,7 +13,7 @@ export function serviceHref(service: { name: string; query: string }): string {
 
 /** A time that is known only to a step of a curve, so without seconds. */
 export function Minute(props: { millis: number }): JSX.Element {
-  return <time title={utc(props.millis)}>{time(props.millis).replace(/[:.]\d\d$/, "")}</time>;
+  return <time title={utc(props.millis)}>{minute(props.millis)}</time>;
 }
 
 /** The newest of the versions that ran last, and since when. After a rollback, that is the older one. */

@@ -1,5 +1,6 @@
 // Turns the server's check of a query into what the search box marks and offers. Does not own: any guessing.
 
+import { capitalized } from "../format";
 import { spanned, type Token, tokensOf } from "./tokens";
 
 /** The answer of `/api/search/check`. */
@@ -37,7 +38,7 @@ export function findingOf(query: string, { valid, problem, position, correction 
   return {
     query,
     // A message without a position may begin with a name of the query, which keeps its case.
-    text: position ? problem.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase()) : problem,
+    text: position ? capitalized(problem) : problem,
     refused: !valid,
     place: marked[0] && { from: marked[0].from, to: (marked.at(-1) as Token).to },
     correction: correction ? { query: correction, label: isOnePart ? label : correction } : undefined,

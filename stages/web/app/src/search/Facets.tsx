@@ -63,7 +63,7 @@ function Value(props: {
 export function Facets(props: { load: Load<Answer>; query: string }): JSX.Element {
   return (
     <aside class="facets" classList={{ stale: props.load.loading() }} aria-label="Facets">
-      <Partial message={props.load.value()?.message} />
+      <Partial message={props.load.value()?.message} onlySampled={props.load.value()?.onlySampled} />
       <Loaded load={props.load} doing="Counting values">
         {(answer) => (
           <Index

@@ -4,6 +4,7 @@ import { createEffect, createSignal, type JSX, Match, on, Show, Switch } from "s
 import { href, hrefWith, param, range } from "../address";
 import { hasCode } from "../api/http";
 import { type Found, type Search as SearchRequest, search, searchPlan } from "../api/search";
+import type { Suggestion } from "../api/sentence";
 import { facets } from "../api/summaries";
 import { isExplained } from "../box/check";
 import { Durations } from "../charts/Heatmap";
@@ -12,6 +13,7 @@ import { createLoad } from "../load";
 import { conditionsOf, isMetrics, withStage } from "../query/conditions";
 import { SERVICE } from "../query/known";
 import { isWords } from "../query/words";
+import { suggestionsOf } from "../sentence";
 import { createNewest, Earlier } from "../ui/Earlier";
 import { Choices, useTitle } from "../ui/parts";
 import { Suggestions } from "../ui/Suggestions";
@@ -63,13 +65,13 @@ function Invalid(): JSX.Element {
   );
 }
 
-function Nothing(props: { sentences: string[] | undefined }): JSX.Element {
+function Nothing(props: { suggestions: Suggestion[] }): JSX.Element {
   const newest = createNewest(query);
   return (
     <Empty title="No trace matches in this time">
-      <Suggestions sentences={props.sentences} />
+      <Suggestions suggestions={props.suggestions} />
       <Earlier start={newest.value()?.start} />
-      <Show when={!props.sentences?.length && newest.value() && !newest.value()?.start}>
+      <Show when={!props.suggestions.length && newest.value() && !newest.value()?.start}>
         <p>
           None does in the last 7 days. Leave out a condition, or{" "}
           <a class="link" href={href("search")}>
@@ -109,14 +111,14 @@ function Traces(): JSX.Element {
               fallback={
                 <>
                   <Partial message={answer().message} />
-                  <Nothing sentences={answer().hints} />
+                  <Nothing suggestions={suggestionsOf(answer())} />
                 </>
               }
             >
               <div class="search">
                 <section>
                   <Partial message={answer().message} />
-                  <Suggestions sentences={answer().hints} notice />
+                  <Suggestions suggestions={suggestionsOf(answer())} notice />
                   <Show
                     when={isCounted()}
                     fallback={

@@ -13,6 +13,7 @@ import { colorIndex } from "../colors";
 import { counted } from "../format";
 import type { Load } from "../load";
 import { filterOf, queryOf } from "../query/conditions";
+import { suggestionsOf } from "../sentence";
 import { paint } from "../theme";
 import { Suggestions } from "../ui/Suggestions";
 import { Empty, Loaded, Partial } from "../ui/states";
@@ -142,18 +143,18 @@ export function Series(props: { load: Load<Answered> }): JSX.Element {
     <Loaded load={props.load} doing="Counting">
       {(answer) => (
         <>
-          <Partial message={answer().message} />
+          <Partial message={answer().message} onlySampled={answer().onlySampled} />
           <Show
             when={answer().series.length}
             fallback={
               <Empty title="No span matches in this time">
-                <Show when={answer().hints?.length} fallback="Choose a longer time, or leave out a condition.">
-                  <Suggestions sentences={answer().hints} />
+                <Show when={suggestionsOf(answer()).length} fallback="Choose a longer time, or leave out a condition.">
+                  <Suggestions suggestions={suggestionsOf(answer())} />
                 </Show>
               </Empty>
             }
           >
-            <Suggestions sentences={answer().hints} notice />
+            <Suggestions suggestions={suggestionsOf(answer())} notice />
             <Show when={cellsOf(answer())} fallback={<Lines answer={answer()} />}>
               {(cells) => <Heatmap heatmap={cells()} height={320} />}
             </Show>

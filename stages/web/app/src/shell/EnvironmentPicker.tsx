@@ -6,15 +6,20 @@ import { during, getJson } from "../api/http";
 import { withoutEnvironment } from "../environment";
 import { createLoad } from "../load";
 
+/** The header has no error boundary, so an answer of an unexpected shape must fail here, while it is loaded. */
+async function environmentNames(signal: AbortSignal): Promise<string[]> {
+  const answer = await getJson<{ environments: { name: string }[] }>("metrics/environments", during(range()), signal);
+  return answer.environments.map(({ name }) => name);
+}
+
 export function EnvironmentPicker(): JSX.Element {
   // The view reports a server that fails. Without the list, the environment of the URL still holds.
   const load = createLoad(
     () => [param("tenant"), last() ?? range()],
-    (_, signal) => getJson<{ environments: { name: string }[] }>("metrics/environments", during(range()), signal),
+    (_, signal) => environmentNames(signal),
   );
   const chosen = (): string => param("environment") ?? "";
-  const names = (): string[] =>
-    [...new Set([chosen(), ...(load.value()?.environments ?? []).map(({ name }) => name)])].filter(Boolean).sort();
+  const names = (): string[] => [...new Set([chosen(), ...(load.value() ?? [])])].filter(Boolean).sort();
   return (
     <Show when={chosen() || names().length > 1}>
       <select

@@ -121,7 +121,7 @@ function Report(props: { overview: Overview }): JSX.Element {
           </p>
         )}
       </Index>
-      <Partial message={gaps(props.overview).others.join(" ")} />
+      <Partial message={gaps(props.overview).join(" ")} />
       <Facts overview={props.overview} />
       <Table title="Tenants" rows={props.overview.tenants} columns={TENANTS} none="None has sent spans yet." />
       <Show when={props.overview.disk?.deleted?.length}>
@@ -150,7 +150,7 @@ function Facts(props: { overview: Overview }): JSX.Element {
           fallback={
             <details class="soft">
               <summary>not measured</summary>
-              {gaps(props.overview).prober?.replaceAll("`", "")}
+              {withCode(props.overview.proberAdvice ?? "")}
             </details>
           }
         >
@@ -196,7 +196,7 @@ function DiskFacts(props: { disk: Disk }): JSX.Element {
 }
 
 function Counts(props: { overview: Overview }): JSX.Element {
-  const size = (most: number): string => bytes(most).replace(/\.0+ /, " ");
+  const size = (most: number): string => bytes(most, 0);
   const largest = (): number => props.overview.blocks?.at(-2)?.bytesMax ?? 0;
   return (
     <div class="pairs">

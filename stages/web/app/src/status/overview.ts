@@ -61,16 +61,16 @@ export interface Overview {
   caches: { name: string; hits: number; misses: number; bytes: number | null }[];
   tenants: Tenant[] | null;
   missing: string[];
+  proberAdvice: string | null;
 }
 
 export function overview(signal: AbortSignal): Promise<Overview> {
   return getJson("status/overview", {}, signal);
 }
 
-/** What is missing in the answer. Running no prober is a choice, so that note is separate. */
-export function gaps({ missing }: Overview): { prober: string | undefined; others: string[] } {
-  const prober = missing.find((sentence) => sentence.startsWith("No prober"));
-  return { prober, others: missing.filter((sentence) => sentence !== prober) };
+/** What is missing in the answer. Running no prober is a choice, so that is no gap. */
+export function gaps({ missing, proberAdvice }: Overview): string[] {
+  return missing.filter((sentence) => sentence !== proberAdvice);
 }
 
 /** Whether all is well. It says so only if nothing is missing. */
@@ -82,7 +82,7 @@ export function verdict(overview: Overview): { text: string; bad: boolean } {
   if (unowned > 0) return { text: `${counted(unowned, "partition has", "partitions have")} no known owner`, bad: true };
   if (overview.disk?.warning) return { text: "The disk needs attention", bad: false };
   return {
-    text: gaps(overview).others.length > 0 ? "No problem is known, but some facts are missing" : "All is well",
+    text: gaps(overview).length > 0 ? "No problem is known, but some facts are missing" : "All is well",
     bad: false,
   };
 }

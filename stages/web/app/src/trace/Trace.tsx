@@ -3,7 +3,7 @@
 import { createEffect, createSignal, For, type JSX, Match, on, onCleanup, onMount, Show, Switch } from "solid-js";
 import { amend, href, hrefWith, param } from "../address";
 import { ApiError, request } from "../api/http";
-import { counted, duration, percent, shortName } from "../format";
+import { capitalized, counted, duration, percent, shortName } from "../format";
 import { onKeys } from "../keys";
 import { createLoad, poll } from "../load";
 import { Choices, Copy, Service, Time, useTitle } from "../ui/parts";
@@ -81,7 +81,7 @@ function Download(props: { id: string }): JSX.Element {
 function Story(props: { trace: Data }): JSX.Element {
   const { timing, failure } = props.trace;
   const outcome = has(props.trace, 0, FAILED | HIDDEN | ORPHAN) ? "Error" : "Succeeded despite an error";
-  const parts = [timing?.replace(/^answered/, "Answered"), failure && `${outcome} in ${failure}`];
+  const parts = [timing && capitalized(timing), failure && `${outcome} in ${failure}`];
   const text = parts.filter(Boolean).join(" · ");
   return (
     <Show when={text}>
@@ -256,7 +256,7 @@ export default function Trace(): JSX.Element {
         }
       >
         {(error) => (
-          <Empty title={error().message.replace(/^there/, "There")}>
+          <Empty title={capitalized(error().message)}>
             <Show when={isTraceId(id)}>
               <p>
                 Senders wait some seconds before they send; this page shows the trace when it arrives. It may also have

@@ -38,7 +38,7 @@ export function fetchTrace(id: string, signal: AbortSignal): Promise<Trace> {
 
 async function fetchAndLayOut(id: string, signal: AbortSignal): Promise<Trace> {
   const traceId = hexOf(id);
-  if (!traceId) throw new ApiError(404, `${id} is not the id of a trace, which has 32 hexadecimal digits`);
+  if (!traceId) throw new ApiError(404, `"${id}" is not the id of a trace, which has 32 hexadecimal digits`);
   const response = request(`traces/${traceId}/outline`, { waits: "true" }, signal, "application/vnd.vivace.outline");
   return layOutInWorker(response.then((response) => response.arrayBuffer()));
 }

@@ -3,7 +3,7 @@
 import { type JSX, Match, Show, Switch } from "solid-js";
 import { href, last, MINUTE, path, range, setRange } from "../address";
 import { ApiError, hasCode } from "../api/http";
-import { lasting } from "../format";
+import { capitalized, lasting } from "../format";
 import type { Load } from "../load";
 
 /** Ranges to offer in place of one that is too long. */
@@ -19,17 +19,14 @@ export function Empty(props: { title: string; children?: JSX.Element }): JSX.Ele
   );
 }
 
-/** The message of an answer that is sampled, and lacks nothing else. */
-const SAMPLED = /^the (numbers are estimates from a sample[^;]*)$/;
-
 /** What is missing in an answer, or that it is from a sample. */
-export function Partial(props: { message: string | undefined }): JSX.Element {
+export function Partial(props: { message: string | undefined; onlySampled?: boolean }): JSX.Element {
   return (
     <Switch>
-      <Match when={SAMPLED.exec(props.message ?? "")}>
-        {(found) => (
+      <Match when={props.onlySampled && props.message}>
+        {(message) => (
           <p class="soft" data-state="sampled">
-            The {found()[1]}.
+            {capitalized(message())}.
           </p>
         )}
       </Match>
@@ -62,7 +59,7 @@ export function Failure(props: { error: Error; retry: () => void }): JSX.Element
   const shorten = (length: number): void => setRange(last() ? length : { from: range().to - length, to: range().to });
   return (
     <div class="state" data-state="error" role="alert">
-      <h2 class="error">{props.error.message.replace(/^[a-z](?=[a-z]* )/, (first) => first.toUpperCase())}</h2>
+      <h2 class="error">{capitalized(props.error.message)}</h2>
       <div class="soft">
         <Switch fallback={<Retry retry={props.retry} advice={status() === 0 ? "Check that Vivace runs." : ""} />}>
           <Match when={isTooMuch() && !path().startsWith("trace/") && shorter()}>
